@@ -1,19 +1,19 @@
 # SPDX-License-Identifier: MIT
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS replica/*.c connection/*.c lease/*.c calls/*.c)
 add_library(rf_client_objects OBJECT ${sources})
-target_link_libraries(rf_client_objects PRIVATE rf_core rf_gossip)
+target_link_libraries(rf_client_objects PRIVATE rf_core rf_gossip PkgConfig::SSL)
 # Its lookups are leaf functions in which every instruction counts.
 set_source_files_properties(replica/local.c PROPERTIES COMPILE_OPTIONS -momit-leaf-frame-pointer)
 
 # For our own programs, which link core themselves.
 add_library(rf_client STATIC $<TARGET_OBJECTS:rf_client_objects>)
-target_link_libraries(rf_client PUBLIC rf_core PRIVATE rf_gossip)
+target_link_libraries(rf_client PUBLIC rf_core PRIVATE rf_gossip PkgConfig::SSL)
 
 # For users: libregfast.so and libregfast.a, which contain core and gossip and export only regfast.h.
 #
 # The number in the soname goes up when a program built before would break.
 add_library(regfast SHARED $<TARGET_OBJECTS:rf_client_objects>)
-target_link_libraries(regfast PRIVATE rf_gossip rf_core Threads::Threads)
+target_link_libraries(regfast PRIVATE rf_gossip rf_core PkgConfig::SSL Threads::Threads)
 target_link_options(regfast PRIVATE
                     -Wl,--version-script=${CMAKE_CURRENT_SOURCE_DIR}/regfast.map -Wl,-z,defs)
 if(RF_SANITIZE)
@@ -36,7 +36,8 @@ add_custom_command(
 add_library(regfast_static STATIC ${combined_object})
 set_target_properties(regfast_static PROPERTIES OUTPUT_NAME regfast LINKER_LANGUAGE C)
 # The dependencies of the archive.
-set(static_needs ${CK_STATIC_LDFLAGS} ${XXHASH_STATIC_LDFLAGS} ${CRYPTO_STATIC_LDFLAGS} ${ZLIB_STATIC_LDFLAGS} -lm -pthread)
+set(static_needs ${CK_STATIC_LDFLAGS} ${XXHASH_STATIC_LDFLAGS} ${SSL_STATIC_LDFLAGS} ${CRYPTO_STATIC_LDFLAGS}
+    ${ZLIB_STATIC_LDFLAGS} -lm -pthread)
 list(REMOVE_DUPLICATES static_needs)
 foreach(directory ${CMAKE_C_IMPLICIT_LINK_DIRECTORIES}) # searched by default
     list(REMOVE_ITEM static_needs -L${directory})

@@ -94,6 +94,16 @@ struct regfast_options {
     uint32_t discover;     /* 1: also use the other members of the group `registry-group`, after the
                               listed registries */
     uint32_t heartbeat_ms; /* heartbeat interval while a group is watched; 0: 2000 */
+    /* File with the CA certificates to trust, in PEM format, or "system" for the system's CAs. It
+     * turns on TLS 1.3. NULL: the variable REGFAST_CA; without that, plaintext */
+    const char *ca_file;
+    /* The host name or IP address that a registry's certificate must have. NULL: the variable
+     * REGFAST_SERVER_NAME; without that "registry-group.regfast", which `regfast secure` puts in
+     * every certificate, or with "system" the host of each address */
+    const char *server_name;
+    /* File with the token. NULL: `token`, or else the variable REGFAST_TOKEN_FILE, or else none */
+    const char *token_file;
+    const char *token; /* the token itself, instead of `token_file`; NULL: none */
 };
 
 /*
@@ -117,8 +127,17 @@ struct regfast_options {
  * addresses, the client starts with the one that worked last time, adds another attempt every 250
  * ms, and uses the first connection that succeeds.
  *
- * Ownership: Free *ret_client with regfast_close.
- * Errors: -EINVAL an address is not HOST:PORT, or an option is invalid; -ENOMEM; -EMFILE too many
+ * With a CA file the client never falls back to plaintext. Without one it sends its token only to a
+ * loopback address. Both files are read again for each connection, so replacing them needs no
+ * restart. If one has become unreadable, its last contents are used.
+ *
+ * If a registry refuses the client, or its certificate is not valid, the others are tried. If none
+ * accepts, the call fails with REGFAST_EUNAUTHENTICATED, REGFAST_EDENIED or REGFAST_ETLS, and the
+ * message has the remedy. The next call tries again.
+ *
+ * Ownership: All strings are copied. Free *ret_client with regfast_close.
+ * Errors: -EINVAL an address is not HOST:PORT, or an option, a variable or a file is empty or
+ * invalid; -ENOENT, -EACCES the CA file or the token file cannot be read; -ENOMEM; -EMFILE too many
  * open files: a client needs two besides its connection; -EAGAIN the thread for `background` could
  * not be started.
  */
@@ -409,7 +428,7 @@ struct regfast_group_list {
 };
 
 /*
- * Lists all groups.
+ * Lists all groups that the token may read.
  * Ownership: Free *ret_list, which includes its strings, with regfast_group_list_free.
  * Errors: -EAGAIN the groups kept changing while the list was read: retry.
  */
@@ -438,7 +457,7 @@ struct regfast_info_list {
 
 /*
  * Queries a registry's status: its version, gossip address, counters and more. The command `regfast
- * info` shows all entries.
+ * info` shows all entries. A token needs the grant `monitor`.
  * Ownership: Free *ret_list, which includes its strings, with regfast_info_list_free.
  */
 REGFAST_API int regfast_info(struct regfast_client *client, struct regfast_info_list **ret_list,
@@ -483,7 +502,9 @@ REGFAST_API void regfast_watch_close(struct regfast_watch *watch);
 /*
  * Waits until `updates` in the watch's status differs from `updates_seen`. With `updates_seen` 0 it
  * waits for the first copy. With `timeout_ms` 0 it only processes input that has already arrived.
- * Errors: -ETIMEDOUT nothing has changed, and the message names any problem with a registry.
+ * Errors: -ETIMEDOUT nothing has changed, and the message names any problem with a registry;
+ * REGFAST_EUNAUTHENTICATED, REGFAST_EDENIED, REGFAST_ETLS no registry accepts the watch, which
+ * keeps trying: the first wait returns this at once, and later ones after their timeout.
  */
 REGFAST_API int regfast_watch_wait(struct regfast_watch *watch, uint64_t updates_seen,
                                    uint32_t timeout_ms, char *errbuf, size_t errbuf_size);
@@ -491,8 +512,9 @@ REGFAST_API int regfast_watch_wait(struct regfast_watch *watch, uint64_t updates
 enum regfast_watch_state {
     REGFAST_WATCH_EMPTY = 0, /* there is no copy yet */
     REGFAST_WATCH_LIVE = 1,  /* a current registry has recently confirmed the copy */
-    REGFAST_WATCH_STALE = 2, /* no registry has confirmed the copy for twice the client's
-                                heartbeat_ms, the registry is stale, or its update was refused */
+    REGFAST_WATCH_STALE =
+        2,                   /* no registry has confirmed the copy for twice the client's
+                                heartbeat_ms, the registry is stale, its update was refused, or `error` is set */
     REGFAST_WATCH_ALONE = 3, /* like REGFAST_WATCH_LIVE, but the registry is alone */
 };
 
@@ -511,6 +533,9 @@ struct regfast_watch_status {
     uint64_t members_count;              /* including left and failed members */
     uint64_t in_ring_count;              /* members in the ring */
     char server[REGFAST_NAME_SIZE + 16]; /* the registry that sent the copy; "" if there is none */
+    /* 0, or REGFAST_EUNAUTHENTICATED, REGFAST_EDENIED or REGFAST_ETLS while no registry accepts the
+     * watch, as after a revocation. regfast_watch_wait has the message */
+    int error;
 };
 
 /*
@@ -700,7 +725,8 @@ struct regfast_registration;
 
 /* The state of a registration. */
 enum regfast_registration_state {
-    REGFAST_REGISTRATION_JOINING, /* it has not reached a registry or another member yet */
+    REGFAST_REGISTRATION_JOINING, /* it has not reached a registry or another member yet, or no
+                                     registry accepts its lease */
     REGFAST_REGISTRATION_JOINED,  /* this process is a member of its group */
     REGFAST_REGISTRATION_WAITING, /* another member has this id: the library joins as soon as the id
                                      is free */
@@ -752,11 +778,16 @@ struct regfast_register_options {
     size_t meta_count; /* number of pairs in `meta` */
     /* Non-zero: register by lease instead of gossip. `registries` are then 1 to 16 client addresses
      * (default port 9800), tried in order, of registries that run with -allow-leases. An empty host
-     * in `addr` is the source address of the connection. The options for gossip are ignored */
+     * in `addr` is the source address of the connection. The options for gossip are ignored. A
+     * token without `encrypt` or `keyring_file` also selects a lease */
     int lease;
     uint32_t ttl_s; /* of the lease: 1..3600; 0: 30 */
     /* Seconds that the lease outlives a crash of this process, at most `ttl_s` */
     uint32_t close_grace_s;
+    const char *ca_file;     /* for a lease, as in struct regfast_options */
+    const char *server_name; /* for a lease, as in struct regfast_options */
+    const char *token_file;  /* for a lease, as in struct regfast_options */
+    const char *token;       /* for a lease, as in struct regfast_options */
 };
 
 /*
@@ -775,7 +806,8 @@ struct regfast_register_options {
  *
  * With `lease`, the thread instead holds a connection to one registry, and fails over to the
  * others. While a newer process has the same id, this one waits as its standby. If the member is
- * deleted at a registry, the registration ends.
+ * deleted at a registry, the registration ends. If its token is revoked, the state returns to
+ * REGFAST_REGISTRATION_JOINING, and the member is registered again when access returns.
  *
  * The process may fork workers. They do not inherit the registration's sockets, so its id becomes
  * free even if they outlive it.
@@ -783,8 +815,9 @@ struct regfast_register_options {
  * Ownership: All strings are copied. Free *ret_registration with regfast_registration_free.
  * Errors: -EINVAL an option is invalid, and the message names it; REGFAST_ELIMIT there are too many
  * registries, or `group`, `addr`, `hash_key` and `meta` exceed the 512 bytes of gossip tags;
- * -ENOENT `keyring_file` does not exist; -EHOSTUNREACH the host name in `bind` cannot be resolved;
- * -EADDRINUSE, -EADDRNOTAVAIL the address `bind` cannot be used; -ENOMEM.
+ * -ENOENT `keyring_file`, the CA file or the token file does not exist; -EHOSTUNREACH the host name
+ * in `bind` cannot be resolved; -EADDRINUSE, -EADDRNOTAVAIL the address `bind` cannot be used;
+ * -ENOMEM.
  */
 REGFAST_API int regfast_register(const struct regfast_register_options *options,
                                  struct regfast_registration **ret_registration, char *errbuf,
@@ -809,7 +842,9 @@ REGFAST_API const char *regfast_registration_addr(const struct regfast_registrat
  * -EEXIST another member has this id, and the library keeps waiting; -EPERM the weight is not
  * allowed beside a Go registry, and the registration has ended; -ESHUTDOWN it has left. For a
  * lease, -EEXIST also means that a Go registry is alive; and the registration has ended after
- * -EACCES, no registry allows leases, and -EIDRM, the member was deleted.
+ * -EACCES, no registry allows leases, and -EIDRM, the member was deleted. After
+ * REGFAST_EUNAUTHENTICATED, REGFAST_EDENIED or REGFAST_ETLS, no registry accepts the lease, and the
+ * library keeps trying.
  */
 REGFAST_API int regfast_registration_wait(struct regfast_registration *registration,
                                           uint32_t timeout_ms, char *errbuf, size_t errbuf_size);
@@ -873,7 +908,8 @@ REGFAST_API int regfast_set_unhealthy(struct regfast_registration *registration,
  * already left.
  * Errors: the registration has ended in any case. -ETIMEDOUT some members may not have been
  * notified. -EHOSTUNREACH no member has responded for several seconds, because this host is
- * isolated or they are down. Any survivors will detect the member as failed.
+ * isolated or they are down. Any survivors will detect the member as failed. A lease
+ * also has the refusals of regfast_registration_wait.
  */
 REGFAST_API int regfast_leave(struct regfast_registration *registration, uint32_t timeout_ms);
 
@@ -906,12 +942,16 @@ REGFAST_API void regfast_registration_free(struct regfast_registration *registra
  * -EREMOTEIO the registry had an internal error.
  */
 enum {
-    REGFAST_EMALFORMED = -5000,   /* a protocol error between the registry and this library */
-    REGFAST_EVERSION = -5002,     /* the registry uses another version of the protocol */
-    REGFAST_ELIMIT = -5003,       /* a limit was reached; the message names it */
-    REGFAST_ENOTFOUND = -5005,    /* the group does not exist, or its ring is empty */
-    REGFAST_EUNAVAILABLE = -5006, /* no registry is reachable and synchronized */
-    REGFAST_EUNSUPPORTED = -5007, /* the registry is too old for this function */
+    REGFAST_EMALFORMED = -5000,       /* a protocol error between the registry and this library */
+    REGFAST_EVERSION = -5002,         /* the registry uses another version of the protocol */
+    REGFAST_ELIMIT = -5003,           /* a limit was reached; the message names it */
+    REGFAST_ENOTFOUND = -5005,        /* the group does not exist, or its ring is empty */
+    REGFAST_EUNAVAILABLE = -5006,     /* no registry is reachable and synchronized */
+    REGFAST_EUNSUPPORTED = -5007,     /* the registry is too old for this function */
+    REGFAST_EUNAUTHENTICATED = -5004, /* the token is missing, unknown or revoked */
+    REGFAST_EDENIED = -5009,          /* the token lacks a grant, or the registry requires TLS */
+    REGFAST_ETLS =
+        -5010, /* the registry has no TLS or no valid certificate, or a token needs TLS */
 };
 
 /* Describes a code in a few words.

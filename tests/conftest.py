@@ -18,7 +18,8 @@ ENGINES = ("uring", "epoll")
 
 # Registries must not read the options of an installed one, nor talk to systemd.
 os.environ["REGFAST_CONFIG"] = "none"
-for variable in ("NOTIFY_SOCKET", "WATCHDOG_USEC", "REGFAST_ADMIN", "REGFAST_ENCRYPT"):
+for variable in ("NOTIFY_SOCKET", "WATCHDOG_USEC", "REGFAST_ADMIN", "REGFAST_ENCRYPT", "REGFAST_CA",
+                 "REGFAST_SERVER_NAME", "REGFAST_TOKEN_FILE"):
     os.environ.pop(variable, None)
 os.environ["PATH"] += ":/usr/sbin:/sbin"  # nft, nginx, haproxy
 

@@ -2,21 +2,62 @@
 #include "client/calls/find_gossip.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <string.h>
 
-#include "client/regfast.h"
+#include "client/calls/open.h"
+#include "client/calls/request.h"
 
-/* Resolves the gossip address that a registry reports. Returns the number of addresses. */
-static int read_gossip(const struct regfast_info_list *info, const struct rf_host_port *registry,
-                       struct rf_address *addresses, int addresses_max, struct rf_error *err)
+struct gossip_call {
+    struct rf_call call;
+    char text[RF_HOST_PORT_TEXT_SIZE]; /* "": not known yet */
+};
+
+static int take_gossip(struct rf_call *call, const uint8_t *payload, size_t size,
+                       struct rf_error *err)
 {
-    const char *text = NULL;
+    struct gossip_call *gossip = (struct gossip_call *)call;
+    if (size >= sizeof(gossip->text)) {
+        return rf_error_set(err, RF_EMALFORMED, "gossip address of %zu bytes, allowed %zu", size,
+                            sizeof(gossip->text) - 1);
+    }
+    *(char *)mempcpy(gossip->text, payload, size) = '\0';
+    return 0;
+}
+
+/* During an upgrade, a registry without GOSSIP has the address in its INFO. */
+static int query_info(struct regfast_client *client, struct gossip_call *gossip,
+                      struct rf_error *err)
+{
+    struct regfast_info_list *info;
+    const int code = regfast_info(client, &info, err->text, sizeof(err->text));
+    if (code < 0) {
+        return code;
+    }
     for (size_t i = 0; i < info->count; i++) {
         if (info->entries[i].text != NULL && strcmp(info->entries[i].name, "gossip") == 0) {
-            text = info->entries[i].text;
+            (void)snprintf(gossip->text, sizeof(gossip->text), "%s", info->entries[i].text);
         }
     }
-    if (text == NULL) {
+    regfast_info_list_free(info);
+    return 0;
+}
+
+static int query(struct regfast_client *client, struct gossip_call *gossip, struct rf_error *err)
+{
+    struct rf_request request = {.op = RF_WIRE_GOSSIP, .client = client, .ret = gossip};
+    const int code = rf_request_do(&request, &gossip->call, err->text, sizeof(err->text));
+    if (code == RF_EUNAVAILABLE && regfast_server(client)[0] != '\0') {
+        return 0; /* it has replied that it has no address yet */
+    }
+    return code == RF_EUNSUPPORTED ? query_info(client, gossip, err) : code;
+}
+
+/* Resolves the gossip address that a registry reports. Returns the number of addresses. */
+static int read_gossip(const char *text, const struct rf_host_port *registry,
+                       struct rf_address *addresses, int addresses_max, struct rf_error *err)
+{
+    if (text[0] == '\0') {
         return rf_error_set(err, -EAGAIN, "the registry has no gossip address yet");
     }
     struct rf_host_port gossip;
@@ -44,19 +85,16 @@ static int read_gossip(const struct regfast_info_list *info, const struct rf_hos
 int rf_client_find_gossip(const struct rf_host_port *registry, struct rf_address *addresses,
                           int addresses_max, struct rf_error *err)
 {
-    const struct regfast_options options = {.size = sizeof(options)};
     struct regfast_client *client;
-    struct regfast_info_list *info;
+    struct gossip_call gossip = {.call.take = take_gossip};
     char text[RF_HOST_PORT_TEXT_SIZE];
-    int code = regfast_open(rf_host_port_format(registry, text), &options, &client, err->text,
-                            sizeof(err->text));
+    int code = rf_client_open_plaintext(rf_host_port_format(registry, text), &client, err);
     if (code < 0) {
         return code;
     }
-    code = regfast_info(client, &info, err->text, sizeof(err->text));
+    code = query(client, &gossip, err);
     if (code == 0) {
-        code = read_gossip(info, registry, addresses, addresses_max, err);
-        regfast_info_list_free(info);
+        code = read_gossip(gossip.text, registry, addresses, addresses_max, err);
     } else if (code == RF_EUNAVAILABLE || code == RF_EMALFORMED || code == -ETIMEDOUT) {
         code = rf_error_set(err, RF_ENOTFOUND, "no registry serves clients at %s", text);
     }

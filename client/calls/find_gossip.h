@@ -9,7 +9,8 @@
 #include "core/value/address.h"
 
 /*
- * Queries `registry` for its gossip address, and returns the number of resolved addresses.
+ * Queries `registry` for its gossip address, and returns the number of resolved addresses. The
+ * request is in plaintext and has no token, since a gossiping node has neither a CA nor a token.
  * Implements rf_gossip_config.find_gossip.
  * Errors: RF_ENOTFOUND no registry serves clients there; for other codes see the message.
  * Threads: any. Blocks for up to the default call timeout.

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "client/calls/match.h"
+#include "client/calls/open.h"
 #include "client/connection/watches.h"
 #include "core/base/clock.h"
 #include "core/base/random.h"
@@ -20,6 +21,9 @@ static_assert((int)REGFAST_ELIMIT == (int)RF_ELIMIT, "must match the internal va
 static_assert((int)REGFAST_ENOTFOUND == (int)RF_ENOTFOUND, "must match the internal value");
 static_assert((int)REGFAST_EUNAVAILABLE == (int)RF_EUNAVAILABLE, "must match the internal value");
 static_assert((int)REGFAST_EUNSUPPORTED == (int)RF_EUNSUPPORTED, "must match the internal value");
+static_assert((int)REGFAST_EUNAUTHENTICATED == (int)RF_EAUTH, "must match the internal value");
+static_assert((int)REGFAST_EDENIED == (int)RF_EDENIED, "must match the internal value");
+static_assert((int)REGFAST_ETLS == (int)RF_ETLS, "must match the internal value");
 static_assert((int)REGFAST_ERROR_SIZE == (int)RF_ERROR_TEXT_SIZE, "an errbuf holds any text");
 static_assert((int)REGFAST_NAME_SIZE == (int)RF_NAME_SIZE_MAX + 1, "an owner holds any name");
 static_assert((int)REGFAST_OWNERS_MAX == (int)RF_WIRE_OWNERS_MAX, "must match the internal value");
@@ -96,7 +100,8 @@ static int client_init(struct regfast_client *client, const char *registries,
     atomic_init(&client->server_state, RF_CLUSTER_UNAVAILABLE);
     client->call_timeout_ns = options->call_timeout_ms * RF_MS;
     rf_session_init(&client->session, options->heartbeat_ms * RF_MS);
-    int code = rf_link_init(&client->link, options->connect_timeout_ms * RF_MS, err);
+    int code =
+        rf_link_init(&client->link, &client->credentials, options->connect_timeout_ms * RF_MS, err);
     if (code == 0) {
         code = rf_registries_init(&client->registries, registries, options->in_order == 1,
                                   rf_random_seed(), err);
@@ -120,32 +125,45 @@ static struct regfast_client *client_new(void)
     return client;
 }
 
+static int open_client(const char *registries, const struct regfast_options *options,
+                       bool has_credentials, struct regfast_client **ret_client,
+                       struct rf_error *err)
+{
+    struct regfast_options known;
+    int code = read_options(options, &known, err);
+    if (code < 0) {
+        return code;
+    }
+    struct regfast_client *client = client_new();
+    if (client == NULL) {
+        return rf_error_set(err, -ENOMEM, "no memory for a client");
+    }
+    if (has_credentials) {
+        const struct rf_credentials_options credentials = RF_CREDENTIALS_OPTIONS(&known);
+        code = rf_credentials_init(&client->credentials, &credentials, err);
+    }
+    code = code < 0 ? code : client_init(client, registries, &known, err);
+    if (code < 0) {
+        regfast_close(client);
+        return code;
+    }
+    *ret_client = client;
+    return 0;
+}
+
 int regfast_open(const char *registries, const struct regfast_options *options,
                  struct regfast_client **ret_client, char *errbuf, size_t errbuf_size)
 {
     struct rf_error err = {0};
-    struct regfast_options known;
-    struct regfast_client *client = NULL;
-    int code = 0;
-    if (ret_client == NULL) {
-        code = rf_error_set(&err, -EINVAL, "ret_client is NULL");
-    }
-    if (code == 0) {
-        code = read_options(options, &known, &err);
-    }
-    if (code == 0) {
-        client = client_new();
-        code = client != NULL ? 0 : rf_error_set(&err, -ENOMEM, "no memory for a client");
-    }
-    if (code == 0) {
-        code = client_init(client, registries, &known, &err);
-    }
-    if (code < 0) {
-        regfast_close(client);
-        return rf_client_report(code, &err, errbuf, errbuf_size);
-    }
-    *ret_client = client;
-    return 0;
+    const int code = ret_client == NULL ? rf_error_set(&err, -EINVAL, "ret_client is NULL")
+                                        : open_client(registries, options, true, ret_client, &err);
+    return rf_client_report(code, &err, errbuf, errbuf_size);
+}
+
+int rf_client_open_plaintext(const char *registries, struct regfast_client **ret_client,
+                             struct rf_error *err)
+{
+    return open_client(registries, NULL, false, ret_client, err);
 }
 
 void regfast_close(struct regfast_client *client)
@@ -169,6 +187,7 @@ void regfast_close(struct regfast_client *client)
     rf_client_drop_submissions(client);
     rf_link_fini(&client->link);
     rf_session_fini(&client->session);
+    rf_credentials_fini(&client->credentials);
     free(client);
 }
 

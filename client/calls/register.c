@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "client/calls/find_gossip.h"
+#include "client/calls/register.h"
 #include "client/calls/request.h"
 #include "client/lease/renewer.h"
 #include "client/regfast.h"
@@ -382,8 +383,9 @@ static int start_lease(struct regfast_registration *registration,
     }
     registration->on_state = options->on_state;
     registration->on_state_context = options->on_state_context;
-    return rf_lease_renewer_start(&request, options->registries, state_changed, registration,
-                                  &registration->lease, err);
+    const struct rf_credentials_options credentials = RF_CREDENTIALS_OPTIONS(options);
+    return rf_lease_renewer_start(&request, options->registries, &credentials, state_changed,
+                                  registration, &registration->lease, err);
 }
 
 static int registration_new(struct regfast_registration **ret_registration, struct rf_error *err)
@@ -431,6 +433,13 @@ static int read_options(const struct regfast_register_options *options,
     return 0;
 }
 
+bool rf_registration_is_lease(const struct regfast_register_options *options)
+{
+    const struct rf_credentials_options credentials = RF_CREDENTIALS_OPTIONS(options);
+    return options->lease != 0 || (options->encrypt == NULL && options->keyring_file == NULL &&
+                                   rf_credentials_have_token(&credentials));
+}
+
 int regfast_register(const struct regfast_register_options *options,
                      struct regfast_registration **ret_registration, char *errbuf,
                      size_t errbuf_size)
@@ -443,7 +452,7 @@ int regfast_register(const struct regfast_register_options *options,
     if (code == 0) {
         code = registration_new(&registration, &err);
     }
-    if (code == 0 && known.lease != 0) {
+    if (code == 0 && rf_registration_is_lease(&known)) {
         code = start_lease(registration, &known, &err);
     } else if (code == 0) {
         char *registries = strdup(known.registries);
@@ -621,7 +630,8 @@ int regfast_drain(struct regfast_registration *registration, uint32_t drain_ms,
         return -EINVAL;
     }
     const int status = check_joined(registration, NULL);
-    if (status == -ESHUTDOWN || status == -EPERM || status == -EACCES || status == -EIDRM) {
+    if (status == -ESHUTDOWN || status == -EPERM || status == -EACCES || status == -EIDRM ||
+        rf_is_refusal(status)) {
         return regfast_leave(registration, leave_timeout_ms); /* it has no keys */
     }
     int code = announce(registration, 0, NULL);

@@ -55,7 +55,8 @@ static int check(const struct rf_request *request, struct rf_error *err)
     if (request->ret == NULL && !(op == RF_WIRE_MATCH_MANY && request->count == 0)) {
         return rf_error_set(err, -EINVAL, "the pointer to the result is NULL");
     }
-    if (op == RF_WIRE_NONE || op == RF_WIRE_PING || op == RF_WIRE_INFO || op == RF_WIRE_GROUPS) {
+    if (op == RF_WIRE_NONE || op == RF_WIRE_PING || op == RF_WIRE_INFO || op == RF_WIRE_GROUPS ||
+        op == RF_WIRE_GOSSIP) {
         return 0;
     }
     int code = check_group(request->group, err);
@@ -124,13 +125,13 @@ size_t rf_request_encode(const struct rf_request *request)
     case RF_WIRE_INFO:
         return rf_wire_info_request_encode(out, out_size, 0);
     case RF_WIRE_PING:
-        return rf_wire_frame_encode(out, out_size, RF_WIRE_PING, RF_WIRE_OK, 0, request->key);
+    case RF_WIRE_GOSSIP:
+        return rf_wire_frame_encode(out, out_size, request->op, RF_WIRE_OK, 0, request->key);
     case RF_WIRE_NONE:
     case RF_WIRE_WATCH:
     case RF_WIRE_REGISTER:
     case RF_WIRE_DEREGISTER:
     case RF_WIRE_AUTH:
-    case RF_WIRE_GOSSIP:
         break;
     }
     RF_ASSERT(!"a request that is sent here");

@@ -91,8 +91,12 @@ static uint64_t count_updates(struct regfast_watch *watch)
 }
 
 /* The caller holds the client's lock. */
-static int report_timeout(const struct regfast_watch *watch, struct rf_error *err)
+static int report_no_update(struct regfast_watch *watch, struct rf_error *err)
 {
+    if (watch->is_refused) {
+        watch->is_refusal_new = false;
+        return rf_error_set(err, watch->refusal.code, "%s", watch->refusal.text);
+    }
     const struct rf_error *failure = &watch->client->failure;
     const char *why = rf_replica_refusal(watch->replica);
     const char *what = "; not applied: ";
@@ -111,13 +115,14 @@ static int wait_for_update(struct regfast_watch *watch, uint64_t updates_seen, u
     struct regfast_client *client = watch->client;
     int code = rf_client_enter(client, deadline_ns, err);
     bool is_late = false;
-    while (code == 0 && count_updates(watch) == updates_seen && !is_late) {
+    while (code == 0 && count_updates(watch) == updates_seen && !is_late &&
+           !watch->is_refusal_new) {
         code = rf_client_wait_change(client, deadline_ns, err);
         is_late = rf_clock_ns() >= deadline_ns;
     }
     const bool is_changed = count_updates(watch) != updates_seen;
     if (code == 0) {
-        code = is_changed ? 0 : report_timeout(watch, err);
+        code = is_changed ? 0 : report_no_update(watch, err);
         rf_client_leave(client);
     } else if (code == -ETIMEDOUT && is_changed) {
         code = 0; /* reading the status needs no lock */

@@ -27,11 +27,14 @@ struct rf_call {
     uint64_t sent_ns;
     size_t misses;     /* registries that could not be reached */
     uint32_t attempts; /* attempts that failed after sending */
+    /* After a refusal: how many registries to try before it is returned; `err` has it. Else 0. */
+    size_t refusal_misses_max;
     /* A reply that is not current is returned unless another one arrives. */
     bool has_answer;
     int answer_code; /* its result; `err` has the text of an error */
     enum rf_cluster_state answer_state;
-    bool is_sent; /* on the current connection */
+    bool is_sent;   /* on the current connection */
+    bool is_denied; /* a registry has refused the request itself, and another was tried */
     bool is_done;
     bool is_submitted;   /* asynchronous: moves to the completed list */
     int code;            /* the result */

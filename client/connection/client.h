@@ -44,9 +44,18 @@ struct rf_client_watches {
     bool is_incomplete;              /* a watch could not be started on this connection */
 };
 
+enum { RF_DENIALS_MAX = 8 };
+
+/* A group that every registry has refused recently, so that no other is tried (pending.c). */
+struct rf_denial {
+    uint64_t until_ns;
+    char group[RF_NAME_SIZE_MAX + 1]; /* "" for the requests without one */
+};
+
 struct regfast_client {
     pid_t process; /* that opened it or used it last */
     uint64_t call_timeout_ns;
+    struct rf_credentials credentials;
     struct rf_link link;
     struct rf_session session;
     struct rf_registries registries;
@@ -67,7 +76,18 @@ struct regfast_client {
     char server[RF_REGISTRY_TEXT_SIZE]; /* the registry that sent the last reply */
     atomic_int server_state;            /* enum rf_cluster_state of the last completed call */
     uint8_t out[RF_WIRE_REQUEST_SIZE_MAX]; /* the request of a blocking call */
+    struct rf_denial denials[RF_DENIALS_MAX];
 };
+
+/*
+ * How many connections it takes to try every registry, after a refusal. One name may stand for
+ * several registries, which are then tried in turn.
+ */
+static inline size_t rf_client_round_size(const struct regfast_client *client)
+{
+    const int addresses_count = client->link.dial.addresses_count; /* 0 for an adopted socket */
+    return client->registries.count * (size_t)(addresses_count > 1 ? addresses_count : 1);
+}
 
 /* ---- the event loop (loop.c) ---- */
 

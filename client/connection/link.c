@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <netinet/tcp.h>
+#include <string.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/socket.h>
@@ -40,10 +41,14 @@ static int open_descriptors(int *ret_epoll_fd, int *ret_event_fd, struct rf_erro
     return 0;
 }
 
-int rf_link_init(struct rf_link *link, uint64_t connect_timeout_ns, struct rf_error *err)
+int rf_link_init(struct rf_link *link, struct rf_credentials *credentials,
+                 uint64_t connect_timeout_ns, struct rf_error *err)
 {
-    *link = (struct rf_link){
-        .epoll_fd = -1, .event_fd = -1, .fd = -1, .connect_timeout_ns = connect_timeout_ns};
+    *link = (struct rf_link){.epoll_fd = -1,
+                             .event_fd = -1,
+                             .fd = -1,
+                             .connect_timeout_ns = connect_timeout_ns,
+                             .credentials = credentials};
     return open_descriptors(&link->epoll_fd, &link->event_fd, err);
 }
 
@@ -73,22 +78,26 @@ void rf_link_drop(struct rf_link *link)
     if (has_socket(link)) {
         (void)close(link->fd); /* no EPOLL_CTL_DEL: the parent shares the epoll set */
     }
-    *link = (struct rf_link){
-        .epoll_fd = -1, .event_fd = -1, .fd = -1, .connect_timeout_ns = link->connect_timeout_ns};
+    *link = (struct rf_link){.epoll_fd = -1,
+                             .event_fd = -1,
+                             .fd = -1,
+                             .connect_timeout_ns = link->connect_timeout_ns,
+                             .credentials = link->credentials,
+                             .tls = link->tls};
 }
 
 int rf_link_after_fork(struct rf_link *link, struct rf_error *err)
 {
     rf_link_drop(link);
+    rf_link_close(link);
     return open_descriptors(&link->epoll_fd, &link->event_fd, err);
 }
 
-static void set_up(struct rf_link *link)
+static void identify_socket(struct rf_link *link)
 {
     RF_ASSERT(link->fd >= 0 && link->state != RF_LINK_UP);
     RF_ASSERT(!link->is_waiting_to_send);
     socklen_t size = sizeof(link->cookie);
-    link->state = RF_LINK_UP;
     link->cookie = 0; /* stays 0 if the kernel lacks SO_COOKIE */
     (void)getsockopt(link->fd, SOL_SOCKET, SO_COOKIE, &link->cookie, &size);
 }
@@ -106,6 +115,14 @@ static void change_socket(struct rf_link *link, uint32_t events)
     RF_ASSERT(code == 0); /* the socket is registered, and EPOLL_CTL_MOD does not allocate */
 }
 
+static void set_waiting_to_send(struct rf_link *link, bool is_waiting)
+{
+    if (link->is_waiting_to_send != is_waiting) {
+        link->is_waiting_to_send = is_waiting;
+        change_socket(link, is_waiting ? EPOLLIN | EPOLLOUT : EPOLLIN);
+    }
+}
+
 void rf_link_wait(struct rf_link *link, int timeout_ms)
 {
     enum { EVENTS_MAX = 2 };
@@ -118,9 +135,8 @@ void rf_link_wait(struct rf_link *link, int timeout_ms)
                         sizeof(value)); /* fails if another thread read it first */
         } else if (events[i].data.fd == link->fd) {
             link->is_readable = link->is_readable || (events[i].events & ~(uint32_t)EPOLLOUT) != 0;
-            if ((events[i].events & EPOLLOUT) != 0 && link->is_waiting_to_send) {
-                link->is_waiting_to_send = false;
-                change_socket(link, EPOLLIN);
+            if ((events[i].events & EPOLLOUT) != 0) {
+                set_waiting_to_send(link, false);
             }
         }
     }
@@ -140,6 +156,11 @@ void rf_link_wake(const struct rf_link *link)
  */
 static void close_socket(struct rf_link *link)
 {
+    if (link->tls != NULL && link->fd >= 0) {
+        rf_tls_client_shutdown(link->tls);
+    }
+    rf_tls_client_free(link->tls);
+    link->tls = NULL;
     if (link->fd >= 0) {
         (void)epoll_ctl(link->epoll_fd, EPOLL_CTL_DEL, link->fd,
                         NULL);               /* it may not be registered */
@@ -166,10 +187,67 @@ int rf_link_start(struct rf_link *link, const struct rf_host_port *host_port,
     RF_ASSERT(link->state == RF_LINK_CLOSED);
     RF_ASSERT(link->fd < 0 && link->lookup == NULL);
     link->first = *first;
+    strcpy(link->host, host_port->host);
     link->dial = (struct rf_dial){0};
     int code = rf_lookup_start(host_port, link->event_fd, &link->lookup, err);
     if (code == 0) {
         link->state = RF_LINK_RESOLVING;
+    }
+    return code;
+}
+
+/* A name such as localhost proves nothing, so this takes the address of the socket. */
+static bool is_on_loopback(const struct rf_link *link)
+{
+    struct sockaddr_storage storage;
+    socklen_t size = sizeof(storage);
+    struct rf_address peer = *rf_dial_resume(&link->dial);
+    if (getpeername(link->fd, (struct sockaddr *)&storage, &size) == 0) { /* fails after a reset */
+        rf_address_from_sockaddr((struct sockaddr *)&storage, &peer);
+    }
+    return rf_address_is_loopback(&peer);
+}
+
+static int begin_handshake(struct rf_link *link, uint64_t now_ns, struct rf_error *err)
+{
+    struct rf_credentials *credentials = link->credentials;
+    rf_credentials_refresh(credentials);
+    link->state = RF_LINK_HANDSHAKING;
+    link->handshake_deadline_ns = now_ns + link->connect_timeout_ns;
+    if (credentials->tls != NULL) {
+        const char *name = credentials->server_name;
+        return rf_tls_client_new(credentials->tls, name[0] != '\0' ? name : link->host, link->fd,
+                                 &link->tls, err);
+    }
+    if (credentials->token[0] != '\0' && !is_on_loopback(link)) {
+        return rf_error_set(err, RF_ETLS,
+                            "a token is sent in plaintext only to loopback; set the CA file "
+                            "(REGFAST_CA) to the ca.pem of this cluster");
+    }
+    return 0;
+}
+
+static int step_handshake(struct rf_link *link, uint64_t now_ns, struct rf_error *err)
+{
+    bool wants_to_send = false;
+    const int code =
+        link->tls == NULL ? 1 : rf_tls_client_handshake(link->tls, &wants_to_send, err);
+    set_waiting_to_send(link, wants_to_send);
+    if (code == 1) {
+        link->state = RF_LINK_UP;
+        link->is_readable = link->tls != NULL && rf_tls_client_has_input(link->tls);
+    } else if (code == 0 && now_ns >= link->handshake_deadline_ns) {
+        return rf_error_set(err, -ETIMEDOUT, "no TLS handshake in time");
+    }
+    return code;
+}
+
+/* Passes on a result of the handshake. */
+static int close_on_failure(struct rf_link *link, int code)
+{
+    if (code < 0) {
+        rf_link_reject(link);
+        rf_link_close(link);
     }
     return code;
 }
@@ -180,8 +258,11 @@ static int step_connecting(struct rf_link *link, uint64_t now_ns, struct rf_erro
     int code = rf_dial_step(&link->dial, now_ns, &link->fd);
     if (code == 1) {
         change_socket(link, EPOLLIN);
-        set_up(link);
-    } else if (code < 0) {
+        identify_socket(link);
+        code = begin_handshake(link, now_ns, err);
+        return close_on_failure(link, code < 0 ? code : step_handshake(link, now_ns, err));
+    }
+    if (code < 0) {
         rf_link_close(link);
         return code == -ETIMEDOUT
                    ? rf_error_set(err, code, "no connection in time")
@@ -209,12 +290,18 @@ int rf_link_step(struct rf_link *link, uint64_t now_ns, struct rf_error *err)
                       &link->first, now_ns);
         link->state = RF_LINK_CONNECTING;
     }
+    if (link->state == RF_LINK_HANDSHAKING) {
+        return close_on_failure(link, step_handshake(link, now_ns, err));
+    }
     return link->state == RF_LINK_CONNECTING ? step_connecting(link, now_ns, err)
                                              : link->state == RF_LINK_UP;
 }
 
 uint64_t rf_link_deadline_ns(const struct rf_link *link)
 {
+    if (link->state == RF_LINK_HANDSHAKING) {
+        return link->handshake_deadline_ns;
+    }
     return link->state == RF_LINK_CONNECTING ? rf_dial_deadline_ns(&link->dial) : UINT64_MAX;
 }
 
@@ -243,7 +330,8 @@ int rf_link_adopt(struct rf_link *link, int fd, struct rf_error *err)
         rf_link_close(link);
         return rf_error_set(err, code, "epoll: %s", rf_strerror(code));
     }
-    set_up(link);
+    identify_socket(link);
+    link->state = RF_LINK_UP;
     return 0;
 }
 
@@ -252,6 +340,11 @@ int rf_link_adopt(struct rf_link *link, int fd, struct rf_error *err)
 ssize_t rf_link_receive(struct rf_link *link, uint8_t *data, size_t size)
 {
     RF_ASSERT(link->state == RF_LINK_UP);
+    if (link->tls != NULL) {
+        const ssize_t count = rf_tls_client_receive(link->tls, data, size);
+        link->is_readable = count > 0 && rf_tls_client_has_input(link->tls);
+        return count;
+    }
     ssize_t count = recv(link->fd, data, size, MSG_DONTWAIT);
     if (count == 0) {
         return -ECONNRESET;
@@ -269,13 +362,15 @@ ssize_t rf_link_send(struct rf_link *link, const uint8_t *data, size_t size)
     if (link->is_waiting_to_send) {
         return 0;
     }
+    if (link->tls != NULL) {
+        const ssize_t count = rf_tls_client_send(link->tls, data, size);
+        set_waiting_to_send(link, count == 0);
+        return count;
+    }
     ssize_t count = send(link->fd, data, size, MSG_NOSIGNAL | MSG_DONTWAIT);
     if (count < 0 && errno != EAGAIN && errno != EINTR) {
         return -errno;
     }
-    if (count < (ssize_t)size) {
-        link->is_waiting_to_send = true;
-        change_socket(link, EPOLLIN | EPOLLOUT);
-    }
+    set_waiting_to_send(link, count < (ssize_t)size);
     return count < 0 ? 0 : count;
 }

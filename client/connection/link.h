@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * link.h - a non-blocking socket to one registry at a time: name resolution, connecting and I/O.
- * Only rf_link_wait blocks. All events arrive through one epoll descriptor, which an application's
- * event loop can poll.
+ * link.h - a non-blocking socket to one registry at a time: name resolution, connecting, TLS and
+ * I/O. Only rf_link_wait blocks, apart from reading the files of the credentials. All events arrive
+ * through one epoll descriptor, which an application's event loop can poll.
  *
  * Deadlines are CLOCK_MONOTONIC nanoseconds.
  */
@@ -14,7 +14,9 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "client/connection/credentials.h"
 #include "client/connection/dial.h"
+#include "client/connection/tls.h"
 #include "core/base/error.h"
 #include "core/value/address.h"
 #include "gossip/io/resolver.h"
@@ -23,6 +25,7 @@ enum rf_link_state {
     RF_LINK_CLOSED,
     RF_LINK_RESOLVING,
     RF_LINK_CONNECTING,
+    RF_LINK_HANDSHAKING,
     RF_LINK_UP,
 };
 
@@ -38,16 +41,25 @@ struct rf_link {
     struct rf_lookup *lookup;
     struct rf_address first; /* the address to try first once the name is resolved */
     struct rf_dial dial;
+    struct rf_credentials *credentials; /* borrowed */
+    struct rf_tls_client *tls;          /* NULL: plaintext, or no socket */
+    uint64_t handshake_deadline_ns;
+    char host[RF_HOST_SIZE_MAX + 1];
 };
 
-/* Errors: -EMFILE, -ENFILE, -ENOMEM. */
-RF_NODISCARD int rf_link_init(struct rf_link *link, uint64_t connect_timeout_ns,
-                              struct rf_error *err);
+/*
+ * `credentials` are refreshed for each connection, and must outlive the link. The timeout applies
+ * to connecting to one address, and again to the TLS handshake.
+ * Errors: -EMFILE, -ENFILE, -ENOMEM.
+ */
+RF_NODISCARD int rf_link_init(struct rf_link *link, struct rf_credentials *credentials,
+                              uint64_t connect_timeout_ns, struct rf_error *err);
 void rf_link_fini(struct rf_link *link);
 
 /*
  * In a forked child: drops the parent's descriptors. The application may have closed them and
- * reused their numbers, so only the socket is closed, and only if it can be identified.
+ * reused their numbers, so only the socket is closed, and only if it can be identified. It
+ * frees nothing, so it is safe in the child of a process with threads.
  */
 void rf_link_drop(struct rf_link *link);
 
@@ -72,8 +84,10 @@ void rf_link_reject(struct rf_link *link);
 struct rf_address rf_link_resume(const struct rf_link *link);
 
 /*
- * Returns 1 once connected, or 0 while in progress.
- * Errors: the last failure once all addresses have failed; the link is then closed.
+ * Returns 1 once connected, or 0 while in progress. The credentials' token may then be sent: the
+ * peer is verified by TLS, or is on loopback.
+ * Errors: the last failure once all addresses have failed; RF_ETLS and others from the first one
+ * that connected, which is then rejected. The link is closed.
  */
 RF_NODISCARD int rf_link_step(struct rf_link *link, uint64_t now_ns, struct rf_error *err);
 

@@ -4,6 +4,9 @@
  *
  * If a watch or a heartbeat fails the connection, the pending calls are not at fault, and are
  * retried.
+ *
+ * Registries get certificates and tokens one after another, so a refusal is final only after the
+ * others have been tried.
  */
 #include <errno.h>
 #include <limits.h>
@@ -18,7 +21,8 @@
 #include "core/base/clock.h"
 
 enum {
-    RECEIVES_MAX = 16, /* consecutive reads before deadlines are checked */
+    RECEIVES_MAX = 16,      /* consecutive reads before deadlines are checked */
+    REFUSAL_PAUSE_MS = 100, /* before a call connects to a registry that has just refused */
 };
 
 static const uint64_t idle_ns = 1 * RF_MS; /* after this, check for EOF before sending */
@@ -38,9 +42,11 @@ static void disconnect(struct regfast_client *client, int code, struct rf_error 
     (void)rf_error_prefix(err, code, "%s", client->registry->text);
     if (client->up_ns != 0 && client->session.has_received) {
         client->registry->has_answered = true;
-    } else if (client->up_ns != 0) {
+    }
+    if (client->up_ns != 0 && (!client->session.has_received || rf_is_refusal(code))) {
         rf_link_reject(&client->link);
     }
+    client->registry->has_refused = false;
     rf_link_close(&client->link);
     client->registry->first = rf_link_resume(&client->link);
     rf_registries_failed(&client->registries, client->registry, client->up_ns, now_ns);
@@ -53,9 +59,9 @@ static void disconnect(struct regfast_client *client, int code, struct rf_error 
 }
 
 /* Switches to another registry in search of better data. Pending calls do not lose an attempt. */
-static void switch_registry(struct regfast_client *client, struct rf_error *err)
+static void switch_registry(struct regfast_client *client, int code, struct rf_error *err)
 {
-    disconnect(client, RF_EUNAVAILABLE, err, rf_clock_ns());
+    disconnect(client, code, err, rf_clock_ns());
     for (struct rf_call *call = rf_calls_first(&client->calls); call != NULL;
          call = rf_calls_next(call)) {
         call->is_sent = false;
@@ -77,11 +83,21 @@ static void fail_connection(struct regfast_client *client, int code, struct rf_e
 {
     uint64_t now_ns = rf_clock_ns();
     client->registry->state = RF_CLUSTER_UNAVAILABLE; /* no longer worth returning to */
-    bool was_reached = client->up_ns != 0 && !is_foreign_peer(client, code);
+    if (rf_is_refusal(code) && client->up_ns != 0 && client->session.has_answer) {
+        code = -ECONNRESET; /* a revocation: the next connection shows which access remains */
+    }
+    const bool is_refused = rf_is_refusal(code);
+    bool was_reached = client->up_ns != 0 && !is_refused && !is_foreign_peer(client, code);
     if (was_reached && code != -ETIMEDOUT) {
         rf_registries_postpone_unproven(&client->registries, now_ns);
     }
+    struct rf_registry *registry = client->registry;
+    if (is_refused) {
+        rf_credentials_explain(&client->credentials, err);
+    }
     disconnect(client, code, err, now_ns);
+    registry->has_refused = is_refused;
+    rf_client_watches_missed(client, now_ns);
     struct rf_call *next;
     for (struct rf_call *call = rf_calls_first(&client->calls); call != NULL; call = next) {
         next = rf_calls_next(call);
@@ -122,11 +138,16 @@ static void expire(struct regfast_client *client, uint64_t now_ns)
 
 /* ---- connecting ---- */
 
-/* When a connection is next needed, or UINT64_MAX. Calls ignore the backoff; watches honor it. */
+/*
+ * When a connection is next needed, or UINT64_MAX. Watches honor the backoff. Calls only pause
+ * after a refusal, so that an application that retries at once causes few handshakes.
+ */
 static uint64_t wanted_ns(const struct regfast_client *client)
 {
     if (client->calls.count > 0) {
-        return 0;
+        const struct rf_registry *next = rf_registries_next_const(&client->registries);
+        const uint64_t pause_ns = rf_earlier(REFUSAL_PAUSE_MS * RF_MS, client->call_timeout_ns / 8);
+        return next->has_refused ? next->failed_ns + pause_ns : 0;
     }
     return client->watches.count > 0 ? rf_registries_next_const(&client->registries)->backoff_ns
                                      : UINT64_MAX;
@@ -142,6 +163,9 @@ static void begin_session(struct regfast_client *client, uint64_t now_ns)
     client->failure.code = 0;
     client->watches.is_incomplete = false;
     int code = rf_session_begin(&client->session, now_ns, &err);
+    if (code == 0 && client->credentials.token[0] != '\0') {
+        code = rf_session_authenticate(&client->session, client->credentials.token, &err);
+    }
     if (code == 0) {
         struct rf_call *next;
         for (struct rf_call *call = rf_calls_first(&client->calls); call != NULL; call = next) {
@@ -258,7 +282,29 @@ static void take_answer(struct regfast_client *client, struct rf_call *call, int
         return;
     }
     (void)rf_error_set(&err, RF_EUNAVAILABLE, "this registry is %s", rf_cluster_state_name(state));
-    switch_registry(client, &err);
+    switch_registry(client, RF_EUNAVAILABLE, &err);
+}
+
+/* Completes a call that the registry has refused, unless another token or registry may do. */
+static void take_refusal(struct regfast_client *client, struct rf_call *call, int code,
+                         struct rf_error *err)
+{
+    const uint64_t now_ns = rf_clock_ns();
+    if (now_ns < call->deadline_ns && rf_credentials_has_new_token(&client->credentials)) {
+        switch_registry(client, RF_EUNAVAILABLE, err);
+        return;
+    }
+    rf_credentials_explain(&client->credentials, err);
+    if (rf_call_may_try_others(client, call, now_ns)) {
+        const size_t misses = call->misses;
+        switch_registry(client, code, err);
+        call->misses = misses;
+        call->is_denied = true;
+        rf_call_missed(client, call, code, now_ns, err);
+    } else {
+        (void)rf_error_prefix(err, code, "%s", client->server);
+        rf_call_finish(client, call, code, err);
+    }
 }
 
 static void take_reply(struct regfast_client *client, const struct rf_session_event *event)
@@ -284,7 +330,11 @@ static void take_reply(struct regfast_client *client, const struct rf_session_ev
     if (code == RF_EUNAVAILABLE &&
         rf_registries_mark_state(&client->registries, client->registry, RF_CLUSTER_UNAVAILABLE,
                                  rf_clock_ns())) {
-        switch_registry(client, &err);
+        switch_registry(client, code, &err);
+        return;
+    }
+    if (rf_is_refusal(code)) {
+        take_refusal(client, call, code, &err);
         return;
     }
     struct rf_error own = err;
@@ -322,8 +372,8 @@ static void take_events(struct regfast_client *client)
         case RF_SESSION_UPDATE:
         case RF_SESSION_HEARTBEAT:
             code = rf_client_watches_event(client, &event, now_ns, &err);
-            if (code == RF_EUNAVAILABLE) {
-                switch_registry(client, &err);
+            if (code == RF_EUNAVAILABLE || rf_is_refusal(code)) {
+                switch_registry(client, code, &err);
             } else if (code < 0) {
                 fail_connection(client, -ECONNRESET,
                                 &err); /* calls are retried on another registry */

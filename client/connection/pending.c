@@ -15,24 +15,18 @@ enum {
 /* After this idle time a firewall or load balancer may have dropped the connection. */
 static const uint64_t idle_timeout_ns = 1000 * RF_MS;
 
-/* ---- completion ---- */
-
-/* Prefixes a "not found" message with the group's name. */
-static void name_group(const struct rf_call *call, struct rf_error *err)
+/* The group of a request, or "". */
+static const char *group_of(const struct rf_call *call, char group[RF_NAME_SIZE_MAX + 1])
 {
-    char group[RF_NAME_SIZE_MAX + 1];
-    char quoted[RF_QUOTE_SIZE];
+    size_t size = 0;
     switch ((enum rf_wire_op)rf_wire_header_load(call->frame).op) {
     case RF_WIRE_MATCH:
     case RF_WIRE_MATCH_MANY:
     case RF_WIRE_OWNERS:
-    case RF_WIRE_MEMBERS: {
-        size_t size = call->frame[RF_WIRE_HEADER_SIZE];
+    case RF_WIRE_MEMBERS:
+        size = call->frame[RF_WIRE_HEADER_SIZE];
         memcpy(group, call->frame + RF_WIRE_HEADER_SIZE + 1, size);
-        group[size] = '\0';
-        (void)rf_error_prefix(err, RF_ENOTFOUND, "group %s", rf_text_quote(group, quoted));
         break;
-    }
     case RF_WIRE_NONE:
     case RF_WIRE_GROUPS:
     case RF_WIRE_INFO:
@@ -42,7 +36,63 @@ static void name_group(const struct rf_call *call, struct rf_error *err)
     case RF_WIRE_DEREGISTER:
     case RF_WIRE_AUTH:
     case RF_WIRE_GOSSIP:
-        break; /* these have no group */
+        break;
+    }
+    group[size] = '\0';
+    return group;
+}
+
+/* ---- refusals ---- */
+
+/* A free entry for the call's group, or NULL if there is none or the group has one. */
+static struct rf_denial *new_denial(struct regfast_client *client, const struct rf_call *call,
+                                    uint64_t now_ns)
+{
+    char group[RF_NAME_SIZE_MAX + 1];
+    struct rf_denial *unused = NULL;
+    (void)group_of(call, group);
+    for (size_t i = 0; i < RF_DENIALS_MAX; i++) {
+        struct rf_denial *denial = &client->denials[i];
+        if (denial->until_ns <= now_ns) {
+            unused = denial;
+        } else if (strcmp(denial->group, group) == 0) {
+            return NULL;
+        }
+    }
+    return unused;
+}
+
+static void remember_denial(struct regfast_client *client, const struct rf_call *call,
+                            uint64_t now_ns)
+{
+    struct rf_denial *denial = new_denial(client, call, now_ns);
+    if (denial != NULL) {
+        denial->until_ns = now_ns + RF_REGISTRY_BACKOFF_MS_MAX * RF_MS;
+        (void)group_of(call, denial->group);
+    }
+}
+
+static size_t misses_max(const struct regfast_client *client, const struct rf_call *call)
+{
+    return call->refusal_misses_max > 0 ? call->refusal_misses_max : client->registries.count;
+}
+
+bool rf_call_may_try_others(struct regfast_client *client, const struct rf_call *call,
+                            uint64_t now_ns)
+{
+    const size_t max =
+        call->refusal_misses_max > 0 ? call->refusal_misses_max : rf_client_round_size(client);
+    return call->misses + 1 < max && new_denial(client, call, now_ns) != NULL;
+}
+
+/* ---- completion ---- */
+
+/* Prefixes a "not found" message with the group's name. */
+static void name_group(const struct rf_call *call, struct rf_error *err)
+{
+    char group[RF_NAME_SIZE_MAX + 1];
+    if (group_of(call, group)[0] != '\0') {
+        (void)rf_error_prefix(err, RF_ENOTFOUND, "group %s", RF_QUOTED(group));
     }
 }
 
@@ -56,8 +106,10 @@ void rf_call_finish(struct regfast_client *client, struct rf_call *call, int cod
                           call->has_answer ? (int)call->answer_state : RF_CLUSTER_UNAVAILABLE,
                           memory_order_relaxed);
     call->code = code;
-    if (call->has_answer && is_unanswered) {
+    if (call->has_answer && (is_unanswered || rf_is_refusal(code))) {
         call->code = call->answer_code; /* no registry had a better answer */
+    } else if (call->refusal_misses_max > 0 && is_unanswered) {
+        call->code = call->err.code;
     } else if (code < 0) {
         RF_ASSERT(err != NULL);
         call->err = *err;
@@ -65,6 +117,8 @@ void rf_call_finish(struct regfast_client *client, struct rf_call *call, int cod
     }
     if (call->code == RF_ENOTFOUND) {
         name_group(call, &call->err);
+    } else if (call->is_denied && rf_is_refusal(call->code)) {
+        remember_denial(client, call, rf_clock_ns());
     }
     call->is_done = true;
     if (call->waiter != NULL) {
@@ -110,7 +164,13 @@ void rf_call_missed(struct regfast_client *client, struct rf_call *call, int cod
         rf_call_finish(client, call, code, err);
         return;
     }
-    if (now_ns < call->deadline_ns && call->misses < client->registries.count) {
+    if (rf_is_refusal(code) && call->refusal_misses_max < rf_client_round_size(client)) {
+        call->refusal_misses_max = rf_client_round_size(client);
+    }
+    if (rf_is_refusal(code) && !call->has_answer) {
+        call->err = *err;
+    }
+    if (now_ns < call->deadline_ns && call->misses < misses_max(client, call)) {
         return;
     }
     code = now_ns >= call->deadline_ns ? -ETIMEDOUT : RF_EUNAVAILABLE;
@@ -149,7 +209,7 @@ static void set_attempt_deadline(struct regfast_client *client, struct rf_call *
 void rf_call_wait(struct regfast_client *client, struct rf_call *call, uint64_t now_ns)
 {
     RF_ASSERT(client->up_ns == 0 && !call->is_sent);
-    set_attempt_deadline(client, call, call->misses + 1 < client->registries.count, now_ns);
+    set_attempt_deadline(client, call, call->misses + 1 < misses_max(client, call), now_ns);
 }
 
 void rf_call_send(struct regfast_client *client, struct rf_call *call, uint64_t now_ns)

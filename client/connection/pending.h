@@ -25,7 +25,17 @@ void rf_call_finish(struct regfast_client *client, struct rf_call *call, int cod
 void rf_call_lost(struct regfast_client *client, struct rf_call *call, int code, uint64_t now_ns,
                   const struct rf_error *err);
 
-/* The registry could not be reached. Fails the call or leaves it waiting for the next registry. */
+/*
+ * Whether another registry is worth trying for a request that this one has refused. That closes the
+ * connection, so it is limited to RF_DENIALS_MAX unsuccessful rounds in two seconds.
+ */
+bool rf_call_may_try_others(struct regfast_client *client, const struct rf_call *call,
+                            uint64_t now_ns);
+
+/*
+ * The registry could not be reached, or has refused. Fails the call or leaves it waiting for the
+ * next registry. A refusal says more than any other failure, so the call ends with the last one.
+ */
 void rf_call_missed(struct regfast_client *client, struct rf_call *call, int code, uint64_t now_ns,
                     const struct rf_error *err);
 

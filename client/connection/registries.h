@@ -39,6 +39,7 @@ struct rf_registry {
     bool is_configured;               /* never removed by discovery */
     bool is_discovered;               /* in the latest discovery result */
     bool has_answered;                /* at least once */
+    bool has_refused;                 /* the last connection: its TLS or its token */
     uint32_t failures;                /* consecutive */
     uint64_t failed_ns;               /* 0: never */
     uint64_t backoff_ns;              /* end of the backoff */

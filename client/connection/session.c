@@ -7,6 +7,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/text.h"
+#include "core/security/tokens.h"
 
 enum {
     IN_CAPACITY_FIRST = 16 * 1024, /* several hundred replies */
@@ -93,6 +94,7 @@ int rf_session_begin(struct rf_session *session, uint64_t now_ns, struct rf_erro
     session->heartbeat_sent_ns = now_ns;
     session->received_ns = now_ns;
     session->has_received = false;
+    session->has_answer = false;
     if (session->in == NULL) {
         session->in = malloc(IN_CAPACITY_FIRST);
         if (session->in == NULL) {
@@ -133,6 +135,15 @@ int rf_session_request(struct rf_session *session, const uint8_t *frame, size_t 
     return 0;
 }
 
+int rf_session_authenticate(struct rf_session *session, const char *bearer_token,
+                            struct rf_error *err)
+{
+    uint8_t frame[RF_WIRE_HEADER_SIZE + RF_TOKEN_SIZE_MAX];
+    const size_t size = rf_wire_frame_encode(frame, sizeof(frame), RF_WIRE_AUTH, RF_WIRE_OK, 0,
+                                             rf_slice_text(bearer_token));
+    return rf_session_request(session, frame, size, session, err);
+}
+
 void rf_session_cancel(struct rf_session *session, const void *token)
 {
     for (size_t i = 0; i < session->expected_count; i++) {
@@ -163,7 +174,11 @@ int rf_session_watch(struct rf_session *session, uint64_t now_ns,
 {
     RF_ASSERT(token != NULL);
     RF_ASSERT(session->watches_count <= session->watches_begun);
-    if (session->watches_begun == RF_SESSION_WATCHES_MAX) {
+    uint32_t id = 0;
+    while (id < session->watches_begun && session->watches[id] != token) {
+        id++;
+    }
+    if (id == RF_SESSION_WATCHES_MAX) {
         return rf_error_set(err, RF_ELIMIT, "a connection can have at most %d watches",
                             RF_SESSION_WATCHES_MAX);
     }
@@ -172,16 +187,18 @@ int rf_session_watch(struct rf_session *session, uint64_t now_ns,
     if (code < 0) {
         return code;
     }
-    size_t size = rf_wire_watch_request_encode(session->out + session->out_size, size_max,
-                                               session->watches_begun, request);
+    size_t size =
+        rf_wire_watch_request_encode(session->out + session->out_size, size_max, id, request);
     RF_ASSERT(size > 0);
     session->out_size += size;
     if (session->watches_begun == 0) { /* its reply counts as the first heartbeat */
         session->is_heartbeat_pending = true;
         session->heartbeat_sent_ns = now_ns;
     }
-    session->watches[session->watches_begun++] = token;
-    session->watches_count++;
+    if (id == session->watches_begun) {
+        session->watches[session->watches_begun++] = token;
+        session->watches_count++;
+    }
     return 0;
 }
 
@@ -256,6 +273,8 @@ int rf_session_read_error(const struct rf_wire_header *header, const uint8_t *pa
     text[size] = '\0';
     if (header->op == RF_WIRE_NONE && code == RF_EUNSUPPORTED) {
         code = RF_EVERSION;
+    } else if (header->status == RF_WIRE_DENIED) {
+        code = RF_EDENIED;
     }
     return rf_error_set(err, code, "%s", size > 0 ? text : rf_wire_status_name(header->status));
 }
@@ -377,6 +396,23 @@ static bool take_update(struct rf_session *session, uint64_t now_ns, struct rf_s
     return event->token != NULL;
 }
 
+/* When no reply is due, only a revocation may follow. Errors: RF_EMALFORMED. */
+static int check_rest(const struct rf_session *session, struct rf_error *err)
+{
+    const size_t left = session->in_size - session->in_at;
+    if (left == 0 || session->expected_count > 0 || session->watches_begun > 0) {
+        return 0;
+    }
+    if (left >= RF_WIRE_HEADER_SIZE) {
+        const struct rf_wire_header next = rf_wire_header_load(session->in + session->in_at);
+        if (next.op == RF_WIRE_NONE &&
+            (next.status == RF_WIRE_UNAUTHENTICATED || next.status == RF_WIRE_DENIED)) {
+            return 0;
+        }
+    }
+    return rf_error_set(err, RF_EMALFORMED, "%zu bytes after the reply", left);
+}
+
 int rf_session_next(struct rf_session *session, uint64_t now_ns, struct rf_session_event *ret_event,
                     struct rf_error *err)
 {
@@ -389,6 +425,7 @@ int rf_session_next(struct rf_session *session, uint64_t now_ns, struct rf_sessi
         }
         session->received_ns = now_ns;
         session->has_received = true;
+        session->has_answer |= rf_wire_is_answer(event.header.status);
         if (event.header.op == RF_WIRE_NONE) {
             return rf_session_read_error(&event.header, event.payload, err);
         }
@@ -403,11 +440,14 @@ int rf_session_next(struct rf_session *session, uint64_t now_ns, struct rf_sessi
         event.token = session->expected[session->expected_first].token;
         session->expected_first = (session->expected_first + 1) & (session->expected_capacity - 1);
         session->expected_count--;
-        size_t left = session->in_size - session->in_at;
-        if (left > 0 && session->expected_count == 0 && session->watches_begun == 0) {
-            return rf_error_set(err, RF_EMALFORMED, "%zu bytes after the reply", left);
+        code = check_rest(session, err);
+        if (code < 0) {
+            return code;
         }
-        if (event.token == NULL) {
+        if (event.header.op == RF_WIRE_AUTH && !rf_session_is_authenticated(event.header.status)) {
+            return rf_session_read_error(&event.header, event.payload, err);
+        }
+        if (event.token == NULL || event.header.op == RF_WIRE_AUTH) {
             continue;
         }
         if (event.token == session) {

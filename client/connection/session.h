@@ -53,6 +53,7 @@ struct rf_session {
     uint64_t heartbeat_sent_ns;            /* when it was sent, or when the last one was answered */
     uint64_t received_ns;                  /* when the last frame arrived */
     bool has_received;                     /* at least one frame has arrived */
+    bool has_answer;                       /* at least one was not an error */
 };
 
 enum rf_session_event_type {
@@ -86,11 +87,18 @@ RF_NODISCARD int rf_session_begin(struct rf_session *session, uint64_t now_ns,
 RF_NODISCARD int rf_session_request(struct rf_session *session, const uint8_t *frame,
                                     size_t frame_size, void *token, struct rf_error *err);
 
+/*
+ * Queues AUTH with a valid bearer token, right after rf_session_begin. Its reply is no event.
+ * Errors: -ENOMEM.
+ */
+RF_NODISCARD int rf_session_authenticate(struct rf_session *session, const char *bearer_token,
+                                         struct rf_error *err);
+
 /* Cancels a request: its reply will be discarded. */
 void rf_session_cancel(struct rf_session *session, const void *token);
 
 /*
- * Starts a watch.
+ * Starts a watch, or repeats the request of one that the registry has refused.
  * Errors: RF_ELIMIT this connection has used up its watches; -ENOMEM.
  */
 RF_NODISCARD int rf_session_watch(struct rf_session *session, uint64_t now_ns,
@@ -109,7 +117,7 @@ void rf_session_received(struct rf_session *session, size_t size);
  * RF_SESSION_HEARTBEAT if a heartbeat failed, otherwise RF_SESSION_REPLY.
  * Errors: RF_EUNAVAILABLE with has_received false: the peer is not a registry; RF_EMALFORMED,
  * RF_ELIMIT a protocol violation; a connection error sent by the registry, such as RF_EVERSION;
- * -ENOMEM.
+ * RF_EAUTH, RF_EDENIED the reply to AUTH, or a revocation; -ENOMEM.
  */
 RF_NODISCARD int rf_session_next(struct rf_session *session, uint64_t now_ns,
                                  struct rf_session_event *ret_event, struct rf_error *err);
@@ -133,6 +141,12 @@ bool rf_session_is_within_reply(const struct rf_session *session);
 /* Decodes the code and message of an error reply. */
 int rf_session_read_error(const struct rf_wire_header *header, const uint8_t *payload,
                           struct rf_error *err);
+
+/* Whether this reply to AUTH lets the client go on. A registry that lacks AUTH has no tokens. */
+static inline bool rf_session_is_authenticated(uint8_t status)
+{
+    return rf_wire_is_answer(status) || status == RF_WIRE_UNSUPPORTED;
+}
 
 /* The registry's state, as far as the status of a reply shows it. */
 static inline enum rf_cluster_state rf_session_state_of(uint8_t status)

@@ -76,12 +76,76 @@ static int defer(struct regfast_watch *watch, const struct rf_wire_watch_reply *
     return rf_replica_defer(watch->replica, page, now_ns, err);
 }
 
+/* ---- refusals ---- */
+
+static void begin_round(struct regfast_watch *watch, uint64_t now_ns)
+{
+    watch->misses_left = rf_client_round_size(watch->client);
+    watch->round_ns = now_ns;
+}
+
+/* Counts a registry that has refused the watch or could not be reached. */
+static void miss(struct regfast_watch *watch, const struct rf_error *why, uint64_t now_ns)
+{
+    struct regfast_client *client = watch->client;
+    if (rf_is_refusal(why->code)) {
+        if (watch->refusal.code == 0) {
+            begin_round(watch, now_ns);
+        }
+        watch->refusal = *why;
+    }
+    if (watch->refusal.code == 0 || (watch->misses_left > 0 && --watch->misses_left > 0)) {
+        return;
+    }
+    rf_replica_set_error(watch->replica, watch->refusal.code);
+    if (!watch->is_refused) {
+        watch->is_refused = watch->is_refusal_new = true;
+        if (client->lock != NULL) {
+            rf_lock_notify_change(client->lock);
+        }
+    }
+}
+
+void rf_client_watches_missed(struct regfast_client *client, uint64_t now_ns)
+{
+    for (struct regfast_watch *watch = first(client); watch != NULL; watch = next(watch)) {
+        miss(watch, &client->failure, now_ns);
+    }
+}
+
+/* Returns the code of `err` if another registry is to be tried, otherwise 0. */
+static int on_denied(struct regfast_watch *watch, uint64_t now_ns, struct rf_error *err)
+{
+    struct regfast_client *client = watch->client;
+    if (rf_credentials_has_new_token(&client->credentials)) {
+        return RF_EUNAVAILABLE;
+    }
+    (void)flush(watch, now_ns, NULL); /* the next request repeats it */
+    rf_replica_disconnected(watch->replica);
+    watch->is_denied = true;
+    if (watch->is_refused && now_ns - watch->round_ns >= RF_REGISTRY_AVOID_MS * RF_MS) {
+        begin_round(watch, now_ns);
+    }
+    rf_credentials_explain(&client->credentials, err);
+    struct rf_error why = *err;
+    (void)rf_error_prefix(&why, why.code, "%s", client->registry->text);
+    miss(watch, &why, now_ns);
+    return watch->misses_left > 0 ? why.code : 0;
+}
+
+static void on_accepted(struct regfast_watch *watch)
+{
+    watch->refusal.code = 0;
+    watch->is_denied = watch->is_refused = watch->is_refusal_new = false;
+    rf_replica_set_error(watch->replica, 0);
+}
+
 /* ---- on a connection ---- */
 
 static int begin(struct regfast_watch *watch, uint64_t now_ns, struct rf_error *err)
 {
     struct regfast_client *client = watch->client;
-    RF_ASSERT(client->up_ns != 0 && !watch->is_begun);
+    RF_ASSERT(client->up_ns != 0 && (!watch->is_begun || watch->is_denied));
     struct rf_wire_watch_request request = {.group = rf_slice_text(watch->group)};
     rf_replica_resume(watch->replica, &request.instance, &request.version);
     int code = rf_session_watch(&client->session, now_ns, &request, watch, err);
@@ -89,6 +153,7 @@ static int begin(struct regfast_watch *watch, uint64_t now_ns, struct rf_error *
         return code;
     }
     watch->is_begun = true;
+    watch->is_denied = false;
     watch->state = RF_CLUSTER_CURRENT;
     rf_replica_connected(watch->replica, client->registry->text);
     return 0;
@@ -185,7 +250,11 @@ static int on_page(struct regfast_watch *watch, const struct rf_session_event *e
     struct rf_wire_watch_reply page;
     RF_ASSERT(watch->is_begun);
     if (!rf_wire_is_answer(event->header.status)) {
-        return rf_session_read_error(&event->header, event->payload, err);
+        const int code = rf_session_read_error(&event->header, event->payload, err);
+        return rf_is_refusal(code) ? on_denied(watch, now_ns, err) : code;
+    }
+    if (watch->refusal.code != 0) {
+        on_accepted(watch);
     }
     int code = 0;
     watch->state = rf_session_state_of(event->header.status);
@@ -228,6 +297,10 @@ static int on_heartbeat(struct regfast_client *client, uint64_t now_ns, struct r
         worst = watch->state > worst ? watch->state : worst;
         if (rf_replica_heartbeat(watch->replica, now_ns)) {
             on_changed(watch);
+        }
+        const int code = watch->is_denied ? begin(watch, now_ns, err) : 0;
+        if (code < 0) {
+            return code;
         }
     }
     if (client->watches.is_discovery_pending) {

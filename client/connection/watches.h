@@ -3,6 +3,10 @@
  * watches.h - a client's watches. They are restarted on each connection, and their updates are
  * passed to their replicas. With the `discover` option, one internal watch follows the registry
  * group.
+ *
+ * A refused watch tries each registry once, and then reports the refusal. It leaves the connection
+ * to the other watches and calls, repeats its request with each heartbeat, and tries the other
+ * registries again after RF_REGISTRY_AVOID_MS.
  */
 #ifndef RF_CLIENT_CONNECTION_WATCHES_H
 #define RF_CLIENT_CONNECTION_WATCHES_H
@@ -21,6 +25,13 @@ struct regfast_watch {
     bool is_deferred;            /* its replica may have updates to publish */
     uint64_t ready_ns;           /* earliest time of that, from rf_pace_ns */
     char group[RF_NAME_SIZE_MAX + 1];
+
+    struct rf_error refusal; /* the last one since a registry accepted the watch; code 0: none */
+    size_t misses_left;      /* connections that this round may still try */
+    uint64_t round_ns;       /* when this round began */
+    bool is_denied;          /* the last reply on this connection was a refusal */
+    bool is_refused;         /* a whole round has failed, and the status shows it */
+    bool is_refusal_new;     /* regfast_watch_wait has not returned it yet */
 };
 
 /*
@@ -32,6 +43,9 @@ RF_NODISCARD int rf_client_watches_begin(struct regfast_client *client, uint64_t
 
 /* Call when the connection is lost. */
 void rf_client_watches_lost(struct regfast_client *client);
+
+/* Call after rf_client_watches_lost if the connection has failed, with client->failure. */
+void rf_client_watches_missed(struct regfast_client *client, uint64_t now_ns);
 
 /* Handles a watch page or heartbeat reply. Any error makes the connection unusable. */
 RF_NODISCARD int rf_client_watches_event(struct regfast_client *client,

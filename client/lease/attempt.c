@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "client/connection/session.h"
+#include "core/base/clock.h"
 #include "core/base/text.h"
 
 int rf_lease_attempt_open(struct rf_lease_attempt *attempt, uint64_t timeout_ns, uint64_t now_ns,
@@ -14,13 +15,11 @@ int rf_lease_attempt_open(struct rf_lease_attempt *attempt, uint64_t timeout_ns,
     if (attempt->out == NULL) {
         return rf_error_set(err, -ENOMEM, "no memory for a request");
     }
-    int code = rf_link_init(&attempt->link, timeout_ns, err);
+    int code = rf_link_init(&attempt->link, attempt->credentials, timeout_ns, err);
     if (code == 0) {
         code = rf_link_start(&attempt->link, &attempt->host_port, &attempt->first, err);
     }
-    memcpy(attempt->out, rf_wire_preface, RF_WIRE_PREFACE_SIZE);
-    attempt->out_size = RF_WIRE_PREFACE_SIZE;
-    attempt->out_sent = attempt->in_size = 0;
+    attempt->out_size = attempt->out_sent = attempt->in_size = 0;
     attempt->has_request = false;
     attempt->deadline_ns = now_ns + timeout_ns;
     attempt->is_open = true;
@@ -57,10 +56,34 @@ static int flush(struct rf_lease_attempt *attempt, struct rf_error *err)
     return attempt->out_sent == attempt->out_size;
 }
 
+static void queue_preface(struct rf_lease_attempt *attempt)
+{
+    const char *token = attempt->credentials->token;
+    memcpy(attempt->out, rf_wire_preface, RF_WIRE_PREFACE_SIZE);
+    attempt->out_size = RF_WIRE_PREFACE_SIZE;
+    if (token[0] != '\0') {
+        attempt->out_size += rf_wire_frame_encode(
+            attempt->out + RF_WIRE_PREFACE_SIZE,
+            RF_WIRE_LEASE_REQUEST_SIZE_MAX - RF_WIRE_PREFACE_SIZE, RF_WIRE_AUTH, RF_WIRE_OK,
+            ++attempt->request_id, rf_slice_text(token));
+    }
+}
+
+uint64_t rf_lease_attempt_next_ns(const struct rf_lease_attempt *attempt)
+{
+    const struct rf_link *link = &attempt->link;
+    return link->state == RF_LINK_UP && link->is_readable /* TLS may have buffered the input */
+               ? 0
+               : rf_earlier(attempt->deadline_ns, rf_link_deadline_ns(link));
+}
+
 int rf_lease_attempt_step(struct rf_lease_attempt *attempt, uint64_t now_ns, struct rf_error *err)
 {
     rf_link_wait(&attempt->link, 0);
     const int code = rf_link_step(&attempt->link, now_ns, err);
+    if (code == 1 && attempt->out_size == 0) {
+        queue_preface(attempt);
+    }
     return code == 1 ? flush(attempt, err) : code;
 }
 
@@ -118,8 +141,9 @@ int rf_lease_attempt_receive(struct rf_lease_attempt *attempt,
         return code;
     }
     attempt->in_size = 0;
-    if (header.op != RF_WIRE_NONE &&
-        (!attempt->has_request || header.request_id != attempt->request_id)) {
+    const bool is_current = attempt->has_request && header.request_id == attempt->request_id;
+    if (header.op == RF_WIRE_AUTH ? rf_session_is_authenticated(header.status)
+                                  : header.op != RF_WIRE_NONE && !is_current) {
         return 0; /* if more has arrived, the socket is still readable */
     }
     const uint8_t *payload = attempt->in + RF_WIRE_HEADER_SIZE;

@@ -8,9 +8,10 @@
 #include "client/connection/link.h"
 #include "core/wire/lease.h"
 
-/* The caller sets `host_port`, and zeroes the rest. */
+/* The caller sets the first two fields, and zeroes the rest. */
 struct rf_lease_attempt {
     struct rf_host_port host_port;
+    struct rf_credentials *credentials; /* borrowed */
     bool is_open;
     bool has_request;     /* on this connection, with the newest fields */
     uint64_t deadline_ns; /* for the next reply */
@@ -19,7 +20,7 @@ struct rf_lease_attempt {
     /* private */
     struct rf_address first;
     uint32_t request_id;
-    uint8_t *out; /* the preface and one request */
+    uint8_t *out; /* the preface and AUTH, or one request */
     size_t out_sent, out_size;
     uint8_t in[RF_WIRE_LEASE_REPLY_SIZE_MAX];
     size_t in_size;
@@ -35,6 +36,9 @@ void rf_lease_attempt_close(struct rf_lease_attempt *attempt, bool has_failed);
 /* Returns 1 if it is connected and has nothing left to send, otherwise 0. Errors: all are final. */
 RF_NODISCARD int rf_lease_attempt_step(struct rf_lease_attempt *attempt, uint64_t now_ns,
                                        struct rf_error *err);
+
+/* When the next step is due without an event. */
+uint64_t rf_lease_attempt_next_ns(const struct rf_lease_attempt *attempt);
 
 /* Sends a request, after a step has returned 1. A PUT is held. Replies to earlier requests are
  * skipped from now on. */

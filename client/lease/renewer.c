@@ -38,6 +38,7 @@ struct rf_lease_renewer {
     rf_lease_state_callback *on_state;
     void *context;
 
+    struct rf_credentials credentials;
     struct rf_lease_request request;
     char addr[NAME_SIZE];
     char output[NAME_SIZE];
@@ -48,6 +49,7 @@ struct rf_lease_renewer {
     struct rf_error status; /* see rf_lease_renewer_status */
     bool has_sent;          /* any request, ever */
     bool is_answered;       /* a registry has stored the newest request, or reported a conflict */
+    bool has_joined;        /* ever */
     bool is_stopping;
 
     struct rf_lease_attempt *attempts; /* one for each registry */
@@ -55,9 +57,12 @@ struct rf_lease_renewer {
     struct rf_lease_attempt *holder; /* NULL: rounds are running */
     size_t next;                     /* the registry of the next attempt */
     size_t round_left;               /* attempts that this round has not started */
-    uint32_t denied;                 /* a bit for each registry whose last reply was a refusal */
-    uint64_t next_ns;  /* of the next attempt or round; with a holder: when it is overdue */
-    uint64_t round_ns; /* when this round began */
+    uint32_t denied;         /* a bit for each registry whose last reply rejected the lease */
+    uint32_t failed;         /* ... whose attempt has failed since the last stored request */
+    uint32_t refused;        /* ... that has refused access since then */
+    struct rf_error refusal; /* the last of those */
+    uint64_t next_ns;        /* of the next attempt or round; with a holder: when it is overdue */
+    uint64_t round_ns;       /* when this round began */
     uint64_t retry_ns;
     bool is_stored; /* in this round */
     char strings[];
@@ -146,11 +151,41 @@ static void report(struct rf_lease_renewer *renewer, const struct rf_lease_attem
     }
 }
 
-static void on_failure(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
-                       const char *text, uint64_t now_ns)
+/*
+ * Reports a refusal once no registry takes the lease. Before the first join all must have refused,
+ * so that a service does not give up because the one that would accept it is restarting.
+ */
+static void report_refusal(struct rf_lease_renewer *renewer)
 {
-    if (renewer->denied == 0) { /* a refusal says more */
-        report(renewer, attempt, text);
+    const uint32_t all = (1U << renewer->count) - 1;
+    if ((renewer->has_joined ? renewer->failed : renewer->refused) == all) {
+        renewer->state = REGFAST_REGISTRATION_JOINING;
+        renewer->status = renewer->refusal;
+    } else if (renewer->state == REGFAST_REGISTRATION_JOINING) {
+        (void)rf_error_set(&renewer->status, -ETIMEDOUT, "not registered yet: %s",
+                           renewer->refusal.text);
+    }
+}
+
+static void on_failure(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
+                       const struct rf_error *err, uint64_t now_ns)
+{
+    char name[RF_HOST_PORT_TEXT_SIZE];
+    const uint32_t bit = 1U << (attempt - renewer->attempts);
+    /* A held lease is tried again first: the token file may have a new token. */
+    const bool is_counted = attempt != renewer->holder;
+    renewer->failed |= is_counted ? bit : 0;
+    if (is_counted && rf_is_refusal(err->code)) {
+        renewer->refused |= bit;
+        renewer->refusal = *err;
+        rf_credentials_explain(&renewer->credentials, &renewer->refusal);
+        (void)rf_error_prefix(&renewer->refusal, err->code, "%s",
+                              rf_host_port_format(&attempt->host_port, name));
+    }
+    if (renewer->refused != 0) {
+        report_refusal(renewer);
+    } else if (renewer->denied == 0) { /* a rejection says more */
+        report(renewer, attempt, err->text);
     }
     end_attempt(renewer, attempt, now_ns);
 }
@@ -208,7 +243,7 @@ static void on_denied(struct rf_lease_renewer *renewer, struct rf_lease_attempt 
                       const char *text, uint64_t now_ns)
 {
     renewer->denied |= 1U << (attempt - renewer->attempts);
-    if (renewer->state == REGFAST_REGISTRATION_JOINING &&
+    if (renewer->state == REGFAST_REGISTRATION_JOINING && !renewer->has_joined &&
         renewer->denied == (1U << renewer->count) - 1) {
         finish(renewer, is_leaving(renewer) ? 0 : -EACCES, text);
     } else {
@@ -226,6 +261,7 @@ static void on_reply(struct rf_lease_renewer *renewer, struct rf_lease_attempt *
     }
     renewer->denied &= ~(1U << (attempt - renewer->attempts));
     renewer->is_answered = true;
+    renewer->failed = renewer->refused = 0;
     if (result == RF_WIRE_LEASE_UNCONFIRMED) {
         on_unconfirmed(renewer, attempt, now_ns);
     } else if (result == RF_WIRE_LEASE_CONFIRMED || result == RF_WIRE_LEASE_RENEWED ||
@@ -237,6 +273,7 @@ static void on_reply(struct rf_lease_renewer *renewer, struct rf_lease_attempt *
     } else {
         on_conflict(renewer, attempt, text, now_ns);
     }
+    renewer->has_joined |= renewer->state == REGFAST_REGISTRATION_JOINED;
 }
 
 /* Whether the host still has this address. */
@@ -283,10 +320,13 @@ static void step_attempt(struct rf_lease_renewer *renewer, struct rf_lease_attem
     if (code >= 0) {
         code = rf_lease_attempt_receive(attempt, &result, &err);
     }
+    if (code == 0 && now_ns >= attempt->deadline_ns) {
+        code = rf_error_set(&err, -ETIMEDOUT, "no reply in time");
+    }
     if (code == 1) {
         on_reply(renewer, attempt, result, err.text, now_ns);
-    } else if (code < 0 || now_ns >= attempt->deadline_ns) {
-        on_failure(renewer, attempt, code < 0 ? err.text : "no reply in time", now_ns);
+    } else if (code < 0) {
+        on_failure(renewer, attempt, &err, now_ns);
     }
 }
 
@@ -318,7 +358,7 @@ static void start_next(struct rf_lease_renewer *renewer, uint64_t now_ns)
         rf_lease_attempt_open(attempt, ATTEMPT_TIMEOUT_MS * RF_MS, now_ns, &err) == 0) {
         step_attempt(renewer, attempt, now_ns);
     } else {
-        on_failure(renewer, attempt, err.text, now_ns);
+        on_failure(renewer, attempt, &err, now_ns);
     }
 }
 
@@ -344,13 +384,12 @@ static size_t step(struct rf_lease_renewer *renewer, struct pollfd *fds, uint64_
         const struct rf_lease_attempt *attempt = &renewer->attempts[i];
         if (attempt->is_open) {
             fds[count++] = (struct pollfd){.fd = attempt->link.epoll_fd, .events = POLLIN};
-            *ret_deadline_ns =
-                rf_earlier(*ret_deadline_ns,
-                           rf_earlier(attempt->deadline_ns, rf_link_deadline_ns(&attempt->link)));
+            *ret_deadline_ns = rf_earlier(*ret_deadline_ns, rf_lease_attempt_next_ns(attempt));
         }
     }
     if (count == 1 && is_last_round && renewer->state != REGFAST_REGISTRATION_LEFT) {
-        finish(renewer, renewer->is_answered ? 0 : -EHOSTUNREACH, "");
+        const int code = renewer->refused != 0 ? renewer->refusal.code : -EHOSTUNREACH;
+        finish(renewer, renewer->is_answered ? 0 : code, "");
     }
     return count;
 }
@@ -463,6 +502,7 @@ static int set_registries(struct rf_lease_renewer *renewer, const char *text, st
     }
     for (; renewer->attempts != NULL && renewer->count < registries->count; renewer->count++) {
         renewer->attempts[renewer->count].host_port = registries->entries[renewer->count].host_port;
+        renewer->attempts[renewer->count].credentials = &renewer->credentials;
     }
     free(registries);
     return code;
@@ -490,11 +530,13 @@ static void destroy(struct rf_lease_renewer *renewer)
         (void)close(renewer->wake_fd);
     }
     (void)pthread_cond_destroy(&renewer->has_stepped);
+    rf_credentials_fini(&renewer->credentials);
     free(renewer->attempts);
     free(renewer);
 }
 
 int rf_lease_renewer_start(const struct rf_lease_request *request, const char *registries,
+                           const struct rf_credentials_options *credentials,
                            rf_lease_state_callback *on_state, void *context,
                            struct rf_lease_renewer **ret_renewer, struct rf_error *err)
 {
@@ -517,6 +559,7 @@ int rf_lease_renewer_start(const struct rf_lease_request *request, const char *r
     int code;
     if ((code = set_request(renewer, request, err)) < 0 ||
         (code = set_registries(renewer, registries, err)) < 0 ||
+        (code = rf_credentials_init(&renewer->credentials, credentials, err)) < 0 ||
         (code = start_thread(renewer, err)) < 0) {
         destroy(renewer);
         return code;

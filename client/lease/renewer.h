@@ -6,11 +6,14 @@
  * round sends the request to each registry in turn, within half a TTL, and ends at the first
  * confirmation. It does not wait for a slow registry before it tries the next.
  *
+ * A refusal of TLS, the token or a grant is never final, because access may return.
+ *
  * Threads: any, but not concurrently with rf_lease_renewer_free.
  */
 #ifndef RF_CLIENT_LEASE_RENEWER_H
 #define RF_CLIENT_LEASE_RENEWER_H
 
+#include "client/connection/credentials.h"
 #include "client/regfast.h"
 #include "core/base/error.h"
 #include "core/value/lease.h"
@@ -23,11 +26,13 @@ typedef void rf_lease_state_callback(void *context, int state);
 /*
  * Starts the thread. `request` is a PUT without `instance`, `check` and `output`; it is copied. An
  * empty host in its `addr` is filled in. `registries` is "HOST:PORT,...".
- * Errors: -EINVAL, -ENOMEM, -EMFILE, -EAGAIN.
+ * Errors: -EINVAL, -ENOMEM, -EMFILE, -EAGAIN; those of rf_credentials_init.
  */
 RF_NODISCARD int rf_lease_renewer_start(const struct rf_lease_request *request,
-                                        const char *registries, rf_lease_state_callback *on_state,
-                                        void *context, struct rf_lease_renewer **ret_renewer,
+                                        const char *registries,
+                                        const struct rf_credentials_options *credentials,
+                                        rf_lease_state_callback *on_state, void *context,
+                                        struct rf_lease_renewer **ret_renewer,
                                         struct rf_error *err);
 
 /* Waits briefly for a pending change, and closes the connection without a DELETE. May be NULL. */
@@ -35,8 +40,8 @@ void rf_lease_renewer_free(struct rf_lease_renewer *renewer);
 
 /*
  * Copies the advertised address to `addr`. Returns 0 if the lease is stored.
- * Errors: -ETIMEDOUT not yet; -EEXIST it waits for the id; and two that are final: -EACCES no
- *         registry accepts the request, -EIDRM the instance was deleted.
+ * Errors: -ETIMEDOUT not yet; -EEXIST it waits for the id; a refusal (rf_is_refusal); and two that
+ *         are final: -EACCES no registry accepts the request, -EIDRM the instance was deleted.
  */
 int rf_lease_renewer_status(struct rf_lease_renewer *renewer, char addr[RF_NAME_SIZE_MAX + 1],
                             struct rf_error *err);
@@ -47,7 +52,7 @@ void rf_lease_renewer_set_health(struct rf_lease_renewer *renewer, bool is_unhea
                                  const char *output);
 
 /* Deletes the instance. Only rf_lease_renewer_free may follow.
- * Errors: no registry has stored the DELETE: -ETIMEDOUT, -EHOSTUNREACH. */
+ * Errors: no registry has stored the DELETE: -ETIMEDOUT, -EHOSTUNREACH, a refusal. */
 RF_NODISCARD int rf_lease_renewer_leave(struct rf_lease_renewer *renewer, uint32_t timeout_ms);
 
 #endif

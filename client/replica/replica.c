@@ -481,6 +481,13 @@ void rf_replica_set_alone(struct rf_replica *replica, bool is_alone)
     (void)pthread_mutex_unlock(&replica->mutex);
 }
 
+void rf_replica_set_error(struct rf_replica *replica, int code)
+{
+    (void)pthread_mutex_lock(&replica->mutex);
+    replica->status.error = code;
+    (void)pthread_mutex_unlock(&replica->mutex);
+}
+
 void rf_replica_mark_stale(struct rf_replica *replica)
 {
     replica->is_current = false;
@@ -527,7 +534,8 @@ void rf_replica_status(struct rf_replica *replica, uint64_t now_ns, uint64_t sta
     if (rf_replica_view(replica)->kind == RF_VIEW_UNKNOWN) {
         ret_status->state = REGFAST_WATCH_EMPTY;
     } else {
-        bool is_stale = replica->refusal[0] != '\0' || age_ns > stale_after_ns;
+        bool is_stale =
+            replica->refusal[0] != '\0' || replica->status.error != 0 || age_ns > stale_after_ns;
         const uint32_t live = replica->is_alone ? REGFAST_WATCH_ALONE : REGFAST_WATCH_LIVE;
         ret_status->state = is_stale ? REGFAST_WATCH_STALE : live;
         ret_status->age_ms = age_ns / RF_MS;

@@ -87,6 +87,9 @@ bool rf_replica_can_apply(const struct rf_replica *replica, const struct rf_wire
 /* Records whether the registry is alone, for the status. */
 void rf_replica_set_alone(struct rf_replica *replica, bool is_alone);
 
+/* Sets `error` in the status: a code while the registries refuse the watch, otherwise 0. */
+void rf_replica_set_error(struct rf_replica *replica, int code);
+
 /* The registry has become stale: the copy is stale until the next page. */
 void rf_replica_mark_stale(struct rf_replica *replica);
 

@@ -61,6 +61,10 @@ const char *rf_strerror(int code)
         return "operation not supported by the peer";
     case RF_EDIGEST:
         return "digests differ";
+    case RF_EDENIED:
+        return "access denied";
+    case RF_ETLS:
+        return "TLS failure";
     default:
         break;
     }

@@ -21,11 +21,13 @@ enum {
     RF_EMORE = -5001,        /* incomplete message: more input is needed */
     RF_EVERSION = -5002,     /* unsupported protocol version */
     RF_ELIMIT = -5003,       /* a limit was reached; the message names it */
-    RF_EAUTH = -5004,        /* no key decrypts the message, or it is not encrypted */
+    RF_EAUTH = -5004,        /* a missing or wrong token, or no key decrypts the message */
     RF_ENOTFOUND = -5005,    /* no such group, or it has no members */
     RF_EUNAVAILABLE = -5006, /* no registry is reachable and synchronized */
     RF_EUNSUPPORTED = -5007, /* the peer does not support the operation */
     RF_EDIGEST = -5008,      /* the members received do not match the digest */
+    RF_EDENIED = -5009,      /* a registry's refusal; unlike -EACCES, never a local error */
+    RF_ETLS = -5010,         /* the peer could not be verified, or does not speak TLS */
 };
 
 enum { RF_ERROR_TEXT_SIZE = 256 };

@@ -368,6 +368,7 @@ static const struct cli_command commands[] = {
 
 struct cli_options rf_cli_values = {
     .program = &rf_cli_program,
+    .connection = {.size = sizeof(struct regfast_options)},
     .registration = {.size = sizeof(struct regfast_register_options)},
 };
 
@@ -412,7 +413,7 @@ static const struct rf_option table[] = {
      RF_OPTION_HOST_PORT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.registration.addr},
     {"lease", NULL,
      "Register by lease instead of gossip. It needs registries with -allow-leases, but no gossip "
-     "port or key.",
+     "port or key. It is the default with a token and no gossip key.",
      RF_OPTION_FLAG, .scope = CLI_SCOPE_REGISTER, .flag = &rf_cli_values.lease},
     {"ttl", "DURATION",
      "With -lease: time until the member expires without a renewal, in whole seconds. Default: "
@@ -505,6 +506,19 @@ static const struct rf_option table[] = {
      .scope = CLI_SCOPE_QUERY | CLI_SCOPE_REGISTER | CLI_SCOPE_COMMON,
      .default_value = CLI_SERVER_DEFAULT, .text = &rf_cli_values.server,
      .is_given = &rf_cli_values.has_server},
+    {"ca", "FILE",
+     "CA certificates, such as the ca.pem of regfast secure, or the word system. Turns on TLS. "
+     "Default: REGFAST_CA.",
+     RF_OPTION_TEXT, .scope = CLI_SCOPE_QUERY | CLI_SCOPE_REGISTER | CLI_SCOPE_COMMON,
+     .text = &rf_cli_values.connection.ca_file},
+    {"token-file", "FILE", "File with the token. Default: REGFAST_TOKEN_FILE.", RF_OPTION_TEXT,
+     .scope = CLI_SCOPE_QUERY | CLI_SCOPE_REGISTER | CLI_SCOPE_COMMON,
+     .text = &rf_cli_values.connection.token_file},
+    {"server-name", "NAME",
+     "Name that a registry's certificate must have. Default: REGFAST_SERVER_NAME, or else "
+     "registry-group.regfast; with -ca system, the registry's host.",
+     RF_OPTION_TEXT, .scope = CLI_SCOPE_QUERY | CLI_SCOPE_REGISTER,
+     .text = &rf_cli_values.connection.server_name},
     {"timeout", "DURATION",
      "Timeout for a request. Default: 3s; 600ms without a command; 1m for force-leave and keyring.",
      RF_OPTION_DURATION, .min = 1, .max = 3600000,

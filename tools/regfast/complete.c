@@ -23,6 +23,7 @@ struct input {
     const struct cli_command *command;   /* NULL: none yet */
     const struct rf_option *open_option; /* an option that awaits its value, or NULL */
     const char *server;
+    struct regfast_options connection;
     const char *group;   /* the first argument after the command */
     int arguments_count; /* after the command */
     bool has_command;    /* even an unknown one */
@@ -40,6 +41,12 @@ static void read_value(struct input *input, const struct rf_option *option, cons
 {
     if (strcmp(option->name, "registries") == 0) {
         input->server = value;
+    } else if (strcmp(option->name, "ca") == 0) {
+        input->connection.ca_file = value;
+    } else if (strcmp(option->name, "server-name") == 0) {
+        input->connection.server_name = value;
+    } else if (strcmp(option->name, "token-file") == 0) {
+        input->connection.token_file = value;
     }
 }
 
@@ -112,12 +119,9 @@ static void print_options(const struct input *input, const char *word)
 
 static struct regfast_client *open_client(const struct input *input)
 {
-    const struct regfast_options options = {
-        .size = sizeof(options),
-        .connect_timeout_ms = QUERY_TIMEOUT_MS,
-        .call_timeout_ms = QUERY_TIMEOUT_MS,
-        .in_order = 1,
-    };
+    struct regfast_options options = input->connection;
+    options.connect_timeout_ms = options.call_timeout_ms = QUERY_TIMEOUT_MS;
+    options.in_order = 1;
     struct regfast_client *client;
     return regfast_open(input->server, &options, &client, NULL, 0) == 0 ? client : NULL;
 }
@@ -266,6 +270,7 @@ int rf_cli_complete(const struct cli_options *options)
 {
     const char *variable = getenv(CLI_REGISTRIES_VARIABLE);
     struct input input = {.program = options->program,
+                          .connection = options->connection,
                           .server = variable != NULL && variable[0] != '\0' ? variable
                                                                             : CLI_SERVER_DEFAULT};
     for (int i = 1; i + 1 < options->arguments_count; i++) { /* the first argument is "--" */

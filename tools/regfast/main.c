@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/calls/register.h"
+#include "client/connection/credentials.h"
 #include "core/value/address.h"
 #include "core/value/entries.h"
 #include "core/value/member.h"
@@ -71,9 +73,25 @@ static int read_own_weight(void)
     return CLI_OK;
 }
 
+/* Finds an error in the files before run starts its program. */
+static int check_credentials(void)
+{
+    const struct rf_credentials_options options = RF_CREDENTIALS_OPTIONS(&rf_cli_values.connection);
+    struct rf_credentials credentials = {0};
+    struct rf_error err;
+    const int code = rf_credentials_init(&credentials, &options, &err);
+    rf_credentials_fini(&credentials);
+    return code < 0 ? rf_cli_fail(-EINVAL, "%s", err.text) : CLI_OK;
+}
+
 static int read_lease(void)
 {
     struct cli_options *values = &rf_cli_values;
+    values->registration.lease = values->lease;
+    values->registration.ca_file = values->connection.ca_file;
+    values->registration.server_name = values->connection.server_name;
+    values->registration.token_file = values->connection.token_file;
+    values->lease = rf_registration_is_lease(&values->registration);
     if (!values->lease && (values->ttl_ms > 0 || values->close_grace_ms > 0)) {
         return rf_cli_fail(-EINVAL, "-ttl and -close-grace need -lease");
     }
@@ -86,7 +104,7 @@ static int read_lease(void)
     values->registration.lease = values->lease;
     values->registration.ttl_s = values->ttl_ms / 1000;
     values->registration.close_grace_s = values->close_grace_ms / 1000;
-    return CLI_OK;
+    return values->lease ? check_credentials() : CLI_OK;
 }
 
 static int read_registries_variable(void)
@@ -150,15 +168,18 @@ static int read_meta(void)
     return CLI_OK;
 }
 
-/* Removes the gossip key from the environment, so that child processes do not inherit it. */
-static void take_key(struct regfast_register_options *registration)
+/* An empty key usually comes from a missing secret, and must not turn encryption off. */
+static int take_key(struct regfast_register_options *registration)
 {
     const char *key = getenv("REGFAST_ENCRYPT"); /* set by exec, so it stays valid after unsetenv */
-    if (key != NULL && key[0] != '\0' && registration->encrypt == NULL &&
-        registration->keyring_file == NULL) {
+    if (key != NULL && registration->encrypt == NULL && registration->keyring_file == NULL) {
+        if (key[0] == '\0') {
+            return rf_cli_fail(
+                -EINVAL, "REGFAST_ENCRYPT is set but empty; set it to the gossip key, or unset it");
+        }
         registration->encrypt = key;
     }
-    (void)unsetenv("REGFAST_ENCRYPT"); /* fails only for a bad name */
+    return CLI_OK;
 }
 
 static void warn_unless_current(int status)
@@ -183,15 +204,16 @@ static int run_command(const struct cli_command *command, int arguments_count, c
         return CLI_USAGE;
     }
     if ((command->scope & CLI_SCOPE_REGISTER) != 0) {
-        const int status =
-            read_lease() != CLI_OK || read_own_weight() != CLI_OK || read_meta() != CLI_OK
-                ? CLI_USAGE
-                : set_seeds();
+        const int status = take_key(&rf_cli_values.registration) != CLI_OK ||
+                                   read_lease() != CLI_OK || read_own_weight() != CLI_OK ||
+                                   read_meta() != CLI_OK
+                               ? CLI_USAGE
+                               : set_seeds();
         if (status != CLI_OK) {
             return status;
         }
     }
-    take_key(&rf_cli_values.registration);
+    (void)unsetenv("REGFAST_ENCRYPT"); /* child processes must not inherit the key */
     rf_cli_values.arguments = arguments;
     rf_cli_values.arguments_count = arguments_count;
     if (rf_cli_values.admin == NULL) {
@@ -202,15 +224,13 @@ static int run_command(const struct cli_command *command, int arguments_count, c
     }
     if ((command->scope & CLI_SCOPE_QUERY) != 0) {
         char error[REGFAST_ERROR_SIZE];
-        const struct regfast_options client_options = {
-            .size = sizeof(client_options),
-            .call_timeout_ms = (uint32_t)rf_cli_values.timeout_ms,
-            .in_order = 1, /* so that the user knows which registry answers */
-        };
+        struct regfast_options client_options = rf_cli_values.connection;
+        client_options.call_timeout_ms = (uint32_t)rf_cli_values.timeout_ms;
+        client_options.in_order = 1; /* so that the user knows which registry answers */
         int code = regfast_open(rf_cli_values.server, &client_options, &rf_cli_values.client, error,
                                 sizeof(error));
         if (code < 0) {
-            return rf_cli_fail(code, "%s", error);
+            return rf_cli_fail(code == -ENOENT || code == -EACCES ? -EINVAL : code, "%s", error);
         }
     }
     int status = command->run(&rf_cli_values);

@@ -23,6 +23,7 @@ enum {
     CLI_USAGE = 2,
     CLI_NOT_FOUND = 3,   /* no such group or member, or the group's ring is empty */
     CLI_UNAVAILABLE = 4, /* no registry answers in time */
+    CLI_REFUSED = 5,     /* no registry accepts the token or grants the request, or TLS fails */
 };
 
 enum { CLI_PORT_DEFAULT = 9800 };
@@ -41,8 +42,9 @@ struct cli_options {
     int literals_count; /* words after "--" */
     const char *server; /* -registries: HOST:PORT,... */
     bool has_server;
-    uint64_t timeout_ms; /* 0 until the command's default is applied */
-    const char *admin;   /* path of the admin socket, or NULL */
+    struct regfast_options connection; /* only -ca, -server-name and -token-file */
+    uint64_t timeout_ms;               /* 0 until the command's default is applied */
+    const char *admin;                 /* path of the admin socket, or NULL */
     bool json;
     bool help;
     bool version;

@@ -26,7 +26,8 @@ environment variable REGFAST_LIBRARY to its path.
 
 from ._changes import Change, Changes, watch
 from ._client import Client
-from ._library import Error, NotFoundError, UnavailableError, version
+from ._library import DeniedError, Error, NotFoundError, RefusedError, TLSError
+from ._library import UnauthenticatedError, UnavailableError, version
 from ._membership import Membership, register
 from ._register import Registration, RegistrationState
 from ._values import ClusterState, Group, GroupList, Health, Member, MemberList, MemberState
@@ -38,6 +39,7 @@ __all__ = [
     "Changes",
     "Client",
     "ClusterState",
+    "DeniedError",
     "Error",
     "Group",
     "GroupList",
@@ -49,10 +51,13 @@ __all__ = [
     "NotFoundError",
     "Owner",
     "Reason",
+    "RefusedError",
     "Registration",
     "RegistrationState",
     "ReplicaSet",
     "Source",
+    "TLSError",
+    "UnauthenticatedError",
     "UnavailableError",
     "Watch",
     "WatchState",

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Any, Self
 
 from ._client import Client
-from ._library import UnavailableError
+from ._library import RefusedError, UnavailableError
 from ._values import Member, MemberList
 from ._watch import SLICE_S, WatchState
 
@@ -31,15 +31,18 @@ class Change:
     gone: tuple[Member, ...]  # left or failed; with their previous values
     is_stale: bool  # no registry has confirmed the list recently
     is_alone: bool = False  # the list comes from a registry that has no majority
+    refusal: RefusedError | None = None  # why no registry accepts the watch; the list is then stale
 
 
-def change_of(before: Change | None, members: MemberList, state: WatchState) -> Change | None:
+def change_of(
+    before: Change | None, members: MemberList, state: WatchState, refusal: RefusedError | None = None
+) -> Change | None:
     """Returns None if nothing differs, as after a failover to an identical registry."""
     old = {m.id: m for m in before.members if m.is_running} if before else {}
     new = {m.id: m for m in members if m.is_running}
     is_stale, is_alone = state is WatchState.STALE, state is WatchState.ALONE
-    now = new, members.digest, is_stale, is_alone
-    if before and (old, before.members.digest, before.is_stale, before.is_alone) == now:
+    now = new, members.digest, is_stale, is_alone, not refusal
+    if before and (old, before.members.digest, before.is_stale, before.is_alone, not before.refusal) == now:
         return None
     return Change(
         members,
@@ -48,6 +51,7 @@ def change_of(before: Change | None, members: MemberList, state: WatchState) -> 
         gone=tuple(m for m in old.values() if m.id not in new),
         is_stale=is_stale,
         is_alone=is_alone,
+        refusal=refusal,
     )
 
 
@@ -59,7 +63,7 @@ class Follower(threading.Thread):
         self.client = client
         self.copy = client.watch(group)
         self.deadline = time.monotonic() + timeout
-        self.newest: tuple[MemberList, WatchState] | None = None
+        self.newest: tuple[MemberList, WatchState, RefusedError | None] | None = None
         self.error: Exception | None = None
         self.is_closed = False
         self.wakers: set[Callable[[], object]] = set()
@@ -73,18 +77,24 @@ class Follower(threading.Thread):
             self.wake()
 
     def follow(self) -> None:
-        updates, state, ready = 0, WatchState.EMPTY, 0.0
+        updates, state, is_refused, ready = 0, WatchState.EMPTY, False, 0.0
         while not self.is_closed:
+            refusal = None
             try:
                 status = self.copy.wait(updates, SLICE_S)
             except UnavailableError:
                 if self.newest is None and time.monotonic() >= self.deadline:
                     raise
                 status = self.copy.status
-            if (status.updates, status.state) != (updates, state):
-                updates, state = status.updates, status.state
+            except RefusedError as error:
+                if self.newest is None:
+                    raise
+                status = self.copy.status
+                refusal = error if status.is_refused else None
+            if (status.updates, status.state, bool(refusal)) != (updates, state, is_refused):
+                updates, state, is_refused = status.updates, status.state, bool(refusal)
                 ready, before = max(ready, time.monotonic() - PACE_BURST_S), time.thread_time()
-                self.newest = self.copy.members(), state
+                self.newest = self.copy.members(), state, refusal
                 self.wake()
                 ready += min(PACE_PERIOD * (time.thread_time() - before), SLICE_S)
                 time.sleep(max(0.0, ready - time.monotonic()))
@@ -117,7 +127,7 @@ class Changes:
 
     def __init__(self, follower: Follower) -> None:
         self._follower = follower
-        self._seen: tuple[MemberList, WatchState] | None = None
+        self._seen: tuple[MemberList, WatchState, RefusedError | None] | None = None
         self._last_change: Change | None = None
         self.match = follower.copy.match
         self.match_many = follower.copy.match_many
@@ -170,8 +180,9 @@ def watch(group: str, *, registries: str, timeout: float | None = 30, **options:
     the watch is closed when its last reference is dropped.
 
     Waiting for the first copy raises UnavailableError after `timeout` seconds; None waits
-    indefinitely. After that the watch survives any registry outage. `options` are those of
-    Client.
+    indefinitely. It raises a RefusedError if no registry accepts the watch. After that the watch
+    survives any registry outage, and reports a revocation in Change.refusal. `options` are those
+    of Client.
     """
     client = Client(registries, background=True, **options)
     return Changes(Follower(client, group, math.inf if timeout is None else timeout))

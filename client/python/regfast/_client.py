@@ -8,7 +8,7 @@ from typing import Self
 
 from . import _library
 from ._guard import Guard, T
-from ._library import bytes_of, call, key_of, lib, text_of
+from ._library import FilePath, bytes_of, call, credentials_of, key_of, lib, text_of
 from ._values import ClusterState, Group, GroupList, MemberList, Owner
 from ._values import c_keys_of, member_list_of, owner_of, owners_of_count
 from ._watch import Watch
@@ -29,6 +29,16 @@ class Client:
     background       update watches continuously instead of only during calls
     heartbeat        heartbeat interval while a group is watched
 
+    For a registry with TLS and tokens; None selects the environment variable:
+
+    ca_file          the CAs to trust, or "system"; turns on TLS (REGFAST_CA)
+    server_name      the name that the certificate must have (REGFAST_SERVER_NAME)
+    token_file       the file with the token (REGFAST_TOKEN_FILE)
+    token            the token itself, instead of `token_file`
+
+    Both files are read again for each connection. If no registry accepts the client, a call raises
+    a RefusedError.
+
     The client is thread-safe; without `background`, calls are serialized. After os.fork the
     child gets its own connection. The child can only close a client that has `background`, or
     that another thread was using during the fork.
@@ -44,6 +54,10 @@ class Client:
         discover: bool = False,
         background: bool = False,
         heartbeat: float | None = None,
+        ca_file: FilePath | None = None,
+        server_name: str | None = None,
+        token_file: FilePath | None = None,
+        token: str | None = None,
     ) -> None:
         self._handle = ctypes.c_void_p()
         self._guard = Guard("the client", is_exclusive=not background)
@@ -56,6 +70,7 @@ class Client:
             discover=discover,
             background=background,
             heartbeat_ms=milliseconds(heartbeat, "heartbeat"),
+            **credentials_of(ca_file, server_name, token_file, token),
         )
         call("regfast_open", bytes_of(registries, "registries"), options, ctypes.byref(self._handle))
 

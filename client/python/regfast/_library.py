@@ -16,11 +16,16 @@ OWNERS_MAX = 1024
 EMALFORMED = -5000
 EVERSION = -5002
 ELIMIT = -5003
+EUNAUTHENTICATED = -5004
 ENOTFOUND = -5005
 EUNAVAILABLE = -5006
 EUNSUPPORTED = -5007
+EDENIED = -5009
+ETLS = -5010
 INFO_TEXT = 0
 INFO_U64 = 1
+
+FilePath = str | os.PathLike[str]
 
 
 class Options(Structure):
@@ -32,6 +37,10 @@ class Options(Structure):
         ("in_order", c_uint32),
         ("discover", c_uint32),
         ("heartbeat_ms", c_uint32),
+        ("ca_file", c_char_p),
+        ("server_name", c_char_p),
+        ("token_file", c_char_p),
+        ("token", c_char_p),
     ]
 
 
@@ -125,6 +134,7 @@ class CWatchStatus(Structure):
         ("members_count", c_uint64),
         ("in_ring_count", c_uint64),
         ("server", c_char * (NAME_SIZE + 16)),
+        ("error", c_int),
     ]
 
 
@@ -152,6 +162,10 @@ class RegisterOptions(Structure):
         ("lease", c_int),
         ("ttl_s", c_uint32),
         ("close_grace_s", c_uint32),
+        ("ca_file", c_char_p),
+        ("server_name", c_char_p),
+        ("token_file", c_char_p),
+        ("token", c_char_p),
     ]
 
 
@@ -278,6 +292,23 @@ class UnavailableError(Error, ConnectionError):
     """No registry responded in time."""
 
 
+class RefusedError(Error):
+    """No registry accepts this client. The message has the remedy."""
+
+
+class UnauthenticatedError(RefusedError):
+    """The token is missing, unknown or revoked."""
+
+
+class DeniedError(RefusedError):
+    """The token lacks a grant, or the registry requires TLS."""
+
+
+class TLSError(RefusedError):
+    """The registry has no TLS or no valid certificate, or a token needs TLS."""
+
+
+REFUSALS = {EUNAUTHENTICATED: UnauthenticatedError, EDENIED: DeniedError, ETLS: TLSError}
 NAMES = {
     EMALFORMED: "REGFAST_EMALFORMED",
     EVERSION: "REGFAST_EVERSION",
@@ -285,6 +316,9 @@ NAMES = {
     ENOTFOUND: "REGFAST_ENOTFOUND",
     EUNAVAILABLE: "REGFAST_EUNAVAILABLE",
     EUNSUPPORTED: "REGFAST_EUNSUPPORTED",
+    EUNAUTHENTICATED: "REGFAST_EUNAUTHENTICATED",
+    EDENIED: "REGFAST_EDENIED",
+    ETLS: "REGFAST_ETLS",
 }
 
 
@@ -293,7 +327,7 @@ def error_of(code: int, text: str) -> Error:
         return NotFoundError(code, text)
     if code in (EUNAVAILABLE, -errno.ETIMEDOUT, -errno.EHOSTUNREACH):
         return UnavailableError(code, text)
-    return Error(code, text)
+    return REFUSALS.get(code, Error)(code, text)
 
 
 def call(function: str, *arguments: object) -> int:
@@ -314,6 +348,22 @@ def bytes_of(text: str, what: str) -> bytes:
     if "\0" in text:
         raise ValueError(f"{what} {text!r}: has a NUL")
     return text.encode("utf-8", "surrogateescape")
+
+
+def secret_of(secret: str | None, what: str) -> bytes | None:
+    """Like bytes_of, but no exception includes the value."""
+    if secret is not None and ("\0" in secret or not secret.isascii()):
+        raise ValueError(f"{what}: has a NUL, or a character outside ASCII")
+    return None if secret is None else secret.encode()
+
+
+def credentials_of(
+    ca_file: FilePath | None, server_name: str | None, token_file: FilePath | None, token: str | None
+) -> dict[str, bytes | None]:
+    """The fields for TLS and the token, which both option structs have."""
+    texts = {"ca_file": ca_file, "server_name": server_name, "token_file": token_file}
+    fields = {name: bytes_of(os.fspath(text), name) for name, text in texts.items() if text is not None}
+    return {**fields, "token": secret_of(token, "token")}
 
 
 def key_of(key: bytes | str) -> bytes:

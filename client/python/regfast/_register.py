@@ -4,6 +4,7 @@
 import ctypes
 import enum
 import errno
+import os
 import time
 from collections.abc import Callable, Mapping
 from types import TracebackType
@@ -11,7 +12,7 @@ from typing import Self
 
 from . import _library
 from ._guard import Guard, T, renew_in_children
-from ._library import bytes_of, call, error_of, lib, text_of
+from ._library import FilePath, bytes_of, call, credentials_of, error_of, lib, secret_of, text_of
 
 SLICE_S = 0.5  # maximum time in one blocking call, so that Python can handle signals
 
@@ -19,7 +20,7 @@ SLICE_S = 0.5  # maximum time in one blocking call, so that Python can handle si
 class RegistrationState(enum.IntEnum):
     """The state of a registration."""
 
-    JOINING = 0  # it has not reached a registry or another member yet
+    JOINING = 0  # it has not reached a registry or another member yet, or no registry accepts its lease
     JOINED = 1  # this process is a member of its group
     WAITING = 2  # another member has this id; the library waits until that member is gone
     LEFT = 3  # it has left, or was rejected or deleted
@@ -35,7 +36,9 @@ class Registration:
     other options are those of regfast_register(3).
 
     With `lease` it registers by lease instead of gossip, at client addresses of registries that
-    run with -allow-leases. `ttl` (default 30) and `close_grace` are whole seconds.
+    run with -allow-leases. `ttl` (default 30) and `close_grace` are whole seconds. A token without
+    `encrypt` or `keyring_file` also selects a lease. `ca_file`, `server_name`, `token_file` and
+    `token` are as in Client.
 
     The registries need not be running yet: the library retries until one responds, and `wait`
     waits for that. At the end of a `with` block the process leaves the group.
@@ -63,6 +66,10 @@ class Registration:
         lease: bool = False,
         ttl: int | None = None,
         close_grace: int = 0,
+        ca_file: FilePath | None = None,
+        server_name: str | None = None,
+        token_file: FilePath | None = None,
+        token: str | None = None,
     ) -> None:
         self._handle = ctypes.c_void_p()
         self._guard = Guard("the registration", is_exclusive=True)
@@ -73,6 +80,8 @@ class Registration:
             raise ValueError(f"ttl {ttl} s: allowed 1..3600")
         if not 0 <= close_grace <= 3600:
             raise ValueError(f"close_grace {close_grace} s: allowed 0..3600")
+        has_token = token is not None or token_file is not None or "REGFAST_TOKEN_FILE" in os.environ
+        lease = lease or (has_token and encrypt is None and keyring_file is None)
         if not lease and (ttl is not None or close_grace):
             raise ValueError("ttl and close_grace need lease=True")
         texts = {
@@ -84,7 +93,6 @@ class Registration:
             "hash_key": hash_key,
             "bind": bind,
             "bind_advertise": bind_advertise,
-            "encrypt": encrypt,
             "keyring_file": keyring_file,
             "label": label,
             "profile": profile,
@@ -98,6 +106,8 @@ class Registration:
             close_grace_s=close_grace,
             meta=(_library.CMeta * len(pairs))(*pairs),
             meta_count=len(pairs),
+            encrypt=secret_of(encrypt, "encrypt"),
+            **credentials_of(ca_file, server_name, token_file, token),
             **{name: bytes_of(text, name) for name, text in texts.items() if text is not None},
         )
         call("regfast_register", options, ctypes.byref(self._handle))
@@ -149,7 +159,8 @@ class Registration:
         Raises Error with the name "EEXIST" if another member still has the same id; the library
         keeps waiting for the id. Raises Error with the name "EPERM" if the weight is not allowed
         beside a Go registry, "EACCES" if no registry allows leases, and "EIDRM" if the leased member
-        was deleted.
+        was deleted. Raises a RefusedError if no registry accepts the lease, as after a revocation; the
+        library keeps trying.
         """
         deadline = time.monotonic() + timeout
         while True:

@@ -44,6 +44,7 @@ class WatchStatus:
     members_count: int  # including left and failed members
     in_ring_count: int  # members in the ring
     server: str  # the registry that sent the copy; "" if there is none
+    is_refused: bool = False  # no registry accepts the watch; Watch.wait raises the reason
 
 
 class WatchOwner(Protocol):
@@ -143,11 +144,14 @@ class Watch:
             members_count=read.members_count,
             in_ring_count=read.in_ring_count,
             server=text_of(read.server),
+            is_refused=read.error != 0,
         )
 
     def wait(self, updates_seen: int = 0, timeout: float = 10.0) -> WatchStatus:
         """Waits for a change: until `updates` in the status is not `updates_seen`. With 0 it waits
-        for the first copy. Raises UnavailableError if nothing changes for `timeout` seconds."""
+        for the first copy. Raises UnavailableError if nothing changes for `timeout` seconds.
+
+        Raises a RefusedError, within a second, while no registry accepts the watch. It keeps trying."""
         deadline = time.monotonic() + timeout
         while True:
             left = max(0.0, deadline - time.monotonic())

@@ -4,7 +4,7 @@ if(RF_SANITIZE)
     return() # Python has no sanitizer runtime
 endif()
 set(archives)
-foreach(name ck xxhash crypto z zstd) # libcrypto may need the last two
+foreach(name ck xxhash ssl crypto z zstd) # libcrypto may need the last two
     find_library(WHEEL_${name} lib${name}.a)
     if(NOT WHEEL_${name})
         message(STATUS "No target wheel: it needs lib${name}.a")

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/connection/credentials.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/thread.h"
@@ -26,6 +27,7 @@ struct registry {
     struct regfast_group_list *groups; /* NULL if it did not answer */
     char placement[REGFAST_NAME_SIZE];
     char error[REGFAST_ERROR_SIZE];
+    int code; /* of `error` */
     bool differs;
 };
 
@@ -46,6 +48,10 @@ static void read_placement(struct registry *registry)
     struct regfast_info_list *list;
     registry->placement[0] = '\0';
     int code = regfast_info(registry->client, &list, registry->error, sizeof(registry->error));
+    if (rf_is_refusal(code)) {
+        strcpy(registry->placement, "-"); /* it needs the grant monitor; the digests do not */
+        return;
+    }
     if (code < 0) {
         regfast_group_list_free(registry->groups);
         registry->groups = NULL;
@@ -69,8 +75,9 @@ static void *query(void *context)
         return NULL;
     }
     struct regfast_group_list *groups;
-    int code = regfast_groups(registry->client, &groups, registry->error, sizeof(registry->error));
-    if (code == 0) {
+    registry->code =
+        regfast_groups(registry->client, &groups, registry->error, sizeof(registry->error));
+    if (registry->code == 0) {
         registry->groups = groups;
         read_placement(registry);
     }
@@ -280,10 +287,8 @@ static int print_json(const struct check *check)
 /* Skips registries that left. Failed ones are queried: they should answer, or be force-left. */
 static int open_registries(struct check *check)
 {
-    const struct regfast_options client_options = {
-        .size = sizeof(client_options),
-        .call_timeout_ms = (uint32_t)check->options->timeout_ms,
-    };
+    struct regfast_options client_options = check->options->connection;
+    client_options.call_timeout_ms = (uint32_t)check->options->timeout_ms;
     check->registries = calloc(check->list->count + 1, sizeof(check->registries[0]));
     if (check->registries == NULL) {
         return rf_cli_fail(-ENOMEM, "out of memory for %zu registries", check->list->count);
@@ -345,8 +350,9 @@ static int fail_check(const struct check *check)
         const struct registry *registry = &check->registries[i];
         if (registry->groups == NULL) {
             return rf_cli_fail(
-                REGFAST_EUNAVAILABLE, "verify: %zu of %zu registries do not answer: '%s': %s",
-                check->unavailable_count, check->count, registry->member->id, registry->error);
+                rf_is_refusal(registry->code) ? registry->code : REGFAST_EUNAVAILABLE,
+                "verify: %zu of %zu registries do not answer: '%s': %s", check->unavailable_count,
+                check->count, registry->member->id, registry->error);
         }
     }
     return CLI_OK;

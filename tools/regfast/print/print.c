@@ -50,6 +50,10 @@ int rf_cli_fail(int code, const char *format, ...)
     case REGFAST_EUNAVAILABLE:
     case -ETIMEDOUT:
         return CLI_UNAVAILABLE;
+    case REGFAST_EUNAUTHENTICATED:
+    case REGFAST_EDENIED:
+    case REGFAST_ETLS:
+        return CLI_REFUSED;
     default:
         return CLI_FAILED;
     }

@@ -192,34 +192,26 @@ int rf_cli_info(const struct cli_options *options)
 
 /* ---- ping ---- */
 
-/* Whether the registry is connected to its cluster. If not, prints why and sets the exit code. */
-static bool is_connected(const struct cli_options *options, int *ret_status)
+/* A reply to PING is stale also before the registry has joined. Only INFO tells, if it is granted.
+ */
+static int fail_stale(const struct cli_options *options)
 {
-    char error[REGFAST_ERROR_SIZE];
+    bool has_joined = true;
     struct regfast_info_list *list;
-    int code = regfast_info(options->client, &list, error, sizeof(error));
-    if (code < 0) {
-        *ret_status = rf_cli_fail_call(options, NULL, code, error);
-        return false;
-    }
-    const char *cluster_state = "current"; /* assumed if the registry does not report it */
-    for (size_t i = 0; i < list->count; i++) {
-        if (strcmp(list->entries[i].name, "cluster_state") == 0 &&
-            list->entries[i].type == REGFAST_INFO_TEXT) {
-            cluster_state = list->entries[i].text;
+    if (regfast_info(options->client, &list, NULL, 0) == 0) {
+        for (size_t i = 0; i < list->count; i++) {
+            const struct regfast_info *entry = &list->entries[i];
+            if (strcmp(entry->name, "cluster_state") == 0 && entry->type == REGFAST_INFO_TEXT) {
+                has_joined = strcmp(entry->text, "unavailable") != 0;
+            }
         }
+        regfast_info_list_free(list);
     }
-    const bool is_ok = strcmp(cluster_state, "current") == 0 || strcmp(cluster_state, "alone") == 0;
-    if (!is_ok) {
-        *ret_status = rf_cli_fail(
-            REGFAST_EUNAVAILABLE,
-            strcmp(cluster_state, "unavailable") == 0
-                ? "%s answers, but it has not joined any of its -registries; see its log"
-                : "%s answers, but it is stale: it is not synchronized with the other registries",
-            regfast_server(options->client));
-    }
-    regfast_info_list_free(list);
-    return is_ok;
+    return rf_cli_fail(
+        REGFAST_EUNAVAILABLE,
+        has_joined ? "%s answers, but it is stale: it is not synchronized with the other registries"
+                   : "%s answers, but it has not joined any of its -registries; see its log",
+        regfast_server(options->client));
 }
 
 int rf_cli_ping(const struct cli_options *options)
@@ -231,9 +223,8 @@ int rf_cli_ping(const struct cli_options *options)
     if (code < 0) {
         return rf_cli_fail_call(options, NULL, code, error);
     }
-    int status;
-    if (!is_connected(options, &status)) {
-        return status;
+    if (regfast_server_state(options->client) == REGFAST_CLUSTER_STALE) {
+        return fail_stale(options);
     }
     if (options->json) {
         return rf_cli_print_json(json_pack("{s:s, s:I}", "server", regfast_server(options->client),

@@ -253,6 +253,10 @@ static int run(struct watcher *watcher)
         if (code < 0) {
             return rf_cli_fail(code, "watch '%s': %s", watcher->group, regfast_strerror(code));
         }
+        if (known.error != 0 && known.updates == 0) { /* later, access may return */
+            (void)regfast_watch_wait(watcher->watch, 0, 0, error, sizeof(error));
+            return rf_cli_fail(known.error, "watch '%s': %s", watcher->group, error);
+        }
         if (known.updates != watcher->updates_seen) {
             const uint64_t before_ns = rf_clock_thread_ns();
             status = handle_update(watcher, &known);

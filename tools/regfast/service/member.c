@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/connection/credentials.h"
 #include "core/base/clock.h"
 
 enum { JOIN_POLL_MS = 100 }; /* bounds the delay in noticing the join */
@@ -29,19 +30,26 @@ static void print_joined(const struct cli_member *member)
     free(text);
 }
 
-/* After losing a name conflict, the member waits until its id is free and joins again. */
+/*
+ * After losing a name conflict or its access, the member waits and joins again. A refusal before
+ * the first join is an error in the configuration, and is final.
+ */
 static int follow_join(struct cli_member *member, uint64_t now_ns, char error[REGFAST_ERROR_SIZE])
 {
     int code = regfast_registration_wait(member->registration, 0, error, REGFAST_ERROR_SIZE);
-    if (code < 0 && code != -ETIMEDOUT && code != -EEXIST) {
+    const bool is_revoked = rf_is_refusal(code) && member->has_ever_joined;
+    if (code < 0 && code != -ETIMEDOUT && code != -EEXIST && !is_revoked) {
         return code;
     }
-    if (code == -EEXIST && member->has_joined) {
+    if (is_revoked && member->has_joined) {
+        rf_cli_log(member->console, "no longer registered: %s", error);
+    }
+    if ((code == -EEXIST || is_revoked) && member->has_joined) {
         member->has_joined = false;
         member->reminder = (struct cli_reminder){0};
     }
     if (code == 0 && !member->has_joined) {
-        member->has_joined = true;
+        member->has_joined = member->has_ever_joined = true;
         print_joined(member);
     } else if (!member->has_joined && rf_cli_reminder_is_due(&member->reminder, now_ns)) {
         rf_cli_log(member->console, "%s; still trying", error);

@@ -17,6 +17,7 @@
 #include "tests/support/listener.h"
 
 static struct rf_link link_;
+static struct rf_credentials plaintext;
 static struct rf_error err;
 
 /* As an event loop does: it polls the set, and only then the link is asked. */
@@ -37,7 +38,7 @@ static void link_of_a_child_sends_though_that_of_its_parent_was_full(void **stat
     static const uint8_t data[64 * 1024];
     struct rf_host_port host_port = {.host = "127.0.0.1"};
     int fds[2];
-    assert_int_equal(rf_link_init(&link_, UINT64_C(60000000000), &err), 0);
+    assert_int_equal(rf_link_init(&link_, &plaintext, UINT64_C(60000000000), &err), 0);
     assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, fds), 0);
     assert_int_equal(rf_link_adopt(&link_, fds[0], &err), 0);
     while (rf_link_send(&link_, data, sizeof(data)) > 0) {
