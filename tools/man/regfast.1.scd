@@ -169,6 +169,12 @@ Options take one dash or two, before or after the command. *--* ends the options
 	Registries to contact, in order. A host without a port means 9800. May be repeated, or set by REGFAST\_REGISTRIES.
 	Default: 127.0.0.1:9800.
 
+*-ca* FILE
+	CA certificates, such as the ca.pem of regfast secure, or the word system. Turns on TLS. Default: REGFAST\_CA.
+
+*-token-file* FILE
+	File with the token. Default: REGFAST\_TOKEN\_FILE.
+
 *-timeout* DURATION
 	Timeout for a request. Default: 3s; 600ms without a command; 1m for force-leave and keyring.
 
@@ -190,6 +196,12 @@ Options take one dash or two, before or after the command. *--* ends the options
 	Servers to choose from: SERVER[=WEIGHT][@HASH\_KEY],... Write each SERVER as in the program's file. WEIGHT defaults to 1
 	(1000 for v1 and crc32); 0 means down. HASH\_KEY is the name in twemproxy or the id in HAProxy, where the others are
 	numbered in order.
+
+## Options of match and owners and members and groups and watch and run and register and explain and what-if and verify and info and ping
+
+*-server-name* NAME
+	Name that a registry's certificate must have. Default: REGFAST\_SERVER\_NAME, or else registry-group.regfast; with -ca
+	system, the registry's host.
 
 ## Options of groups
 
@@ -215,7 +227,8 @@ Options take one dash or two, before or after the command. *--* ends the options
 	Service address that clients receive. An empty host means this host. Default for run: this host with -port.
 
 *-lease*
-	Register by lease instead of gossip. It needs registries with -allow-leases, but no gossip port or key.
+	Register by lease instead of gossip. It needs registries with -allow-leases, but no gossip port or key. It is the
+	default with a token and no gossip key.
 
 *-ttl* DURATION
 	With -lease: time until the member expires without a renewal, in whole seconds. Default: 30s.
