@@ -57,6 +57,9 @@
       "Completed requests, by protocol, method and result code. A stream counts once.")            \
     X(HISTOGRAM, regfast_request_duration_seconds, "",                                             \
       "Time from receiving a request to passing its reply to the kernel.")                         \
+    X(COUNTER, regfast_insecure_requests_total, "kind",                                            \
+      "Requests that were allowed in plaintext although TLS is on, or as anonymous although "      \
+      "tokens are. Health checks do not count. The log has the clients' addresses.")               \
     X(COUNTER, regfast_keys_matched_total, "",                                                     \
       "Keys looked up over the binary protocol, HTTP and gRPC.")                                   \
     X(GAUGE, regfast_watches_open, "", "Group watches currently open.")                            \

@@ -20,15 +20,14 @@
 enum { RANDOM_SIZE = 32, TOKEN_FILE_SIZE_MAX = 4096 };
 
 struct rf_tokens {
-    char *text; /* split into words, which the patterns point to */
-    size_t text_size;
-    struct rf_token *lines; /* [count], sorted by hash */
+    struct rf_token *lines;          /* [count], sorted by name */
+    const struct rf_token **by_hash; /* [hashes_count], sorted */
+    size_t hashes_count;
     size_t count;
     const struct rf_token *anonymous, *dns;
 };
 
 static const char *const grant_names[] = {"read", "register", "operate"};
-static const uint8_t no_hash[RF_TOKEN_HASH_SIZE];
 
 /* ---- a token ---- */
 
@@ -100,6 +99,11 @@ EVP_MD_CTX *rf_token_hasher_new(void)
     return hasher;
 }
 
+void rf_token_hasher_free(EVP_MD_CTX *hasher)
+{
+    EVP_MD_CTX_free(hasher);
+}
+
 bool rf_token_hash(EVP_MD_CTX *hasher, struct rf_slice text, uint8_t ret_hash[RF_TOKEN_HASH_SIZE])
 {
     return EVP_DigestInit_ex2(hasher, NULL, NULL) == 1 &&
@@ -112,23 +116,41 @@ bool rf_token_name_has_hash(const char *name)
     return strcmp(name, RF_TOKEN_ANONYMOUS) != 0 && strcmp(name, RF_TOKEN_DNS) != 0;
 }
 
-const char *rf_grant_name(enum rf_grant grant)
-{
-    return grant_names[grant];
-}
+/* ---- patterns ---- */
 
-bool rf_token_allows(const struct rf_token *token, enum rf_grant grant, struct rf_slice group)
+bool rf_patterns_match(struct rf_slice patterns, struct rf_slice group)
 {
-    for (size_t i = 0; i < token->patterns_count; i++) {
-        const struct rf_token_pattern *pattern = &token->patterns[i];
-        const bool is_longer = pattern->is_prefix && group.size > pattern->text.size;
-        if (pattern->grant == grant &&
-            rf_slice_equal(pattern->text,
-                           rf_slice(group.data, is_longer ? pattern->text.size : group.size))) {
+    while (patterns.size > 0) {
+        const struct rf_pattern pattern = rf_patterns_take(&patterns);
+        const bool is_longer = pattern.is_prefix && group.size > pattern.text.size;
+        if (rf_slice_equal(pattern.text,
+                           is_longer ? rf_slice(group.data, pattern.text.size) : group)) {
             return true;
         }
     }
     return false;
+}
+
+static int add_pattern(struct rf_slice *patterns, struct rf_pattern pattern, struct rf_error *err)
+{
+    const size_t size = patterns->size + 2 + pattern.text.size;
+    uint8_t *data = realloc((void *)patterns->data, size);
+    if (data == NULL) {
+        return rf_error_set(err, -ENOMEM, "out of memory");
+    }
+    uint8_t *at = data + patterns->size;
+    at[0] = (uint8_t)pattern.text.size;
+    at[1] = pattern.is_prefix;
+    memcpy(at + 2, pattern.text.data, pattern.text.size);
+    *patterns = rf_slice(data, size);
+    return 0;
+}
+
+static void free_patterns(struct rf_token *token)
+{
+    for (size_t i = 0; i < RF_GRANTS_COUNT; i++) {
+        free((void *)token->patterns[i].data);
+    }
 }
 
 /* ---- a line ---- */
@@ -162,8 +184,7 @@ static int parse_hash(const char *word, struct rf_token *token, struct rf_error 
     const char *digits = word != NULL ? value_of(word, "sha256", ':') : NULL;
     if (digits == NULL || strlen(digits) != 2 * sizeof(token->hash) ||
         strspn(digits, "0123456789abcdefABCDEF") != 2 * sizeof(token->hash) ||
-        OPENSSL_hexstr2buf_ex(token->hash, sizeof(token->hash), NULL, digits, '\0') != 1 ||
-        memcmp(token->hash, no_hash, sizeof(no_hash)) == 0) {
+        OPENSSL_hexstr2buf_ex(token->hash, sizeof(token->hash), NULL, digits, '\0') != 1) {
         return rf_error_set(err, -EINVAL,
                             "expected " HASH_PREFIX " and the 64 hexadecimal digits of the token's "
                             "hash after the name; regfast secure token writes such a line");
@@ -186,16 +207,10 @@ static int parse_pattern(enum rf_grant grant, const char *text, struct rf_token 
         return rf_error_set(err, -EINVAL, "more than %d patterns; use a prefix and *",
                             RF_TOKEN_PATTERNS_MAX);
     }
-    struct rf_token_pattern *patterns =
-        reallocarray(token->patterns, token->patterns_count + 1, sizeof(*patterns));
-    if (patterns == NULL) {
-        return rf_error_set(err, -ENOMEM, "out of memory");
-    }
-    token->patterns = patterns;
-    patterns[token->patterns_count++] =
-        (struct rf_token_pattern){rf_slice(text, size), grant, is_prefix};
+    token->patterns_count++;
     token->reads_all |= grant == RF_GRANT_READ && size == 0;
-    return 0;
+    return add_pattern(&token->patterns[grant],
+                       (struct rf_pattern){rf_slice(text, size), is_prefix}, err);
 }
 
 static int parse_limit(const char *name, const char *digits, uint32_t *ret_limit,
@@ -246,6 +261,8 @@ static int parse_line(char *line, struct rf_token *token, struct rf_error *err)
         token->quota = (struct rf_quota){RF_QUOTA_MEMBERS_DEFAULT, RF_QUOTA_POINTS_DEFAULT};
         code = parse_hash(strtok_r(NULL, BLANKS, &rest), token, err);
     }
+    const struct rf_pattern registries = {RF_SLICE(RF_REGISTRY_GROUP), false};
+    code = code < 0 ? code : add_pattern(&token->patterns[RF_GRANT_READ], registries, err);
     const char *word;
     while (code == 0 && (word = strtok_r(NULL, BLANKS, &rest)) != NULL && word[0] != '#') {
         code = parse_grant(word, token, err);
@@ -259,7 +276,7 @@ int rf_tokens_check_line(const char *line, struct rf_error *err)
     char *copy = strndup(line, strcspn(line, "\n"));
     const int code =
         copy != NULL ? parse_line(copy, &token, err) : rf_error_set(err, -ENOMEM, "out of memory");
-    free(token.patterns);
+    free_patterns(&token);
     free(copy);
     return code;
 }
@@ -280,14 +297,10 @@ static int add_line(struct rf_tokens *tokens, char *line, unsigned number, struc
     return parse_line(line, token, err);
 }
 
-static int parse_lines(struct rf_tokens *tokens, struct rf_error *err)
+static int parse_lines(struct rf_tokens *tokens, char *text, struct rf_error *err)
 {
-    if (strlen(tokens->text) != tokens->text_size) {
-        return rf_error_set(err, -EINVAL, "not a text file");
-    }
-    char *rest = tokens->text;
     char *line;
-    for (unsigned number = 1; (line = strsep(&rest, "\n")) != NULL; number++) {
+    for (unsigned number = 1; (line = strsep(&text, "\n")) != NULL; number++) {
         line += strspn(line, BLANKS);
         const int code = *line == '\0' || *line == '#' ? 0 : add_line(tokens, line, number, err);
         if (code < 0) {
@@ -297,56 +310,78 @@ static int parse_lines(struct rf_tokens *tokens, struct rf_error *err)
     return 0;
 }
 
+static int compare_name(const void *name, const void *line)
+{
+    return strcmp(name, ((const struct rf_token *)line)->name);
+}
+
 static int compare_names(const void *a, const void *b)
 {
-    return strcmp(((const struct rf_token *)a)->name, ((const struct rf_token *)b)->name);
+    return compare_name(((const struct rf_token *)a)->name, b);
 }
 
-/* The hash is the first field, so either argument may also be a bare hash. */
+static int compare_hash(const void *hash, const void *entry)
+{
+    return memcmp(hash, (*(const struct rf_token *const *)entry)->hash, RF_TOKEN_HASH_SIZE);
+}
+
 static int compare_hashes(const void *a, const void *b)
 {
-    return memcmp(a, b, RF_TOKEN_HASH_SIZE);
+    return compare_hash((*(const struct rf_token *const *)a)->hash, b);
 }
 
-/* Sorts the lines, and refuses two that are equal. */
-static int sort_unique(struct rf_tokens *tokens, int (*compare)(const void *, const void *),
-                       const char *what, struct rf_error *err)
+static int refuse_twins(const struct rf_token *a, const struct rf_token *b, const char *what,
+                        struct rf_error *err)
 {
-    if (tokens->count > 1) {
-        qsort(tokens->lines, tokens->count, sizeof(*tokens->lines), compare);
+    return rf_error_set(err, -EINVAL, "lines %u and %u have the same %s; remove one",
+                        a->line < b->line ? a->line : b->line,
+                        a->line < b->line ? b->line : a->line, what);
+}
+
+/* There is at least one line. */
+static int sort_lines(struct rf_tokens *tokens, struct rf_error *err)
+{
+    struct rf_token *lines = tokens->lines;
+    const struct rf_token **by_hash = calloc(tokens->count, sizeof(const struct rf_token *));
+    if (by_hash == NULL) {
+        return rf_error_set(err, -ENOMEM, "out of memory");
     }
-    for (size_t i = 1; i < tokens->count; i++) {
-        const struct rf_token *a = &tokens->lines[i - 1];
-        const struct rf_token *b = a + 1;
-        if (compare(a, b) == 0 && (compare == compare_names || compare_hashes(a, no_hash) != 0)) {
-            return rf_error_set(err, -EINVAL, "lines %u and %u have the same %s; remove one",
-                                a->line < b->line ? a->line : b->line,
-                                a->line < b->line ? b->line : a->line, what);
+    tokens->by_hash = by_hash;
+    qsort(lines, tokens->count, sizeof(*lines), compare_names);
+    for (size_t i = 0; i < tokens->count; i++) {
+        if (i > 0 && compare_names(&lines[i - 1], &lines[i]) == 0) {
+            return refuse_twins(&lines[i - 1], &lines[i], "name", err);
+        }
+        if (rf_token_name_has_hash(lines[i].name)) {
+            by_hash[tokens->hashes_count++] = &lines[i];
         }
     }
+    qsort(by_hash, tokens->hashes_count, sizeof(const struct rf_token *), compare_hashes);
+    for (size_t i = 1; i < tokens->hashes_count; i++) {
+        if (compare_hashes(&by_hash[i - 1], &by_hash[i]) == 0) {
+            return refuse_twins(by_hash[i - 1], by_hash[i], "token", err);
+        }
+    }
+    tokens->anonymous = rf_tokens_named(tokens, RF_TOKEN_ANONYMOUS);
+    tokens->dns = rf_tokens_named(tokens, RF_TOKEN_DNS);
     return 0;
 }
 
 int rf_tokens_parse(struct rf_slice text, struct rf_tokens **ret_tokens, struct rf_error *err)
 {
+    if (memchr(text.data, '\0', text.size) != NULL) {
+        return rf_error_set(err, -EINVAL, "not a text file");
+    }
     struct rf_tokens *tokens = calloc(1, sizeof(*tokens));
-    if (tokens == NULL || (tokens->text = calloc(1, text.size + 1)) == NULL) {
-        free(tokens);
-        return rf_error_set(err, -ENOMEM, "out of memory");
-    }
-    tokens->text_size = text.size;
-    if (text.size > 0) {
-        memcpy(tokens->text, text.data, text.size);
-    }
-    int code = parse_lines(tokens, err);
-    code = code < 0 ? code : sort_unique(tokens, compare_names, "name", err);
-    code = code < 0 ? code : sort_unique(tokens, compare_hashes, "token", err);
+    char *copy = strndup((const char *)text.data, text.size);
+    int code = tokens != NULL && copy != NULL ? parse_lines(tokens, copy, err)
+                                              : rf_error_set(err, -ENOMEM, "out of memory");
+    free(copy);
+    code = code < 0 || tokens->count == 0 ? code : sort_lines(tokens, err);
     if (code < 0) {
         rf_tokens_free(tokens);
         return code;
     }
-    tokens->anonymous = rf_tokens_named(tokens, RF_TOKEN_ANONYMOUS);
-    tokens->dns = rf_tokens_named(tokens, RF_TOKEN_DNS);
     *ret_tokens = tokens;
     return 0;
 }
@@ -366,10 +401,10 @@ void rf_tokens_free(struct rf_tokens *tokens)
         return;
     }
     for (size_t i = 0; i < tokens->count; i++) {
-        free(tokens->lines[i].patterns);
+        free_patterns(&tokens->lines[i]);
     }
     free(tokens->lines);
-    free(tokens->text);
+    free(tokens->by_hash);
     free(tokens);
 }
 
@@ -381,20 +416,18 @@ size_t rf_tokens_count(const struct rf_tokens *tokens)
 const struct rf_token *rf_tokens_find(const struct rf_tokens *tokens,
                                       const uint8_t hash[RF_TOKEN_HASH_SIZE])
 {
-    if (tokens->count == 0 || compare_hashes(hash, no_hash) == 0) {
-        return NULL;
-    }
-    return bsearch(hash, tokens->lines, tokens->count, sizeof(*tokens->lines), compare_hashes);
+    const struct rf_token *const *entry =
+        tokens->count == 0 ? NULL
+                           : bsearch(hash, tokens->by_hash, tokens->hashes_count,
+                                     sizeof(const struct rf_token *), compare_hash);
+    return entry != NULL ? *entry : NULL;
 }
 
 const struct rf_token *rf_tokens_named(const struct rf_tokens *tokens, const char *name)
 {
-    for (size_t i = 0; i < tokens->count; i++) {
-        if (strcmp(tokens->lines[i].name, name) == 0) {
-            return &tokens->lines[i];
-        }
-    }
-    return NULL;
+    return tokens->count == 0
+               ? NULL
+               : bsearch(name, tokens->lines, tokens->count, sizeof(*tokens->lines), compare_name);
 }
 
 const struct rf_token *rf_tokens_anonymous(const struct rf_tokens *tokens)

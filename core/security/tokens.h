@@ -34,16 +34,12 @@ enum {
 /* The grants that take a pattern. */
 enum rf_grant { RF_GRANT_READ, RF_GRANT_REGISTER, RF_GRANT_OPERATE };
 
+enum { RF_GRANTS_COUNT = RF_GRANT_OPERATE + 1 };
+
 /* Limits on the leased members of one token, in the whole cluster. UINT32_MAX: no limit. */
 struct rf_quota {
     uint32_t members;
     uint32_t points; /* the sum of their ring points */
-};
-
-struct rf_token_pattern {
-    struct rf_slice text; /* without the asterisk */
-    enum rf_grant grant;
-    bool is_prefix;
 };
 
 struct rf_token {
@@ -52,8 +48,9 @@ struct rf_token {
     bool may_monitor;
     bool reads_all; /* it has read:* */
     struct rf_quota quota;
-    size_t patterns_count;
-    struct rf_token_pattern *patterns;
+    /* By enum rf_grant. Those for reading begin with the group of the registries. */
+    struct rf_slice patterns[RF_GRANTS_COUNT];
+    unsigned patterns_count; /* that its line has */
     unsigned line;
 };
 
@@ -74,8 +71,9 @@ RF_NODISCARD int rf_token_read(const char *path, char ret_text[RF_TOKEN_SIZE_MAX
                                struct rf_error *err);
 
 /* The state for rf_token_hash, which is four times faster if that is reused. NULL: out of memory.
- * The caller frees it with EVP_MD_CTX_free. Threads: one at a time. */
+ * Threads: one at a time. */
 EVP_MD_CTX *rf_token_hasher_new(void);
+void rf_token_hasher_free(EVP_MD_CTX *hasher); /* NULL is allowed */
 
 /* SHA-256. False: out of memory. */
 RF_NODISCARD bool rf_token_hash(EVP_MD_CTX *hasher, struct rf_slice text,
@@ -84,11 +82,25 @@ RF_NODISCARD bool rf_token_hash(EVP_MD_CTX *hasher, struct rf_slice text,
 /* False for the names `anonymous` and `dns`. */
 bool rf_token_name_has_hash(const char *name);
 
-/* "read", "register" or "operate". */
-const char *rf_grant_name(enum rf_grant grant);
+/* ---- patterns ---- */
 
-/* Whether one of the token's patterns for this grant matches the group. Cost: O(patterns). */
-bool rf_token_allows(const struct rf_token *token, enum rf_grant grant, struct rf_slice group);
+/* A list of patterns is one slice without pointers, so that it can be copied and compared. */
+struct rf_pattern {
+    struct rf_slice text; /* without the asterisk */
+    bool is_prefix;
+};
+
+/* Removes the first pattern from a list that is not empty. */
+static inline struct rf_pattern rf_patterns_take(struct rf_slice *patterns)
+{
+    const struct rf_pattern first = {rf_slice(patterns->data + 2, patterns->data[0]),
+                                     patterns->data[1] != 0};
+    *patterns = rf_slice_after(*patterns, 2 + first.text.size);
+    return first;
+}
+
+/* Whether any pattern matches the group. Cost: O(patterns). */
+bool rf_patterns_match(struct rf_slice patterns, struct rf_slice group);
 
 /* ---- the file ---- */
 
@@ -113,11 +125,10 @@ void rf_tokens_free(struct rf_tokens *tokens);
 
 size_t rf_tokens_count(const struct rf_tokens *tokens);
 
-/* These return NULL if there is no such line. Lifetime: that of `tokens`. */
+/* These return NULL if there is no such line. Lifetime: that of `tokens`. Cost: O(log lines). */
 const struct rf_token *rf_tokens_find(const struct rf_tokens *tokens,
-                                      const uint8_t hash[RF_TOKEN_HASH_SIZE]); /* O(log lines) */
-const struct rf_token *rf_tokens_named(const struct rf_tokens *tokens,
-                                       const char *name); /* O(lines) */
+                                      const uint8_t hash[RF_TOKEN_HASH_SIZE]);
+const struct rf_token *rf_tokens_named(const struct rf_tokens *tokens, const char *name);
 const struct rf_token *rf_tokens_anonymous(const struct rf_tokens *tokens);
 const struct rf_token *rf_tokens_dns(const struct rf_tokens *tokens); /* or else `anonymous` */
 

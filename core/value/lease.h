@@ -48,6 +48,9 @@ struct rf_lease_request {
     uint32_t weight;        /* 0..RF_REPLICAS_MAX; 0 drains */
     uint32_t ttl_s;         /* 1..RF_LEASE_TTL_S_MAX */
     uint32_t close_grace_s; /* how long the lease outlives a refusal after RF_LEASE_CLOSED */
+    /* Set by a registry with tokens, and not by the client. */
+    const char *token; /* the name of the writer's token; NULL without tokens */
+    uint32_t points;   /* what the member counts against that token's quota */
 };
 
 /*
@@ -56,7 +59,8 @@ struct rf_lease_request {
  *              its standby; or nothing is stored, because a gossiping member had the name first or
  *              a Go registry is alive
  *   -EIDRM     the instance was deleted
- *   RF_ELIMIT  a limit, which the text names; nothing is stored
+ *   RF_EAUTH, -EACCES  a reload has revoked the token or its grant
+ *   RF_ELIMIT  a limit or quota, which the text names; nothing is stored
  *   -ENOMEM, -ESHUTDOWN
  */
 struct rf_lease_result {
@@ -65,6 +69,7 @@ struct rf_lease_result {
     /* With 0: false if the write is stored, but no majority of the registries has confirmed it. The
      * client must then send it to the next registry too. This takes precedence over -EEXIST. */
     bool is_confirmed;
+    bool is_changed; /* the write was more than a renewal */
 };
 
 #endif

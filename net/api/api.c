@@ -10,6 +10,28 @@ enum {
     WORK_PER_JSON_BYTE = 4, /* of a request */
 };
 
+static bool is_protobuf(const struct rf_rpc_request *request)
+{
+    return request->content == RF_CONTENT_GRPC || request->content == RF_CONTENT_PROTO;
+}
+
+void rf_api_admit(struct rf_rpc *call, const struct rf_service_context *context)
+{
+    if (context->authorizer == NULL || call->reply.is_complete) {
+        return;
+    }
+    if (call->request.head.has_failed) {
+        rf_rpc_fail_memory(call);
+    } else if (is_protobuf(&call->request)) {
+        rf_grpc_admit(call, context);
+    } else {
+        rf_routes_admit(call, context);
+    }
+    if (call->reply.body.has_failed) {
+        rf_rpc_discard_unsent(call);
+    }
+}
+
 static void run_handler(struct rf_rpc *call, const struct rf_service_context *context)
 {
     const struct rf_rpc_request *request = &call->request;
@@ -20,7 +42,7 @@ static void run_handler(struct rf_rpc *call, const struct rf_service_context *co
     } else if (request->target_size + rf_writer_size(&request->body) > RF_LIGHT_SIZE_MAX &&
                rf_rpc_defer(call, context)) {
         return;
-    } else if (request->content == RF_CONTENT_GRPC || request->content == RF_CONTENT_PROTO) {
+    } else if (is_protobuf(request)) {
         rf_grpc_answer(call, context);
     } else {
         rf_routes_answer(call, context);

@@ -7,6 +7,10 @@
 
 #include "net/rpc/wait.h"
 
+/* Call it when the headers of a request have arrived, and a body follows. With TLS or tokens it
+ * fails a call that is not authorized, so that its body is never buffered. */
+void rf_api_admit(struct rf_rpc *call, const struct rf_service_context *context);
+
 /*
  * Runs the handler of a call that is due (rf_rpc_is_due). Afterwards the reply is complete, or the
  * call is suspended. A suspended call that has a status is a stream.

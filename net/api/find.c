@@ -2,6 +2,7 @@
 #include "net/api/find.h"
 
 #include "net/base/scan.h"
+#include "net/rpc/access.h"
 #include "net/rpc/wait.h"
 
 const struct rf_group *rf_api_find(struct rf_rpc *call, const struct rf_service_context *context,
@@ -132,6 +133,18 @@ bool rf_api_get_list(const struct rf_request *request)
         rf_rpc_fail(request->call, result.code, "%s", result.message);
     }
     return result.code == RF_CODE_OK;
+}
+
+struct rf_body_view rf_api_list_view(const struct rf_request *request)
+{
+    struct rf_rpc *call = request->call;
+    struct rf_body_view view = rf_rpc_view(call, request->context, NULL);
+    view.readable = rf_readable_groups(request->context, call->token);
+    if (view.readable.data != NULL) {
+        call->reply.version = (struct rf_version){0};
+        call->reply.is_cached = false;
+    }
+    return view;
 }
 
 bool rf_api_admit_keys(struct rf_rpc *call, size_t count)

@@ -53,6 +53,10 @@ const struct rf_member *rf_api_find_member(struct rf_rpc *call,
 /* rf_service_list for a GET, with ETag and long poll. May suspend the call. */
 bool rf_api_get_list(const struct rf_request *request);
 
+/* The view of all groups that the call may read. A filtered list has no ETag, because the filter
+ * can change without a new version. */
+struct rf_body_view rf_api_list_view(const struct rf_request *request);
+
 /* Whether one request may contain `count` keys. */
 bool rf_api_admit_keys(struct rf_rpc *call, size_t count);
 

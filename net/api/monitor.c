@@ -10,6 +10,7 @@
 #include "core/base/text.h"
 #include "core/value/meta.h"
 #include "net/api/find.h"
+#include "net/rpc/access.h"
 #include "net/rpc/wait.h"
 #include "net/service/work.h"
 
@@ -356,8 +357,10 @@ static void encode_targets(struct rf_writer *out, const struct rf_body_view *vie
     if (view->group != NULL) {
         write_targets(out, view->group);
     }
-    for (size_t i = 0; view->group == NULL && i < view->catalog->groups_count; i++) {
-        write_targets(out, rf_catalog_group_at(view->catalog, i));
+    struct rf_group_list list = rf_group_list(view->catalog, view->readable, rf_slice_text(""));
+    const struct rf_group *group;
+    while (view->group == NULL && !out->has_failed && (group = rf_group_list_next(&list)) != NULL) {
+        write_targets(out, group);
     }
     rf_write(out, "]\n");
 }
@@ -368,6 +371,9 @@ void rf_monitor_targets(const struct rf_request *request)
 {
     const struct rf_catalog *catalog = request->context->catalog;
     const struct rf_slice name = rf_request_query(request, "group");
+    if (name.size > 0 && !rf_rpc_authorize(request->call, request->context, RF_ACCESS_READ, name)) {
+        return;
+    }
     const struct rf_result result =
         name.size == 0 ? rf_service_list(catalog) : rf_service_find(catalog, name, RF_NEED_MEMBERS);
     if (result.code == RF_CODE_UNAVAILABLE ||
@@ -381,6 +387,8 @@ void rf_monitor_targets(const struct rf_request *request)
         return;
     }
     static const struct rf_body_format format = {.encode = encode_targets};
-    const struct rf_body_view view = rf_rpc_view(request->call, request->context, result.group);
+    const struct rf_body_view view =
+        name.size == 0 ? rf_api_list_view(request)
+                       : rf_rpc_view(request->call, request->context, result.group);
     rf_rpc_reply_body(request->call, request->context, "application/json", &format, &view);
 }

@@ -16,12 +16,14 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "core/security/tokens.h"
 #include "net/service/context.h"
 
 /* The per-connection state of a protocol. Zeroed: nothing has been received. */
 struct rf_peer {
-    struct rf_watcher watcher; /* while it is due, the connection calls `notify` */
-    void *state;               /* private to the protocol; `end` frees it */
+    struct rf_watcher watcher;    /* while it is due, the connection calls `notify` */
+    const struct rf_token *token; /* of a protocol that authenticates whole connections */
+    void *state;                  /* private to the protocol; `end` frees it */
 };
 
 /* How long a stopping server still serves requests after announcing the stop. A busy client may
@@ -71,6 +73,10 @@ struct rf_protocol {
      * it is called again after each page. NULL: the protocol drains by itself. When `feed` sees
      * `is_stopping`, it announces the stop, keeps serving, and finally closes. */
     bool (*finish)(struct rf_peer *peer, bool is_stopping);
+
+    /* Called after a reload of TLS or tokens, while the previous tokens still exist. Returns
+     * whether `feed` must run. May be NULL. */
+    bool (*reauthorize)(struct rf_peer *peer, const struct rf_service_context *context);
 
     /* Frees the state and ends its watches. Called once, last. May be NULL. */
     void (*end)(struct rf_peer *peer);

@@ -30,6 +30,7 @@ static const struct {
     [RF_CODE_DEADLINE_EXCEEDED] = {408, RF_GRPC_DEADLINE_EXCEEDED, "deadline_exceeded"},
     [RF_CODE_NOT_FOUND] = {404, RF_GRPC_NOT_FOUND, "not_found"},
     [RF_CODE_ALREADY_EXISTS] = {409, RF_GRPC_ALREADY_EXISTS, "already_exists"},
+    [RF_CODE_UNAUTHENTICATED] = {401, RF_GRPC_UNAUTHENTICATED, "unauthenticated"},
     [RF_CODE_PERMISSION_DENIED] = {403, RF_GRPC_PERMISSION_DENIED, "permission_denied"},
     [RF_CODE_UNCONFIRMED] = {503, RF_GRPC_UNAVAILABLE, "unavailable"}, /* if it ends a stream */
     [RF_CODE_SUPERSEDED] = {409, RF_GRPC_ABORTED, "aborted"},
@@ -50,6 +51,7 @@ static const struct status {
     {202, RF_CODE_UNCONFIRMED, "Accepted"},
     {304, RF_CODE_OK, "Not Modified"},
     {400, RF_CODE_INVALID_ARGUMENT, "Bad Request"},
+    {401, RF_CODE_UNAUTHENTICATED, "Unauthorized"},
     {403, RF_CODE_PERMISSION_DENIED, "Forbidden"},
     {404, RF_CODE_NOT_FOUND, "Not Found"},
     {405, RF_CODE_UNIMPLEMENTED, "Method Not Allowed"},
@@ -219,9 +221,10 @@ bool rf_rpc_accepts(const struct rf_rpc *call, const char *type)
 
 bool rf_rpc_admit_body(struct rf_rpc *call, uint64_t size)
 {
-    const size_t size_max = rf_rpc_is_grpc(call) ? RF_GRPC_PREFIX_SIZE + RF_GRPC_MESSAGE_SIZE_MAX
-                                                 : RF_RPC_BODY_SIZE_MAX;
-    if (size > size_max - rf_writer_size(&call->request.body)) {
+    const size_t size_max = call->request.is_body_limited ? RF_RPC_PUBLIC_BODY_SIZE_MAX
+                            : rf_rpc_is_grpc(call) ? RF_GRPC_PREFIX_SIZE + RF_GRPC_MESSAGE_SIZE_MAX
+                                                   : RF_RPC_BODY_SIZE_MAX;
+    if (size > size_max || rf_writer_size(&call->request.body) > size_max - size) {
         rf_rpc_fail(call, RF_CODE_TOO_LARGE,
                     "the body has more than %zu bytes; send fewer keys per request", size_max);
     }

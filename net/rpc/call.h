@@ -10,6 +10,7 @@
 #ifndef RF_NET_RPC_CALL_H
 #define RF_NET_RPC_CALL_H
 
+#include "core/security/tokens.h"
 #include "net/base/writer.h"
 #include "net/service/code.h"
 #include "net/service/context.h"
@@ -23,7 +24,8 @@ enum {
     RF_RPC_HEAD_SIZE_MAX = 32 * 1024,
     RF_RPC_BODY_SIZE_MAX = 128 * 1024, /* 1024 keys of 120 bytes; parsed within milliseconds */
     RF_GRPC_MESSAGE_SIZE_MAX = 4 * 1024 * 1024, /* as in the Go registry */
-    RF_GRPC_PREFIX_SIZE = 5,                    /* before each message: a flag and its size */
+    RF_RPC_PUBLIC_BODY_SIZE_MAX = 16 * 1024, /* with TLS or tokens, of a request that needs none */
+    RF_GRPC_PREFIX_SIZE = 5,                 /* before each message: a flag and its size */
     /* The work that a connection may cause in one turn, about 50 lookups. Then the worker serves
      * its other connections. Work is counted in bytes of formatted output, about 5 ns each. */
     RF_RPC_TURN_SIZE = 8 * 1024,
@@ -61,6 +63,7 @@ enum rf_grpc_code {
     RF_GRPC_UNIMPLEMENTED = 12,
     RF_GRPC_INTERNAL = 13,
     RF_GRPC_UNAVAILABLE = 14,
+    RF_GRPC_UNAUTHENTICATED = 16,
 };
 
 struct rf_rpc_field {
@@ -73,6 +76,8 @@ struct rf_rpc_request {
     enum rf_http_method method;
     enum rf_content content;
     bool is_complete;
+    bool is_http2;
+    bool is_body_limited;                /* to RF_RPC_PUBLIC_BODY_SIZE_MAX */
     uint32_t target_offset, target_size; /* within `head` */
     struct rf_writer head;               /* read it with rf_rpc_target and rf_rpc_header */
     struct rf_writer body;
@@ -97,12 +102,14 @@ struct rf_rpc_reply {
 struct rf_rpc {
     struct rf_rpc_request request;
     struct rf_rpc_reply reply;
-    enum rf_method method;    /* set by the router, for metrics */
-    bool is_woken;            /* by request data, a change of the watched group, or a write */
-    bool is_cancelled;        /* the client has reset the stream */
-    bool is_behind;           /* the handler runs again as soon as its output is sent */
-    bool is_deferred;         /* the last run did nothing, because the worker is busy */
-    bool needs_shares;        /* the client has asked for them */
+    const struct rf_token *token; /* see access.h */
+    bool is_authenticated;        /* `token` is set */
+    enum rf_method method;        /* set by the router, for metrics */
+    bool is_woken;                /* by request data, a change of the watched group, or a write */
+    bool is_cancelled;            /* the client has reset the stream */
+    bool is_behind;               /* the handler runs again as soon as its output is sent */
+    bool is_deferred;             /* the last run did nothing, because the worker is busy */
+    bool needs_shares;            /* the client has asked for them */
     size_t work_size;         /* of this run, besides parsing the request and writing the reply */
     struct rf_body_wait wait; /* see rf_rpc_attach_body */
     uint64_t wake_ns;         /* when the call is due again; 0: no timer */

@@ -3,7 +3,6 @@
 
 #include "net/base/scan.h"
 #include "net/rpc/wait.h"
-#include "net/service/authorize.h"
 
 struct lease_call {
     struct rf_rpc *call;
@@ -21,7 +20,13 @@ static void fini(void *state)
 static void resume(struct rf_rpc *call, const struct rf_service_context *context)
 {
     struct lease_call *lease = call->state;
-    const struct rf_write_step step = rf_service_step_lease(context, lease->pending);
+    struct rf_error err;
+    const int code = rf_service_reauthorize_lease(context, call->token, lease->pending, &err);
+    const struct rf_write_step step = code == 0
+                                          ? rf_service_step_lease(context, lease->pending)
+                                          : (struct rf_write_step){.event = RF_WRITE_ENDED,
+                                                                   .code = rf_code_of_error(code),
+                                                                   .message = err.text};
     if (step.event != RF_WRITE_WAITING) {
         lease->encode(call, &lease->pending->lease, &step);
     }
@@ -58,22 +63,6 @@ static uint32_t timeout_ms_of(const struct rf_rpc *call)
     return 0;
 }
 
-bool rf_rpc_authorize_lease(struct rf_rpc *call, const struct rf_service_context *context)
-{
-    struct rf_error err = {0};
-    /* A web page cannot send TE, and the authority of a gRPC channel need not be a host name. */
-    const bool is_native = rf_rpc_is_grpc(call) && rf_rpc_header(call, "te").data != NULL;
-    const int code =
-        is_native ? rf_authorize_lease(context, &err)
-                  : rf_authorize_http_lease(context, rf_rpc_header(call, "origin").data != NULL,
-                                            rf_rpc_header(call, "host"), &err);
-    if (code < 0) {
-        rf_rpc_fail_error(call, &err);
-        return false;
-    }
-    return true;
-}
-
 void rf_rpc_run_lease(struct rf_rpc *call, const struct rf_service_context *context,
                       const struct rf_lease_request *request, bool is_held,
                       rf_lease_encoder *encode)
@@ -85,6 +74,7 @@ void rf_rpc_run_lease(struct rf_rpc *call, const struct rf_service_context *cont
     *lease = (struct lease_call){.call = call, .writes = context->writes, .encode = encode};
     const struct rf_write_caller caller = {.watcher = call->watcher,
                                            .is_woken = &call->is_woken,
+                                           .token = call->token,
                                            .is_held = is_held,
                                            .timeout_ms = timeout_ms_of(call)};
     struct rf_error err = {0};

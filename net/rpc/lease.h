@@ -13,9 +13,6 @@
 typedef void rf_lease_encoder(struct rf_rpc *call, const struct rf_lease_request *request,
                               const struct rf_write_step *step);
 
-/* Whether the call may write leases. If not, it has failed. */
-bool rf_rpc_authorize_lease(struct rf_rpc *call, const struct rf_service_context *context);
-
 /* Executes `request`, which is copied, and takes over the call: its handler is not run again. */
 void rf_rpc_run_lease(struct rf_rpc *call, const struct rf_service_context *context,
                       const struct rf_lease_request *request, bool is_held,

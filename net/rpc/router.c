@@ -3,7 +3,6 @@
 
 #include "core/base/assert.h"
 #include "net/base/scan.h"
-#include "net/service/authorize.h"
 
 static bool matches(const char *pattern, struct rf_request *request)
 {
@@ -38,7 +37,8 @@ const struct rf_route *rf_router_match(const struct rf_route *routes, size_t cou
 {
     const unsigned method_bit = 1U << request->call->request.method;
     for (const struct rf_route *route = routes; route < routes + count; route++) {
-        if (((route->flags & RF_ROUTE_LEGACY) == 0 || (route->allowed.bits & method_bit) != 0) &&
+        if (((route->flags & (RF_ROUTE_LEGACY | RF_ROUTE_SHARED)) == 0 ||
+             (route->allowed.bits & method_bit) != 0) &&
             matches(route->pattern, request)) {
             return route;
         }
@@ -46,23 +46,29 @@ const struct rf_route *rf_router_match(const struct rf_route *routes, size_t cou
     return NULL;
 }
 
-static bool admit_admin(const struct rf_request *request)
+static struct rf_slice group_of(const struct rf_route *route, const struct rf_request *request)
 {
-    struct rf_error err = {0};
-    if (rf_authorize_admin(request->context, &err) < 0) {
-        rf_rpc_fail_error(request->call, &err);
-        return false;
+    if ((route->access != RF_ACCESS_READ && route->access != RF_ACCESS_REGISTER) ||
+        (route->flags & RF_ROUTE_GROUP_IN_BODY) != 0 || request->context->authorizer == NULL) {
+        return (struct rf_slice){0};
     }
-    return true;
+    return (route->flags & RF_ROUTE_GROUP_IN_QUERY) != 0 ? rf_request_query(request, "group")
+                                                         : rf_request_param(request, "group");
 }
 
-void rf_router_run(const struct rf_route *route, const struct rf_request *request)
+bool rf_router_admit(const struct rf_route *route, const struct rf_request *request)
 {
     struct rf_rpc *call = request->call;
     if (call->method == RF_METHOD_UNKNOWN) { /* a handler may have refined it in an earlier run */
         call->method = route->method;
     }
-    if ((route->flags & RF_ROUTE_ADMIN) != 0 && !admit_admin(request)) {
+    return rf_rpc_authorize(call, request->context, route->access, group_of(route, request));
+}
+
+void rf_router_run(const struct rf_route *route, const struct rf_request *request)
+{
+    struct rf_rpc *call = request->call;
+    if (!rf_router_admit(route, request)) {
         return;
     }
     if ((route->allowed.bits & 1U << call->request.method) == 0) {

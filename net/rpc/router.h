@@ -5,6 +5,7 @@
 #ifndef RF_NET_RPC_ROUTER_H
 #define RF_NET_RPC_ROUTER_H
 
+#include "net/rpc/access.h"
 #include "net/rpc/request.h"
 
 /* Writes the reply, fails the call, or suspends it. */
@@ -13,7 +14,10 @@ typedef void rf_handler(const struct rf_request *request);
 enum {
     /* As in the Go registry: a wrong HTTP method gets 404, and malformed parameters are skipped. */
     RF_ROUTE_LEGACY = 1,
-    RF_ROUTE_ADMIN = 2, /* needs rf_authorize_admin */
+    RF_ROUTE_SHARED = 2, /* the next route has the same pattern, for the other HTTP methods */
+    /* The group to authorize is `{group}` of the pattern, unless one of these is set. */
+    RF_ROUTE_GROUP_IN_QUERY = 4,
+    RF_ROUTE_GROUP_IN_BODY = 8, /* the handler calls rf_rpc_authorize */
 };
 
 struct rf_route {
@@ -26,6 +30,7 @@ struct rf_route {
         const char *hint;  /* ends the message of a 405 */
     } allowed;
     enum rf_method method; /* for metrics */
+    enum rf_access access;
     rf_handler *handler;
     unsigned flags;
 };
@@ -40,6 +45,9 @@ struct rf_route {
  * matches. */
 const struct rf_route *rf_router_match(const struct rf_route *routes, size_t count,
                                        struct rf_request *request);
+
+/* Authorizes a call, whose body is not needed for that. False: it has failed. */
+bool rf_router_admit(const struct rf_route *route, const struct rf_request *request);
 
 /* Runs the route's handler, or fails the call if it is not authorized, or if its HTTP method or
  * percent-encoding is invalid. */

@@ -166,18 +166,41 @@ void rf_connection_track_partial(const struct rf_worker *worker, struct rf_conne
     }
 }
 
+/* `principal` is zeroed. */
+static void identify(const struct rf_worker *worker, const struct rf_connection *connection,
+                     struct rf_principal *principal)
+{
+    if (worker->config.is_admin) {
+        const struct ucred peer = rf_unix_peer(connection->socket.fd);
+        *principal =
+            (struct rf_principal){.is_admin = true, .uid = peer.uid, .pid = (uint32_t)peer.pid};
+    }
+    principal->address = connection->address;
+    principal->is_tls = connection->tls != NULL;
+}
+
+void rf_connections_reauthorize(struct rf_worker *worker)
+{
+    RF_LIST_EACH(connection, &worker->all, struct rf_connection, in_all) {
+        if (connection->phase >= RF_CONNECTION_DRAINING || connection->protocol == NULL ||
+            connection->protocol->reauthorize == NULL) {
+            continue;
+        }
+        struct rf_service_context context = rf_worker_enter(worker);
+        identify(worker, connection, &context.principal);
+        if (connection->protocol->reauthorize(&connection->peer, &context)) {
+            rf_alarm_set(&worker->alarms, &connection->alarm, worker->now_ns);
+        }
+        rf_reader_leave(&worker->reader);
+    }
+}
+
 /* Processes new data, or the buffered input if `data` is NULL, in one epoch section. */
 static void answer(struct rf_worker *worker, struct rf_connection *connection, const uint8_t *data,
                    size_t size)
 {
     struct rf_service_context context = rf_worker_enter(worker);
-    if (worker->config.is_admin) {
-        const struct ucred peer = rf_unix_peer(connection->socket.fd);
-        context.principal =
-            (struct rf_principal){.is_admin = true, .uid = peer.uid, .pid = (uint32_t)peer.pid};
-    }
-    context.principal.address = connection->address;
-    context.principal.is_tls = connection->tls != NULL;
+    identify(worker, connection, &context.principal);
     if (data == NULL) {
         feed_held(worker, connection, &context);
     } else {

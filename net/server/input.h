@@ -17,4 +17,7 @@ void rf_connection_track_partial(const struct rf_worker *worker, struct rf_conne
 /* Runs the protocol without new data: output space is available, or its deadline has passed. */
 void rf_connection_resume(struct rf_worker *worker, struct rf_connection *connection);
 
+/* Applies new tokens to all connections. The previous ones must still exist. */
+void rf_connections_reauthorize(struct rf_worker *worker);
+
 #endif

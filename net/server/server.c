@@ -29,6 +29,7 @@ struct rf_server {
     unsigned engine_features;
     char engine_reason[RF_ERROR_TEXT_SIZE];
     uint16_t port;
+    struct rf_address address;
     unsigned workers_count;
     unsigned started_count; /* all, including the admin worker, or none */
     bool has_begun;
@@ -211,6 +212,9 @@ static void set_info(struct rf_server *server, uint32_t connections_max,
         .instance = server->info.instance,
         .engine = rf_engine_kind_name(server->engine_kind),
         .engine_reason = server->engine_reason,
+        .http_hosts = config->http_hosts,
+        .advertise = config->advertise,
+        .is_loopback = rf_address_is_loopback(&server->address),
         .started_ns = rf_clock_ns(),
         .connections_max = connections_max,
         .certificate_end_s = certificate_end_s(config->security),
@@ -390,6 +394,10 @@ int rf_server_start(const struct rf_server_config *config, struct rf_server **re
     if (code < 0) {
         goto fail;
     }
+    struct sockaddr_storage bound = {0};
+    (void)getsockname(server->listener_fds[0], (struct sockaddr *)&bound,
+                      &(socklen_t){sizeof(bound)});
+    rf_address_from_sockaddr((const struct sockaddr *)&bound, &server->address);
     code = start_encoder(server, config, err);
     code = code < 0 ? code : start_workers_with_fallback(server, config, err);
     if (code < 0) {
@@ -439,6 +447,11 @@ uint64_t rf_server_heartbeat(struct rf_server *server)
         rf_engine_wake(server->workers[i].engine);
     }
     return oldest_ns;
+}
+
+const struct rf_address *rf_server_address(const struct rf_server *server)
+{
+    return &server->address;
 }
 
 uint16_t rf_server_port(const struct rf_server *server)

@@ -17,6 +17,7 @@
 #include "core/base/log.h"
 #include "core/metrics/counters.h"
 #include "core/sync/publish.h"
+#include "core/value/address.h"
 #include "net/server/security.h"
 #include "net/server/spin.h"
 #include "net/service/counters.h"
@@ -76,6 +77,10 @@ struct rf_server_config {
 
     struct rf_security *security; /* NULL: no TLS or tokens; the server takes its own references */
 
+    /* Names that the Host header may have. Both may be NULL, and outlive the server. */
+    const char *http_hosts; /* comma-separated */
+    const char *advertise;  /* "HOST:PORT" */
+
     const char *version; /* of the program, for `info`: "0.1.0" */
     const char *node_id; /* of this node, for `info` */
     /* Counters of the rest of the program, for INFO and /metrics: at most RF_INFO_OTHERS_MAX in
@@ -128,6 +133,9 @@ void rf_server_reconfigure(struct rf_server *server, const struct rf_server_conf
 /* Wakes all workers, and returns the oldest time at which one last handled a wake-up. Never
  * blocks. */
 uint64_t rf_server_heartbeat(struct rf_server *server);
+
+/* The bound address of the client port. */
+const struct rf_address *rf_server_address(const struct rf_server *server);
 
 /* The bound port, which differs from the configured one if that was 0. */
 uint16_t rf_server_port(const struct rf_server *server);

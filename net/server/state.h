@@ -24,6 +24,7 @@
 #include "net/protocol/protocol.h"
 #include "net/server/security.h"
 #include "net/server/spin.h"
+#include "net/service/authorize.h"
 #include "net/service/counters.h"
 #include "net/service/encode/encoder.h"
 #include "net/service/info.h"
@@ -178,6 +179,7 @@ struct rf_worker {
     uint64_t notify_cpu_ns; /* rf_clock_thread_ns before this round's notifications; 0: none */
     struct rf_writes writes;
     struct rf_encoder_client encoder;
+    struct rf_authorizer authorizer;
     size_t work_size;         /* in this round */
     bool has_backlog;         /* the last round left connections waiting for their turn */
     bool has_skipped_backlog; /* in the last round */
@@ -232,6 +234,9 @@ static inline struct rf_service_context rf_worker_enter(struct rf_worker *worker
         .encoder = &worker->encoder,
         .pool = &worker->pool,
         .ring_waits = &worker->ring_waits,
+        .authorizer = worker->authorizer.has_tls || worker->authorizer.tokens != NULL
+                          ? &worker->authorizer
+                          : NULL,
         .ring_wakes_count = worker->ring_wakes_count,
         .now_ns = worker->now_ns,
         .timeout_ns = worker->config.stall_timeout_ms * RF_MS,

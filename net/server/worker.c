@@ -15,6 +15,7 @@
 #include "core/base/clock.h"
 #include "core/base/thread.h"
 #include "net/server/connection.h"
+#include "net/server/input.h"
 #include "net/server/lifecycle.h"
 #include "net/server/output.h"
 #include "net/server/tls.h"
@@ -163,6 +164,11 @@ static void adopt_security(struct rf_worker *worker)
 {
     struct rf_security *previous;
     if (rf_security_adopt(&worker->security, &previous)) {
+        const struct rf_security *security = worker->security.current;
+        worker->authorizer.tokens = security->tokens;
+        worker->authorizer.has_tls = security->tls != NULL;
+        worker->authorizer.requires_tls = security->requires_tls;
+        rf_connections_reauthorize(worker);
         rf_security_release(previous);
     }
 }
@@ -403,8 +409,14 @@ static int set_up(struct rf_worker *worker, struct rf_error *err)
         rf_engine_free(worker->engine);
         return rf_error_set(err, code, "reader of the catalog: %s", strerror(-code));
     }
-    worker->writes = (struct rf_writes){.inbox = rf_write_inbox_new(worker->engine->wake_fd)};
+    const bool has_tokens = config->security != NULL && config->security->tokens != NULL;
+    worker->authorizer.log = config->log;
+    worker->authorizer.hasher = has_tokens ? rf_token_hasher_new() : NULL;
+    if (!has_tokens || worker->authorizer.hasher != NULL) {
+        worker->writes.inbox = rf_write_inbox_new(worker->engine->wake_fd);
+    }
     if (worker->writes.inbox == NULL) {
+        rf_token_hasher_free(worker->authorizer.hasher);
         rf_reader_fini(&worker->reader);
         rf_engine_free(worker->engine);
         return rf_error_set(err, -ENOMEM, "out of memory");
@@ -470,6 +482,7 @@ static void *run(void *context)
     rf_alarms_fini(&worker->ring_waiters);
     rf_sites_fini(&worker->sites);
     rf_watches_fini(&worker->watches);
+    rf_token_hasher_free(worker->authorizer.hasher);
     worker->is_ended = true;
     return NULL;
 }

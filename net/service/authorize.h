@@ -1,27 +1,88 @@
 /* SPDX-License-Identifier: MIT
  *
- * authorize.h - decides who may change the cluster. Reads need no authorization.
+ * authorize.h - decides what a client may do. docs/reference/tokens.md has the rules.
+ *
+ * Each HTTP route, gRPC method and binary operation declares an `enum rf_access` in its table, and
+ * its dispatcher calls rf_authorize. No decision reads the catalog, so a refusal does not tell
+ * whether a group exists.
+ *
+ * A request's token is NULL if it has none. Lifetime: until the worker's next reload, which passes
+ * each token that is in use to rf_token_after_reload.
  */
 #ifndef RF_NET_SERVICE_AUTHORIZE_H
 #define RF_NET_SERVICE_AUTHORIZE_H
 
-#include "core/base/slice.h"
+#include "core/base/log.h"
+#include "core/security/tokens.h"
 #include "net/service/context.h"
 
-/* Writing a lease needs -allow-leases. Errors: -EACCES. */
-RF_NODISCARD int rf_authorize_lease(const struct rf_service_context *context, struct rf_error *err);
+/* What a request needs. */
+enum rf_access {
+    RF_ACCESS_UNDECLARED, /* always refused */
+    RF_ACCESS_HEALTH,     /* nothing, and not even TLS */
+    RF_ACCESS_PUBLIC,     /* no token */
+    RF_ACCESS_LIST,       /* any token; the reply has only the groups of rf_readable_groups */
+    RF_ACCESS_READ,       /* read: for the group */
+    RF_ACCESS_REGISTER,   /* register: for the group; without tokens, -allow-leases */
+    RF_ACCESS_MONITOR,
+    RF_ACCESS_ADMIN, /* the admin socket */
+};
+
+/* Lines per minute and worker that name a refused, plaintext or anonymous client. */
+enum { RF_CLIENTS_LOGGED_MAX = 256 };
+
+/* The state of one worker. The context has it only if the registry has TLS or tokens. */
+struct rf_authorizer {
+    const struct rf_tokens *tokens; /* NULL: every client has all grants */
+    bool has_tls;
+    bool requires_tls;
+    EVP_MD_CTX *hasher;
+    const struct rf_log *log;
+    uint32_t logged_minutes[RF_CLIENTS_LOGGED_MAX]; /* by a hash of the client */
+};
+
+/* Finds the token that a client has sent. An invalid one is not NULL either: rf_authorize refuses
+ * it. Without a tokens file the result is NULL. */
+const struct rf_token *rf_authenticate(const struct rf_service_context *context,
+                                       struct rf_slice text);
+
+/* Whether the result of rf_authenticate is a line of the tokens file. */
+bool rf_token_is_valid(const struct rf_token *token);
+
+/* The counterpart in the context's tokens of a token from the previous ones. */
+const struct rf_token *rf_token_after_reload(const struct rf_service_context *context,
+                                             const struct rf_token *token);
 
 /*
- * Over HTTP, it must also not come from a web page. A browser sends Origin with
- * every PUT and DELETE. After DNS rebinding, a page reaches this port under its own site's name, so
- * `host`, the value of the Host header, must name this registry.
- *
+ * Decides a request. If `group` is absent because it has not arrived yet, only what can be decided
+ * without it is; the caller must ask again. A refusal is logged, at most once a minute per client.
+ * Errors: RF_EAUTH a valid token is needed; -EACCES.
+ */
+RF_NODISCARD int rf_authorize(const struct rf_service_context *context,
+                              const struct rf_token *token, enum rf_access access,
+                              struct rf_slice group, struct rf_error *err);
+
+/*
+ * Keeps other sites' web pages out, in addition to rf_authorize. A browser sends Origin with every
+ * write. After DNS rebinding a page reaches this port under its own site's name, so the Host header
+ * must name this registry. That is not needed with TLS, which the page's name would fail, or with a
+ * token, which the page does not know.
  * Errors: -EACCES.
  */
-RF_NODISCARD int rf_authorize_http_lease(const struct rf_service_context *context, bool has_origin,
-                                         struct rf_slice host, struct rf_error *err);
+RF_NODISCARD int rf_authorize_page(const struct rf_service_context *context,
+                                   const struct rf_token *token, enum rf_access access,
+                                   struct rf_slice host, bool has_origin, struct rf_error *err);
 
-/* Administration needs a connection to the admin socket. Errors: -EACCES. */
-RF_NODISCARD int rf_authorize_admin(const struct rf_service_context *context, struct rf_error *err);
+/* Whether DNS, which has no token, may serve a group. `tokens` may be NULL. */
+bool rf_authorize_dns(const struct rf_tokens *tokens, const char *group);
+
+/* The groups that an authorized list may show, for rf_patterns_match. Absent: all. */
+struct rf_slice rf_readable_groups(const struct rf_service_context *context,
+                                   const struct rf_token *token);
+
+/* Counts authorized requests that are in plaintext beside TLS, or anonymous beside tokens, and
+ * logs their client. */
+void rf_count_insecure(const struct rf_service_context *context, const struct rf_token *token,
+                       enum rf_access access, size_t count);
 
 #endif

@@ -40,6 +40,8 @@ enum rf_code rf_code_of_error(int error)
         return RF_CODE_DELETED;
     case -ECANCELED:
         return RF_CODE_CANCELLED;
+    case RF_EAUTH:
+        return RF_CODE_UNAUTHENTICATED;
     case -EACCES:
         return RF_CODE_PERMISSION_DENIED;
     case -E2BIG:

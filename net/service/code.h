@@ -18,6 +18,7 @@
     X(DEADLINE_EXCEEDED, "deadline_exceeded")                                                  \
     X(NOT_FOUND, "not_found")                                                                  \
     X(ALREADY_EXISTS, "already_exists")                                                        \
+    X(UNAUTHENTICATED, "unauthenticated")                                                      \
     X(PERMISSION_DENIED, "permission_denied")                                                  \
     X(UNCONFIRMED, "unconfirmed") /* a write is stored, but no majority has it */              \
     X(SUPERSEDED, "superseded")   /* a lease is stored as the standby of a greater instance */ \
@@ -44,6 +45,8 @@
     X(CLUSTER_SIZE, "cluster_size")                                                \
     X(KEYRING, "keyring")                                                          \
     X(INFO, "info")                                                                \
+    X(AUTH, "auth")                                                                \
+    X(GOSSIP, "gossip")                                                            \
     X(PING, "ping")                                                                \
     X(HEALTH, "health")                                                            \
     X(METRICS, "metrics")                                                          \

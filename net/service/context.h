@@ -15,6 +15,7 @@
 #include "net/service/info.h"
 #include "net/service/watches.h"
 
+struct rf_authorizer;
 struct rf_encoder_client;
 struct rf_writes;
 
@@ -44,6 +45,7 @@ struct rf_service_context {
     struct rf_encoder_client *encoder;   /* per worker; may be NULL */
     struct rf_buffer_pool *pool;         /* per worker */
     struct rf_ring_waits *ring_waits;    /* per worker */
+    struct rf_authorizer *authorizer;    /* per worker; NULL without TLS and tokens */
     uint64_t ring_wakes_count;           /* how often the worker has woken them */
     struct rf_principal principal;
     uint64_t now_ns;

@@ -30,6 +30,8 @@
     X(buffers_exhausted, regfast_worker_events_total, "buffer_shortage")                \
     X(bytes_received, regfast_client_bytes_total, "received")                           \
     X(bytes_sent, regfast_client_bytes_total, "sent")                                   \
+    X(requests_plaintext, regfast_insecure_requests_total, "plaintext")                 \
+    X(requests_anonymous, regfast_insecure_requests_total, "anonymous")                 \
     X(keys_matched, regfast_keys_matched_total, "")                                     \
     X(watches_open, regfast_watches_open, "")                                           \
     X(watch_pages, regfast_watch_pages_total, "")                                       \

@@ -28,6 +28,9 @@ struct rf_info_source {
     const char *node_id;
     const char *engine;
     const char *engine_reason;
+    const char *http_hosts; /* comma-separated names allowed in the Host header; may be NULL */
+    const char *advertise;  /* "HOST:PORT" with one more such name; may be NULL */
+    bool is_loopback;       /* the client port is bound to a loopback address */
     _Atomic(const char *) gossip; /* "HOST:PORT" for joining the cluster; NULL until it is known */
     _Atomic(bool) is_leaving;
     uint64_t instance; /* random and not 0; identifies this run, as versions restart from 1 */

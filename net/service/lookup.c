@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/service/lookup.h"
 
+#include "core/security/tokens.h"
+
 #define STARTING "this registry is starting"
 
 const char rf_ring_unbuilt[] =
@@ -130,6 +132,39 @@ struct rf_result rf_service_list(const struct rf_catalog *catalog)
     const enum rf_cluster_state state = rf_freshness_state(catalog->freshness, catalog->wait_s);
     return state == RF_CLUSTER_UNAVAILABLE ? unavailable(state, messages[state])
                                            : answer(state, NULL);
+}
+
+/* The least text of a pattern that is greater than `name`; absent if there is none. */
+static struct rf_slice next_pattern(struct rf_slice patterns, struct rf_slice name)
+{
+    struct rf_slice least = {0};
+    while (patterns.size > 0) {
+        const struct rf_slice text = rf_patterns_take(&patterns).text;
+        if (rf_slice_compare(text, name) > 0 &&
+            (least.data == NULL || rf_slice_compare(text, least) < 0)) {
+            least = text;
+        }
+    }
+    return least;
+}
+
+const struct rf_group *rf_group_list_next(struct rf_group_list *list)
+{
+    const struct rf_group *group = rf_tree_next(&list->cursor);
+    while (group != NULL && list->patterns.data != NULL) {
+        const struct rf_slice name = rf_slice(group->name, group->name_size);
+        if (rf_patterns_match(list->patterns, name)) {
+            break;
+        }
+        const struct rf_slice next = next_pattern(list->patterns, name);
+        if (next.data == NULL) {
+            return NULL;
+        }
+        list->cursor = rf_tree_select(list->catalog->groups, next, 0);
+        group = rf_catalog_group(list->catalog, next.data, next.size);
+        group = group != NULL ? group : rf_tree_next(&list->cursor);
+    }
+    return group;
 }
 
 const char *rf_service_unready_reason(const struct rf_service_context *context)

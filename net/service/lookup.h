@@ -88,6 +88,23 @@ static inline bool rf_service_is_awaited(const struct rf_catalog *catalog,
 /* Decides whether `catalog->groups` may be served. */
 struct rf_result rf_service_list(const struct rf_catalog *catalog);
 
+/* An iterator over the groups that match a list of patterns, in the order of their names. */
+struct rf_group_list {
+    const struct rf_catalog *catalog;
+    struct rf_slice patterns; /* from rf_readable_groups; absent: all groups */
+    struct rf_tree_cursor cursor;
+};
+
+/* Starts with the first name that is greater than `after`. */
+static inline struct rf_group_list rf_group_list(const struct rf_catalog *catalog,
+                                                 struct rf_slice patterns, struct rf_slice after)
+{
+    return (struct rf_group_list){catalog, patterns, rf_tree_select(catalog->groups, after, 0)};
+}
+
+/* NULL at the end. Cost: O(patterns), and a search for each run of groups that it skips. */
+const struct rf_group *rf_group_list_next(struct rf_group_list *list);
+
 /* Returns NULL if the registry is ready for new clients; otherwise the reason, a static string. */
 const char *rf_service_unready_reason(const struct rf_service_context *context);
 

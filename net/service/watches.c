@@ -402,6 +402,11 @@ uint64_t rf_watches_deadline_ns(const struct rf_watches *watches)
 
 /* ---- notification ---- */
 
+struct rf_slice rf_watch_name(const struct rf_watch *watch)
+{
+    return rf_slice(watch->group->name, watch->group->name_size);
+}
+
 const struct rf_group *rf_watch_group(const struct rf_watch *watch,
                                       const struct rf_catalog *catalog)
 {

@@ -155,6 +155,9 @@ static inline struct rf_watch *rf_watcher_first(const struct rf_watcher *watcher
 /* The version whose change makes a watch of that name due; 0: there is no such group. */
 uint64_t rf_watched_version(const struct rf_catalog *catalog, struct rf_slice name);
 
+/* The name that a watch was started with. */
+struct rf_slice rf_watch_name(const struct rf_watch *watch);
+
 /* The group of a watch; NULL: it does not exist. */
 const struct rf_group *rf_watch_group(const struct rf_watch *watch,
                                       const struct rf_catalog *catalog);

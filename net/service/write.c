@@ -7,6 +7,7 @@
 #include "core/base/clock.h"
 #include "core/base/text.h"
 #include "core/catalog/lease_request.h"
+#include "net/service/authorize.h"
 
 enum { ACK_RETRIES_PER_HEARTBEAT = 4 };
 
@@ -139,6 +140,11 @@ static struct rf_pending_write *start(const struct rf_service_context *context,
         .timeout_ms = caller->timeout_ms,
         .staged_ns = context->now_ns,
     };
+    pending->client = context->principal.address;
+    pending->has_token = caller->token != NULL;
+    if (pending->has_token) {
+        memcpy(pending->token_hash, caller->token->hash, sizeof(pending->token_hash));
+    }
     stage(context->writes, pending);
     return pending;
 }
@@ -176,6 +182,11 @@ int rf_service_start_lease(const struct rf_service_context *context,
                            const struct rf_lease_request *request,
                            struct rf_pending_write **ret_pending, struct rf_error *err)
 {
+    const int code = rf_authorize(context, caller->token, RF_ACCESS_REGISTER,
+                                  rf_slice_text(request->group != NULL ? request->group : ""), err);
+    if (code < 0) {
+        return code;
+    }
     struct rf_lease_request lease = *request;
     lease.allows_local = context->info->writes->allows_local || context->principal.is_admin ||
                          rf_address_is_loopback(&context->principal.address);
@@ -184,6 +195,14 @@ int rf_service_start_lease(const struct rf_service_context *context,
     }
     *ret_pending = start(context, caller, &lease, err);
     return *ret_pending == NULL ? -ENOMEM : 0;
+}
+
+int rf_service_reauthorize_lease(const struct rf_service_context *context,
+                                 const struct rf_token *token,
+                                 const struct rf_pending_write *pending, struct rf_error *err)
+{
+    return rf_authorize(context, token, RF_ACCESS_REGISTER, rf_slice_text(pending->lease.group),
+                        err);
 }
 
 static struct rf_write_step result_of(const struct rf_pending_write *pending)

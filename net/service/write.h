@@ -9,6 +9,7 @@
 #ifndef RF_NET_SERVICE_WRITE_H
 #define RF_NET_SERVICE_WRITE_H
 
+#include "core/security/tokens.h"
 #include "core/value/meta.h"
 #include "net/service/code.h"
 #include "net/service/context.h"
@@ -30,8 +31,9 @@ struct rf_writes {
 struct rf_write_caller {
     struct rf_watcher *watcher; /* of the connection, whose protocol is run when a write is done */
     bool *is_woken;             /* set before that; may be NULL */
-    bool is_held;               /* renew a PUT for as long as the connection lasts */
-    uint32_t timeout_ms;        /* the client's deadline; 0: none */
+    const struct rf_token *token; /* of the request; only borrowed for the start */
+    bool is_held;                 /* renew a PUT for as long as the connection lasts */
+    uint32_t timeout_ms;          /* the client's deadline; 0: none */
 };
 
 enum rf_write_event {
@@ -71,9 +73,10 @@ RF_NODISCARD int rf_lease_text_copy(const char *name, struct rf_slice value,
                                     struct rf_error *err);
 
 /*
- * Validates, copies and stages an authorized PUT or DELETE.
+ * Authorizes, validates, copies and stages a PUT or DELETE.
  * Ownership: the caller ends *ret_pending with rf_service_end_write.
- * Errors:    -EINVAL; -ENOMEM memory or buffers are low, or too many writes are pending.
+ * Errors:    those of rf_authorize; -EINVAL; -ENOMEM memory or buffers are low, or too many writes
+ *            are pending.
  */
 RF_NODISCARD int rf_service_start_lease(const struct rf_service_context *context,
                                         const struct rf_write_caller *caller,
@@ -83,7 +86,14 @@ RF_NODISCARD int rf_service_start_lease(const struct rf_service_context *context
 struct rf_write_step rf_service_step_lease(const struct rf_service_context *context,
                                            struct rf_pending_write *pending);
 
-/* The same for an admin request, on behalf of the context's principal. After a success the result
+/* Whether a write that has started is still allowed. If not, end it. Errors: those of
+ * rf_authorize. */
+RF_NODISCARD int rf_service_reauthorize_lease(const struct rf_service_context *context,
+                                              const struct rf_token *token,
+                                              const struct rf_pending_write *pending,
+                                              struct rf_error *err);
+
+/* Starts an admin request, on behalf of the context's principal. After a success the result
  * is in `pending->response`. */
 RF_NODISCARD int rf_service_start_admin(const struct rf_service_context *context,
                                         const struct rf_write_caller *caller,

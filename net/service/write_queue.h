@@ -11,6 +11,8 @@
 #include <stdatomic.h>
 
 #include "core/base/list.h"
+#include "core/security/tokens.h"
+#include "core/value/address.h"
 #include "core/value/lease.h"
 
 enum {
@@ -72,6 +74,11 @@ struct rf_pending_write {
         struct rf_admin_request admin;
     };
 
+    /* Who sent a lease write. The consumer finds the token in its own copy of the file. */
+    struct rf_address client;
+    bool has_token;
+    uint8_t token_hash[RF_TOKEN_HASH_SIZE];
+
     /* Zeroed on submission. The consumer sets them. */
     struct rf_error result; /* code 0: success */
     struct rf_lease_result lease_result;
@@ -95,13 +102,11 @@ struct rf_pending_write {
     char strings[];
 };
 
-/* Owned by the consumer, and zeroed except for the first four fields. It outlives the server, and
+/* Owned by the consumer, and zeroed except for the first two fields. It outlives the server, and
  * all its writes must be completed before it is freed. */
 struct rf_write_queue {
-    int wake_fd;           /* a non-blocking eventfd, signalled when writes are submitted */
-    const char *hosts;     /* comma-separated names allowed in the Host header; may be NULL */
-    const char *advertise; /* "HOST:PORT" with one more such name; may be NULL */
-    bool allows_local;     /* every writer gets rf_lease_request.allows_local */
+    int wake_fd;       /* a non-blocking eventfd, signalled when writes are submitted */
+    bool allows_local; /* every writer gets rf_lease_request.allows_local */
     _Atomic(struct rf_pending_write *) newest;
     atomic_size_t pending_size;
 };

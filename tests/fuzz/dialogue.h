@@ -222,9 +222,10 @@ static struct dialogue dialogue_run(const struct rf_protocol *protocol, const ui
     static struct rf_histogram latency;
     static const struct rf_server_counters *const all_counters[] = {&shown};
     static const struct rf_histogram *const latencies[] = {&latency};
-    static struct rf_write_queue writes = {.wake_fd = -1, .hosts = "a"};
+    static struct rf_write_queue writes = {.wake_fd = -1};
     static const struct rf_info_source info = {.program_version = "1",
                                                .node_id = "n",
+                                               .http_hosts = "a",
                                                .engine = "epoll",
                                                .engine_reason = "asked for",
                                                .instance = 1,

@@ -26,7 +26,7 @@ static inline void sample_execute(struct rf_pending_write *pending)
         (void)rf_error_set(&pending->result, -EEXIST, "standby");
     }
     pending->lease_result = (struct rf_lease_result){lease->instance == 0 ? 7 : lease->instance,
-                                                     lease->ttl_s, kind != 'u'};
+                                                     lease->ttl_s, kind != 'u', true};
 }
 
 /* Executes all staged writes. `wake` is called for each that is done. */

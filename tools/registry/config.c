@@ -316,12 +316,14 @@ static const struct rf_option table[] = {
      .number32 = &values.cluster_size},
     {.name = "http-hosts",
      .value_name = "NAME,...",
-     .help = "Host names accepted in the Host header of writes. IP addresses, localhost and "
-             "-advertise are always accepted.",
+     .help =
+         "Host names accepted in the Host header of writes, and of reads if -addr is on loopback. "
+         "IP addresses, localhost and -advertise are always accepted. Requests with TLS or a token "
+         "are not checked.",
      .type = RF_OPTION_TEXT,
      .scope = HELP_CLIENTS,
      .may_be_empty = true,
-     .text = &values.http_hosts},
+     .text = &values.server.http_hosts},
     {.name = "workers",
      .value_name = "N",
      .help = "Number of worker threads. 0 means one per available CPU.",

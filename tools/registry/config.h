@@ -50,8 +50,7 @@ struct rf_registry_config {
     enum rf_log_level log_level;
     bool allow_leases;
     bool allow_local_checks;
-    uint32_t cluster_size;  /* 0: not given */
-    const char *http_hosts; /* comma-separated, or NULL */
+    uint32_t cluster_size; /* 0: not given */
 
     /* Raw values; the parsed forms are in `server` and `gossip`. */
     const char *path;

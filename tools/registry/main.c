@@ -147,6 +147,7 @@ static int start_server(struct registry *registry, struct rf_error *err)
     server_config.inherited_count = registry->listeners.count;
     server_config.is_held = true;
     server_config.hands_over = registry->notify.fd >= 0;
+    server_config.advertise = config->advertise;
     server_config.version = RF_VERSION;
     server_config.node_id = config->gossip.name;
     if (registry->admin != NULL) {
@@ -194,6 +195,7 @@ static int start_dns(struct registry *registry, struct rf_error *err)
         .connections_max = limit_dns_connections(),
         .publisher = rf_reconciler_thread_publisher(registry->reconciler),
         .counters = &registry->dns_counters,
+        .security = registry->security,
     };
     const int ret = rf_dns_server_start(&config, &registry->dns, err);
     if (ret == 0) {
@@ -284,8 +286,7 @@ static int open_leases(struct registry *registry, struct rf_error *err)
         .name = config->gossip.name,
         .allows_leases = config->allow_leases,
         .allows_local = config->allow_local_checks,
-        .hosts = config->http_hosts,
-        .advertise = config->advertise,
+        .tokens = registry->security->tokens,
         .cluster_size = config->cluster_size,
         .data_dir_fd = registry->data_dir.fd,
         .catalogs = rf_reconciler_thread_publisher(registry->reconciler),
@@ -417,6 +418,9 @@ static void apply_reload(struct registry *registry, struct rf_registry_config *n
     next->server.connections_max = limit_connections(next);
     next->server.security = registry->security;
     rf_server_reconfigure(registry->server, &next->server);
+    if (registry->dns != NULL) {
+        rf_dns_server_reload(registry->dns, registry->security);
+    }
     atomic_store(&registry->log_level, next->log_level);
     const bool has_files = registry->security->tls != NULL || registry->security->tokens != NULL;
     if (next->sources.path != NULL) {
@@ -451,6 +455,7 @@ static int reload_all(struct registry *registry, struct rf_error *err)
     code = code < 0 ? code : rf_security_load(&next.security, &security, err);
     code = code < 0 ? code : reload_keys(registry, err);
     if (code == 0) {
+        rf_lease_source_set_tokens(registry->leases, security->tokens);
         rf_security_release(registry->security);
         registry->security = security;
         registry->certificate_warnings = (struct rf_certificate_warnings){0};
@@ -641,7 +646,6 @@ static void fini(struct registry *registry)
     rf_server_free(registry->server);
     rf_admin_free(registry->admin);
     rf_dns_server_free(registry->dns);
-    rf_security_release(registry->security);
     if (registry->reconciler != NULL) {
         rf_reconciler_thread_stop(registry->reconciler);
     }
@@ -650,6 +654,7 @@ static void fini(struct registry *registry)
     rf_gossip_free(registry->gossip);
     rf_lease_source_free(registry->leases);
     rf_reconciler_thread_free(registry->reconciler);
+    rf_security_release(registry->security);
     rf_data_dir_close(&registry->data_dir);
     rf_notify_fini(&registry->notify);
     rf_registry_config_fini(&registry->config);

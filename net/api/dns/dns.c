@@ -5,12 +5,16 @@
 
 #include "net/api/dns/names.h"
 #include "net/api/dns/records.h"
+#include "net/service/authorize.h"
 #include "net/service/lookup.h"
 
 struct outcome {
     enum rf_dns_code code;
     const char *why; /* static; may be NULL */
 };
+
+static const char not_granted[] =
+    "DNS lacks the grant read for this group; add it to the line dns of the tokens file";
 
 /* A resolver caches NXDOMAIN. After SERVFAIL it tries the next registry. */
 static struct outcome failure(const struct rf_result *result, size_t matches_count)
@@ -62,7 +66,14 @@ static struct outcome answer_group(const struct rf_dns_context *context,
 {
     const struct rf_catalog *catalog = context->catalog;
     const struct rf_group *group = NULL;
-    const size_t matches_count = rf_dns_find_group(catalog, name->group, &group);
+    size_t matches_count = rf_dns_find_group(catalog, name->group, &group);
+    if (group == NULL || !rf_authorize_dns(context->tokens, group->name)) {
+        if (!rf_authorize_dns(context->tokens, name->group)) {
+            return (struct outcome){RF_DNS_REFUSED, not_granted};
+        }
+        matches_count -= group != NULL; /* as if it did not exist */
+        group = NULL;
+    }
     const bool has_key = name->key[0] != '\0';
     const struct rf_result result =
         rf_service_resolve(catalog, group, has_key ? RF_NEED_OWNER : RF_NEED_IN_RING);
@@ -161,7 +172,9 @@ size_t rf_dns_answer(const struct rf_dns_context *context, const uint8_t *in, si
         (outcome.code == RF_DNS_NOERROR && rf_dns_reply_count(&reply, RF_DNS_ANSWER) == 0)) {
         rf_dns_add_zone(&reply, RF_DNS_AUTHORITY);
     }
-    rf_requests_count(&counters->requests, RF_VIA_DNS, method, code_of(outcome.code), 1);
+    rf_requests_count(
+        &counters->requests, RF_VIA_DNS, method,
+        outcome.why == not_granted ? RF_CODE_PERMISSION_DENIED : code_of(outcome.code), 1);
     rf_counter_add(&counters->dns_replies_truncated,
                    outcome.code == RF_DNS_NOERROR && reply.is_truncated);
     return rf_dns_reply_end(&reply, outcome.code, outcome.why);

@@ -6,12 +6,14 @@
 #define RF_NET_API_DNS_DNS_H
 
 #include "core/catalog/catalog.h"
+#include "core/security/tokens.h"
 #include "net/api/dns/counters.h"
 #include "net/api/dns/hosts.h"
 #include "net/protocol/dns/message.h"
 
 struct rf_dns_context {
     const struct rf_catalog *catalog;
+    const struct rf_tokens *tokens;   /* NULL: all groups are served */
     struct rf_dns_counters *counters; /* the calling thread's own */
     enum rf_dns_transport transport;
     uint64_t random;            /* chooses which address comes first */

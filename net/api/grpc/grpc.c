@@ -16,59 +16,53 @@
 /* A stream keeps its request for as long as it lasts, and decodes it whenever it wakes. */
 enum { STREAM_REQUEST_SIZE_MAX = 16 * 1024 };
 
-enum kind { UNARY, SERVER_STREAM, BIDIRECTIONAL };
-
-static const struct method {
-    const char *service;
-    const char *name;
-    enum kind kind;
-    enum rf_method label; /* for metrics */
-    rf_grpc_method *answer;
-    const ProtobufCMessageDescriptor *request;
-} methods[] = {
-    {"R", "Match", UNARY, RF_METHOD_MATCH, rf_grpc_legacy_match, &match_request__descriptor},
-    {"R", "Members", UNARY, RF_METHOD_MEMBERS, rf_grpc_legacy_members,
+const struct rf_grpc_route rf_grpc_routes[] = {
+    {"R", "Match", RF_GRPC_UNARY, RF_METHOD_MATCH, RF_ACCESS_READ, rf_grpc_legacy_match,
+     &match_request__descriptor},
+    {"R", "Members", RF_GRPC_UNARY, RF_METHOD_MEMBERS, RF_ACCESS_READ, rf_grpc_legacy_members,
      &members_request__descriptor},
-    {"regfast.v1.Registry", "Match", UNARY, RF_METHOD_MATCH, rf_grpc_match,
+    {"regfast.v1.Registry", "Match", RF_GRPC_UNARY, RF_METHOD_MATCH, RF_ACCESS_READ, rf_grpc_match,
      &regfast__v1__match_request__descriptor},
-    {"regfast.v1.Registry", "MatchMany", UNARY, RF_METHOD_MATCH_MANY, rf_grpc_match_many,
-     &regfast__v1__match_many_request__descriptor},
-    {"regfast.v1.Registry", "Owners", UNARY, RF_METHOD_OWNERS, rf_grpc_owners,
-     &regfast__v1__owners_request__descriptor},
-    {"regfast.v1.Registry", "Members", UNARY, RF_METHOD_MEMBERS, rf_grpc_members,
-     &regfast__v1__members_request__descriptor},
-    {"regfast.v1.Registry", "GetMember", UNARY, RF_METHOD_MEMBERS, rf_grpc_get_member,
-     &regfast__v1__get_member_request__descriptor},
-    {"regfast.v1.Registry", "Watch", SERVER_STREAM, RF_METHOD_WATCH, rf_grpc_watch,
-     &regfast__v1__watch_request__descriptor},
-    {"regfast.v1.Registry", "Register", UNARY, RF_METHOD_REGISTER, rf_grpc_register,
-     &regfast__v1__register_request__descriptor},
-    {"regfast.v1.Registry", "Hold", SERVER_STREAM, RF_METHOD_REGISTER, rf_grpc_hold,
-     &regfast__v1__register_request__descriptor},
-    {"regfast.v1.Registry", "Deregister", UNARY, RF_METHOD_DEREGISTER, rf_grpc_deregister,
-     &regfast__v1__deregister_request__descriptor},
-    {"grpc.health.v1.Health", "Check", UNARY, RF_METHOD_HEALTH, rf_grpc_health_check,
-     &grpc__health__v1__health_check_request__descriptor},
-    {"grpc.health.v1.Health", "Watch", SERVER_STREAM, RF_METHOD_HEALTH, rf_grpc_health_watch,
-     &grpc__health__v1__health_check_request__descriptor},
-    {"grpc.reflection.v1.ServerReflection", "ServerReflectionInfo", BIDIRECTIONAL, RF_METHOD_SCHEMA,
-     rf_grpc_reflect, &reflection__request__descriptor},
-    {"grpc.reflection.v1alpha.ServerReflection", "ServerReflectionInfo", BIDIRECTIONAL,
-     RF_METHOD_SCHEMA, rf_grpc_reflect, &reflection__request__descriptor},
+    {"regfast.v1.Registry", "MatchMany", RF_GRPC_UNARY, RF_METHOD_MATCH_MANY, RF_ACCESS_READ,
+     rf_grpc_match_many, &regfast__v1__match_many_request__descriptor},
+    {"regfast.v1.Registry", "Owners", RF_GRPC_UNARY, RF_METHOD_OWNERS, RF_ACCESS_READ,
+     rf_grpc_owners, &regfast__v1__owners_request__descriptor},
+    {"regfast.v1.Registry", "Members", RF_GRPC_UNARY, RF_METHOD_MEMBERS, RF_ACCESS_READ,
+     rf_grpc_members, &regfast__v1__members_request__descriptor},
+    {"regfast.v1.Registry", "GetMember", RF_GRPC_UNARY, RF_METHOD_MEMBERS, RF_ACCESS_READ,
+     rf_grpc_get_member, &regfast__v1__get_member_request__descriptor},
+    {"regfast.v1.Registry", "Watch", RF_GRPC_SERVER_STREAM, RF_METHOD_WATCH, RF_ACCESS_READ,
+     rf_grpc_watch, &regfast__v1__watch_request__descriptor},
+    {"regfast.v1.Registry", "Register", RF_GRPC_UNARY, RF_METHOD_REGISTER, RF_ACCESS_REGISTER,
+     rf_grpc_register, &regfast__v1__register_request__descriptor},
+    {"regfast.v1.Registry", "Hold", RF_GRPC_SERVER_STREAM, RF_METHOD_REGISTER, RF_ACCESS_REGISTER,
+     rf_grpc_hold, &regfast__v1__register_request__descriptor},
+    {"regfast.v1.Registry", "Deregister", RF_GRPC_UNARY, RF_METHOD_DEREGISTER, RF_ACCESS_REGISTER,
+     rf_grpc_deregister, &regfast__v1__deregister_request__descriptor},
+    {"grpc.health.v1.Health", "Check", RF_GRPC_UNARY, RF_METHOD_HEALTH, RF_ACCESS_HEALTH,
+     rf_grpc_health_check, &grpc__health__v1__health_check_request__descriptor},
+    {"grpc.health.v1.Health", "Watch", RF_GRPC_SERVER_STREAM, RF_METHOD_HEALTH, RF_ACCESS_HEALTH,
+     rf_grpc_health_watch, &grpc__health__v1__health_check_request__descriptor},
+    {"grpc.reflection.v1.ServerReflection", "ServerReflectionInfo", RF_GRPC_BIDIRECTIONAL,
+     RF_METHOD_SCHEMA, RF_ACCESS_PUBLIC, rf_grpc_reflect, &reflection__request__descriptor},
+    {"grpc.reflection.v1alpha.ServerReflection", "ServerReflectionInfo", RF_GRPC_BIDIRECTIONAL,
+     RF_METHOD_SCHEMA, RF_ACCESS_PUBLIC, rf_grpc_reflect, &reflection__request__descriptor},
 };
 
+const size_t rf_grpc_routes_count = sizeof(rf_grpc_routes) / sizeof(rf_grpc_routes[0]);
+
 /* NULL: the call has failed, with grpc-go's message. */
-static const struct method *find_method(struct rf_rpc *call)
+static const struct rf_grpc_route *find_method(struct rf_rpc *call)
 {
     struct rf_slice name = rf_rpc_target(call);
     (void)rf_scan_skip(&name, "/");
     const struct rf_slice service = rf_scan_until(&name, '/');
     const char *known = NULL;
-    for (size_t i = 0; i < sizeof(methods) / sizeof(methods[0]); i++) {
-        if (rf_scan_is(service, methods[i].service)) {
-            known = methods[i].service;
-            if (rf_scan_is(name, methods[i].name)) {
-                return &methods[i];
+    for (size_t i = 0; i < rf_grpc_routes_count; i++) {
+        if (rf_scan_is(service, rf_grpc_routes[i].service)) {
+            known = rf_grpc_routes[i].service;
+            if (rf_scan_is(name, rf_grpc_routes[i].name)) {
+                return &rf_grpc_routes[i];
             }
         }
     }
@@ -82,19 +76,51 @@ static const struct method *find_method(struct rf_rpc *call)
     return NULL;
 }
 
+/* Like find_method, and also NULL if the call is not authorized. */
+static const struct rf_grpc_route *admit(struct rf_rpc *call,
+                                         const struct rf_service_context *context)
+{
+    const struct rf_grpc_route *method = find_method(call);
+    if (method == NULL) {
+        return NULL;
+    }
+    call->method = method->label;
+    return rf_rpc_authorize(call, context, method->access, (struct rf_slice){0}) ? method : NULL;
+}
+
+void rf_grpc_admit(struct rf_rpc *call, const struct rf_service_context *context)
+{
+    (void)admit(call, context);
+}
+
+static bool admit_group(struct rf_rpc *call, const struct rf_service_context *context,
+                        const struct rf_grpc_route *method, const void *message)
+{
+    if (context->authorizer == NULL ||
+        (method->access != RF_ACCESS_READ && method->access != RF_ACCESS_REGISTER)) {
+        return true;
+    }
+    const ProtobufCFieldDescriptor *field =
+        protobuf_c_message_descriptor_get_field_by_name(method->request, "group");
+    RF_ASSERT(field != NULL && field->type == PROTOBUF_C_TYPE_BYTES);
+    ProtobufCBinaryData group;
+    memcpy(&group, (const char *)message + field->offset, sizeof(group));
+    return rf_rpc_authorize(call, context, method->access, rf_protobuf_bytes(group));
+}
+
 static void run(struct rf_rpc *call, const struct rf_service_context *context,
-                const struct method *method, struct rf_slice bytes)
+                const struct rf_grpc_route *method, struct rf_slice bytes)
 {
     struct rf_writer memory = {.pool = context->pool};
     const void *message = rf_protobuf_decode(call, method->request, bytes, &memory);
-    if (message != NULL) {
+    if (message != NULL && admit_group(call, context, method, message)) {
         method->answer(call, context, message);
     }
     rf_writer_clear(&memory);
 }
 
 static void answer_only_message(struct rf_rpc *call, const struct rf_service_context *context,
-                                const struct method *method)
+                                const struct rf_grpc_route *method)
 {
     struct rf_slice bytes;
     if (!rf_protobuf_find(call, &bytes)) {
@@ -110,7 +136,7 @@ static void answer_only_message(struct rf_rpc *call, const struct rf_service_con
 
 /* Handles one message per round of the worker, however many have arrived. */
 static void answer_next_message(struct rf_rpc *call, const struct rf_service_context *context,
-                                const struct method *method)
+                                const struct rf_grpc_route *method)
 {
     struct rf_writer *body = &call->request.body;
     struct rf_slice bytes;
@@ -126,7 +152,7 @@ static void answer_next_message(struct rf_rpc *call, const struct rf_service_con
 
 /* Whether a stream may start or continue. If not, the call has failed. */
 static bool admit_stream(struct rf_rpc *call, const struct rf_service_context *context,
-                         const struct method *method)
+                         const struct rf_grpc_route *method)
 {
     if (!rf_rpc_is_grpc(call)) {
         rf_rpc_fail_http(call, 415, "%s is a stream; call it by gRPC", method->name);
@@ -141,18 +167,17 @@ static bool admit_stream(struct rf_rpc *call, const struct rf_service_context *c
 
 void rf_grpc_answer(struct rf_rpc *call, const struct rf_service_context *context)
 {
-    const struct method *method = find_method(call);
+    const struct rf_grpc_route *method = admit(call, context);
     if (method == NULL) {
         return;
     }
-    call->method = method->label;
     if (call->request.method != RF_HTTP_POST) {
         rf_rpc_set_reply_header(call, "Allow", "POST");
         rf_rpc_fail_http(call, 405, "%s takes only POST", method->name);
     } else if (rf_rpc_defer_method(call, context) ||
-               (method->kind != UNARY && !admit_stream(call, context, method))) {
+               (method->kind != RF_GRPC_UNARY && !admit_stream(call, context, method))) {
         return;
-    } else if (method->kind == BIDIRECTIONAL) {
+    } else if (method->kind == RF_GRPC_BIDIRECTIONAL) {
         answer_next_message(call, context, method);
     } else {
         answer_only_message(call, context, method);

@@ -2,6 +2,7 @@
 #include "net/api/legacy/http.h"
 
 #include "net/api/legacy/find.h"
+#include "net/rpc/access.h"
 #include "net/rpc/body.h"
 #include "net/rpc/wait.h"
 
@@ -103,7 +104,8 @@ static void answer_connect(const struct rf_request *request, enum rf_need need)
     struct rf_slice name;
     struct rf_slice key;
     if (body != NULL && get_string(call, body, "group", &name) &&
-        get_string(call, body, "key", &key)) {
+        get_string(call, body, "key", &key) &&
+        rf_rpc_authorize(call, request->context, RF_ACCESS_READ, name)) {
         const struct rf_group *group = rf_legacy_find(call, request->context, name, need);
         if (group != NULL && need == RF_NEED_OWNER) {
             write_service(rf_rpc_reply(call, 200, "application/json"),

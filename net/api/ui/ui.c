@@ -5,6 +5,7 @@
 
 #include "core/base/clock.h"
 #include "net/api/find.h"
+#include "net/rpc/access.h"
 #include "net/service/status.h"
 #include "net/service/work.h"
 
@@ -129,8 +130,12 @@ void rf_ui_changes(const struct rf_request *request)
     }
     struct rf_writer *out = rf_request_reply_json(request);
     rf_write(out, "{\"changes\":[");
+    const struct rf_slice readable = rf_readable_groups(request->context, request->call->token);
     const struct rf_change *change;
     for (size_t i = 0; (change = rf_history_change(&history, i)) != NULL; i++) {
+        if (readable.data != NULL && !rf_patterns_match(readable, rf_slice_text(change->group))) {
+            continue;
+        }
         rf_write_comma(out);
         rf_write_format(out, "{\"age_ms\":%" PRIu64, age_ms(request, change->at_ns));
         rf_write_json(out, ",\"group\":", change->group);

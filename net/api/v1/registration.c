@@ -229,10 +229,9 @@ void rf_v1_registration(const struct rf_request *request)
 {
     struct rf_rpc *call = request->call;
     const bool is_delete = call->request.method == RF_HTTP_DELETE;
-    call->method = is_delete ? RF_METHOD_DEREGISTER : RF_METHOD_REGISTER;
     struct rf_lease_draft draft;
     draft.lease = (struct rf_lease_request){.op = is_delete ? RF_LEASE_DELETE : RF_LEASE_PUT};
-    if (rf_rpc_authorize_lease(call, request->context) && parse(request, &draft)) {
+    if (parse(request, &draft)) {
         rf_rpc_run_lease(call, request->context, &draft.lease,
                          !is_delete && rf_rpc_accepts(call, "text/event-stream"), encode);
     }

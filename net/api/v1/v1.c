@@ -261,8 +261,9 @@ static void encode_groups(struct rf_writer *out, const struct rf_body_view *view
     write_version(out, view, catalog->version, catalog->digest);
     write_state(out, view->state);
     rf_write(out, ",\"groups\":[");
-    for (size_t i = 0; i < catalog->groups_count && !out->has_failed; i++) {
-        const struct rf_group *group = rf_catalog_group_at(catalog, i);
+    struct rf_group_list list = rf_group_list(catalog, view->readable, rf_slice_text(""));
+    const struct rf_group *group;
+    while (!out->has_failed && (group = rf_group_list_next(&list)) != NULL) {
         rf_write_comma(out);
         rf_write_json(out, "{\"name\":", group->name);
         rf_write_format(out, ",\"members\":%zu,\"in_ring\":%zu,\"failed\":%u,\"unhealthy\":%zu,",
@@ -279,7 +280,7 @@ void rf_v1_groups(const struct rf_request *request)
 {
     static const struct rf_body_format format = {.encode = encode_groups};
     if (rf_api_get_list(request)) {
-        const struct rf_body_view view = rf_rpc_view(request->call, request->context, NULL);
+        const struct rf_body_view view = rf_api_list_view(request);
         rf_rpc_reply_body(request->call, request->context, "application/json", &format, &view);
     }
 }
@@ -382,7 +383,6 @@ void rf_v1_group(const struct rf_request *request)
 void rf_v1_member(const struct rf_request *request)
 {
     struct rf_rpc *call = request->call;
-    call->method = RF_METHOD_MEMBERS;
     bool wants_shares;
     if (!rf_api_get_flag(request, "shares", &wants_shares)) {
         return;

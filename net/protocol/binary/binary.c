@@ -1,92 +1,32 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/protocol/binary/binary.h"
 
+#include <errno.h>
 #include <string.h>
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/ring/inline.h"
 #include "net/protocol/binary/lease.h"
+#include "net/protocol/binary/operations.h"
 #include "net/protocol/binary/watch.h"
 #include "net/service/lookup.h"
 #include "net/service/work.h"
 
 enum {
-    ERROR_SIZE_MAX = RF_WIRE_HEADER_SIZE + RF_WIRE_ERROR_TEXT_SIZE_MAX,
     KEYS_AT_ONCE = 64,      /* keys per step of MATCH_MANY; their hashes and slots fit in a page */
     INLINE_KEY_MAX = 16,    /* bytes; the code of XXH3 for longer keys needs too many registers */
     TURN_SIZE = 64 * 1024,  /* of work: 30 000 lookups, or two pages */
     REQUEST_WORK_SIZE = 32, /* of any request but MATCH */
-    WATCH_WORK_SIZE = 128,  /* of starting one */
 };
 
 /* The phase of a peer: what the next input is. */
-enum { PREFACE, REQUESTS, NOTHING };
-
-/* One call of feed. */
-struct run {
-    struct rf_peer *peer;
-    const struct rf_service_context *context;
-    const uint8_t *in;
-    size_t in_size;
-    size_t consumed;
-    uint8_t *out;
-    size_t out_size;
-    size_t written;
-    size_t answered;
-    size_t need;
-    size_t work_size;
-    bool is_turn_over;
-    bool awaits_ring;
-    struct rf_slice group_name; /* of the last lookup, points into `in`; empty: none yet */
-    struct rf_result found;     /* the result of that lookup */
-    enum rf_code code;          /* of the reply that is being written */
-    enum rf_mark mark;          /* likewise */
-};
-
-enum answer {
-    ANSWERED,
-    STARTED,  /* a write, which is counted when it ends */
-    NO_SPACE, /* nothing was written; run->need is set, and maybe a flag of `run` */
-    CLOSE,
-};
-
-/* A complete request frame. */
-struct request {
-    struct rf_wire_header header;
-    const uint8_t *payload;
-};
-
-static uint8_t *out_at(const struct run *run)
-{
-    return run->out + run->written;
-}
-
-static size_t out_space(const struct run *run)
-{
-    return run->out_size - run->written;
-}
-
-static enum answer no_space(struct run *run, size_t need)
-{
-    run->need = need;
-    return NO_SPACE;
-}
+enum { PREFACE, REQUESTS, NOTHING, REVOKED /* nothing, after the error that is due */ };
 
 static enum answer end_turn(struct run *run)
 {
     run->is_turn_over = true;
     return no_space(run, 1);
-}
-
-/* Commits an encoded frame of `size` bytes; 0 means that it did not fit. */
-static enum answer wrote(struct run *run, size_t size, size_t need)
-{
-    if (size == 0) {
-        return no_space(run, need);
-    }
-    run->written += size;
-    return ANSWERED;
 }
 
 /* Marks the replies from `offset` on as not current. Patching them keeps this off the fast path. */
@@ -101,55 +41,6 @@ static void mark_replies(const struct run *run, size_t offset, enum rf_mark mark
         }
         frame += RF_WIRE_HEADER_SIZE + header.payload_size;
     }
-}
-
-static enum rf_wire_status status_of(enum rf_code code)
-{
-    switch (code) {
-    case RF_CODE_INVALID_ARGUMENT:
-        return RF_WIRE_MALFORMED;
-    case RF_CODE_NOT_FOUND:
-        return RF_WIRE_NOT_FOUND;
-    case RF_CODE_TOO_LARGE:
-    case RF_CODE_RESOURCE_EXHAUSTED:
-        return RF_WIRE_TOO_LARGE;
-    case RF_CODE_UNIMPLEMENTED:
-        return RF_WIRE_UNSUPPORTED;
-    default:
-        return RF_WIRE_UNAVAILABLE;
-    }
-}
-
-static enum answer reply_error(struct run *run, const struct rf_wire_header *header,
-                               enum rf_code code, const char *text)
-{
-    size_t size = rf_wire_error_encode(out_at(run), out_space(run), header->op, status_of(code),
-                                       header->request_id, text);
-    run->code = code;
-    return wrote(run, size, ERROR_SIZE_MAX);
-}
-
-/* The message omits the group name: the client knows it, and it may contain any bytes. */
-static enum answer reply_result(struct run *run, const struct rf_wire_header *header,
-                                const struct rf_result *result)
-{
-    const uint16_t waited_s =
-        (uint16_t)(run->context->now_ns / RF_S - run->peer->watcher.ring_since_s);
-    run->awaits_ring = result->unbuilt != NULL && waited_s <= RF_RING_WAIT_MS / 1000;
-    if (run->awaits_ring) {
-        return no_space(run, 1);
-    }
-    return reply_error(run, header, result->code, result->message);
-}
-
-/* Replies to a request that its decoder rejected with `error`. A malformed one ends the connection.
- */
-static enum answer reply_refused(struct run *run, const struct rf_wire_header *header, int error,
-                                 const struct rf_error *err)
-{
-    const enum rf_code code = error == RF_ELIMIT ? RF_CODE_TOO_LARGE : RF_CODE_INVALID_ARGUMENT;
-    const enum answer answer = reply_error(run, header, code, err->text);
-    return answer == ANSWERED && code != RF_CODE_TOO_LARGE ? CLOSE : answer;
 }
 
 static void count_requests(const struct run *run, enum rf_method method, enum rf_code code,
@@ -351,6 +242,9 @@ static enum answer answer_matches(struct run *run, const struct request *first)
     run->answered += answered;
     count_requests(run, RF_METHOD_MATCH, run->found.code, answered);
     rf_counter_add(&run->context->counters->keys_matched, answered);
+    if (RF_UNLIKELY(run->context->authorizer != NULL)) {
+        rf_count_insecure(run->context, run->peer->token, RF_ACCESS_READ, answered);
+    }
     return answer;
 }
 
@@ -474,184 +368,32 @@ static enum answer answer_owners(struct run *run, const struct request *request)
     return wrote(run, rf_wire_list_end(&list, false), need);
 }
 
-/* ---- paginated lists ---- */
-
-static size_t page_space(const struct run *run)
-{
-    size_t space = out_space(run);
-    return space < RF_WIRE_PAGE_SIZE_MAX ? space : RF_WIRE_PAGE_SIZE_MAX;
-}
-
-/* Ends a page. A page that was truncated only because the buffer was nearly full is discarded, so
- * that its content never depends on earlier requests. */
-static enum answer end_page(struct run *run, struct rf_wire_list *list, bool is_truncated)
-{
-    if (is_truncated && page_space(run) < RF_WIRE_PAGE_SIZE_MAX) {
-        run->work_size += page_space(run) / 2;
-        return no_space(run, RF_WIRE_PAGE_SIZE_MAX);
-    }
-    const size_t size = rf_wire_list_end(list, is_truncated);
-    run->work_size += size / 2;
-    return wrote(run, size, RF_WIRE_PAGE_SIZE_MAX);
-}
-
-static enum answer answer_members(struct run *run, const struct request *request)
-{
-    struct rf_wire_members_request members;
-    struct rf_error err = {0};
-    int code = rf_wire_members_request_decode(request->payload, request->header.payload_size,
-                                              &members, &err);
-    if (code < 0) {
-        return reply_refused(run, &request->header, code, &err);
-    }
-    const struct rf_result found =
-        rf_service_find(run->context->catalog, members.group, RF_NEED_MEMBERS);
-    const struct rf_group *group = found.group;
-    run->mark = rf_mark_of(found.state);
-    if (group == NULL) {
-        return reply_result(run, &request->header, &found);
-    }
-    struct rf_wire_list list;
-    if (rf_wire_members_reply_begin(&list, out_at(run), page_space(run), request->header.request_id,
-                                    group->version, group->digest,
-                                    rf_slice_text(group->spec_text)) < 0) {
-        return no_space(run, RF_WIRE_PAGE_SIZE_MAX);
-    }
-    struct rf_tree_cursor cursor = rf_group_members(group, members.after, 0);
-    for (const struct rf_member *member; code == 0 && (member = rf_group_next(&cursor)) != NULL;) {
-        const struct rf_wire_member entry = rf_wire_member_of(member);
-        code = rf_wire_members_reply_add(&list, &entry);
-    }
-    return end_page(run, &list, code < 0);
-}
-
-static enum answer answer_groups(struct run *run, const struct request *request)
-{
-    const struct rf_catalog *catalog = run->context->catalog;
-    struct rf_slice after;
-    struct rf_error err = {0};
-    int code =
-        rf_wire_groups_request_decode(request->payload, request->header.payload_size, &after, &err);
-    if (code < 0) {
-        return reply_refused(run, &request->header, code, &err);
-    }
-    const struct rf_result result = rf_service_list(catalog);
-    if (result.code != RF_CODE_OK) {
-        return reply_result(run, &request->header, &result);
-    }
-    run->mark = rf_mark_of(result.state);
-    struct rf_wire_list list;
-    if (rf_wire_groups_reply_begin(&list, out_at(run), page_space(run), request->header.request_id,
-                                   catalog->version, catalog->digest) < 0) {
-        return no_space(run, RF_WIRE_PAGE_SIZE_MAX);
-    }
-    struct rf_tree_cursor cursor = rf_tree_select(catalog->groups, after, 0);
-    for (const struct rf_group *group; code == 0 && (group = rf_tree_next(&cursor)) != NULL;) {
-        const struct rf_wire_group entry = {.name = rf_slice_text(group->name),
-                                            .members_count = (uint32_t)group->members_count,
-                                            .in_ring_count = (uint32_t)group->in_ring_count,
-                                            .is_panic = group->is_panic,
-                                            .state = (uint8_t)rf_catalog_state(catalog, group),
-                                            .version = group->version,
-                                            .digest = group->digest,
-                                            .placement = rf_slice_text(group->spec_text)};
-        code = rf_wire_groups_reply_add(&list, &entry);
-    }
-    return end_page(run, &list, code < 0);
-}
-
-/* ---- the others ---- */
-
-static enum answer answer_info(struct run *run, const struct request *request)
-{
-    struct rf_error err = {0};
-    int code = rf_wire_info_request_decode(request->header.payload_size, &err);
-    if (code < 0) {
-        return reply_refused(run, &request->header, code, &err);
-    }
-    run->work_size += rf_work_of_statistics(run->context);
-    size_t size =
-        rf_info_reply_encode(out_at(run), out_space(run), request->header.request_id,
-                             run->context->info, run->context->catalog, run->context->now_ns);
-    return wrote(run, size, RF_INFO_REPLY_SIZE_MAX);
-}
-
-static enum answer answer_ping(struct run *run, const struct request *request)
-{
-    struct rf_error err = {0};
-    size_t payload_size = request->header.payload_size;
-    int code = rf_wire_ping_request_decode(payload_size, &err);
-    if (code < 0) {
-        return reply_refused(run, &request->header, code, &err);
-    }
-    /* Clients use PING to find a registry that is current. */
-    run->mark = rf_mark_of(rf_catalog_state(run->context->catalog, NULL));
-    size_t size =
-        rf_wire_frame_encode(out_at(run), out_space(run), RF_WIRE_PING, RF_WIRE_OK,
-                             request->header.request_id, rf_slice(request->payload, payload_size));
-    return wrote(run, size, RF_WIRE_HEADER_SIZE + payload_size);
-}
-
-static enum answer answer_watch(struct run *run, const struct request *request)
-{
-    struct rf_wire_watch_request watch;
-    struct rf_error err = {0};
-    int code =
-        rf_wire_watch_request_decode(request->payload, request->header.payload_size, &watch, &err);
-    if (code < 0) {
-        return reply_refused(run, &request->header, code, &err);
-    }
-    if (out_space(run) < ERROR_SIZE_MAX) { /* check first: starting a watch cannot be repeated */
-        return no_space(run, ERROR_SIZE_MAX);
-    }
-    run->work_size += WATCH_WORK_SIZE;
-    code = rf_binary_watch_start(run->peer, run->context, &watch, request->header.request_id, &err);
-    return code == 0 ? ANSWERED
-                     : reply_error(run, &request->header, rf_code_of_error(code), err.text);
-}
-
-static enum answer answer_lease(struct run *run, const struct request *request)
-{
-    const struct rf_wire_header *header = &request->header;
-    struct rf_wire_lease_request lease;
-    struct rf_error err = {0};
-    int code = rf_wire_lease_request_decode(header->op, request->payload, header->payload_size,
-                                            &lease, &err);
-    if (code < 0) {
-        return reply_refused(run, header, code, &err);
-    }
-    if (out_space(run) < RF_WIRE_LEASE_REPLY_SIZE_MAX) {
-        return no_space(run, RF_WIRE_LEASE_REPLY_SIZE_MAX);
-    }
-    run->written +=
-        rf_binary_lease_start(run->peer, run->context, &lease, header->request_id, out_at(run));
-    return STARTED;
-}
-
-static enum answer answer_unknown(struct run *run, const struct request *request)
-{
-    struct rf_error err = {0};
-    (void)rf_error_set(&err, RF_EUNSUPPORTED, "operation %u is unknown; supported are 1..%d",
-                       request->header.op, RF_WIRE_DEREGISTER);
-    return reply_error(run, &request->header, RF_CODE_UNIMPLEMENTED, err.text);
-}
-
-/* MATCH is not listed: answer_matches handles it in batches. */
+/* The payload of each operation with RF_ACCESS_READ begins with its group. */
 static const struct operation {
-    enum answer (*answer)(struct run *run, const struct request *request);
+    rf_binary_handler *answer;
     enum rf_method method;
-} operations[] = {
-    [RF_WIRE_NONE] = {answer_unknown, RF_METHOD_UNKNOWN},
-    [RF_WIRE_MATCH_MANY] = {answer_match_many, RF_METHOD_MATCH_MANY},
-    [RF_WIRE_OWNERS] = {answer_owners, RF_METHOD_OWNERS},
-    [RF_WIRE_MEMBERS] = {answer_members, RF_METHOD_MEMBERS},
-    [RF_WIRE_GROUPS] = {answer_groups, RF_METHOD_GROUPS},
-    [RF_WIRE_INFO] = {answer_info, RF_METHOD_INFO},
-    [RF_WIRE_PING] = {answer_ping, RF_METHOD_PING},
-    [RF_WIRE_WATCH] = {answer_watch, RF_METHOD_WATCH},
-    [RF_WIRE_REGISTER] = {answer_lease, RF_METHOD_REGISTER},
-    [RF_WIRE_DEREGISTER] = {answer_lease, RF_METHOD_DEREGISTER},
+    enum rf_access access;
+} operations[RF_BINARY_OPERATIONS_COUNT] = {
+    [RF_WIRE_NONE] = {rf_binary_answer_unknown, RF_METHOD_UNKNOWN, RF_ACCESS_HEALTH},
+    [RF_WIRE_MATCH] = {NULL, RF_METHOD_MATCH, RF_ACCESS_READ}, /* answer_matches takes batches */
+    [RF_WIRE_MATCH_MANY] = {answer_match_many, RF_METHOD_MATCH_MANY, RF_ACCESS_READ},
+    [RF_WIRE_OWNERS] = {answer_owners, RF_METHOD_OWNERS, RF_ACCESS_READ},
+    [RF_WIRE_MEMBERS] = {rf_binary_answer_members, RF_METHOD_MEMBERS, RF_ACCESS_READ},
+    [RF_WIRE_GROUPS] = {rf_binary_answer_groups, RF_METHOD_GROUPS, RF_ACCESS_LIST},
+    [RF_WIRE_INFO] = {rf_binary_answer_info, RF_METHOD_INFO, RF_ACCESS_MONITOR},
+    [RF_WIRE_PING] = {rf_binary_answer_ping, RF_METHOD_PING, RF_ACCESS_HEALTH},
+    [RF_WIRE_WATCH] = {rf_binary_answer_watch, RF_METHOD_WATCH, RF_ACCESS_READ},
+    [RF_WIRE_REGISTER] = {rf_binary_answer_lease, RF_METHOD_REGISTER, RF_ACCESS_REGISTER},
+    [RF_WIRE_DEREGISTER] = {rf_binary_answer_lease, RF_METHOD_DEREGISTER, RF_ACCESS_REGISTER},
+    [RF_WIRE_AUTH] = {rf_binary_answer_auth, RF_METHOD_AUTH,
+                      RF_ACCESS_HEALTH}, /* it judges the new token */
+    [RF_WIRE_GOSSIP] = {rf_binary_answer_gossip, RF_METHOD_GOSSIP, RF_ACCESS_HEALTH},
 };
+
+enum rf_access rf_binary_access(enum rf_wire_op op)
+{
+    return operations[op].access;
+}
 
 /* Whether a busy worker answers it at once. */
 static bool is_light(const struct rf_wire_header *header)
@@ -666,11 +408,16 @@ static enum answer answer_one(struct run *run, const struct request *request)
 {
     const uint8_t op = request->header.op;
     const struct operation *operation =
-        &operations[op < sizeof(operations) / sizeof(operations[0]) ? op : RF_WIRE_NONE];
+        &operations[op < RF_BINARY_OPERATIONS_COUNT ? op : RF_WIRE_NONE];
     const size_t offset = run->written;
     run->code = RF_CODE_OK;
     run->mark = RF_MARK_NONE;
-    const enum answer answer = operation->answer(run, request);
+    enum answer answer = NO_SPACE;
+    if (admit(run, request, operation->access, &answer)) {
+        RF_ASSERT(operation->answer != NULL);
+        answer = operation->answer(run, request);
+        rf_count_insecure(run->context, run->peer->token, operation->access, answer != NO_SPACE);
+    }
     run->work_size += REQUEST_WORK_SIZE + (run->written - offset) / 32;
     if (run->mark != RF_MARK_NONE) {
         mark_replies(run, offset, run->mark);
@@ -701,6 +448,16 @@ static bool must_yield(const struct run *run, const struct rf_wire_header *next)
                                  : run->work_size >= TURN_SIZE;
 }
 
+/* If not, answer_one refuses the request. */
+static bool may_match(const struct run *run, const struct request *request)
+{
+    struct rf_wire_match_request match;
+    return rf_wire_match_request_decode(request->payload, request->header.payload_size, &match,
+                                        NULL) < 0 ||
+           rf_authorize(run->context, run->peer->token, operations[RF_WIRE_MATCH].access,
+                        match.group, NULL) == 0;
+}
+
 /* Answers until the input is consumed, the output is full, the turn is over, or the connection must
  * close. */
 static enum rf_protocol_status answer_all(struct run *run)
@@ -721,7 +478,8 @@ static enum rf_protocol_status answer_all(struct run *run)
             return RF_PROTOCOL_NEED_INPUT;
         } else if (RF_UNLIKELY(must_yield(run, &request.header))) {
             answer = end_turn(run);
-        } else if (request.header.op == RF_WIRE_MATCH) {
+        } else if (request.header.op == RF_WIRE_MATCH &&
+                   (RF_LIKELY(run->context->authorizer == NULL) || may_match(run, &request))) {
             answer = answer_matches(run, &request);
         } else {
             answer = answer_one(run, &request);
@@ -759,6 +517,39 @@ static bool take_preface(struct run *run, enum rf_protocol_status *ret_status)
     return false;
 }
 
+/* Ends a connection in the phase REVOKED. */
+static enum rf_protocol_status announce_revocation(struct run *run)
+{
+    const struct rf_wire_header none = {.op = RF_WIRE_NONE};
+    struct rf_error err = {0};
+    if (rf_authorize(run->context, run->peer->token, RF_ACCESS_LIST, (struct rf_slice){0}, &err) ==
+        0) {
+        (void)rf_error_set(&err, -EACCES,
+                           "the token has lost a grant that a watch or held lease needs; restore "
+                           "it in the tokens file of the registries, and send them SIGHUP");
+    }
+    if (reply_error(run, &none, rf_code_of_error(err.code), err.text) == NO_SPACE) {
+        return RF_PROTOCOL_NEED_OUTPUT;
+    }
+    run->peer->watcher.phase = NOTHING;
+    return RF_PROTOCOL_CLOSE;
+}
+
+static bool reauthorize(struct rf_peer *peer, const struct rf_service_context *context)
+{
+    const bool was_valid = rf_token_is_valid(peer->token);
+    peer->token = rf_token_after_reload(context, peer->token);
+    if (was_valid == rf_token_is_valid(peer->token) &&
+        rf_binary_watches_are_authorized(peer, context) &&
+        rf_binary_leases_are_authorized(peer, context)) {
+        return false;
+    }
+    rf_watches_end(context->watches, &peer->watcher);
+    rf_binary_leases_end(peer);
+    peer->watcher.phase = REVOKED;
+    return true;
+}
+
 static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_service_context *context,
                                     const uint8_t *in, size_t in_size, uint8_t *out,
                                     size_t out_size, struct rf_protocol_result *ret_result)
@@ -780,6 +571,8 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
     } else if (peer->watcher.phase == REQUESTS ||
                (peer->watcher.phase == PREFACE && take_preface(&run, &status))) {
         status = answer_all(&run);
+    } else if (peer->watcher.phase == REVOKED) {
+        status = announce_revocation(&run);
     }
     if (status == RF_PROTOCOL_CLOSE) {
         rf_counter_add(&context->counters->connections_closed_malformed,
@@ -812,5 +605,6 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
 const struct rf_protocol rf_binary_protocol = {.feed = feed,
                                                .notify = rf_binary_notify,
                                                .finish = rf_binary_finish,
+                                               .reauthorize = reauthorize,
                                                .end = rf_binary_leases_end,
                                                .wants_bulk = true};

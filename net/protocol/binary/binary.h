@@ -7,6 +7,7 @@
 
 #include "core/wire/wire.h"
 #include "net/protocol/protocol.h"
+#include "net/service/authorize.h"
 
 enum {
     /* Output space that always holds the next reply. */
@@ -16,7 +17,11 @@ enum {
     /* MATCH requests that are parsed, hashed and prefetched as one batch: enough to hide memory
      * latency, and few enough to stay in the L1 cache. */
     RF_BINARY_MATCHES_MAX = 64,
+    RF_BINARY_OPERATIONS_COUNT = RF_WIRE_GOSSIP + 1,
 };
+
+/* What the table of operations declares. `op` is below RF_BINARY_OPERATIONS_COUNT. */
+enum rf_access rf_binary_access(enum rf_wire_op op);
 
 /* Only watches and writes allocate memory. */
 extern const struct rf_protocol rf_binary_protocol;

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "core/base/clock.h"
-#include "net/service/authorize.h"
+#include "net/protocol/binary/status.h"
 #include "net/service/write.h"
 
 struct call {
@@ -37,15 +37,12 @@ static size_t encode(uint8_t *out, const struct rf_lease_request *lease, uint32_
         [RF_CODE_SUPERSEDED] = RF_WIRE_LEASE_SUPERSEDED,
         [RF_CODE_ALREADY_EXISTS] = RF_WIRE_LEASE_CONFLICT,
         [RF_CODE_DELETED] = RF_WIRE_LEASE_DELETED,
-        [RF_CODE_PERMISSION_DENIED] = RF_WIRE_LEASE_DENIED,
         [RF_CODE_INVALID_ARGUMENT] = RF_WIRE_LEASE_INVALID,
     };
     const enum rf_wire_op op = lease->op == RF_LEASE_DELETE ? RF_WIRE_DEREGISTER : RF_WIRE_REGISTER;
     if (step->code != RF_CODE_OK && results[step->code] == RF_WIRE_LEASE_CONFIRMED) {
-        const bool is_limit = step->code == RF_CODE_RESOURCE_EXHAUSTED;
         return rf_wire_error_encode(out, RF_WIRE_LEASE_REPLY_SIZE_MAX, op,
-                                    is_limit ? RF_WIRE_TOO_LARGE : RF_WIRE_UNAVAILABLE, request_id,
-                                    step->message);
+                                    rf_binary_error_status(step->code), request_id, step->message);
     }
     const struct rf_wire_lease_reply reply = {
         .result = step->event == RF_WRITE_RENEWED ? RF_WIRE_LEASE_RENEWED : results[step->code],
@@ -94,8 +91,10 @@ static int add_call(struct leases *leases, struct rf_peer *peer,
         return rf_error_set(err, -ENOMEM, "out of memory for a write; retry on another registry");
     }
     *call = (struct call){.request_id = request_id, .is_held = request->is_held};
-    const struct rf_write_caller caller = {
-        .watcher = &peer->watcher, .is_woken = &leases->is_woken, .is_held = request->is_held};
+    const struct rf_write_caller caller = {.watcher = &peer->watcher,
+                                           .is_woken = &leases->is_woken,
+                                           .token = peer->token,
+                                           .is_held = request->is_held};
     const int code = rf_service_start_lease(context, &caller, &request->lease, &call->pending, err);
     if (code < 0) {
         free(call);
@@ -124,9 +123,6 @@ static int start(struct rf_peer *peer, const struct rf_service_context *context,
                  const struct rf_wire_lease_request *request, uint32_t request_id,
                  struct rf_error *err)
 {
-    if (rf_authorize_lease(context, err) < 0) {
-        return -EACCES;
-    }
     if (peer->state == NULL) {
         struct leases *leases = malloc(sizeof(*leases));
         if (leases == NULL) {
@@ -183,6 +179,21 @@ bool rf_binary_leases_step(struct rf_peer *peer, const struct rf_service_context
     }
     leases->is_woken = false;
     leases->wake_ns = wake_ns;
+    return true;
+}
+
+bool rf_binary_leases_are_authorized(const struct rf_peer *peer,
+                                     const struct rf_service_context *context)
+{
+    const struct leases *leases = peer->state;
+    if (leases == NULL) {
+        return true;
+    }
+    RF_LIST_EACH(call, &leases->calls, struct call, link) {
+        if (rf_service_reauthorize_lease(context, peer->token, call->pending, NULL) < 0) {
+            return false;
+        }
+    }
     return true;
 }
 

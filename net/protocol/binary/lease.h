@@ -21,6 +21,10 @@ size_t rf_binary_lease_start(struct rf_peer *peer, const struct rf_service_conte
 bool rf_binary_leases_step(struct rf_peer *peer, const struct rf_service_context *context,
                            uint8_t *out, size_t out_size, size_t *written);
 
+/* Whether the connection's token still allows all its held leases and pending writes. */
+bool rf_binary_leases_are_authorized(const struct rf_peer *peer,
+                                     const struct rf_service_context *context);
+
 /* When rf_binary_leases_step is due; 0: never. */
 uint64_t rf_binary_leases_deadline_ns(const struct rf_peer *peer, uint64_t now_ns);
 

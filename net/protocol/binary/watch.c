@@ -7,7 +7,9 @@
 
 #include "core/base/assert.h"
 #include "net/protocol/binary/lease.h"
+#include "net/protocol/binary/status.h"
 #include "net/protocol/binary/watch_page.h"
+#include "net/service/authorize.h"
 
 struct binary_watch {
     struct rf_watch watch; /* first */
@@ -125,6 +127,21 @@ enum rf_protocol_status rf_binary_notify(struct rf_peer *peer,
     }
     rf_watch_notified(context->watches, &binary->watch, group, binary->cursor.is_in_progress);
     return RF_PROTOCOL_NEED_INPUT;
+}
+
+bool rf_binary_watches_are_authorized(const struct rf_peer *peer,
+                                      const struct rf_service_context *context)
+{
+    const struct rf_list *const lists[] = {&peer->watcher.due, &peer->watcher.others};
+    for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++) {
+        RF_LIST_EACH(watch, lists[i], struct rf_watch, in_watcher) {
+            if (rf_authorize(context, peer->token, RF_ACCESS_READ, rf_watch_name(watch), NULL) <
+                0) {
+                return false;
+            }
+        }
+    }
+    return true;
 }
 
 bool rf_binary_finish(struct rf_peer *peer, bool is_stopping)

@@ -7,7 +7,6 @@
 
 #include "core/wire/wire.h"
 #include "net/protocol/protocol.h"
-#include "net/service/mark.h"
 
 /* Starts a watch. Errors: those of rf_watch_start. */
 RF_NODISCARD int rf_binary_watch_start(struct rf_peer *peer,
@@ -21,17 +20,12 @@ enum rf_protocol_status rf_binary_notify(struct rf_peer *peer,
                                          const struct rf_service_context *context, uint8_t *out,
                                          size_t out_size, struct rf_protocol_result *ret_result);
 
+/* Whether the connection's token still allows all its watches. */
+bool rf_binary_watches_are_authorized(const struct rf_peer *peer,
+                                      const struct rf_service_context *context);
+
 /* Implements rf_protocol.finish. Unless the server is stopping, the connection stays open for the
  * first update of each watch, and for any update in progress. */
 bool rf_binary_finish(struct rf_peer *peer, bool is_stopping);
-
-/* The status of a successful reply with this mark. */
-static inline enum rf_wire_status rf_binary_status_of(enum rf_mark mark)
-{
-    if (mark == RF_MARK_NONE) {
-        return RF_WIRE_OK;
-    }
-    return mark == RF_MARK_ALONE ? RF_WIRE_ALONE : RF_WIRE_STALE;
-}
 
 #endif

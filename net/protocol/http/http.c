@@ -8,6 +8,7 @@
 #include "core/base/clock.h"
 #include "net/api/api.h"
 #include "net/base/scan.h"
+#include "net/rpc/access.h"
 
 enum {
     /* Output space that is enough for any step: the reply's head and part of its body. */
@@ -140,9 +141,13 @@ static enum next read_request(struct run *run, struct exchange *exchange)
         run->work_size +=
             WORK_PER_BYTE * (used - (rf_writer_size(&call->request.body) - body_size));
     }
-    if (exchange->parser.wants_continue) {
-        exchange->parser.wants_continue = false;
-        put(run, "HTTP/1.1 100 Continue\r\n\r\n");
+    if (exchange->parser.awaits_body) {
+        rf_api_admit(call, run->context);
+        if (exchange->parser.wants_continue && !call->reply.is_complete) {
+            put(run, "HTTP/1.1 100 Continue\r\n\r\n");
+        }
+        exchange->parser.awaits_body = exchange->parser.wants_continue = false;
+        return CONTINUE;
     }
     if (call->request.is_complete) {
         return CONTINUE;
@@ -248,4 +253,11 @@ enum rf_protocol_status rf_http_notify(struct rf_peer *peer,
     return RF_PROTOCOL_NEED_INPUT;
 }
 
-const struct rf_protocol rf_http_protocol = {.feed = feed, .notify = rf_http_notify, .end = end};
+static bool reauthorize(struct rf_peer *peer, const struct rf_service_context *context)
+{
+    struct exchange *exchange = peer->state;
+    return exchange != NULL && rf_rpc_reauthorize(&exchange->call, context);
+}
+
+const struct rf_protocol rf_http_protocol = {
+    .feed = feed, .notify = rf_http_notify, .reauthorize = reauthorize, .end = end};

@@ -6,6 +6,8 @@
 
 enum step { REQUEST_LINE, HEADER, DATA, CHUNK_SIZE, CHUNK_END, TRAILER };
 
+enum { SHOWN_NAME_SIZE_MAX = 20 }; /* less than half of a token */
+
 /* Removes a token from the beginning of `text`. False: there is none. */
 static bool skip_token(struct rf_slice *text)
 {
@@ -138,13 +140,24 @@ static void take_header(struct rf_http_parser *parser, struct rf_rpc *call, stru
     }
 }
 
+/* The start of a line for a message: a header's value may be a token. */
+static struct rf_slice shown_part(const struct rf_http_parser *parser, struct rf_slice line)
+{
+    if (parser->step != HEADER && parser->step != TRAILER) {
+        return line;
+    }
+    struct rf_slice name = rf_scan_until(&line, ':');
+    name = rf_scan_until(&name, ' ');
+    return rf_slice(name.data, rf_size_min(name.size, SHOWN_NAME_SIZE_MAX));
+}
+
 static void take_field(struct rf_http_parser *parser, struct rf_rpc *call, struct rf_slice line)
 {
     struct rf_slice value = line;
     const struct rf_slice name = rf_scan_until(&value, ':');
     if (name.size == line.size || !is_token(name)) {
         rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT, "the header %s is not NAME: VALUE",
-                    RF_SCAN_QUOTED(line));
+                    RF_SCAN_QUOTED(shown_part(parser, line)));
     } else if (parser->step == HEADER) { /* trailers are ignored */
         take_header(parser, call, name, rf_scan_trim(value));
     }
@@ -158,6 +171,7 @@ static void end_head(struct rf_http_parser *parser, struct rf_rpc *call)
         rf_rpc_end_request(call);
     } else if (rf_rpc_admit_body(call, parser->left)) {
         parser->step = parser->is_chunked ? CHUNK_SIZE : DATA;
+        parser->awaits_body = true;
         parser->wants_continue = parser->has_expect;
     }
 }
@@ -211,7 +225,8 @@ static size_t read_line(struct rf_http_parser *parser, struct rf_rpc *call, cons
     const bool has_return = end > in && end[-1] == '\r';
     const struct rf_slice line = {in, (size_t)(end - in) - has_return};
     if (!has_return || rf_scan_has_control(line)) {
-        rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT, "the line %s %s", RF_SCAN_QUOTED(line),
+        rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT, "the line %s %s",
+                    RF_SCAN_QUOTED(shown_part(parser, line)),
                     has_return ? "has a control character" : "must end with CR and LF");
     } else {
         take_line(parser, call, line);
@@ -238,8 +253,9 @@ size_t rf_http_parse(struct rf_http_parser *parser, struct rf_rpc *call, const u
                      size_t in_size)
 {
     size_t used = 0;
-    for (size_t size = 1; size > 0 && used < in_size && used < RF_HTTP_STEP_SIZE &&
-                          !call->request.is_complete && !call->reply.is_complete;
+    for (size_t size = 1;
+         size > 0 && used < in_size && used < RF_HTTP_STEP_SIZE && !call->request.is_complete &&
+         !call->reply.is_complete && !parser->awaits_body;
          used += size) {
         if (parser->step == REQUEST_LINE && in[used] == RF_TLS_HANDSHAKE) {
             rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT, "this port has no TLS; use http://");

@@ -19,6 +19,7 @@ enum { RF_HTTP_STEP_SIZE = 1024 }; /* bytes parsed between checks for the end of
 struct rf_http_parser {
     bool is_http10;
     bool wants_close;    /* after the reply */
+    bool awaits_body;    /* the head has just ended, and a body follows; the caller resets it */
     bool wants_continue; /* the head is valid, and the client waits for "100 Continue" */
 
     /* private */
@@ -29,8 +30,8 @@ struct rf_http_parser {
 };
 
 /* Returns the bytes consumed: complete lines, and any part of a body. It stops when the request is
- * complete, when the call has failed, or after RF_HTTP_STEP_SIZE bytes. After a failure the
- * connection must be closed. */
+ * complete, when the call has failed, before a body, or after RF_HTTP_STEP_SIZE bytes. After a
+ * failure the connection must be closed. */
 size_t rf_http_parse(struct rf_http_parser *parser, struct rf_rpc *call, const uint8_t *in,
                      size_t in_size);
 

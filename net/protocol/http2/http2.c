@@ -5,6 +5,7 @@
 #include "net/protocol/http/http.h"
 #include "net/protocol/http2/receive.h"
 #include "net/protocol/http2/send.h"
+#include "net/rpc/access.h"
 #include "net/service/lookup.h"
 
 enum {
@@ -251,11 +252,26 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
     return status;
 }
 
+static bool reauthorize(struct rf_peer *peer, const struct rf_service_context *context)
+{
+    struct rf_http2_session *session = peer->state;
+    bool is_due = false;
+    if (session != NULL) {
+        RF_LIST_EACH(stream, &session->streams, struct rf_http2_stream, link) {
+            is_due |= rf_rpc_reauthorize(&stream->call, context);
+        }
+    }
+    return is_due;
+}
+
 static void end(struct rf_peer *peer)
 {
     rf_http2_session_free(peer->state);
     peer->state = NULL;
 }
 
-const struct rf_protocol rf_http2_protocol = {
-    .feed = feed, .notify = rf_http_notify, .end = end, .has_no_idle_timeout = true};
+const struct rf_protocol rf_http2_protocol = {.feed = feed,
+                                              .notify = rf_http_notify,
+                                              .reauthorize = reauthorize,
+                                              .end = end,
+                                              .has_no_idle_timeout = true};

@@ -3,6 +3,7 @@
 
 #include "core/base/assert.h"
 #include "core/value/bytes.h"
+#include "net/api/api.h"
 #include "net/protocol/http2/block.h"
 
 enum {
@@ -79,6 +80,9 @@ static bool end_part(const struct rf_http2_session *session, struct rf_http2_str
         }
         if (session->block.size > RF_RPC_HEAD_SIZE_MAX) {
             rf_rpc_refuse_head(&stream->call, 431);
+        }
+        if (!is_last) {
+            rf_api_admit(&stream->call, session->context);
         }
     }
     /* curl truncates a body when it receives an error reply. */

@@ -27,6 +27,7 @@ bool rf_http2_open(struct rf_http2_session *session, int32_t id)
     }
     stream->id = id;
     rf_rpc_init(&stream->call, session->watcher, session->context);
+    stream->call.request.is_http2 = true;
     rf_list_append(&session->streams, &stream->link);
     return true;
 }

@@ -91,6 +91,10 @@ static void *run(void *context)
         atomic_store_explicit(&server->progress_ns, now_ns, memory_order_relaxed);
         rf_reader_await_renewal(&server->source.reader, now_ns);
         server->source.now_ns = now_ns;
+        struct rf_security *previous;
+        if (rf_security_adopt(&server->source.security, &previous)) {
+            rf_security_release(previous);
+        }
         retry_waiting(server);
         if (polled[DATAGRAMS].revents != 0) {
             rf_dns_udp_serve(&server->udp);
@@ -117,6 +121,7 @@ static int init(struct rf_dns_server *server, const struct rf_dns_server_config 
 {
     server->listener = config->sockets.tcp;
     server->source.counters = config->counters;
+    rf_dns_server_reload(server, config->security);
     server->source.random.state = rf_random_seed();
     server->udp.source = &server->source;
     server->udp.fd = config->sockets.udp;
@@ -131,6 +136,7 @@ static int init(struct rf_dns_server *server, const struct rf_dns_server_config 
 static void release(struct rf_dns_server *server)
 {
     rf_reader_fini(&server->source.reader);
+    rf_security_slot_fini(&server->source.security);
     rf_dns_cache_fini(&server->source.cache);
     if (server->stop >= 0) {
         (void)close(server->stop);
@@ -157,6 +163,11 @@ int rf_dns_server_start(const struct rf_dns_server_config *config,
     }
     *ret_server = server;
     return 0;
+}
+
+void rf_dns_server_reload(struct rf_dns_server *server, struct rf_security *security)
+{
+    rf_security_offer(&server->source.security, security);
 }
 
 uint64_t rf_dns_server_heartbeat_ns(struct rf_dns_server *server)

@@ -9,6 +9,7 @@
 #include "core/sync/publish.h"
 #include "net/api/dns/counters.h"
 #include "net/server/dns/sockets.h"
+#include "net/server/security.h"
 
 enum {
     RF_DNS_CONNECTIONS_MAX = 512, /* 33 MiB if each has the largest reply */
@@ -21,6 +22,7 @@ struct rf_dns_server_config {
     unsigned connections_max;       /* >= 1 */
     struct rf_publisher *publisher; /* of catalogs */
     struct rf_dns_counters *counters;
+    struct rf_security *security; /* may be NULL; the server takes its own reference */
 };
 
 struct rf_dns_server; /* private to server.c */
@@ -32,6 +34,9 @@ struct rf_dns_server; /* private to server.c */
  */
 RF_NODISCARD int rf_dns_server_start(const struct rf_dns_server_config *config,
                                      struct rf_dns_server **ret_server, struct rf_error *err);
+
+/* Applies new tokens to all later queries. Threads: any. */
+void rf_dns_server_reload(struct rf_dns_server *server, struct rf_security *security);
 
 /* When the thread last ran its loop, which it does at least once a second. Threads: any. */
 uint64_t rf_dns_server_heartbeat_ns(struct rf_dns_server *server);

@@ -8,12 +8,14 @@
 #include "core/base/random.h"
 #include "core/sync/publish.h"
 #include "net/api/dns/dns.h"
+#include "net/server/security.h"
 
 /* A query waits this long for a ring, well within the 5 s after which resolvers give up. */
 enum { RF_DNS_RING_WAIT_MS = 2000 };
 
 struct rf_dns_source {
     struct rf_reader reader;
+    struct rf_security_slot security;
     struct rf_random random;
     struct rf_dns_counters *counters;
     struct rf_dns_cache cache;
@@ -27,6 +29,7 @@ static inline size_t rf_dns_source_answer(struct rf_dns_source *source,
 {
     const struct rf_dns_context context = {
         .catalog = rf_catalog_of(rf_reader_enter(&source->reader)),
+        .tokens = source->security.current != NULL ? source->security.current->tokens : NULL,
         .counters = source->counters,
         .transport = transport,
         .random = rf_random_next(&source->random),

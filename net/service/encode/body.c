@@ -13,7 +13,7 @@ uint64_t rf_body_has_ring(const struct rf_body_view *view)
 struct rf_body *rf_body_new(const struct rf_body_format *format, const struct rf_body_view *view)
 {
     const size_t name_size = view->group == NULL ? 0 : view->group->name_size;
-    struct rf_body *body = malloc(sizeof(*body) + name_size);
+    struct rf_body *body = malloc(sizeof(*body) + name_size + view->readable.size);
     if (body == NULL) {
         return NULL;
     }
@@ -21,10 +21,14 @@ struct rf_body *rf_body_new(const struct rf_body_format *format, const struct rf
                              .base = view->base,
                              .state = view->state,
                              .needs_ring = view->needs_ring,
-                             .name_size = name_size};
+                             .name_size = name_size,
+                             .readable_size = view->readable.size};
     atomic_init(&body->refs, 1);
     if (name_size > 0) {
         memcpy(body->name, view->group->name, name_size);
+    }
+    if (view->readable.size > 0) {
+        memcpy(body->name + name_size, view->readable.data, view->readable.size);
     }
     return body;
 }
@@ -37,13 +41,14 @@ void rf_body_free(struct rf_body *body)
 
 size_t rf_body_memory_size(const struct rf_body *body)
 {
-    return sizeof(*body) + body->name_size + rf_buffer_used(body->buffer);
+    return sizeof(*body) + body->name_size + body->readable_size + rf_buffer_used(body->buffer);
 }
 
 bool rf_body_has_same_key(const struct rf_body *a, const struct rf_body *b)
 {
     return a->format == b->format && a->base == b->base && a->state == b->state &&
-           a->name_size == b->name_size && memcmp(a->name, b->name, a->name_size) == 0;
+           a->name_size == b->name_size && a->readable_size == b->readable_size &&
+           memcmp(a->name, b->name, a->name_size + a->readable_size) == 0;
 }
 
 bool rf_body_find_view(const struct rf_body *body, const struct rf_catalog *catalog,
@@ -52,6 +57,8 @@ bool rf_body_find_view(const struct rf_body *body, const struct rf_catalog *cata
     *ret_view =
         (struct rf_body_view){.catalog = catalog, .instance = instance, .state = body->state};
     if (body->name_size == 0) {
+        ret_view->readable =
+            rf_slice(body->readable_size > 0 ? body->name : NULL, body->readable_size);
         return rf_service_list(catalog).state == body->state;
     }
     const struct rf_group *group = rf_catalog_group(catalog, body->name, body->name_size);

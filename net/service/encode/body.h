@@ -17,6 +17,7 @@
 struct rf_body_view {
     const struct rf_catalog *catalog;
     const struct rf_group *group; /* NULL: the body describes all groups */
+    struct rf_slice readable;     /* of all groups, only these (rf_readable_groups) */
     uint64_t instance;            /* of this process */
     uint64_t base;                /* only the group's changes after this version; 0: all of it */
     enum rf_cluster_state state;  /* of the group, or of the list of groups */
@@ -58,7 +59,8 @@ struct rf_body {
     struct rf_list_link link;
     uint64_t used_ns;
     size_t name_size;
-    char name[]; /* of the group; empty: all groups */
+    size_t readable_size; /* 0: absent */
+    char name[];          /* of the group, or empty for all groups; then the view's `readable` */
 };
 
 /* The `variant` of a format that shows shares if the group has a ring: 1 if it has. */

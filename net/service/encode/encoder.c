@@ -70,7 +70,7 @@ static void destroy(struct rf_body *body)
 static uint64_t hash_of(const struct rf_encoder *encoder, const struct rf_body *body)
 {
     const uint64_t seed = encoder->hash_seed + (uintptr_t)body->format + (body->base << 24);
-    return XXH3_64bits_withSeed(body->name, body->name_size, seed);
+    return XXH3_64bits_withSeed(body->name, body->name_size + body->readable_size, seed);
 }
 
 static void add_garbage(struct rf_encoder *encoder, struct rf_body *body)

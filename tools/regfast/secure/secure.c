@@ -223,7 +223,7 @@ static int print_hash(FILE *line, const char *token, struct rf_error *err)
     uint8_t hash[RF_TOKEN_HASH_SIZE];
     EVP_MD_CTX *hasher = rf_token_hasher_new();
     const bool is_hashed = hasher != NULL && rf_token_hash(hasher, rf_slice_text(token), hash);
-    EVP_MD_CTX_free(hasher);
+    rf_token_hasher_free(hasher);
     if (!is_hashed) {
         return rf_error_set(err, -ENOMEM, "out of memory");
     }

@@ -14,9 +14,9 @@ static struct rf_rpc call;
 static struct rf_request request;
 
 static const struct rf_route routes[] = {
-    {"/a/{x}/b/{y}", RF_ALLOW_GET, RF_METHOD_MEMBERS, NULL, 0},
-    {"/a/{x}/{rest...}", RF_ALLOW_GET, RF_METHOD_MATCH, NULL, 0},
-    {"/a", RF_ALLOW_GET, RF_METHOD_GROUPS, NULL, 0},
+    {"/a/{x}/b/{y}", RF_ALLOW_GET, RF_METHOD_MEMBERS, RF_ACCESS_PUBLIC, NULL, 0},
+    {"/a/{x}/{rest...}", RF_ALLOW_GET, RF_METHOD_MATCH, RF_ACCESS_PUBLIC, NULL, 0},
+    {"/a", RF_ALLOW_GET, RF_METHOD_GROUPS, RF_ACCESS_PUBLIC, NULL, 0},
 };
 
 #define assert_slice(slice, text) assert_true(rf_slice_equal_text(slice, text))

@@ -335,6 +335,15 @@ void rf_lease_source_save(struct rf_lease_source *source)
     rf_reader_fini(&reader);
 }
 
+void rf_lease_source_set_tokens(struct rf_lease_source *source, const struct rf_tokens *tokens)
+{
+    (void)rf_lease_lock(&source->shared);
+    rf_lease_writes_set_tokens(&source->writes, tokens);
+    rf_lease_unlock(&source->shared);
+    rf_lease_wake(&source->shared, RF_THREAD_RECONCILER);
+    rf_lease_wake(&source->shared, RF_THREAD_STREAMS);
+}
+
 int rf_lease_source_set_size(struct rf_lease_source *source, uint32_t size,
                              struct rf_leases_status *ret_status, struct rf_error *err)
 {
@@ -383,10 +392,8 @@ static int init(struct rf_lease_source *self, struct rf_error *err)
                                          .freshness = freshness,
                                          .published = published};
     self->writes = (struct rf_lease_writes){
-        .queue = {.wake_fd = fd,
-                  .hosts = config->hosts,
-                  .advertise = config->advertise,
-                  .allows_local = config->allows_local},
+        .queue = {.wake_fd = fd, .allows_local = config->allows_local},
+        .tokens = config->tokens,
         .shared = &self->shared,
         .probes = &self->checks.probes,
         .source = &self->interface,

@@ -20,11 +20,10 @@ enum { RF_LEASE_SOURCE_FDS_MAX = RF_PEER_FDS_MAX + RF_CHECKS_FDS_MAX };
 struct rf_lease_source_config {
     const char *name; /* of this registry */
     bool allows_leases;
-    bool allows_local;     /* see struct rf_write_queue */
-    const char *hosts;     /* the same */
-    const char *advertise; /* the same */
-    uint32_t cluster_size; /* 0: as saved, or from -registries */
-    int data_dir_fd;       /* -1: none */
+    bool allows_local;              /* see struct rf_write_queue */
+    const struct rf_tokens *tokens; /* may be NULL; borrowed until rf_lease_source_set_tokens */
+    uint32_t cluster_size;          /* 0: as saved, or from -registries */
+    int data_dir_fd;                /* -1: none */
     struct rf_publisher *catalogs;
     struct rf_log log;
 };
@@ -69,6 +68,10 @@ uint64_t rf_lease_source_moved_ns(struct rf_lease_source *source, enum rf_lease_
 RF_NODISCARD int rf_lease_source_set_size(struct rf_lease_source *source, uint32_t size,
                                           struct rf_leases_status *ret_status,
                                           struct rf_error *err);
+
+/* Replaces the tokens, which are borrowed until the next call. Ends the leases that were last
+ * renewed here with a token or grant that is now revoked. Threads: the owner's. */
+void rf_lease_source_set_tokens(struct rf_lease_source *source, const struct rf_tokens *tokens);
 
 /* Saves the current catalog if needed, and posts the registries' digests in `status`.
  * Call it about once a second. Threads: the owner's. */

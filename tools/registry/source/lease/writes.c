@@ -144,6 +144,131 @@ static struct rf_pending_write *pop(struct rf_list *list)
     return write;
 }
 
+/* ---- tokens ---- */
+
+static bool may_register(const struct rf_token *token, const struct rf_lease_request *lease)
+{
+    return token != NULL &&
+           rf_patterns_match(token->patterns[RF_GRANT_REGISTER], rf_slice_text(lease->group));
+}
+
+/* The points of a member in the placement that it asks for, or else in its group's. */
+static uint32_t count_points(const struct rf_lease_writes *writes,
+                             const struct rf_lease_request *lease)
+{
+    const struct rf_group *group = find_group(writes, lease->group);
+    struct rf_placement_spec spec = {0};
+    if (lease->placement == NULL || rf_placement_spec_parse(lease->placement, &spec, NULL) < 0) {
+        spec = group != NULL             ? group->spec
+               : writes->catalog != NULL ? writes->catalog->default_spec
+                                         : spec;
+    }
+    struct rf_weighted_member member = {.id = lease->id, .weight = lease->weight};
+    if (!lease->has_weight) {
+        member.weight = !rf_placement_is_by_id(spec.placement) ? 1
+                        : has_go_weights(group, lease->id)     ? RF_REPLICAS_GO
+                                                               : RF_REPLICAS_DEFAULT;
+    }
+    uint32_t points;
+    return rf_placement_spec_count_points(spec, &member, 1, &points, NULL) == 0 ? points
+                                                                                : RF_REPLICAS_MAX;
+}
+
+static int check_quota(const struct rf_lease_writes *writes, const struct rf_token *token,
+                       const struct rf_lease_request *lease, struct rf_error *err)
+{
+    const struct rf_lease_usage usage = rf_leases_usage(writes->shared->leases, lease);
+    if (usage.is_growing && usage.members_count >= token->quota.members) {
+        return rf_error_set(err, RF_ELIMIT,
+                            "the token '%s' has reached its quota of %u members; deregister one, "
+                            "or raise members= in its line of the tokens file",
+                            token->name, token->quota.members);
+    }
+    if (usage.is_growing && token->quota.points != UINT32_MAX &&
+        usage.points + lease->points > token->quota.points) {
+        return rf_error_set(err, RF_ELIMIT,
+                            "%u more points exceed the quota of the token '%s', which uses %llu of "
+                            "%u; lower the weight, or raise points= in its line of the tokens file",
+                            lease->points, token->name, (unsigned long long)usage.points,
+                            token->quota.points);
+    }
+    return 0;
+}
+
+/* Sets the token and points of `lease`. The worker has authorized the write, but a reload may have
+ * come in between. */
+static int charge(const struct rf_lease_writes *writes, const struct rf_pending_write *write,
+                  struct rf_lease_request *lease, struct rf_error *err)
+{
+    const struct rf_token *token = write->has_token
+                                       ? rf_tokens_find(writes->tokens, write->token_hash)
+                                       : rf_tokens_anonymous(writes->tokens);
+    if (!may_register(token, lease)) {
+        return rf_error_set(err, token == NULL ? RF_EAUTH : -EACCES,
+                            "the token or its grant has just been revoked; ask for a new one");
+    }
+    lease->token = token->name;
+    if (lease->op == RF_LEASE_DELETE) {
+        return 0;
+    }
+    lease->points = count_points(writes, lease);
+    return check_quota(writes, token, lease, err);
+}
+
+static void log_change(const struct rf_lease_writes *writes, const struct rf_pending_write *write,
+                       const char *token)
+{
+    const struct rf_lease_request *lease = &write->lease;
+    char from[RF_ADDRESS_TEXT_SIZE];
+    rf_log(&writes->shared->log, RF_LOG_INFO, "%s token=%s from=%s group=%s id=%s addr=%s",
+           lease->op == RF_LEASE_DELETE ? "lease_deleted" : "lease_written", token,
+           rf_address_format(&write->client, from), RF_QUOTED(lease->group), RF_QUOTED(lease->id),
+           lease->addr != NULL ? RF_QUOTED(lease->addr) : "-");
+}
+
+struct reload {
+    const struct rf_tokens *before, *after;
+};
+
+/* A name that has got another hash is another token. */
+static bool is_revoked(void *context, const struct rf_lease_request *lease)
+{
+    const struct reload *reload = context;
+    const struct rf_token *before = rf_tokens_named(reload->before, lease->token);
+    const struct rf_token *after = rf_tokens_named(reload->after, lease->token);
+    return before == NULL || !may_register(after, lease) ||
+           memcmp(before->hash, after->hash, sizeof(after->hash)) != 0;
+}
+
+void rf_lease_writes_set_tokens(struct rf_lease_writes *writes, const struct rf_tokens *tokens)
+{
+    struct reload reload = {writes->tokens, tokens};
+    writes->tokens = tokens;
+    const size_t count = rf_leases_revoke(writes->shared->leases, is_revoked, &reload);
+    if (count > 0) {
+        rf_log(&writes->shared->log, RF_LOG_WARN,
+               "leases_revoked count=%zu text=\"the tokens file no longer allows these leases, so "
+               "they have ended\"",
+               count);
+    }
+}
+
+/* ---- the queue ---- */
+
+static int execute(struct rf_lease_writes *writes, struct rf_pending_write *write)
+{
+    struct rf_lease_request lease = write->lease;
+    int code = writes->tokens != NULL ? charge(writes, write, &lease, &write->result) : 0;
+    if (code == 0) {
+        code = rf_leases_write(writes->shared->leases, &lease, admit, writes, &write->lease_result,
+                               &write->version, &write->result);
+    }
+    if (write->lease_result.is_changed && lease.token != NULL) {
+        log_change(writes, write, lease.token);
+    }
+    return code;
+}
+
 bool rf_lease_writes_execute(struct rf_lease_writes *writes)
 {
     if (writes->taken.first == NULL) {
@@ -161,8 +286,7 @@ bool rf_lease_writes_execute(struct rf_lease_writes *writes)
     struct rf_leases *leases = writes->shared->leases;
     write->version = 0;
     if (!rf_pending_write_is_abandoned(write)) {
-        write->result.code = rf_leases_write(leases, &write->lease, admit, writes,
-                                             &write->lease_result, &write->version, &write->result);
+        write->result.code = execute(writes, write);
     }
     struct rf_lease_view view;
     if (write->version == 0 ||

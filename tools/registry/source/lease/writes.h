@@ -22,6 +22,7 @@ struct rf_lease_writes {
     const struct rf_source *source; /* for its `admit` */
 
     const struct rf_catalog *catalog; /* the published one; NULL at first */
+    const struct rf_tokens *tokens;   /* borrowed; NULL: there are none */
     bool has_go_registry;
     struct rf_list taken;       /* from the queue, and not executed yet */
     struct rf_list unlisted;    /* waiting for the catalog */
@@ -40,6 +41,10 @@ struct rf_source_member rf_lease_source_member(const struct rf_lease_request *le
 /* Executes the oldest queued write, or returns false if there is none. The reconciler must have
  * applied all changes of the view, so that limits are checked against them. */
 bool rf_lease_writes_execute(struct rf_lease_writes *writes);
+
+/* Applies new tokens, and ends the own leases that they no longer allow. The previous ones must
+ * still exist. Threads: any that holds the lock. */
+void rf_lease_writes_set_tokens(struct rf_lease_writes *writes, const struct rf_tokens *tokens);
 
 /* Moves the waiting writes on, after a publication, an acknowledgement or a timeout. Returns when
  * it must be called again (rf_clock_ns), or UINT64_MAX. */

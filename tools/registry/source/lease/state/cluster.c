@@ -428,5 +428,6 @@ void rf_leases_free(struct rf_leases *leases)
     rf_hash_table_visit(&leases->members, free_member, leases);
     rf_hash_table_fini(&leases->members);
     rf_hash_table_fini(&leases->groups);
+    rf_hash_table_fini(&leases->accounts);
     free(leases);
 }

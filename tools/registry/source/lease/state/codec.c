@@ -35,6 +35,8 @@ RfPeer__Record rf_lease_fields_encode(const struct rf_lease_request *fields)
     record.ttl_s = fields->ttl_s;
     record.is_unhealthy = fields->is_unhealthy;
     record.output = to_field(fields->output);
+    record.token = to_field(fields->token);
+    record.points = fields->points;
     return record;
 }
 
@@ -55,6 +57,8 @@ struct rf_lease_request rf_lease_fields_decode(const RfPeer__Record *record)
         .ttl_s = record->ttl_s,
         .is_unhealthy = record->is_unhealthy,
         .output = from_field(record->output),
+        .token = from_field(record->token),
+        .points = record->points,
     };
 }
 

@@ -117,6 +117,22 @@ RF_NODISCARD int rf_leases_write(struct rf_leases *leases, const struct rf_lease
                                  struct rf_lease_result *ret_result, uint64_t *ret_version,
                                  struct rf_error *err);
 
+/* What the token of a PUT or RENEW has registered in the cluster, besides the request's member. */
+struct rf_lease_usage {
+    uint64_t members_count;
+    uint64_t points;
+    bool is_growing; /* the request would add a member or points */
+};
+
+struct rf_lease_usage rf_leases_usage(const struct rf_leases *leases,
+                                      const struct rf_lease_request *request);
+
+/* Ends those own leases with a token that `is_revoked` selects, as if they had expired. Returns
+ * their number. Cost: O(own records). */
+size_t rf_leases_revoke(struct rf_leases *leases,
+                        bool (*is_revoked)(void *context, const struct rf_lease_request *lease),
+                        void *context);
+
 struct rf_lease_confirmation {
     bool is_complete;  /* every connected peer has the version, so waiting gains nothing */
     bool is_confirmed; /* a majority has it, and has had a heartbeat within the last 3 s */

@@ -259,6 +259,7 @@ void rf_lease_merge(struct rf_leases *leases)
         end_own_check(leases, member, &verdict);
         struct rf_lease_record *failed = judge_health(leases, member, &verdict);
         list(leases, member, &verdict, failed);
+        rf_lease_charge(leases, member);
         rf_lease_link_set(&leases->dirty, &member->dirty, false);
         rf_lease_member_free_if_unused(leases, member);
     }

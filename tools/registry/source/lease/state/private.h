@@ -127,6 +127,9 @@ struct rf_lease_member {
     enum rf_member_reason reason;
     uint64_t since_ms;
 
+    struct rf_lease_account *account; /* of the token that it counts against, or NULL */
+    uint32_t points;
+
     struct rf_lease_link dirty, changed, kept, checked;
     char id[];
 };
@@ -155,10 +158,11 @@ struct rf_leases {
 
     struct rf_hash_table groups;
     struct rf_hash_table members;
-    struct rf_list dirty;   /* members to merge */
-    struct rf_list changed; /* members whose view has changed */
-    struct rf_list kept;    /* members that are listed without a lease */
-    struct rf_list checked; /* running members with a health check */
+    struct rf_hash_table accounts; /* by token */
+    struct rf_list dirty;          /* members to merge */
+    struct rf_list changed;        /* members whose view has changed */
+    struct rf_list kept;           /* members that are listed without a lease */
+    struct rf_list checked;        /* running members with a health check */
     uint64_t checks_version;
     size_t running_count;
     size_t waits[RF_WAIT_S_MAX + 1]; /* running members by rf_freshness_wait_s */
@@ -248,11 +252,17 @@ bool rf_lease_is_live(const struct rf_lease_record *record);
 /* Orders leases by instance, stamp and registry. `b` may be NULL, which is least. */
 bool rf_lease_is_greater(const struct rf_lease_record *a, const struct rf_lease_record *b);
 
-/* Updates the view of all dirty members. Does not allocate. */
+/* Updates the view of all dirty members. Cannot fail. */
 void rf_lease_merge(struct rf_leases *leases);
 
 /* Lists `record` as running, until the merge decides otherwise. Takes over the reference. */
 void rf_lease_keep(struct rf_leases *leases, struct rf_lease_record *record);
+
+/* ---- quota.c ---- */
+
+/* Counts a member against a token, as its records say. If memory is short, it does not count. */
+void rf_lease_charge(struct rf_leases *leases, struct rf_lease_member *member);
+void rf_lease_uncharge(struct rf_leases *leases, struct rf_lease_member *member);
 
 /* ---- cluster.c: majority, size and freshness ---- */
 

@@ -100,6 +100,7 @@ void rf_lease_member_free_if_unused(struct rf_leases *leases, struct rf_lease_me
         member->changed.is_linked) {
         return;
     }
+    rf_lease_uncharge(leases, member);
     rf_hash_table_remove(&leases->members, &member->by_name);
     if (--member->group->members_count == 0) {
         rf_hash_table_remove(&leases->groups, &member->group->by_name);
@@ -157,7 +158,8 @@ struct rf_lease_record *rf_lease_record_new(struct rf_lease_member *member,
     const struct rf_lease_request *from = &value->fields;
     const size_t size = rf_text_size(from->addr) + rf_text_size(from->check) +
                         rf_text_size(from->placement) + rf_text_size(from->hash_key) +
-                        rf_text_size(from->meta) + rf_text_size(from->output);
+                        rf_text_size(from->meta) + rf_text_size(from->output) +
+                        rf_text_size(from->token);
     struct rf_lease_record *record = malloc(sizeof(*record) + size);
     if (record == NULL) {
         return NULL;
@@ -173,6 +175,7 @@ struct rf_lease_record *rf_lease_record_new(struct rf_lease_member *member,
     to->hash_key = rf_text_put(&at, from->hash_key);
     to->meta = rf_text_put(&at, from->meta);
     to->output = rf_text_put(&at, from->output);
+    to->token = rf_text_put(&at, from->token);
     member->group->ttl_s = from->ttl_s > member->group->ttl_s ? from->ttl_s : member->group->ttl_s;
     return record;
 }

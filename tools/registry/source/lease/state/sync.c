@@ -324,7 +324,8 @@ static bool decode_record(const RfPeer__Record *record, struct rf_lease_value *r
     } else if (value.kind == RF_RECORD_CHECK) {
         value.fields.output = all.output != NULL && is_name(all.output) ? all.output : NULL;
         value.failures = (uint8_t)rf_earlier(record->failures, RF_LEASE_FAILURES_MAX);
-    } else if (all.instance == 0 || all.weight > RF_REPLICAS_MAX) {
+    } else if (all.instance == 0 || all.weight > RF_REPLICAS_MAX || all.points > RF_REPLICAS_MAX ||
+               (all.token != NULL && !is_name(all.token))) {
         return false;
     }
     *ret_value = value;

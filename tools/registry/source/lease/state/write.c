@@ -99,7 +99,7 @@ static bool has_same_fields(const struct rf_lease_request *a, const struct rf_le
     return has_same_points(a, b) && a->ttl_s == b->ttl_s && a->is_unhealthy == b->is_unhealthy &&
            strcmp(a->addr, b->addr) == 0 && rf_text_is_equal(a->check, b->check) &&
            rf_text_is_equal(a->hash_key, b->hash_key) && rf_text_is_equal(a->meta, b->meta) &&
-           rf_text_is_equal(a->output, b->output) &&
+           rf_text_is_equal(a->output, b->output) && rf_text_is_equal(a->token, b->token) &&
            (a->check == NULL || a->allows_local == b->allows_local);
 }
 
@@ -152,6 +152,7 @@ static struct rf_lease_value wanted_lease(const struct rf_leases *leases,
     }
     if (known != NULL && request->op == RF_LEASE_RENEW) {
         value.fields = known->value.fields;
+        value.fields.token = request->token;
     } else if (!request->has_weight) {
         value.fields.weight = listed != NULL && !listed->fields.has_weight ? listed->fields.weight
                                                                            : RF_REPLICAS_DEFAULT;
@@ -270,6 +271,7 @@ int rf_leases_write(struct rf_leases *leases, const struct rf_lease_request *req
         return rf_error_set(err, -ESHUTDOWN, "this registry is leaving; retry on another registry");
     }
     struct rf_lease_record *own = NULL;
+    const uint64_t version = leases->own->version;
     const int code = request->op == RF_LEASE_DELETE
                          ? deregister(leases, request, err)
                          : put(leases, request, admit, context, &own, err);
@@ -277,6 +279,7 @@ int rf_leases_write(struct rf_leases *leases, const struct rf_lease_request *req
     if (code < 0) {
         return code;
     }
+    ret_result->is_changed = leases->own->version != version;
     if (own == NULL) {
         *ret_version = leases->own->version;
         return 0;

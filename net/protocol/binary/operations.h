@@ -1,0 +1,133 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * operations.h - what the handlers of the binary protocol share. The lookups are in binary.c, where
+ * they can be inlined; the other operations are in operations.c.
+ */
+#ifndef RF_NET_PROTOCOL_BINARY_OPERATIONS_H
+#define RF_NET_PROTOCOL_BINARY_OPERATIONS_H
+
+#include "core/base/clock.h"
+#include "net/protocol/binary/status.h"
+#include "net/protocol/protocol.h"
+#include "net/service/authorize.h"
+#include "net/service/lookup.h"
+
+enum { ERROR_SIZE_MAX = RF_WIRE_HEADER_SIZE + RF_WIRE_ERROR_TEXT_SIZE_MAX };
+
+/* One call of feed. */
+struct run {
+    struct rf_peer *peer;
+    const struct rf_service_context *context;
+    const uint8_t *in;
+    size_t in_size;
+    size_t consumed;
+    uint8_t *out;
+    size_t out_size;
+    size_t written;
+    size_t answered;
+    size_t need;
+    size_t work_size;
+    bool is_turn_over;
+    bool awaits_ring;
+    struct rf_slice group_name; /* of the last lookup, points into `in`; empty: none yet */
+    struct rf_result found;     /* the result of that lookup */
+    enum rf_code code;          /* of the reply that is being written */
+    enum rf_mark mark;          /* likewise */
+};
+
+enum answer {
+    ANSWERED,
+    STARTED,  /* a write, which is counted when it ends */
+    NO_SPACE, /* nothing was written; run->need is set, and maybe a flag of `run` */
+    CLOSE,
+};
+
+/* A complete request frame. */
+struct request {
+    struct rf_wire_header header;
+    const uint8_t *payload;
+};
+
+static inline uint8_t *out_at(const struct run *run)
+{
+    return run->out + run->written;
+}
+
+static inline size_t out_space(const struct run *run)
+{
+    return run->out_size - run->written;
+}
+
+static inline enum answer no_space(struct run *run, size_t need)
+{
+    run->need = need;
+    return NO_SPACE;
+}
+
+/* Commits an encoded frame of `size` bytes; 0 means that it did not fit. */
+static inline enum answer wrote(struct run *run, size_t size, size_t need)
+{
+    if (size == 0) {
+        return no_space(run, need);
+    }
+    run->written += size;
+    return ANSWERED;
+}
+
+static inline enum answer reply_error(struct run *run, const struct rf_wire_header *header,
+                                      enum rf_code code, const char *text)
+{
+    size_t size = rf_wire_error_encode(out_at(run), out_space(run), header->op,
+                                       rf_binary_error_status(code), header->request_id, text);
+    run->code = code;
+    return wrote(run, size, ERROR_SIZE_MAX);
+}
+
+/* The message omits the group name: the client knows it, and it may contain any bytes. */
+static inline enum answer reply_result(struct run *run, const struct rf_wire_header *header,
+                                       const struct rf_result *result)
+{
+    const uint16_t waited_s =
+        (uint16_t)(run->context->now_ns / RF_S - run->peer->watcher.ring_since_s);
+    run->awaits_ring = result->unbuilt != NULL && waited_s <= RF_RING_WAIT_MS / 1000;
+    if (run->awaits_ring) {
+        return no_space(run, 1);
+    }
+    return reply_error(run, header, result->code, result->message);
+}
+
+/* Replies to a request that its decoder rejected with `error`. A malformed one ends the connection.
+ */
+static inline enum answer reply_refused(struct run *run, const struct rf_wire_header *header,
+                                        int error, const struct rf_error *err)
+{
+    const enum rf_code code = error == RF_ELIMIT ? RF_CODE_TOO_LARGE : RF_CODE_INVALID_ARGUMENT;
+    const enum answer answer = reply_error(run, header, code, err->text);
+    return answer == ANSWERED && code != RF_CODE_TOO_LARGE ? CLOSE : answer;
+}
+
+/* Returns whether the request is authorized. If not, *ret_answer is the result of refusing it. */
+static inline bool admit(struct run *run, const struct request *request, enum rf_access access,
+                         enum answer *ret_answer)
+{
+    struct rf_wire_match_request head = {0}; /* the handler refuses a malformed group */
+    if (access == RF_ACCESS_READ &&
+        rf_wire_match_request_decode(request->payload, request->header.payload_size, &head, NULL) <
+            0) {
+        return true;
+    }
+    struct rf_error err; /* not cleared, which would cost more than a lookup */
+    if (rf_authorize(run->context, run->peer->token, access, head.group, &err) == 0) {
+        return true;
+    }
+    *ret_answer = reply_error(run, &request->header, rf_code_of_error(err.code), err.text);
+    return false;
+}
+
+typedef enum answer rf_binary_handler(struct run *run, const struct request *request);
+
+rf_binary_handler rf_binary_answer_members, rf_binary_answer_groups, rf_binary_answer_info,
+    rf_binary_answer_ping, rf_binary_answer_watch, rf_binary_answer_lease, rf_binary_answer_auth,
+    rf_binary_answer_gossip, rf_binary_answer_unknown;
+
+#endif

@@ -1,0 +1,131 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * quota.c - what each token has registered, in all tables.
+ *
+ * A member counts against the token that wrote it last, with the most points of any of its live
+ * instances: a standby takes over without another write.
+ */
+#include <stdlib.h>
+#include <string.h>
+#include <xxhash.h>
+
+#include "tools/registry/source/lease/state/private.h"
+
+struct rf_lease_account {
+    struct rf_hash_table_link by_name;
+    uint64_t members_count;
+    uint64_t points;
+    char token[];
+};
+
+static uint64_t hash_of(const struct rf_leases *leases, const char *token)
+{
+    return XXH3_64bits_withSeed(token, strlen(token), leases->hash_seed);
+}
+
+static struct rf_lease_account *find(const struct rf_leases *leases, const char *token)
+{
+    struct rf_hash_table_link *link = rf_hash_table_find(&leases->accounts, hash_of(leases, token));
+    for (; link != NULL; link = rf_hash_table_next(link)) {
+        struct rf_lease_account *account = RF_CONTAINER(link, struct rf_lease_account, by_name);
+        if (strcmp(account->token, token) == 0) {
+            return account;
+        }
+    }
+    return NULL;
+}
+
+/* NULL: out of memory. */
+static struct rf_lease_account *get(struct rf_leases *leases, const char *token)
+{
+    struct rf_lease_account *account = find(leases, token);
+    if (account == NULL && rf_hash_table_reserve(&leases->accounts) &&
+        (account = calloc(1, sizeof(*account) + strlen(token) + 1)) != NULL) {
+        strcpy(account->token, token);
+        rf_hash_table_insert(&leases->accounts, &account->by_name, hash_of(leases, token));
+    }
+    return account;
+}
+
+void rf_lease_uncharge(struct rf_leases *leases, struct rf_lease_member *member)
+{
+    struct rf_lease_account *account = member->account;
+    if (account == NULL) {
+        return;
+    }
+    account->points -= member->points;
+    member->account = NULL;
+    if (--account->members_count == 0) {
+        rf_hash_table_remove(&leases->accounts, &account->by_name);
+        free(account);
+    }
+}
+
+/* Whether another registry has a newer lease of the same instance. */
+static bool is_outdated(const struct rf_lease_record *record)
+{
+    for (const struct rf_lease_record *at = record->member->records; at != NULL; at = at->next) {
+        if (at->value.fields.instance == record->value.fields.instance &&
+            at->value.stamp > record->value.stamp && rf_lease_is_live(at)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void rf_lease_charge(struct rf_leases *leases, struct rf_lease_member *member)
+{
+    rf_lease_uncharge(leases, member);
+    const struct rf_lease_value *last = NULL;
+    member->points = 0;
+    for (const struct rf_lease_record *at = member->records; at != NULL; at = at->next) {
+        const struct rf_lease_value *value = &at->value;
+        if (value->fields.token != NULL && rf_lease_is_live(at) && !is_outdated(at)) {
+            last = last == NULL || value->stamp > last->stamp ? value : last;
+            member->points =
+                value->fields.points > member->points ? value->fields.points : member->points;
+        }
+    }
+    member->account = last != NULL ? get(leases, last->fields.token) : NULL;
+    if (member->account != NULL) {
+        member->account->members_count++;
+        member->account->points += member->points;
+    }
+}
+
+struct rf_lease_usage rf_leases_usage(const struct rf_leases *leases,
+                                      const struct rf_lease_request *request)
+{
+    const struct rf_lease_account *account = find(leases, request->token);
+    const struct rf_lease_member *member =
+        rf_lease_member_find(leases, request->group, request->id);
+    const bool is_charged = member != NULL && member->account != NULL;
+    const bool is_own = is_charged && member->account == account;
+    return (struct rf_lease_usage){
+        .members_count = account != NULL ? account->members_count - is_own : 0,
+        .points = account != NULL ? account->points - (is_own ? member->points : 0) : 0,
+        .is_growing = request->op == RF_LEASE_RENEW ? !is_charged
+                                                    : !is_own || request->points > member->points,
+    };
+}
+
+size_t rf_leases_revoke(struct rf_leases *leases,
+                        bool (*is_revoked)(void *context, const struct rf_lease_request *lease),
+                        void *context)
+{
+    const struct rf_lease_table *own = leases->own;
+    size_t count = 0;
+    /* Ending a record moves it to the end of the log, which may compact the log. */
+    for (size_t i = 0; i < own->log_count; i++) {
+        struct rf_lease_record *record = own->log[i].record;
+        if (record != NULL && record->value.fields.token != NULL && rf_lease_is_live(record) &&
+            is_revoked(context, &record->value.fields)) {
+            const size_t log_count = own->log_count;
+            rf_lease_record_end(leases, record, RF_REASON_EXPIRED, leases->time.wall_us / 1000);
+            i = own->log_count > log_count ? i : SIZE_MAX; /* starts again */
+            count++;
+        }
+    }
+    rf_lease_update(leases);
+    return count;
+}
