@@ -41,11 +41,9 @@
       "Largest fraction of a group's key space that one member owns, while its ring is built.")    \
     X(COUNTER, regfast_member_failures_total, "",                                                  \
       "Transitions of a group member to the state failed.")                                        \
-    X(COUNTER, regfast_members_refused_total, "",                                                  \
-      "Member announcements ignored because of invalid tags, and members left out of a ring that " \
-      "would be too large.")                                                                       \
-    X(COUNTER, regfast_members_capped_total, "",                                                   \
-      "Member announcements whose weight was lowered to the maximum.")                             \
+    X(COUNTER, regfast_members_limited_total, "action",                                            \
+      "Member announcements that were refused, because of invalid tags or a ring that would be "   \
+      "too large, or whose weight was capped at the maximum.")                                     \
     X(GAUGE, regfast_registries, "count",                                                          \
       "The cluster size, the registries that are heard, and those with a direct peer stream. "     \
       "Each includes this registry.")                                                              \

@@ -148,7 +148,8 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 	clients on loopback.
 
 *-http-hosts* NAME,...
-	Host names accepted in the Host header of writes. IP addresses, localhost and -advertise are always accepted.
+	Host names accepted in the Host header of writes, and of reads if -addr is on loopback. IP addresses, localhost and
+	\-advertise are always accepted. Requests with TLS or a token are not checked.
 
 *-workers* N
 	Number of worker threads. 0 means one per available CPU. Default: 0.

@@ -30,9 +30,9 @@ enum {
 };
 
 /* X(field, metric family, label values): see core/metrics/counters.h. */
-#define RF_RECONCILER_COUNTERS(X)                         \
-    X(members_refused, regfast_members_refused_total, "") \
-    X(members_capped, regfast_members_capped_total, "")   \
+#define RF_RECONCILER_COUNTERS(X)                                \
+    X(members_refused, regfast_members_limited_total, "refused") \
+    X(members_capped, regfast_members_limited_total, "capped")   \
     X(member_failures, regfast_member_failures_total, "")
 
 RF_COUNTERS_STRUCT(rf_reconciler_counters, RF_RECONCILER_COUNTERS);

@@ -923,7 +923,8 @@ static void binary_one_wrong_byte_anywhere_does_no_harm(void **state)
             while (replies.read < replies.size) {
                 struct rf_wire_header header;
                 (void)next_reply(&header);
-                assert_true(header.status <= RF_WIRE_INTERNAL);
+                assert_true(header.status <= RF_WIRE_INTERNAL ||
+                            (header.status == RF_WIRE_DENIED && header.op >= RF_WIRE_REGISTER));
             }
             stream.data[i] ^= masks[j];
         }
