@@ -1,0 +1,263 @@
+# SPDX-License-Identifier: MIT
+"""With each kind of token, every request of every protocol is tried: only what is granted gets through."""
+import contextlib
+import json
+import re
+import struct
+
+import protocols
+import pytest
+import raw
+from harness import need, run, until
+from protocols import Client
+
+# Beside "shop": groups whose names are close to a pattern, in the order of the catalog.
+HIDDEN = "aaa-hidden", "sho", "shop.hidden", "shophidden", "zzz-hidden"
+GROUPS = *HIDDEN, "shop", "shop-a", "shop-b", "team"
+TOKENS = {
+    "reader": ("read:shop", "read:team"),
+    "prefix": ("read:shop-*",),
+    "writer": ("register:shop-*",),
+    "operator": ("operate:*",),
+    "monitor": ("monitor",),
+}
+READABLE = {"reader": {"shop", "team"}, "prefix": {"shop-a", "shop-b"}, "root": set(GROUPS)}
+
+
+def start(cluster, *options, tokens=TOKENS):
+    secure = cluster.secure(name=f"secure-{len(cluster.secures)}")
+    for name, grants in tokens.items():
+        secure.add(name, *grants)
+    registry = cluster.registry(*secure.options, *options)
+    for group in GROUPS:
+        for member in "m", "m2":
+            body = {"addr": "10.7.7.7:77" if group in HIDDEN else "10.0.0.1:80", "ttl": 3600}
+            until(lambda: registry.request("PUT", f"/v1/groups/{group}/members/{member}", body).status == 200)
+    return registry
+
+
+@pytest.fixture(scope="module")
+def registry(module_cluster):
+    return start(module_cluster, "-dns", f"{module_cluster.ip}:0")
+
+
+def client_of(registry, name, connect=None):
+    token = {"none": None, "wrong": "rft_" + "A" * 43, "empty": ""}.get(name, 0)
+    return Client(connect or registry.connect, registry.secure.token(name) if token == 0 else token)
+
+
+def check(client, attempts, code):
+    """Returns the replies."""
+    outcomes = [(name, attempt(client)) for name, attempt in attempts]
+    assert [(name, outcome) for name, outcome in outcomes if outcome.code != code] == []
+    replies = [outcome.data for _, outcome in outcomes]
+    assert not client.token or not any(client.token.encode() in data for data in replies)
+    return replies
+
+
+@pytest.mark.parametrize("name", [*TOKENS, "root"])
+def test_a_token_reads_only_its_groups(registry, name):
+    client = client_of(registry, name)
+    for group in "shop", "shop-a", "shophidden":
+        is_granted = group in READABLE.get(name, ())
+        for data in check(client, protocols.reads(group), "ok" if is_granted else "denied"):
+            assert is_granted or b"10.7.7.7" not in data and (not data or b"lacks the grant read" in data)
+
+
+def test_a_refusal_does_not_tell_whether_a_group_exists(registry):
+    client = client_of(registry, "reader")
+    assert [data.replace(b"sho", b"shx") for data in check(client, protocols.reads("sho"), "denied")] == \
+        check(client, protocols.reads("shx"), "denied")
+
+
+@pytest.mark.parametrize("name", [*TOKENS, "root"])
+def test_a_token_writes_only_its_groups(registry, name):
+    client = client_of(registry, name)
+    before = registry.members("shop")
+    check(client, protocols.writes("shop-new", name), "ok" if name in ("writer", "root") else "denied")
+    if name != "root":
+        check(client, protocols.writes("shop", "m"), "denied")
+        check(client, protocols.writes("registry-group", registry.id), "denied")
+    assert registry.members("shop") == before
+
+
+@pytest.mark.parametrize("name", [*TOKENS, "root"])
+def test_lists_show_only_readable_groups(registry, name):
+    client = client_of(registry, name)
+    readable = READABLE.get(name, set())
+    for data in check(client, protocols.lists(), "ok"):
+        assert (b"hidden" in data) == (name == "root")
+        assert (b"team" in data) == ("team" in readable)
+    listed = {group["name"] for group in json.loads(client.http1("GET", "/v1/groups").data)["groups"]}
+    assert listed - {"shop-new"} == readable | {"registry-group"}
+    assert client.http1("GET", "/v1/groups/registry-group").code == "ok"
+
+
+@pytest.mark.parametrize("name", [*TOKENS, "root"])
+def test_monitoring_needs_its_grant_and_administration_its_socket(registry, name):
+    client = client_of(registry, name)
+    check(client, protocols.monitoring(), "ok" if name in ("monitor", "root") else "denied")
+    check(client, protocols.administration(), "denied")
+
+
+@pytest.mark.parametrize("name", ["none", "wrong", "empty"])
+def test_without_a_valid_token_only_public_requests_work(registry, name):
+    client = client_of(registry, name)
+    for attempts in (protocols.reads("shop"), protocols.reads("registry-group"), protocols.writes("shop", "m"),
+                     protocols.lists(), protocols.monitoring()):
+        for data in check(client, attempts, "unauthenticated"):
+            assert not data or (b"Authorization: Bearer" if name == "none" else b"regfast secure token") in data
+    check(client, [*protocols.public(), *protocols.health()], "ok")
+    assert registry.request("GET", "/v1/groups", headers={"Authorization": None}).headers["WWW-Authenticate"].startswith("Bearer")
+
+
+@pytest.mark.parametrize("name", ["none", "root"])
+def test_plaintext_gets_only_health_checks(registry, name):
+    client = client_of(registry, name, registry.connect_tcp)
+    for attempts in (protocols.reads("shop"), protocols.writes("shop", "m"), protocols.lists(), protocols.monitoring(),
+                     protocols.public()):
+        assert all(not data or b"requires TLS" in data for data in check(client, attempts, "denied"))
+    check(client, protocols.health(), "ok")
+
+
+def test_a_hash_or_a_name_from_the_file_is_not_a_token(registry):
+    line = re.search(r"^root sha256:(\w+)", registry.secure.tokens.read_text(), re.MULTILINE)
+    for text in line[1], "sha256:" + line[1], "root", "anonymous", registry.secure.token()[:-1], "x" * 300:
+        assert Client(registry.connect, text).http1("GET", "/v1/groups").code == "unauthenticated"
+    assert Client(registry.connect, None).http1("GET", f"/v1/groups?access_token={registry.secure.token()}").code != "ok"
+
+
+def test_a_token_lasts_for_one_http_request_and_until_the_next_auth(registry):
+    root = client_of(registry, "root")
+    with contextlib.closing(root.start_http1("GET", "/v1/groups/sho")) as connection:
+        assert connection.next() == "200"
+        connection.send(raw.request(target=b"/v1/groups/sho"))
+        assert connection.next() == "401"
+    with contextlib.closing(root.start_http2("GET", "/v1/groups/sho")) as connection:
+        assert connection.next() == "200" and connection.look_up() == "401"
+    with contextlib.closing(root.start_binary()) as connection:
+        assert connection.ask(protocols.AUTH, b"wrong").code == "unauthenticated"
+        assert connection.ask(protocols.MATCH, protocols.name("sho")).code == "unauthenticated"
+
+
+def test_each_lookup_of_a_pipeline_is_authorized(registry):
+    groups = ["shop", "shop", "sho", "shop", "shophidden", "shop-a", "team"] * 20
+    with contextlib.closing(client_of(registry, "reader").start_binary()) as connection:
+        connection.send(b"".join(struct.pack("<IBBHI", len(group) + 4, protocols.MATCH, 0, 0, 1) + protocols.name(group) + b"key"
+                                 for group in groups))
+        assert [connection.next().code for _ in groups] == ["ok" if group in READABLE["reader"] else "denied" for group in groups]
+
+
+def test_a_filtered_list_is_never_answered_from_the_cache_of_another_token(registry):
+    tag = registry.request("GET", "/v1/groups").headers["ETag"]
+    reply = registry.request("GET", "/v1/groups", headers=registry.secure.header("reader") | {"If-None-Match": tag})
+    assert reply.status == 200 and "ETag" not in reply.headers and b"hidden" not in reply.body
+
+
+def test_a_large_list_is_filtered_too(cluster):
+    """The encoder thread writes it, and clients with equal grants share it."""
+    registry = start(cluster)
+    with contextlib.closing(client_of(registry, "root").start_binary()) as connection:
+        for number in range(600):
+            assert connection.ask(protocols.REGISTER, protocols.binary_put(f"{('shop-', 'hidden')[number % 2]}{number}", "m")).code == "ok"
+    for name, count in ("root", 600 + len(GROUPS)), ("prefix", 302), ("reader", 2), ("prefix", 302):
+        client = client_of(registry, name)
+        assert len(json.loads(client.http1("GET", "/v1/groups").data)["groups"]) == count + 1
+        assert (b"hidden" in client.http2("GET", "/v1/sd/prometheus").data) == (name == "root")
+
+
+@pytest.mark.parametrize("name, path, code", [("none", "/v1/match/shop", "401"), ("reader", "/v1/match/sho", "403"),
+                                              ("root", "/nothing", "404")])
+def test_a_request_is_refused_before_its_body_is_sent(registry, name, path, code):
+    client = client_of(registry, name)
+    with contextlib.closing(raw.Http1(registry.connect())) as connection:
+        connection.send(raw.request(*(b"%s: %s" % pair for pair in client.bearer), b"Content-Length: 100000",
+                                    b"Expect: 100-continue", target=path.encode(), method=b"POST"))
+        assert connection.next() == code
+    with contextlib.closing(raw.Http2(registry.connect())) as connection:
+        fields = raw.block(path.encode(), b"POST") + b"".join(raw.field(*pair) for pair in client.bearer)
+        connection.send(raw.headers(fields, flags=0))
+        assert connection.next() == code
+
+
+def test_a_request_that_needs_no_token_has_a_small_body(registry):
+    with contextlib.closing(raw.Http2(registry.connect())) as connection:
+        connection.send(raw.headers(raw.grpc_block(b"/grpc.health.v1.Health/Check"), flags=0))
+        connection.upload(1, raw.message(bytes(40000)))
+        assert connection.next() == "grpc 8"
+
+
+def test_a_malformed_header_does_not_echo_the_token(registry):
+    token = registry.secure.token().encode()
+    for line in b"Authorization: Bearer %s\r" % token, b"Authorization Bearer " + token, b" " + token, token:
+        with contextlib.closing(raw.Http1(registry.connect())) as connection:
+            connection.send(raw.request(line))
+            assert connection.next() == "400" and token[:24] not in connection.body
+    assert token.decode() not in registry.log()
+
+
+def dig(registry, name):
+    need("dig")
+    host, port = re.search(r"\bdns addr=(\S+):(\d+)", registry.log()).groups()
+    return re.search(r"status: (\w+)", run("dig", f"@{host}", "-p", port, name).stdout)[1]
+
+
+def test_dns_without_a_line_serves_no_group(registry):
+    assert {dig(registry, f"{name}.regfast") for name in ("shop", "k.shop", "_shop._tcp", "nothing", "registry-group")} == {"REFUSED"}
+
+
+def test_dns_has_the_grants_of_its_line_or_else_of_anonymous(cluster):
+    registry = start(cluster, "-dns", f"{cluster.ip}:0", tokens={"anonymous": ("read:team",)})
+    assert [dig(registry, f"{name}.regfast") for name in ("team", "shop", "nothing")] == ["NOERROR", "REFUSED", "REFUSED"]
+    registry.secure.add("dns", "read:shop-*")
+    registry.reload()
+    assert [dig(registry, f"{name}.regfast") for name in ("team", "k.shop-a")] == ["REFUSED", "NOERROR"]
+    assert dig(registry, "shop-hidden.regfast") == dig(registry, "shop-nothing.regfast") != "NOERROR"  # shop.hidden has that label
+
+
+def insecure_counts(registry):
+    return dict(re.findall(r'^regfast_insecure_requests_total\{kind="(\w+)"\} (\d+)',
+                           registry.request("GET", "/metrics").body.decode(), re.MULTILINE))
+
+
+def test_anonymous_and_plaintext_clients_are_allowed_counted_and_logged(cluster):
+    registry = start(cluster, "-plaintext", "allow", tokens={"anonymous": ("read:shop", "register:shop-new")})
+    client = client_of(registry, "none", lambda: registry.connect_tcp("127.0.0.77"))
+    check(client, protocols.health(), "ok")
+    assert insecure_counts(registry) == {"plaintext": "0", "anonymous": "0"}
+    count = len(check(client, [*protocols.reads("shop"), *protocols.writes("shop-new", "m")], "ok"))
+    assert insecure_counts(registry) == {"plaintext": str(count), "anonymous": str(count)}
+    registry.wait_for(r"plaintext_client from=127\.0\.0\.77:")
+    registry.wait_for(r"anonymous_client from=127\.0\.0\.77:")
+    registry.wait_for(r"lease_written token=anonymous from=127\.0\.0\.77:\d+ group='shop-new' id='m'")
+    check(client, [*protocols.reads("team"), *protocols.monitoring()], "unauthenticated")
+    check(client_of(registry, "wrong"), protocols.reads("shop"), "unauthenticated")
+    assert registry.log().count("plaintext_client") < 10
+
+
+def test_a_token_in_plaintext_is_accepted_only_from_loopback(cluster):
+    host = cluster.host()
+    secure = cluster.secure()
+    secure.add("anonymous", "read:*")
+    registry = cluster.registry(*secure.options, "-plaintext", "allow", "-addr", "0.0.0.0:0", host=host)
+    client = client_of(registry, "root", registry.connect_tcp)
+    for data in check(client, [*protocols.lists(), *protocols.writes("web", "m")], "denied"):
+        assert b"only over TLS or from loopback" in data
+    assert client_of(registry, "root", lambda: registry.connect_tcp("127.0.0.1")).http1("GET", "/metrics").code == "ok"
+
+
+@pytest.mark.parametrize("host, status", [("site.example", 403), ("site.example.:9800", 403), ("localhost:1", 200), ("[::1]", 200),
+                                          ("10.0.0.1:9800", 200), ("upstream", 200), ("Registry.Example", 200)])
+def test_on_loopback_a_page_of_another_site_cannot_read(cluster, host, status):
+    registry = cluster.registry("-http-hosts", "registry.example")
+    for path in "/v1/groups", "/", "/metrics", "/members?group=web":
+        assert registry.request("GET", path, headers={"Host": host}).status == status
+    assert registry.request("GET", "/livez", headers={"Host": host}).status == 200
+
+
+def test_the_host_of_a_read_is_not_checked_off_loopback_or_with_tls_or_http2(cluster, registry):
+    for other in registry, cluster.registry("-addr", "0.0.0.0:0"):
+        assert other.request("GET", "/v1/groups", headers={"Host": "site.example"}).status == 200
+    with contextlib.closing(raw.Http2(cluster.registry().port)) as connection:  # as from HAProxy
+        connection.send(raw.headers(raw.block(b"/v1/groups").replace(raw.string(b"a"), raw.string(b"site.example"))))
+        assert connection.next() == "200"

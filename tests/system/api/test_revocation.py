@@ -1,0 +1,195 @@
+# SPDX-License-Identifier: MIT
+"""A reload of the tokens file under watches and held leases; quotas; the log of changes."""
+import contextlib
+import json
+import re
+
+import protocols
+import pytest
+from harness import until
+from protocols import EVENTS, PUT_BODY, V1, Client, proto
+
+pytestmark = pytest.mark.threads
+
+
+def put(registry, token, group, member, **fields):
+    return registry.request("PUT", f"/v1/groups/{group}/members/{member}", {"addr": "10.0.0.1:80", "ttl": 3600} | fields,
+                            registry.secure.header(token))
+
+
+def start(cluster, *options, count=1, **tokens):
+    secure = cluster.secure()
+    for name, grants in tokens.items():
+        secure.add(name, *grants.split())
+    registries = cluster.registries(count, *secure.options, *options)
+    for registry in registries:
+        until(lambda: put(registry, "root", "web", "base").status == 200)
+    return registries if count > 1 else registries[0]
+
+
+def edit(path, old, new):
+    assert old in path.read_text()
+    path.write_text(path.read_text().replace(old, new))
+
+
+class Streams:
+    """A watch and a held lease on each protocol, and a long poll. The members are PREFIX-1 to PREFIX-4."""
+
+    def __init__(self, cluster, registry, client, prefix):
+        path = f"/v1/groups/web/members/{prefix}"
+        self.members = {f"{prefix}-{number}" for number in range(1, 5)}
+        version = registry.get("/v1/groups/registry-group")["version"]
+        self.poll = client.start_http1("GET", f"/v1/groups/registry-group?since={version}&wait=10m")
+        self.http1 = [client.start_http1("GET", "/v1/groups/web", b"", EVENTS),
+                      client.start_http1("PUT", path + "-1", PUT_BODY, EVENTS)]
+        self.http2 = [client.start_http2("GET", "/v1/groups/web", b"", EVENTS),
+                      client.start_http2("PUT", path + "-2", PUT_BODY, EVENTS)]
+        self.grpc = [client.start_http2(*client.grpc_request(V1 + "Watch", proto("web"))),
+                     client.start_http2(*client.grpc_request(V1 + "Hold", proto("web", prefix + "-3", "10.0.0.9:80")))]
+        self.binary = [client.start_binary(), client.start_binary()]
+        assert self.binary[0].ask(protocols.WATCH, protocols.binary_watch("web")).code == "ok"
+        assert self.binary[1].ask(protocols.REGISTER, protocols.binary_put("web", prefix + "-4", is_held=True)).code == "ok"
+        for connection in self.poll, *self.http1, *self.http2, *self.grpc, *self.binary:
+            cluster.defer(connection.close)
+        for connection in self.http1:
+            assert connection.next() == "200"
+        for connection in *self.http2, *self.grpc:
+            connection.read_until(lambda: connection.received(1))
+        assert self.members <= registry.alive("web")
+
+    def await_end(self, index, code):
+        """Of the watches (0) or of the held leases (1)."""
+        for connection in self.http1[index], self.http2[index]:
+            body = connection.file.read() if connection in self.http1 else connection.next() and connection.body
+            assert (b"event: ended" in body) == (index == 1)
+        assert protocols.CODES[self.grpc[index].next()] == code
+        connection = self.binary[index]
+        while (outcome := connection.next()).code == "ok":
+            pass
+        assert (connection.op, outcome.code, connection.next().code) == (0, code, "closed")
+
+    def await_news(self, member):
+        while member not in self.http1[0].file.readline():
+            pass
+        for connection in self.http2[0], self.grpc[0]:
+            connection.read_until(lambda: member in connection.received(1))
+        while member not in (outcome := self.binary[0].next()).data:
+            assert outcome.code == "ok"
+
+
+def streams_of(cluster, registry, name):
+    return Streams(cluster, registry, Client(registry.connect, registry.secure.token(name)), name)
+
+
+@pytest.mark.parametrize("is_replaced", [False, True])
+def test_revocation_ends_the_streams_and_leases_of_that_token_only(cluster, is_replaced):
+    registry, peer = start(cluster, count=2, leaked="read:web register:web", other="read:web register:web")
+    leaked, other = (streams_of(cluster, registry, name) for name in ("leaked", "other"))
+    assert put(registry, "leaked", "web", "not-held").status == 200
+    old = registry.secure.header("leaked")
+    registry.secure.run("revoke", "leaked")
+    if is_replaced:
+        registry.secure.add("leaked", "read:web", "register:web")
+    registry.reload()
+    assert leaked.poll.next() == "401"
+    leaked.await_end(0, "unauthenticated")
+    leaked.await_end(1, "unauthenticated")
+    for each in registry, peer:
+        each.await_alive("base", *other.members, group="web")
+    registry.wait_for("leases_revoked count=5 ")
+    assert registry.request("GET", "/v1/groups/web", headers=old).status == 401
+    assert put(registry, "root", "web", "news").status == 200
+    other.await_news(b"news")
+
+
+@pytest.mark.parametrize("index, grant", enumerate(["read", "register"]))
+def test_losing_one_grant_ends_only_what_needs_it(cluster, index, grant):
+    registry = start(cluster, app="read:web register:web")
+    streams = streams_of(cluster, registry, "app")
+    edit(registry.secure.tokens, f"{grant}:web", f"{grant}:other")
+    registry.reload()
+    streams.await_end(index, "denied")
+    registry.await_alive("base", *(streams.members if grant == "read" else ()), group="web")
+    if grant == "register":
+        assert put(registry, "root", "web", "news").status == 200
+        streams.await_news(b"news")
+
+
+def test_refusing_plaintext_ends_its_streams(cluster):
+    config = cluster.dir / "registry.conf"
+    config.write_text("plaintext = allow\n")
+    registry = start(cluster, "-config", config, anonymous="read:* register:*")
+    streams = Streams(cluster, registry, Client(registry.connect_tcp, None), "plain")
+    config.write_text("plaintext = refuse\n")
+    assert "plaintext=refuse" in registry.reload()
+    assert streams.poll.next() == "403"
+    streams.await_end(0, "denied")
+    streams.await_end(1, "denied")
+
+
+@pytest.mark.parametrize("text, words", [("", "the file is empty"), ("app read:web\n", "line 1: expected sha256:"), (None, "No such file")])
+def test_a_bad_tokens_file_changes_nothing(cluster, text, words):
+    registry = start(cluster, app="read:web register:web")
+    streams = streams_of(cluster, registry, "app")
+    registry.secure.tokens.unlink()
+    if text is not None:
+        registry.secure.tokens.write_text(text)
+    assert re.match(f"tokens file .*{words}.*nothing was reloaded", registry.reload())
+    assert put(registry, "app", "web", "news").status == 200
+    streams.await_news(b"news")
+    failed = cluster.start(*cluster.registry_command(*registry.secure.options))
+    assert failed.wait() == 2 and words in failed.log()
+
+
+def refused(reply, words):
+    return reply.status == 429 and words in json.loads(reply.body)["message"]
+
+
+def test_a_quota_of_members_holds_across_groups_and_registries(cluster):
+    a, b = start(cluster, count=2, app="register:* members=2", other="register:* members=2")
+    assert put(a, "app", "x", "1", instance=1).status == put(b, "app", "y", "2").status == 200
+    for registry in a, b:
+        assert refused(put(registry, "app", "x", "3"), "'app' has reached its quota of 2 members")
+        assert put(registry, "app", "y", "2").status == 200  # a renewal
+    assert put(b, "app", "x", "1", instance=2).status == 200  # a deployment
+    assert put(a, "other", "x", "3").status == 200
+    client = Client(a.connect, a.secure.token("app"))
+    assert client.grpc(V1 + "Register", proto("x", "4", "10.0.0.1:80")).code == "grpc 8"
+    assert b"quota" in client.binary(protocols.REGISTER, protocols.binary_put("x", "4")).data
+    assert a.request("DELETE", "/v1/groups/y/members/2", headers=a.secure.header("app")).status == 200
+    assert put(b, "app", "x", "4", ttl=1).status == 200
+    until(lambda: put(a, "app", "x", "5").status == 200, "an expired member makes room")
+    a.stop()
+    a = a.again("-registries", b.gossip)
+    a.await_state("x", "5", "alive")
+    assert refused(put(a, "app", "x", "6"), "quota of 2 members")
+
+
+def test_a_quota_of_points_counts_weights_standbys_and_placements(cluster):
+    registry = start(cluster, app="register:* points=3000")
+    assert refused(put(registry, "app", "web", "1", weight=65535), "65535 more points exceed the quota of the token 'app'")
+    assert refused(put(registry, "app", "proxied", "1", weight=19, placement="nginx"), "3040 more points")
+    assert put(registry, "app", "web", "1", instance=9, weight=1).status == 200
+    assert put(registry, "app", "web", "1", instance=8, weight=2500).status == 409  # it would take over
+    assert refused(put(registry, "app", "web", "2"), "which uses 2500 of 3000")
+    assert put(registry, "app", "web", "2", weight=500).status == 200
+    assert refused(put(registry, "app", "web", "2", weight=501), "raise points=")
+    assert registry.members("web")["2"]["weight"] == 500
+    edit(registry.secure.tokens, "points=3000", "points=10")
+    registry.reload()
+    assert put(registry, "app", "web", "2", weight=500).status == put(registry, "app", "web", "2", weight=0).status == 200
+
+
+def test_the_log_names_the_token_of_each_change_and_no_renewal(cluster):
+    registry = start(cluster, app="register:web")
+    for weight in 5, 5, 6, 6:
+        assert put(registry, "app", "web", "1", weight=weight).status == 200
+    assert put(registry, "app", "other", "1").status == 403
+    assert registry.request("DELETE", "/v1/groups/web/members/1", headers=registry.secure.header("app")).status == 200
+    registry.wait_for("lease_deleted")
+    assert re.findall(r"(\w+) token=app from=127\.0\.0\.1:\d+ group='web' id='1'", registry.log()) == \
+        ["lease_written", "lease_written", "lease_deleted"]
+    assert re.search(r"request_denied from=127\.0\.0\.1:\d+ token=app text=.*register for the group 'other'", registry.log())
+    with contextlib.closing(Client(registry.connect, None).start_binary()) as connection:
+        assert connection.ask(protocols.AUTH, registry.secure.token("app").encode() + b"x").code == "unauthenticated"
+    assert registry.secure.token("app") not in registry.log()
