@@ -788,6 +788,10 @@ struct regfast_register_options {
     const char *server_name; /* for a lease, as in struct regfast_options */
     const char *token_file;  /* for a lease, as in struct regfast_options */
     const char *token;       /* for a lease, as in struct regfast_options */
+    /* The step of turning on gossip encryption in a running cluster; it needs a key. "accept" sends
+     * plaintext and accepts both, "send" encrypts and accepts both. NULL or "require": only
+     * encrypted gossip is accepted */
+    const char *gossip_encryption;
 };
 
 /*

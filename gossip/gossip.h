@@ -22,6 +22,7 @@
 #include "core/value/member.h"
 #include "gossip/base/counters.h"
 #include "gossip/base/data_dir.h"
+#include "gossip/base/key.h"
 #include "gossip/base/limits.h"
 #include "gossip/base/settings.h"
 
@@ -83,6 +84,10 @@ struct rf_gossip_config {
      * only by its owner. Cluster-wide key changes are written to it before they take effect.
      * Mutually exclusive with `keys`, as in Serf. */
     const char *keyring_file;
+    /* Keys change only by rf_gossip_keys_reload, and queries learn only their fingerprints. */
+    bool locks_keys;
+    /* Any value but the default needs a key, and restricts queries as `locks_keys` does. */
+    enum rf_encryption encryption;
     const char *label; /* memberlist's cluster label; NULL or empty: none */
     /* Directory for the snapshot of members, clocks and incarnation; NULL: no persistence. After a
      * restart, even a graceful one, the node tries to rejoin the members in the snapshot. Borrowed
@@ -321,15 +326,16 @@ RF_NODISCARD int rf_gossip_force_leave(struct rf_gossip *gossip, const char *nam
 /* Cluster-wide keyring operations. To rotate the primary key: install the new key, use it, then
  * remove the old one. Start each step only after the previous one succeeded on every node. */
 enum rf_gossip_keys_op {
-    RF_GOSSIP_KEYS_LIST,    /* list the installed keys */
-    RF_GOSSIP_KEYS_INSTALL, /* add a key for decryption */
-    RF_GOSSIP_KEYS_USE,     /* make an installed key the primary key */
-    RF_GOSSIP_KEYS_REMOVE,  /* remove a key other than the primary */
+    RF_GOSSIP_KEYS_LIST,         /* list the installed keys */
+    RF_GOSSIP_KEYS_INSTALL,      /* add a key for decryption */
+    RF_GOSSIP_KEYS_USE,          /* make an installed key the primary key */
+    RF_GOSSIP_KEYS_REMOVE,       /* remove a key other than the primary */
+    RF_GOSSIP_KEYS_FINGERPRINTS, /* as LIST, but only Serf agents send the keys themselves */
 };
 
 struct rf_gossip_keys_request {
     enum rf_gossip_keys_op op;
-    const char *key;      /* base64 of 16, 24 or 32 bytes; NULL for LIST */
+    const char *key;      /* base64 of 16, 24 or 32 bytes; NULL for the two lists */
     uint32_t timeout_ms;  /* 0: Serf's query timeout, 3.2 s for up to 9 nodes, longer for more */
     uint8_t relay_factor; /* 0..5 other nodes that also relay each response, against packet loss */
 };
@@ -344,22 +350,29 @@ enum rf_gossip_keys_state {
 struct rf_gossip_keys_node {
     const char *name;
     enum rf_gossip_keys_state state;
-    const char *message; /* may be empty */
+    const char *message;                                            /* may be empty */
+    enum rf_key_store store;                                        /* FINGERPRINTS only */
+    size_t keys_count;                                              /* the two lists only */
+    char fingerprints[RF_GOSSIP_KEYS_MAX][RF_KEY_FINGERPRINT_SIZE]; /* the primary key first */
 };
 
 struct rf_gossip_keys_key {
-    char text[RF_GOSSIP_KEY_TEXT_SIZE]; /* base64 */
+    char fingerprint[RF_KEY_FINGERPRINT_SIZE];
+    char text[RF_GOSSIP_KEY_TEXT_SIZE]; /* base64; empty if no node has sent it */
     uint32_t nodes_count;               /* nodes that have the key */
     uint32_t primary_count;             /* nodes that use it as the primary key */
 };
 
 struct rf_gossip_keys_report {
     size_t nodes_count; /* nodes alive or suspect at the start, including this one */
-    const struct rf_gossip_keys_node *nodes; /* sorted by name */
-    size_t answers_count;                    /* nodes that sent a result */
-    size_t errors_count;                     /* nodes that reported a failure */
+    const struct rf_gossip_keys_node *nodes;  /* sorted by name */
+    size_t answers_count;                     /* nodes that sent a result */
+    size_t errors_count;                      /* nodes that reported a failure */
+    size_t failed_members_count;              /* they were not asked, and may come back */
+    char failed_member[RF_NAME_SIZE_MAX + 1]; /* the name of one of them */
     size_t keys_count;
-    const struct rf_gossip_keys_key *keys; /* LIST only; by descending nodes_count, then by text */
+    /* The two lists only; by descending nodes_count, then by fingerprint. */
+    const struct rf_gossip_keys_key *keys;
 };
 
 /*
@@ -387,6 +400,12 @@ void rf_gossip_keys_report_free(struct rf_gossip_keys_report *report);
  * Threads: any. Blocks on the disk, for a few seconds at most.
  */
 RF_NODISCARD int rf_gossip_keys_reload(struct rf_gossip *gossip, struct rf_error *err);
+
+/* Replaces rf_gossip_config.encryption on a node with keys. Threads: any. Does not wait. */
+void rf_gossip_set_encryption(struct rf_gossip *gossip, enum rf_encryption encryption);
+
+/* rf_gossip_config.locks_keys. Threads: any. */
+bool rf_gossip_locks_keys(const struct rf_gossip *gossip);
 
 struct rf_keyring; /* envelope/keyring.h */
 

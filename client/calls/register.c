@@ -300,6 +300,10 @@ static int configure(struct regfast_registration *registration,
         .on_state = state_set,
         .on_state_context = registration,
     };
+    if (options->gossip_encryption != NULL &&
+        rf_encryption_parse(options->gossip_encryption, &ret_config->encryption, err) < 0) {
+        return -EINVAL;
+    }
     return options->profile == NULL
                ? 0
                : rf_gossip_profile_parse(options->profile, &ret_config->profile, err);

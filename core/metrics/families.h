@@ -113,8 +113,8 @@
     X(COUNTER, regfast_gossip_sync_attempts_total, "reason",                                       \
       "Attempts to exchange state outside the periodic push/pull, by reason.")                     \
     X(COUNTER, regfast_gossip_events_total, "event",                                               \
-      "Name conflicts, member removals, queries and keyring requests handled by "                  \
-      "gossip.")                                                                                   \
+      "Name conflicts, member removals, queries, keyring requests, and unencrypted messages that " \
+      "were accepted.")                                                                            \
     X(COUNTER, regfast_gossip_messages_received_total, "layer,type",                               \
       "Gossip messages received, including duplicates.")                                           \
     X(COUNTER, regfast_gossip_messages_dropped_total, "layer,reason",                              \

@@ -34,6 +34,8 @@
     X(join_attempts, regfast_gossip_sync_attempts_total, "join")                        \
     X(key_requests, regfast_gossip_events_total, "keyring_request")                     \
     X(key_requests_failed, regfast_gossip_events_total, "keyring_error")                \
+    X(plaintext_packets, regfast_gossip_events_total, "plaintext_packet")               \
+    X(plaintext_streams, regfast_gossip_events_total, "plaintext_stream")               \
     X(resyncs, regfast_gossip_events_total, "event_queue_overflow")                     \
     X(snapshot_writes, regfast_gossip_snapshot_writes_total, "appended")                \
     X(snapshot_compactions, regfast_gossip_snapshot_writes_total, "compacted")          \

@@ -6,6 +6,10 @@
 
 #include "core/value/base64.h"
 
+const char *const rf_encryption_names[] = {"require", "send", "accept", NULL};
+const char *const rf_key_store_names[] = {"unknown", "file",      "read-only", "memory",
+                                          "locked",  "plaintext", NULL};
+
 int rf_key_parse(const char *text, size_t text_size, uint8_t *ret_key, struct rf_error *err)
 {
     uint8_t key[RF_BASE64_SIZE(RF_KEY_SIZE_MAX) / 4 * 3];
@@ -27,4 +31,16 @@ int rf_key_parse(const char *text, size_t text_size, uint8_t *ret_key, struct rf
     memcpy(ret_key, key, (size_t)size);
     explicit_bzero(key, sizeof(key));
     return size;
+}
+
+int rf_encryption_parse(const char *name, enum rf_encryption *ret_encryption, struct rf_error *err)
+{
+    for (int i = 0; rf_encryption_names[i] != NULL; i++) {
+        if (strcmp(name, rf_encryption_names[i]) == 0) {
+            *ret_encryption = (enum rf_encryption)i;
+            return 0;
+        }
+    }
+    /* The value is not shown: it may be a key that was meant for another option. */
+    return rf_error_set(err, -EINVAL, "gossip_encryption: expected accept, send or require");
 }

@@ -69,6 +69,7 @@ enum rf_key_op {
     RF_KEY_INSTALL, /* add a key for decryption */
     RF_KEY_USE,     /* make it the primary key, which encrypts */
     RF_KEY_REMOVE,
+    RF_KEY_FINGERPRINTS, /* a list that reveals no key; see RF_SERF_FINGERPRINTS_KEY */
 };
 
 struct rf_output {

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <limits.h>
 #include <openssl/crypto.h>
 #include <stdio.h>
@@ -13,6 +14,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/text.h"
+#include "core/security/secret_file.h"
 #include "core/value/base64.h"
 
 enum {
@@ -179,59 +181,31 @@ int rf_keyring_file_parse(struct rf_slice text, struct rf_keyring *keyring, stru
     }
 }
 
-/* Checks the file's type and permissions. */
-static int check_file(int fd, struct rf_error *err)
+static int check_mode(const char *path, struct rf_error *err)
 {
-    struct stat stat;
-    if (fstat(fd, &stat) < 0) {
-        int code = -errno;
-        return rf_error_set(err, code, "%s", rf_strerror(code));
-    }
-    if (!S_ISREG(stat.st_mode)) {
-        return rf_error_set(err, -EINVAL, "not a regular file");
-    }
-    if ((stat.st_mode & 077) != 0) {
+    struct stat status;
+    if (stat(path, &status) == 0 && S_ISREG(status.st_mode) && (status.st_mode & 077) != 0) {
         return rf_error_set(err, -EACCES,
                             "mode %04o lets other users read it, expected 0600: run chmod 600",
-                            (unsigned)stat.st_mode & 07777);
+                            (unsigned)status.st_mode & 07777);
     }
     return 0;
 }
 
-/* Reads to EOF, or one byte past the limit. Returns the size. */
-static int read_all(int fd, uint8_t text[RF_KEYRING_FILE_SIZE_MAX + 1], struct rf_error *err)
+static int load(const char *path, struct rf_keyring *keyring, struct rf_error *err)
 {
-    size_t size = 0;
-    for (;;) {
-        ssize_t got = read(fd, text + size, RF_KEYRING_FILE_SIZE_MAX + 1 - size);
-        if (got < 0 && errno == EINTR) {
-            continue;
-        }
-        if (got < 0) {
-            int code = -errno;
-            return rf_error_set(err, code, "%s", rf_strerror(code));
-        }
-        size += (size_t)got;
-        if (size > RF_KEYRING_FILE_SIZE_MAX) {
-            return rf_error_set(err, RF_ELIMIT, "more than the allowed %d bytes",
-                                RF_KEYRING_FILE_SIZE_MAX);
-        }
-        if (got == 0) {
-            return (int)size;
-        }
+    struct rf_slice text = {0};
+    int code = rf_secret_file_read(path, RF_KEYRING_FILE_SIZE_MAX, &text, err);
+    if (code == -ENOENT || code == -EACCES) {
+        return rf_error_set(
+            err, code, "%s: %s", rf_strerror(code),
+            code == -ENOENT
+                ? "create it, mode 0600, with [\"<base64 of a key>\"]"
+                : "this user must own it; for regfast.service, put it into /var/lib/regfast");
     }
-}
-
-static int load(int fd, struct rf_keyring *keyring, struct rf_error *err)
-{
-    uint8_t text[RF_KEYRING_FILE_SIZE_MAX + 1];
-    int code = check_file(fd, err);
-    if (code < 0) {
-        return code;
-    }
-    int size = read_all(fd, text, err);
-    code = size < 0 ? size : rf_keyring_file_parse(rf_slice(text, (size_t)size), keyring, err);
-    OPENSSL_cleanse(text, sizeof(text));
+    code = code < 0 ? code : check_mode(path, err);
+    code = code < 0 ? code : rf_keyring_file_parse(text, keyring, err);
+    rf_secret_file_free(text);
     return code;
 }
 
@@ -244,28 +218,11 @@ static int name_file(const char *path, int code, struct rf_error *err)
 
 int rf_keyring_file_load(const char *path, struct rf_keyring **ret_keyring, struct rf_error *err)
 {
-    struct rf_keyring *keyring;
-    /* O_NONBLOCK: opening a FIFO would wait for a writer. */
-    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
-    if (fd < 0) {
-        int code = -errno;
-        (void)rf_error_set(
-            err, code, "%s%s", rf_strerror(code),
-            code == -ENOENT ? ": create it, mode 0600, with [\"<base64 of a key>\"]"
-            : code == -EACCES
-                ? ": this user must own it; for regfast.service, put it into /var/lib/regfast"
-                : "");
-        return name_file(path, code, err);
-    }
+    struct rf_keyring *keyring = NULL;
     int code = rf_keyring_new(&keyring, err);
-    if (code == 0) {
-        code = load(fd, keyring, err);
-        if (code < 0) {
-            rf_keyring_free(keyring);
-        }
-    }
-    close(fd);
+    code = code < 0 ? code : load(path, keyring, err);
     if (code < 0) {
+        rf_keyring_free(keyring);
         return name_file(path, code, err);
     }
     *ret_keyring = keyring;
@@ -290,89 +247,26 @@ static size_t format(const struct rf_keyring *keyring, char text[TEXT_SIZE_MAX])
     return used;
 }
 
-static int write_all(int fd, const char *text, size_t size)
-{
-    for (size_t done = 0; done < size;) {
-        ssize_t wrote = write(fd, text + done, size - done);
-        if (wrote < 0 && errno != EINTR) {
-            return -errno;
-        }
-        done += wrote > 0 ? (size_t)wrote : 0;
-    }
-    return fsync(fd) < 0 ? -errno : 0;
-}
-
-/* Creates a file with mode 0600, replacing the leftover of an interrupted write. */
-static int write_new(const char *path, const struct rf_keyring *keyring)
-{
-    if (unlink(path) < 0 && errno != ENOENT) {
-        return -errno;
-    }
-    int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0600);
-    if (fd < 0) {
-        return -errno;
-    }
-    char text[TEXT_SIZE_MAX];
-    int code = write_all(fd, text, format(keyring, text));
-    OPENSSL_cleanse(text, sizeof(text));
-    if (close(fd) < 0 && code == 0) {
-        code = -errno;
-    }
-    if (code < 0) {
-        (void)unlink(path); /* best effort */
-    }
-    return code;
-}
-
-/* A rename or a new file is durable only after its directory is synced. */
-static int sync_directory(const char *path)
-{
-    char directory[PATH_MAX];
-    const char *slash = strrchr(path, '/');
-    size_t size = slash == NULL ? 0 : slash == path ? 1 : (size_t)(slash - path);
-    if (size >= sizeof(directory)) {
-        return -ENAMETOOLONG;
-    }
-    memcpy(directory, path, size);
-    directory[size] = '\0';
-    int fd = open(size == 0 ? "." : directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (fd < 0) {
-        return -errno;
-    }
-    int code = fsync(fd) < 0 ? -errno : 0;
-    close(fd);
-    return code;
-}
-
-static int save(const char *path, const struct rf_keyring *keyring)
-{
-    char temporary[PATH_MAX + sizeof(".tmp")];
-    if (strlen(path) >= PATH_MAX) {
-        return -ENAMETOOLONG;
-    }
-    (void)snprintf(temporary, sizeof(temporary), "%s.tmp", path);
-    int code = write_new(temporary, keyring);
-    if (code < 0) {
-        return code;
-    }
-    if (rename(temporary, path) < 0) {
-        code = -errno;
-        (void)unlink(temporary); /* best effort */
-        return code;
-    }
-    return sync_directory(path);
-}
-
 int rf_keyring_file_save(const char *path, const struct rf_keyring *keyring, struct rf_error *err)
 {
-    /* A rename would replace a symbolic link, not its target. */
-    char *target = realpath(path, NULL);
-    int code =
-        target == NULL && errno != ENOENT ? -errno : save(target == NULL ? path : target, keyring);
-    free(target);
-    if (code < 0) {
-        (void)rf_error_set(err, code, "not written: %s", rf_strerror(code));
-        return name_file(path, code, err);
+    if (check_mode(path, NULL) < 0) {
+        (void)chmod(path, S_IRUSR | S_IWUSR); /* the new file inherits the mode */
     }
-    return 0;
+    char text[TEXT_SIZE_MAX];
+    const int code = rf_secret_file_replace(path, rf_slice(text, format(keyring, text)), err);
+    OPENSSL_cleanse(text, sizeof(text));
+    return code < 0 ? name_file(path, rf_error_prefix(err, code, "not written"), err) : 0;
+}
+
+bool rf_keyring_file_is_writable(const char *path)
+{
+    char *target = realpath(path, NULL);
+    struct statx status;
+    /* The mode counts even for root. A file that is a mount point cannot be replaced. */
+    const bool is_writable =
+        target != NULL && statx(AT_FDCWD, target, 0, STATX_MODE, &status) == 0 &&
+        (status.stx_mode & S_IWUSR) != 0 && (status.stx_attributes & STATX_ATTR_MOUNT_ROOT) == 0 &&
+        access(dirname(target), W_OK) == 0;
+    free(target);
+    return is_writable;
 }

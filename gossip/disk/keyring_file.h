@@ -36,11 +36,15 @@ RF_NODISCARD int rf_keyring_file_load(const char *path, struct rf_keyring **ret_
                                       struct rf_error *err);
 
 /*
- * Creates or replaces `path`, following a symbolic link: writes NAME.tmp with mode 0600, syncs it,
- * and renames it. Blocks on the disk. Only one writer may run at a time.
+ * Creates or replaces `path`, as rf_secret_file_replace does. Blocks on the disk. Several processes
+ * may write at once.
  * Errors: -errno. The file is unchanged, unless only the final sync of the directory failed.
  */
 RF_NODISCARD int rf_keyring_file_save(const char *path, const struct rf_keyring *keyring,
                                       struct rf_error *err);
+
+/* Whether the file exists, its mode lets its owner write, and it can be replaced. Blocks on the
+ * disk. */
+bool rf_keyring_file_is_writable(const char *path);
 
 #endif

@@ -12,7 +12,7 @@
 #include "gossip/disk/keyring_file.h"
 #include "gossip/disk/thread.h"
 
-enum job_state { JOB_NONE, JOB_SAVE, JOB_LOAD, JOB_DONE };
+enum job_state { JOB_NONE, JOB_SAVE, JOB_LOAD, JOB_CHECK, JOB_DONE };
 
 struct rf_keyring_thread {
     struct rf_disk_thread thread;
@@ -32,6 +32,8 @@ static void do_job(struct rf_keyring_thread *thread, enum job_state job)
     thread->err = (struct rf_error){0};
     if (job == JOB_SAVE) {
         thread->code = rf_keyring_file_save(thread->path, thread->keyring, &thread->err);
+    } else if (job == JOB_CHECK) {
+        thread->code = rf_keyring_file_is_writable(thread->path) ? 0 : -EROFS;
     } else {
         thread->keyring = NULL;
         thread->code = rf_keyring_file_load(thread->path, &thread->keyring, &thread->err);
@@ -61,7 +63,7 @@ static void *run(void *context)
         }
         enum job_state job =
             (enum job_state)atomic_load_explicit(&thread->state, memory_order_acquire);
-        if (job == JOB_SAVE || job == JOB_LOAD) { /* a submitted job completes even at shutdown */
+        if (job != JOB_NONE && job != JOB_DONE) { /* a submitted job completes even at shutdown */
             do_job(thread, job);
         }
         if (atomic_load_explicit(&thread->is_over, memory_order_acquire)) {
@@ -123,6 +125,11 @@ void rf_keyring_thread_save(struct rf_keyring_thread *thread, struct rf_keyring 
 void rf_keyring_thread_load(struct rf_keyring_thread *thread)
 {
     begin(thread, JOB_LOAD);
+}
+
+void rf_keyring_thread_check(struct rf_keyring_thread *thread)
+{
+    begin(thread, JOB_CHECK);
 }
 
 bool rf_keyring_thread_poll(struct rf_keyring_thread *thread, int *ret_code, struct rf_error *err,

@@ -33,6 +33,9 @@ void rf_keyring_thread_save(struct rf_keyring_thread *thread, struct rf_keyring 
 /* Starts to read the file. */
 void rf_keyring_thread_load(struct rf_keyring_thread *thread);
 
+/* Starts rf_keyring_file_is_writable. The result is 0 or -EROFS, without a keyring. */
+void rf_keyring_thread_check(struct rf_keyring_thread *thread);
+
 /* Returns true if the job has completed, with the result of rf_keyring_file_save or _load. The
  * caller then owns *ret_keyring, the keyring that was saved or loaded; it is NULL after a failed
  * load. */

@@ -3,6 +3,8 @@
 
 #include <errno.h>
 #include <openssl/crypto.h>
+#include <openssl/sha.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -170,6 +172,16 @@ struct rf_slice rf_keyring_key(const struct rf_keyring *keyring, size_t index)
 {
     RF_ASSERT(index < keyring->count);
     return rf_slice(keyring->entries[index].key, keyring->entries[index].key_size);
+}
+
+const char *rf_key_fingerprint(struct rf_slice key, char text[RF_KEY_FINGERPRINT_SIZE])
+{
+    uint8_t digest[SHA256_DIGEST_LENGTH] = {0};
+    (void)SHA256(key.data, key.size, digest); /* without memory, the result matches no key */
+    for (size_t i = 0; i < RF_KEY_FINGERPRINT_SIZE / 2; i++) {
+        (void)snprintf(text + 2 * i, 3, "%02x", digest[i]);
+    }
+    return text;
 }
 
 void rf_keyring_set_verify(struct rf_keyring *keyring, bool incoming, bool outgoing)

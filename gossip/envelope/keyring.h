@@ -54,6 +54,9 @@ size_t rf_keyring_count(const struct rf_keyring *keyring);
 /* Returns the key at `index` < count; 0 is the primary. Valid until the keyring changes. */
 struct rf_slice rf_keyring_key(const struct rf_keyring *keyring, size_t index);
 
+/* Writes the first 8 bytes of the key's SHA-256 in hexadecimal, and returns `text`. */
+const char *rf_key_fingerprint(struct rf_slice key, char text[RF_KEY_FINGERPRINT_SIZE]);
+
 /* memberlist's GossipVerifyIncoming and GossipVerifyOutgoing, for enabling encryption in a running
  * cluster. Without `incoming`, plaintext is accepted too. Without `outgoing`, plaintext is sent. */
 void rf_keyring_set_verify(struct rf_keyring *keyring, bool incoming, bool outgoing);

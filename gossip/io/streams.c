@@ -453,6 +453,7 @@ static struct rf_stream_result feed(struct rf_streams *streams, int slot, size_t
     if (code == 0) {
         return no_result;
     }
+    rf_counter_add(&streams->config.counters->plaintext_streams, !parser->is_encrypted);
     stream->state = STATE_HANDED;
     watch(streams, slot, 0);
     if (!stream->is_accepted) {

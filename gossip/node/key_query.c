@@ -6,6 +6,7 @@
  * the report.
  */
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -43,6 +44,8 @@ struct rf_key_query {
     size_t payload_size;
     uint64_t timeout_ns;
     uint8_t relay_factor;
+    size_t failed_members_count;
+    char failed_member[RF_NAME_SIZE_MAX + 1];
     struct rf_key_record *records; /* owned */
     size_t records_count;
     size_t records_capacity;
@@ -52,7 +55,9 @@ static void drop_query(void *argument)
 {
     struct rf_key_query *query = argument;
     for (size_t i = 0; i < query->records_count; i++) {
-        free(query->records[i].bytes);
+        const struct rf_key_record *record = &query->records[i];
+        explicit_bzero(record->bytes, record->name_size + 1 + record->payload_size);
+        free(record->bytes);
     }
     free(query->records);
     explicit_bzero(query->payload, sizeof(query->payload));
@@ -98,6 +103,9 @@ static int note_expected(struct rf_gossip *gossip, struct rf_key_query *query)
         if (member.status == RF_SERF_ALIVE || member.status == RF_SERF_LEAVING) {
             code = note(query, RECORD_EXPECTED, rf_slice(member.name, member.name_size),
                         rf_slice(NULL, 0));
+        } else if (member.status == RF_SERF_FAILED && query->failed_members_count++ == 0) {
+            (void)snprintf(query->failed_member, sizeof(query->failed_member), "%s", member.name);
+            rf_text_clean(query->failed_member);
         }
     }
     return code;
@@ -177,6 +185,11 @@ void rf_driver_key_queries_close(struct rf_gossip *gossip)
 
 /* ---- on the calling thread ---- */
 
+static bool is_list_op(enum rf_gossip_keys_op op)
+{
+    return op == RF_GOSSIP_KEYS_LIST || op == RF_GOSSIP_KEYS_FINGERPRINTS;
+}
+
 /* Validates a request and encodes its query. */
 static int prepare(const struct rf_gossip_keys_request *request, struct rf_key_query *query,
                    struct rf_error *err)
@@ -186,6 +199,7 @@ static int prepare(const struct rf_gossip_keys_request *request, struct rf_key_q
         [RF_GOSSIP_KEYS_INSTALL] = "_serf_install-key",
         [RF_GOSSIP_KEYS_USE] = "_serf_use-key",
         [RF_GOSSIP_KEYS_REMOVE] = "_serf_remove-key",
+        [RF_GOSSIP_KEYS_FINGERPRINTS] = "_serf_list-keys",
     };
     if (request->timeout_ms > RF_GOSSIP_KEYS_TIMEOUT_MS_MAX ||
         request->relay_factor > RF_GOSSIP_KEYS_RELAYS_MAX) {
@@ -196,7 +210,7 @@ static int prepare(const struct rf_gossip_keys_request *request, struct rf_key_q
     }
     uint8_t key[RF_KEY_SIZE_MAX];
     int key_size = 0;
-    if ((request->key == NULL) != (request->op == RF_GOSSIP_KEYS_LIST)) {
+    if ((request->key == NULL) != is_list_op(request->op)) {
         return rf_error_set(err, -EINVAL,
                             request->key == NULL ? "keys: no key given, expected one"
                                                  : "keys: list does not take a key");
@@ -208,8 +222,11 @@ static int prepare(const struct rf_gossip_keys_request *request, struct rf_key_q
         }
     }
     struct rf_packer packer = rf_packer(query->payload, sizeof(query->payload));
-    const struct rf_serf_message message = {.type = RF_SERF_KEY_REQUEST,
-                                            .key_request = {rf_slice(key, (size_t)key_size)}};
+    const struct rf_serf_message message = {
+        .type = RF_SERF_KEY_REQUEST,
+        .key_request = {request->op == RF_GOSSIP_KEYS_FINGERPRINTS
+                            ? rf_slice_text(RF_SERF_FINGERPRINTS_KEY)
+                            : rf_slice(key, (size_t)key_size)}};
     int size = rf_serf_message_encode(&message, &packer);
     RF_ASSERT(size > 0);
     explicit_bzero(key, sizeof(key));
@@ -236,7 +253,7 @@ static int compare_keys(const void *a, const void *b)
     if (first->nodes_count != second->nodes_count) {
         return first->nodes_count > second->nodes_count ? -1 : 1;
     }
-    return strcmp(first->text, second->text);
+    return strcmp(first->fingerprint, second->fingerprint);
 }
 
 /* A report as a single allocation. */
@@ -246,17 +263,26 @@ struct report {
     struct rf_gossip_keys_node nodes[];
 };
 
-static struct rf_gossip_keys_key *key_find(struct report *report, struct rf_slice text)
+/* `text` is a key or a fingerprint. Returns false if it is neither. */
+static bool read_fingerprint(struct rf_slice text, char fingerprint[RF_KEY_FINGERPRINT_SIZE])
 {
-    char kept[RF_GOSSIP_KEY_TEXT_SIZE];
-    if (text.size == 0 || text.size >= sizeof(kept) || memchr(text.data, 0, text.size) != NULL) {
-        return NULL; /* not a valid key */
+    if (text.size == RF_KEY_FINGERPRINT_SIZE - 1) {
+        *(char *)mempcpy(fingerprint, text.data, text.size) = '\0';
+        return strspn(fingerprint, "0123456789abcdef") == text.size;
     }
-    memcpy(kept, text.data, text.size);
-    kept[text.size] = '\0';
-    rf_text_clean(kept);
+    uint8_t key[RF_KEY_SIZE_MAX];
+    const int size = rf_key_parse((const char *)text.data, text.size, key, NULL);
+    if (size > 0) {
+        rf_key_fingerprint(rf_slice(key, (size_t)size), fingerprint);
+        explicit_bzero(key, sizeof(key));
+    }
+    return size > 0;
+}
+
+static struct rf_gossip_keys_key *key_find(struct report *report, const char *fingerprint)
+{
     for (size_t i = 0; i < report->head.keys_count; i++) {
-        if (strcmp(report->keys[i].text, kept) == 0) {
+        if (strcmp(report->keys[i].fingerprint, fingerprint) == 0) {
             return &report->keys[i];
         }
     }
@@ -265,22 +291,39 @@ static struct rf_gossip_keys_key *key_find(struct report *report, struct rf_slic
     }
     struct rf_gossip_keys_key *key = &report->keys[report->head.keys_count++];
     *key = (struct rf_gossip_keys_key){0};
-    memcpy(key->text, kept, sizeof(kept));
+    memcpy(key->fingerprint, fingerprint, sizeof(key->fingerprint));
     return key;
 }
 
-/* Serf before 0.9.4 does not report its primary key, and is not counted for any. */
-static void count_keys(struct report *report, const struct rf_serf_key_response *response)
+/* Serf before 0.9.4 does not name its primary key, but every node lists it first. */
+static void count_keys(struct report *report, const struct rf_serf_key_response *response,
+                       struct rf_gossip_keys_node *node)
 {
     struct rf_cursor cursor = rf_cursor_array(response->keys);
     struct rf_slice text;
-    while (rf_cursor_next_raw(&cursor, &text)) {
-        struct rf_gossip_keys_key *key = key_find(report, text);
-        if (key != NULL) {
-            key->nodes_count++;
-            key->primary_count += rf_slice_equal(text, response->primary_key);
+    while (node->keys_count < RF_GOSSIP_KEYS_MAX && rf_cursor_next_raw(&cursor, &text)) {
+        char *fingerprint = node->fingerprints[node->keys_count];
+        struct rf_gossip_keys_key *key =
+            read_fingerprint(text, fingerprint) ? key_find(report, fingerprint) : NULL;
+        if (key == NULL) {
+            continue;
+        }
+        key->nodes_count++;
+        key->primary_count += node->keys_count++ == 0;
+        if (text.size >= RF_KEY_FINGERPRINT_SIZE && text.size < sizeof(key->text)) {
+            *(char *)mempcpy(key->text, text.data, text.size) = '\0';
         }
     }
+}
+
+static enum rf_key_store read_store(struct rf_slice message)
+{
+    for (int i = 0; rf_key_store_names[i] != NULL; i++) {
+        if (rf_slice_equal_text(message, rf_key_store_names[i])) {
+            return (enum rf_key_store)i;
+        }
+    }
+    return RF_KEY_STORE_UNKNOWN;
 }
 
 /* Decodes the response in `record` into `node`. `text` receives its message. */
@@ -295,7 +338,9 @@ static void read_answer(struct report *report, const struct rf_key_record *recor
         reason = message.key_response.message;
         node->state = message.key_response.result ? RF_GOSSIP_KEYS_DONE : RF_GOSSIP_KEYS_FAILED;
         if (is_list && message.key_response.result) {
-            count_keys(report, &message.key_response);
+            count_keys(report, &message.key_response, node);
+            node->store = read_store(reason);
+            reason.size = node->store == RF_KEY_STORE_UNKNOWN ? reason.size : 0;
         }
     }
     size_t size = reason.size < MESSAGE_SIZE_MAX ? reason.size : MESSAGE_SIZE_MAX;
@@ -346,7 +391,11 @@ static int make_report(const struct rf_key_query *query, bool is_list,
     if (report == NULL) {
         return -ENOMEM;
     }
-    report->head = (struct rf_gossip_keys_report){.nodes = report->nodes, .keys = report->keys};
+    report->head =
+        (struct rf_gossip_keys_report){.nodes = report->nodes,
+                                       .keys = report->keys,
+                                       .failed_members_count = query->failed_members_count};
+    memcpy(report->head.failed_member, query->failed_member, sizeof(query->failed_member));
     char *texts = (char *)&report->nodes[count];
     qsort(query->records, count, sizeof(query->records[0]), compare_records);
     for (size_t i = 0; i < count; i++) {
@@ -369,7 +418,7 @@ int rf_gossip_keys_query(struct rf_gossip *gossip, const struct rf_gossip_keys_r
         code = rf_driver_call_long(gossip, query_begin, drop_query, &query, sizeof(query),
                                    timeout_ms + SLACK_MS, err);
     }
-    if (code == 0 && make_report(&query, request->op == RF_GOSSIP_KEYS_LIST, ret_report) < 0) {
+    if (code == 0 && make_report(&query, is_list_op(request->op), ret_report) < 0) {
         code = rf_error_set(err, -ENOMEM, "gossip: out of memory for the report");
     }
     drop_query(&query);

@@ -44,6 +44,64 @@ static void log_done(struct rf_gossip *gossip, const struct rf_key_job *job, int
     }
 }
 
+static void list(struct rf_gossip *gossip, uint64_t now_ns, uint64_t request_id,
+                 enum rf_key_store store)
+{
+    struct rf_slice keys[RF_KEYS_MAX];
+    size_t count = rf_keyring_count(gossip->keyring);
+    for (size_t i = 0; i < count; i++) {
+        keys[i] = rf_keyring_key(gossip->keyring, i);
+    }
+    const struct rf_serf_key_result result = {
+        .is_done = true, .message = rf_key_store_names[store], .keys = keys, .keys_count = count};
+    if (gossip->is_open) {
+        rf_serf_key_done(gossip->serf, now_ns, request_id, &result);
+    }
+}
+
+/* RF_KEY_STORE_FILE may still turn out to be read-only. */
+static enum rf_key_store store_of(const struct rf_gossip *gossip)
+{
+    if (gossip->encryption != RF_ENCRYPTION_REQUIRE) {
+        return RF_KEY_STORE_PLAINTEXT;
+    }
+    if (gossip->keyring_thread == NULL) {
+        return RF_KEY_STORE_MEMORY;
+    }
+    return gossip->locks_keys ? RF_KEY_STORE_LOCKED : RF_KEY_STORE_FILE;
+}
+
+static void set_verify(struct rf_keyring *keyring, enum rf_encryption encryption)
+{
+    rf_keyring_set_verify(keyring, encryption == RF_ENCRYPTION_REQUIRE,
+                          encryption != RF_ENCRYPTION_ACCEPT);
+}
+
+void rf_driver_keys_configure(struct rf_gossip *gossip)
+{
+    gossip->encryption = atomic_load(&gossip->encryption_wanted);
+    pthread_mutex_lock(&gossip->shared_mutex);
+    set_verify(gossip->keyring, gossip->encryption);
+    gossip->keyring_generation++;
+    pthread_mutex_unlock(&gossip->shared_mutex);
+    const char *refusal =
+        gossip->locks_keys ? "this node takes keys only from its keyring file" : NULL;
+    rf_serf_refuse_key_queries(gossip->serf, gossip->encryption != RF_ENCRYPTION_REQUIRE
+                                                 ? "this node still accepts plaintext gossip"
+                                                 : refusal);
+}
+
+void rf_gossip_set_encryption(struct rf_gossip *gossip, enum rf_encryption encryption)
+{
+    atomic_store(&gossip->encryption_wanted, encryption);
+    rf_driver_wake(gossip);
+}
+
+bool rf_gossip_locks_keys(const struct rf_gossip *gossip)
+{
+    return gossip->locks_keys;
+}
+
 /* Completes the first job. */
 static void job_end(struct rf_gossip *gossip, uint64_t now_ns, int code, const struct rf_error *err)
 {
@@ -52,6 +110,11 @@ static void job_end(struct rf_gossip *gossip, uint64_t now_ns, int code, const s
     memmove(&gossip->key_jobs[0], &gossip->key_jobs[1],
             --gossip->key_jobs_count * sizeof(gossip->key_jobs[0]));
     gossip->key_jobs[gossip->key_jobs_count] = (struct rf_key_job){0}; /* it may hold a key */
+    if (job.op == RF_KEY_FINGERPRINTS) {
+        list(gossip, now_ns, job.request_id,
+             code == 0 ? RF_KEY_STORE_FILE : RF_KEY_STORE_READ_ONLY);
+        return;
+    }
     log_done(gossip, &job, code, err);
     if (job.reload != NULL) {
         rf_driver_call_end(job.reload, code, err);
@@ -96,6 +159,7 @@ static int ring_prepare(struct rf_gossip *gossip, const struct rf_key_job *job,
 static void ring_replace(struct rf_gossip *gossip, struct rf_keyring *next)
 {
     RF_ASSERT(gossip->key_jobs_count > 0 && !gossip->is_keyring_busy);
+    set_verify(next, gossip->encryption);
     pthread_mutex_lock(&gossip->shared_mutex);
     rf_keyring_swap(gossip->keyring, next);
     gossip->keyring_generation++;
@@ -114,6 +178,11 @@ static void jobs_do(struct rf_gossip *gossip, uint64_t now_ns)
             rf_keyring_thread_load(gossip->keyring_thread);
             return;
         }
+        if (job->op == RF_KEY_FINGERPRINTS) {
+            gossip->is_keyring_busy = true;
+            rf_keyring_thread_check(gossip->keyring_thread);
+            return;
+        }
         struct rf_error err = {0};
         struct rf_keyring *next;
         int code = ring_prepare(gossip, job, &next, &err);
@@ -129,23 +198,14 @@ static void jobs_do(struct rf_gossip *gossip, uint64_t now_ns)
     }
 }
 
-static void list(struct rf_gossip *gossip, uint64_t now_ns, uint64_t request_id)
-{
-    struct rf_slice keys[RF_KEYS_MAX];
-    size_t count = rf_keyring_count(gossip->keyring);
-    for (size_t i = 0; i < count; i++) {
-        keys[i] = rf_keyring_key(gossip->keyring, i);
-    }
-    const struct rf_serf_key_result result = {.is_done = true, .keys = keys, .keys_count = count};
-    rf_serf_key_done(gossip->serf, now_ns, request_id, &result);
-}
-
 void rf_driver_key_request(struct rf_gossip *gossip, uint64_t now_ns,
                            const struct rf_output *output)
 {
     rf_counter_add(&gossip->counters.key_requests, 1);
-    if (output->key_op == RF_KEY_LIST) {
-        list(gossip, now_ns, output->request_id);
+    const enum rf_key_store store = store_of(gossip);
+    if (output->key_op == RF_KEY_LIST ||
+        (output->key_op == RF_KEY_FINGERPRINTS && store != RF_KEY_STORE_FILE)) {
+        list(gossip, now_ns, output->request_id, store);
         return;
     }
     /* The state machine limits pending requests, and reloads have their own slots. */
@@ -224,12 +284,15 @@ void rf_driver_keys_poll(struct rf_gossip *gossip, uint64_t now_ns)
     int code;
     struct rf_error err;
     struct rf_keyring *next;
+    if (gossip->encryption != atomic_load(&gossip->encryption_wanted)) {
+        rf_driver_keys_configure(gossip);
+    }
     if (!gossip->is_keyring_busy ||
         !rf_keyring_thread_poll(gossip->keyring_thread, &code, &err, &next)) {
         return;
     }
     gossip->is_keyring_busy = false;
-    if (code == 0) {
+    if (code == 0 && next != NULL) {
         ring_replace(gossip, next);
     } else {
         rf_keyring_free(next);

@@ -106,6 +106,7 @@ struct rf_gossip {
     struct rf_address bound; /* changes only with `widens_bind` */
     bool has_consumer;
     bool checks_weight;
+    bool locks_keys;
     void (*on_state)(void *context, enum rf_gossip_state state); /* optional */
     void *on_state_context;
     pthread_t thread;
@@ -116,6 +117,7 @@ struct rf_gossip {
     int wake_fd; /* eventfd: wakes the gossip thread for the fields below, and for lookups */
     atomic_bool stop_wanted;
     atomic_bool leave_wanted;
+    _Atomic(enum rf_encryption) encryption_wanted;
     _Atomic(struct rf_call *) call; /* the pending call */
     pthread_mutex_t call_mutex;     /* held by the caller, never by the gossip thread */
     /* posted when the sockets are closed; each waiter posts it again */
@@ -136,6 +138,7 @@ struct rf_gossip {
     int epoll_fd;
     struct rf_gossip_sockets sockets;
     struct rf_keyring *keyring;
+    enum rf_encryption encryption;
     struct rf_keyring_thread *keyring_thread;    /* NULL: no keyring file */
     struct rf_key_job key_jobs[RF_KEY_JOBS_MAX]; /* FIFO; the keyring thread works on [0] */
     size_t key_jobs_count;
@@ -244,10 +247,13 @@ void rf_driver_give_up_keys(struct rf_gossip *gossip, uint64_t now_ns);
 
 /* ---- keys.c; gossip thread only ---- */
 
+/* Applies `encryption_wanted` and `locks_keys`. Also called before the thread starts. */
+void rf_driver_keys_configure(struct rf_gossip *gossip);
 /* Executes or queues an RF_OUTPUT_KEY_REQUEST. */
 void rf_driver_key_request(struct rf_gossip *gossip, uint64_t now_ns,
                            const struct rf_output *output);
-/* Collects the result of the keyring thread. May produce outputs. */
+/* Follows `encryption_wanted`, and collects the result of the keyring thread. May produce outputs.
+ */
 void rf_driver_keys_poll(struct rf_gossip *gossip, uint64_t now_ns);
 /* Cancels the queued jobs when the node closes. */
 void rf_driver_keys_close(struct rf_gossip *gossip);

@@ -47,6 +47,11 @@ static int keys_set(struct rf_gossip *gossip, const struct rf_gossip_config *con
             return rf_error_prefix(err, code, "gossip: key %zu", i + 1);
         }
     }
+    if (config->encryption != RF_ENCRYPTION_REQUIRE && rf_keyring_count(gossip->keyring) == 0) {
+        return rf_error_set(err, -EINVAL,
+                            "gossip: encryption '%s' needs a key: give a keyring file",
+                            rf_encryption_names[config->encryption]);
+    }
     rf_counter_set(&gossip->counters.keys, rf_keyring_count(gossip->keyring));
     size_t label_size = config->label == NULL ? 0 : strlen(config->label);
     if (label_size > RF_LABEL_SIZE_MAX) {
@@ -150,6 +155,7 @@ static int serf_start(struct rf_gossip *gossip, const struct rf_gossip_config *c
     if (code < 0) {
         return code;
     }
+    rf_driver_keys_configure(gossip); /* only now: packet_overhead must leave room to encrypt */
     rf_replay_init(&gossip->packets_replay, RF_REPLAY_PACKETS_MAX, rf_random_seed());
     rf_replay_init(&gossip->streams_replay, RF_REPLAY_STREAMS_MAX, rf_random_seed());
     struct rf_streams_config streams_config = {
@@ -234,6 +240,8 @@ static struct rf_gossip *gossip_new(const struct rf_gossip_config *config)
     gossip->log = config->log;
     gossip->has_consumer = config->has_consumer;
     gossip->checks_weight = config->checks_weight;
+    gossip->locks_keys = config->locks_keys;
+    atomic_init(&gossip->encryption_wanted, config->encryption);
     gossip->chooses_weight = config->chooses_weight;
     gossip->widens_bind = config->widens_bind;
     gossip->health.is_unhealthy = config->starts_unhealthy;
@@ -260,7 +268,8 @@ static void log_started(const struct rf_gossip *gossip)
            "gossip_started name=%s bind=%s advertise=%s seeds=%zu encrypted=%s udp_buffer=%d",
            gossip->name, rf_address_format(&gossip->bound, bound),
            rf_address_format(&gossip->advertised, advertised), gossip->joiner.seeds_count,
-           rf_keyring_count(gossip->keyring) > 0 ? "yes" : "no", gossip->sockets.udp_buffer_size);
+           rf_keyring_encrypts_outgoing(gossip->keyring) ? "yes" : "no",
+           gossip->sockets.udp_buffer_size);
 }
 
 /* Encodes the initial tags and returns their size. */

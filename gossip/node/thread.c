@@ -382,6 +382,7 @@ static void packet_handle(struct rf_gossip *gossip, uint64_t now_ns,
         rf_counter_add(&counters->packets_replayed, 1);
         return;
     }
+    rf_counter_add(&counters->plaintext_packets, !gossip->packet.is_encrypted);
     rf_serf_packet_begin(gossip->serf, size);
     struct rf_slice message;
     while (rf_packet_next(&gossip->packet, &message)) {

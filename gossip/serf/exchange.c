@@ -29,10 +29,14 @@ static int merge(struct rf_serf *serf, const struct rf_address *peer, bool is_in
     if (code < 0) {
         return code;
     }
+    const bool is_first = !serf->has_exchanged;
     serf->has_exchanged |=
         message->push_pull.header.nodes_count > 0 && !is_own_state(serf, message);
     rf_serf_drain(serf);
     rf_serf_merge_state(serf, message->push_pull.user_state);
+    /* Later on, a push/pull may overtake the gossip of the latest query. */
+    const uint64_t key_time_min = serf->query_time - (is_first ? 0 : 1);
+    serf->key_time_min = key_time_min > serf->key_time_min ? key_time_min : serf->key_time_min;
     return 0;
 }
 

@@ -121,6 +121,7 @@ struct rf_key_request {
     uint64_t ltime;
     uint32_t query_id;
     struct rf_address address;
+    bool wants_fingerprints;
     uint8_t relay_factor;
     uint8_t source_size;
     char source_node[RF_NAME_SIZE_MAX];
@@ -190,7 +191,9 @@ struct rf_serf {
     uint64_t announce_at_ns;    /* next announcement to the registries; UINT64_MAX: none */
     uint64_t announce_until_ns; /* end of the announcements after we got the name */
     struct rf_own_query own_queries[RF_SERF_OWN_QUERIES_MAX];
-    uint64_t own_query_id; /* last one used */
+    uint64_t own_query_id;   /* last one used */
+    const char *key_refusal; /* see rf_serf_refuse_key_queries */
+    uint64_t key_time_min;   /* key changes with an earlier Lamport time may be recordings */
     struct rf_key_request key_requests[RF_SERF_KEY_REQUESTS_MAX];
     uint64_t key_request_id; /* last one used */
     uint64_t join_id;        /* last one used */
@@ -334,6 +337,8 @@ RF_NODISCARD int rf_serf_respond(struct rf_serf *serf, const struct rf_serf_quer
 /* query/keys.c */
 /* Maps a query name to its keyring operation. Returns false for other queries. */
 bool rf_serf_key_op(struct rf_slice name, enum rf_key_op *ret_op);
+/* Why the query is neither executed nor passed on; NULL if it is, or is no key query. */
+const char *rf_serf_key_refusal(const struct rf_serf *serf, const struct rf_serf_query *query);
 void rf_serf_on_key_query(struct rf_serf *serf, const struct rf_serf_query *query,
                           enum rf_key_op op);
 /* See rf_serf_key_done. */

@@ -249,10 +249,18 @@ RF_NODISCARD int rf_serf_send_query(struct rf_serf *serf, uint64_t now_ns,
 /* Returns how many responses a new query would expect: all alive and suspect nodes. */
 size_t rf_serf_responders_count(const struct rf_serf *serf);
 
+/* In place of the key in "_serf_list-keys", this asks for fingerprints, and for a name of
+ * rf_key_store_names as the message. A Serf agent ignores it, and lists its keys. */
+#define RF_SERF_FINGERPRINTS_KEY "fingerprints"
+
+/* While `reason` is not NULL, key queries other than for fingerprints fail with this static text,
+ * and are not passed on. */
+void rf_serf_refuse_key_queries(struct rf_serf *serf, const char *reason);
+
 struct rf_serf_key_result {
     bool is_done;        /* false: `message` gives the reason */
     const char *message; /* human-readable, or NULL */
-    /* For RF_KEY_LIST: the keys, primary first. */
+    /* For RF_KEY_LIST and RF_KEY_FINGERPRINTS: the keys, primary first. */
     const struct rf_slice *keys;
     size_t keys_count;
 };

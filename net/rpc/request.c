@@ -154,6 +154,10 @@ json_t *rf_request_json(const struct rf_request *request, size_t flags, const ch
     if (json_is_object(json)) {
         return json;
     }
+    char *excerpt = json == NULL ? strstr(error.text, " near '") : NULL;
+    if (excerpt != NULL && request->context->principal.is_admin) { /* it may be a gossip key */
+        *excerpt = '\0';
+    }
     rf_rpc_fail(request->call, RF_CODE_INVALID_ARGUMENT, "the body must be JSON such as %s: %s",
                 example, json == NULL ? error.text : "it is an array");
     json_decref(json);

@@ -37,8 +37,9 @@ const char *rf_admin_op_name(enum rf_admin_op op);
 
 struct rf_admin_request {
     enum rf_admin_op op;
-    char argument[RF_NAME_SIZE_MAX + 1]; /* a member's name, or a key in base64; empty: none */
+    char argument[RF_NAME_SIZE_MAX + 1]; /* a member's name, a key or a fingerprint; empty: none */
     bool prune;                          /* force-leave */
+    bool force;                          /* keyring */
     long long relay_factor;              /* keyring; the consumer checks its range */
     uint32_t size;                       /* cluster-size; 0 only reads it */
     uint32_t uid, pid;                   /* of the client, for the log */

@@ -129,10 +129,12 @@ Without a command, *regfast* prints all groups with their members. In a pipe, li
 	A registry is current while it hears more than half of this number. Set it when registries have died and will not be
 	replaced. Uses the admin socket.
 
-*keyring* list | install KEY | use KEY | remove KEY
-	Lists or changes the gossip keys on every node, through the admin socket. To rotate a key: install the new one, use it,
-	then remove the old one. Each step must succeed before the next, and may be repeated. NODES counts the nodes that have a
-	key, IN USE those that encrypt with it.
+*keyring* list | rotate [FILE] | install KEY | use KEY | remove KEY
+	Lists or changes the gossip keys on every node, through the admin socket. NODES counts the nodes that have a key, IN USE
+	those that encrypt with it. rotate installs a new key, uses it, and removes all others. It stops if a node does not
+	answer or lacks the key, and may be repeated. With FILE it changes only that keyring file, one verified step per run,
+	for you to copy to the nodes. Registries with -secure-dir or tokens need that. KEY is a fingerprint, a key in base64, or
+	\- to read the key from standard input.
 
 *ping*
 	Prints which registry answers, and the duration of one request. Exits with 4 if none answers, or if that registry is
@@ -250,6 +252,9 @@ Options take one dash or two, before or after the command. *--* ends the options
 *-keyring-file* FILE
 	File with the gossip keys: a JSON array as Serf writes it, mode 0600. Replaces -encrypt.
 
+*-gossip-encryption* STEP
+	Step of turning on encryption in a running cluster: accept, send or require. See registry(1). Default: require.
+
 *-label* NAME
 	Cluster label, if the registries have one.
 
@@ -333,6 +338,9 @@ Options take one dash or two, before or after the command. *--* ends the options
 	Remove the member immediately, instead of keeping a tombstone for 24 hours.
 
 ## Options of keyring
+
+*-force*
+	Change keys although members have failed, or nodes have no keyring file. They may be unable to join again.
 
 *-relay-factor* N
 	Number of other nodes that relay each response, against packet loss. Default: 0.

@@ -99,6 +99,10 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 	Encrypt gossip with this key: 16, 24 or 32 bytes in base64. Other users can see it in the process list, so prefer
 	\-keyring-file.
 
+*-gossip-encryption* STEP
+	Turns on encryption in a running cluster: accept sends plaintext and accepts both, send encrypts and accepts both,
+	require refuses plaintext. Finish each step on all nodes before the next. SIGHUP reloads it. Default: require.
+
 *-label* NAME
 	Cluster label. Gossip with a different label or with none is ignored. Serf agents send no label.
 

@@ -291,15 +291,18 @@ static const struct cli_command commands[] = {
     },
     {
         .name = "keyring",
-        .arguments = "list | install KEY | use KEY | remove KEY",
+        .arguments = "list | rotate [FILE] | install KEY | use KEY | remove KEY",
         .summary = "list or rotate the gossip encryption keys",
-        .help = "Lists or changes the gossip keys on every node, through the admin socket. To\n"
-                "rotate a key: install the new one, use it, then remove the old one. Each step\n"
-                "must succeed before the next, and may be repeated. NODES counts the nodes that\n"
-                "have a key, IN USE those that encrypt with it.",
+        .help = "Lists or changes the gossip keys on every node, through the admin socket. NODES\n"
+                "counts the nodes that have a key, IN USE those that encrypt with it.\n"
+                "rotate installs a new key, uses it, and removes all others. It stops if a node\n"
+                "does not answer or lacks the key, and may be repeated. With FILE it changes only\n"
+                "that keyring file, one verified step per run, for you to copy to the nodes.\n"
+                "Registries with -secure-dir or tokens need that. KEY is a fingerprint, a key in\n"
+                "base64, or - to read the key from standard input.",
         .example = "$ regfast keyring list\n"
-                   "KEY                       NODES  IN USE\n"
-                   "pUqJrVyVRj5jsiYEkM/tFQ==      3       3",
+                   "FINGERPRINT       NODES  IN USE\n"
+                   "8d1c6f0be27a4953      3       3",
         .run = rf_cli_keyring,
         .arguments_min = 1,
         .arguments_max = 2,
@@ -373,6 +376,7 @@ struct cli_options rf_cli_values = {
 };
 
 static const char *const format_choices[] = {"nginx", "haproxy", "twemproxy", NULL};
+static const char *const encryption_choices[] = {"accept", "send", "require", NULL};
 static const char *const profile_choices[] = {"lan", "wan", "local", NULL};
 
 static const struct rf_option table[] = {
@@ -439,6 +443,11 @@ static const struct rf_option table[] = {
     {"keyring-file", "FILE",
      "File with the gossip keys: a JSON array as Serf writes it, mode 0600. Replaces -encrypt.",
      RF_OPTION_TEXT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.registration.keyring_file},
+    {"gossip-encryption", "STEP",
+     "Step of turning on encryption in a running cluster: accept, send or require. See "
+     "registry(1). Default: require.",
+     RF_OPTION_CHOICE, .choices = encryption_choices, .scope = CLI_SCOPE_REGISTER,
+     .text = &rf_cli_values.registration.gossip_encryption},
     {"label", "NAME", "Cluster label, if the registries have one.", RF_OPTION_TEXT,
      .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.registration.label},
     {"profile", "PROFILE", "Gossip timing preset: lan, wan or local. Use the same on all members.",
@@ -484,6 +493,10 @@ static const struct rf_option table[] = {
      RF_OPTION_TEXT, .scope = CLI_SCOPE_SECURE, .text = &rf_cli_values.hosts},
     {"days", "N", "Validity of the certificate. Default: 365.", RF_OPTION_NUMBER, .min = 1,
      .max = 3650, .scope = CLI_SCOPE_SECURE, .number32 = &rf_cli_values.days},
+    {"force", NULL,
+     "Change keys although members have failed, or nodes have no keyring file. They may be unable "
+     "to join again.",
+     RF_OPTION_FLAG, .scope = CLI_SCOPE_KEYRING, .flag = &rf_cli_values.force},
     {"relay-factor", "N", "Number of other nodes that relay each response, against packet loss.",
      RF_OPTION_NUMBER, .max = 5, .scope = CLI_SCOPE_KEYRING, .default_value = "0",
      .number = &rf_cli_values.relay},

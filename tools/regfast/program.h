@@ -71,6 +71,7 @@ struct cli_options {
     bool verbose;
     /* keyring */
     uint64_t relay;
+    bool force;
     /* secure */
     const char *hosts;
     uint32_t days;

@@ -203,6 +203,16 @@ static const struct rf_option table[] = {
      .scope = HELP_ENCRYPTION | RF_CONFIG_SOURCES_SECURITY,
      .is_secret = true,
      .text = &values.encrypt},
+    {.name = "gossip-encryption",
+     .value_name = "STEP",
+     .help = "Turns on encryption in a running cluster: accept sends plaintext and accepts both, "
+             "send encrypts and accepts both, require refuses plaintext. Finish each step on all "
+             "nodes before the next. SIGHUP reloads it.",
+     .type = RF_OPTION_CHOICE,
+     .scope = HELP_ENCRYPTION | RELOADABLE | RF_CONFIG_SOURCES_SECURITY,
+     .choices = rf_encryption_names,
+     .default_value = "require",
+     .number32 = &values.gossip.encryption},
     {.name = "label",
      .value_name = "NAME",
      .help = "Cluster label. Gossip with a different label or with none is ignored. Serf agents "
@@ -527,8 +537,17 @@ static int set_security(struct rf_registry_config *config, struct rf_error *err)
     if (ret < 0) {
         return ret;
     }
-    if (security->tokens != NULL && config->gossip.keyring_file == NULL &&
-        config->encrypt == NULL) {
+    const bool has_key = config->gossip.keyring_file != NULL || config->encrypt != NULL;
+    if (config->gossip.encryption != RF_ENCRYPTION_REQUIRE &&
+        (!has_key || security->tokens != NULL)) {
+        return rf_error_set(err, -EINVAL, "option -gossip-encryption %s %s",
+                            rf_encryption_names[config->gossip.encryption],
+                            has_key ? "lets anyone change the cluster by gossip, despite the "
+                                      "tokens: finish turning on encryption first"
+                                    : "needs a key: add -keyring-file");
+    }
+    config->gossip.locks_keys = security->tokens != NULL;
+    if (security->tokens != NULL && !has_key) {
         return rf_error_set(err, -EINVAL,
                             "option -tokens-file needs a gossip key, or anyone could change the "
                             "cluster by gossip: add -keyring-file, or use -secure-dir");

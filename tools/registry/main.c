@@ -393,6 +393,16 @@ static void warn_insecure(const struct registry *registry)
            rf_address_format(bound, text));
 }
 
+static void warn_plaintext_gossip(const struct registry *registry, enum rf_encryption encryption)
+{
+    if (encryption != RF_ENCRYPTION_REQUIRE) {
+        rf_log(&registry->log, RF_LOG_WARN,
+               "insecure_gossip gossip_encryption=%s text=\"plaintext gossip is still accepted, so "
+               "the key protects nothing yet. When all nodes are at this step, go on to %s\"",
+               rf_encryption_names[encryption], rf_encryption_names[encryption - 1]);
+    }
+}
+
 static void notify_ready(const struct registry *registry)
 {
     rf_notify_send(&registry->notify, -1, "READY=1\nSTATUS=Serving clients at %s",
@@ -422,6 +432,8 @@ static void apply_reload(struct registry *registry, struct rf_registry_config *n
         rf_dns_server_reload(registry->dns, registry->security);
     }
     atomic_store(&registry->log_level, next->log_level);
+    rf_gossip_set_encryption(registry->gossip, next->gossip.encryption);
+    warn_plaintext_gossip(registry, next->gossip.encryption);
     const bool has_files = registry->security->tls != NULL || registry->security->tokens != NULL;
     if (next->sources.path != NULL) {
         rf_log(&registry->log, RF_LOG_INFO,
@@ -484,6 +496,7 @@ static void log_started(const struct registry *registry)
 {
     warn_insecure(registry);
     const struct rf_registry_config *config = &registry->config;
+    warn_plaintext_gossip(registry, config->gossip.encryption);
     struct rf_error hint;
     if (config->sources.path != NULL) {
         rf_log(&registry->log, RF_LOG_INFO, "configured file=%s", config->sources.path);

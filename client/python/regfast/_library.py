@@ -166,6 +166,7 @@ class RegisterOptions(Structure):
         ("server_name", c_char_p),
         ("token_file", c_char_p),
         ("token", c_char_p),
+        ("gossip_encryption", c_char_p),
     ]
 
 

@@ -61,6 +61,7 @@ class Registration:
         bind_advertise: str | None = None,
         encrypt: str | None = None,
         keyring_file: str | None = None,
+        gossip_encryption: str | None = None,
         label: str | None = None,
         profile: str | None = None,
         lease: bool = False,
@@ -94,6 +95,7 @@ class Registration:
             "bind": bind,
             "bind_advertise": bind_advertise,
             "keyring_file": keyring_file,
+            "gossip_encryption": gossip_encryption,
             "label": label,
             "profile": profile,
         }

@@ -27,6 +27,38 @@ bool rf_serf_key_op(struct rf_slice name, enum rf_key_op *ret_op)
     return false;
 }
 
+static bool wants_fingerprints(const struct rf_serf_query *query, enum rf_key_op op)
+{
+    struct rf_serf_message message;
+    return op == RF_KEY_LIST && query->payload.size > 0 &&
+           rf_serf_message_decode(query->payload, &message) == 0 &&
+           message.type == RF_SERF_KEY_REQUEST &&
+           rf_slice_equal_text(message.key_request.key, RF_SERF_FINGERPRINTS_KEY);
+}
+
+void rf_serf_refuse_key_queries(struct rf_serf *serf, const char *reason)
+{
+    serf->key_refusal = reason;
+}
+
+/* A node that passed a query from plaintext on would encrypt it, and so vouch for it. */
+const char *rf_serf_key_refusal(const struct rf_serf *serf, const struct rf_serf_query *query)
+{
+    enum rf_key_op op;
+    if (!serf->config.is_encrypted || !rf_serf_key_op(query->name, &op) ||
+        wants_fingerprints(query, op)) {
+        return NULL;
+    }
+    if (serf->key_refusal != NULL || op == RF_KEY_LIST) {
+        return serf->key_refusal;
+    }
+    /* After a restart this node no longer knows which queries and nonces it has seen. */
+    const bool is_recent = serf->has_exchanged && query->ltime >= serf->key_time_min;
+    return is_recent || rf_serf_is_own_query(serf, query->ltime, query->id)
+               ? NULL
+               : "the request is older than this node's view of the cluster: repeat it";
+}
+
 /* ---- responding ---- */
 
 /* Errors: -ENOBUFS the response is too large. */
@@ -56,23 +88,28 @@ static_assert(264 + RF_KEYS_MAX * (KEY_TEXT_SIZE + 3) <= RF_QUERY_RESPONSE_SIZE_
               "a list of all keys fits into an answer");
 
 static void respond_list(struct rf_serf *serf, const struct rf_serf_query *query,
-                         const struct rf_serf_key_result *result)
+                         const struct rf_serf_key_result *result, bool as_fingerprints)
 {
     char texts[RF_KEYS_MAX][KEY_TEXT_SIZE + 1];
     struct rf_slice keys[RF_KEYS_MAX];
     uint8_t packed[RF_KEYS_MAX * (KEY_TEXT_SIZE + 3) + 3];
     RF_ASSERT(result->keys_count >= 1 && result->keys_count <= RF_KEYS_MAX);
     for (size_t i = 0; i < result->keys_count; i++) {
-        rf_base64_encode(result->keys[i].data, result->keys[i].size, texts[i]);
+        if (as_fingerprints) {
+            rf_key_fingerprint(result->keys[i], texts[i]);
+        } else {
+            rf_base64_encode(result->keys[i].data, result->keys[i].size, texts[i]);
+        }
         keys[i] = rf_slice_text(texts[i]);
     }
     struct rf_packer packer = rf_packer(packed, sizeof(packed));
     int code = rf_pack_raws(&packer, keys, result->keys_count);
     RF_ASSERT(code > 0);
-    const struct rf_serf_key_response response = {.result = true,
-                                                  .message = rf_slice_text(""),
-                                                  .keys = rf_packer_slice(&packer),
-                                                  .primary_key = keys[0]};
+    const struct rf_serf_key_response response = {
+        .result = true,
+        .message = rf_slice_text(as_fingerprints ? result->message : ""),
+        .keys = rf_packer_slice(&packer),
+        .primary_key = keys[0]};
     code = respond(serf, query, &response);
     RF_ASSERT(code == 0);
 }
@@ -90,7 +127,8 @@ static struct rf_key_request *find(struct rf_serf *serf, uint64_t id)
 }
 
 /* Saves the fields needed to respond. Returns the request id, or 0 if too many are pending. */
-static uint64_t request_keep(struct rf_serf *serf, const struct rf_serf_query *query)
+static uint64_t request_keep(struct rf_serf *serf, const struct rf_serf_query *query,
+                             enum rf_key_op op)
 {
     struct rf_key_request *request = find(serf, 0);
     if (request == NULL || query->source_node.size > sizeof(request->source_node)) {
@@ -100,6 +138,7 @@ static uint64_t request_keep(struct rf_serf *serf, const struct rf_serf_query *q
                                        .ltime = query->ltime,
                                        .query_id = query->id,
                                        .address = query->address,
+                                       .wants_fingerprints = op == RF_KEY_FINGERPRINTS,
                                        .relay_factor = query->relay_factor,
                                        .source_size = (uint8_t)query->source_node.size};
     if (query->source_node.size > 0) {
@@ -124,7 +163,13 @@ void rf_serf_on_key_query(struct rf_serf *serf, const struct rf_serf_query *quer
         respond_text(serf, query, false, "The query contains no key request");
         return;
     }
-    uint64_t id = request_keep(serf, query);
+    const char *refusal = rf_serf_key_refusal(serf, query);
+    if (refusal != NULL) {
+        respond_text(serf, query, false, refusal);
+        return;
+    }
+    op = wants_fingerprints(query, op) ? RF_KEY_FINGERPRINTS : op;
+    uint64_t id = request_keep(serf, query, op);
     if (id == 0) {
         serf->stats.serf_dropped_limit++;
         respond_text(serf, query, false, "Too many key requests at once, try again");
@@ -159,7 +204,7 @@ void rf_serf_answer_key_request(struct rf_serf *serf, uint64_t request_id,
                                         .source_node =
                                             rf_slice(request.source_node, request.source_size)};
     if (result->keys_count > 0) {
-        respond_list(serf, &query, result);
+        respond_list(serf, &query, result, request.wants_fingerprints);
     } else {
         respond_text(serf, &query, result->is_done, result->message);
     }

@@ -97,6 +97,7 @@ bool rf_serf_on_query(struct rf_serf *serf, const struct rf_serf_query *query,
     if (!rf_serf_query_new(serf, query->ltime, query->id)) {
         return false;
     }
+    const bool is_passed_on = rf_serf_key_refusal(serf, query) == NULL;
     const struct rf_node *self = rf_swim_self(serf->swim);
     if (rf_serf_filters_match(query->filters, self->link.name,
                               rf_slice(self->meta, self->meta_size))) {
@@ -106,6 +107,6 @@ bool rf_serf_on_query(struct rf_serf *serf, const struct rf_serf_query *query,
         }
         deliver(serf, query);
     }
-    return (query->flags & RF_SERF_QUERY_NO_BROADCAST) == 0 &&
+    return (query->flags & RF_SERF_QUERY_NO_BROADCAST) == 0 && is_passed_on &&
            rf_swim_queue_user(serf->swim, RF_QUEUE_QUERIES, bytes, RF_BROADCAST_QUIET);
 }

@@ -61,6 +61,7 @@ static int parse_cluster_size(const struct rf_request *request, json_t *body,
     return 0;
 }
 
+/* No message repeats a part of the request, because a key may be anywhere in it. */
 static int parse_keyring(const struct rf_request *request, json_t *body,
                          struct rf_admin_request *admin, struct rf_error *err)
 {
@@ -69,18 +70,17 @@ static int parse_keyring(const struct rf_request *request, json_t *body,
     while (!rf_scan_is(operation, rf_admin_op_name(admin->op))) {
         if (admin->op++ == RF_ADMIN_KEYRING_REMOVE) {
             return rf_error_set(err, -EINVAL,
-                                "unknown keyring operation %s, allowed list, install, use, remove",
-                                RF_SCAN_QUOTED(operation));
+                                "unknown keyring operation, allowed list, install, use, remove");
         }
     }
     const char *key = NULL;
-    json_error_t error;
-    if (json_unpack_ex(body, &error, 0, "{s?:s, s?:I !}", "key", &key, "relay",
-                       &admin->relay_factor) < 0) {
-        return rf_error_set(err, -EINVAL,
-                            "%s; expected the string key and optionally the integer relay",
-                            error.text);
+    int force = 0;
+    if (json_unpack(body, "{s?:s, s?:I, s?:b !}", "key", &key, "relay", &admin->relay_factor,
+                    "force", &force) < 0) {
+        return rf_error_set(
+            err, -EINVAL, "expected only the string key, the integer relay and the boolean force");
     }
+    admin->force = force != 0;
     if ((key == NULL) != (admin->op == RF_ADMIN_KEYRING_LIST)) {
         return rf_error_set(err, -EINVAL, "keyring %s %s", rf_admin_op_name(admin->op),
                             key == NULL ? "needs a key" : "takes no key");

@@ -10,6 +10,7 @@ import socket
 
 import pytest
 from harness import TIMEOUT_S, need, run, until
+from harness.keys import fingerprint
 
 KEY, OTHER_KEY = (base64.b64encode(byte * 32).decode() for byte in (b"a", b"b"))
 
@@ -50,7 +51,7 @@ def test_the_client_port_refuses_administration(registry, method, path):
     response = registry.request(method, f"/v1/admin/{path}", {"key": OTHER_KEY})
     assert (response.status, json.loads(response.body)["code"]) == (403, "permission_denied")
     assert b"admin socket" in response.body
-    assert [entry["key"] for entry in request(registry, "POST", "/v1/admin/keyring/list")[1]["keys"]] == [KEY]
+    assert [entry["fingerprint"] for entry in request(registry, "POST", "/v1/admin/keyring/list")[1]["keys"]] == [fingerprint(KEY)]
 
 
 def test_invalid_requests_name_their_fault_and_keep_the_connection(registry):
@@ -81,6 +82,14 @@ def test_invalid_requests_name_their_fault_and_keep_the_connection(registry):
         assert exchange(connection, "POST", "/v1/admin/keyring/list")[0] == 200
 
 
+def test_no_error_repeats_a_key(registry):
+    key = "QUJDREVGR0hJSktMTU5PUA=="
+    for path, body in (("install", '{"key":"%s' % key[:12]), ("install", '{"key":%s}' % key), ("install", '{"key" "%s"}' % key[:12]),
+                       ("install", {key: 1}), ("install", {"key": key + "="}), ("install", key), (key, {})):
+        status, error = request(registry, "POST", f"/v1/admin/keyring/{path}", body)
+        assert status == 400 and key[:6] not in error["message"] + registry.log(), (body, error)
+
+
 @pytest.mark.parametrize("version", ["--http1.1", "--http2-prior-knowledge"])
 def test_curl_reaches_admin_and_client_routes(registry, version):
     need("curl")
@@ -88,7 +97,7 @@ def test_curl_reaches_admin_and_client_routes(registry, version):
     def curl(path, *arguments):
         return json.loads(run("curl", "-qsSf", "--noproxy", "*", version, "--unix-socket", registry.admin, *arguments,
                               f"http://localhost{path}").stdout)
-    assert curl("/v1/admin/keyring/list", "-d", "{}")["keys"] == [{"key": KEY, "nodes": 1, "primary": 1}]
+    assert curl("/v1/admin/keyring/list", "-d", "{}")["keys"] == [{"fingerprint": fingerprint(KEY), "nodes": 1, "primary": 1}]
     assert curl("/v1/groups") == registry.get("/v1/groups")
 
 
@@ -101,7 +110,7 @@ def test_force_leave_is_logged_and_counted_and_a_key_is_not_logged(cluster):
     registry.await_state("web", "web-1", "failed")
     assert request(registry, "POST", "/v1/admin/force-leave", {"name": "web-1"}) == (200, {"name": "web-1", "state": "left"})
     registry.await_state("web", "web-1", "left")
-    assert request(registry, "POST", "/v1/admin/keyring/install", {"key": OTHER_KEY})[0] == 200
+    assert request(registry, "POST", "/v1/admin/keyring/install", {"key": OTHER_KEY, "force": True})[0] == 200
     registry.wait_for(f"admin command=force-leave member='web-1' uid={os.getuid()} pid={os.getpid()} result=ok")
     registry.wait_for("admin command=keyring operation=install ")
     assert OTHER_KEY not in registry.log()
@@ -145,7 +154,7 @@ def start_slow_request(cluster):
     registry.admin = str(cluster.dir / "admin.sock")
     slow = cluster.enter(contextlib.closing(connect(registry)))
     slow.request("POST", "/v1/admin/keyring/install", json.dumps({"key": OTHER_KEY}))
-    until((cluster.dir / "keys.tmp").exists)
+    until(lambda: list(cluster.dir.glob("keys.??????")))
     return registry, slow
 
 

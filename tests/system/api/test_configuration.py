@@ -5,6 +5,7 @@ import signal
 
 import pytest
 from harness import TOP, run, until
+from harness.keys import fingerprint
 
 KEY = "QUJDREVGR0hJSktMTU5PUA=="
 OTHER_KEY = "YWJjZGVmZ2hpamtsbW5vcA=="
@@ -63,7 +64,7 @@ class TestReading:
         assert values["registries"] == ("a, b,[::1]:7", "r.conf:5")
 
     @pytest.mark.parametrize("name", ["encrypt", "keyring-file", "secure-dir", "tls-cert", "tls-key", "tls-groups",
-                                      "tokens-file", "plaintext"])
+                                      "tokens-file", "plaintext", "gossip-encryption"])
     def test_an_empty_security_option_is_an_error_in_every_source(self, name):
         variable = "REGFAST_" + name.upper().replace("-", "_")
         assert f"{variable} is set but empty" in self.refusal("", **{variable: ""})
@@ -136,11 +137,11 @@ def test_a_reload_applies_all_or_nothing(cluster):
     reload(change + "label = new", keys, "r.conf:5: option -label has changed: restart")
     reload(change, "[]", "the array is empty")
     assert (info("connections_max"), info("waits_spun")) == (9, 0)
-    assert KEY in installed_keys()
+    assert fingerprint(KEY) in installed_keys()
     assert " debug " not in registry.log()
 
     reload(change, keys, "reloaded file=")
-    assert OTHER_KEY in installed_keys()
+    assert fingerprint(OTHER_KEY) in installed_keys()
     until(lambda: info("waits_spun"), "the worker polls")
     for _ in range(4):
         cluster.enter(registry.connect())

@@ -50,6 +50,15 @@ def ids(owners):
     return {owner.id for owner in owners}
 
 
+def test_a_member_with_a_key_joins_a_cluster_without_one_in_the_first_step(regfast, registry, cluster):
+    options = {"id": "a", "group": "web", "addr": "a:80", "registries": registry.gossip, "bind": f"{cluster.ip}:0",
+               "encrypt": "A" * 22 + "=="}
+    with pytest.raises(ValueError, match="expected accept, send or require"):
+        regfast.Registration(**options, gossip_encryption="yes")
+    with regfast.Registration(**options, gossip_encryption="accept"):
+        registry.await_alive("a", group="web")
+
+
 def in_threads(function):
     with ThreadPoolExecutor(4) as pool:
         return [future.result() for future in [pool.submit(function) for _ in range(4)]]

@@ -2,12 +2,15 @@
 """Encrypted clusters: regfast keyring, SIGHUP, options, regfast register."""
 import json
 import re
+import resource
 import signal
 import stat
 from pathlib import Path
 
 import pytest
 from harness import refuses, until
+from harness.keys import fingerprint
+from harness.keys import write_keyring as write
 
 A = "b2xkIGtleSBvZiAzMiBieXRlcyBmb3IgdGhlIHRlc3Q="  # 32 bytes
 B = "bmV3IGtleSBvZiAyNCBieXRlcyBsb25n"  # 24
@@ -22,13 +25,6 @@ def no_log_has_a_key(cluster, monkeypatch):
         assert not any(key in log.read_text(errors="replace") for key in (A, B, C)), log
 
 
-def write(path, content, mode=0o600):
-    """A keyring file from a text, or from a list of keys with the primary key first."""
-    path.write_text(content if isinstance(content, str) else json.dumps(content))
-    path.chmod(mode)
-    return path
-
-
 def encrypted(cluster, name, initial, *options, **keywords):
     """A registry with a keyring file and an admin socket."""
     keyring = write(Path(f"{name}.keys"), initial)
@@ -37,17 +33,20 @@ def encrypted(cluster, name, initial, *options, **keywords):
     return registry
 
 
-def keys(registry, *arguments, code=0):
-    result = registry.cluster.regfast("-admin", f"{registry.id}.sock", "keyring", *arguments, code=code)
-    assert not any(key in result.stderr for key in (A, B, C))
+def keys(registry, *arguments, code=0, **options):
+    result = registry.cluster.regfast("-admin", f"{registry.id}.sock", "keyring", *arguments, code=code, **options)
+    assert not any(key in result.stdout + result.stderr for key in (A, B, C))
     assert code != 0 or result.stderr == ""
     return result
 
 
 def listed(registry):
-    """[(key, nodes that have it, nodes that use it)], in the printed order."""
+    """[(key, nodes that have it, nodes that use it)], in the order A, B, C."""
     rows = (line.split("\t") for line in keys(registry, "list").stdout.splitlines())
-    return [(key, int(nodes), int(primary)) for key, nodes, primary in rows]
+    counts = {name: (int(nodes), int(primary)) for name, nodes, primary in rows}
+    found = [(key, *counts.pop(fingerprint(key))) for key in (A, B, C) if fingerprint(key) in counts]
+    assert not counts
+    return found
 
 
 def stored(registry):
@@ -75,17 +74,17 @@ def test_rotation_reaches_every_registry_and_outlives_a_restart(cluster, pair):
     for registry in registries:
         registry.await_alive("a", "b", "c")
     assert listed(a) == [(A, 3, 3)]
-    assert keys(b, "install", B).stdout == ""
+    assert keys(b, "install", "-", input=B + "\n").stdout == ""
     assert listed(c) == [(A, 3, 3), (B, 3, 0)]
-    assert keys(c, "use", B).stdout == ""
+    assert keys(c, "use", fingerprint(B)).stdout == ""
     assert listed(a) == [(A, 3, 0), (B, 3, 3)]
     assert [stored(registry) for registry in registries] == [[B, A]] * 3
     assert keys(a, "remove", A).stdout == ""
     [line] = keys(b, "list", "--json").stdout.splitlines()
     result = json.loads(line)
     assert (result["nodes_count"], result["answers_count"], result["errors_count"]) == (3, 3, 0)
-    assert {"name": "c", "state": "done", "message": ""} in result["nodes"]
-    assert result["keys"] == [{"key": B, "nodes": 3, "primary": 3}]
+    assert {"name": "c", "state": "done", "message": "", "keyring": "file", "keys": [fingerprint(B)]} in result["nodes"]
+    assert result["keys"] == [{"fingerprint": fingerprint(B), "nodes": 3, "primary": 3}]
     assert [stored(registry) for registry in registries] == [[B]] * 3
 
     c.stop()
@@ -96,8 +95,8 @@ def test_rotation_reaches_every_registry_and_outlives_a_restart(cluster, pair):
 
 def test_a_failure_on_one_node_is_reported_and_can_be_retried(cluster, pair):
     a, b = pair
-    obstacle = Path("b.keys.tmp")
-    obstacle.mkdir()
+    limits = resource.prlimit(b.pid, resource.RLIMIT_FSIZE)
+    resource.prlimit(b.pid, resource.RLIMIT_FSIZE, (0, limits[1]))  # as a full disk
     result = keys(a, "install", B, code=1)
     assert f"node 'b': failed: keyring file '{b.keyring}': not written" in result.stderr
     assert "keyring install: 2 of 2 nodes responded, 1 with an error" in result.stderr
@@ -106,18 +105,21 @@ def test_a_failure_on_one_node_is_reported_and_can_be_retried(cluster, pair):
     assert (result["nodes_count"], result["answers_count"], result["errors_count"]) == (2, 2, 1)
     assert listed(a) == [(A, 2, 2), (B, 1, 0)]
     assert stored(b) == [A]
-    obstacle.rmdir()
+    assert "node 'b' lacks the key, and would be cut off" in keys(a, "use", B, "-force", code=1).stderr
+    assert listed(a) == [(A, 2, 2), (B, 1, 0)]
+    resource.prlimit(b.pid, resource.RLIMIT_FSIZE, limits)
     assert keys(a, "install", B).stdout == ""
     assert listed(b) == [(A, 2, 2), (B, 2, 0)]
 
-    assert "node 'a': failed: the primary key cannot be removed: make another key primary first" in keys(b, "remove", A, code=1).stderr
-    assert "node 'a': failed: the key is not among the 2 installed keys: install it first" in keys(b, "use", C, code=1).stderr
+    assert "node 'a' encrypts with the key: use another one first" in keys(b, "remove", A, code=1).stderr
+    assert "node 'a' lacks the key" in keys(b, "use", C, code=1).stderr
+    assert f"no node has the key {fingerprint(C)}" in keys(b, "remove", fingerprint(C), code=3).stderr
 
     with b.paused():
         result = keys(a, "list", code=1)
     assert "node 'b': no-answer" in result.stderr
     assert "keyring list: 1 of 2 nodes responded, 0 with an error" in result.stderr
-    assert result.stdout == f"{A}\t1\t1\n{B}\t1\t0\n"
+    assert set(result.stdout.splitlines()) == {f"{fingerprint(A)}\t1\t1", f"{fingerprint(B)}\t1\t0"}
 
 
 def test_wrong_usage_ends_with_2_and_a_missing_socket_with_4(build, cluster):
@@ -234,6 +236,6 @@ def test_key_and_label_admit_a_service_or_keep_it_out(build, cluster):
 def test_a_stuck_disk_delays_neither_sighup_nor_the_end(build, cluster):
     a = encrypted(cluster, "a", [A], "-profile", "local", wrapper=cluster.stuck_disk())
     cluster.start(build.regfast, "-admin", "a.sock", "keyring", "install", B)
-    until(Path("a.keys.tmp").exists)
+    until(lambda: list(Path().glob("a.keys.??????")))
     reload(a, "signal=SIGHUP: the keyring is unchanged until its file can be read")
     a.stop()

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Peer streams between registries, the cluster size, and the file registry.snapshot."""
+import contextlib
 import json
 import socket
 import threading
@@ -43,12 +44,12 @@ def test_a_registry_without_allow_leases_copies_and_confirms(cluster):
 
 
 class Tap:
-    """Forwards TCP to `target`, and records the bytes of peer streams."""
+    """Forwards TCP to `target`, and records the bytes of peer streams: all in `seen`, and each direction in `streams`."""
 
     def __init__(self, cluster):
         self.listener = cluster.enter(socket.create_server((cluster.ip, 0)))
         self.addr = "%s:%d" % self.listener.getsockname()
-        self.target, self.seen = None, b""
+        self.target, self.seen, self.streams = None, b"", []
         cluster.defer(self.listener.shutdown, socket.SHUT_RDWR)
         threading.Thread(target=self.accept, daemon=True).start()
 
@@ -69,7 +70,9 @@ class Tap:
     def copy(self, source, sink):
         try:
             is_peer_stream = source.recv(1, socket.MSG_PEEK) == b"\xb7"
+            self.streams.append(stream := bytearray())
             while data := source.recv(65536):
+                stream += data * is_peer_stream
                 self.seen += data * is_peer_stream
                 sink.sendall(data)
             sink.shutdown(socket.SHUT_WR)
@@ -88,6 +91,35 @@ def test_streams_are_encrypted_whenever_gossip_is(cluster, options):
     until(lambda: put(registries[0], "visible-name") and "visible-name" in registries[1].members("web"), "the copy")
     seen = taps[0].seen + taps[1].seen
     assert seen and (b"visible-name" in seen) == (not options)
+
+
+def test_a_recorded_stream_is_rejected_also_after_a_restart(cluster):
+    registries, taps = [], [Tap(cluster), Tap(cluster)]
+    for tap in taps:
+        registries.append(cluster.registry("-allow-leases", "-bind-advertise", tap.addr, "-encrypt", OLD,
+                                           join=registries[0] if registries else None))
+        host, port = registries[-1].gossip.rsplit(":", 1)
+        tap.target = host, int(port)
+    until(lambda: put(registries[0]) and "a" in registries[1].members("web"), "the copy")
+    registries[0].kill()
+    recorded = [bytes(stream) for tap in taps for stream in tap.streams if len(stream) > 200]
+    assert len(recorded) >= 2
+
+    def replay(registry):
+        before = registry.info()
+        for stream in recorded:
+            with socket.create_connection(taps[1].target) as connection, contextlib.suppress(ConnectionError):
+                connection.sendall(stream)
+                while connection.recv(65536):
+                    pass
+        until(lambda: registry.info()["peer_streams_rejected"] >= before["peer_streams_rejected"] + len(recorded), "all are rejected")
+        assert registry.info()["peer_streams_opened"] == before["peer_streams_opened"]
+
+    replay(registries[1])
+    registries[1].kill()
+    restarted = registries[1].again()
+    replay(restarted)
+    assert not restarted.members("web")
 
 
 def test_streams_follow_a_key_rotation(cluster):

@@ -195,6 +195,6 @@ def test_completion_knows_what_help_says(build, addr):
     assert offered("-s", "127.0.0.1:1", "members", "") == []  # nobody is there
     assert offered("nonsense", "") == []
     assert offered("bench", "l") == ["load", "local"]
-    assert offered("keyring", "") == ["install", "list", "remove", "use"]
+    assert offered("keyring", "") == ["install", "list", "remove", "rotate", "use"]
     assert output("complete", "--", "register", "-keyring-file", "") == "\tfiles\n"
     assert offered("-s", addr, "what-if", "web", "-add", "web-1") == ["web-1"]

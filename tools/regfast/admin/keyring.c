@@ -2,88 +2,110 @@
  *
  * keyring.c - regfast keyring: lists or changes the gossip encryption keys on all nodes.
  */
+#include "tools/regfast/admin/keyring.h"
+
 #include <errno.h>
-#include <inttypes.h>
 #include <string.h>
 
 #include "tools/common/table.h"
-#include "tools/regfast/program.h"
 
-static int64_t number_of(const json_t *object, const char *name)
-{
-    return json_integer_value(json_object_get(object, name));
-}
-
-static const char *text_of(const json_t *object, const char *name)
-{
-    const char *text = json_string_value(json_object_get(object, name));
-    return text != NULL ? text : "?";
-}
-
-/* Keys go to standard output; failures and messages of nodes go to standard error. */
-static int print(const json_t *result)
+static int print_keys(const json_t *result)
 {
     static const struct rf_column columns[] = {
-        {"KEY", RF_VERBATIM}, {"NODES", RF_NUMBER}, {"IN USE", RF_NUMBER}};
+        {"FINGERPRINT", RF_VERBATIM}, {"NODES", RF_NUMBER}, {"IN USE", RF_NUMBER}};
     struct rf_table table = {RF_TABLE(columns), .is_list = true};
     size_t i;
-    json_t *item;
-    json_array_foreach(json_object_get(result, "keys"), i, item)
+    json_t *key;
+    json_array_foreach(json_object_get(result, "keys"), i, key)
     {
-        rf_table_add(&table, "%s", text_of(item, "key"));
-        rf_table_add(&table, "%" PRId64, number_of(item, "nodes"));
-        rf_table_add(&table, "%" PRId64, number_of(item, "primary"));
+        rf_table_add(&table, "%s", rf_json_text(key, "fingerprint"));
+        rf_table_add(&table, "%lld", rf_json_number(key, "nodes"));
+        rf_table_add(&table, "%lld", rf_json_number(key, "primary"));
     }
-    int status = table.count > 0 ? rf_cli_print_table(&table) : CLI_OK;
-    json_array_foreach(json_object_get(result, "nodes"), i, item)
+    return table.count > 0 ? rf_cli_print_table(&table) : CLI_OK;
+}
+
+static void print_messages(const json_t *result)
+{
+    size_t i;
+    json_t *node;
+    json_array_foreach(json_object_get(result, "nodes"), i, node)
     {
-        const char *state = text_of(item, "state");
-        const char *message = text_of(item, "message");
+        const char *state = rf_json_text(node, "state");
+        const char *message = rf_json_text(node, "message");
         if (strcmp(state, "done") != 0 || message[0] != '\0') {
-            (void)rf_cli_fail(-EIO, "node '%s': %s%s%s", text_of(item, "name"), state,
+            (void)rf_cli_fail(-EIO, "node '%s': %s%s%s", rf_json_text(node, "name"), state,
                               message[0] != '\0' ? ": " : "", message);
         }
     }
+}
+
+int rf_cli_keyring_ask(const struct cli_options *options, const char *operation, const char *key,
+                       json_t **ret_result)
+{
+    char path[sizeof("/v1/admin/keyring/install")];
+    (void)snprintf(path, sizeof(path), "/v1/admin/keyring/%s", operation);
+    json_t *request =
+        json_pack("{s:I, s:b}", "relay", (json_int_t)options->relay, "force", options->force);
+    if (request != NULL && key != NULL) {
+        (void)json_object_set_new(request, "key", rf_cli_json_name(key));
+    }
+    *ret_result = NULL;
+    const int status = rf_cli_admin_post(options, path, request, ret_result);
+    if (status != CLI_OK) {
+        return status;
+    }
+    print_messages(*ret_result);
+    const json_int_t nodes = rf_json_number(*ret_result, "nodes_count");
+    const json_int_t answers = rf_json_number(*ret_result, "answers_count");
+    const json_int_t errors = rf_json_number(*ret_result, "errors_count");
+    if (errors > 0 || answers < nodes) {
+        return rf_cli_fail(-EIO, "keyring %s: %lld of %lld nodes responded, %lld with an error",
+                           operation, answers, nodes, errors);
+    }
+    return CLI_OK;
+}
+
+static int run(const struct cli_options *options, const char *operation, const char *key)
+{
+    json_t *result;
+    const int status = rf_cli_keyring_ask(options, operation, key, &result);
+    if (result == NULL) {
+        return status;
+    }
+    const int printed = options->json ? rf_cli_print_json(json_incref(result)) : print_keys(result);
+    json_decref(result);
+    return status != CLI_OK ? status : printed;
+}
+
+static int run_with_input(const struct cli_options *options, const char *operation)
+{
+    char line[128] = "";
+    if (fgets(line, sizeof(line), stdin) != NULL) {
+        line[strcspn(line, "\r\n")] = '\0';
+    }
+    const int status = line[0] != '\0' ? run(options, operation, line)
+                                       : rf_cli_fail(-EINVAL, "keyring: no key on standard input");
+    explicit_bzero(line, sizeof(line));
     return status;
 }
 
 int rf_cli_keyring(const struct cli_options *options)
 {
-    char **arguments = options->arguments;
-    const bool is_list = strcmp(arguments[0], "list") == 0;
-    if (!is_list && strcmp(arguments[0], "install") != 0 && strcmp(arguments[0], "use") != 0 &&
-        strcmp(arguments[0], "remove") != 0) {
-        return rf_cli_fail(-EINVAL,
-                           "keyring: unknown operation, allowed list, install, use, remove");
+    const char *operation = options->arguments[0];
+    const char *key = options->arguments_count > 1 ? options->arguments[1] : NULL;
+    if (strcmp(operation, "rotate") == 0) {
+        return rf_cli_keyring_rotate(options);
     }
-    if ((options->arguments_count == 1) != is_list) {
+    const bool is_list = strcmp(operation, "list") == 0;
+    if (!is_list && strcmp(operation, "install") != 0 && strcmp(operation, "use") != 0 &&
+        strcmp(operation, "remove") != 0) {
+        return rf_cli_fail(
+            -EINVAL, "keyring: unknown operation, allowed list, install, use, remove, rotate");
+    }
+    if ((key == NULL) != is_list) {
         return rf_cli_fail(-EINVAL, "keyring: expected list, or install, use or remove and a KEY");
     }
-    char path[sizeof("/v1/admin/keyring/install")];
-    (void)snprintf(path, sizeof(path), "/v1/admin/keyring/%s", arguments[0]);
-    json_t *request = json_pack("{s:I}", "relay", (json_int_t)options->relay);
-    if (request != NULL && !is_list) {
-        (void)json_object_set_new(request, "key", rf_cli_json_name(arguments[1]));
-    }
-    json_t *result = NULL;
-    int status = rf_cli_admin_post(options, path, request, &result);
-    if (status != CLI_OK) {
-        return status;
-    }
-    int64_t nodes = number_of(result, "nodes_count");
-    int64_t answers = number_of(result, "answers_count");
-    int64_t errors = number_of(result, "errors_count");
-    if (!options->json) {
-        status = print(result);
-        json_decref(result);
-    } else {
-        status = rf_cli_print_json(result);
-    }
-    if (errors > 0 || answers < nodes) {
-        return rf_cli_fail(-EIO,
-                           "keyring %s: %" PRId64 " of %" PRId64 " nodes responded, %" PRId64
-                           " with an error",
-                           arguments[0], answers, nodes, errors);
-    }
-    return status;
+    return key != NULL && strcmp(key, "-") == 0 ? run_with_input(options, operation)
+                                                : run(options, operation, key);
 }

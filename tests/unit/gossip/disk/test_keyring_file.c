@@ -8,6 +8,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <glob.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -244,7 +245,7 @@ static void what_is_no_file_of_keys_is_refused(void **state)
     assert_refused(-EINVAL, "not a regular file");
     assert_int_equal(unlink(path), 0);
     write_file("", 0600);
-    assert_refused(-EINVAL, "line 1: the file is empty");
+    assert_refused(-EINVAL, "the file is empty");
     write_file("[\"" KEY_16 "\",\n\"MDEy", 0600);
     assert_refused(-EINVAL, "line 2: entry 2: unterminated string");
     char *large = malloc(RF_KEYRING_FILE_SIZE_MAX + 2);
@@ -252,7 +253,7 @@ static void what_is_no_file_of_keys_is_refused(void **state)
     large[RF_KEYRING_FILE_SIZE_MAX + 1] = '\0';
     write_file(large, 0600);
     free(large);
-    assert_refused(RF_ELIMIT, "more than the allowed 16384 bytes");
+    assert_refused(RF_ELIMIT, "16385 bytes, allowed 16384");
 }
 
 /* A file system that is full says so in the middle of a write; so does this limit. */
@@ -272,7 +273,10 @@ static void a_disk_that_is_full_leaves_the_file_as_it_was(void **state)
         assert_int_equal(setrlimit(RLIMIT_FSIZE, &before), 0);
         assert_int_equal(code, -EFBIG);
         assert_non_null(strstr(err.text, "keys': not written: "));
-        assert_int_not_equal(access(temporary, F_OK), 0);
+        glob_t found;
+        char pattern[sizeof(path) + 2];
+        snprintf(pattern, sizeof(pattern), "%s.*", path);
+        assert_int_equal(glob(pattern, 0, NULL, &found), GLOB_NOMATCH);
         struct rf_keyring *loaded;
         assert_int_equal(rf_keyring_file_load(path, &loaded, NULL), 0);
         assert_int_equal(rf_keyring_key(loaded, 0).size, 16);

@@ -156,6 +156,7 @@ static void meet_the_asker(void)
     if (rf_serf_member(serf, rf_slice_text("q")) == NULL) {
         hear_alive("q");
     }
+    serf->has_exchanged = true;
 }
 
 static void key_query(const char *name, uint32_t id, struct rf_slice key)

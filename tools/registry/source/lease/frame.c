@@ -113,8 +113,8 @@ int rf_peer_frame_read(struct rf_peer_framing *framing, struct rf_keyring *keyri
         return 0;
     }
     *ret_message = rf_slice(input.data + RF_PEER_HEADER_SIZE, size);
-    const int code =
-        input.data[4] == PLAIN ? 0 : decrypt(framing, keyring, plain, ret_message, err);
+    framing->is_plaintext = input.data[4] == PLAIN;
+    const int code = framing->is_plaintext ? 0 : decrypt(framing, keyring, plain, ret_message, err);
     framing->received_count++;
     return code < 0 ? code : (int)(RF_PEER_HEADER_SIZE + size);
 }

@@ -35,7 +35,8 @@ struct rf_peer_framing {
     uint64_t sent_count;
     uint64_t received_count;
     struct rf_slice label;
-    bool has_preface; /* `theirs` has arrived, so frames can be sent */
+    bool is_plaintext; /* the frame that was read last */
+    bool has_preface;  /* `theirs` has arrived, so frames can be sent */
 };
 
 /* `label` is borrowed. Errors: -errno of getrandom(2). */

@@ -304,6 +304,8 @@ static int handle_message(struct rf_peer_streams *streams, struct connection *co
                           struct rf_slice bytes, struct rf_error *err)
 {
     if (connection->stream >= 0) {
+        rf_counter_add(&streams->shared->counters.plaintext_peer_frames,
+                       connection->framing.is_plaintext);
         const int code =
             rf_leases_receive(rf_lease_lock(streams->shared), connection->stream, bytes, err);
         rf_lease_unlock(streams->shared);

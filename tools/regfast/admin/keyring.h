@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * keyring.h - shared by regfast keyring and its operation rotate.
+ */
+#ifndef RF_TOOLS_REGFAST_ADMIN_KEYRING_H
+#define RF_TOOLS_REGFAST_ADMIN_KEYRING_H
+
+#include "tools/regfast/program.h"
+
+/*
+ * Runs an operation of the admin API; `key` may be NULL. Returns CLI_OK if it succeeded on all
+ * nodes, or another exit code after printing why. In both cases the caller releases *ret_result,
+ * which is NULL if the registry sent none.
+ */
+int rf_cli_keyring_ask(const struct cli_options *options, const char *operation, const char *key,
+                       json_t **ret_result);
+
+cli_run rf_cli_keyring_rotate;
+
+static inline json_int_t rf_json_number(const json_t *object, const char *name)
+{
+    return json_integer_value(json_object_get(object, name));
+}
+
+static inline const char *rf_json_text(const json_t *object, const char *name)
+{
+    const char *text = json_string_value(json_object_get(object, name));
+    return text != NULL ? text : "?";
+}
+
+#endif
