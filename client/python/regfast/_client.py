@@ -98,8 +98,8 @@ class Client:
         for watch in self._watches:
             watch._free_reader()
         self._watches.clear()
-        lib.regfast_close(self._handle)
-        self._handle = ctypes.c_void_p()
+        handle, self._handle.value = self._handle.value, None  # no call, and so no exception, in between
+        lib.regfast_close(handle)
 
     def _run(self, function: Callable[..., T], *arguments: object) -> T:
         return self._guard.run(function, self._handle, *arguments)
@@ -145,14 +145,17 @@ class Client:
     def members(self, group: str) -> MemberList:
         """Lists the members of the group, including those that recently left or failed."""
         c_list = ctypes.POINTER(_library.CMemberList)()
-        self._call("regfast_members", bytes_of(group, "group"), ctypes.byref(c_list))
-        return member_list_of(c_list)
+        try:
+            self._call("regfast_members", bytes_of(group, "group"), ctypes.byref(c_list))
+            return member_list_of(c_list)
+        finally:
+            lib.regfast_member_list_free(c_list)
 
     def groups(self) -> GroupList:
         """Lists all groups."""
         c_list = ctypes.POINTER(_library.CGroupList)()
-        self._call("regfast_groups", ctypes.byref(c_list))
         try:
+            self._call("regfast_groups", ctypes.byref(c_list))
             read = c_list.contents
             groups = tuple(
                 Group(
@@ -174,8 +177,8 @@ class Client:
     def info(self) -> dict[str, str | int]:
         """Returns the registry's status: its version, gossip address, counters and more."""
         c_list = ctypes.POINTER(_library.CInfoList)()
-        self._call("regfast_info", ctypes.byref(c_list))
         try:
+            self._call("regfast_info", ctypes.byref(c_list))
             read = c_list.contents
             return {
                 text_of(e.name): text_of(e.text) if e.type == _library.INFO_TEXT else int(e.number)

@@ -46,8 +46,8 @@ class Guard:
         self._turn = threading.RLock() if is_exclusive else None
         self._inside: dict[object, int] = {}  # a thread id for each user
         self._is_closed = False
-        self._closings = [True]  # taken by the first close
-        self._deferred: list[Callable[[], None]] = []  # taken by the last user
+        self._deferred: Callable[[], None] | None = None  # for the last user to call
+        self._ending: dict[None, object] = {}  # the caller of `end`, while there is one
         renew_in_children(self)
 
     def _renew(self) -> None:
@@ -78,30 +78,28 @@ class Guard:
             if user in self._inside:
                 del self._inside[user]
             if self._deferred and not self._inside:
-                self._end_deferred()
+                self._end(self._deferred)
 
-    def _end_deferred(self) -> None:
-        if end := take(self._deferred):
-            end()
+    def _end(self, end: Callable[[], None]) -> None:
+        caller = object()
+        try:
+            if self._ending.setdefault(None, caller) is caller:
+                self._deferred = None
+                end()
+        finally:
+            try:
+                if self._ending[None] is caller:
+                    del self._ending[None]
+            except KeyError:
+                pass  # another caller has just finished
 
     def close(self, end: Callable[[], None]) -> None:
-        """Calls `end` once there are no users, which is later if this thread is one. Only the
-        first call has an effect."""
-        was_closed, self._is_closed = self._is_closed, True
-        is_first = not was_closed and take(self._closings)
+        """Calls `end` once there are no users, which is later if this thread is one. A later close
+        calls it again, unless it is running, and so completes what an exception has interrupted."""
+        self._is_closed = True
         if threading.get_ident() in self._inside.copy().values():
-            if is_first:
-                self._deferred.append(end)
+            self._deferred = end
             return
         while self._inside:
             time.sleep(CLOSE_POLL_S)
-        if is_first:
-            end()
-
-
-def take(items: list[T]) -> T | None:
-    """Removes an item atomically, if there is one."""
-    try:
-        return items.pop()
-    except IndexError:
-        return None
+        self._end(end)

@@ -30,8 +30,8 @@ class Membership:
     def __enter__(self) -> Registration:
         if self._registration is not None:
             raise RuntimeError("this membership was used before: call regfast.register again")
-        self._registration = self._start()
         try:
+            self._registration = self._start()
             self._wait(self._registration)
         except BaseException:
             self._leave(0)

@@ -112,8 +112,12 @@ class Registration:
             **credentials_of(ca_file, server_name, token_file, token),
             **{name: bytes_of(text, name) for name, text in texts.items() if text is not None},
         )
-        call("regfast_register", options, ctypes.byref(self._handle))
         renew_in_children(self)
+        try:
+            call("regfast_register", options, ctypes.byref(self._handle))
+        except BaseException:
+            self._end(0, 0)  # a traceback would keep it registered
+            raise
 
     def _renew(self) -> None:
         self._handle = ctypes.c_void_p()  # the library's thread is in the parent
@@ -199,11 +203,14 @@ class Registration:
             raise error_of(self._code, "not all members know that this process has left")
 
     def _end(self, drain: float, timeout: float) -> None:
-        handle, self._handle = self._handle, ctypes.c_void_p()
-        if handle:
-            timeout_ms = int(timeout * 1000)
-            if drain > 0:
-                self._code = lib.regfast_drain(handle, int(drain * 1000), timeout_ms)
+        if not self._handle:
+            return
+        drain_ms, timeout_ms = int(drain * 1000), int(timeout * 1000)
+        handle, self._handle.value = self._handle.value, None  # no call, and so no exception, in between
+        try:
+            if drain_ms > 0:
+                self._code = lib.regfast_drain(handle, drain_ms, timeout_ms)
             else:
                 self._code = lib.regfast_leave(handle, timeout_ms)
+        finally:
             lib.regfast_registration_free(handle)

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from . import _library
-from ._library import key_of, lib, text_of
+from ._library import key_of, text_of
 
 
 class MemberState(enum.IntEnum):
@@ -196,14 +196,9 @@ def member_of(m: _library.CMember) -> Member:
 
 
 def member_list_of(c_list: "ctypes._Pointer[_library.CMemberList]") -> MemberList:
-    """Copies the list and frees it."""
-    try:
-        read = c_list.contents
-        members = tuple(map(member_of, read.members[: read.count]))
-        placement = text_of(read.placement)
-        return MemberList(read.version, read.digest, members, placement, bool(read.panic))
-    finally:
-        lib.regfast_member_list_free(c_list)
+    read = c_list.contents
+    members = tuple(map(member_of, read.members[: read.count]))
+    return MemberList(read.version, read.digest, members, text_of(read.placement), bool(read.panic))
 
 
 def owners_of_count(count: int) -> "ctypes.Array[_library.COwner]":

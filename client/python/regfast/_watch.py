@@ -75,15 +75,18 @@ class Watch:
         self._results: list[tuple[_library.COwner, object]] = []  # unused buffers, with their addresses
         self.group = group
         renew_in_children(self)
-        client._run(self._start)
+        try:
+            client._run(self._start)
+        except BaseException:
+            self.close()
+            raise
 
     def _start(self, client_handle: ctypes.c_void_p) -> None:
+        self._client._watches.add(self)
         call("regfast_watch", client_handle, bytes_of(self.group, "group"), ctypes.byref(self._handle))
         code = lib.regfast_reader_new(self._handle, ctypes.byref(self._reader))
         if code < 0:
-            lib.regfast_watch_close(self._handle)
             raise error_of(code, text_of(lib.regfast_strerror(code)))
-        self._client._watches.add(self)
 
     def _renew(self) -> None:
         self._lock = threading.RLock()
@@ -110,8 +113,8 @@ class Watch:
             pass  # the client is closed or was interrupted; the watch ends with it
 
     def _stop(self) -> None:
-        handle, self._handle = self._handle, ctypes.c_void_p()
         self._free_reader()
+        handle, self._handle.value = self._handle.value, None  # no call, and so no exception, in between
         lib.regfast_watch_close(handle)
         self._client._watches.discard(self)
 
@@ -165,8 +168,11 @@ class Watch:
     def members(self) -> MemberList:
         """Lists the members of the group from the copy."""
         c_list = ctypes.POINTER(_library.CMemberList)()
-        self._call("regfast_watch_members", ctypes.byref(c_list))
-        return member_list_of(c_list)
+        try:
+            self._call("regfast_watch_members", ctypes.byref(c_list))
+            return member_list_of(c_list)
+        finally:
+            lib.regfast_member_list_free(c_list)
 
     def _error_of(self, code: int) -> Exception:
         if not self._reader:

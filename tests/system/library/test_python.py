@@ -1,9 +1,12 @@
 # SPDX-License-Identifier: MIT
 """The Python module, against a registry with services that come and go."""
 import asyncio
+import collections
 import contextlib
 import ctypes
+import dis
 import functools
+import itertools
 import os
 import pickle
 import re
@@ -558,6 +561,98 @@ def test_an_exception_from_a_signal_handler_leaves_nothing_in_use(regfast, regis
             assert in_threads(lambda: client.match("registry-group", "k").id) == [registry.id] * 4
 
     assert in_child(body) == 0
+
+
+def interrupted_at(point, function):
+    """Calls `function`, and raises KeyboardInterrupt at the point-th place in the module where Python may run a signal
+    handler: at the start of a function, and after a call of C code. Returns the exception, or None if there are fewer."""
+    points, returned = itertools.count(), set()
+
+    def trace(frame, event, _):
+        if event == "return":
+            if frame.f_code.co_name != "counted":  # it stands for a function of the library
+                returned.add(frame.f_back)  # Python does not look for signals when its own function returns
+        if not frame.f_code.co_filename.startswith(str(MODULE)) or frame.f_code.co_name == "__del__":
+            return trace
+        frame.f_trace_opcodes = True
+        is_point = event == "call"
+        if event == "opcode":
+            is_point = last.get(frame, "") in ("CALL", "CALL_KW", "CALL_FUNCTION_EX") and frame not in returned
+            last[frame] = dis.opname[frame.f_code.co_code[frame.f_lasti]]
+            returned.discard(frame)
+            # A real exception belongs to the call, which may be the last statement of a `try`.
+            handler, before = handler_of(frame), handlers.get(frame)
+            handlers[frame], is_point = handler, is_point and handler == before
+        if is_point and next(points) == point:
+            raise KeyboardInterrupt
+        return trace
+
+    def handler_of(frame):
+        entries = dis.Bytecode(frame.f_code).exception_entries
+        return next((entry.target for entry in entries if entry.start <= frame.f_lasti < entry.end), None)
+
+    last, handlers = {}, {}
+    sys.settrace(trace)
+    try:
+        function()
+    except KeyboardInterrupt as interrupt:
+        return interrupt
+    finally:
+        sys.settrace(None)
+    return None
+
+
+@pytest.mark.parametrize("what", ["client", "watch", "registration"])
+def test_closing_again_completes_an_interrupted_close(regfast, what):
+    def body():
+        descriptors = len(os.listdir("/proc/self/fd"))
+        for point in itertools.count():
+            client = regfast.Client(NOBODY)
+            watch = client.watch("web")
+            registration = regfast.Registration(id="a", group="web", addr="a:1", registries=NOBODY, lease=True)
+            close = {"client": client.close, "watch": watch.close, "registration": registration.leave}[what]
+            interrupt = interrupted_at(point, close)
+            close()
+            assert what != "watch" or not (client._watches or watch._handle or watch._reader), point
+            client.close()
+            registration.leave()
+            assert len(os.listdir("/proc/self/fd")) == descriptors, point
+            if interrupt is None:
+                assert point > 5
+                break
+
+    assert in_child(body) == 0
+
+
+def test_an_interrupted_call_frees_what_it_got(regfast, registry, client, monkeypatch):
+    """A list, or a new watch, of which a client has only 256."""
+    watch = client.watch("registry-group")
+    watch.wait(timeout=TIMEOUT_S)
+    counts = collections.Counter()
+
+    def count(name, kind, step):
+        def counted(*arguments):
+            code = original(*arguments)
+            counts[kind] += step if step > 0 or arguments[0] else 0
+            return code
+
+        original = getattr(regfast._library.lib, name)
+        monkeypatch.setattr(regfast._library.lib, name, counted)
+
+    for made, freed in (("members", "member_list_free"), ("groups", "group_list_free"), ("info", "info_list_free"),
+                        ("watch", "watch_close")):
+        count(f"regfast_{made}", made, 1)
+        count(f"regfast_{freed}", made, -1)
+    count("regfast_watch_members", "members", 1)
+    for function in (lambda: client.members("registry-group"), watch.members, client.groups, client.info):
+        for point in range(40):
+            interrupted_at(point, function)
+            assert not any(counts.values()), point
+    watches = []
+    for point in range(30):
+        interrupted_at(point, lambda: watches.append(client.watch("web")))
+        assert counts["watch"] == len(watches), point
+    assert watches
 
 
 def test_local_matches_share_their_owners_until_the_group_changes(registry, client):
