@@ -45,6 +45,8 @@
  * close all inherited descriptors, as a daemon does. A registration and a `background` client have
  * a thread, which the child does not inherit. The child may only close such a client, and must not
  * use the registration.
+ * Environment: REGFAST_CA, REGFAST_SERVER_NAME and REGFAST_TOKEN_FILE are the defaults for TLS and
+ * the token; see regfast_open. A set-user-ID program ignores them.
  * Linking: Use `pkg-config --cflags --libs regfast`, or CMake's `find_package(Regfast)` with the
  * target `Regfast::regfast`. For libregfast.a use `pkg-config --static --libs regfast`, or the
  * target `Regfast::regfast_static`; it also needs Concurrency Kit, xxHash, OpenSSL and zlib
@@ -954,8 +956,7 @@ enum {
     REGFAST_EUNSUPPORTED = -5007,     /* the registry is too old for this function */
     REGFAST_EUNAUTHENTICATED = -5004, /* the token is missing, unknown or revoked */
     REGFAST_EDENIED = -5009,          /* the token lacks a grant, or the registry requires TLS */
-    REGFAST_ETLS =
-        -5010, /* the registry has no TLS or no valid certificate, or a token needs TLS */
+    REGFAST_ETLS = -5010,             /* no valid certificate, no TLS, or a token that needs TLS */
 };
 
 /* Describes a code in a few words.

@@ -15,6 +15,7 @@
 enum {
     TOKENS_MAX = 4096,
     HEARTBEAT_NS = 100,
+    COUNT_MAX = UINT8_MAX / 8,
 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -67,6 +68,15 @@ static void watch(void)
     }
     is_watched[watched] = true;
     require(rf_session_watch(&session, now_ns, &request, &watch_tokens[watched++], NULL) == 0);
+}
+
+/* As after a refusal. */
+static void watch_again(void)
+{
+    const struct rf_wire_watch_request request = {.group = RF_SLICE("web")};
+    if (watched > 0 && is_watched[0]) {
+        require(rf_session_watch(&session, now_ns, &request, &watch_tokens[0], NULL) == 0);
+    }
 }
 
 static void unwatch(uint8_t which)
@@ -142,10 +152,18 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         size_t count = step / 8;
         switch (step % 8) {
         case 0:
-            ask(step / 8);
+            if (count == COUNT_MAX) { /* its reply is never delivered */
+                require(rf_session_authenticate(&session, "token", NULL) == 0);
+            } else {
+                ask(step / 8);
+            }
             break;
         case 1:
-            watch();
+            if (count == COUNT_MAX) {
+                watch_again();
+            } else {
+                watch();
+            }
             break;
         case 2:
             unwatch(step / 8);

@@ -25,6 +25,15 @@ Start a service, and keep it registered while its health check passes:
 $ regfast run -group web -port 8081 -check http://:8081/health -- ./service --port 8081
 ```
 
+Secure a cluster, and query it with a token that may read every group:
+
+```
+$ regfast secure init cluster -hosts 10.0.0.1,10.0.0.2,10.0.0.3
+$ regfast secure token cluster shop 'read:*' 'register:shop-*'
+$ registry -secure-dir cluster/registry -addr 10.0.0.1 &
+$ regfast -s 10.0.0.1 -ca cluster/ca.pem -token-file cluster/shop.token groups
+```
+
 # COMMANDS
 
 Without a command, *regfast* prints all groups with their members. In a pipe, lists are tab-separated and have no header.
@@ -92,10 +101,11 @@ Without a command, *regfast* prints all groups with their members. In a pipe, li
 *verify*
 	Queries every registry that the first one knows. Prints which agree with the majority, which differ and in what group,
 	and which do not answer. Exits with 0 if all agree, 1 if some differ, and 4 if some do not answer. After a partition,
-	run it on each side.
+	run it on each side. PLACEMENT needs the grant monitor.
 
 *info*
-	Prints the registry's version, settings and counters. registry -list-metrics describes the counters.
+	Prints the registry's version, settings and counters. registry -list-metrics describes the counters. A token needs the
+	grant monitor.
 
 *secure* init DIR | token DIR NAME GRANT... | revoke DIR NAME | renew DIR
 	Maintains the files for TLS, tokens and encrypted gossip. No registry is contacted: copy DIR/registry to each one, and
@@ -177,6 +187,9 @@ Options take one dash or two, before or after the command. *--* ends the options
 *-token-file* FILE
 	File with the token. Default: REGFAST\_TOKEN\_FILE.
 
+*-server-name* NAME
+	Name in the certificate. Default: REGFAST\_SERVER\_NAME, or registry-group.regfast; with -ca system, the host.
+
 *-timeout* DURATION
 	Timeout for a request. Default: 3s; 600ms without a command; 1m for force-leave and keyring.
 
@@ -198,12 +211,6 @@ Options take one dash or two, before or after the command. *--* ends the options
 	Servers to choose from: SERVER[=WEIGHT][@HASH\_KEY],... Write each SERVER as in the program's file. WEIGHT defaults to 1
 	(1000 for v1 and crc32); 0 means down. HASH\_KEY is the name in twemproxy or the id in HAProxy, where the others are
 	numbered in order.
-
-## Options of match and owners and members and groups and watch and run and register and explain and what-if and verify and info and ping
-
-*-server-name* NAME
-	Name that a registry's certificate must have. Default: REGFAST\_SERVER\_NAME, or else registry-group.regfast; with -ca
-	system, the registry's host.
 
 ## Options of groups
 
@@ -356,7 +363,7 @@ Options take one dash or two, before or after the command. *--* ends the options
 	Failure, described on standard error. For *verify*: the registries differ.
 
 *2*
-	Usage error.
+	Usage error, or an unreadable CA file or token file.
 
 *3*
 	No such group or member, or the group has no member in its ring.
@@ -364,7 +371,35 @@ Options take one dash or two, before or after the command. *--* ends the options
 *4*
 	No registry is available. For *verify*: at least one is not.
 
+*5*
+	Access is refused: the token is missing or unknown or lacks a grant, or TLS has failed. Every registry was tried.
+
 *run* exits with the status of its program; _docs/guides/registration.md_ lists its own codes.
+
+# ENVIRONMENT
+
+*REGFAST\_REGISTRIES*, *REGFAST\_ADMIN*
+	Defaults for *-registries* and *-admin*.
+
+*REGFAST\_CA*, *REGFAST\_SERVER\_NAME*, *REGFAST\_TOKEN\_FILE*
+	Defaults for *-ca*, *-server-name* and *-token-file*. An empty value is an error. With a CA there is no fallback to
+	plaintext. Without one, a token is sent only to a loopback address.
+
+*REGFAST\_ENCRYPT*
+	Default for *-encrypt*. An empty value is an error. The program of *run* does not inherit it.
+
+# FILES
+
+*regfast secure* keeps these in its _DIR_:
+
+_ca.key_
+	The key of the CA. Only *secure renew* needs it; copy it nowhere.
+
+_registry/_
+	The certificate and its key, the hashes of the tokens, and the gossip key. Every registry gets a copy.
+
+_ca.pem_, _NAME.token_
+	What a client needs, as *-ca* and *-token-file*. It reads both again for each connection.
 
 # SEE ALSO
 

@@ -209,7 +209,7 @@ static const struct cli_command commands[] = {
         .help = "Queries every registry that the first one knows. Prints which agree with the\n"
                 "majority, which differ and in what group, and which do not answer. Exits with\n"
                 "0 if all agree, 1 if some differ, and 4 if some do not answer. After a\n"
-                "partition, run it on each side.",
+                "partition, run it on each side. PLACEMENT needs the grant monitor.",
         .example = "$ regfast verify\n"
                    "REGISTRY  ADDR           STATE  VERSION  PLACEMENT  DIGEST            VERDICT\n"
                    "r1        10.0.0.1:9800  alive       12  v1         5af0c3d2b1e49687  agrees\n"
@@ -223,7 +223,7 @@ static const struct cli_command commands[] = {
         .arguments = "",
         .summary = "show a registry's status and counters",
         .help = "Prints the registry's version, settings and counters. registry -list-metrics\n"
-                "describes the counters.",
+                "describes the counters. A token needs the grant monitor.",
         .example = "$ regfast info\n"
                    "NAME             VALUE\n"
                    "program_version  0.1.0\n"
@@ -528,9 +528,9 @@ static const struct rf_option table[] = {
      .scope = CLI_SCOPE_QUERY | CLI_SCOPE_REGISTER | CLI_SCOPE_COMMON,
      .text = &rf_cli_values.connection.token_file},
     {"server-name", "NAME",
-     "Name that a registry's certificate must have. Default: REGFAST_SERVER_NAME, or else "
-     "registry-group.regfast; with -ca system, the registry's host.",
-     RF_OPTION_TEXT, .scope = CLI_SCOPE_QUERY | CLI_SCOPE_REGISTER,
+     "Name in the certificate. Default: REGFAST_SERVER_NAME, or registry-group.regfast; with "
+     "-ca system, the host.",
+     RF_OPTION_TEXT, .scope = CLI_SCOPE_QUERY | CLI_SCOPE_REGISTER | CLI_SCOPE_COMMON,
      .text = &rf_cli_values.connection.server_name},
     {"timeout", "DURATION",
      "Timeout for a request. Default: 3s; 600ms without a command; 1m for force-leave and keyring.",

@@ -1,0 +1,503 @@
+# SPDX-License-Identifier: MIT
+"""TLS and tokens in libregfast, Python and the command line, against real registries."""
+import asyncio
+import contextlib
+import itertools
+import os
+import re
+import select
+import shutil
+import socket
+import sys
+import threading
+import time
+import traceback
+
+import pytest
+from harness import TIMEOUT_S, need, refuses, run, until
+
+python = pytest.mark.unsanitized
+
+WRONG_TOKEN = "rft_" + "w" * 43
+KEYS = [f"user-{number}" for number in range(20000)]
+
+
+def put(registry, group, name):
+    response = registry.request("PUT", f"/v1/groups/{group}/members/{name}", {"addr": "10.0.0.1:80", "ttl": 3600})
+    assert response.status < 300, response.body
+
+
+def start(cluster, secure, *options, directory=None, **more):
+    """A registry at the cluster's own address. With `directory`, it has a copy of the files there."""
+    if directory:
+        shutil.copytree(secure.registry_dir, secure.dir / directory)
+    files = ("-secure-dir", secure.dir / directory) if directory else secure.options
+    return cluster.registry("-addr", f"{cluster.ip}:0", *files, *options, **more)
+
+
+def expired_certificate(secure):
+    """Issues one for the registries' key and name."""
+    need("openssl")
+    request, names, path = (secure.dir / name for name in ("expired.csr", "expired.ext", "expired.pem"))
+    names.write_text("subjectAltName=DNS:registry-group.regfast\n")
+    run("openssl", "req", "-new", "-key", secure.registry_dir / "key.pem", "-subj", "/CN=expired", "-out", request)
+    run("openssl", "x509", "-req", "-in", request, "-CA", secure.ca, "-CAkey", secure.dir / "ca.key", "-set_serial", "1",
+        "-days", "0", "-extfile", names, "-out", path)
+    return path
+
+
+@pytest.fixture(scope="module")
+def secure(module_cluster):
+    secure = module_cluster.secure()
+    secure.add("shop", "read:shop", "register:shop-*")
+    secure.add("reader", "read:shop")
+    secure.add("writer", "register:shop-*")
+    secure.add("other", "read:other")
+    secure.token_file("wrong").write_text(WRONG_TOKEN)
+    return secure
+
+
+@pytest.fixture(scope="module")
+def registry(module_cluster, secure):
+    registry = start(module_cluster, secure)
+    registry.await_alive(registry.id)
+    put(registry, "shop", "shop-1")
+    return registry
+
+
+@pytest.fixture(scope="module")
+def plaintext(module_cluster):
+    return module_cluster.registry("-addr", f"{module_cluster.ip}:0", "-allow-leases")
+
+
+# The name of the error, and a part of its remedy.
+REFUSALS = {
+    "wrong token": ("UnauthenticatedError", "token"),
+    "no token": ("UnauthenticatedError", "token"),
+    "missing grant": ("DeniedError", ":shop"),
+    "unknown CA": ("TLSError", "unknown CA; set the CA file (REGFAST_CA)"),
+    "expired": ("TLSError", "has expired; run regfast secure renew"),
+    "wrong name": ("TLSError", "not for the name 'elsewhere'; set the server name"),
+    "plaintext client": ("DeniedError", "TLS"),
+    "plaintext registry": ("TLSError", "does not speak TLS; start the registry with -secure-dir"),
+}
+
+
+@pytest.fixture(scope="module")
+def refused(module_cluster, secure, registry, plaintext):
+    """For each of REFUSALS: the registry's address, and the client's environment."""
+    good = secure.variables("shop")
+    expired = start(module_cluster, secure, "-tls-cert", expired_certificate(secure), "-tls-key", secure.registry_dir / "key.pem").addr
+    foreign = module_cluster.secure(name="foreign")
+    until(lambda: run("openssl", "verify", "-CAfile", secure.ca, secure.dir / "expired.pem", code=None).returncode)
+    return {
+        "wrong token": (registry.addr, secure.variables("wrong")),
+        "no token": (registry.addr, {"REGFAST_CA": str(secure.ca)}),
+        "missing grant": (registry.addr, secure.variables("other")),
+        "unknown CA": (registry.addr, good | {"REGFAST_CA": str(foreign.ca)}),
+        "expired": (expired, good),
+        "wrong name": (registry.addr, good | {"REGFAST_SERVER_NAME": "elsewhere"}),
+        "plaintext client": (registry.addr, {}),
+        "plaintext registry": (plaintext.addr, good),
+    }
+
+
+def example(build, name):
+    return build.dir / "examples" / name
+
+
+def register(cluster, registries, *options, env, group="shop-a"):
+    return cluster.start(cluster.build.regfast, "register", "-s", registries, "-group", group, "-id", "a",
+                         "-addr", "10.0.0.2:80", *options, env=env)
+
+
+# ---- Access ----
+
+
+@pytest.mark.quick
+@pytest.mark.both_engines
+def test_a_token_that_reads_one_group_is_enough(build, cluster, secure, registry):
+    env = secure.variables("reader")
+    for name in ("match", "event_loop"):
+        assert "shop-1" in run(example(build, name), registry.addr, "shop", "alice", env=env).stdout
+    options = ("-s", registry.addr, "-ca", secure.ca, "-token-file", secure.token_file("reader"))
+    for command in (("match", "shop", "alice"), ("members", "shop"), ("explain", "shop", "alice"), ()):
+        assert "shop-1" in cluster.regfast(*options, *command).stdout
+    assert registry.addr in cluster.regfast(*options, "ping").stdout
+    assert "agrees" in cluster.regfast(*options, "verify").stdout
+    assert cluster.regfast("complete", "--", *options, "members", "sh").stdout == "shop\n"
+    refuses(5, "monitor", build.regfast, *options, "info")
+
+
+@pytest.mark.parametrize("case", REFUSALS)
+def test_a_refusal_has_its_remedy(build, refused, case):
+    """Also when the registry that is tried last is down."""
+    (addr, env), remedy = refused[case], REFUSALS[case][1]
+    lease = ("-lease", "-group", "shop-a", "-id", "a", "-addr", "10.0.0.2:80")
+    texts = [refuses(5, remedy, build.regfast, "-s", f"{addr},127.0.0.1:1", "-timeout", "1m", "match", "shop", "a", env=env),
+             refuses(5, remedy, build.regfast, "-s", addr, "-timeout", "1m", "watch", "shop", env=env),
+             refuses(5, remedy, build.regfast, "-s", addr, "register", *lease, env=env)]
+    for name in ("match", "event_loop"):
+        result = run(example(build, name), addr, "shop", "alice", env=env, code=None)
+        texts.append(result.stdout + result.stderr)
+    print(*texts, sep="")
+    assert all(remedy in text and "rft_" not in text for text in texts)
+
+
+@python
+@pytest.mark.parametrize("case", REFUSALS)
+def test_a_refusal_in_python(regfast, refused, case):
+    (addr, env), (error, remedy) = refused[case], REFUSALS[case]
+    names = {"REGFAST_CA": "ca_file", "REGFAST_TOKEN_FILE": "token_file", "REGFAST_SERVER_NAME": "server_name"}
+    options = {names[variable]: value for variable, value in env.items()}
+
+    def raises():
+        return pytest.raises(getattr(regfast, error), match=re.escape(remedy))
+
+    async def follow():
+        async with regfast.watch("shop", registries=addr, **options):
+            pass
+
+    with regfast.Client(addr, call_timeout=20, **options) as client:
+        with raises():
+            client.match("shop", "alice")
+        with raises():
+            client.watch("shop").wait(timeout=TIMEOUT_S)
+    with raises():
+        asyncio.run(follow())
+    with raises(), regfast.register("shop-a", id="a", addr="10.0.0.2:80", registries=addr, lease=True, **options):
+        pass
+
+
+@python
+@pytest.mark.both_engines
+def test_python_with_a_token(regfast, secure, registry):
+    """Requests and replies of many records, and a forked child."""
+    with regfast.Client(registry.addr, ca_file=secure.ca, token=secure.token("reader"), discover=True, call_timeout=20) as client:
+        assert {owner.id for owner in client.match_many("shop", KEYS)} == {"shop-1"}
+        assert client.match("shop", "k" * 65000).id == "shop-1"
+        child = os.fork()
+        if child == 0:
+            try:
+                client.match("shop", "alice")
+                client.close()
+                os._exit(0)
+            finally:
+                os._exit(1)
+        assert os.waitpid(child, 0)[1] == 0 and client.match("shop", "alice").id == "shop-1"
+    with regfast.register("shop-py", id="py", addr=":80", registries=registry.addr, ttl=60, drain=0, ca_file=secure.ca,
+                          token_file=secure.token_file("writer")):
+        registry.await_state("shop-py", "py", "alive")
+    registry.await_state("shop-py", "py", "left")
+
+
+@python
+@pytest.mark.parametrize("suffix", ["\0", "\n", " x", "\ud800"])
+def test_python_reports_an_invalid_token_without_it(regfast, suffix):
+    with pytest.raises((ValueError, regfast.Error)) as caught:
+        regfast.Client("127.0.0.1:1", token=WRONG_TOKEN + suffix)
+    assert WRONG_TOKEN not in repr(caught.value) + "".join(traceback.format_exception(caught.value))
+
+
+def test_the_cas_of_the_system(build, cluster, secure, registry):
+    """With them, the certificate must have the host of the address."""
+    env = secure.variables("reader") | {"REGFAST_CA": "system"}
+    refuses(5, "unknown CA", build.regfast, "-s", registry.addr, "ping", env=env)
+    env["SSL_CERT_FILE"] = secure.ca
+    cluster.regfast("-s", registry.addr, "ping", env=env)
+    elsewhere = start(cluster, secure)
+    refuses(5, f"not for the name '{cluster.ip}'", build.regfast, "-s", elsewhere.addr, "ping", env=env)
+    cluster.regfast("-s", elsewhere.addr, "-server-name", "registry-group.regfast", "ping", env=env)
+
+
+def test_a_token_is_sent_in_plaintext_only_to_loopback(cluster, secure, plaintext):
+    env = {"REGFAST_TOKEN_FILE": secure.token_file("shop")}
+    cluster.regfast("-s", plaintext.addr, "ping", env=env)
+    host = cluster.host()
+    listener = cluster.enter(host.socket())
+    listener.bind((host.ip, 9800))
+    listener.listen()
+    for command in (("ping",), ("register", "-group", "shop-a", "-id", "a", "-addr", ":80")):
+        result = cluster.regfast("-s", host.ip, *command, host=host, env=env, code=5)
+        assert "in plaintext only to loopback; set the CA file" in result.stderr
+        assert cluster.enter(listener.accept()[0]).recv(100) == b""
+
+
+def test_a_handshake_without_an_answer_moves_on(cluster, secure, registry):
+    silent = cluster.enter(socket.create_server((cluster.ip, 0)))
+    registries = f"{cluster.ip}:{silent.getsockname()[1]},{registry.addr}"
+    cluster.regfast("-s", registries, "-timeout", "10m", "ping", env=secure.variables("reader"))
+
+
+def test_empty_and_invalid_secrets(build, secure, tmp_path):
+    empty, started = tmp_path / "empty", tmp_path / "started"
+    empty.write_text("\n")
+    service = ("run", "-group", "shop-a", "-port", "1", "--", "touch", started)
+    for command in (("ping",), service):
+        for variable in ("REGFAST_CA", "REGFAST_TOKEN_FILE", "REGFAST_SERVER_NAME"):
+            refuses(2, f"{variable} is set but empty", build.regfast, *command, env=secure.variables() | {variable: ""})
+        for variable in ("REGFAST_CA", "REGFAST_TOKEN_FILE"):
+            refuses(2, f"'{empty}': the file is empty", build.regfast, *command, env=secure.variables() | {variable: empty})
+            text = refuses(2, "not a token", build.regfast, *command, env=secure.variables() | {variable: WRONG_TOKEN})
+            assert WRONG_TOKEN not in text
+    refuses(2, "REGFAST_ENCRYPT is set but empty", build.regfast, *service, env={"REGFAST_ENCRYPT": ""})
+    for option in ("-ca", "-token-file", "-server-name"):
+        refuses(2, "empty", build.regfast, option, "", "ping")
+    refuses(2, "PEM", build.regfast, "-ca", secure.token_file(), "ping")
+    refuses(2, "a server name needs TLS", build.regfast, "-server-name", "a", "ping")
+    assert not started.exists()
+
+
+def test_run_with_a_token_registers_by_lease(cluster, secure, registry):
+    """The program inherits the variables, which name files, and no option."""
+    program = "import os, time; print(*sorted(v for v in os.environ if v.startswith('REGFAST_'))); time.sleep(600)"
+    listen = "import socket; s = socket.create_server(('127.0.0.1', {})); "
+    port = cluster.reserve_port()
+    service = cluster.start(cluster.build.regfast, "run", "-s", registry.addr, "-token-file", secure.token_file("writer"),
+                            "-group", "shop-run", "-id", "r", "-port", port, "-ttl", "60s", "-drain", "0", "--",
+                            sys.executable, "-uc", listen.format(port) + program, env={"REGFAST_CA": secure.ca})
+    registry.await_state("shop-run", "r", "alive")
+    assert registry.members("shop-run")["r"]["source"] == "lease"
+    service.wait_for("REGFAST_CA")
+    assert "TOKEN" not in service.output()
+    service.terminate()
+    registry.await_state("shop-run", "r", "left")
+
+
+def test_with_the_gossip_key_a_member_gossips(cluster, secure, registry):
+    """It finds the gossip address at the client address, although its token is wrong."""
+    service = cluster.service(registry.addr, "gossiping", "g", "10.0.0.3:80", "-keyring-file", secure.keyring,
+                              env=secure.variables("wrong"))
+    service.wait_for("joined")
+    registry.await_state("gossiping", "g", "alive")
+    assert registry.members("gossiping")["g"]["source"] == "gossip"
+
+
+# ---- Changes while clients run ----
+
+
+@pytest.fixture
+def own(cluster):
+    """A registry, and files that the test may change."""
+    secure = cluster.secure()
+    secure.add("shop", "read:shop*", "register:shop-*")
+    registry = start(cluster, secure)
+    registry.await_alive(registry.id)
+    put(registry, "shop", "shop-1")
+    return secure, registry
+
+
+@pytest.mark.both_engines
+@pytest.mark.parametrize("loss", ["token", "grant"])
+def test_a_watch_and_a_lease_report_a_revocation_and_recover(cluster, own, loss):
+    secure, registry = own
+    watch = cluster.start(cluster.build.regfast, "-s", registry.addr, "watch", "shop", env=secure.variables("shop"))
+    service = register(cluster, registry.addr, env=secure.variables("shop"))
+    watch.wait_for("shop-1")
+    service.wait_for("joined")
+    before = secure.tokens.read_text()
+    secure.tokens.write_text(re.sub(r"(?m)^(shop\s+\S+).*", r"\1 monitor" if loss == "grant" else "", before))
+    registry.reload()
+    watch.wait_for(f"stale.*{loss}")
+    service.wait_for(f"no longer registered: .*{loss}")
+    until(lambda: registry.states("shop-a")["a"] != "alive")
+    put(registry, "shop", "shop-2")
+    assert "shop-2" not in watch.output()
+    secure.tokens.write_text(before)
+    registry.reload()
+    watch.wait_for("shop-2")
+    watch.wait_for("live")
+    until(lambda: service.output().count("joined") == 2)
+    registry.await_state("shop-a", "a", "alive")
+    service.stop()
+    watch.stop()
+    assert secure.token("shop") not in watch.log() + service.log() + registry.log()
+
+
+def test_a_watch_and_a_lease_follow_new_files(cluster, own):
+    """A renewed certificate, a new token, and then a restart with another CA."""
+    secure, registry = own
+    ca, token = cluster.dir / "client-ca.pem", cluster.dir / "client.token"
+    shutil.copy(secure.ca, ca)
+    shutil.copy(secure.token_file("shop"), token)
+    env = {"REGFAST_CA": ca, "REGFAST_TOKEN_FILE": token}
+    watch = cluster.start(cluster.build.regfast, "-s", registry.addr, "watch", "shop", env=env)
+    service = register(cluster, registry.addr, "-close-grace", "30s", env=env)
+    watch.wait_for("shop-1")
+    service.wait_for("joined")
+
+    secure.run("renew")
+    secure.add("next", "read:shop", "register:shop-*")
+    registry.reload()
+    shutil.copy(secure.token_file("next"), token)
+    secure.run("revoke", "shop")
+    registry.reload()
+    put(registry, "shop", "shop-2")
+    watch.wait_for("shop-2")
+
+    registry.stop()
+    replacement = cluster.secure(name="replacement")
+    shutil.copy(replacement.ca, ca)
+    replacement.add("last", "read:shop", "register:shop-*")
+    shutil.copy(replacement.token_file("last"), token)
+    registry = registry.again(*replacement.options)
+    registry.await_state("shop-a", "a", "alive")
+    put(registry, "shop", "shop-1")
+    put(registry, "shop", "shop-2")
+    put(registry, "shop", "shop-3")
+    watch.wait_for("shop-3")
+    assert "no longer registered" not in service.log()
+    service.stop()
+
+
+@python
+def test_python_reports_a_revocation_and_recovers(regfast, own):
+    """One group is taken away. The client's other watch and its calls go on."""
+    secure, registry = own
+    put(registry, "shop-b", "b")
+    options = {"ca_file": secure.ca, "token_file": secure.token_file("shop"), "heartbeat": 0.5}
+    before = secure.tokens.read_text()
+
+    def set_tokens(text):
+        secure.tokens.write_text(text)
+        registry.reload()
+
+    async def next_change(changes, condition):
+        async for change in changes:
+            if condition(change):
+                return change
+
+    async def follow(client, lost, kept):
+        async with regfast.watch("shop-b", registries=registry.addr, **options) as changes, asyncio.timeout(TIMEOUT_S):
+            set_tokens(before.replace("read:shop*", "read:shop"))
+            change = await next_change(changes, lambda change: change.refusal)
+            assert change.is_stale and isinstance(change.refusal, regfast.DeniedError)
+            with pytest.raises(regfast.DeniedError, match="shop-b"):
+                lost.wait(lost.status.updates, TIMEOUT_S)
+            assert lost.status.is_refused and lost.status.state is regfast.WatchState.STALE
+            put(registry, "shop", "shop-2")
+            until(lambda: kept.status.in_ring_count == 2)
+            assert not kept.status.is_refused and client.match("shop", "alice")
+            set_tokens(before)
+            await next_change(changes, lambda change: not change.refusal and not change.is_stale)
+            until(lambda: lost.status.state is regfast.WatchState.LIVE and not lost.status.is_refused)
+
+    with regfast.Client(registry.addr, background=True, call_timeout=20, **options) as client:
+        watches = client.watch("shop-b"), client.watch("shop")
+        for watch in watches:
+            watch.wait(timeout=TIMEOUT_S)
+        asyncio.run(follow(client, *watches))
+
+
+@python
+def test_a_call_uses_a_new_token_and_survives_an_unreadable_one(regfast, cluster, own, monkeypatch):
+    secure, registry = own
+    secure.add("other", "read:other")
+    registry.reload()
+    token = cluster.dir / "client.token"
+    shutil.copy(secure.token_file("other"), token)
+    monkeypatch.chdir(cluster.dir)
+    with regfast.Client(registry.addr, ca_file=secure.ca, token_file=token.name, call_timeout=20) as client:
+        monkeypatch.chdir("/")
+        with pytest.raises(regfast.DeniedError):
+            client.match("shop", "alice")
+        shutil.copy(secure.token_file("shop"), token)
+        assert client.match("shop", "alice").id == "shop-1"
+        token.write_text("")
+        registry.stop()
+        registry = registry.again()
+        registry.await_alive(registry.id)
+        assert client.match("registry-group", "alice")
+        secure.run("revoke", "shop")
+        registry.reload()
+        with pytest.raises(regfast.UnauthenticatedError, match="client.token': the file is empty"):
+            until(lambda: not client.ping())
+
+
+# ---- Registries that differ ----
+
+
+@pytest.fixture(scope="module")
+def mixed(module_cluster, secure, refused):
+    """Registries that refuse the token `shop` in every way, and last one that accepts it."""
+    def with_line(name, line):
+        registry = start(module_cluster, secure, directory=name)
+        path = secure.dir / name / "tokens"
+        path.write_text(re.sub(r"(?m)^(shop\s+\S+).*", line, path.read_text()))
+        registry.reload()
+        registry.await_alive(registry.id)
+        return registry.addr
+
+    return [with_line("unknown", ""), with_line("ungranted", r"\1 monitor"), refused["plaintext registry"][0],
+            refused["expired"][0], "127.0.0.1:1"]
+
+
+def test_a_refusal_leads_to_the_next_registry(build, cluster, secure, registry, mixed):
+    env = secure.variables("shop")
+    for refusing in (mixed, mixed[::-1]):
+        registries = ",".join([*refusing, registry.addr])
+        assert "shop-1" in cluster.regfast("-s", registries, "-timeout", "1m", "match", "shop", "a", env=env).stdout
+        watch = cluster.start(build.regfast, "-s", registries, "-timeout", "1m", "watch", "shop", env=env)
+        service = register(cluster, registries, env=env, group="shop-mixed")
+        watch.wait_for("shop-1")
+        service.wait_for("joined")
+        service.stop()
+        watch.stop()
+        assert watch.log() == ""
+
+
+def test_a_client_without_tls_finds_a_registry_without_it(cluster, registry, plaintext):
+    result = cluster.regfast("-s", f"{registry.addr},{plaintext.addr}", "-timeout", "1m", "members", "registry-group")
+    assert plaintext.id in result.stdout
+
+
+def test_a_refusal_leads_to_the_next_address_of_a_name(cluster):
+    secure, host = cluster.secure(), cluster.host()
+    addresses = ("127.0.0.1", "127.0.0.2", "127.0.0.3")
+    (cluster.dir / "hosts").write_text("".join(f"{address} registries\n" for address in addresses))
+    host.run("mount", "--bind", cluster.dir / "hosts", "/etc/hosts")
+    for address in addresses:  # each knows one token more than the one before
+        secure.add(f"from-{address}", "read:shop")
+        cluster.registry("-addr", f"{address}:9800", *secure.options, host=host)
+    for address in addresses:
+        until(lambda: cluster.regfast("-s", address, "ping", env=secure.variables(), host=host, code=None).returncode == 0)
+    cluster.regfast("-s", "registries", "-timeout", "1m", "members", "registry-group", host=host,
+                    env=secure.variables("from-127.0.0.3"))
+
+
+class Counter:
+    """A TCP proxy that counts connections."""
+
+    def __init__(self, cluster, target):
+        self.count, self._target = 0, target.rsplit(":", 1)
+        self._listener = cluster.enter(socket.create_server((cluster.ip, 0)))
+        self.addr = f"{cluster.ip}:{self._listener.getsockname()[1]}"
+        thread = threading.Thread(target=self._serve)
+        thread.start()
+        cluster.defer(thread.join)
+        cluster.defer(self._listener.shutdown, socket.SHUT_RDWR)
+
+    def _serve(self):
+        while True:
+            try:
+                near, _ = self._listener.accept()
+            except OSError:
+                return
+            self.count += 1
+            with near, socket.create_connection(self._target) as far, contextlib.suppress(OSError):
+                while data := (source := select.select([near, far], [], [])[0][0]).recv(65536):
+                    (far if source is near else near).sendall(data)
+
+
+@python
+@pytest.mark.parametrize("token", ["wrong", "other"])
+def test_refused_calls_and_watches_cause_few_connections(regfast, cluster, secure, registry, token):
+    """A busy machine only lowers the rate."""
+    proxies = [Counter(cluster, registry.addr) for _ in range(2)]
+    began = time.monotonic()
+    with regfast.Client(",".join(proxy.addr for proxy in proxies), ca_file=secure.ca, token_file=secure.token_file(token),
+                        background=True, call_timeout=20) as client, client.watch("shop"):
+        for number in itertools.takewhile(lambda _: time.monotonic() < began + 1.5, itertools.count()):
+            with pytest.raises(regfast.RefusedError):
+                client.match(f"shop-{number}", "alice")
+    assert 2 <= sum(proxy.count for proxy in proxies) <= 20 + 30 * (time.monotonic() - began)
