@@ -96,10 +96,8 @@ static int read_options(const struct regfast_options *options, struct regfast_op
 static int client_init(struct regfast_client *client, const char *registries,
                        const struct regfast_options *options, struct rf_error *err)
 {
-    client->process = getpid();
     atomic_init(&client->server_state, RF_CLUSTER_UNAVAILABLE);
     client->call_timeout_ns = options->call_timeout_ms * RF_MS;
-    rf_session_init(&client->session, options->heartbeat_ms * RF_MS);
     int code =
         rf_link_init(&client->link, &client->credentials, options->connect_timeout_ms * RF_MS, err);
     if (code == 0) {
@@ -116,11 +114,13 @@ static int client_init(struct regfast_client *client, const char *registries,
 }
 
 /* The result can be closed at any stage of client_init. */
-static struct regfast_client *client_new(void)
+static struct regfast_client *client_new(const struct regfast_options *options)
 {
     struct regfast_client *client = calloc(1, sizeof(*client));
     if (client != NULL) {
         client->link = (struct rf_link){.epoll_fd = -1, .event_fd = -1, .fd = -1};
+        client->process = getpid();
+        rf_session_init(&client->session, options->heartbeat_ms * RF_MS);
     }
     return client;
 }
@@ -134,7 +134,7 @@ static int open_client(const char *registries, const struct regfast_options *opt
     if (code < 0) {
         return code;
     }
-    struct regfast_client *client = client_new();
+    struct regfast_client *client = client_new(&known);
     if (client == NULL) {
         return rf_error_set(err, -ENOMEM, "no memory for a client");
     }

@@ -49,7 +49,7 @@ struct rf_lease_renewer {
     struct rf_error status; /* see rf_lease_renewer_status */
     bool has_sent;          /* any request, ever */
     bool is_answered;       /* a registry has stored the newest request, or reported a conflict */
-    bool has_joined;        /* ever */
+    bool was_answered;      /* ever */
     bool is_stopping;
 
     struct rf_lease_attempt *attempts; /* one for each registry */
@@ -152,13 +152,13 @@ static void report(struct rf_lease_renewer *renewer, const struct rf_lease_attem
 }
 
 /*
- * Reports a refusal once no registry takes the lease. Before the first join all must have refused,
+ * Reports a refusal once no registry takes the lease. At the start all must have refused,
  * so that a service does not give up because the one that would accept it is restarting.
  */
 static void report_refusal(struct rf_lease_renewer *renewer)
 {
     const uint32_t all = (1U << renewer->count) - 1;
-    if ((renewer->has_joined ? renewer->failed : renewer->refused) == all) {
+    if ((renewer->was_answered ? renewer->failed : renewer->refused) == all) {
         renewer->state = REGFAST_REGISTRATION_JOINING;
         renewer->status = renewer->refusal;
     } else if (renewer->state == REGFAST_REGISTRATION_JOINING) {
@@ -243,7 +243,7 @@ static void on_denied(struct rf_lease_renewer *renewer, struct rf_lease_attempt 
                       const char *text, uint64_t now_ns)
 {
     renewer->denied |= 1U << (attempt - renewer->attempts);
-    if (renewer->state == REGFAST_REGISTRATION_JOINING && !renewer->has_joined &&
+    if (renewer->state == REGFAST_REGISTRATION_JOINING && !renewer->was_answered &&
         renewer->denied == (1U << renewer->count) - 1) {
         finish(renewer, is_leaving(renewer) ? 0 : -EACCES, text);
     } else {
@@ -260,7 +260,7 @@ static void on_reply(struct rf_lease_renewer *renewer, struct rf_lease_attempt *
         return;
     }
     renewer->denied &= ~(1U << (attempt - renewer->attempts));
-    renewer->is_answered = true;
+    renewer->is_answered = renewer->was_answered = true;
     renewer->failed = renewer->refused = 0;
     if (result == RF_WIRE_LEASE_UNCONFIRMED) {
         on_unconfirmed(renewer, attempt, now_ns);
@@ -273,7 +273,6 @@ static void on_reply(struct rf_lease_renewer *renewer, struct rf_lease_attempt *
     } else {
         on_conflict(renewer, attempt, text, now_ns);
     }
-    renewer->has_joined |= renewer->state == REGFAST_REGISTRATION_JOINED;
 }
 
 /* Whether the host still has this address. */

@@ -37,7 +37,8 @@ static void print_joined(const struct cli_member *member)
 static int follow_join(struct cli_member *member, uint64_t now_ns, char error[REGFAST_ERROR_SIZE])
 {
     int code = regfast_registration_wait(member->registration, 0, error, REGFAST_ERROR_SIZE);
-    const bool is_revoked = rf_is_refusal(code) && member->has_ever_joined;
+    const bool is_revoked = rf_is_refusal(code) && member->was_accepted;
+    member->was_accepted |= code == 0 || code == -EEXIST;
     if (code < 0 && code != -ETIMEDOUT && code != -EEXIST && !is_revoked) {
         return code;
     }
@@ -49,7 +50,7 @@ static int follow_join(struct cli_member *member, uint64_t now_ns, char error[RE
         member->reminder = (struct cli_reminder){0};
     }
     if (code == 0 && !member->has_joined) {
-        member->has_joined = member->has_ever_joined = true;
+        member->has_joined = true;
         print_joined(member);
     } else if (!member->has_joined && rf_cli_reminder_is_due(&member->reminder, now_ns)) {
         rf_cli_log(member->console, "%s; still trying", error);

@@ -22,7 +22,7 @@ struct cli_member {
         *registration;    /* NULL until registered; the caller leaves and frees it */
     uint64_t deadline_ns; /* of the next step, unless the checker's descriptor is ready earlier */
     bool has_joined;
-    bool has_ever_joined;
+    bool was_accepted;                 /* it has joined, or waited for its id */
     bool was_unhealthy;                /* the health last announced */
     char output[RF_CHECK_REASON_SIZE]; /* of the check that made it unhealthy */
     struct cli_reminder reminder;
