@@ -40,18 +40,23 @@ const CLUSTER_STATES = {
 
 const view = {
   group: "",
+  asksForToken: false,
   without: null, // the id of the member that is taken out
   rows: new Map(), // name of a list -> number of rows to show
 };
 
 // An answer may be an error: then it has a `message`.
-const data = {
+// `status` and `survey` stay null without the grant monitor.
+const noData = () => ({
   status: null, catalog: null, changes: null, survey: null,
   group: null, ring: null, answer: null, preview: null,
   colors: new Map(), // id -> number
   traffic: [],
   offlineSince: null,
-};
+  refusal: null, // why the registry shows nothing to this token
+});
+const data = noData();
+const token = () => sessionStorage.getItem("regfast-token");
 
 // ---- elements ----
 
@@ -139,9 +144,9 @@ async function ask(parts, query = "", body = undefined) {
   if (parts.some((part) => part === "." || part === "..")) {
     return { message: "A browser cannot ask for “.” or “..”. Use the command regfast." };
   }
-  const post = body && { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(body) };
+  const headers = { ...token() && { authorization: `Bearer ${token()}` }, ...body && { "content-type": "application/json" } };
   const response = await fetch(`v1/${parts.map(encodeURIComponent).join("/")}${query}`,
-    { cache: "no-store", signal: AbortSignal.timeout(TIMEOUT_MS), ...post });
+    { cache: "no-store", signal: AbortSignal.timeout(TIMEOUT_MS), headers, ...body && { method: "POST", body: JSON.stringify(body) } });
   return response.json();
 }
 
@@ -167,15 +172,20 @@ function recordTraffic(before, now) {
   });
 }
 
+const isRefusal = ({ code }) => code === "unauthenticated" || code === "permission_denied";
+
 async function loadRegistry() {
-  const answers = await Promise.all([ask(["status"]), ask(["changes"]), ask(["registries"])]);
-  const failure = answers.find((answer) => answer.message);
+  const answers = await Promise.all([ask(["changes"]), ask(["status"]), ask(["registries"])]);
+  const failure = answers.find((answer) => answer.message && !isRefusal(answer));
   if (failure) throw new Error(failure.message);
-  const [status, { changes }, survey] = answers;
-  const catalog = await renew(data.catalog, [status.version], () => ask(["groups"]));
-  recordTraffic(data.status, status);
-  Object.assign(data, { status, changes, survey, catalog, offlineSince: null });
+  if (isRefusal(answers[0])) return Object.assign(data, noData(), { refusal: answers[0] });
+  const [{ changes }, status, survey] = answers.map((answer) => isRefusal(answer) ? null : answer);
+  const catalog = await renew(status && data.catalog, [status?.version], () => ask(["groups"]));
+  if (status) recordTraffic(data.status, status);
+  Object.assign(data, { status, changes, survey, catalog, offlineSince: null, refusal: null });
 }
+
+const clusterState = () => data.status?.cluster_state ?? data.catalog?.cluster_state ?? "unavailable";
 
 // A member keeps its color while others come and go.
 function assignColors(ids) {
@@ -208,7 +218,7 @@ async function loadGroup() {
   view.group ||= groups().find((group) => group.name !== REGISTRY_GROUP)?.name ?? "";
   const { group: chosen, without } = view;
   const [key, ownKeys] = [$("key").value, $("own-keys").value];
-  const inputs = [chosen, data.status.cluster_state, groups().find((group) => group.name === chosen)?.version];
+  const inputs = [chosen, clusterState(), groups().find((group) => group.name === chosen)?.version];
   const [group, ring, answer, preview] = await Promise.all(!chosen ? [] : [
     renew(data.group, inputs, async () => ({ ...await ask(["groups", chosen], "?shares=true"), name: chosen })),
     renew(data.ring, inputs, () => ask(["ring", chosen])),
@@ -228,7 +238,7 @@ function load(isPoll) {
   const run = async () => {
     try {
       if (isPoll) await loadRegistry();
-      if (!data.offlineSince) await loadGroup();
+      if (!data.offlineSince && data.catalog) await loadGroup();
     } catch (error) {
       console.warn(error);
       data.offlineSince ??= new Date();
@@ -381,14 +391,14 @@ function drawPreview(out) {
 
 function drawGroup() {
   const out = owners().find((member) => member.id === data.preview?.id);
-  $("welcome").hidden = Boolean(data.group) || data.status.cluster_state !== "current";
+  $("welcome").hidden = Boolean(data.group) || clusterState() !== "current";
   $("group").hidden = !data.group;
   $("preview").hidden = !out;
-  fill("first-command",
-    ["regfast register", "-group web -id web-1", "-addr 127.0.0.1:8081", `-registries ${data.status.gossip}`].join(" \\\n  "));
+  const registries = token() || !data.status ? location.host : data.status.gossip;
+  fill("first-command", ["regfast register", "-group web -id web-1", "-addr 127.0.0.1:8081", `-registries ${registries}`].join(" \\\n  "));
   if (!data.group) return;
   fill("group-name", name(data.group.name));
-  fill("group-summary", `${counted(data.group.members?.length ?? 0, "member")} · placement ${data.group.placement ?? data.status.placement}`);
+  fill("group-summary", `${counted(data.group.members?.length ?? 0, "member")} · placement ${data.group.placement ?? data.status?.placement ?? "unknown"}`);
   drawAnswer(out);
   drawRing(out);
   drawCaption(out);
@@ -400,11 +410,12 @@ function drawGroup() {
 
 function drawContact() {
   const since = data.offlineSince?.toLocaleTimeString();
-  const [tone, text, warning] = !since ? CLUSTER_STATES[data.status.cluster_state]
+  const [tone, text, warning] = !since ? CLUSTER_STATES[clusterState()]
     : ["bad", "no answer", `The registry has not answered since ${since}. You see its last state. The page keeps trying.`];
   document.body.classList.toggle("offline", Boolean(since));
-  fill("cluster_state", badge(tone, text));
-  fill("warning", warning);
+  const isKnown = since || data.catalog;
+  fill("cluster_state", isKnown && badge(tone, text));
+  fill("warning", isKnown && warning);
 }
 
 function groupLink(group) {
@@ -484,24 +495,52 @@ function changeRow(change) {
     html("span", { class: "note" }, `${duration(change.age_ms)} ago`));
 }
 
-function draw() {
-  const focused = document.activeElement;
-  drawContact();
-  if (!data.status) return;
+function drawSignIn() {
+  const isShown = view.asksForToken || Boolean(data.refusal);
+  const wasShown = !$("sign-in").hidden;
+  $("sign-in").hidden = !isShown;
+  $("columns").hidden = Boolean(data.refusal);
+  $("change-token").hidden = isShown || !data.catalog || Boolean(data.status && !token());
+  fill("change-token", token() ? "Forget the token" : "Enter a token");
+  fill("token-error", data.refusal && (token() || data.refusal.code !== "unauthenticated") && data.refusal.message);
+  if (isShown && !wasShown) $("token").focus();
+}
+
+function drawStatus() {
   const { id, program_version, uptime_ms } = data.status;
   document.title = `${id} · regfast`;
   fill("identity", bold(name(id)), ` · version ${program_version} · up ${duration(uptime_ms)}`);
-  drawGroups();
-  drawGroup();
   drawTraffic();
   drawRegistries();
+}
+
+function draw() {
+  const focused = document.activeElement;
+  const isMonitor = Boolean(data.status && data.survey);
+  drawContact();
+  drawSignIn();
+  if (isMonitor) drawStatus();
+  else fill("identity", data.catalog && "Traffic and registries need a token with the grant monitor.");
+  if (!data.catalog) return;
+  $("traffic-card").hidden = $("registries-card").hidden = !isMonitor;
+  drawGroups();
+  drawGroup();
   fill("changes", firstRows("changes", data.changes, changeRow));
   if (!focused.isConnected) $(focused.id)?.focus({ preventScroll: true });
 }
 
 // ---- events ----
 
+// Nothing that the previous token has read stays on the page.
+function setToken(text) {
+  if (text) sessionStorage.setItem("regfast-token", text);
+  else sessionStorage.removeItem("regfast-token");
+  location.reload();
+}
+
 const ACTIONS = {
+  "use-token": () => setToken($("token").value.replace(/[^!-~]/g, "")), // a header allows no other characters
+  "change-token": () => { if (token()) setToken(""); else view.asksForToken = true; },
   more: (list) => view.rows.set(list, (view.rows.get(list) ?? ROWS_FIRST) + ROWS_MORE),
   fewer: (list) => view.rows.delete(list),
   "take-out": (id) => { view.without = view.without === id ? null : id; },
@@ -524,7 +563,7 @@ function chooseGroup() {
 }
 
 async function poll() {
-  if (!document.hidden || !data.status) await load(true);
+  if (!document.hidden || !data.catalog) await load(true);
   setTimeout(poll, POLL_MS);
 }
 
@@ -539,6 +578,8 @@ addEventListener("hashchange", () => {
 addEventListener("keydown", (event) => {
   if (event.key === "Escape" && view.without) {
     act("put-back");
+  } else if (event.key === "Enter" && event.target === $("token")) {
+    act("use-token");
   } else if (event.key === "/" && !event.target.matches("input, textarea")) {
     event.preventDefault();
     $("key").focus();

@@ -232,3 +232,40 @@ class TestPage:
                             ("color: silver", "too pale: Traffic")]:
             self.browser.evaluate(f"document.getElementById('traffic-title').style.cssText = '{style}'")
             assert flaw in self.browser.evaluate(FLAWS)
+
+    def enter_token(self, text):
+        until(lambda: self.focused() == "token", "the page asks for a token")
+        self.browser.call("Input.insertText", text=text)
+        self.browser.events.clear()
+        self.browser.press("Enter")
+        while not self.browser.reported("Page.loadEventFired"):
+            self.browser.receive()
+
+    def test_the_page_asks_for_a_token_and_shows_what_it_grants(self):
+        secure = self.cluster.secure()
+        secure.add("shop", "read:shop")
+        registry = self.cluster.registry(*secure.options, "-plaintext", "allow")
+        for group in "shop", "web":
+            until(lambda: registry.request("PUT", f"/v1/groups/{group}/members/m", {"addr": "10.0.0.1:80", "ttl": 600}).status == 200)
+        self.url = f"http://{registry.addr}/"
+        self.browser.open(self.url)
+        self.see("#sign-in label", "Enter a token")
+        self.see("#token-error, #columns, #warning")
+        self.enter_token("wrong")
+        self.see_part("#token-error", "the token is unknown or revoked")
+        self.check("sign-in")
+        self.enter_token(f" {secure.token('shop')}\u200b")
+        self.see("#groups b", "shop", "registry-group")
+        self.see("#group-name, #traffic-title, #sign-in", "shop")
+        self.see_part("#identity", "need a token with the grant monitor")
+        self.check("no-monitor")
+        assert not any("rft_" in url for url in self.requests())
+        assert self.browser.evaluate("document.cookie + localStorage.length") == "0"
+        secure.run("revoke", "shop")
+        registry.reload()
+        self.see("#groups b")
+        self.enter_token(secure.token())
+        self.see("#groups b", "shop", "web", "registry-group")
+        self.see("#identity b", "registry-1")
+        self.browser.evaluate("document.getElementById('change-token').click()")
+        self.see("#sign-in label", "Enter a token")
