@@ -8,10 +8,15 @@
 #include "core/base/clock.h"
 #include "core/base/text.h"
 
+enum {
+    AUTH_SIZE_MAX = RF_WIRE_HEADER_SIZE + RF_TOKEN_SIZE_MAX,
+    OUT_SIZE = AUTH_SIZE_MAX + RF_WIRE_LEASE_REQUEST_SIZE_MAX,
+};
+
 int rf_lease_attempt_open(struct rf_lease_attempt *attempt, uint64_t timeout_ns, uint64_t now_ns,
                           struct rf_error *err)
 {
-    attempt->out = malloc(RF_WIRE_LEASE_REQUEST_SIZE_MAX);
+    attempt->out = malloc(OUT_SIZE);
     if (attempt->out == NULL) {
         return rf_error_set(err, -ENOMEM, "no memory for a request");
     }
@@ -20,7 +25,8 @@ int rf_lease_attempt_open(struct rf_lease_attempt *attempt, uint64_t timeout_ns,
         code = rf_link_start(&attempt->link, &attempt->host_port, &attempt->first, err);
     }
     attempt->out_size = attempt->out_sent = attempt->in_size = 0;
-    attempt->has_request = false;
+    attempt->has_request = attempt->is_token_sent = false;
+    attempt->probe_id = 0;
     attempt->deadline_ns = now_ns + timeout_ns;
     attempt->is_open = true;
     if (code < 0) {
@@ -56,23 +62,18 @@ static int flush(struct rf_lease_attempt *attempt, struct rf_error *err)
     return attempt->out_sent == attempt->out_size;
 }
 
-static void queue_preface(struct rf_lease_attempt *attempt)
+static void queue_auth(struct rf_lease_attempt *attempt, const char *token)
 {
-    const char *token = attempt->credentials->token;
-    memcpy(attempt->out, rf_wire_preface, RF_WIRE_PREFACE_SIZE);
-    attempt->out_size = RF_WIRE_PREFACE_SIZE;
-    if (token[0] != '\0') {
-        attempt->out_size += rf_wire_frame_encode(
-            attempt->out + RF_WIRE_PREFACE_SIZE,
-            RF_WIRE_LEASE_REQUEST_SIZE_MAX - RF_WIRE_PREFACE_SIZE, RF_WIRE_AUTH, RF_WIRE_OK,
-            ++attempt->request_id, rf_slice_text(token));
-    }
+    attempt->out_size +=
+        rf_wire_frame_encode(attempt->out + attempt->out_size, AUTH_SIZE_MAX, RF_WIRE_AUTH,
+                             RF_WIRE_OK, ++attempt->request_id, rf_slice_text(token));
 }
 
 uint64_t rf_lease_attempt_next_ns(const struct rf_lease_attempt *attempt)
 {
     const struct rf_link *link = &attempt->link;
-    return link->state == RF_LINK_UP && link->is_readable /* TLS may have buffered the input */
+    const bool has_output = !attempt->has_request && !link->is_waiting_to_send;
+    return link->state == RF_LINK_UP && (link->is_readable || has_output)
                ? 0
                : rf_earlier(attempt->deadline_ns, rf_link_deadline_ns(link));
 }
@@ -82,7 +83,9 @@ int rf_lease_attempt_step(struct rf_lease_attempt *attempt, uint64_t now_ns, str
     rf_link_wait(&attempt->link, 0);
     const int code = rf_link_step(&attempt->link, now_ns, err);
     if (code == 1 && attempt->out_size == 0) {
-        queue_preface(attempt);
+        memcpy(attempt->out, rf_wire_preface, RF_WIRE_PREFACE_SIZE);
+        attempt->out_size = RF_WIRE_PREFACE_SIZE;
+        strcpy(attempt->token, attempt->credentials->token);
     }
     return code == 1 ? flush(attempt, err) : code;
 }
@@ -90,12 +93,30 @@ int rf_lease_attempt_step(struct rf_lease_attempt *attempt, uint64_t now_ns, str
 int rf_lease_attempt_send(struct rf_lease_attempt *attempt, const struct rf_lease_request *request,
                           struct rf_error *err)
 {
-    attempt->out_size =
-        rf_wire_lease_request_encode(attempt->out, ++attempt->request_id, request, true);
-    attempt->out_sent = 0;
+    attempt->out_size = attempt->out_sent = 0;
+    if (!attempt->is_token_sent && attempt->token[0] != '\0') {
+        queue_auth(attempt, attempt->token);
+    }
+    attempt->is_token_sent = true;
+    attempt->lease_id = ++attempt->request_id;
+    attempt->out_size += rf_wire_lease_request_encode(attempt->out + attempt->out_size,
+                                                      attempt->lease_id, request, true);
     attempt->has_request = true;
     const int code = flush(attempt, err);
     return code < 0 ? code : 0;
+}
+
+void rf_lease_attempt_follow_token(struct rf_lease_attempt *attempt)
+{
+    rf_credentials_refresh(attempt->credentials);
+    if (attempt->out_sent == attempt->out_size &&
+        strcmp(attempt->token, attempt->credentials->token) != 0) {
+        attempt->out_size = attempt->out_sent = 0;
+        queue_auth(attempt, attempt->credentials->token);
+        attempt->probe_id = attempt->request_id;
+        queue_auth(attempt, attempt->token); /* a failed AUTH must not be the last one */
+        (void)flush(attempt, NULL);          /* the next step reports a failure */
+    }
 }
 
 /* Reads until `size` bytes are buffered, and returns 1 then. */
@@ -141,7 +162,14 @@ int rf_lease_attempt_receive(struct rf_lease_attempt *attempt,
         return code;
     }
     attempt->in_size = 0;
-    const bool is_current = attempt->has_request && header.request_id == attempt->request_id;
+    if (header.op == RF_WIRE_AUTH && header.request_id == attempt->probe_id) {
+        if (rf_session_is_authenticated(header.status)) {
+            strcpy(attempt->token, attempt->credentials->token);
+            attempt->has_request = attempt->is_token_sent = false;
+        }
+        return 0;
+    }
+    const bool is_current = attempt->has_request && header.request_id == attempt->lease_id;
     if (header.op == RF_WIRE_AUTH ? rf_session_is_authenticated(header.status)
                                   : header.op != RF_WIRE_NONE && !is_current) {
         return 0; /* if more has arrived, the socket is still readable */

@@ -19,8 +19,12 @@ struct rf_lease_attempt {
 
     /* private */
     struct rf_address first;
-    uint32_t request_id;
-    uint8_t *out; /* the preface and AUTH, or one request */
+    uint32_t request_id;               /* the last one used */
+    uint32_t lease_id;                 /* of the last REGISTER or DEREGISTER */
+    uint32_t probe_id;                 /* of the AUTH that tries a new token; 0: none */
+    char token[RF_TOKEN_SIZE_MAX + 1]; /* for this connection */
+    bool is_token_sent;
+    uint8_t *out; /* the preface, or one request after its AUTH */
     size_t out_sent, out_size;
     uint8_t in[RF_WIRE_LEASE_REPLY_SIZE_MAX];
     size_t in_size;
@@ -45,6 +49,12 @@ uint64_t rf_lease_attempt_next_ns(const struct rf_lease_attempt *attempt);
 RF_NODISCARD int rf_lease_attempt_send(struct rf_lease_attempt *attempt,
                                        const struct rf_lease_request *request,
                                        struct rf_error *err);
+
+/*
+ * Reads the token file. A new token is tried on this connection; if the registry knows it,
+ * `has_request` becomes false. Revoking the old token then does not end the held lease.
+ */
+void rf_lease_attempt_follow_token(struct rf_lease_attempt *attempt);
 
 /* Returns 1 and the next reply, whose message is in `err`; or 0 if there is none yet.
  * Errors: an error reply or a broken connection. */

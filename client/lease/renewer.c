@@ -207,6 +207,7 @@ static void on_confirmed(struct rf_lease_renewer *renewer, struct rf_lease_attem
     attempt->deadline_ns = renewer->next_ns + ATTEMPT_TIMEOUT_MS * RF_MS;
     renewer->state = REGFAST_REGISTRATION_JOINED;
     renewer->status.code = 0;
+    rf_lease_attempt_follow_token(attempt);
 }
 
 static void on_unconfirmed(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
@@ -598,7 +599,8 @@ int rf_lease_renewer_leave(struct rf_lease_renewer *renewer, uint32_t timeout_ms
 {
     int code = 0;
     (void)pthread_mutex_lock(&lock);
-    if (renewer->has_sent && renewer->state != REGFAST_REGISTRATION_LEFT) {
+    const bool is_unknown = !renewer->was_answered && rf_is_refusal(renewer->status.code);
+    if (renewer->has_sent && !is_unknown && renewer->state != REGFAST_REGISTRATION_LEFT) {
         renewer->request.op = RF_LEASE_DELETE;
         request_changed(renewer);
         await(renewer, &renewer->is_stopping, timeout_ms);

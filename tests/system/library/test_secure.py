@@ -72,13 +72,13 @@ def plaintext(module_cluster):
 
 # The name of the error, and a part of its remedy.
 REFUSALS = {
-    "wrong token": ("UnauthenticatedError", "token"),
-    "no token": ("UnauthenticatedError", "token"),
-    "missing grant": ("DeniedError", ":shop"),
+    "wrong token": ("UnauthenticatedError", "unknown or revoked"),
+    "no token": ("UnauthenticatedError", "REGFAST_TOKEN_FILE"),
+    "missing grant": ("DeniedError", "lacks the grant"),
     "unknown CA": ("TLSError", "unknown CA; set the CA file (REGFAST_CA)"),
     "expired": ("TLSError", "has expired; run regfast secure renew"),
     "wrong name": ("TLSError", "not for the name 'elsewhere'; set the server name"),
-    "plaintext client": ("DeniedError", "TLS"),
+    "plaintext client": ("DeniedError", "REGFAST_CA"),
     "plaintext registry": ("TLSError", "does not speak TLS; start the registry with -secure-dir"),
 }
 
@@ -315,25 +315,30 @@ def test_a_watch_and_a_lease_report_a_revocation_and_recover(cluster, own, loss)
 
 
 def test_a_watch_and_a_lease_follow_new_files(cluster, own):
-    """A renewed certificate, a new token, and then a restart with another CA."""
+    """A renewed certificate, a new token without a gap in the lease, and then a restart with another CA."""
     secure, registry = own
     ca, token = cluster.dir / "client-ca.pem", cluster.dir / "client.token"
     shutil.copy(secure.ca, ca)
     shutil.copy(secure.token_file("shop"), token)
     env = {"REGFAST_CA": ca, "REGFAST_TOKEN_FILE": token}
     watch = cluster.start(cluster.build.regfast, "-s", registry.addr, "watch", "shop", env=env)
-    service = register(cluster, registry.addr, "-close-grace", "30s", env=env)
+    service = register(cluster, registry.addr, "-ttl", "6s", env=env)
     watch.wait_for("shop-1")
     service.wait_for("joined")
 
     secure.run("renew")
     secure.add("next", "read:shop", "register:shop-*")
+    shutil.copy(secure.token_file("next"), cluster.dir / "next")
+    os.replace(cluster.dir / "next", token)  # before the registry knows it
+    until(lambda: re.search(r'(?m)^regfast_requests_total{.*"auth".*"unauthenticated".*} [1-9]',
+                            registry.request("GET", "/metrics").body.decode()))
     registry.reload()
-    shutil.copy(secure.token_file("next"), token)
+    registry.wait_for("lease_written token=next")
     secure.run("revoke", "shop")
     registry.reload()
     put(registry, "shop", "shop-2")
     watch.wait_for("shop-2")
+    assert "leases_revoked" not in registry.log() and registry.states("shop-a") == {"a": "alive"}
 
     registry.stop()
     replacement = cluster.secure(name="replacement")

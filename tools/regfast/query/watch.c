@@ -36,6 +36,7 @@ struct watcher {
     struct regfast_member_list *known; /* NULL before the first update */
     uint64_t updates_seen;
     uint64_t refused_seen;
+    int error;        /* of the last status */
     bool is_refusing; /* a refusal was reported, with no update since */
     uint32_t state;   /* enum regfast_watch_state, as last reported */
     int signals_fd;
@@ -200,7 +201,10 @@ static int handle_state(struct watcher *watcher, const struct regfast_watch_stat
     bool is_stale = status->state == REGFAST_WATCH_STALE ||
                     (status->state == REGFAST_WATCH_EMPTY && is_timeout_over);
     const bool is_alone = status->state == REGFAST_WATCH_ALONE;
-    if (is_stale == was_stale && is_alone == (watcher->state == REGFAST_WATCH_ALONE)) {
+    const bool has_new_error = status->error != 0 && status->error != watcher->error;
+    watcher->error = status->error;
+    if (!has_new_error && is_stale == was_stale &&
+        is_alone == (watcher->state == REGFAST_WATCH_ALONE)) {
         return CLI_OK;
     }
     if (is_stale) {
