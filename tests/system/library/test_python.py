@@ -56,7 +56,7 @@ def ids(owners):
 def test_a_member_with_a_key_joins_a_cluster_without_one_in_the_first_step(regfast, registry, cluster):
     options = {"id": "a", "group": "web", "addr": "a:80", "registries": registry.gossip, "bind": f"{cluster.ip}:0",
                "encrypt": "A" * 22 + "=="}
-    with pytest.raises(ValueError, match="expected accept, send or require"):
+    with pytest.raises(regfast.Error, match="expected accept, send or require"):
         regfast.Registration(**options, gossip_encryption="yes")
     with regfast.Registration(**options, gossip_encryption="accept"):
         registry.await_alive("a", group="web")

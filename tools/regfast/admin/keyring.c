@@ -2,12 +2,12 @@
  *
  * keyring.c - regfast keyring: lists or changes the gossip encryption keys on all nodes.
  */
-#include "tools/regfast/admin/keyring.h"
-
 #include <errno.h>
 #include <string.h>
 
 #include "tools/common/table.h"
+#include "tools/regfast/admin/keyring_api.h"
+#include "tools/regfast/admin/rotate.h"
 
 static int print_keys(const json_t *result)
 {
@@ -23,47 +23,6 @@ static int print_keys(const json_t *result)
         rf_table_add(&table, "%lld", rf_json_number(key, "primary"));
     }
     return table.count > 0 ? rf_cli_print_table(&table) : CLI_OK;
-}
-
-static void print_messages(const json_t *result)
-{
-    size_t i;
-    json_t *node;
-    json_array_foreach(json_object_get(result, "nodes"), i, node)
-    {
-        const char *state = rf_json_text(node, "state");
-        const char *message = rf_json_text(node, "message");
-        if (strcmp(state, "done") != 0 || message[0] != '\0') {
-            (void)rf_cli_fail(-EIO, "node '%s': %s%s%s", rf_json_text(node, "name"), state,
-                              message[0] != '\0' ? ": " : "", message);
-        }
-    }
-}
-
-int rf_cli_keyring_ask(const struct cli_options *options, const char *operation, const char *key,
-                       json_t **ret_result)
-{
-    char path[sizeof("/v1/admin/keyring/install")];
-    (void)snprintf(path, sizeof(path), "/v1/admin/keyring/%s", operation);
-    json_t *request =
-        json_pack("{s:I, s:b}", "relay", (json_int_t)options->relay, "force", options->force);
-    if (request != NULL && key != NULL) {
-        (void)json_object_set_new(request, "key", rf_cli_json_name(key));
-    }
-    *ret_result = NULL;
-    const int status = rf_cli_admin_post(options, path, request, ret_result);
-    if (status != CLI_OK) {
-        return status;
-    }
-    print_messages(*ret_result);
-    const json_int_t nodes = rf_json_number(*ret_result, "nodes_count");
-    const json_int_t answers = rf_json_number(*ret_result, "answers_count");
-    const json_int_t errors = rf_json_number(*ret_result, "errors_count");
-    if (errors > 0 || answers < nodes) {
-        return rf_cli_fail(-EIO, "keyring %s: %lld of %lld nodes responded, %lld with an error",
-                           operation, answers, nodes, errors);
-    }
-    return CLI_OK;
 }
 
 static int run(const struct cli_options *options, const char *operation, const char *key)

@@ -1,7 +1,6 @@
-/* SPDX-License-Identifier: MIT
- *
- * rotate.c - regfast keyring rotate: replaces the gossip key, by gossip or by file.
- */
+/* SPDX-License-Identifier: MIT */
+#include "tools/regfast/admin/rotate.h"
+
 #include <errno.h>
 #include <limits.h>
 #include <openssl/rand.h>
@@ -12,7 +11,7 @@
 #include "core/value/base64.h"
 #include "gossip/disk/keyring_file.h"
 #include "gossip/envelope/keyring.h"
-#include "tools/regfast/admin/keyring.h"
+#include "tools/regfast/admin/keyring_api.h"
 
 enum { STEPS_COUNT = 3 };
 

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * keyring.h - shared by regfast keyring and its operation rotate.
+ * keyring_api.h - the keyring operations of the admin API.
  */
-#ifndef RF_TOOLS_REGFAST_ADMIN_KEYRING_H
-#define RF_TOOLS_REGFAST_ADMIN_KEYRING_H
+#ifndef RF_TOOLS_REGFAST_ADMIN_KEYRING_API_H
+#define RF_TOOLS_REGFAST_ADMIN_KEYRING_API_H
 
 #include "tools/regfast/program.h"
 
@@ -14,8 +14,6 @@
  */
 int rf_cli_keyring_ask(const struct cli_options *options, const char *operation, const char *key,
                        json_t **ret_result);
-
-cli_run rf_cli_keyring_rotate;
 
 static inline json_int_t rf_json_number(const json_t *object, const char *name)
 {
