@@ -15,14 +15,16 @@
 #include "bench/fixture/fake_members.h"
 #include "bench/fixture/idle_memory.h"
 #include "bench/fixture/peers.h"
+#include "bench/fixture/secure.h"
 #include "bench/fixture/targets.h"
 #include "bench/report/rounds.h"
 #include "core/base/assert.h"
+#include "tools/common/install_path.h"
 
 enum {
     POINTS_MAX = 16,
-    SUBJECTS_MAX =
-        18, /* ceiling, three protocols and their baselines with two engines; four peers */
+    /* With two engines: the ceiling, and three protocols with baselines and TLS. Five peers. */
+    SUBJECTS_MAX = 25,
     ROUNDS_MAX = 101,
 };
 
@@ -36,6 +38,7 @@ struct subject {
     enum rf_bench_protocol protocol;
     enum rf_bench_engine engine; /* of the generator, and of the server if it has several */
     bool is_baseline;
+    bool is_tls;
     struct bench_idle idle;
     struct rf_bench_target target;
     struct rf_bench_fake_members *fakes;    /* of a registry */
@@ -48,6 +51,7 @@ struct comparison {
     size_t points_count;
     bool is_wanted[FAMILIES_COUNT];
     bool has_uring;
+    struct rf_bench_secure secure; /* with -tls */
     struct subject subjects[SUBJECTS_MAX];
     size_t subjects_count;
     struct bench_result results[POINTS_MAX * SUBJECTS_MAX];
@@ -126,7 +130,7 @@ static int parse_protocols(struct comparison *comparison, struct rf_error *err)
 static const char *name_of(const struct subject *subject)
 {
     if (!subject->is_baseline) {
-        return rf_bench_protocol_name(subject->protocol);
+        return rf_bench_target_name(subject->protocol, subject->is_tls);
     }
     return subject->protocol == RF_BENCH_REGISTRY_GRPC   ? "baseline-grpc"
            : subject->protocol == RF_BENCH_REGISTRY_HTTP ? "baseline-http"
@@ -151,6 +155,9 @@ static void add_engines(struct comparison *comparison, enum rf_bench_protocol pr
         if (rf_bench_is_registry(protocol) && comparison->options->baseline != NULL) {
             add(comparison, protocol, engine)->is_baseline = true;
         }
+        if (rf_bench_is_registry(protocol) && comparison->options->tls) {
+            add(comparison, protocol, engine)->is_tls = true;
+        }
     }
 }
 
@@ -163,7 +170,11 @@ static void add_peer(struct comparison *comparison, enum rf_bench_protocol proto
         return;
     }
     if (rf_bench_peer_is_installed(protocol)) {
-        (void)add(comparison, protocol, comparison->has_uring ? RF_BENCH_URING : RF_BENCH_EPOLL);
+        const enum rf_bench_engine engine = comparison->has_uring ? RF_BENCH_URING : RF_BENCH_EPOLL;
+        (void)add(comparison, protocol, engine);
+        if (protocol == RF_BENCH_NGINX && options->tls) {
+            add(comparison, protocol, engine)->is_tls = true;
+        }
         (void)fprintf(stderr, "regfast bench: %s\n", peer->how);
     } else {
         (void)fprintf(stderr, "regfast bench: without %s: not installed (apt install %s)\n",
@@ -221,6 +232,10 @@ static int start_server(struct comparison *comparison, struct subject *subject,
     const struct rf_bench_options *options = comparison->options;
     struct rf_bench_workload_config config = options->workload;
     config.protocol = subject->protocol;
+    if (subject->is_tls) {
+        config.credentials = &comparison->secure.credentials;
+        subject->target.access = comparison->secure.access;
+    }
     int code = rf_bench_workload_init(&subject->target.workload, &config, err);
     if (code < 0) {
         return code;
@@ -411,10 +426,17 @@ int rf_bench_command_compare(struct rf_bench_context *context)
         return RF_BENCH_USAGE;
     }
     int code = rf_bench_find_registry(&context->options, &err);
+    if (code == 0 && context->options.tls) {
+        char regfast[PATH_MAX];
+        rf_install_path(BENCH_REGFAST, regfast, sizeof(regfast));
+        code = rf_bench_secure_init(&comparison.secure, regfast, &err);
+        context->options.registry.secure_dir = comparison.secure.registry_dir;
+    }
     if (code == 0) {
         choose_subjects(&comparison);
         code = run(&comparison, &err);
     }
+    rf_bench_secure_fini(&comparison.secure);
     code = code < 0 ? rf_bench_fail(&err)
                     : rf_bench_print(context, comparison.results, comparison.results_count,
                                      &comparison.first_error);

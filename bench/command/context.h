@@ -29,10 +29,11 @@ struct rf_bench_options {
     struct rf_bench_load_config load;
     struct rf_bench_registry_config registry; /* program NULL: the one next to regfast */
     struct rf_bench_scale_config scale;
+    struct rf_credentials_options access; /* of load */
     const char *listen, *distribution, *cpu, *server_cpu, *grid, *gossip, *plot, *protocols,
         *baseline, *rows;
     uint32_t rounds, request_size, churn_ms, idle;
-    bool check, peers, quick, json, csv, help, version;
+    bool check, peers, tls, quick, json, csv, help, version;
     int server_cpu_number; /* RF_BENCH_NO_CPU: not pinned */
 };
 

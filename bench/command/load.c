@@ -43,7 +43,14 @@ static int run(struct rf_bench_context *context, enum rf_bench_protocol protocol
     struct rf_bench_workload_config workload = options->workload;
     workload.protocol = protocol;
     (void)snprintf(target.server, sizeof(target.server), "%s", load->server);
-    int code = rf_bench_workload_init(&target.workload, &workload, &err);
+    struct rf_credentials credentials = {0};
+    workload.credentials = &credentials;
+    target.access = options->access;
+    int code =
+        protocol == RF_BENCH_REGISTRY ? rf_credentials_init(&credentials, &target.access, &err) : 0;
+    if (code == 0) {
+        code = rf_bench_workload_init(&target.workload, &workload, &err);
+    }
     if (code == 0 && is_ours) {
         code = rf_bench_target_start_ceiling(&target, load->engine, load->connections,
                                              load->busy_poll, options->server_cpu_number, &err);
@@ -59,6 +66,7 @@ static int run(struct rf_bench_context *context, enum rf_bench_protocol protocol
     }
     code = code < 0 ? rf_bench_fail(&err) : measure_and_print(context, &target);
     rf_bench_target_fini(&target);
+    rf_credentials_fini(&credentials);
     return code;
 }
 

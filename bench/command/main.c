@@ -105,6 +105,17 @@ static const struct rf_option table[] = {
      RF_OPTION_HOST_PORTS, .short_name = "s", .is_given = &has_registries,
      .port_default = REGISTRY_PORT, .scope = LOAD, .default_value = "127.0.0.1:9800",
      .text = &values.load.server},
+    {"ca", "FILE",
+     "Connect with TLS, and verify the registry's certificate with this CA. Also set by "
+     "REGFAST_CA.",
+     RF_OPTION_TEXT, .scope = LOAD, .text = &values.access.ca_file},
+    {"token-file", "FILE",
+     "Send the token in this file. It needs the grant read for the group. Also set by "
+     "REGFAST_TOKEN_FILE.",
+     RF_OPTION_TEXT, .scope = LOAD, .text = &values.access.token_file},
+    {"server-name", "NAME",
+     "Name that the certificate must have, as for regfast. Also set by REGFAST_SERVER_NAME.",
+     RF_OPTION_TEXT, .scope = LOAD, .text = &values.access.server_name},
     {"protocol", "NAME", "Kind of server: registry, or ceiling for regfast bench respond.",
      RF_OPTION_CHOICE, .choices = protocol_choices, .scope = LOAD, .default_value = "registry",
      .number32 = &values.workload.protocol},
@@ -172,6 +183,9 @@ static const struct rf_option table[] = {
      "Protocols to measure, separated by commas: binary (compared with redis and memcached), grpc "
      "(grpc-go), http (nginx).",
      RF_OPTION_TEXT, .scope = COMPARE, .default_value = "binary", .text = &values.protocols},
+    {"tls", NULL,
+     "Also measure the registry with TLS and a token, and nginx with the same certificate.",
+     RF_OPTION_FLAG, .scope = COMPARE, .flag = &values.tls},
     {"peers", NULL, "Measure the peers too. -peers=false leaves them out.", RF_OPTION_FLAG,
      .scope = COMPARE, .default_value = "true", .flag = &values.peers},
     {"members", "N", "Number of members in the group.", RF_OPTION_NUMBER, .min = 1,
@@ -438,6 +452,11 @@ static int run(const struct command *command, struct rf_bench_context *context)
     }
     if (values.plot != NULL && rf_bench_gnuplot_check(values.plot, &err) < 0) {
         return rf_bench_fail(&err);
+    }
+    if (command->scope != LOAD) { /* these are not meant for the servers that are started here */
+        (void)unsetenv("REGFAST_CA");
+        (void)unsetenv("REGFAST_SERVER_NAME");
+        (void)unsetenv("REGFAST_TOKEN_FILE");
     }
     values.registry.cpu = values.server_cpu_number;
     values.registry.busy_poll = values.load.busy_poll;

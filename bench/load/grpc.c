@@ -24,6 +24,8 @@ struct rf_bench_grpc {
     struct rf_bench_totals *totals;       /* during a read; otherwise NULL */
     uint8_t *output;
     size_t output_size, output_max;
+    char authorization[RF_BENCH_AUTHORIZATION_SIZE];
+    size_t authorization_size;
     struct call *first_free;
     struct call calls[];
 };
@@ -155,6 +157,8 @@ struct rf_bench_grpc *rf_bench_grpc_new(const struct rf_bench_workload *workload
         return NULL;
     }
     grpc->workload = workload;
+    grpc->authorization_size =
+        strlen(rf_bench_authorization(workload->config.credentials, grpc->authorization));
     for (uint32_t i = 0; i < depth; i++) {
         grpc->calls[i].next_free = grpc->first_free;
         grpc->first_free = &grpc->calls[i];
@@ -180,7 +184,7 @@ void rf_bench_grpc_free(struct rf_bench_grpc *grpc)
 /* Returns the stream's id, or an error of libnghttp2. */
 static int begin_call(struct rf_bench_grpc *grpc, uint32_t position)
 {
-    static const nghttp2_nv fields[] = {
+    nghttp2_nv fields[] = {
         FIELD(":method", "POST"),
         FIELD(":scheme", "http"),
         FIELD(":path", "/R/Match"),
@@ -188,14 +192,18 @@ static int begin_call(struct rf_bench_grpc *grpc, uint32_t position)
         FIELD("content-type", "application/grpc"),
         FIELD("user-agent", "regfast-bench"),
         FIELD("te", "trailers"),
+        FIELD("authorization", ""),
     };
+    const size_t last = sizeof(fields) / sizeof(fields[0]) - 1;
+    fields[last].value = (uint8_t *)grpc->authorization;
+    fields[last].valuelen = grpc->authorization_size;
     struct call *call = grpc->first_free;
     RF_ASSERT(call != NULL);
     grpc->first_free = call->next_free;
     *call = (struct call){.position = position};
     const nghttp2_data_provider message = {{.ptr = call}, on_message_wanted};
-    return nghttp2_submit_request(grpc->session, NULL, fields, sizeof(fields) / sizeof(fields[0]),
-                                  &message, call);
+    return nghttp2_submit_request(grpc->session, NULL, fields,
+                                  last + (grpc->authorization_size > 0), &message, call);
 }
 
 ptrdiff_t rf_bench_grpc_write(struct rf_bench_grpc *grpc, uint32_t position, uint32_t count,

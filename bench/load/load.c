@@ -2,19 +2,14 @@
 #include "bench/load/load.h"
 
 #include <errno.h>
-#include <netinet/tcp.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
 #include <time.h>
-#include <unistd.h>
 
 #include "bench/load/schedule.h"
 #include "bench/load/thread.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
-#include "core/value/address.h"
-#include "core/wire/wire.h"
 
 enum {
     START_IN_NS = 1000 * 1000,  /* time for all threads to wake up */
@@ -23,55 +18,6 @@ enum {
     RETRY_TICKS = 5, /* after the group could not be fetched */
     ORACLES_MAX = 2, /* the current one and the next */
 };
-
-int rf_bench_resolve(const char *server, struct rf_address *ret_address, struct rf_error *err)
-{
-    struct rf_host_port host_port;
-    int code = rf_host_port_parse(server, 0, &host_port, err);
-    if (code == 0) {
-        code = rf_host_port_resolve(&host_port, ret_address, 1, err);
-    }
-    return code < 0 ? code : 0;
-}
-
-int rf_bench_connect(const char *server, struct rf_error *err)
-{
-    struct rf_address address;
-    struct sockaddr_storage sockaddr;
-    int code = rf_bench_resolve(server, &address, err);
-    if (code < 0) {
-        return code;
-    }
-    socklen_t size = rf_address_to_sockaddr(&address, &sockaddr);
-    int fd = socket(sockaddr.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    if (fd < 0) {
-        return rf_error_set(err, -errno, "socket: %s", rf_strerror(-errno));
-    }
-    const int on = 1;
-    (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on)); /* cannot fail on TCP */
-    if (connect(fd, (const struct sockaddr *)&sockaddr, size) < 0) {
-        code = rf_error_set(err, -errno, "%s: %s", server, rf_strerror(-errno));
-        (void)close(fd); /* was never connected */
-        return code;
-    }
-    return fd;
-}
-
-int rf_bench_connect_and_greet(const char *server, enum rf_bench_protocol protocol,
-                               struct rf_error *err)
-{
-    int fd = rf_bench_connect(server, err);
-    if (fd < 0 || protocol != RF_BENCH_REGISTRY) {
-        return fd;
-    }
-    /* Eight bytes always fit a new socket. */
-    if (send(fd, rf_wire_preface, RF_WIRE_PREFACE_SIZE, MSG_NOSIGNAL) != RF_WIRE_PREFACE_SIZE) {
-        int code = rf_error_set(err, -EPIPE, "%s: the connection was closed immediately", server);
-        (void)close(fd);
-        return code;
-    }
-    return fd;
-}
 
 /* ---- threads ---- */
 
@@ -126,17 +72,17 @@ static int connect_all(struct run *run, struct rf_error *err)
                          (i < config->connections % config->threads ? 1 : 0);
         thread->shared = &run->shared;
         thread->index = i;
-        thread->fds = malloc(count * sizeof(*thread->fds));
-        if (thread->fds == NULL) {
+        thread->channels = malloc(count * sizeof(*thread->channels));
+        if (thread->channels == NULL) {
             return rf_error_set(err, -ENOMEM, "%u connections: out of memory", count);
         }
         for (; thread->connections_count < count; thread->connections_count++) {
-            int fd =
-                rf_bench_connect_and_greet(config->server, config->workload->config.protocol, err);
-            if (fd < 0) {
-                return fd;
+            int code = rf_bench_channel_open(config->server, config->workload->config.protocol,
+                                             config->workload->config.credentials,
+                                             &thread->channels[thread->connections_count], err);
+            if (code < 0) {
+                return code;
             }
-            thread->fds[thread->connections_count] = fd;
         }
     }
     return 0;
@@ -339,6 +285,7 @@ static int sum_up(const struct run *run, struct bench_result *result, struct rf_
         .duration_ns = config->duration_ns,
         .latencies = latencies,
     };
+    rf_bench_channel_describe(&run->threads[0].channels[0], result->tls);
     uint64_t answered = 0;
     for (uint32_t i = 0; i < run->started; i++) {
         const struct rf_bench_thread *thread = &run->threads[i];
@@ -382,11 +329,9 @@ static void free_run(struct run *run)
     for (uint32_t i = 0; run->threads != NULL && i < run->config->threads; i++) {
         struct rf_bench_thread *thread = &run->threads[i];
         for (uint32_t j = 0; j < thread->connections_count; j++) {
-            if (thread->fds[j] >= 0) {
-                (void)close(thread->fds[j]);
-            }
+            rf_bench_channel_close(&thread->channels[j]);
         }
-        free(thread->fds);
+        free(thread->channels);
     }
     free(run->threads);
     for (size_t i = 0; i < ORACLES_MAX; i++) {

@@ -11,6 +11,7 @@
 #ifndef RF_BENCH_LOAD_LOAD_H
 #define RF_BENCH_LOAD_LOAD_H
 
+#include "bench/load/channel.h"
 #include "bench/load/config.h"
 
 /*
@@ -26,20 +27,7 @@ RF_NODISCARD int rf_bench_load_run(const struct rf_bench_load_config *config,
 
 void rf_bench_result_fini(struct bench_result *result);
 
-/*
- * Resolves "HOST:PORT" to its first address. Errors: invalid syntax; those of rf_host_port_resolve.
- */
-RF_NODISCARD int rf_bench_resolve(const char *server, struct rf_address *ret_address,
-                                  struct rf_error *err);
-
-/* Connects to "HOST:PORT" with TCP_NODELAY. Returns the descriptor. Errors: those of connect. */
-RF_NODISCARD int rf_bench_connect(const char *server, struct rf_error *err);
-
 /* The CPU time of all threads of a process, including the kernel's. 0: unknown, or `pid` is 0. */
 uint64_t rf_bench_cpu_ns(pid_t pid);
-
-/* Connects, and sends the preface if the workload uses the registry's binary protocol. */
-RF_NODISCARD int rf_bench_connect_and_greet(const char *server, enum rf_bench_protocol protocol,
-                                            struct rf_error *err);
 
 #endif

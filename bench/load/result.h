@@ -10,7 +10,7 @@
 
 #include "core/metrics/histogram.h"
 
-enum { RF_BENCH_SETTING_SIZE = 16 };
+enum { RF_BENCH_SETTING_SIZE = 16, RF_BENCH_TLS_TEXT_SIZE = 64 };
 
 /* The resident memory of a server's process before and with idle connections. */
 struct bench_idle {
@@ -23,14 +23,15 @@ struct bench_idle {
  * median requests_per_second, so that they are consistent. Errors are totals of all rounds.
  */
 struct bench_result {
-    const char *name;          /* "ceiling", "registry", "redis" and so on; static */
-    const char *engine;        /* the server's: "uring", "epoll" or NULL; static */
-    const char *client_engine; /* the generator's: "uring", "epoll"; static */
-    bool busy_poll;            /* server and generator spin instead of blocking */
-    uint32_t connections;      /* total of all threads */
-    uint32_t depth;            /* requests in flight on each connection */
-    uint32_t threads;          /* of the generator */
-    uint32_t keys_per_request; /* 1: single matches */
+    const char *name;                 /* "ceiling", "registry", "redis" and so on; static */
+    const char *engine;               /* the server's: "uring", "epoll" or NULL; static */
+    const char *client_engine;        /* the generator's: "uring", "epoll"; static */
+    char tls[RF_BENCH_TLS_TEXT_SIZE]; /* the negotiated group and cipher suite; empty: plaintext */
+    bool busy_poll;                   /* server and generator spin instead of blocking */
+    uint32_t connections;             /* total of all threads */
+    uint32_t depth;                   /* requests in flight on each connection */
+    uint32_t threads;                 /* of the generator */
+    uint32_t keys_per_request;        /* 1: single matches */
     uint32_t rounds;
     double rate;                /* open loop: target requests per second; 0: closed loop */
     uint64_t duration_ns;       /* of the round, without its warm-up */

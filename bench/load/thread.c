@@ -136,8 +136,14 @@ static void send_due(struct loop *loop, uint32_t index, uint64_t now_ns)
         if (size == 0) {
             return; /* nothing is due, or HTTP/2 holds the calls back until a reply comes */
         }
-        loop->counts.bytes_sent += size;
-        rf_bench_io_send(loop->io, index, data, size);
+        const struct rf_slice bytes =
+            rf_bench_channel_encrypt(&loop->thread->channels[index], rf_slice(data, size));
+        if (bytes.data == NULL) {
+            lose(loop, index, "cannot encrypt");
+            return;
+        }
+        loop->counts.bytes_sent += bytes.size;
+        rf_bench_io_send(loop->io, index, bytes.data, bytes.size);
     }
 }
 
@@ -266,13 +272,9 @@ static bool keep_input(struct connection *connection, const uint8_t *data, size_
     return true;
 }
 
-static void on_received(struct loop *loop, uint32_t index, const uint8_t *data, size_t size)
+static void take_plaintext(struct loop *loop, uint32_t index, const uint8_t *data, size_t size)
 {
     struct connection *connection = &loop->connections[index];
-    if (connection->is_lost) {
-        return;
-    }
-    loop->counts.bytes_received += size;
     bool is_kept = true;
     if (connection->input_size == 0) {
         size_t used = read_replies(loop, index, data, size);
@@ -287,6 +289,36 @@ static void on_received(struct loop *loop, uint32_t index, const uint8_t *data, 
     }
     if (!is_kept) {
         lose(loop, index, "partial reply: out of memory");
+    }
+}
+
+static void take_records(struct loop *loop, uint32_t index, struct rf_slice records)
+{
+    uint8_t plaintext[16 * 1024];
+    struct rf_error err;
+    ssize_t size;
+    while (!loop->connections[index].is_lost &&
+           (size = rf_bench_channel_decrypt(&loop->thread->channels[index], records, plaintext,
+                                            sizeof(plaintext), &err)) != 0) {
+        if (size < 0) {
+            lose(loop, index, err.text);
+        } else {
+            take_plaintext(loop, index, plaintext, (size_t)size);
+        }
+        records.size = 0;
+    }
+}
+
+static void on_received(struct loop *loop, uint32_t index, const uint8_t *data, size_t size)
+{
+    if (loop->connections[index].is_lost) {
+        return;
+    }
+    loop->counts.bytes_received += size;
+    if (loop->thread->channels[index].ssl != NULL) {
+        take_records(loop, index, rf_slice(data, size));
+    } else {
+        take_plaintext(loop, index, data, size);
     }
     mark(loop, index);
 }
@@ -471,8 +503,8 @@ static int set_up(struct loop *loop)
     int code = rf_bench_io_new(config->engine, count, config->busy_poll, &loop->io, &thread->err);
     for (uint32_t i = 0; code == 0 && i < count; i++) {
         loop->connections[i].batches = loop->batches + i * places;
-        int fd = thread->fds[i];
-        thread->fds[i] = -1;
+        int fd = thread->channels[i].fd;
+        thread->channels[i].fd = -1;
         code = rf_bench_io_add(loop->io, i, fd, &thread->err);
         loop->in_ring_count++;
     }

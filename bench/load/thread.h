@@ -8,6 +8,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
+#include "bench/load/channel.h"
 #include "bench/load/config.h"
 #include "bench/load/replies.h"
 #include "core/metrics/histogram.h"
@@ -41,7 +42,7 @@ struct rf_bench_thread {
     struct rf_bench_shared *shared;
     uint32_t index;
     pthread_t id;
-    int *fds; /* its connections; owned by the thread */
+    struct rf_bench_channel *channels; /* its connections; the thread takes their descriptors */
     uint32_t connections_count;
 
     /* Read by other threads during the run. */

@@ -35,6 +35,16 @@ const char *rf_bench_protocol_name(enum rf_bench_protocol protocol)
     return "unknown";
 }
 
+const char *rf_bench_authorization(const struct rf_credentials *credentials,
+                                   char text[RF_BENCH_AUTHORIZATION_SIZE])
+{
+    text[0] = '\0';
+    if (credentials != NULL && credentials->token[0] != '\0') {
+        (void)snprintf(text, RF_BENCH_AUTHORIZATION_SIZE, "Bearer %s", credentials->token);
+    }
+    return text;
+}
+
 void rf_bench_key(uint32_t number, char ret_key[RF_BENCH_KEY_SIZE])
 {
     char text[RF_BENCH_KEY_SIZE + 1];
@@ -110,17 +120,23 @@ static size_t encode_text(uint8_t *out, size_t out_size, const char *before, uin
     return size > 0 && (size_t)size < out_size ? (size_t)size : 0;
 }
 
-static size_t encode_get(uint8_t *out, size_t out_size, const char *group, uint32_t number)
+static size_t encode_get(uint8_t *out, size_t out_size,
+                         const struct rf_bench_workload_config *config, uint32_t number)
 {
     char before[3 * RF_NAME_SIZE_MAX + 32] = "GET /v1/match/";
     size_t size = strlen(before);
-    for (const uint8_t *at = (const uint8_t *)group; *at != '\0'; at++) {
+    for (const uint8_t *at = (const uint8_t *)config->group; *at != '\0'; at++) {
         const bool is_plain = isalnum(*at) || *at == '-' || *at == '_';
         size += (size_t)snprintf(before + size, 4, is_plain ? "%c" : "%%%02X", *at);
     }
     memcpy(before + size, "/", 2);
-    return encode_text(out, out_size, before, number,
-                       " HTTP/1.1\r\nHost: localhost\r\nUser-Agent: regfast-bench\r\n\r\n");
+    char value[RF_BENCH_AUTHORIZATION_SIZE];
+    char after[sizeof(value) + 128];
+    const bool has_token = rf_bench_authorization(config->credentials, value)[0] != '\0';
+    (void)snprintf(after, sizeof(after),
+                   " HTTP/1.1\r\nHost: localhost\r\nUser-Agent: regfast-bench%s%s\r\n\r\n",
+                   has_token ? "\r\nAuthorization: " : "", value);
+    return encode_text(out, out_size, before, number, after);
 }
 
 size_t rf_bench_grpc_message(uint8_t *out, const char *const *texts, size_t count)
@@ -183,7 +199,7 @@ static size_t encode(const struct rf_bench_workload_config *config, uint8_t *out
         return encode_call(out, config->group, draws[0]);
     case RF_BENCH_REGISTRY_HTTP:
     case RF_BENCH_NGINX:
-        return encode_get(out, out_size, config->group, draws[0]);
+        return encode_get(out, out_size, config, draws[0]);
     }
     return 0;
 }

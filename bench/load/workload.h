@@ -14,6 +14,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "client/connection/credentials.h"
 #include "core/base/error.h"
 
 enum {
@@ -57,7 +58,13 @@ struct rf_bench_workload_config {
     double zipf_exponent;      /* above 0: key i is drawn in proportion to 1 / (i + 1)^exponent; 0:
                                   uniform, as repeated random permutations */
     uint64_t seed;
+    const struct rf_credentials *credentials; /* borrowed; NULL: plaintext, and no token */
 };
+
+/* The value of the header Authorization, or an empty text if there is no token. */
+enum { RF_BENCH_AUTHORIZATION_SIZE = sizeof("Bearer ") + RF_TOKEN_SIZE_MAX };
+const char *rf_bench_authorization(const struct rf_credentials *credentials,
+                                   char text[RF_BENCH_AUTHORIZATION_SIZE]);
 
 struct rf_bench_workload {
     struct rf_bench_workload_config config;

@@ -52,9 +52,28 @@ static const char *only_peer_of(const struct bench_result *result)
                                                : NULL;
 }
 
-/* A pair is a registry and a server that is not one. */
+static bool is_tls(const struct bench_result *result)
+{
+    return result->tls[0] != '\0';
+}
+
+/* A registry with TLS is compared with itself in plaintext, and with nginx with TLS. */
+static bool is_tls_pair(const struct bench_result *result, const struct bench_result *other)
+{
+    if (is_tls(other)) {
+        return is_named(result, "registry-http-tls") && is_named(other, "nginx-tls");
+    }
+    const size_t size = strlen(other->name);
+    return is_same_engine(result, other) && strncmp(result->name, other->name, size) == 0 &&
+           strcmp(result->name + size, "-tls") == 0;
+}
+
+/* In plaintext, a pair is a registry and a server that is not one. */
 static bool is_pair(const struct bench_result *result, const struct bench_result *other)
 {
+    if (is_tls(result) || is_tls(other)) {
+        return is_same_load(result, other) && is_tls_pair(result, other);
+    }
     if (!is_same_load(result, other) || only_peer_of(other) != NULL) {
         return false;
     }
@@ -215,6 +234,20 @@ static void print_unsteady(const struct rf_bench_report *report, FILE *out)
     }
 }
 
+/* One line for each negotiated group and cipher suite. */
+static void print_tls(const struct rf_bench_report *report, FILE *out)
+{
+    for (size_t i = 0; i < report->results_count; i++) {
+        size_t first = 0;
+        while (strcmp(report->results[first].tls, report->results[i].tls) != 0) {
+            first++;
+        }
+        if (first == i && is_tls(&report->results[i])) {
+            (void)fprintf(out, "tls      %s\n", report->results[i].tls);
+        }
+    }
+}
+
 static void add_result(struct rf_table *table, const struct bench_result *result)
 {
     add_name(table, result->name);
@@ -254,6 +287,7 @@ static int print_results(const struct rf_bench_report *report, FILE *out)
     }
     (void)fprintf(out, "checked  %llu answers; %llu skipped because the group changed\n",
                   (unsigned long long)checked, (unsigned long long)skipped);
+    print_tls(report, out);
     print_unsteady(report, out);
     return 0;
 }
@@ -446,7 +480,8 @@ static json_t *result_json(const struct bench_result *result)
     json_t *object = json_object();
     if (add_all(object, load_json(result)) != 0 || add_all(object, counts_json(result)) != 0 ||
         add_all(object, latencies_json(result->latencies)) != 0 ||
-        add_all(object, costs_json(result)) != 0) {
+        add_all(object, costs_json(result)) != 0 ||
+        add_all(object, json_pack("{s:s?}", "tls", is_tls(result) ? result->tls : NULL)) != 0) {
         json_decref(object);
         return NULL;
     }

@@ -20,6 +20,7 @@ A registry:
 
 *load*
 	Sends match requests to a registry. Compares each answer with a ring that it builds from the group's members.
+	With *-ca* _FILE_ it connects with TLS, and with *-token-file* _FILE_ it sends a token, as *regfast*(1) does.
 
 *members*
 	Adds a group of many fake members to a running registry and answers the registry's probes for all of them. Stop it
@@ -41,6 +42,8 @@ The host:
 	- *-protocols* _LIST_: the protocols to measure. _binary_, the default, has the peers redis-server and memcached.
 	  _grpc_ has grpc-go, which needs the packages golang-go and golang-google-grpc-dev. _http_ has nginx.
 	- *-idle* _N_: also measures each server's memory with _N_ open connections, after one request on each.
+	- *-tls*: also measures each registry with TLS and a token, and nginx with the same certificate, in rows that end in
+	  _-tls_. The files are temporary. The members are leases, so the run may take an hour at most.
 	- *-baseline* _PATH_: also measures another registry program, such as an older one.
 
 	The report shows requests per second of server CPU time. Polling would inflate that time, so
@@ -86,7 +89,7 @@ for a second, every request of that second counts as slow. Use it to measure lat
 *-json*
 	Prints an object with _version_, _command_, _environment_ (the host, the build, _warnings_), _results_ and _ratios_.
 	A result has _name_ (such as ceiling, registry, registry-grpc, nginx), _engine_ (uring, epoll or null), _connections_, _depth_, _threads_,
-	_requests_per_second_, _p50_us_, _p99_us_, _p999_us_, _max_us_, _errors_ and more.
+	_requests_per_second_, _p50_us_, _p99_us_, _p999_us_, _max_us_, _errors_, _tls_ (the negotiated group and cipher suite, or null) and more.
 	Results of *compare* have _requests_per_cpu_second_, _server_cpus_, _server_busy_poll_, _idle_kib_ and _idle_bytes_each_.
 
 	A result of *ring* has _members_, _replicas_, _method_, _ns_single_, _ns_batch_, _bytes_per_point_, _build_ms_, _add_ms_,

@@ -127,7 +127,8 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 	registries. Default: 256MiB.
 
 *-max-connections* N
-	Maximum number of client connections. Further connections are refused. SIGHUP reloads it. Default: 65536.
+	Maximum number of client connections. A further one replaces an idle connection of the address that has the most, or is
+	refused. SIGHUP reloads it. Default: 65536.
 
 *-idle-timeout* DURATION
 	Close a connection that sends nothing for this long. 0 disables the timeout. HTTP/2, gRPC, long polls and event streams

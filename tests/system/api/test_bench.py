@@ -42,6 +42,15 @@ def test_each_protocol_is_measured_beside_its_peer(cluster):
     assert any(ratio["requests_per_cpu_second"] for ratio in report["ratios"])
 
 
+def test_tls_is_measured_beside_plaintext_and_nginx(cluster):
+    report = report_of(compare(cluster, "-tls", "-protocols", "http", "-idle", "20", TMPDIR=cluster.dir))
+    assert os.listdir(cluster.dir) == []
+    assert {(ratio["name"], ratio["over"]) for ratio in report["ratios"]} == \
+        {("registry-http", "nginx"), ("registry-http-tls", "nginx-tls"), ("registry-http-tls", "registry-http")}
+    for result in report["results"]:
+        assert (result["tls"] or "").lower() == ("x25519 tls_aes_128_gcm_sha256" if result["name"].endswith("-tls") else "")
+
+
 def test_a_missing_peer_is_said_and_the_rest_is_measured(cluster):
     run = compare(cluster, "-protocols", "grpc", "-registry-args", "--busy-poll=adaptive", PATH="/nowhere")
     assert {(result["name"], result["server_busy_poll"]) for result in report_of(run)["results"]} == \

@@ -66,6 +66,32 @@ def start_group(cluster, *members):
     return registry
 
 
+@pytest.mark.realtime
+def test_load_verifies_the_certificate_and_sends_the_token(bench, cluster, engines):
+    secure = cluster.secure()
+    secure.add("reader", "read:web")
+    registry = cluster.registry(*secure.options)
+    assert registry.request("PUT", "/v1/groups/web/members/a", {"addr": "10.0.0.1:80", "ttl": 600}).status == 200
+    load = ("load", "-s", registry.addr, *SHORT, "-depth", "2000")
+    for engine in engines:
+        [result] = measured(bench(*load, "-io", engine, "-json", env=secure.variables("reader")).stdout)
+        assert result["name"] == "registry-tls"
+    load += ("-io", "epoll", "-token-file", secure.token_file())
+    assert re.search(r"(?mi)^tls +x25519 TLS_AES_128_GCM_SHA256$", bench(*load, "-ca", secure.ca).stdout)
+    for options in ("-ca", cluster.secure(name="other").ca), ("-ca", secure.ca, "-server-name", "other.example"):
+        assert "certificate" in bench(*load, *options, code=1).stderr
+
+
+@pytest.mark.realtime
+def test_compare_measures_tls_beside_plaintext(bench, tmp_path):
+    report = json.loads(bench("compare", *SHORT_OWN_SERVER, "-tls", "-protocols", "binary,grpc", "-peers=false", "-rounds", "1",
+                              "-grid", "2x8", "-members", "3", "-json", env={"TMPDIR": tmp_path, "REGFAST_CA": "/missing"}).stdout)
+    assert all(result["checked"] > 0 for result in report["results"])
+    assert {(ratio["name"], ratio["over"]) for ratio in report["ratios"] if ratio["name"].endswith("-tls")} == \
+        {("registry-tls", "registry"), ("registry-grpc-tls", "registry-grpc")}
+    assert not list(tmp_path.iterdir())
+
+
 def start_load(cluster, registry, requests, *options):
     """Starts a load in the background, and waits until so many requests were answered."""
     load = cluster.start(cluster.build.regfast, "bench", "load", "-s", registry.addr, "--io", "epoll", "--json", *options)
