@@ -16,7 +16,6 @@
 #include "gossip/base/key.h"
 #include "net/server/dns/sockets.h"
 #include "tools/common/options.h"
-#include "tools/registry/config_security.h"
 #include "tools/registry/source/lease/state/leases.h"
 
 enum {
@@ -110,7 +109,7 @@ static const struct rf_option table[] = {
              "regfast secure init creates. SIGHUP reloads them.",
      .type = RF_OPTION_TEXT,
      .scope = HELP_FIRST | RF_CONFIG_SOURCES_SECURITY,
-     .text = &values.secure_dir},
+     .text = &values.security_options.secure_dir},
     {.name = "tls-cert",
      .value_name = "FILE",
      .help = "Serve TLS on -addr with this certificate chain, in PEM format. SIGHUP reloads it. "
@@ -140,7 +139,7 @@ static const struct rf_option table[] = {
      .scope = HELP_TLS | RELOADABLE | RF_CONFIG_SOURCES_SECURITY,
      .choices = plaintext_choices,
      .default_value = "refuse",
-     .text = &values.plaintext},
+     .text = &values.security_options.plaintext},
     {.name = "tokens-file",
      .value_name = "FILE",
      .help = "Require the tokens in this file, and allow registration by lease as it grants. Needs "
@@ -203,7 +202,7 @@ static const struct rf_option table[] = {
      .type = RF_OPTION_TEXT,
      .scope = HELP_ENCRYPTION | RF_CONFIG_SOURCES_SECURITY,
      .is_secret = true,
-     .text = &values.encrypt},
+     .text = &values.security_options.encrypt},
     {.name = "gossip-encryption",
      .value_name = "STEP",
      .help = "Turns on encryption in a running cluster: accept sends plaintext and accepts both, "
@@ -613,11 +612,13 @@ int rf_registry_config_init(struct rf_registry_config *config, int argc, char **
         (ret = set_limits(config, err)) < 0 ||
         (ret = rf_gossip_settings_check(&gossip->settings, gossip->profile, err)) < 0 ||
         (ret = set_admin(config, err)) < 0 || (ret = set_id(config, err)) < 0 ||
-        (ret = rf_config_security_complete(config, err)) < 0 ||
+        (ret = rf_security_options_apply(&config->security_options, &config->security,
+                                         &config->gossip, err)) < 0 ||
         (ret = set_seeds(config, err)) < 0) {
         (void)rf_config_sources_locate(&config->sources, ret, err);
         rf_registry_config_fini(config);
     }
+    config->allow_leases |= config->security.tokens != NULL;
     return ret;
 }
 
@@ -630,10 +631,7 @@ void rf_registry_config_fini(struct rf_registry_config *config)
     config->admin_text = NULL;
     free(config->seeds_text);
     config->seeds_text = NULL;
-    for (size_t i = 0; i < sizeof(config->secure_paths) / sizeof(char *); i++) {
-        free(config->secure_paths[i]);
-        config->secure_paths[i] = NULL;
-    }
+    rf_security_options_fini(&config->security_options);
 }
 
 int rf_registry_config_check_start(const struct rf_registry_config *config, struct rf_error *err)

@@ -15,6 +15,7 @@
 #include "core/value/address.h"
 #include "gossip/gossip.h"
 #include "net/server/server.h"
+#include "tools/registry/config_security.h"
 #include "tools/registry/config_sources.h"
 
 enum {
@@ -37,7 +38,6 @@ struct rf_registry_config {
     struct rf_gossip_config gossip;
 
     struct rf_security_config security;
-    const char *secure_dir; /* NULL: none */
 
     const char *advertise; /* advertised client address; NULL: server.addr */
     const char *dns;       /* listen address; NULL: DNS is off */
@@ -55,21 +55,17 @@ struct rf_registry_config {
     /* Raw values; the parsed forms are in `server` and `gossip`. */
     const char *path;
     const char *registries;
-    const char *encrypt;
+    struct rf_security_options security_options;
     const char *busy_poll;
-    const char *plaintext;
     uint64_t buffers_mib;
 
     /* Storage that the fields above point into. */
     struct rf_config_sources sources;
-    char *addr_text;       /* owned; NULL if -addr had a port */
-    char *admin_text;      /* owned; NULL if -admin was given, or there is no data_dir */
-    char *seeds_text;      /* owned */
-    char *secure_paths[4]; /* owned; the files in `secure_dir` that are in use, or NULL */
+    char *addr_text;  /* owned; NULL if -addr had a port */
+    char *admin_text; /* owned; NULL if -admin was given, or there is no data_dir */
+    char *seeds_text; /* owned */
     const char *seeds[RF_GOSSIP_SEEDS_MAX];
     char id[RF_GOSSIP_OWN_NAME_SIZE_MAX + 1];
-    struct rf_gossip_key key;
-    uint8_t key_bytes[32];
 };
 
 /*

@@ -5,13 +5,29 @@
 #ifndef RF_TOOLS_REGISTRY_CONFIG_SECURITY_H
 #define RF_TOOLS_REGISTRY_CONFIG_SECURITY_H
 
-#include "tools/registry/config.h"
+#include "gossip/gossip.h"
+#include "net/server/security.h"
+
+/* Zeroed, then filled by the option parser. */
+struct rf_security_options {
+    const char *secure_dir; /* NULL: none */
+    const char *encrypt;    /* NULL: none */
+    const char *plaintext;
+
+    /* Storage that the configurations point into. */
+    char *secure_paths[4]; /* owned; the files in `secure_dir` that are in use, or NULL */
+    struct rf_gossip_key key;
+    uint8_t key_bytes[RF_KEY_SIZE_MAX];
+};
 
 /*
- * Derives `security` and the keys in `gossip` from the raw options. Reads no file.
+ * Completes `security` and the keys of `gossip`, which then borrow from `options`. Reads no file.
  * Errors: -EINVAL, naming the options that conflict; -ENOMEM.
  */
-RF_NODISCARD int rf_config_security_complete(struct rf_registry_config *config,
-                                             struct rf_error *err);
+RF_NODISCARD int rf_security_options_apply(struct rf_security_options *options,
+                                           struct rf_security_config *security,
+                                           struct rf_gossip_config *gossip, struct rf_error *err);
+
+void rf_security_options_fini(struct rf_security_options *options);
 
 #endif

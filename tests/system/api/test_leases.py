@@ -339,9 +339,9 @@ def frame(op, payload, request_id=1):
     return struct.pack("<IBBHI", len(payload), op, 0, 0, request_id) + payload
 
 
-def register(name, instance=0, is_held=False, ttl=600, weight=None, request_id=1):
+def register(name, instance=0, is_held=False, ttl=600, weight=None, request_id=1, addr=NOBODY):
     numbers = struct.pack("<BHHH", is_held | (weight is not None) << 1, weight or 0, ttl, 0)
-    return frame(REGISTER, sized("web") + sized(name) + struct.pack("<Q", instance) + sized(NOBODY) + numbers + bytes(4) + b"a=b\n", request_id)
+    return frame(REGISTER, sized("web") + sized(name) + struct.pack("<Q", instance) + sized(addr) + numbers + bytes(4) + b"a=b\n", request_id)
 
 
 def deregister(name, instance=0):
@@ -370,6 +370,7 @@ def test_binary_results(cluster, registry, minority, reader):
     assert Binary(cluster, minority).ask(register("b", is_held=True)) == UNCONFIRMED
     connection = Binary(cluster, registry)
     assert connection.ask(register("b", ttl=0)) == INVALID
+    assert connection.ask(register("b", addr="a;b:80")) == INVALID
     assert connection.ask(register("b", 2)) == CONFIRMED and connection.payload[1:] == struct.pack("<QH", 2, 600)
     assert registry.members("web")["b"]["meta"] == {"a": "b"}
     assert connection.ask(register("b", 1)) == SUPERSEDED
@@ -416,7 +417,7 @@ def test_grpc_results(cluster, clients, registry, minority, reader):
     assert (held.next(), held.next().code) == (reply, "UNAVAILABLE")
 
     channel = clients.channel(cluster, "grpc-go", registry.addr)
-    for wrong in {"addr": ""}, {"ttl": 3601}, {"meta": {"a": "b\0c"}}, {"id": "a\0b"}:
+    for wrong in {"addr": ""}, {"addr": "a;b:80"}, {"ttl": 3601}, {"meta": {"a": "b\0c"}}, {"id": "a\0b"}:
         assert channel.ask(V1 + "Register", request | wrong).code == "INVALID_ARGUMENT"
     assert channel.ask(V1 + "Register", request | {"meta": {"a": "b"}, "draining": True}) == reply | {"confirmed": True}
     assert {"state": "draining", "meta": {"a": "b"}}.items() <= registry.members("web")["g"].items()
