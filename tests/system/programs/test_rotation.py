@@ -313,7 +313,8 @@ def test_recorded_key_changes_do_nothing_after_a_restart(cluster):
             if packet[9] == socket.IPPROTO_UDP and struct.unpack_from(">H", packet, 22)[0] == port:
                 recorded.append(packet[28:])
     keyring(a, "remove", OTHER)
-    until(lambda: [metrics(registry, 'gossip_queue_messages{queue="query"') for registry in (a, b)] == [[0], [0]], "gossip ends")
+    until(lambda: metrics(a, 'gossip_events_total{event="query"') == [4] and metrics(a, 'gossip_queue_messages{queue="query"') == [0],
+          "the queries are no longer gossiped")
     b.kill()
     b = b.again()
     b.await_alive("a", "b")
