@@ -256,7 +256,7 @@ static void on_denied(struct rf_lease_renewer *renewer, struct rf_lease_attempt 
 static void on_reply(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
                      enum rf_wire_lease_result result, const char *text, uint64_t now_ns)
 {
-    if (result == RF_WIRE_LEASE_DENIED || result == RF_WIRE_LEASE_INVALID) {
+    if (result == RF_WIRE_LEASE_INVALID) {
         on_denied(renewer, attempt, text, now_ns);
         return;
     }

@@ -25,8 +25,7 @@ enum rf_wire_lease_result {
     RF_WIRE_LEASE_SUPERSEDED = 3,  /* stored as the standby of a greater instance */
     RF_WIRE_LEASE_CONFLICT = 4,    /* a gossiping member has the name, or a Go registry is alive */
     RF_WIRE_LEASE_DELETED = 5,
-    RF_WIRE_LEASE_DENIED = 6,
-    RF_WIRE_LEASE_INVALID = 7,
+    RF_WIRE_LEASE_INVALID = 6,
 };
 
 /* Must not be copied: the strings of `lease` point into `texts`. */

@@ -181,10 +181,17 @@ int rf_keyring_file_parse(struct rf_slice text, struct rf_keyring *keyring, stru
     }
 }
 
+/* Root may give its file to another user through the group, as Kubernetes does with a Secret. */
+static mode_t forbidden_bits(const struct stat *status)
+{
+    return status->st_uid == 0 && geteuid() != 0 ? 037 : 077;
+}
+
 static int check_mode(const char *path, struct rf_error *err)
 {
     struct stat status;
-    if (stat(path, &status) == 0 && S_ISREG(status.st_mode) && (status.st_mode & 077) != 0) {
+    if (stat(path, &status) == 0 && S_ISREG(status.st_mode) &&
+        (status.st_mode & forbidden_bits(&status)) != 0) {
         return rf_error_set(err, -EACCES,
                             "mode %04o lets other users read it, expected 0600: run chmod 600",
                             (unsigned)status.st_mode & 07777);

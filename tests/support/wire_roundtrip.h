@@ -128,6 +128,9 @@ static inline long wire_request_again(const struct rf_wire_header *header, const
         return code < 0 ? code
                         : (long)rf_wire_frame_encode(out, out_size, RF_WIRE_PING, RF_WIRE_OK, id,
                                                      rf_slice(payload, size));
+    case RF_WIRE_AUTH:
+        return (long)rf_wire_frame_encode(out, out_size, RF_WIRE_AUTH, RF_WIRE_OK, id,
+                                          rf_slice(payload, size));
     case RF_WIRE_WATCH: {
         struct rf_wire_watch_request request;
         code = rf_wire_watch_request_decode(payload, size, &request, &err);
@@ -250,7 +253,8 @@ static inline long wire_reply_again(const struct rf_wire_header *header, const u
                                     uint8_t *out, size_t out_size)
 {
     struct rf_slice bytes = {payload, header->payload_size};
-    if (header->status != RF_WIRE_OK || header->op == RF_WIRE_PING) {
+    if (header->status != RF_WIRE_OK || header->op == RF_WIRE_PING ||
+        header->op == RF_WIRE_GOSSIP) {
         (void)wire_touch(bytes);
         return (long)rf_wire_frame_encode(out, out_size, (enum rf_wire_op)header->op,
                                           (enum rf_wire_status)header->status, header->request_id,

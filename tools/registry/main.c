@@ -24,6 +24,7 @@
 #include "tools/registry/admin/admin.h"
 #include "tools/registry/certificate.h"
 #include "tools/registry/config.h"
+#include "tools/registry/exposure.h"
 #include "tools/registry/metrics.h"
 #include "tools/registry/process_metrics.h"
 #include "tools/registry/reconcile/thread.h"
@@ -379,18 +380,12 @@ static int start(struct registry *registry, struct rf_error *err)
 /* Only a warning: a drop-in replacement for an unencrypted Go registry must still start. */
 static void warn_insecure(const struct registry *registry)
 {
-    const struct rf_registry_config *config = &registry->config;
-    const struct rf_address *bound = rf_gossip_bound(registry->gossip);
-    if (config->gossip.keys_count > 0 || config->gossip.keyring_file != NULL ||
-        config->insecure_gossip || rf_address_is_loopback(bound)) {
-        return;
+    struct rf_registry_ports ports = {.clients = *rf_server_address(registry->server),
+                                      .gossip = *rf_gossip_bound(registry->gossip)};
+    if (registry->dns != NULL) {
+        ports.dns = rf_dns_sockets_address(&registry->dns_sockets);
     }
-    char text[RF_ADDRESS_TEXT_SIZE];
-    rf_log(&registry->log, RF_LOG_WARN,
-           "insecure_gossip bind=%s text=\"gossip is not encrypted: anyone who reaches this "
-           "address can change the cluster. Set -encrypt or -keyring-file on every node, or "
-           "-insecure-gossip if the network is trusted\"",
-           rf_address_format(bound, text));
+    rf_exposure_warn(&registry->config, registry->security, &ports, &registry->log);
 }
 
 static void warn_plaintext_gossip(const struct registry *registry, enum rf_encryption encryption)

@@ -175,10 +175,25 @@ def test_the_keys_stay_if_sighup_finds_a_bad_file(cluster):
 
 def test_unencrypted_gossip_on_an_open_address_is_warned_of(cluster):
     log = cluster.registry("-bind", "0.0.0.0:0").log()
-    assert "insecure_gossip" in log and "Set -encrypt or -keyring-file on every node, or -insecure-gossip" in log
+    assert re.search(r"insecure_ports .*-bind 0.0.0.0:\d+ can join, read and change the cluster; use regfast secure init", log)
     for options in (["-insecure-gossip"], ["-encrypt", A], ["-keyring-file", write(Path("keys"), [A])],
                     ["-bind", "127.0.0.1:0"]):
-        assert "insecure_gossip" not in cluster.registry("-bind", "0.0.0.0:0", *options).log()
+        assert "insecure" not in cluster.registry("-bind", "0.0.0.0:0", *options).log()
+
+
+def test_one_warning_names_each_open_port_and_what_it_allows(cluster):
+    def exposures(*options):
+        log = cluster.registry("-addr", "0.0.0.0:0", "-bind", "0.0.0.0:0", "-dns", "0.0.0.0:0", *options).log()
+        assert log.count("insecure_ports") <= 1
+        return dict(re.findall(r"reaches -(\w+) 0.0.0.0:\d+ can ([^;]+);", log))
+
+    assert exposures() == {"addr": "read all groups", "bind": "join, read and change the cluster", "dns": "resolve all groups"}
+    assert exposures("-encrypt", A, "-allow-leases") == {
+        "addr": "read all groups, and add, change and remove leased members", "dns": "resolve all groups"}
+    secure = cluster.secure()
+    assert exposures(*secure.options) == {}
+    secure.add("anonymous", "read:web")
+    assert exposures(*secure.options) == {"addr": "use the grants of anonymous", "dns": "resolve the groups that DNS may read"}
 
 
 def test_bad_keys_and_labels_are_refused_at_the_start(cluster):

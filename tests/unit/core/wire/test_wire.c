@@ -485,6 +485,10 @@ static void wire_document_info_and_ping_are_read_and_written(void **state)
         assert_int_equal(rf_wire_ping_request_decode(size, NULL), 0);
         assert_text(rf_slice(payload, size), "hello");
     }
+    payload = open_frame("auth.request", RF_WIRE_AUTH, RF_WIRE_OK, 11, &size);
+    assert_text(rf_slice(payload, size), "rft_x");
+    payload = open_frame("gossip.reply", RF_WIRE_GOSSIP, RF_WIRE_OK, 12, &size);
+    assert_text(rf_slice(payload, size), "10.0.0.1:7370");
 }
 
 /* Runs after the ones above. */

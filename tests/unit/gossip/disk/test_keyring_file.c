@@ -234,6 +234,29 @@ static void a_file_that_others_may_read_is_refused(void **state)
     rf_keyring_free(keyring);
 }
 
+static int load_as_nobody(mode_t mode)
+{
+    struct rf_keyring *keyring = NULL;
+    write_file("[\"" KEY_16 "\"]", mode);
+    assert_int_equal(seteuid(65534), 0);
+    const int code = rf_keyring_file_load(path, &keyring, NULL);
+    assert_int_equal(seteuid(0), 0);
+    rf_keyring_free(keyring);
+    return code;
+}
+
+static void root_may_share_its_file_through_the_group(void **state)
+{
+    (void)state;
+    if (geteuid() != 0 || seteuid(65534) < 0 || seteuid(0) < 0) {
+        skip();
+    }
+    assert_int_equal(chmod(directory, 0750), 0);
+    assert_int_equal(load_as_nobody(0440), 0);
+    assert_int_equal(load_as_nobody(0444), -EACCES);
+    assert_int_equal(load_as_nobody(0460), -EACCES);
+}
+
 static void what_is_no_file_of_keys_is_refused(void **state)
 {
     (void)state;
@@ -363,6 +386,7 @@ int main(void)
         file_test(what_is_saved_is_what_is_loaded_and_only_for_its_owner),
         file_test(the_text_is_the_one_that_serf_writes),
         file_test(a_file_that_others_may_read_is_refused),
+        file_test(root_may_share_its_file_through_the_group),
         file_test(what_is_no_file_of_keys_is_refused),
         file_test(a_disk_that_is_full_leaves_the_file_as_it_was),
         cmocka_unit_test(a_directory_that_is_gone_is_an_error_that_names_the_file),

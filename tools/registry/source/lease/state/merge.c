@@ -210,6 +210,36 @@ static struct rf_lease_record *judge_health(const struct rf_leases *leases,
     return before;
 }
 
+/* ---- quotas ---- */
+
+/* Whether another registry has a newer lease of the same instance. */
+static bool is_outdated(const struct rf_lease_record *record)
+{
+    for (const struct rf_lease_record *at = record->member->records; at != NULL; at = at->next) {
+        if (at->value.fields.instance == record->value.fields.instance &&
+            at->value.stamp > record->value.stamp && rf_lease_is_live(at)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A member counts against the token that wrote it last, with the most points of any live instance:
+ * a standby takes over without another write. */
+static void charge(struct rf_leases *leases, struct rf_lease_member *member)
+{
+    const struct rf_lease_value *last = NULL;
+    uint32_t points = 0;
+    for (const struct rf_lease_record *at = member->records; at != NULL; at = at->next) {
+        const struct rf_lease_value *value = &at->value;
+        if (value->fields.token != NULL && rf_lease_is_live(at) && !is_outdated(at)) {
+            last = last == NULL || value->stamp > last->stamp ? value : last;
+            points = value->fields.points > points ? value->fields.points : points;
+        }
+    }
+    rf_lease_charge(leases, member, last != NULL ? last->fields.token : NULL, points);
+}
+
 /* ---- the view ---- */
 
 static void replace(struct rf_lease_record **slot, struct rf_lease_record *record)
@@ -259,7 +289,7 @@ void rf_lease_merge(struct rf_leases *leases)
         end_own_check(leases, member, &verdict);
         struct rf_lease_record *failed = judge_health(leases, member, &verdict);
         list(leases, member, &verdict, failed);
-        rf_lease_charge(leases, member);
+        charge(leases, member);
         rf_lease_link_set(&leases->dirty, &member->dirty, false);
         rf_lease_member_free_if_unused(leases, member);
     }

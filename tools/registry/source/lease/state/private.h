@@ -260,9 +260,10 @@ void rf_lease_keep(struct rf_leases *leases, struct rf_lease_record *record);
 
 /* ---- quota.c ---- */
 
-/* Counts a member against a token, as its records say. If memory is short, it does not count. */
-void rf_lease_charge(struct rf_leases *leases, struct rf_lease_member *member);
-void rf_lease_uncharge(struct rf_leases *leases, struct rf_lease_member *member);
+/* Counts a member against this token instead of any earlier one; NULL: against none. If memory is
+ * short, it does not count. */
+void rf_lease_charge(struct rf_leases *leases, struct rf_lease_member *member, const char *token,
+                     uint32_t points);
 
 /* ---- cluster.c: majority, size and freshness ---- */
 

@@ -1,9 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
  * quota.c - what each token has registered, in all tables.
- *
- * A member counts against the token that wrote it last, with the most points of any of its live
- * instances: a standby takes over without another write.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -47,7 +44,7 @@ static struct rf_lease_account *get(struct rf_leases *leases, const char *token)
     return account;
 }
 
-void rf_lease_uncharge(struct rf_leases *leases, struct rf_lease_member *member)
+static void uncharge(struct rf_leases *leases, struct rf_lease_member *member)
 {
     struct rf_lease_account *account = member->account;
     if (account == NULL) {
@@ -61,35 +58,15 @@ void rf_lease_uncharge(struct rf_leases *leases, struct rf_lease_member *member)
     }
 }
 
-/* Whether another registry has a newer lease of the same instance. */
-static bool is_outdated(const struct rf_lease_record *record)
+void rf_lease_charge(struct rf_leases *leases, struct rf_lease_member *member, const char *token,
+                     uint32_t points)
 {
-    for (const struct rf_lease_record *at = record->member->records; at != NULL; at = at->next) {
-        if (at->value.fields.instance == record->value.fields.instance &&
-            at->value.stamp > record->value.stamp && rf_lease_is_live(at)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-void rf_lease_charge(struct rf_leases *leases, struct rf_lease_member *member)
-{
-    rf_lease_uncharge(leases, member);
-    const struct rf_lease_value *last = NULL;
-    member->points = 0;
-    for (const struct rf_lease_record *at = member->records; at != NULL; at = at->next) {
-        const struct rf_lease_value *value = &at->value;
-        if (value->fields.token != NULL && rf_lease_is_live(at) && !is_outdated(at)) {
-            last = last == NULL || value->stamp > last->stamp ? value : last;
-            member->points =
-                value->fields.points > member->points ? value->fields.points : member->points;
-        }
-    }
-    member->account = last != NULL ? get(leases, last->fields.token) : NULL;
+    uncharge(leases, member);
+    member->account = token != NULL ? get(leases, token) : NULL;
+    member->points = points;
     if (member->account != NULL) {
         member->account->members_count++;
-        member->account->points += member->points;
+        member->account->points += points;
     }
 }
 
@@ -107,25 +84,4 @@ struct rf_lease_usage rf_leases_usage(const struct rf_leases *leases,
         .is_growing = request->op == RF_LEASE_RENEW ? !is_charged
                                                     : !is_own || request->points > member->points,
     };
-}
-
-size_t rf_leases_revoke(struct rf_leases *leases,
-                        bool (*is_revoked)(void *context, const struct rf_lease_request *lease),
-                        void *context)
-{
-    const struct rf_lease_table *own = leases->own;
-    size_t count = 0;
-    /* Ending a record moves it to the end of the log, which may compact the log. */
-    for (size_t i = 0; i < own->log_count; i++) {
-        struct rf_lease_record *record = own->log[i].record;
-        if (record != NULL && record->value.fields.token != NULL && rf_lease_is_live(record) &&
-            is_revoked(context, &record->value.fields)) {
-            const size_t log_count = own->log_count;
-            rf_lease_record_end(leases, record, RF_REASON_EXPIRED, leases->time.wall_us / 1000);
-            i = own->log_count > log_count ? i : SIZE_MAX; /* starts again */
-            count++;
-        }
-    }
-    rf_lease_update(leases);
-    return count;
 }

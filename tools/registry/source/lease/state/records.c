@@ -100,7 +100,6 @@ void rf_lease_member_free_if_unused(struct rf_leases *leases, struct rf_lease_me
         member->changed.is_linked) {
         return;
     }
-    rf_lease_uncharge(leases, member);
     rf_hash_table_remove(&leases->members, &member->by_name);
     if (--member->group->members_count == 0) {
         rf_hash_table_remove(&leases->groups, &member->group->by_name);

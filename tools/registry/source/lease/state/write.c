@@ -322,6 +322,27 @@ void rf_leases_refused(struct rf_leases *leases, const struct rf_lease_request *
     rf_lease_update(leases);
 }
 
+size_t rf_leases_revoke(struct rf_leases *leases,
+                        bool (*is_revoked)(void *context, const struct rf_lease_request *lease),
+                        void *context)
+{
+    const struct rf_lease_table *own = leases->own;
+    size_t count = 0;
+    /* Ending a record moves it to the end of the log, which may compact the log. */
+    for (size_t i = 0; i < own->log_count; i++) {
+        struct rf_lease_record *record = own->log[i].record;
+        if (record != NULL && record->value.fields.token != NULL && rf_lease_is_live(record) &&
+            is_revoked(context, &record->value.fields)) {
+            const size_t log_count = own->log_count;
+            rf_lease_record_end(leases, record, RF_REASON_EXPIRED, leases->time.wall_us / 1000);
+            i = own->log_count > log_count ? i : SIZE_MAX; /* starts again */
+            count++;
+        }
+    }
+    rf_lease_update(leases);
+    return count;
+}
+
 /* ---- health checks ---- */
 
 /* Rendezvous hashing (Thaler and Ravishankar, 1998) among the registries that are heard. */
