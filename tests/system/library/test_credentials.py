@@ -12,6 +12,7 @@ import sys
 import threading
 import time
 import traceback
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from harness import TIMEOUT_S, need, refuses, run, until
@@ -417,6 +418,19 @@ def test_a_call_uses_a_new_token_and_survives_an_unreadable_one(regfast, cluster
         registry.reload()
         with pytest.raises(regfast.UnauthenticatedError, match="client.token': the file is empty"):
             until(lambda: not client.ping())
+
+
+@python
+def test_requests_wait_for_a_paused_registry(regfast, own):
+    """They exceed the socket's buffers, so a record is sent in parts while the output grows and moves."""
+    secure, registry = own
+    with regfast.Client(registry.addr, ca_file=secure.ca, token_file=secure.token_file("shop"), background=True,
+                        call_timeout=TIMEOUT_S) as client, ThreadPoolExecutor(200) as pool:
+        client.ping()
+        with registry.paused():
+            futures = [pool.submit(client.match, "shop", "k" * 65000) for _ in range(200)]
+            until(lambda: len(client._guard._inside) == 200)
+        assert {future.result().id for future in futures} == {"shop-1"}
 
 
 # ---- Registries that differ ----
