@@ -129,9 +129,10 @@ struct regfast_options {
  * addresses, the client starts with the one that worked last time, adds another attempt every 250
  * ms, and uses the first connection that succeeds.
  *
- * With a CA file the client never falls back to plaintext. Without one it sends its token only to a
- * loopback address. Both files are read again for each connection, so replacing them needs no
- * restart. If one has become unreadable, its last contents are used.
+ * A TLS handshake may take another `connect_timeout_ms`, or with only one address the rest of the
+ * call's time. With a CA file the client never falls back to plaintext. Without one it sends its
+ * token only to a loopback address. Both files are read again for each connection, so replacing
+ * them needs no restart. If one has become unreadable, its last contents are used.
  *
  * If a registry refuses the client, or its certificate is not valid, the others are tried. If none
  * accepts, the call fails with REGFAST_EUNAUTHENTICATED, REGFAST_EDENIED or REGFAST_ETLS, and the

@@ -213,7 +213,8 @@ static int begin_handshake(struct rf_link *link, uint64_t now_ns, struct rf_erro
     struct rf_credentials *credentials = link->credentials;
     rf_credentials_refresh(credentials);
     link->state = RF_LINK_HANDSHAKING;
-    link->handshake_deadline_ns = now_ns + link->connect_timeout_ns;
+    const bool is_only = link->is_only_registry && link->dial.addresses_count == 1;
+    link->handshake_deadline_ns = is_only ? UINT64_MAX : now_ns + link->connect_timeout_ns;
     if (credentials->tls != NULL) {
         const char *name = credentials->server_name;
         return rf_tls_client_new(credentials->tls, name[0] != '\0' ? name : link->host, link->fd,

@@ -44,13 +44,14 @@ struct rf_link {
     struct rf_credentials *credentials; /* borrowed */
     struct rf_tls_client *tls;          /* NULL: plaintext, or no socket */
     uint64_t handshake_deadline_ns;
+    bool is_only_registry; /* set by the caller, whose own deadline then limits the handshake */
     char host[RF_HOST_SIZE_MAX + 1];
 };
 
 /*
  * `credentials` are refreshed for each connection, and must outlive the link. The timeout applies
- * to connecting to one address, and again to the TLS handshake.
- * Errors: -EMFILE, -ENFILE, -ENOMEM.
+ * to connecting to one address, and again to the TLS handshake if there is another address or
+ * registry to try. Errors: -EMFILE, -ENFILE, -ENOMEM.
  */
 RF_NODISCARD int rf_link_init(struct rf_link *link, struct rf_credentials *credentials,
                               uint64_t connect_timeout_ns, struct rf_error *err);

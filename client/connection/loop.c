@@ -127,9 +127,11 @@ static void expire(struct regfast_client *client, uint64_t now_ns)
             code = rf_session_tick(&client->session, now_ns, &err);
         }
     } else if (is_late || (client->calls.count == 0 && now_ns >= client->connect_deadline_ns)) {
+        const enum rf_link_state state = client->link.state;
         code = rf_error_set(&err, -ETIMEDOUT,
-                            client->link.state == RF_LINK_RESOLVING ? "name not resolved in time"
-                                                                    : "no connection in time");
+                            state == RF_LINK_RESOLVING     ? "name not resolved in time"
+                            : state == RF_LINK_HANDSHAKING ? "no TLS handshake in time"
+                                                           : "no connection in time");
     }
     if (code < 0) {
         fail_connection(client, code, &err);
@@ -185,6 +187,7 @@ static void begin_connecting(struct regfast_client *client, uint64_t now_ns)
     struct rf_error err;
     client->registry = rf_registries_next(&client->registries);
     client->connect_deadline_ns = now_ns + client->call_timeout_ns;
+    client->link.is_only_registry = client->registries.count == 1;
     for (struct rf_call *call = rf_calls_first(&client->calls); call != NULL;
          call = rf_calls_next(call)) {
         rf_call_wait(client, call, now_ns);

@@ -27,7 +27,7 @@ if(RF_FUZZ)
     set_target_properties(rf_counting PROPERTIES EXPORT_COMPILE_COMMANDS OFF) # clang-tidy reads each source once
     target_compile_options(rf_counting PUBLIC -fsanitize=fuzzer-no-link)
     target_compile_definitions(rf_counting PRIVATE RF_TESTS_DIR="${PROJECT_SOURCE_DIR}/tests")
-    target_link_libraries(rf_counting PUBLIC PkgConfig::CK PkgConfig::XXHASH PkgConfig::CRYPTO PkgConfig::ZLIB
+    target_link_libraries(rf_counting PUBLIC PkgConfig::CK PkgConfig::XXHASH PkgConfig::SSL PkgConfig::CRYPTO PkgConfig::ZLIB
                           PkgConfig::URING PkgConfig::JANSSON PkgConfig::NGHTTP2 PkgConfig::YAML rf_generated
                           rf_peer_generated Threads::Threads m resolv)
 endif()

@@ -17,6 +17,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from harness import TIMEOUT_S, need, refuses, run, until
 
+several_registries = pytest.mark.realtime  # a handshake then gets only one second
 python = pytest.mark.unsanitized
 
 WRONG_TOKEN = "rft_" + "w" * 43
@@ -121,16 +122,17 @@ def test_a_token_that_reads_one_group_is_enough(build, cluster, secure, registry
     env = secure.variables("reader")
     for name in ("match", "event_loop"):
         assert "shop-1" in run(example(build, name), registry.addr, "shop", "alice", env=env).stdout
-    options = ("-s", registry.addr, "-ca", secure.ca, "-token-file", secure.token_file("reader"))
+    options = ("-s", registry.addr, "-timeout", "1m", "-ca", secure.ca, "-token-file", secure.token_file("reader"))
     for command in (("match", "shop", "alice"), ("members", "shop"), ("explain", "shop", "alice"), ()):
         assert "shop-1" in cluster.regfast(*options, *command).stdout
     assert registry.addr in cluster.regfast(*options, "ping").stdout
     assert "agrees" in cluster.regfast(*options, "verify").stdout
-    assert cluster.regfast("complete", "--", *options, "members", "sh").stdout == "shop\n"
+    until(lambda: cluster.regfast("complete", "--", *options, "members", "sh").stdout == "shop\n")  # it waits only 300 ms
     refuses(5, "monitor", build.regfast, *options, "info")
 
 
 @pytest.mark.parametrize("case", REFUSALS)
+@several_registries
 def test_a_refusal_has_its_remedy(build, refused, case):
     """Also when the registry that is tried last is down."""
     (addr, env), remedy = refused[case], REFUSALS[case][1]
@@ -224,10 +226,20 @@ def test_a_token_is_sent_in_plaintext_only_to_loopback(cluster, secure, plaintex
         assert cluster.enter(listener.accept()[0]).recv(100) == b""
 
 
+@several_registries
 def test_a_handshake_without_an_answer_moves_on(cluster, secure, registry):
     silent = cluster.enter(socket.create_server((cluster.ip, 0)))
     registries = f"{cluster.ip}:{silent.getsockname()[1]},{registry.addr}"
     cluster.regfast("-s", registries, "-timeout", "10m", "ping", env=secure.variables("reader"))
+
+
+def test_the_only_registry_gets_the_whole_timeout_for_its_handshake(cluster, own):
+    secure, registry = own
+    with registry.paused():
+        match = cluster.start(cluster.build.regfast, "-s", registry.addr, "-timeout", "1m", "match", "shop", "a",
+                              env=secure.variables("shop"))
+        time.sleep(1.5)  # longer than the connect timeout
+    assert match.wait() == 0
 
 
 def test_empty_and_invalid_secrets(build, secure, tmp_path):
@@ -451,6 +463,7 @@ def mixed(module_cluster, secure, refused):
             refused["expired"][0], "127.0.0.1:1"]
 
 
+@several_registries
 def test_a_refusal_leads_to_the_next_registry(build, cluster, secure, registry, mixed):
     env = secure.variables("shop")
     for refusing in (mixed, mixed[::-1]):
@@ -470,6 +483,7 @@ def test_a_client_without_tls_finds_a_registry_without_it(cluster, registry, pla
     assert plaintext.id in result.stdout
 
 
+@several_registries
 def test_a_refusal_leads_to_the_next_address_of_a_name(cluster):
     secure, host = cluster.secure(), cluster.host()
     addresses = ("127.0.0.1", "127.0.0.2", "127.0.0.3")
@@ -510,6 +524,7 @@ class Counter:
 
 @python
 @pytest.mark.parametrize("token", ["wrong", "other"])
+@several_registries
 def test_refused_calls_and_watches_cause_few_connections(regfast, cluster, secure, registry, token):
     """A busy machine only lowers the rate."""
     proxies = [Counter(cluster, registry.addr) for _ in range(2)]
