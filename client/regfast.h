@@ -515,9 +515,9 @@ REGFAST_API int regfast_watch_wait(struct regfast_watch *watch, uint64_t updates
 enum regfast_watch_state {
     REGFAST_WATCH_EMPTY = 0, /* there is no copy yet */
     REGFAST_WATCH_LIVE = 1,  /* a current registry has recently confirmed the copy */
-    REGFAST_WATCH_STALE =
-        2,                   /* no registry has confirmed the copy for twice the client's
-                                heartbeat_ms, the registry is stale, its update was refused, or `error` is set */
+    REGFAST_WATCH_STALE = 2, /* no registry has confirmed the copy for twice the client's
+                                heartbeat_ms, the registry is stale, its update was refused, or
+                                the status has an `error` */
     REGFAST_WATCH_ALONE = 3, /* like REGFAST_WATCH_LIVE, but the registry is alone */
 };
 
