@@ -8,6 +8,7 @@
 #ifndef RF_BENCH_LOAD_CHANNEL_H
 #define RF_BENCH_LOAD_CHANNEL_H
 
+#include <openssl/types.h>
 #include <sys/types.h>
 
 #include "bench/load/result.h"

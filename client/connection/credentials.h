@@ -8,6 +8,8 @@
 #ifndef RF_CLIENT_CONNECTION_CREDENTIALS_H
 #define RF_CLIENT_CONNECTION_CREDENTIALS_H
 
+#include <openssl/types.h>
+
 #include "core/base/error.h"
 #include "core/security/tokens.h"
 #include "core/value/address.h"

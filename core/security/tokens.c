@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "core/base/assert.h"
 #include "core/base/text.h"
 #include "core/security/secret_file.h"
 #include "core/value/base64.h"
@@ -89,26 +90,50 @@ int rf_token_read(const char *path, char ret_text[RF_TOKEN_SIZE_MAX + 1], struct
     return code;
 }
 
-EVP_MD_CTX *rf_token_hasher_new(void)
+struct rf_token_hasher {
+    EVP_MD_CTX *digest; /* four times faster if it is reused */
+    size_t last_size;   /* 0: none */
+    uint8_t last_text[RF_TOKEN_SIZE_MAX];
+    uint8_t last_hash[RF_TOKEN_HASH_SIZE];
+};
+
+struct rf_token_hasher *rf_token_hasher_new(void)
 {
-    EVP_MD_CTX *hasher = EVP_MD_CTX_new();
-    if (hasher != NULL && EVP_DigestInit_ex2(hasher, EVP_sha256(), NULL) != 1) {
-        EVP_MD_CTX_free(hasher);
+    struct rf_token_hasher *hasher = OPENSSL_zalloc(sizeof(*hasher));
+    if (hasher != NULL && ((hasher->digest = EVP_MD_CTX_new()) == NULL ||
+                           EVP_DigestInit_ex2(hasher->digest, EVP_sha256(), NULL) != 1)) {
+        rf_token_hasher_free(hasher);
         return NULL;
     }
     return hasher;
 }
 
-void rf_token_hasher_free(EVP_MD_CTX *hasher)
+void rf_token_hasher_free(struct rf_token_hasher *hasher)
 {
-    EVP_MD_CTX_free(hasher);
+    if (hasher != NULL) {
+        EVP_MD_CTX_free(hasher->digest);
+        OPENSSL_clear_free(hasher, sizeof(*hasher));
+    }
 }
 
-bool rf_token_hash(EVP_MD_CTX *hasher, struct rf_slice text, uint8_t ret_hash[RF_TOKEN_HASH_SIZE])
+bool rf_token_hash(struct rf_token_hasher *hasher, struct rf_slice text,
+                   uint8_t ret_hash[RF_TOKEN_HASH_SIZE])
 {
-    return EVP_DigestInit_ex2(hasher, NULL, NULL) == 1 &&
-           EVP_DigestUpdate(hasher, text.data, text.size) == 1 &&
-           EVP_DigestFinal_ex(hasher, ret_hash, NULL) == 1;
+    RF_ASSERT(text.size >= 1 && text.size <= RF_TOKEN_SIZE_MAX);
+    /* In constant time: the last token may be another client's. */
+    if (text.size != hasher->last_size ||
+        CRYPTO_memcmp(text.data, hasher->last_text, text.size) != 0) {
+        hasher->last_size = 0;
+        if (EVP_DigestInit_ex2(hasher->digest, NULL, NULL) != 1 ||
+            EVP_DigestUpdate(hasher->digest, text.data, text.size) != 1 ||
+            EVP_DigestFinal_ex(hasher->digest, hasher->last_hash, NULL) != 1) {
+            return false;
+        }
+        memcpy(hasher->last_text, text.data, text.size);
+        hasher->last_size = text.size;
+    }
+    memcpy(ret_hash, hasher->last_hash, RF_TOKEN_HASH_SIZE);
+    return true;
 }
 
 bool rf_token_name_has_hash(const char *name)

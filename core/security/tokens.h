@@ -10,8 +10,6 @@
 #ifndef RF_CORE_SECURITY_TOKENS_H
 #define RF_CORE_SECURITY_TOKENS_H
 
-#include <openssl/types.h>
-
 #include "core/base/error.h"
 #include "core/base/slice.h"
 
@@ -70,13 +68,15 @@ RF_NODISCARD int rf_token_check(struct rf_slice text, struct rf_error *err);
 RF_NODISCARD int rf_token_read(const char *path, char ret_text[RF_TOKEN_SIZE_MAX + 1],
                                struct rf_error *err);
 
-/* The state for rf_token_hash, which is four times faster if that is reused. NULL: out of memory.
- * Threads: one at a time. */
-EVP_MD_CTX *rf_token_hasher_new(void);
-void rf_token_hasher_free(EVP_MD_CTX *hasher); /* NULL is allowed */
+struct rf_token_hasher; /* private to tokens.c */
 
-/* SHA-256. False: out of memory. */
-RF_NODISCARD bool rf_token_hash(EVP_MD_CTX *hasher, struct rf_slice text,
+/* The state for rf_token_hash. It keeps the last token, which a connection's next request repeats.
+ * NULL: out of memory. Threads: one at a time. */
+struct rf_token_hasher *rf_token_hasher_new(void);
+void rf_token_hasher_free(struct rf_token_hasher *hasher); /* NULL is allowed */
+
+/* SHA-256 of 1..RF_TOKEN_SIZE_MAX bytes. False: out of memory. */
+RF_NODISCARD bool rf_token_hash(struct rf_token_hasher *hasher, struct rf_slice text,
                                 uint8_t ret_hash[RF_TOKEN_HASH_SIZE]);
 
 /* False for the names `anonymous` and `dns`. */

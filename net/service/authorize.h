@@ -36,7 +36,7 @@ struct rf_authorizer {
     const struct rf_tokens *tokens; /* NULL: every client has all grants */
     bool has_tls;
     bool requires_tls;
-    EVP_MD_CTX *hasher;
+    struct rf_token_hasher *hasher;
     const struct rf_log *log;
     uint32_t logged_minutes[RF_CLIENTS_LOGGED_MAX]; /* by a hash of the client */
 };

@@ -221,7 +221,7 @@ static int write_tokens(const char *dir, struct rf_slice before, const char *aft
 static int print_hash(FILE *line, const char *token, struct rf_error *err)
 {
     uint8_t hash[RF_TOKEN_HASH_SIZE];
-    EVP_MD_CTX *hasher = rf_token_hasher_new();
+    struct rf_token_hasher *hasher = rf_token_hasher_new();
     const bool is_hashed = hasher != NULL && rf_token_hash(hasher, rf_slice_text(token), hash);
     rf_token_hasher_free(hasher);
     if (!is_hashed) {

@@ -27,11 +27,27 @@ static struct rf_tokens *parse(const char *text)
 static const struct rf_token *find(const struct rf_tokens *tokens, const char *text)
 {
     uint8_t hash[RF_TOKEN_HASH_SIZE];
-    EVP_MD_CTX *hasher = rf_token_hasher_new();
+    struct rf_token_hasher *hasher = rf_token_hasher_new();
     assert_true(rf_token_hash(hasher, rf_slice_text("an earlier token"), hash));
     assert_true(rf_token_hash(hasher, rf_slice_text(text), hash));
     rf_token_hasher_free(hasher);
     return rf_tokens_find(tokens, hash);
+}
+
+static void a_hash_does_not_depend_on_the_tokens_before_it(void **state)
+{
+    (void)state;
+    static const char *const texts[] = {"abc", "abc", "abd", "ab", "abd", "abc", "abcd", "abcd"};
+    struct rf_token_hasher *reused = rf_token_hasher_new();
+    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+        uint8_t hashes[2][RF_TOKEN_HASH_SIZE];
+        struct rf_token_hasher *fresh = rf_token_hasher_new();
+        assert_true(rf_token_hash(fresh, rf_slice_text(texts[i]), hashes[0]));
+        assert_true(rf_token_hash(reused, rf_slice_text(texts[i]), hashes[1]));
+        assert_memory_equal(hashes[0], hashes[1], RF_TOKEN_HASH_SIZE);
+        rf_token_hasher_free(fresh);
+    }
+    rf_token_hasher_free(reused);
 }
 
 static bool allows(const struct rf_token *token, enum rf_grant grant, const char *group)
@@ -147,6 +163,7 @@ static void a_token_file_has_one_token_and_is_not_empty(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_hash_does_not_depend_on_the_tokens_before_it),
         cmocka_unit_test(a_line_has_its_grants_and_no_others),
         cmocka_unit_test(the_lines_without_a_hash_are_found_by_no_hash),
         cmocka_unit_test(an_error_names_the_line_and_never_a_token),
