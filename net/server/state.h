@@ -172,8 +172,9 @@ struct rf_worker {
     struct rf_timer_list timers[RF_TIMER_KINDS_COUNT];
     struct rf_alarms alarms;
     struct rf_handshakes handshakes;
-    uint64_t now_ns;      /* when the last wait ended */
-    uint64_t answered_ns; /* when the last requests were answered */
+    uint64_t handshakes_at_ns; /* until then, only a round without events runs any */
+    uint64_t now_ns;           /* when the last wait ended */
+    uint64_t answered_ns;      /* when the last requests were answered */
     struct rf_spin spin;
     struct rf_watches watches;
     uint64_t notify_cpu_ns; /* rf_clock_thread_ns before this round's notifications; 0: none */

@@ -10,6 +10,9 @@
 
 enum {
     HANDSHAKES_ROUND_MAX = 2,
+    /* After those, rounds with events run none for this long. io_uring may deliver only a few
+       events per round, so a lookup can be many rounds behind a burst. */
+    EVENTS_FIRST_MS = 1,
     /* Input that waits in the queue. A ClientHello has about 2 KiB with post-quantum keys. */
     HELLO_SIZE_MAX = RF_TLS_RECORD_SIZE_MAX + RF_ENGINE_BUFFER_SIZE,
 };
@@ -224,10 +227,11 @@ static void answer_hello(struct rf_worker *worker, struct rf_connection *connect
     }
 }
 
-void rf_connections_run_handshakes(struct rf_worker *worker)
+void rf_connections_run_handshakes(struct rf_worker *worker, bool has_events)
 {
     struct rf_handshakes *handshakes = &worker->handshakes;
-    if (rf_handshakes_deadline_ns(handshakes) > worker->now_ns) {
+    if (rf_handshakes_deadline_ns(handshakes) > worker->now_ns ||
+        (has_events && worker->now_ns < worker->handshakes_at_ns)) {
         return;
     }
     struct rf_handshake *ended;
@@ -249,4 +253,5 @@ void rf_connections_run_handshakes(struct rf_worker *worker)
                                 : "timed out waiting for the client");
         rf_connection_abort(worker, connection_of(ended), NULL);
     }
+    worker->handshakes_at_ns = rf_clock_ns() + EVENTS_FIRST_MS * RF_MS;
 }

@@ -15,7 +15,8 @@ bool rf_connection_begins_tls(const struct rf_worker *worker,
 void rf_connection_take_records(struct rf_worker *worker, struct rf_connection *connection,
                                 const uint8_t *data, size_t size);
 
-/* Runs a few queued handshakes, and ends overdue ones. Call it once per round, before the flush. */
-void rf_connections_run_handshakes(struct rf_worker *worker);
+/* Runs a few queued handshakes, and ends overdue ones. Call it once per round, before the flush.
+ * `has_events`: this round had some, so more may be waiting. */
+void rf_connections_run_handshakes(struct rf_worker *worker, bool has_events);
 
 #endif

@@ -270,7 +270,9 @@ static int run_round(struct rf_worker *worker, uint64_t deadline_ns)
         return code;
     }
     struct rf_event event;
+    bool has_events = false;
     while (rf_engine_next(worker->engine, &event)) {
+        has_events = true;
         switch (event.kind) {
         case RF_EVENT_ACCEPTED:
             on_accepted(worker, event.result);
@@ -292,7 +294,7 @@ static int run_round(struct rf_worker *worker, uint64_t deadline_ns)
             break;
         }
     }
-    rf_connections_run_handshakes(worker);
+    rf_connections_run_handshakes(worker, has_events);
     rf_connections_notify(worker);
     rf_connections_wake(worker);
     rf_worker_submit_writes(worker);

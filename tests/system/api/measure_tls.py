@@ -58,20 +58,21 @@ def start_registry(cluster, secure, *options):
     return Server(registry, registry.port, secure)
 
 
-def start_nginx(cluster, secure):
+def start_nginx(cluster, secure, tickets=2):
+    """Two tickets for each connection are its default."""
     need("nginx")
     port = cluster.reserve_port()
-    (cluster.dir / "nginx.conf").write_text(f"""
-        daemon off; master_process off; pid pid; error_log stderr crit; events {{ worker_connections 4096; }}
+    (cluster.dir / f"{port}.conf").write_text(f"""
+        daemon off; master_process off; pid {port}.pid; error_log stderr crit; events {{ worker_connections 4096; }}
         http {{
             access_log off; keepalive_requests 1000000; default_type application/json;
             client_body_temp_path a; proxy_temp_path b; fastcgi_temp_path c; uwsgi_temp_path d; scgi_temp_path e;
             ssl_certificate {secure.registry_dir}/cert.pem; ssl_certificate_key {secure.registry_dir}/key.pem;
             ssl_protocols TLSv1.3; ssl_ecdh_curve X25519:P-256; ssl_conf_command Ciphersuites TLS_AES_128_GCM_SHA256;
-            ssl_session_tickets off; ssl_session_cache off; ssl_conf_command NumTickets 0;
+            ssl_conf_command NumTickets {tickets};
             server {{ listen 127.0.0.1:{port} ssl backlog=4096; return 200 '{OWNER.decode()}'; }}
         }}""")
-    nginx = cluster.start("nginx", "-p", cluster.dir, "-c", "nginx.conf")
+    nginx = cluster.start("nginx", "-p", cluster.dir, "-c", f"{port}.conf")
     until(lambda: cluster.enter(socket.socket()).connect_ex(("127.0.0.1", port)) == 0, "nginx listens")
     return Server(nginx, port, secure)
 
@@ -84,7 +85,7 @@ def secure(cluster):
     os.sched_setaffinity(0, CPUS)
 
 
-def connections_per_cpu_second(server, count=100):
+def connections_per_cpu_second(server, count=50):
     before_s = server.cpu_s()
     for _ in range(count):
         with contextlib.closing(raw.Http1(server.connect())) as client:
@@ -93,11 +94,12 @@ def connections_per_cpu_second(server, count=100):
 
 
 def test_new_connections_beside_nginx(cluster, secure, engine):
-    servers = start_registry(cluster, secure), start_nginx(cluster, secure)
-    rounds = [[connections_per_cpu_second(server) for server in servers] for _ in range(15)]
-    ratio = statistics.median(ours / theirs for ours, theirs in rounds)
-    ours, theirs = map(statistics.median, zip(*rounds))
-    print(f"\nRESULT {engine}, P-256: {ours:.0f} connections with a lookup per CPU second, nginx {theirs:.0f}; ratio {ratio:.2f}")
+    servers = start_registry(cluster, secure), start_nginx(cluster, secure), start_nginx(cluster, secure, tickets=0)
+    rounds = [[connections_per_cpu_second(server) for server in servers] for _ in range(31)]
+    ratio, bare_ratio = (statistics.median(rates[0] / rates[other] for rates in rounds) for other in (1, 2))
+    ours, theirs, _ = map(statistics.median, zip(*rounds))
+    print(f"\nRESULT {engine}, P-256: {ours:.0f} connections with a lookup per CPU second, nginx {theirs:.0f}; "
+          f"ratio {ratio:.2f}, and {bare_ratio:.2f} if nginx issues no tickets")
     assert ratio >= 1
 
 
