@@ -256,6 +256,9 @@ static size_t read_replies(struct loop *loop, uint32_t index, const uint8_t *dat
 
 static bool keep_input(struct connection *connection, const uint8_t *data, size_t size)
 {
+    if (size == 0) {
+        return true;
+    }
     size_t needed = connection->input_size + size;
     if (needed > connection->input_max) {
         uint8_t *larger = needed <= INPUT_MAX ? realloc(connection->input, needed) : NULL;
@@ -265,9 +268,7 @@ static bool keep_input(struct connection *connection, const uint8_t *data, size_
         connection->input = larger;
         connection->input_max = needed;
     }
-    if (size > 0) {
-        memcpy(connection->input + connection->input_size, data, size);
-    }
+    memcpy(connection->input + connection->input_size, data, size);
     connection->input_size = needed;
     return true;
 }

@@ -103,9 +103,10 @@ def test_every_protocol_is_served_whatever_alpn_says(server, offered, chosen):
 @pytest.mark.both_engines
 def test_records_may_arrive_byte_by_byte_and_requests_in_any_records(server):
     def trickle(data):
-        for byte in data:
+        for at, byte in enumerate(data):
             client.tcp.sendall(bytes([byte]))
-            time.sleep(0.0002)
+            if at < 8 or at % 32 == 0:  # not after each: the handshake has a deadline
+                time.sleep(0.001)
 
     client = server.open()
     trickle(client.hello)
