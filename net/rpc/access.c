@@ -3,13 +3,18 @@
 
 #include "net/base/scan.h"
 
-/* Another scheme is not meant for us: a proxy may have used it. */
+/* Another scheme is not meant for us: a proxy may have used it. The HTTP service discovery of
+ * Prometheus 2.42 sends no scheme unless one is configured (its issue 12762). */
 static const struct rf_token *authenticate(const struct rf_rpc *call,
                                            const struct rf_service_context *context)
 {
-    struct rf_slice value = rf_rpc_header(call, "authorization");
-    return value.size > 0 && rf_scan_is_nocase(rf_scan_until(&value, ' '), "Bearer")
-               ? rf_authenticate(context, rf_scan_trim(value))
+    const struct rf_slice value = rf_scan_trim(rf_rpc_header(call, "authorization"));
+    struct rf_slice rest = value;
+    if (rf_scan_skip(&rest, RF_TOKEN_PREFIX)) {
+        return rf_authenticate(context, value);
+    }
+    return value.size > 0 && rf_scan_is_nocase(rf_scan_until(&rest, ' '), "Bearer")
+               ? rf_authenticate(context, rf_scan_trim(rest))
                : NULL;
 }
 

@@ -2,6 +2,8 @@
 """The files of `regfast secure`, for tests of TLS and tokens."""
 import ssl
 
+from .process import need, run, until
+
 SERVER_NAME = "registry-group.regfast"
 EVERYTHING = ("read:*", "register:*", "operate:*", "monitor")
 
@@ -39,6 +41,18 @@ class Secure:
     def variables(self, name="root"):
         """The environment of a client with this token."""
         return {"REGFAST_CA": str(self.ca), "REGFAST_TOKEN_FILE": str(self.token_file(name))}
+
+    def expired_options(self):
+        """Options that make a registry serve an expired certificate of this CA."""
+        need("openssl")
+        key = self.registry_dir / "key.pem"
+        request, names, path = (self.dir / f"expired.{kind}" for kind in ("csr", "ext", "pem"))
+        names.write_text(f"subjectAltName=DNS:{SERVER_NAME},IP:127.0.0.1\n")
+        run("openssl", "req", "-new", "-key", key, "-subj", "/CN=expired", "-out", request)
+        run("openssl", "x509", "-req", "-in", request, "-CA", self.ca, "-CAkey", self.dir / "ca.key", "-set_serial", "1",
+            "-days", "0", "-extfile", names, "-out", path)
+        until(lambda: run("openssl", "verify", "-CAfile", self.ca, path, code=None).returncode)
+        return "-tls-cert", path, "-tls-key", key
 
     def wrap(self, connection, *alpn):
         """Completes a TLS handshake on a connected socket, and returns the new socket."""

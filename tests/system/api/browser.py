@@ -18,11 +18,16 @@ KEY_CODES = {"Tab": 9, "Enter": 13, "Escape": 27}
 
 
 class Browser:
-    """One tab. `events` collects what the tab reports. `cleanup` is Cluster.defer."""
+    """One tab. `events` collects what the tab reports. `cleanup` is Cluster.defer. It trusts the file `ca`."""
 
-    def __init__(self, cleanup):
+    def __init__(self, cleanup, ca=None):
         self.home = Path(tempfile.mkdtemp())
         cleanup(lambda: shutil.rmtree(self.home, ignore_errors=True))
+        if ca:
+            store = self.home / ".pki/nssdb"
+            store.mkdir(parents=True)
+            for arguments in ("-N", "--empty-password"), ("-A", "-n", "ca", "-t", "C,,", "-i", ca):
+                subprocess.run(["certutil", "-d", f"sql:{store}", *arguments], check=True)
         options = [*OPTIONS, f"--user-data-dir={self.home}", *(["--no-sandbox"] if os.geteuid() == 0 else [])]
         with open(self.home / "log", "wb") as log:
             # Chromium reads descriptor 3 and writes descriptor 4.

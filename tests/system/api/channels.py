@@ -6,6 +6,8 @@ Each channel is a process that runs a program in clients/. Its only argument is 
     addrs          the registries; connect-node uses the first
     policy         pick_first or round_robin
     tls            true to connect with TLS
+    ca_file, name  the CA and the name to verify, instead of `tls`; not for connect-node
+    token_file     its token goes with each call; not for connect-node
     connect, http  makes connect-node use the Connect protocol: "json" or "proto", over HTTP "1.1" or "2"
 
 Each line of input starts a call, and calls run concurrently. Messages are protobuf in base64.

@@ -127,6 +127,11 @@ def test_a_hash_or_a_name_from_the_file_is_not_a_token(registry):
     assert Client(registry.connect, None).http1("GET", f"/v1/groups?access_token={registry.secure.token()}").code != "ok"
 
 
+@pytest.mark.parametrize("scheme, status", [("bearer  ", 200), ("", 200), ("Basic ", 401), ("Bearer", 401)])
+def test_the_scheme_is_bearer_or_absent(registry, scheme, status):
+    assert registry.request("GET", "/v1/groups", headers={"Authorization": scheme + registry.secure.token()}).status == status
+
+
 def test_a_token_lasts_for_one_http_request_and_until_the_next_auth(registry):
     root = client_of(registry, "root")
     with contextlib.closing(root.start_http1("GET", "/v1/groups/sho")) as connection:

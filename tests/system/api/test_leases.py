@@ -23,7 +23,7 @@ WRITE = ["-allow-leases", *QUICK]
 NOBODY = "127.0.0.1:1"
 PREFACE = b"\xabRFB\x01\0\0\0"
 REGISTER, DEREGISTER = 9, 10
-CONFIRMED, RENEWED, UNCONFIRMED, SUPERSEDED, CONFLICT, DELETED, DENIED, INVALID = range(8)
+CONFIRMED, RENEWED, UNCONFIRMED, SUPERSEDED, CONFLICT, DELETED, INVALID = range(7)
 
 
 def curl(registry, method, name, *arguments, group="web"):
@@ -366,7 +366,7 @@ class Binary:
 
 def test_binary_results(cluster, registry, minority, reader):
     denied = Binary(cluster, reader)
-    assert denied.ask(register("b")) == DENIED and b"-allow-leases" in denied.payload
+    assert denied.ask(register("b")) == "status 11" and b"-allow-leases" in denied.payload
     assert Binary(cluster, minority).ask(register("b", is_held=True)) == UNCONFIRMED
     connection = Binary(cluster, registry)
     assert connection.ask(register("b", ttl=0)) == INVALID
@@ -450,7 +450,7 @@ def leased(cluster, registries, name, *options, addr=NOBODY):
 
 def test_register_names_the_missing_option(build, reader):
     command = [build.regfast, "register", "-registries", reader.addr, "-group", "web", "-id", "a", "-addr", NOBODY]
-    refuses(1, "start the registry with -allow-leases", *command, "-lease")
+    refuses(5, "start the registry with -allow-leases", *command, "-lease")
     refuses(2, "need -lease", *command, "-ttl", "5s")
     refuses(2, "whole seconds", *command, "-lease", "-ttl", "1500ms")
 

@@ -37,17 +37,6 @@ def start(cluster, secure, *options, directory=None, **more):
     return cluster.registry("-addr", f"{cluster.ip}:0", *files, *options, **more)
 
 
-def expired_certificate(secure):
-    """Issues one for the registries' key and name."""
-    need("openssl")
-    request, names, path = (secure.dir / name for name in ("expired.csr", "expired.ext", "expired.pem"))
-    names.write_text("subjectAltName=DNS:registry-group.regfast\n")
-    run("openssl", "req", "-new", "-key", secure.registry_dir / "key.pem", "-subj", "/CN=expired", "-out", request)
-    run("openssl", "x509", "-req", "-in", request, "-CA", secure.ca, "-CAkey", secure.dir / "ca.key", "-set_serial", "1",
-        "-days", "0", "-extfile", names, "-out", path)
-    return path
-
-
 @pytest.fixture(scope="module")
 def secure(module_cluster):
     secure = module_cluster.secure()
@@ -89,9 +78,8 @@ REFUSALS = {
 def refused(module_cluster, secure, registry, plaintext):
     """For each of REFUSALS: the registry's address, and the client's environment."""
     good = secure.variables("shop")
-    expired = start(module_cluster, secure, "-tls-cert", expired_certificate(secure), "-tls-key", secure.registry_dir / "key.pem").addr
+    expired = start(module_cluster, secure, *secure.expired_options()).addr
     foreign = module_cluster.secure(name="foreign")
-    until(lambda: run("openssl", "verify", "-CAfile", secure.ca, secure.dir / "expired.pem", code=None).returncode)
     return {
         "wrong token": (registry.addr, secure.variables("wrong")),
         "no token": (registry.addr, {"REGFAST_CA": str(secure.ca)}),

@@ -10,6 +10,7 @@ import (
 	"io"
 	"log"
 	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -22,9 +23,12 @@ import (
 )
 
 type settings struct {
-	Addrs  []string
-	Policy string
-	TLS    bool
+	Addrs     []string
+	Policy    string
+	TLS       bool
+	CA        string `json:"ca_file"`
+	Name      string
+	TokenFile string `json:"token_file"`
 }
 
 type call struct {
@@ -76,6 +80,11 @@ func dial(s settings) *grpc.ClientConn {
 	if s.TLS {
 		security = grpc.WithTransportCredentials(credentials.NewTLS(&tls.Config{}))
 	}
+	if s.CA != "" {
+		verified, err := credentials.NewClientTLSFromFile(s.CA, s.Name)
+		check(err)
+		security = grpc.WithTransportCredentials(verified)
+	}
 	channel, err := grpc.Dial("list:///registry", security, grpc.WithResolvers(list),
 		grpc.WithDefaultServiceConfig(`{"loadBalancingPolicy":"`+s.Policy+`"}`))
 	check(err)
@@ -126,8 +135,8 @@ func stream(ctx context.Context, channel *grpc.ClientConn, c call) error {
 	}
 }
 
-func run(channel *grpc.ClientConn, c call) {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Duration(c.TimeoutMs)*time.Millisecond)
+func run(base context.Context, channel *grpc.ClientConn, c call) {
+	ctx, cancel := context.WithTimeout(base, time.Duration(c.TimeoutMs)*time.Millisecond)
 	defer cancel()
 	var header metadata.MD
 	var err error
@@ -147,9 +156,15 @@ func main() {
 	var s settings
 	check(json.Unmarshal([]byte(os.Args[1]), &s))
 	channel := dial(s)
+	base := context.Background()
+	if s.TokenFile != "" {
+		token, err := os.ReadFile(s.TokenFile)
+		check(err)
+		base = metadata.AppendToOutgoingContext(base, "authorization", "Bearer "+strings.TrimSpace(string(token)))
+	}
 	for input := json.NewDecoder(os.Stdin); input.More(); {
 		var c call
 		check(input.Decode(&c))
-		go run(channel, c)
+		go run(base, channel, c)
 	}
 }
