@@ -8,7 +8,7 @@
 static const struct rf_token *authenticate(const struct rf_rpc *call,
                                            const struct rf_service_context *context)
 {
-    const struct rf_slice value = rf_scan_trim(rf_rpc_header(call, "authorization"));
+    const struct rf_slice value = rf_rpc_header(call, "authorization");
     struct rf_slice rest = value;
     if (rf_scan_skip(&rest, RF_TOKEN_PREFIX)) {
         return rf_authenticate(context, value);
