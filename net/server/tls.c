@@ -7,6 +7,7 @@
 #include "net/protocol/http/parser.h"
 #include "net/server/input.h"
 #include "net/server/lifecycle.h"
+#include "net/transport/tcp.h"
 
 enum {
     HANDSHAKES_ROUND_MAX = 2,
@@ -82,6 +83,11 @@ static void continue_handshake(struct rf_worker *worker, struct rf_connection *c
     if (code == 0) {
         rf_connection_end_handshake(worker, connection, &worker->counters.handshakes_completed);
         connection->tls->can_write = true;
+        /* We send no session ticket that would carry the ACK, and a client with Nagle's algorithm
+           holds back its first request until it has one. */
+        if (connection->tls->session.records.size == 0) {
+            rf_tcp_ack_now(connection->socket.fd);
+        }
     }
     if (worker->is_stopping) {
         rf_connection_await_first_bytes(worker, connection, worker->now_ns);

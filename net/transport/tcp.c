@@ -201,3 +201,8 @@ void rf_tcp_set_user_timeout(int fd, unsigned timeout_ms)
     (void)set_option(fd, IPPROTO_TCP, TCP_USER_TIMEOUT,
                      (int)timeout_ms); /* fails only if it is closed */
 }
+
+void rf_tcp_ack_now(int fd)
+{
+    (void)set_option(fd, IPPROTO_TCP, TCP_QUICKACK, 1); /* fails only if it is closed */
+}

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """TLS on the client port, without tokens: records, handshakes, limits, stopping and certificates."""
 import contextlib
+import fcntl
 import json
 import re
 import resource
@@ -8,6 +9,7 @@ import signal
 import socket
 import ssl
 import struct
+import termios
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -129,6 +131,16 @@ def test_a_request_may_come_with_the_end_of_a_handshake_that_needs_a_second_hell
     client.tcp.sendall(client.hello)
     client.tcp.sendall(client.finished() + client.records(LIVE))
     assert raw.Http1(client).next() == "200"
+
+
+@pytest.mark.both_engines
+def test_the_end_of_a_handshake_is_acknowledged_at_once(server):
+    """Otherwise Nagle's algorithm holds back the client's first request for 40 ms."""
+    for _ in range(5):
+        completed = server.handshakes("completed")
+        client = server.open().handshake()
+        until(lambda: server.handshakes("completed") > completed, "the handshake has completed")
+        assert fcntl.ioctl(client.tcp, termios.TIOCOUTQ, bytes(4)) == bytes(4)
 
 
 @pytest.mark.both_engines
