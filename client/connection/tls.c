@@ -221,7 +221,8 @@ static int explain_handshake(const struct rf_tls_client *tls, struct rf_error *e
     if (tls->first_byte >= 0 && tls->first_byte != SSL3_RT_HANDSHAKE &&
         tls->first_byte != SSL3_RT_ALERT) {
         return rf_error_set(err, RF_ETLS,
-                            "the peer does not speak TLS; start the registry with -secure-dir, or "
+                            "the peer does not speak TLS; start the registry with -secure-dir, use "
+                            "its client port (9800 by default), or "
                             "give this client no CA file (REGFAST_CA)");
     }
     if (tls->socket_code < 0) {

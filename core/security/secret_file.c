@@ -64,6 +64,24 @@ int rf_secret_file_read(const char *path, size_t size_max, struct rf_slice *ret_
     return code;
 }
 
+/* Root may give its file to another user through the group, as Kubernetes does with a Secret. */
+static mode_t forbidden_bits(const struct stat *status)
+{
+    return status->st_uid == 0 && geteuid() != 0 ? 037 : 077;
+}
+
+int rf_secret_file_check_mode(const char *path, struct rf_error *err)
+{
+    struct stat status;
+    if (stat(path, &status) == 0 && S_ISREG(status.st_mode) &&
+        (status.st_mode & forbidden_bits(&status)) != 0) {
+        return rf_error_set(err, -EACCES,
+                            "mode %04o lets other users read it, expected 0600: run chmod 600",
+                            (unsigned)status.st_mode & 07777);
+    }
+    return 0;
+}
+
 void rf_secret_file_free(struct rf_slice contents)
 {
     if (contents.data != NULL) {

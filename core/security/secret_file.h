@@ -20,6 +20,9 @@
 RF_NODISCARD int rf_secret_file_read(const char *path, size_t size_max,
                                      struct rf_slice *ret_contents, struct rf_error *err);
 
+/* Errors: -EACCES if the path is a regular file that other users may access. */
+RF_NODISCARD int rf_secret_file_check_mode(const char *path, struct rf_error *err);
+
 /* Overwrites and frees what rf_secret_file_read has returned. An absent slice is allowed. */
 void rf_secret_file_free(struct rf_slice contents);
 

@@ -25,6 +25,7 @@ struct rf_tokens {
     const struct rf_token **by_hash; /* [hashes_count], sorted */
     size_t hashes_count;
     size_t count;
+    uint64_t digest;
     const struct rf_token *anonymous, *dns;
 };
 
@@ -54,8 +55,10 @@ int rf_token_check(struct rf_slice text, struct rf_error *err)
         return rf_error_set(err, -EINVAL, "the token is empty");
     }
     if (text.size > RF_TOKEN_SIZE_MAX) {
-        return rf_error_set(err, -EINVAL, "token of %zu bytes, allowed 1..%d", text.size,
-                            RF_TOKEN_SIZE_MAX);
+        return rf_error_set(
+            err, -EINVAL,
+            "token of %zu bytes, allowed 1..%d; regfast secure token writes one to NAME.token",
+            text.size, RF_TOKEN_SIZE_MAX);
     }
     static const char allowed[] = ALPHANUMERIC "-._~+/=";
     for (size_t i = 0; i < text.size; i++) {
@@ -392,6 +395,18 @@ static int sort_lines(struct rf_tokens *tokens, struct rf_error *err)
     return 0;
 }
 
+static int set_digest(struct rf_tokens *tokens, struct rf_slice text, struct rf_error *err)
+{
+    uint8_t hash[RF_TOKEN_HASH_SIZE];
+    if (EVP_Digest(text.data, text.size, hash, NULL, EVP_sha256(), NULL) != 1) {
+        return rf_error_set(err, -ENOMEM, "out of memory");
+    }
+    for (size_t i = 0; i < sizeof(tokens->digest); i++) {
+        tokens->digest = tokens->digest << 8 | hash[i];
+    }
+    return 0;
+}
+
 int rf_tokens_parse(struct rf_slice text, struct rf_tokens **ret_tokens, struct rf_error *err)
 {
     if (memchr(text.data, '\0', text.size) != NULL) {
@@ -403,6 +418,7 @@ int rf_tokens_parse(struct rf_slice text, struct rf_tokens **ret_tokens, struct 
                                               : rf_error_set(err, -ENOMEM, "out of memory");
     free(copy);
     code = code < 0 || tokens->count == 0 ? code : sort_lines(tokens, err);
+    code = code < 0 ? code : set_digest(tokens, text, err);
     if (code < 0) {
         rf_tokens_free(tokens);
         return code;
@@ -431,6 +447,11 @@ void rf_tokens_free(struct rf_tokens *tokens)
     free(tokens->lines);
     free(tokens->by_hash);
     free(tokens);
+}
+
+uint64_t rf_tokens_digest(const struct rf_tokens *tokens)
+{
+    return tokens->digest;
 }
 
 size_t rf_tokens_count(const struct rf_tokens *tokens)

@@ -123,6 +123,9 @@ RF_NODISCARD int rf_tokens_load(const char *path, struct rf_tokens **ret_tokens,
 /* NULL is allowed. */
 void rf_tokens_free(struct rf_tokens *tokens);
 
+/* The first 8 bytes of the file's SHA-256, big-endian: in hexadecimal, as sha256sum begins. */
+uint64_t rf_tokens_digest(const struct rf_tokens *tokens);
+
 size_t rf_tokens_count(const struct rf_tokens *tokens);
 
 /* These return NULL if there is no such line. Lifetime: that of `tokens`. Cost: O(log lines). */

@@ -181,24 +181,6 @@ int rf_keyring_file_parse(struct rf_slice text, struct rf_keyring *keyring, stru
     }
 }
 
-/* Root may give its file to another user through the group, as Kubernetes does with a Secret. */
-static mode_t forbidden_bits(const struct stat *status)
-{
-    return status->st_uid == 0 && geteuid() != 0 ? 037 : 077;
-}
-
-static int check_mode(const char *path, struct rf_error *err)
-{
-    struct stat status;
-    if (stat(path, &status) == 0 && S_ISREG(status.st_mode) &&
-        (status.st_mode & forbidden_bits(&status)) != 0) {
-        return rf_error_set(err, -EACCES,
-                            "mode %04o lets other users read it, expected 0600: run chmod 600",
-                            (unsigned)status.st_mode & 07777);
-    }
-    return 0;
-}
-
 static int load(const char *path, struct rf_keyring *keyring, struct rf_error *err)
 {
     struct rf_slice text = {0};
@@ -210,7 +192,7 @@ static int load(const char *path, struct rf_keyring *keyring, struct rf_error *e
                 ? "create it, mode 0600, with [\"<base64 of a key>\"]"
                 : "this user must own it; for regfast.service, put it into /var/lib/regfast");
     }
-    code = code < 0 ? code : check_mode(path, err);
+    code = code < 0 ? code : rf_secret_file_check_mode(path, err);
     code = code < 0 ? code : rf_keyring_file_parse(text, keyring, err);
     rf_secret_file_free(text);
     return code;
@@ -256,7 +238,7 @@ static size_t format(const struct rf_keyring *keyring, char text[TEXT_SIZE_MAX])
 
 int rf_keyring_file_save(const char *path, const struct rf_keyring *keyring, struct rf_error *err)
 {
-    if (check_mode(path, NULL) < 0) {
+    if (rf_secret_file_check_mode(path, NULL) < 0) {
         (void)chmod(path, S_IRUSR | S_IWUSR); /* the new file inherits the mode */
     }
     char text[TEXT_SIZE_MAX];

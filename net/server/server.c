@@ -197,6 +197,11 @@ static int reserve(struct rf_server *server, const struct rf_server_config *conf
     return 0;
 }
 
+static uint64_t tokens_digest(const struct rf_security *security)
+{
+    return security != NULL && security->tokens != NULL ? rf_tokens_digest(security->tokens) : 0;
+}
+
 static int64_t certificate_end_s(const struct rf_security *security)
 {
     return security != NULL && security->tls != NULL ? rf_tls_context_validity(security->tls).end_s
@@ -218,6 +223,7 @@ static void set_info(struct rf_server *server, uint32_t connections_max,
         .started_ns = rf_clock_ns(),
         .connections_max = connections_max,
         .certificate_end_s = certificate_end_s(config->security),
+        .tokens_digest = tokens_digest(config->security),
         .workers_count = server->workers_count,
         .counters = server->counters,
         .latencies = server->latencies,
@@ -432,6 +438,7 @@ void rf_server_reconfigure(struct rf_server *server, const struct rf_server_conf
     atomic_store(&server->info.connections_max,
                  or_default(config->connections_max, RF_CONNECTIONS_MAX_DEFAULT));
     atomic_store(&server->info.certificate_end_s, certificate_end_s(config->security));
+    atomic_store(&server->info.tokens_digest, tokens_digest(config->security));
     for (unsigned i = 0; i < server->started_count && i < server->workers_count; i++) {
         atomic_store(&server->workers[i].busy_poll_us, config->busy_poll_us);
         rf_security_offer(&server->workers[i].security, config->security);

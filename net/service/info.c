@@ -153,6 +153,11 @@ size_t rf_info_reply_encode(uint8_t *out, size_t out_size, uint32_t request_id,
     add_u64(&rows, "version", catalog->version);
     add_text(&rows, "digest", digest);
     add_text(&rows, "placement", RF_PLACEMENT_SPEC_TEXT(catalog->default_spec));
+    const uint64_t tokens_digest = source->tokens_digest;
+    if (tokens_digest != 0) {
+        (void)snprintf(digest, sizeof(digest), "%016" PRIx64, tokens_digest);
+        add_text(&rows, "tokens_digest", digest);
+    }
     add_u64(&rows, "groups", catalog->groups_count);
     add_u64(&rows, "members", catalog->members_count);
     add_u64(&rows, "in_ring", catalog->in_ring_count);

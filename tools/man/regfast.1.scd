@@ -101,7 +101,8 @@ Without a command, *regfast* prints all groups with their members. In a pipe, li
 *verify*
 	Queries every registry that the first one knows. Prints which agree with the majority, which differ and in what group,
 	and which do not answer. Exits with 0 if all agree, 1 if some differ, and 4 if some do not answer. After a partition,
-	run it on each side. PLACEMENT needs the grant monitor.
+	run it on each side. With the grant monitor it also shows PLACEMENT, and exits with 1 if the registries have different
+	tokens files.
 
 *info*
 	Prints the registry's version, settings and counters. registry -list-metrics describes the counters. A token needs the

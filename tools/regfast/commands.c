@@ -209,7 +209,8 @@ static const struct cli_command commands[] = {
         .help = "Queries every registry that the first one knows. Prints which agree with the\n"
                 "majority, which differ and in what group, and which do not answer. Exits with\n"
                 "0 if all agree, 1 if some differ, and 4 if some do not answer. After a\n"
-                "partition, run it on each side. PLACEMENT needs the grant monitor.",
+                "partition, run it on each side. With the grant monitor it also shows PLACEMENT,\n"
+                "and exits with 1 if the registries have different tokens files.",
         .example = "$ regfast verify\n"
                    "REGISTRY  ADDR           STATE  VERSION  PLACEMENT  DIGEST            VERDICT\n"
                    "r1        10.0.0.1:9800  alive       12  v1         5af0c3d2b1e49687  agrees\n"

@@ -636,16 +636,15 @@ void rf_registry_config_fini(struct rf_registry_config *config)
 
 int rf_registry_config_check_start(const struct rf_registry_config *config, struct rf_error *err)
 {
-    const char *path = config->gossip.keyring_file;
-    int ret = path != NULL ? rf_gossip_keyring_check(path, err) : 0;
-    if (ret < 0) {
-        (void)rf_error_prefix(err, ret, "option -keyring-file");
-    } else {
-        ret = check_label(config->gossip.label, err);
-    }
     struct rf_security *security = NULL;
-    ret = ret < 0 ? ret : rf_security_load(&config->security, &security, err);
+    int ret =
+        rf_security_options_load(&config->security_options, &config->security, &security, err);
     rf_security_release(security);
+    if (ret == 0 && config->gossip.keyring_file != NULL) {
+        ret = rf_gossip_keyring_check(config->gossip.keyring_file, err);
+        ret = ret < 0 ? rf_error_prefix(err, ret, "option -keyring-file") : 0;
+    }
+    ret = ret < 0 ? ret : check_label(config->gossip.label, err);
     return ret < 0 ? rf_config_sources_locate(&config->sources, ret, err) : 0;
 }
 
@@ -706,9 +705,10 @@ void rf_registry_config_print_help(FILE *stream)
     fputs("\nExamples:\n"
           "  A single registry on this host:\n"
           "    registry -addr 127.0.0.1 -bind 127.0.0.1\n\n"
-          "  A secured cluster of three, after regfast secure init; on each host:\n"
+          "  A secured cluster of three, with a copy of DIR/registry from\n"
+          "  regfast secure init DIR; on each host:\n"
           "    registry -registries 10.0.0.1,10.0.0.2,10.0.0.3 \\\n"
-          "        -data-dir /var/lib/registry -secure-dir /etc/regfast/registry\n\n"
+          "        -data-dir /var/lib/regfast -secure-dir /var/lib/regfast/secure\n\n"
           "  In a container whose ports are published at 10.0.0.4:\n"
           "    registry -registries 10.0.0.1 \\\n"
           "        -advertise 10.0.0.4:9800 -bind-advertise 10.0.0.4:7370\n\n"

@@ -3,10 +3,14 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
+#include "core/base/text.h"
+#include "core/security/secret_file.h"
 #include "core/security/secure_dir.h"
 
 static int set_key(struct rf_security_options *options, struct rf_gossip_config *gossip,
@@ -91,6 +95,54 @@ int rf_security_options_apply(struct rf_security_options *options,
     }
     security->allows_plaintext = strcmp(options->plaintext, "allow") == 0;
     return set_key(options, gossip, err);
+}
+
+static int explain_access(int code, struct rf_error *err)
+{
+    return rf_error_set(err, code, "%s; %s", rf_strerror(code),
+                        code == -EACCES ? "this user must own the directory and its files; for "
+                                          "regfast.service, put them into /var/lib/regfast"
+                                        : "expected a copy of DIR/registry from regfast secure "
+                                          "init DIR");
+}
+
+/* A second `cp -r` puts the new files below the old ones, and a revocation would be lost. */
+static int check_directory(const char *path, struct rf_error *err)
+{
+    const int fd = open(path, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    if (fd < 0) {
+        return explain_access(-errno, err);
+    }
+    const bool is_nested = faccessat(fd, "registry/" RF_SECURE_CERT, F_OK, 0) == 0;
+    (void)close(fd);
+    return is_nested ? rf_error_set(err, -EINVAL,
+                                    "it contains the directory 'registry'; name that one, or move "
+                                    "its files up and remove it")
+                     : 0;
+}
+
+static int check_file(const char *path, struct rf_error *err)
+{
+    const char *name = strrchr(path, '/') + 1;
+    int code = access(path, R_OK) < 0 ? explain_access(-errno, err) : 0;
+    if (code == 0 && (strcmp(name, RF_SECURE_KEY) == 0 || strcmp(name, RF_SECURE_KEYRING) == 0)) {
+        code = rf_secret_file_check_mode(path, err);
+    }
+    return code < 0 ? rf_error_prefix(err, code, "%s", name) : 0;
+}
+
+int rf_security_options_load(const struct rf_security_options *options,
+                             const struct rf_security_config *config,
+                             struct rf_security **ret_security, struct rf_error *err)
+{
+    int code = options->secure_dir != NULL ? check_directory(options->secure_dir, err) : 0;
+    for (size_t i = 0; code == 0 && i < sizeof(options->secure_paths) / sizeof(char *); i++) {
+        code = options->secure_paths[i] != NULL ? check_file(options->secure_paths[i], err) : 0;
+    }
+    if (code < 0) {
+        return rf_error_prefix(err, code, "-secure-dir %s", RF_QUOTED(options->secure_dir));
+    }
+    return rf_security_load(config, ret_security, err);
 }
 
 void rf_security_options_fini(struct rf_security_options *options)

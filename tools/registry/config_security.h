@@ -28,6 +28,11 @@ RF_NODISCARD int rf_security_options_apply(struct rf_security_options *options,
                                            struct rf_security_config *security,
                                            struct rf_gossip_config *gossip, struct rf_error *err);
 
+/* As rf_security_load, after checking that -secure-dir is complete and its keys are private. */
+RF_NODISCARD int rf_security_options_load(const struct rf_security_options *options,
+                                          const struct rf_security_config *config,
+                                          struct rf_security **ret_security, struct rf_error *err);
+
 void rf_security_options_fini(struct rf_security_options *options);
 
 #endif

@@ -198,6 +198,9 @@ static const struct rf_option *misspelled_option(const struct rf_options *option
     if (strstr(variable, "_PORT") != NULL || strstr(variable, "_SERVICE_") != NULL) {
         return NULL; /* Kubernetes sets these for each service whose name begins with regfast */
     }
+    if (strcmp(variable, PREFIX "TOKEN_FILE") == 0 || strcmp(variable, PREFIX "CA") == 0) {
+        return NULL; /* for the clients in the same shell */
+    }
     char *name = variable + strlen(PREFIX);
     for (char *at = name; *at != '\0'; at++) {
         *at = (char)(*at == '_' ? '-' : tolower((unsigned char)*at));

@@ -459,7 +459,9 @@ static int reload_all(struct registry *registry, struct rf_error *err)
     }
     code = rf_registry_config_check_change(&registry->config, &next, err);
     struct rf_security *security = NULL;
-    code = code < 0 ? code : rf_security_load(&next.security, &security, err);
+    code = code < 0
+               ? code
+               : rf_security_options_load(&next.security_options, &next.security, &security, err);
     code = code < 0 ? code : reload_keys(registry, err);
     if (code == 0) {
         rf_lease_source_set_tokens(registry->leases, security->tokens);
@@ -739,8 +741,9 @@ static int examine_config(const struct rf_registry_config *config)
     if (config->print_config) {
         rf_registry_config_print(config, stdout);
     } else {
-        printf("the configuration is valid (%s)\n",
-               config->sources.path != NULL ? config->sources.path : "no file was read");
+        printf("the configuration is valid (%s)\n", config->sources.path != NULL
+                                                        ? config->sources.path
+                                                        : "no configuration file was read");
     }
     return end_printing();
 }
@@ -772,7 +775,8 @@ int main(int argc, char **argv)
     if (registry.config.check_config || registry.config.print_config) {
         return examine_config(&registry.config);
     }
-    if (rf_security_load(&registry.config.security, &registry.security, &err) < 0) {
+    if (rf_security_options_load(&registry.config.security_options, &registry.config.security,
+                                 &registry.security, &err) < 0) {
         return refuse_config(&err);
     }
     registry.argc = argc;

@@ -105,6 +105,7 @@ class TestReading:
         done = self.registry("", "-check-config", REGFAST_LOGLEVEL="debug")
         assert done.returncode == 0
         assert "REGFAST_LOGLEVEL is ignored, perhaps REGFAST_LOG_LEVEL" in done.stderr
+        assert self.registry("", "-check-config", REGFAST_CA="a", REGFAST_TOKEN_FILE="b", REGFAST_SERVER_NAME="c").stderr == ""
 
     def test_each_line_of_the_example_is_valid(self):
         example = (TOP / "tools/packaging/registry.conf").read_text()

@@ -5,10 +5,11 @@ import datetime
 import hashlib
 import json
 import re
+import shutil
 import stat
 
 import pytest
-from harness import need, run
+from harness import need, run, until
 
 
 @pytest.fixture
@@ -127,3 +128,36 @@ def test_a_registry_does_not_start_with_an_empty_or_missing_file(cluster, secure
         for check in (), ("-check-config",):
             result = run(*cluster.registry_command(*secure.options, *check), code=None)
             assert result.returncode != 0 and name.split(".")[0] in result.stderr
+
+
+@pytest.mark.parametrize("mistake, words", [
+    (shutil.rmtree, "No such file or directory; expected a copy of DIR/registry"),
+    (lambda path: (path / "keyring.json").unlink(), "keyring.json: No such file or directory; expected a copy of DIR/registry"),
+    (lambda path: shutil.copytree(path, path / "registry"), "it contains the directory 'registry'; name that one, or move"),
+    (lambda path: (path / "key.pem").chmod(0o644), "key.pem: mode 0644 lets other users read it, expected 0600"),
+    (lambda path: (path / "keyring.json").chmod(0o644), "keyring.json: mode 0644 lets other users read it, expected 0600"),
+], ids=["no directory", "no file", "copied twice", "readable key", "readable keyring"])
+def test_a_badly_copied_directory_is_refused_at_a_start_check_and_reload(cluster, secure, mistake, words):
+    registry = cluster.registry(*secure.options)
+    mistake(secure.registry_dir)
+    messages = [run(*cluster.registry_command(*secure.options, *check), code=2).stderr for check in ((), ("-check-config",))]
+    for message in (*messages, registry.reload()):
+        assert "-secure-dir '" in message and words in message
+
+
+def test_verify_finds_a_registry_that_missed_a_revocation(cluster, secure):
+    def digest():
+        return hashlib.sha256(secure.tokens.read_bytes()).hexdigest()[:16]
+
+    secure.add("shop", "read:*")
+    a = cluster.registry(*secure.options, name="a")
+    b = cluster.registry(*secure.options, "-registries", a.gossip, name="b")
+    a.await_alive("a", "b")
+    old = digest()
+    secure.run("revoke", "shop")
+    a.reload()
+    expected = f"'a' and 'b' have different tokens files, whose SHA-256 begins with {digest()} and {old}; copy"
+    until(lambda: expected in a.regfast("verify", "-wait", "0s", code=1).stderr)
+    assert not json.loads(a.regfast("verify", "-wait", "0s", "-json", code=1).stdout)["equal"]
+    b.reload()
+    until(lambda: a.regfast("verify", code=None).returncode == 0)

@@ -26,6 +26,7 @@ struct registry {
     struct regfast_client *client;
     struct regfast_group_list *groups; /* NULL if it did not answer */
     char placement[REGFAST_NAME_SIZE];
+    char tokens_digest[17]; /* empty if it has no tokens, or does not tell */
     char error[REGFAST_ERROR_SIZE];
     int code; /* of `error` */
     bool differs;
@@ -36,14 +37,15 @@ struct check {
     struct regfast_member_list *list;
     struct registry *registries;
     size_t count;
-    const struct registry *reference; /* a registry of the majority; NULL if none answered */
+    const struct registry *reference;      /* a registry of the majority; NULL if none answered */
+    const struct registry *tokens_pair[2]; /* two with different tokens; [1] is NULL if none */
     size_t differ_count;
     size_t unavailable_count;
 };
 
 /* ---- querying ---- */
 
-static void read_placement(struct registry *registry)
+static void read_settings(struct registry *registry)
 {
     struct regfast_info_list *list;
     registry->placement[0] = '\0';
@@ -62,6 +64,10 @@ static void read_placement(struct registry *registry)
         if (entry->type == REGFAST_INFO_TEXT && strcmp(entry->name, "placement") == 0) {
             (void)snprintf(registry->placement, sizeof(registry->placement), "%s", entry->text);
         }
+        if (entry->type == REGFAST_INFO_TEXT && strcmp(entry->name, "tokens_digest") == 0) {
+            (void)snprintf(registry->tokens_digest, sizeof(registry->tokens_digest), "%s",
+                           entry->text);
+        }
     }
     regfast_info_list_free(list);
 }
@@ -79,7 +85,7 @@ static void *query(void *context)
         regfast_groups(registry->client, &groups, registry->error, sizeof(registry->error));
     if (registry->code == 0) {
         registry->groups = groups;
-        read_placement(registry);
+        read_settings(registry);
     }
     return NULL;
 }
@@ -121,6 +127,29 @@ static void compare(struct check *check)
         registry->differs = registry->groups != NULL && registry->groups->digest != digest;
         check->differ_count += registry->differs ? 1 : 0;
     }
+}
+
+/* The majority means nothing here: a revocation may have reached only one registry. */
+static void compare_tokens(struct check *check)
+{
+    const struct registry **pair = check->tokens_pair;
+    pair[0] = pair[1] = NULL;
+    for (size_t i = 0; i < check->count && pair[1] == NULL; i++) {
+        const struct registry *registry = &check->registries[i];
+        if (registry->tokens_digest[0] == '\0') {
+            continue;
+        }
+        if (pair[0] == NULL) {
+            pair[0] = registry;
+        } else if (strcmp(pair[0]->tokens_digest, registry->tokens_digest) != 0) {
+            pair[1] = registry;
+        }
+    }
+}
+
+static bool all_agree(const struct check *check)
+{
+    return check->differ_count + check->unavailable_count == 0 && check->tokens_pair[1] == NULL;
 }
 
 static int compare_name(const void *name, const void *group)
@@ -275,8 +304,7 @@ static int print_json(const struct check *check)
     }
     each_difference(check, append_difference, differences);
     return rf_cli_print_json(json_pack(
-        "{s:b, s:I, s:I, s:I, s:o, s:o}", "equal",
-        check->differ_count == 0 && check->unavailable_count == 0, "agree",
+        "{s:b, s:I, s:I, s:I, s:o, s:o}", "equal", all_agree(check), "agree",
         (json_int_t)(check->count - check->differ_count - check->unavailable_count), "differ",
         (json_int_t)check->differ_count, "unavailable", (json_int_t)check->unavailable_count,
         "registries", registries, "differences", differences));
@@ -336,6 +364,7 @@ static int check_once(struct check *check)
         /* In parallel, so that timeouts overlap and the answers are nearly simultaneous. */
         rf_thread_each(query, check->registries, check->count, sizeof(check->registries[0]));
         compare(check);
+        compare_tokens(check);
     }
     return status;
 }
@@ -345,6 +374,15 @@ static int fail_check(const struct check *check)
     if (check->differ_count > 0) {
         return rf_cli_fail(-EIO, "verify: %zu of %zu registries differ from the majority",
                            check->differ_count, check->count);
+    }
+    const struct registry *const *pair = check->tokens_pair;
+    if (pair[1] != NULL) {
+        return rf_cli_fail(
+            -EIO,
+            "verify: '%s' and '%s' have different tokens files, whose SHA-256 begins with %s and "
+            "%s; copy the current one to every registry, and send it SIGHUP",
+            pair[0]->member->id, pair[1]->member->id, pair[0]->tokens_digest,
+            pair[1]->tokens_digest);
     }
     for (size_t i = 0; i < check->count; i++) {
         const struct registry *registry = &check->registries[i];
@@ -363,8 +401,7 @@ int rf_cli_verify(const struct cli_options *options)
     uint64_t end_ns = rf_clock_ns() + options->wait_ms * RF_MS;
     struct check check = {.options = options};
     int status = check_once(&check);
-    while (status == CLI_OK && check.differ_count + check.unavailable_count > 0 &&
-           rf_clock_ns() < end_ns) {
+    while (status == CLI_OK && !all_agree(&check) && rf_clock_ns() < end_ns) {
         rf_clock_sleep(RETRY_MS * RF_MS);
         status = check_once(&check);
     }

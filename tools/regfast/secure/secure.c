@@ -317,7 +317,7 @@ static int run_revoke(const struct cli_options *options, const char *dir, struct
     int code = read_tokens(dir, name, &text, &number, err);
     if (code == 0 && number == 0) {
         code = rf_error_set(err, RF_ENOTFOUND,
-                            "%s has no token of that name; a line starts with the name",
+                            "%s has no token of that name; give the first word of its line there",
                             RF_DIRECTORY_PATH(dir, RF_DIR_TOKENS));
     }
     if (code == 0) {
