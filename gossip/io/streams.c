@@ -358,8 +358,8 @@ static const char *refusal_text(enum rf_stream_refusal refusal)
     case RF_STREAM_REFUSAL_NOT_ENCRYPTED:
         return "the peer does not encrypt, and this node has keys: give the peer the cluster's key";
     case RF_STREAM_REFUSAL_NO_KEYS:
-        return "the peer encrypts, and this node has no key: give it the cluster's key, or "
-               "register with a token (REGFAST_TOKEN_FILE)";
+        return "the peer encrypts, and this node has no key: give it the cluster's key; a service "
+               "of a secured cluster needs only a token";
     case RF_STREAM_REFUSAL_WRONG_KEY:
         return "the peer encrypts with another key: give both the cluster's key";
     case RF_STREAM_REFUSAL_NONE:

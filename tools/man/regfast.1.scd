@@ -237,8 +237,8 @@ Options take one dash or two, before or after the command. *--* ends the options
 	Service address that clients receive. An empty host means this host. Default for run: this host with -port.
 
 *-lease*
-	Register by lease instead of gossip. It needs registries with -allow-leases, but no gossip port or key. It is the
-	default with a token and no gossip key.
+	Register by lease instead of gossip. It needs a token, or registries with -allow-leases, but no gossip port or key. It
+	is the default with a token and no gossip key.
 
 *-ttl* DURATION
 	With -lease: time until the member expires without a renewal, in whole seconds. Default: 30s.

@@ -26,12 +26,15 @@ regfast register -group web -id web-1 -addr 127.0.0.1:8081
 regfast match web alice
 ```
 
-An encrypted cluster of three. Create the keyring once, copy it to each host, and run the same command on each:
+A secured cluster of three. Create its files once, copy _cluster/registry_ to _/var/lib/regfast/secure_ on each host, and
+run the same command on each:
 
 ```
-(umask 077; echo "[\\"$(head -c 32 /dev/urandom | base64)\\"]" >registry.keys)
+regfast secure init cluster -hosts 10.0.0.1,10.0.0.2,10.0.0.3
+regfast secure token cluster web 'read:*' register:web
+
 registry -registries 10.0.0.1,10.0.0.2,10.0.0.3 \\
-    -data-dir /var/lib/registry -keyring-file registry.keys
+    -data-dir /var/lib/regfast -secure-dir /var/lib/regfast/secure
 ```
 
 # OPTIONS
@@ -294,7 +297,7 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 	Report "not ready", leave the cluster, answer pending requests, and exit. A second signal exits immediately.
 
 *SIGHUP*
-	Reload *-config* and *-keyring-file*.
+	Reload *-config*, the certificate, the tokens and the gossip keys. If one file is invalid, nothing changes.
 
 # EXIT STATUS
 

@@ -417,7 +417,8 @@ static const struct rf_option table[] = {
      "host with -port.",
      RF_OPTION_HOST_PORT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.registration.addr},
     {"lease", NULL,
-     "Register by lease instead of gossip. It needs registries with -allow-leases, but no gossip "
+     "Register by lease instead of gossip. It needs a token, or registries with -allow-leases, but "
+     "no gossip "
      "port or key. It is the default with a token and no gossip key.",
      RF_OPTION_FLAG, .scope = CLI_SCOPE_REGISTER, .flag = &rf_cli_values.lease},
     {"ttl", "DURATION",

@@ -35,8 +35,8 @@ class Registration:
     gossip addresses of registries: "HOST:PORT,...". The default `weight` is usually 1000. The
     other options are those of regfast_register(3).
 
-    With `lease` it registers by lease instead of gossip, at client addresses of registries that
-    run with -allow-leases. `ttl` (default 30) and `close_grace` are whole seconds. A token without
+    With `lease` it registers by lease instead of gossip, at client addresses of registries with
+    tokens or -allow-leases. `ttl` (default 30) and `close_grace` are whole seconds. A token without
     `encrypt` or `keyring_file` also selects a lease. `ca_file`, `server_name`, `token_file` and
     `token` are as in Client.
 

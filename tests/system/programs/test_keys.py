@@ -228,7 +228,8 @@ def test_key_and_label_admit_a_service_or_keep_it_out(build, cluster):
     kept_out = [(register(registry, name, *options), f"register '{name}': not joined yet: {registry.gossip}: {why}; still trying")
                 for registry, name, options, why in (
         (a, "wrong-key", ("-encrypt", C, "-label", "blue"), "the peer encrypts with another key: give both the cluster's key"),
-        (a, "no-key", ("-label", "blue"), "the peer encrypts, and this node has no key: give it the cluster's key"),
+        (a, "no-key", ("-label", "blue"),
+         "the peer encrypts, and this node has no key: give it the cluster's key; a service of a secured cluster needs only a token"),
         (a, "wrong-label", ("-encrypt", A, "-label", "red"), silent),
         (a, "no-label", ("-encrypt", A), silent),
         (plain, "needless-key", ("-encrypt", A),
