@@ -1,19 +1,29 @@
 # SPDX-License-Identifier: MIT
-"""lookups.py COMMAND... - looks up a key without a pause while the command runs. Fails if a lookup is lost."""
+"""lookups.py COMMAND... - looks up a key without a pause while the command runs. Fails if a lookup is lost.
+
+With REGFAST_CA and REGFAST_TOKEN_FILE it uses TLS and the token.
+"""
 import collections
 import json
+import os
+import ssl
 import subprocess
 import sys
 import time
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import regfast
+
+TLS = ssl.create_default_context(cafile=os.environ["REGFAST_CA"]) if "REGFAST_CA" in os.environ else None
+HEADERS = {"Authorization": "Bearer " + Path(os.environ["REGFAST_TOKEN_FILE"]).read_text().strip()} if TLS else {}
 
 
 def by_http():
     """A new connection each time, and no second try."""
-    with urllib.request.urlopen("http://127.0.0.1:9800/v1/match/web/alice", timeout=30) as reply:
+    request = urllib.request.Request(f"{'https' if TLS else 'http'}://127.0.0.1:9800/v1/match/web/alice", headers=HEADERS)
+    with urllib.request.urlopen(request, timeout=30, context=TLS) as reply:
         return json.load(reply)["id"]
 
 

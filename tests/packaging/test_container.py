@@ -5,7 +5,7 @@ import re
 from pathlib import Path
 
 import pytest
-from harness import until
+from harness import run, until
 
 pytestmark = pytest.mark.packages
 
@@ -40,5 +40,31 @@ def test_a_registry_and_a_service_from_start_to_stop(sandbox, archive, tmp_path,
     sandbox.podman("stop", "-t", 30, "web")
     until(lambda: "left" in ask("members", "web"))
     sandbox.podman("stop", "-t", 30, "registry")
+    assert sandbox.podman("wait", "registry") == "0\n"
+    sandbox.podman("rm", "-v", "registry", "web")
+
+
+def test_a_registry_and_a_service_with_tls_and_a_token(sandbox, archive, tmp_path):
+    def start(name, *arguments):
+        sandbox.podman("run", "-d", "--name", name, "--network", "host", "--cap-drop", "all", "--read-only",
+                       "--ulimit", "nofile=4096", "--ulimit", "nproc=4096", "--log-driver", "k8s-file", *arguments)
+
+    def ask():
+        return sandbox.run(regfast, "-ca", files / "ca.pem", "-token-file", tmp_path / "web.token", "match", "web", "alice", code=None)
+
+    regfast, files = archive / "bin/regfast", tmp_path / "cluster"
+    run(regfast, "secure", "init", files)
+    run(regfast, "secure", "token", files, "web", "read:*", "register:web")
+    run("cp", files / "web.token", tmp_path)
+    run("chown", "-R", "65532", files / "registry")
+    start("registry", "-v", f"{files}/registry:/secure:ro", "regfast", "-secure-dir", "/secure",
+          "-advertise", "127.0.0.1", "-bind-advertise", "127.0.0.1")
+    start("web", "-v", f"{files}/ca.pem:/ca.pem:ro", "-v", f"{tmp_path}/web.token:/web.token:ro", "-e", "REGFAST_CA=/ca.pem",
+          "-e", "REGFAST_TOKEN_FILE=/web.token", "web", "-group", "web", "-port", 8081, "-registries", "localhost", "--", "/service")
+    until(lambda: ":8081" in ask().stdout)
+    run(regfast, "secure", "revoke", files, "web")
+    sandbox.podman("kill", "-s", "HUP", "registry")
+    until(lambda: "unknown or revoked" in ask().stderr)
+    sandbox.podman("stop", "-t", 30, "web", "registry")
     assert sandbox.podman("wait", "registry") == "0\n"
     sandbox.podman("rm", "-v", "registry", "web")

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The Debian packages in a fresh root of this release, booted with systemd: install, upgrade, purge."""
+"""The Debian packages in a fresh root of this release, booted with systemd: install, upgrade, secure, purge."""
 import json
 import platform
 import re
@@ -25,7 +25,7 @@ def root(cluster, sandbox, packages):
     need("mmdebstrap", "systemd-nspawn")
     debs, archives, root = packages("*.deb"), packages("*.tar.gz"), cluster.dir / "root"
     cluster.defer(run, "rm", "-rf", "--one-file-system", root)
-    run("mmdebstrap", "--variant=minbase", "--include=systemd,systemd-sysv,dbus,python3,curl",
+    run("mmdebstrap", "--variant=minbase", "--include=systemd,systemd-sysv,dbus,python3,curl,iproute2",
         '--aptopt=Acquire::Check-Valid-Until "false"', platform.freedesktop_os_release()["VERSION_CODENAME"], root, timeout=1200)
     for name in ("first", "next"):
         (root / "srv" / name).mkdir()
@@ -121,6 +121,46 @@ def remove_and_install(sh):
     await_owner(sh, "web-1")
 
 
+def secure(sh):
+    """The README's cluster, with one registry. Its files come from an operator's account, and `cp -p` keeps that owner."""
+    def client(script, token="web", **options):
+        __tracebackhide__ = True
+        return sh(f"export REGFAST_CA=cluster/ca.pem REGFAST_TOKEN_FILE={token}.token; {script}", **options)
+
+    def distribute(name):
+        sh(f"cp cluster/registry/{name} /var/lib/regfast/secure/new; mv /var/lib/regfast/secure/{{new,{name}}}")
+
+    commands, options = re.findall(r"(?s)```\n(.*?)```", (TOP / "README.md").read_text().split("## Run a cluster")[1])[:2]
+    sh(commands + "cp cluster/web.token .; chown -R 1000:1000 cluster; cp -rp cluster/registry /var/lib/regfast/secure")
+    sh("ip addr add 10.0.0.1/32 dev lo; grep -v ^registries >/etc/regfast/registry.conf", input=options)
+    sh("registry -check-config; systemctl restart regfast; regfast cluster-size -admin /var/lib/regfast/admin.sock 1")
+    service = int(client("regfast register -group web -id web-1 -addr 10.0.0.11:80 &>>background.log & echo $!"))
+    until(lambda: "10.0.0.11:80" in client("regfast match web alice", code=None))
+    sh("regfast match web alice", code=5)
+    until(lambda: sh("grep -l 10.0.0.11 /var/lib/regfast/registry.snapshot", code=None))
+    print(client("python3 lookups.py systemctl restart regfast"))
+
+    sh("regfast secure token cluster operator monitor; regfast secure renew cluster -hosts 10.0.0.1,new.example")
+    client("regfast info", "cluster/operator", code=5)
+    distribute("tokens")
+    distribute("cert.pem")
+    print(client("python3 lookups.py systemctl reload regfast"))
+    until(lambda: "tokens_digest" in client("regfast info", "cluster/operator", code=None))
+    sh("curl -sS --cacert cluster/ca.pem --resolve new.example:9800:10.0.0.1 https://new.example:9800/livez")
+
+    rotate = "regfast keyring -admin /var/lib/regfast/admin.sock rotate /var/lib/regfast/secure/keyring.json"
+    for outcome in "step 1", "step 2", "step 3", "done":
+        until(lambda: outcome in sh(f"{rotate} && systemctl reload regfast", code=None))
+
+    sh("cp -rp cluster/registry /var/lib/regfast/secure")  # lands below the first copy
+    sh("systemctl reload regfast", code=1)
+    sh("rm -r /var/lib/regfast/secure/registry; regfast secure revoke cluster web")
+    distribute("tokens")
+    sh("systemctl reload regfast")
+    until(lambda: "unknown or revoked" in client("regfast match web alice 2>&1", code=None))
+    end(sh, service)
+
+
 def purge(sh):
     sh(f"{APT} purge --autoremove -oAPT::AutoRemove::{{Suggests,Recommends}}Important=false "
        f"regfast regfast-registry libregfast0 libregfast-dev python3-regfast {COMPILER}")
@@ -147,6 +187,7 @@ def test_from_install_to_purge(sh):
     upgrade_under_load(sh)
     remove_and_install(sh)
     end(sh, service)
+    secure(sh)
     purge(sh)
     assert set(sh(STATE).splitlines()) == before
     static_archive(sh)

@@ -60,6 +60,24 @@ def test_both_processors_form_one_cluster_by_name(cluster, unpack):
         registry.stop()
 
 
+@pytest.mark.parametrize("server, client", [("x86_64", "aarch64"), ("aarch64", "x86_64")])
+def test_one_processor_issues_and_serves_a_certificate_and_the_other_verifies_it(cluster, unpack, server, client):
+    host = cluster.host(configured=False)
+    roots = {processor: unpack(processor) for processor in CPUS}
+    in_server, in_client = make_root(host, roots[server]), make_root(host, roots[client])
+    host.run(*in_server, "/bin/regfast", "secure", "init", "/cluster")
+    host.run(*in_server, "/bin/regfast", "secure", "token", "/cluster", "web", "read:*", "register:web")
+    for name in "ca.pem", "web.token":
+        shutil.copy(roots[server] / "cluster" / name, roots[client])
+    registry = cluster.start(*in_server, "/bin/registry", "-id", "a", "-addr", "127.0.0.1", "-bind", "127.0.0.1",
+                             "-secure-dir", "/cluster/registry", name="registry", host=host)
+    regfast = *in_client, "/bin/regfast", "-ca", "/ca.pem", "-token-file", "/web.token"
+    cluster.start(*regfast, "register", "-group", "web", "-id", "web-1", "-addr", "127.0.0.1:80", name="service", host=host)
+    until(lambda: "web-1" in host.run(*regfast, "match", "web", "alice", code=None).stdout, seconds=180)
+    assert "requires TLS" in host.run(*in_client, "/bin/regfast", "groups", code=5).stderr
+    registry.stop()
+
+
 def test_the_wheel_installs_without_a_compiler_and_asks_a_registry(cluster, packages, tmp_path):
     wheels = packages(f"regfast-*{platform.machine()}.whl")[0].parent
     registry = cluster.registry()
@@ -69,3 +87,9 @@ def test_the_wheel_installs_without_a_compiler_and_asks_a_registry(cluster, pack
     run(tmp_path / "venv/bin/pip", "install", "-q", "--no-index", "--find-links", wheels, "regfast", env=clean)
     program = f"import regfast; print(regfast.Client('{registry.addr}').match('web', 'alice').id)"
     assert run(tmp_path / "venv/bin/python", "-c", program, env=clean, cwd=tmp_path).stdout == "web-1\n"
+
+    secure = cluster.secure()
+    registry = cluster.registry(*secure.options)
+    program = (f"import regfast, ssl\nwith regfast.Client('{registry.addr}') as client:\n"  # ssl loads the system's OpenSSL too
+               "    print(client.match('registry-group', 'alice').id)")
+    assert run(tmp_path / "venv/bin/python", "-c", program, env=clean | secure.variables(), cwd=tmp_path).stdout == f"{registry.id}\n"
