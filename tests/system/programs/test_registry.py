@@ -23,7 +23,7 @@ def options_in(help_text):
 def test_help_and_version(build):
     short = run(build.registry, "--help").stdout
     assert set(options_in(short)) == {"id", "bind", "bind-advertise", "addr", "advertise", "registries", "data-dir",
-                                      "keyring-file"}
+                                      "secure-dir"}
     for form in ("help", "-help", "-h", "--h"):
         assert run(build.registry, form).stdout == short
     assert not re.search(".{81}", short + run(build.registry, "--help-all").stdout)
