@@ -132,7 +132,7 @@ const char *rf_text_quote(const char *text, char quoted[RF_QUOTE_SIZE])
     quoted[used++] = '\'';
     while (*text != '\0') {
         char next[ESCAPE_SIZE + 1];
-        size_t size = put_next(&text, "'\\", next);
+        size_t size = put_next(&text, "'\"\\", next);
         if (used + size + sizeof(end) > RF_QUOTE_SIZE) {
             memcpy(quoted + used, end, sizeof(end));
             return quoted;

@@ -63,7 +63,7 @@ static void quotes_cannot_be_broken_out_of(void **state)
     assert_string_equal(rf_text_quote(NULL, quoted), "(none)");
     assert_string_equal(rf_text_quote("", quoted), "''");
     assert_string_equal(rf_text_quote("web", quoted), "'web'");
-    assert_string_equal(rf_text_quote("a'b\\c\n", quoted), "'a\\x27b\\x5cc\\x0a'");
+    assert_string_equal(rf_text_quote("a'b\\c\n\"", quoted), "'a\\x27b\\x5cc\\x0a\\x22'");
     assert_string_equal(rf_text_quote("\u202e\u00fc\xc2\x85", quoted),
                         "'\\xe2\\x80\\xae\u00fc\\xc2\\x85'");
 }
