@@ -102,6 +102,44 @@ def test_revocation_ends_the_streams_and_leases_of_that_token_only(cluster, is_r
     other.await_news(b"news")
 
 
+def reason_of(registry, member):
+    return registry.members("web")[member]["reason"]
+
+
+@pytest.mark.parametrize("event", ["stop", "kill", "restart", "restart with the new file"])
+def test_revocation_ends_the_leases_of_a_registry_that_is_gone(cluster, event):
+    gone, *others = start(cluster, count=3, leaked="register:web", other="register:web")
+    secure = gone.secure
+    assert put(gone, "leaked", "web", "plain").status == put(gone, "leaked", "web", "numbered", instance=7).status == 200
+    assert put(gone, "leaked", "web", "moved").status == put(others[0], "other", "web", "moved").status == 200
+    assert put(gone, "other", "web", "kept").status == 200
+    secure.run("revoke", "leaked")
+    gone.kill() if event == "kill" else gone.stop()
+    if event == "restart with the new file":
+        others = [gone.again("-registries", others[0].gossip)]
+        others[0].await_state("web", "kept", "alive")
+    elif event == "restart":
+        others.append(gone.again("-registries", others[0].gossip))
+    for registry in others:
+        until(lambda: registry.reload() and registry.alive("web") == {"base", "moved", "kept"}, "a reload ends the leases")
+        assert reason_of(registry, "plain") == reason_of(registry, "numbered") == "expired"
+    for member, fields in ("plain", {}), ("numbered", {"instance": 7}):  # the process has got a new token
+        until(lambda: put(others[0], "other", "web", member, **fields).status == 200)
+    for registry in others:
+        registry.await_alive("base", "moved", "kept", "plain", "numbered", group="web")
+
+
+def test_revocation_ends_leases_at_a_registry_that_is_stale(cluster):
+    registry = start(cluster, "-data-dir", cluster.dir / "data", leaked="register:web")
+    registry.stop()
+    registry = registry.again()
+    until(lambda: put(registry, "leaked", "web", "1").status == 200)
+    registry.secure.run("revoke", "leaked")
+    registry.reload()
+    until(lambda: registry.alive("web") == {"base"}, seconds=15)
+    assert registry.request("GET", "/v1/groups").body.count(b'"cluster_state":"stale"') > 0
+
+
 @pytest.mark.parametrize("index, grant", enumerate(["read", "register"]))
 def test_losing_one_grant_ends_only_what_needs_it(cluster, index, grant):
     registry = start(cluster, app="read:web register:web")
@@ -180,6 +218,43 @@ def test_a_quota_of_points_counts_weights_standbys_and_placements(cluster):
     assert put(registry, "app", "web", "2", weight=500).status == put(registry, "app", "web", "2", weight=0).status == 200
 
 
+@pytest.mark.parametrize("placement", ["ketama", "ring_hash", "haproxy"])
+def test_a_placement_that_loses_the_vote_saves_no_points(cluster, placement):
+    registry = start(cluster, app="register:* points=5000")
+    assert put(registry, "root", "web", "base-2").status == 200
+    assert refused(put(registry, "app", "web", "1", weight=65535, placement=placement), "65535 more points")
+    for member in "1", "2":
+        assert put(registry, "root", "proxied", member, placement="nginx").status == 200
+    assert refused(put(registry, "app", "proxied", "3", weight=400, placement="v1"), "64000 more points")
+
+
+def test_a_new_placement_of_the_group_refuses_no_renewal(cluster):
+    registry = start(cluster, app="register:* points=400")
+    assert put(registry, "app", "proxied", "1", weight=400).status == 200
+    for member in "2", "3":
+        assert put(registry, "root", "proxied", member, placement="nginx").status == 200
+    assert put(registry, "app", "proxied", "1", weight=400).status == 200
+    assert refused(put(registry, "app", "proxied", "1", weight=399), "raise points=")
+
+
+@pytest.mark.parametrize("trick", ["another token", "another weight"])
+def test_the_renewal_of_a_held_lease_does_not_exceed_a_quota(cluster, trick):
+    """Another write makes room in the quota, and the connection then restores what it had registered."""
+    registry = start(cluster, app="register:web points=1000", other="register:web")
+    body = json.dumps({"addr": "10.0.0.1:80", "ttl": 24, "instance": 1}).encode()
+    held = Client(registry.connect, registry.secure.token("app")).start_http1("PUT", "/v1/groups/web/members/1", body, EVENTS)
+    cluster.defer(held.close)
+    assert held.next() == "200"
+    if trick == "another token":
+        assert put(registry, "other", "web", "1", instance=1).status == 200
+    else:
+        assert put(registry, "app", "web", "1", instance=2, weight=0).status == 200
+        assert put(registry, "app", "web", "1", instance=1, weight=0, ttl=1).status == 409
+    assert put(registry, "app", "web", "2").status == 200
+    while b"raise points=" not in (line := held.file.readline()):
+        assert line not in (b":\n", b""), "it was renewed"
+
+
 def test_the_log_names_the_token_of_each_change_and_no_renewal(cluster):
     registry = start(cluster, app="register:web")
     for weight in 5, 5, 6, 6:
@@ -193,3 +268,9 @@ def test_the_log_names_the_token_of_each_change_and_no_renewal(cluster):
     with contextlib.closing(Client(registry.connect, None).start_binary()) as connection:
         assert connection.ask(protocols.AUTH, registry.secure.token("app").encode() + b"x").code == "unauthenticated"
     assert registry.secure.token("app") not in registry.log()
+
+
+def test_a_group_name_cannot_add_fields_to_the_log(cluster):
+    registry = start(cluster, app="register:web")
+    assert put(registry, "app", "x%22%20token=root%20text=%22", "1").status == 403
+    assert re.search(r'token=app text="([^"\\]|\\.)*"$', registry.wait_for(r"request_denied.*\n")[0])

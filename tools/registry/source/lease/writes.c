@@ -152,17 +152,9 @@ static bool may_register(const struct rf_token *token, const struct rf_lease_req
            rf_patterns_match(token->patterns[RF_GRANT_REGISTER], rf_slice_text(lease->group));
 }
 
-/* The points of a member in the placement that it asks for, or else in its group's. */
-static uint32_t count_points(const struct rf_lease_writes *writes,
-                             const struct rf_lease_request *lease)
+static uint32_t count_points_in(struct rf_placement_spec spec, const struct rf_group *group,
+                                const struct rf_lease_request *lease)
 {
-    const struct rf_group *group = find_group(writes, lease->group);
-    struct rf_placement_spec spec = {0};
-    if (lease->placement == NULL || rf_placement_spec_parse(lease->placement, &spec, NULL) < 0) {
-        spec = group != NULL             ? group->spec
-               : writes->catalog != NULL ? writes->catalog->default_spec
-                                         : spec;
-    }
     struct rf_weighted_member member = {.id = lease->id, .weight = lease->weight};
     if (!lease->has_weight) {
         member.weight = !rf_placement_is_by_id(spec.placement) ? 1
@@ -172,6 +164,21 @@ static uint32_t count_points(const struct rf_lease_writes *writes,
     uint32_t points;
     return rf_placement_spec_count_points(spec, &member, 1, &points, NULL) == 0 ? points
                                                                                 : RF_REPLICAS_MAX;
+}
+
+/* In the placement that the member votes for or in its group's, whichever has more. */
+static uint32_t count_points(const struct rf_lease_writes *writes,
+                             const struct rf_lease_request *lease)
+{
+    struct rf_placement_spec vote = {0};
+    if ((lease->placement == NULL || rf_placement_spec_parse(lease->placement, &vote, NULL) < 0) &&
+        writes->catalog != NULL) {
+        vote = writes->catalog->default_spec;
+    }
+    const struct rf_group *group = find_group(writes, lease->group);
+    const uint32_t voted = count_points_in(vote, group, lease);
+    const uint32_t present = group != NULL ? count_points_in(group->spec, group, lease) : 0;
+    return voted > present ? voted : present;
 }
 
 static int check_quota(const struct rf_lease_writes *writes, const struct rf_token *token,
@@ -185,11 +192,11 @@ static int check_quota(const struct rf_lease_writes *writes, const struct rf_tok
                             token->name, token->quota.members);
     }
     if (usage.is_growing && token->quota.points != UINT32_MAX &&
-        usage.points + lease->points > token->quota.points) {
+        usage.points + usage.requested_points > token->quota.points) {
         return rf_error_set(err, RF_ELIMIT,
                             "%u more points exceed the quota of the token '%s', which uses %llu of "
                             "%u; lower the weight, or raise points= in its line of the tokens file",
-                            lease->points, token->name, (unsigned long long)usage.points,
+                            usage.requested_points, token->name, (unsigned long long)usage.points,
                             token->quota.points);
     }
     return 0;
@@ -236,8 +243,8 @@ static bool is_revoked(void *context, const struct rf_lease_request *lease)
     const struct reload *reload = context;
     const struct rf_token *before = rf_tokens_named(reload->before, lease->token);
     const struct rf_token *after = rf_tokens_named(reload->after, lease->token);
-    return before == NULL || !may_register(after, lease) ||
-           memcmp(before->hash, after->hash, sizeof(after->hash)) != 0;
+    return !may_register(after, lease) ||
+           (before != NULL && memcmp(before->hash, after->hash, sizeof(after->hash)) != 0);
 }
 
 void rf_lease_writes_set_tokens(struct rf_lease_writes *writes, const struct rf_tokens *tokens)

@@ -121,14 +121,15 @@ RF_NODISCARD int rf_leases_write(struct rf_leases *leases, const struct rf_lease
 struct rf_lease_usage {
     uint64_t members_count;
     uint64_t points;
-    bool is_growing; /* the request would add a member or points */
+    uint32_t requested_points; /* that the member would have */
+    bool is_growing;           /* the request would add a member or points */
 };
 
 struct rf_lease_usage rf_leases_usage(const struct rf_leases *leases,
                                       const struct rf_lease_request *request);
 
-/* Ends those own leases with a token that `is_revoked` selects, as if they had expired. Returns
- * their number. Cost: O(own records). */
+/* Ends the leases with a token that `is_revoked` selects, as if they had expired: the own ones, and
+ * those of registries that are not heard. Returns the number of their members. Cost: O(records). */
 size_t rf_leases_revoke(struct rf_leases *leases,
                         bool (*is_revoked)(void *context, const struct rf_lease_request *lease),
                         void *context);

@@ -13,11 +13,23 @@ struct verdict {
     bool is_kept;
 };
 
+/* Unlike a DELETE, it lets the instance register again, with another token. */
+static bool is_revocation(const struct rf_lease_value *tombstone)
+{
+    return tombstone->reason == RF_REASON_EXPIRED;
+}
+
+static enum rf_member_reason reason_of(const struct rf_lease_record *tombstone)
+{
+    return is_revocation(&tombstone->value) ? RF_REASON_EXPIRED : RF_REASON_STOPPED;
+}
+
 static bool covers(const struct rf_lease_value *tombstone, const struct rf_lease_value *lease)
 {
     const struct rf_lease_request *deleted = &tombstone->fields;
     if (deleted->instance != 0) {
-        return deleted->instance == lease->fields.instance;
+        return deleted->instance == lease->fields.instance &&
+               (!is_revocation(tombstone) || lease->stamp <= tombstone->stamp);
     }
     return !lease->is_numbered && lease->stamp < tombstone->stamp &&
            (deleted->addr == NULL || strcmp(deleted->addr, lease->fields.addr) == 0);
@@ -71,7 +83,7 @@ static void end_deleted(struct rf_leases *leases, struct rf_lease_member *member
         if (at->table == leases->own && at->value.kind == RF_RECORD_LEASE && !at->value.is_ended) {
             const struct rf_lease_record *tombstone = rf_lease_tombstone(member, &at->value);
             if (tombstone != NULL) {
-                rf_lease_record_end(leases, at, RF_REASON_STOPPED, tombstone->value.since_ms);
+                rf_lease_record_end(leases, at, reason_of(tombstone), tombstone->value.since_ms);
             }
         }
     }
@@ -83,7 +95,7 @@ static struct verdict departure(const struct rf_leases *leases, struct rf_lease_
     const struct rf_lease_record *tombstone = rf_lease_tombstone(member, &record->value);
     struct verdict verdict = {.record = record, .reason = RF_REASON_EXPIRED};
     if (tombstone != NULL) {
-        verdict.reason = RF_REASON_STOPPED;
+        verdict.reason = reason_of(tombstone);
         verdict.since_ms = tombstone->value.since_ms;
     } else if (record->value.is_ended) {
         verdict.reason = record->value.reason;

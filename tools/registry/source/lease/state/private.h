@@ -29,10 +29,10 @@ struct rf_lease_value {
     struct rf_lease_request fields;
     uint64_t stamp;
     uint64_t since_ms;
-    enum rf_member_reason reason;
-    bool is_numbered; /* the client chose the instance */
-    bool is_ended;    /* a lease that only keeps its member listed as departed */
-    uint8_t failures; /* of a check result */
+    enum rf_member_reason reason; /* of a tombstone: RF_REASON_EXPIRED for a revocation */
+    bool is_numbered;             /* the client chose the instance */
+    bool is_ended;                /* a lease that only keeps its member listed as departed */
+    uint8_t failures;             /* of a check result */
 };
 
 struct rf_lease_record {
@@ -257,6 +257,12 @@ void rf_lease_merge(struct rf_leases *leases);
 
 /* Lists `record` as running, until the merge decides otherwise. Takes over the reference. */
 void rf_lease_keep(struct rf_leases *leases, struct rf_lease_record *record);
+
+/* ---- write.c ---- */
+
+/* The newest live lease of the instance that sends `request`, in any table, or NULL. */
+const struct rf_lease_record *rf_lease_find_known(const struct rf_lease_member *member,
+                                                  const struct rf_lease_request *request);
 
 /* ---- quota.c ---- */
 

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <xxhash.h>
 
+#include "core/base/text.h"
 #include "tools/registry/source/lease/state/private.h"
 
 struct rf_lease_account {
@@ -70,18 +71,29 @@ void rf_lease_charge(struct rf_leases *leases, struct rf_lease_member *member, c
     }
 }
 
+static bool asks_for_same_points(const struct rf_lease_request *a, const struct rf_lease_request *b)
+{
+    return a->has_weight == b->has_weight && (!a->has_weight || a->weight == b->weight) &&
+           rf_text_is_equal(a->placement, b->placement);
+}
+
 struct rf_lease_usage rf_leases_usage(const struct rf_leases *leases,
                                       const struct rf_lease_request *request)
 {
     const struct rf_lease_account *account = find(leases, request->token);
     const struct rf_lease_member *member =
         rf_lease_member_find(leases, request->group, request->id);
-    const bool is_charged = member != NULL && member->account != NULL;
-    const bool is_own = is_charged && member->account == account;
+    const bool is_own = account != NULL && member != NULL && member->account == account;
+    const struct rf_lease_record *known = rf_lease_find_known(member, request);
+    const bool keeps_fields = known != NULL && request->op == RF_LEASE_RENEW;
+    const uint32_t points = keeps_fields ? known->value.fields.points : request->points;
+    /* It may count more points than before, if the group's placement has changed. */
+    const bool is_renewal =
+        keeps_fields || (known != NULL && asks_for_same_points(&known->value.fields, request));
     return (struct rf_lease_usage){
         .members_count = account != NULL ? account->members_count - is_own : 0,
         .points = account != NULL ? account->points - (is_own ? member->points : 0) : 0,
-        .is_growing = request->op == RF_LEASE_RENEW ? !is_charged
-                                                    : !is_own || request->points > member->points,
+        .requested_points = points,
+        .is_growing = !is_own || (points > member->points && !is_renewal),
     };
 }

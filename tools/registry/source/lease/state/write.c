@@ -39,9 +39,8 @@ static int check_limits(const struct rf_leases *leases, const struct rf_lease_me
 
 /* ---- PUT and RENEW ---- */
 
-/* The newest lease of the instance that sends `request`, in any table, or NULL. */
-static const struct rf_lease_record *find_known(const struct rf_lease_member *member,
-                                                const struct rf_lease_request *request)
+const struct rf_lease_record *rf_lease_find_known(const struct rf_lease_member *member,
+                                                  const struct rf_lease_request *request)
 {
     const struct rf_lease_record *known = NULL;
     for (const struct rf_lease_record *at = member != NULL ? member->records : NULL; at != NULL;
@@ -77,7 +76,7 @@ static bool is_deleted(const struct rf_leases *leases, const struct rf_lease_mem
     if (member == NULL) {
         return false;
     }
-    struct rf_lease_value value = {.fields = *request, .is_numbered = true};
+    struct rf_lease_value value = {.fields = *request, .is_numbered = true, .stamp = UINT64_MAX};
     if (request->instance != 0) {
         return rf_lease_tombstone(member, &value) != NULL;
     }
@@ -198,7 +197,7 @@ static int put(struct rf_leases *leases, const struct rf_lease_request *request,
                                                                         : request->held_instance),
                             RF_QUOTED(request->id));
     }
-    const struct rf_lease_record *known = find_known(member, request);
+    const struct rf_lease_record *known = rf_lease_find_known(member, request);
     struct rf_lease_value value = wanted_lease(leases, member, known, request);
     struct rf_lease_record *own = rf_lease_record_find(member, leases->own, &value);
     if (own == NULL || known == NULL || !rf_lease_is_live(own) ||
@@ -221,6 +220,17 @@ static int put(struct rf_leases *leases, const struct rf_lease_request *request,
 
 /* ---- DELETE ---- */
 
+/* False: out of memory. */
+static bool put_tombstone(struct rf_leases *leases, const struct rf_lease_member *member,
+                          const struct rf_lease_value *value)
+{
+    const uint32_t ttl_s =
+        member->group->ttl_s != 0 ? member->group->ttl_s : RF_LEASE_TTL_S_DEFAULT;
+    const uint64_t deadline_ns = leases->time.now_ns + (2 * ttl_s + TOMBSTONE_MARGIN_S) * RF_S;
+    return rf_lease_record_put(leases, leases->own, value, leases->own->version + 1, deadline_ns) !=
+           NULL;
+}
+
 static int deregister(struct rf_leases *leases, const struct rf_lease_request *request,
                       struct rf_error *err)
 {
@@ -238,7 +248,7 @@ static int deregister(struct rf_leases *leases, const struct rf_lease_request *r
     };
     const bool is_known = request->instance == 0 && request->addr == NULL
                               ? running_lease(member) != NULL
-                              : find_known(member, request) != NULL;
+                              : rf_lease_find_known(member, request) != NULL;
     if (!is_known && rf_lease_record_find(member, leases->own, &value) == NULL) {
         if (leases->own_tombstones_count >= RF_LEASES_TOMBSTONES_MAX) {
             return rf_error_set(err, RF_ELIMIT,
@@ -251,13 +261,8 @@ static int deregister(struct rf_leases *leases, const struct rf_lease_request *r
             return code;
         }
     }
-    const uint32_t ttl_s =
-        member->group->ttl_s != 0 ? member->group->ttl_s : RF_LEASE_TTL_S_DEFAULT;
-    const uint64_t deadline_ns = leases->time.now_ns + (2 * ttl_s + TOMBSTONE_MARGIN_S) * RF_S;
     value.stamp = rf_lease_stamp(leases);
-    return rf_lease_record_put(leases, leases->own, &value, leases->own->version + 1, deadline_ns)
-               ? 0
-               : out_of_memory(err);
+    return put_tombstone(leases, member, &value) ? 0 : out_of_memory(err);
 }
 
 int rf_leases_write(struct rf_leases *leases, const struct rf_lease_request *request,
@@ -322,25 +327,56 @@ void rf_leases_refused(struct rf_leases *leases, const struct rf_lease_request *
     rf_lease_update(leases);
 }
 
+/* ---- revocation ---- */
+
+struct revocation {
+    struct rf_leases *leases;
+    bool (*is_revoked)(void *context, const struct rf_lease_request *lease);
+    void *context;
+    size_t count;
+};
+
+/* A lease that only ends would be kept by a stale registry, and would not end the copies that
+ * earlier runs have. */
+static void revoke_lease(struct rf_leases *leases, struct rf_lease_record *record)
+{
+    const struct rf_lease_request *fields = &record->value.fields;
+    const struct rf_lease_value tombstone = {
+        .kind = RF_RECORD_TOMBSTONE,
+        .fields = {.group = fields->group, .id = fields->id, .instance = fields->instance},
+        .stamp = record->value.stamp,
+        .since_ms = leases->time.wall_us / 1000,
+        .reason = RF_REASON_EXPIRED,
+    };
+    if (!put_tombstone(leases, record->member, &tombstone) && record->table == leases->own) {
+        rf_lease_record_end(leases, record, tombstone.reason, tombstone.since_ms);
+    }
+}
+
+static void revoke_member(struct rf_hash_table_link *link, void *context)
+{
+    struct revocation *revocation = context;
+    const struct rf_lease_member *member = RF_CONTAINER(link, struct rf_lease_member, by_name);
+    bool is_affected = false;
+    for (struct rf_lease_record *at = member->records; at != NULL; at = at->next) {
+        if (at->value.fields.token != NULL && rf_lease_is_live(at) &&
+            (at->table == revocation->leases->own || !at->table->is_heard) &&
+            revocation->is_revoked(revocation->context, &at->value.fields)) {
+            revoke_lease(revocation->leases, at);
+            is_affected = true;
+        }
+    }
+    revocation->count += is_affected;
+}
+
 size_t rf_leases_revoke(struct rf_leases *leases,
                         bool (*is_revoked)(void *context, const struct rf_lease_request *lease),
                         void *context)
 {
-    const struct rf_lease_table *own = leases->own;
-    size_t count = 0;
-    /* Ending a record moves it to the end of the log, which may compact the log. */
-    for (size_t i = 0; i < own->log_count; i++) {
-        struct rf_lease_record *record = own->log[i].record;
-        if (record != NULL && record->value.fields.token != NULL && rf_lease_is_live(record) &&
-            is_revoked(context, &record->value.fields)) {
-            const size_t log_count = own->log_count;
-            rf_lease_record_end(leases, record, RF_REASON_EXPIRED, leases->time.wall_us / 1000);
-            i = own->log_count > log_count ? i : SIZE_MAX; /* starts again */
-            count++;
-        }
-    }
+    struct revocation revocation = {leases, is_revoked, context, 0};
+    rf_hash_table_visit(&leases->members, revoke_member, &revocation);
     rf_lease_update(leases);
-    return count;
+    return revocation.count;
 }
 
 /* ---- health checks ---- */
