@@ -66,13 +66,9 @@ static struct outcome answer_group(const struct rf_dns_context *context,
 {
     const struct rf_catalog *catalog = context->catalog;
     const struct rf_group *group = NULL;
-    size_t matches_count = rf_dns_find_group(catalog, name->group, &group);
-    if (group == NULL || !rf_authorize_dns(context->tokens, group->name)) {
-        if (!rf_authorize_dns(context->tokens, name->group)) {
-            return (struct outcome){RF_DNS_REFUSED, not_granted};
-        }
-        matches_count -= group != NULL; /* as if it did not exist */
-        group = NULL;
+    const size_t matches_count = rf_dns_find_group(catalog, context->tokens, name->group, &group);
+    if (matches_count == 0 && !rf_authorize_dns(context->tokens, name->group)) {
+        return (struct outcome){RF_DNS_REFUSED, not_granted};
     }
     const bool has_key = name->key[0] != '\0';
     const struct rf_result result =

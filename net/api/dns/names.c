@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "core/value/bytes.h"
+#include "net/service/authorize.h"
 
 #define BY_IP "by-ip"
 
@@ -182,10 +183,11 @@ static size_t skip(const struct rf_catalog *catalog, size_t index, const char *l
 }
 
 /* A skip scan over the sorted names, which needs no index of its own. */
-size_t rf_dns_find_group(const struct rf_catalog *catalog, const char *label,
-                         const struct rf_group **ret_group)
+size_t rf_dns_find_group(const struct rf_catalog *catalog, const struct rf_tokens *tokens,
+                         const char *label, const struct rf_group **ret_group)
 {
-    const struct rf_group *found = rf_catalog_group(catalog, label, strlen(label));
+    const struct rf_group *found =
+        rf_authorize_dns(tokens, label) ? rf_catalog_group(catalog, label, strlen(label)) : NULL;
     if (found != NULL && found->in_ring_count > 0) {
         *ret_group = found;
         return 1;
@@ -198,8 +200,10 @@ size_t rf_dns_find_group(const struct rf_catalog *catalog, const char *label,
             same++;
         }
         if (label[same] == '\0' && (same == group->name_size || same == RF_DNS_LABEL_SIZE_MAX)) {
-            found = found == NULL || group->in_ring_count > 0 ? group : found;
-            count += group->in_ring_count > 0;
+            if (rf_authorize_dns(tokens, group->name)) {
+                found = found == NULL || group->in_ring_count > 0 ? group : found;
+                count += group->in_ring_count > 0;
+            }
             i++;
         } else {
             i = skip(catalog, i, label, same);

@@ -6,6 +6,7 @@
 #define RF_NET_API_DNS_NAMES_H
 
 #include "core/catalog/catalog.h"
+#include "core/security/tokens.h"
 #include "core/value/address.h"
 #include "net/protocol/dns/message.h"
 
@@ -35,11 +36,12 @@ struct rf_dns_name rf_dns_name_of(const struct rf_dns_query *query);
  * Finds the group whose name is `label`, or otherwise those whose names become `label`: the first
  * 63 bytes in lower case, with '-' for each byte that a label cannot have. Returns 0, 1, or 2 for
  * several, and sets *ret_group if that is one. A group without owners is found only if no other is.
+ * Groups that `tokens`, which may be NULL, do not grant to DNS are ignored.
  * Cost: without an exact match, a binary search for each spelling of a prefix of `label`
  *       with which a group's name begins.
  */
-size_t rf_dns_find_group(const struct rf_catalog *catalog, const char *label,
-                         const struct rf_group **ret_group);
+size_t rf_dns_find_group(const struct rf_catalog *catalog, const struct rf_tokens *tokens,
+                         const char *label, const struct rf_group **ret_group);
 
 /* A member's `addr`, parsed for DNS. */
 struct rf_dns_host {

@@ -363,7 +363,7 @@ static void the_search_for_a_label_finds_what_a_full_scan_finds(void **state)
         random_name(&random, "az0_-b", name);
         const size_t count =
             rf_catalog_group(catalog, name, strlen(name)) != NULL ? 1 : count_with_label(name);
-        assert_int_equal(rf_dns_find_group(catalog, name, &group), count < 2 ? count : 2);
+        assert_int_equal(rf_dns_find_group(catalog, NULL, name, &group), count < 2 ? count : 2);
     }
 }
 
