@@ -150,6 +150,17 @@ static void answer_next_message(struct rf_rpc *call, const struct rf_service_con
     }
 }
 
+/* Anyone can start the streams that need no token, so they must leave room for the others. */
+static bool has_room_for_stream(const struct rf_rpc *call, const struct rf_service_context *context,
+                                const struct rf_grpc_route *method)
+{
+    const struct rf_buffer_pool *pool = context->pool;
+    const bool lacks_token = context->authorizer != NULL && context->authorizer->tokens != NULL &&
+                             !rf_token_is_valid(call->token);
+    return lacks_token && method->access <= RF_ACCESS_PUBLIC ? pool->size <= pool->size_max / 4
+                                                             : !rf_buffer_pool_is_low(pool);
+}
+
 /* Whether a stream may start or continue. If not, the call has failed. */
 static bool admit_stream(struct rf_rpc *call, const struct rf_service_context *context,
                          const struct rf_grpc_route *method)
@@ -159,7 +170,7 @@ static bool admit_stream(struct rf_rpc *call, const struct rf_service_context *c
     } else if (rf_writer_size(&call->request.body) > STREAM_REQUEST_SIZE_MAX) {
         rf_rpc_fail(call, RF_CODE_TOO_LARGE, "%s takes at most %d bytes at once", method->name,
                     STREAM_REQUEST_SIZE_MAX);
-    } else if (call->reply.status == 0 && rf_buffer_pool_is_low(context->pool)) {
+    } else if (call->reply.status == 0 && !has_room_for_stream(call, context, method)) {
         rf_rpc_fail_memory(call);
     }
     return !call->reply.is_complete;

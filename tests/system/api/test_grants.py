@@ -192,6 +192,29 @@ def test_a_request_that_needs_no_token_has_a_small_body(registry):
         assert connection.next() == "grpc 8"
 
 
+@pytest.mark.parametrize("path, message", [("/grpc.health.v1.Health/Watch", b""),
+                                           ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", b"\x3a\0")])
+def test_streams_that_need_no_token_leave_room_for_the_others(cluster, path, message):
+    registry = start(cluster, "-workers", "1", "-buffers-mib", "8", tokens={})
+    for padding in 15000, 0:  # small streams take what the large ones leave
+        block = b"".join(raw.field(*pair) for pair in (
+            (b":method", b"POST"), (b":scheme", b"http"), (b":authority", b"a"), (b":path", path.encode()),
+            (b"content-type", b"application/grpc"), (b"te", b"trailers"), (b"padding", b"x" * padding)))
+        connection = raw.Http2(registry.connect())
+        cluster.defer(connection.close)
+        for stream in range(1, 1024, 2):
+            connection.send(raw.headers(block, stream, 0) + raw.frame(raw.WINDOW_UPDATE, 0, 0, struct.pack(">I", 1000)) +
+                            raw.frame(raw.DATA, 0 if message else raw.END_STREAM, stream, raw.message(message)))
+            connection.read_until(lambda: connection.events or connection.received(stream))
+            if connection.events:
+                break
+        assert connection.events == ["grpc 14"]
+    client = client_of(registry, "root")
+    assert client.http1("GET", "/v1/groups/shop", b"", protocols.EVENTS).code == "ok"
+    assert client.grpc(path, message, is_stream=True).code == "ok"
+    assert client_of(registry, "none").grpc("/grpc.health.v1.Health/Check", b"").code == "ok"
+
+
 def test_a_malformed_header_does_not_echo_the_token(registry):
     token = registry.secure.token().encode()
     for line in b"Authorization: Bearer %s\r" % token, b"Authorization Bearer " + token, b" " + token, token:
@@ -201,10 +224,10 @@ def test_a_malformed_header_does_not_echo_the_token(registry):
     assert token.decode() not in registry.log()
 
 
-def dig(registry, name):
+def dig(registry, name, pattern=r"status: (\w+)"):
     need("dig")
     host, port = re.search(r"\bdns addr=(\S+):(\d+)", registry.log()).groups()
-    return re.search(r"status: (\w+)", run("dig", f"@{host}", "-p", port, name).stdout)[1]
+    return re.search(pattern, run("dig", f"@{host}", "-p", port, name).stdout)[1]
 
 
 def test_dns_without_a_line_serves_no_group(registry):
@@ -218,6 +241,19 @@ def test_dns_has_the_grants_of_its_line_or_else_of_anonymous(cluster):
     registry.reload()
     assert [dig(registry, f"{name}.regfast") for name in ("team", "k.shop-a")] == ["REFUSED", "NOERROR"]
     assert dig(registry, "shop-hidden.regfast") == dig(registry, "shop-nothing.regfast") != "NOERROR"  # shop.hidden has that label
+
+
+def test_a_group_that_dns_may_not_read_changes_no_answer(cluster):
+    registry = start(cluster, "-dns", f"{cluster.ip}:0", tokens={"dns": ("read:shop-*", "read:team.*")})
+
+    def register(*groups, addr):
+        for group in groups:
+            assert registry.request("PUT", f"/v1/groups/{group}/members/m", {"addr": addr, "ttl": 3600}).status == 200
+
+    register("shop-x.y", "team.api", addr="10.0.0.1:80")
+    register("shop.x-y", "team-api", "Shop-hidden", addr="10.7.7.7:77")
+    assert [dig(registry, f"{name}.regfast", r"\tA\t(\S+)|$") for name in ("shop-x-y", "team-api")] == ["10.0.0.1"] * 2
+    assert dig(registry, "shop-hidden.regfast", "EDE: (.*)") == dig(registry, "shop-nothing.regfast", "EDE: (.*)")
 
 
 def insecure_counts(registry):
