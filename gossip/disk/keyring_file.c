@@ -198,9 +198,13 @@ static int load(const char *path, struct rf_keyring *keyring, struct rf_error *e
     return code;
 }
 
-/* Prefixes the error with "keyring file 'PATH'". */
+/* Prefixes the error with "keyring file 'PATH'", unless a key was given in place of the path. */
 static int name_file(const char *path, int code, struct rf_error *err)
 {
+    uint8_t key[RF_KEY_SIZE_MAX];
+    if (code == -ENOENT && rf_key_parse(path, strlen(path), key, NULL) > 0) {
+        return rf_error_set(err, code, "keyring file: no such file; expected a path, not a key");
+    }
     char quoted[RF_QUOTE_SIZE];
     return rf_error_prefix(err, code, "keyring file %s", rf_text_quote(path, quoted));
 }

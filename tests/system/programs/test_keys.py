@@ -8,7 +8,7 @@ import stat
 from pathlib import Path
 
 import pytest
-from harness import refuses, until
+from harness import refuses, run, until
 from harness.keys import fingerprint
 from harness.keys import write_keyring as write
 
@@ -138,6 +138,11 @@ def test_wrong_usage_ends_with_2_and_a_missing_socket_with_4(build, cluster):
     cluster.regfast("keyring", "list", env={"REGFAST_ADMIN": "a.sock"})
     a.kill()
     refuses(4, "no registry serves it", *command, "list")
+
+
+def test_a_key_in_place_of_its_file_is_not_shown(build):
+    result = run(build.registry, "-check-config", env={"REGFAST_KEYRING_FILE": A}, code=2)
+    assert "expected a path, not a key" in result.stderr and A not in result.stderr
 
 
 def test_a_registry_without_keys_lists_and_reloads_none(cluster):
