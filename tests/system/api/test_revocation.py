@@ -3,6 +3,7 @@
 import contextlib
 import json
 import re
+import struct
 
 import protocols
 import pytest
@@ -253,6 +254,23 @@ def test_the_renewal_of_a_held_lease_does_not_exceed_a_quota(cluster, trick):
     assert put(registry, "app", "web", "2").status == 200
     while b"raise points=" not in (line := held.file.readline()):
         assert line not in (b":\n", b""), "it was renewed"
+
+
+def test_members_that_come_and_go_cannot_fill_the_catalog(cluster):
+    registry = start(cluster, app="register:* members=100")
+    connection = Client(registry.connect, registry.secure.token("app")).start_binary()
+    cluster.defer(connection.close)
+
+    def ask_all(op, payloads):
+        connection.send(b"".join(struct.pack("<IBBHI", len(payload), op, 0, 0, 1) + payload for payload in payloads))
+        return {connection.next().code for _ in payloads}
+
+    for first in range(0, 1200, 100):
+        groups = [f"g{number}" for number in range(first, first + 100)]
+        assert ask_all(protocols.REGISTER, [protocols.binary_put(group, "m") for group in groups]) == {"ok"}
+        assert ask_all(protocols.DEREGISTER, [protocols.name(group) + protocols.name("m") + bytes(9) for group in groups]) == {"ok"}
+    assert refused(put(registry, "app", "new", "m"), "1200 members of the token 'app' have left within a minute")
+    assert put(registry, "app", "g1199", "m").status == put(registry, "root", "new", "m").status == 200
 
 
 def test_the_log_names_the_token_of_each_change_and_no_renewal(cluster):

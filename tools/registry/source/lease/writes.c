@@ -11,7 +11,8 @@
 
 enum {
     PEERS_WAIT_MS = 100,
-    CATALOG_WAIT_MS = 500, /* only the ring of a very large group takes longer to build */
+    CATALOG_WAIT_MS = 500,     /* only the ring of a very large group takes longer to build */
+    DEPARTED_ALLOWANCE = 1000, /* members of a token that have just left, besides twice its quota */
 };
 
 struct rf_source_member rf_lease_source_member(const struct rf_lease_request *lease,
@@ -190,6 +191,14 @@ static int check_quota(const struct rf_lease_writes *writes, const struct rf_tok
                             "the token '%s' has reached its quota of %u members; deregister one, "
                             "or raise members= in its line of the tokens file",
                             token->name, token->quota.members);
+    }
+    /* A member that has left keeps its place in the catalog, and its group's, for a minute. */
+    if (usage.departed_count >= 2 * (uint64_t)token->quota.members + DEPARTED_ALLOWANCE) {
+        return rf_error_set(err, RF_ELIMIT,
+                            "%llu members of the token '%s' have left within a minute; retry "
+                            "later, reuse their ids, or raise members= in its line of the tokens "
+                            "file",
+                            (unsigned long long)usage.departed_count, token->name);
     }
     if (usage.is_growing && token->quota.points != UINT32_MAX &&
         usage.points + usage.requested_points > token->quota.points) {

@@ -412,7 +412,7 @@ static void free_member(struct rf_hash_table_link *link, void *context)
     rf_lease_record_unref(member->listed);
     rf_lease_record_unref(member->failed);
     member->listed = NULL;
-    rf_lease_charge(context, member, NULL, 0);
+    rf_lease_charge(context, member, NULL, 0, false);
     member->dirty.is_linked = member->changed.is_linked = false;
     rf_lease_member_free_if_unused(context, member);
 }

@@ -121,6 +121,7 @@ RF_NODISCARD int rf_leases_write(struct rf_leases *leases, const struct rf_lease
 struct rf_lease_usage {
     uint64_t members_count;
     uint64_t points;
+    uint64_t departed_count;   /* still listed; 0 if the member already counts against the token */
     uint32_t requested_points; /* that the member would have */
     bool is_growing;           /* the request would add a member or points */
 };

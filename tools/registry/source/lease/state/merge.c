@@ -249,7 +249,9 @@ static void charge(struct rf_leases *leases, struct rf_lease_member *member)
             points = value->fields.points > points ? value->fields.points : points;
         }
     }
-    rf_lease_charge(leases, member, last != NULL ? last->fields.token : NULL, points);
+    const bool is_departed = last == NULL && member->listed != NULL;
+    last = is_departed ? &member->listed->value : last;
+    rf_lease_charge(leases, member, last != NULL ? last->fields.token : NULL, points, is_departed);
 }
 
 /* ---- the view ---- */

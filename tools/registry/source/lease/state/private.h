@@ -129,6 +129,7 @@ struct rf_lease_member {
 
     struct rf_lease_account *account; /* of the token that it counts against, or NULL */
     uint32_t points;
+    bool is_departed; /* it counts only as a member that has left */
 
     struct rf_lease_link dirty, changed, kept, checked;
     char id[];
@@ -269,7 +270,7 @@ const struct rf_lease_record *rf_lease_find_known(const struct rf_lease_member *
 /* Counts a member against this token instead of any earlier one; NULL: against none. If memory is
  * short, it does not count. */
 void rf_lease_charge(struct rf_leases *leases, struct rf_lease_member *member, const char *token,
-                     uint32_t points);
+                     uint32_t points, bool is_departed);
 
 /* ---- cluster.c: majority, size and freshness ---- */
 

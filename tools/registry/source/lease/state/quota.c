@@ -12,6 +12,7 @@
 struct rf_lease_account {
     struct rf_hash_table_link by_name;
     uint64_t members_count;
+    uint64_t departed_count; /* of members that are still listed */
     uint64_t points;
     char token[];
 };
@@ -53,20 +54,24 @@ static void uncharge(struct rf_leases *leases, struct rf_lease_member *member)
     }
     account->points -= member->points;
     member->account = NULL;
-    if (--account->members_count == 0) {
+    account->members_count -= !member->is_departed;
+    account->departed_count -= member->is_departed;
+    if (account->members_count + account->departed_count == 0) {
         rf_hash_table_remove(&leases->accounts, &account->by_name);
         free(account);
     }
 }
 
 void rf_lease_charge(struct rf_leases *leases, struct rf_lease_member *member, const char *token,
-                     uint32_t points)
+                     uint32_t points, bool is_departed)
 {
     uncharge(leases, member);
     member->account = token != NULL ? get(leases, token) : NULL;
     member->points = points;
+    member->is_departed = is_departed;
     if (member->account != NULL) {
-        member->account->members_count++;
+        member->account->members_count += !is_departed;
+        member->account->departed_count += is_departed;
         member->account->points += points;
     }
 }
@@ -83,7 +88,8 @@ struct rf_lease_usage rf_leases_usage(const struct rf_leases *leases,
     const struct rf_lease_account *account = find(leases, request->token);
     const struct rf_lease_member *member =
         rf_lease_member_find(leases, request->group, request->id);
-    const bool is_own = account != NULL && member != NULL && member->account == account;
+    const bool is_counted = account != NULL && member != NULL && member->account == account;
+    const bool is_own = is_counted && !member->is_departed;
     const struct rf_lease_record *known = rf_lease_find_known(member, request);
     const bool keeps_fields = known != NULL && request->op == RF_LEASE_RENEW;
     const uint32_t points = keeps_fields ? known->value.fields.points : request->points;
@@ -93,6 +99,7 @@ struct rf_lease_usage rf_leases_usage(const struct rf_leases *leases,
     return (struct rf_lease_usage){
         .members_count = account != NULL ? account->members_count - is_own : 0,
         .points = account != NULL ? account->points - (is_own ? member->points : 0) : 0,
+        .departed_count = account != NULL && !is_counted ? account->departed_count : 0,
         .requested_points = points,
         .is_growing = !is_own || (points > member->points && !is_renewal),
     };
