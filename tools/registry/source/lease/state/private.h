@@ -259,18 +259,18 @@ void rf_lease_merge(struct rf_leases *leases);
 /* Lists `record` as running, until the merge decides otherwise. Takes over the reference. */
 void rf_lease_keep(struct rf_leases *leases, struct rf_lease_record *record);
 
-/* ---- write.c ---- */
-
-/* The newest live lease of the instance that sends `request`, in any table, or NULL. */
-const struct rf_lease_record *rf_lease_find_known(const struct rf_lease_member *member,
-                                                  const struct rf_lease_request *request);
-
 /* ---- quota.c ---- */
 
 /* Counts a member against this token instead of any earlier one; NULL: against none. If memory is
  * short, it does not count. */
 void rf_lease_charge(struct rf_leases *leases, struct rf_lease_member *member, const char *token,
                      uint32_t points, bool is_departed);
+
+/* rf_leases_usage, given the request's member and its instance's newest lease; each may be NULL. */
+struct rf_lease_usage rf_lease_usage_of(const struct rf_leases *leases,
+                                        const struct rf_lease_member *member,
+                                        const struct rf_lease_record *known,
+                                        const struct rf_lease_request *request);
 
 /* ---- cluster.c: majority, size and freshness ---- */
 

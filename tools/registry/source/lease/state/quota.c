@@ -82,15 +82,14 @@ static bool asks_for_same_points(const struct rf_lease_request *a, const struct 
            rf_text_is_equal(a->placement, b->placement);
 }
 
-struct rf_lease_usage rf_leases_usage(const struct rf_leases *leases,
-                                      const struct rf_lease_request *request)
+struct rf_lease_usage rf_lease_usage_of(const struct rf_leases *leases,
+                                        const struct rf_lease_member *member,
+                                        const struct rf_lease_record *known,
+                                        const struct rf_lease_request *request)
 {
     const struct rf_lease_account *account = find(leases, request->token);
-    const struct rf_lease_member *member =
-        rf_lease_member_find(leases, request->group, request->id);
     const bool is_counted = account != NULL && member != NULL && member->account == account;
     const bool is_own = is_counted && !member->is_departed;
-    const struct rf_lease_record *known = rf_lease_find_known(member, request);
     const bool keeps_fields = known != NULL && request->op == RF_LEASE_RENEW;
     const uint32_t points = keeps_fields ? known->value.fields.points : request->points;
     /* It may count more points than before, if the group's placement has changed. */

@@ -39,8 +39,9 @@ static int check_limits(const struct rf_leases *leases, const struct rf_lease_me
 
 /* ---- PUT and RENEW ---- */
 
-const struct rf_lease_record *rf_lease_find_known(const struct rf_lease_member *member,
-                                                  const struct rf_lease_request *request)
+/* The newest lease of the instance that sends `request`, in any table, or NULL. */
+static const struct rf_lease_record *find_known(const struct rf_lease_member *member,
+                                                const struct rf_lease_request *request)
 {
     const struct rf_lease_record *known = NULL;
     for (const struct rf_lease_record *at = member != NULL ? member->records : NULL; at != NULL;
@@ -53,6 +54,14 @@ const struct rf_lease_record *rf_lease_find_known(const struct rf_lease_member *
         }
     }
     return known;
+}
+
+struct rf_lease_usage rf_leases_usage(const struct rf_leases *leases,
+                                      const struct rf_lease_request *request)
+{
+    const struct rf_lease_member *member =
+        rf_lease_member_find(leases, request->group, request->id);
+    return rf_lease_usage_of(leases, member, find_known(member, request), request);
 }
 
 /* The clock, but later than the numbers that any registry chose before. */
@@ -197,7 +206,7 @@ static int put(struct rf_leases *leases, const struct rf_lease_request *request,
                                                                         : request->held_instance),
                             RF_QUOTED(request->id));
     }
-    const struct rf_lease_record *known = rf_lease_find_known(member, request);
+    const struct rf_lease_record *known = find_known(member, request);
     struct rf_lease_value value = wanted_lease(leases, member, known, request);
     struct rf_lease_record *own = rf_lease_record_find(member, leases->own, &value);
     if (own == NULL || known == NULL || !rf_lease_is_live(own) ||
@@ -248,7 +257,7 @@ static int deregister(struct rf_leases *leases, const struct rf_lease_request *r
     };
     const bool is_known = request->instance == 0 && request->addr == NULL
                               ? running_lease(member) != NULL
-                              : rf_lease_find_known(member, request) != NULL;
+                              : find_known(member, request) != NULL;
     if (!is_known && rf_lease_record_find(member, leases->own, &value) == NULL) {
         if (leases->own_tombstones_count >= RF_LEASES_TOMBSTONES_MAX) {
             return rf_error_set(err, RF_ELIMIT,
