@@ -249,7 +249,7 @@ static void root_may_share_its_file_through_the_group(void **state)
 {
     (void)state;
     if (geteuid() != 0 || seteuid(65534) < 0 || seteuid(0) < 0) {
-        skip();
+        skip(); /* changing the user needs root */
     }
     assert_int_equal(chmod(directory, 0750), 0);
     assert_int_equal(load_as_nobody(0440), 0);
