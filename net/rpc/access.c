@@ -4,16 +4,20 @@
 #include "net/base/scan.h"
 
 /* Another scheme is not meant for us: a proxy may have used it. The HTTP service discovery of
- * Prometheus 2.42 sends no scheme unless one is configured (its issue 12762). */
+ * Prometheus 2.42 sends a space and the token, unless a scheme is configured (its issue 12762). */
 static const struct rf_token *authenticate(const struct rf_rpc *call,
                                            const struct rf_service_context *context)
 {
-    const struct rf_slice value = rf_rpc_header(call, "authorization");
+    const struct rf_slice header = rf_rpc_header(call, "authorization");
+    if (header.size == 0) {
+        return NULL;
+    }
+    const struct rf_slice value = rf_scan_trim(header);
     struct rf_slice rest = value;
     if (rf_scan_skip(&rest, RF_TOKEN_PREFIX)) {
         return rf_authenticate(context, value);
     }
-    return value.size > 0 && rf_scan_is_nocase(rf_scan_until(&rest, ' '), "Bearer")
+    return rf_scan_is_nocase(rf_scan_until(&rest, ' '), "Bearer")
                ? rf_authenticate(context, rf_scan_trim(rest))
                : NULL;
 }

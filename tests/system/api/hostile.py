@@ -82,7 +82,7 @@ class Hostile:
         self.monitor.send(request(target=b"/metrics"))
         if self.monitor.next() == "503":
             return None
-        return int(re.search(rf"\nregfast_{name} (\d+)", self.monitor.body.decode())[1])
+        return int(re.search(rf"\nregfast_{re.escape(name)} (\d+)", self.monitor.body.decode())[1])
 
     def connect(self, kind, *arguments):
         self.clients.append(kind(self.registry.port, *arguments))

@@ -175,7 +175,7 @@ def test_silent_clients_lock_no_other_out(cluster):
     clients = [dns.connect(cluster) for _ in range(dns.connections_max + 1)]
     assert dns.short("+tcp registry-group.regfast") == ["127.0.0.1"]
     assert clients[0].recv(1) == b""
-    assert dns.metric("dns_connections_evicted_total") == 2
+    assert dns.metric('connections_closed_total{reason="dns_evicted"}') == 2
     for client in clients:
         client.close()
     until(lambda: dns.metric("dns_connections_open") == 0, "all connections end")

@@ -15,6 +15,8 @@ from raw import block, frame, headers, request, streams, u32
 
 pytestmark = pytest.mark.both_engines
 
+BATCHES = 'worker_events_total{event="batch"}'
+
 
 def cases(names, table):
     return pytest.mark.parametrize(names, table.values(), ids=table.keys())
@@ -59,16 +61,16 @@ class TestFloods(Hostile):
         assert list(iter(client.next, "closed")) == ["200", "404"] * 2000
 
     def test_http1_much_work_for_small_replies(self):
-        before = self.metric("worker_batches_total")
+        before = self.metric(BATCHES)
         client = self.http1(request(method=b"HEAD", target=LARGE) * 100)
         assert {client.next(has_body=False) for _ in range(100)} == {"200"}
-        assert self.metric("worker_batches_total") - before >= 100  # a turn for each
+        assert self.metric(BATCHES) - before >= 100  # a turn for each
 
     def test_http2_much_work_for_small_replies(self):
-        before = self.metric("worker_batches_total")
+        before = self.metric(BATCHES)
         client = self.http2(b"".join(headers(block(LARGE, b"HEAD"), i) for i in streams(100)))
         assert {client.next() for _ in range(100)} == {"200"}
-        assert self.metric("worker_batches_total") - before >= 100
+        assert self.metric(BATCHES) - before >= 100
 
     def test_http1_flood_behind_long_poll(self):
         self.expect(self.http1(request(target=self.long_poll()) + request() * MIB), "closed")

@@ -176,10 +176,13 @@ def test_all_routes_agree_with_the_binary_protocol(registry):
 
 
 def test_openapi_has_every_route(registry):
-    table = re.findall(r'\{"(/[^"]*)", (?:RF_)?ALLOW_(?:ONLY_)?(\w+)', (TOP / "net/api/routes.c").read_text(encoding="utf-8"))
-    assert {path: list(methods) for path, methods in registry.get("/openapi.json")["paths"].items()} == \
-        {path.replace("...", ""): methods.replace("PROBES", "GET").lower().split("_")
-         for path, methods in table if path not in ("/match/", "/members/")}
+    source = (TOP / "net/api/routes.c").read_text(encoding="utf-8")
+    source = source.replace("{MEMBER,", "{" + re.search(r"#define MEMBER (.*)", source)[1] + ",")
+    routes = {}
+    for path, method in re.findall(r'\{"(/[^"]*)", (?:RF_)?ALLOW_(?:ONLY_)?([A-Z]+)', source):
+        if path not in ("/match/", "/members/"):
+            routes.setdefault(path.replace("...", ""), set()).add(method.replace("PROBES", "GET").lower())
+    assert {path: set(methods) for path, methods in registry.get("/openapi.json")["paths"].items()} == routes
 
 
 def start_curl(cluster, target, *arguments):
