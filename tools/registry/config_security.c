@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "core/base/text.h"
@@ -127,6 +128,11 @@ static int check_file(const char *path, struct rf_error *err)
     int code = access(path, R_OK) < 0 ? explain_access(-errno, err) : 0;
     if (code == 0 && (strcmp(name, RF_SECURE_KEY) == 0 || strcmp(name, RF_SECURE_KEYRING) == 0)) {
         code = rf_secret_file_check_mode(path, err);
+    }
+    struct stat status;
+    if (code == 0 && stat(path, &status) == 0 && (status.st_mode & S_IWOTH) != 0) {
+        code = rf_error_set(err, -EACCES, "mode %04o lets every user change it: run chmod o-w",
+                            (unsigned)status.st_mode & 07777);
     }
     return code < 0 ? rf_error_prefix(err, code, "%s", name) : 0;
 }
