@@ -137,7 +137,7 @@ def test_a_registry_does_not_start_with_an_empty_or_missing_file(cluster, secure
     (lambda path: (path / "key.pem").chmod(0o644), "key.pem: mode 0644 lets other users read it, expected 0600"),
     (lambda path: (path / "tokens").chmod(0o666), "tokens: mode 0666 lets every user change it: run chmod o-w"),
     (lambda path: (path / "keyring.json").chmod(0o644), "keyring.json: mode 0644 lets other users read it, expected 0600"),
-], ids=["no directory", "no file", "copied twice", "readable key", "readable keyring"])
+], ids=["no directory", "no file", "copied twice", "readable key", "writable tokens", "readable keyring"])
 def test_a_badly_copied_directory_is_refused_at_a_start_check_and_reload(cluster, secure, mistake, words):
     registry = cluster.registry(*secure.options)
     mistake(secure.registry_dir)
