@@ -6,6 +6,7 @@ import contextlib
 import ctypes
 import dis
 import functools
+import gc
 import itertools
 import os
 import pickle
@@ -592,6 +593,7 @@ def interrupted_at(point, function):
         return next((entry.target for entry in entries if entry.start <= frame.f_lasti < entry.end), None)
 
     last, handlers = {}, {}
+    gc.disable()  # the finalizer of an unrelated client would get the exception, and swallow it
     sys.settrace(trace)
     try:
         function()
@@ -599,6 +601,7 @@ def interrupted_at(point, function):
         return interrupt
     finally:
         sys.settrace(None)
+        gc.enable()
     return None
 
 
