@@ -187,7 +187,7 @@ void rf_rpc_add_header(struct rf_rpc *call, struct rf_slice name, struct rf_slic
 }
 
 /* Returns the next value of the header `name` from *offset on, and advances *offset. */
-static struct rf_slice next_header(const struct rf_rpc *call, const char *name, size_t *offset)
+struct rf_slice rf_rpc_next_header(const struct rf_rpc *call, const char *name, size_t *offset)
 {
     const struct rf_writer *head = &call->request.head;
     const size_t name_size = strlen(name);
@@ -206,7 +206,7 @@ static struct rf_slice next_header(const struct rf_rpc *call, const char *name, 
 struct rf_slice rf_rpc_header(const struct rf_rpc *call, const char *name)
 {
     size_t offset = 0;
-    return next_header(call, name, &offset);
+    return rf_rpc_next_header(call, name, &offset);
 }
 
 bool rf_rpc_accepts(const struct rf_rpc *call, const char *type)
@@ -214,7 +214,7 @@ bool rf_rpc_accepts(const struct rf_rpc *call, const char *type)
     size_t offset = 0;
     struct rf_slice value;
     do {
-        value = next_header(call, "accept", &offset);
+        value = rf_rpc_next_header(call, "accept", &offset);
     } while (value.data != NULL && !rf_scan_has_item(value, type));
     return value.data != NULL;
 }

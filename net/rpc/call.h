@@ -204,6 +204,9 @@ static inline struct rf_slice rf_rpc_target(const struct rf_rpc *call)
  * none. HTTP/2's :authority appears as "host". Cost: O(headers). */
 struct rf_slice rf_rpc_header(const struct rf_rpc *call, const char *name);
 
+/* The same for a header that may be repeated. *offset starts at 0, and each call advances it. */
+struct rf_slice rf_rpc_next_header(const struct rf_rpc *call, const char *name, size_t *offset);
+
 /* Whether any Accept header lists this media type. */
 bool rf_rpc_accepts(const struct rf_rpc *call, const char *type);
 

@@ -109,6 +109,28 @@ static struct rf_version version_in_header(const struct rf_rpc *call, const char
     return version;
 }
 
+enum cached { CACHED_NONE, CACHED_ANY, CACHED_VERSION };
+
+/* Evaluates If-None-Match: "*", or a list of ETags, which are compared weakly (RFC 9110). */
+static enum cached find_cached(const struct rf_rpc *call, struct rf_version version)
+{
+    size_t offset = 0;
+    struct rf_slice list;
+    while ((list = rf_rpc_next_header(call, "if-none-match", &offset)).data != NULL) {
+        if (rf_scan_is(list, "*")) {
+            return CACHED_ANY;
+        }
+        while (list.size > 0) {
+            struct rf_version listed;
+            if (rf_version_parse(rf_scan_trim(rf_scan_until(&list, ',')), &listed) &&
+                rf_version_is(listed, version)) {
+                return CACHED_VERSION;
+            }
+        }
+    }
+    return CACHED_NONE;
+}
+
 static bool parse_wait(struct rf_rpc *call, struct rf_slice wait, uint64_t *ret_wait_ns)
 {
     struct rf_slice unit = wait;
@@ -139,8 +161,8 @@ bool rf_rpc_long_poll(struct rf_rpc *call, const struct rf_service_context *cont
 {
     const struct rf_version version = {context->info->instance,
                                        rf_watched_version(context->catalog, name)};
-    const struct rf_version cached = version_in_header(call, "if-none-match");
-    struct rf_version known = cached;
+    const enum cached cached = find_cached(call, version);
+    struct rf_version known = cached == CACHED_VERSION ? version : (struct rf_version){0};
     uint64_t wait_ns = 0;
     if (!parse_since(call, since, &known) || (wait.size > 0 && !parse_wait(call, wait, &wait_ns))) {
         return false;
@@ -152,7 +174,7 @@ bool rf_rpc_long_poll(struct rf_rpc *call, const struct rf_service_context *cont
         return false;
     }
     call->reply.version = version;
-    call->reply.is_cached = rf_version_is(cached, version);
+    call->reply.is_cached = cached != CACHED_NONE;
     return true;
 }
 

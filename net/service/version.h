@@ -24,7 +24,8 @@ static inline bool rf_version_is(struct rf_version a, struct rf_version b)
 /* Returns `text`. */
 const char *rf_version_format(struct rf_version version, char text[RF_VERSION_TEXT_SIZE]);
 
-/* Also accepts a strong or weak ETag. False: `text` is not a version. */
+/* Also accepts a strong or weak ETag, and the suffix of a compressing proxy, such as "-gzip".
+ * False: `text` is not a version. */
 bool rf_version_parse(struct rf_slice text, struct rf_version *ret_version);
 
 #endif
