@@ -37,7 +37,7 @@ unsigned __int128 rf_weighted_ring_share(const struct rf_weighted_ring *weighted
  */
 static inline bool rf_placement_passes_to_next(enum rf_placement placement)
 {
-    return !rf_placement_counts_by_group(placement) && placement != RF_PLACEMENT_HAPROXY;
+    return !rf_placement_counts_by_group(placement) && !rf_placement_is_haproxy(placement);
 }
 
 #endif

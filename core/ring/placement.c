@@ -19,6 +19,7 @@
 
 #include "core/base/text.h"
 #include "core/ring/v1.h"
+#include "core/value/address.h"
 #include "core/value/crc32.h"
 #include "core/value/hashes.h"
 #include "core/value/member.h"
@@ -137,10 +138,11 @@ static void points_nginx(const char *text, uint32_t first, size_t count, uint64_
     }
 }
 
-static void points_haproxy(const char *text, uint32_t first, size_t count, uint64_t *ret_points)
+/* `start` is NULL if HAProxy could not have this hash key. */
+static void points_from(const uint32_t *start, const char *text, uint32_t first, size_t count,
+                        uint64_t *ret_points)
 {
-    size_t digits_count = strspn(text, DIGITS);
-    if (digits_count == 0 || digits_count > 10 || text[digits_count] != '\0') {
+    if (start == NULL) {
         /* Do not derive a server id from the string: only 20 bits count, so ids would collide. */
         points_v1(text, first, count, ret_points);
         for (size_t i = 0; i < count; i++) {
@@ -148,10 +150,58 @@ static void points_haproxy(const char *text, uint32_t first, size_t count, uint6
         }
         return;
     }
-    uint32_t start = (uint32_t)strtoull(text, NULL, 10) * 4096 + first;
     for (size_t i = 0; i < count; i++) {
-        ret_points[i] = (uint64_t)rf_hash_avalanche(start + (uint32_t)i) << 32;
+        ret_points[i] = (uint64_t)rf_hash_avalanche(*start + first + (uint32_t)i) << 32;
     }
+}
+
+static bool is_server_id(const char *text)
+{
+    const size_t digits_count = strspn(text, DIGITS);
+    return digits_count > 0 && digits_count <= 10 && text[digits_count] == '\0';
+}
+
+static void points_haproxy(const char *text, uint32_t first, size_t count, uint64_t *ret_points)
+{
+    const uint32_t start = (uint32_t)strtoull(text, NULL, 10) * 4096;
+    points_from(is_server_id(text) ? &start : NULL, text, first, count, ret_points);
+}
+
+static void points_haproxy_3_0(const char *text, uint32_t first, size_t count, uint64_t *ret_points)
+{
+    const uint32_t start = rf_hash_avalanche((uint32_t)strtoull(text, NULL, 10));
+    points_from(is_server_id(text) ? &start : NULL, text, first, count, ret_points);
+}
+
+/* HAProxy reads an IPv4 address in the CPU's byte order. This is the little-endian result. */
+static bool hash_address(const char *text, bool with_port, uint32_t *ret_hash)
+{
+    struct rf_host_port parsed;
+    if (rf_host_port_parse(text, with_port ? 0 : 1, &parsed, NULL) < 0) {
+        return false;
+    }
+    const uint32_t seed = with_port ? rf_hash_avalanche(parsed.port) : 0;
+    uint32_t words[4];
+    const size_t size = rf_ip_parse(parsed.host, strlen(parsed.host), words);
+    if (size > 0) {
+        *ret_hash =
+            size == 4 ? rf_hash_avalanche(seed + le32toh(words[0])) : XXH32(words, size, seed);
+    }
+    return size > 0;
+}
+
+static void points_haproxy_addr(const char *text, uint32_t first, size_t count,
+                                uint64_t *ret_points)
+{
+    uint32_t start;
+    points_from(hash_address(text, false, &start) ? &start : NULL, text, first, count, ret_points);
+}
+
+static void points_haproxy_addr_port(const char *text, uint32_t first, size_t count,
+                                     uint64_t *ret_points)
+{
+    uint32_t start;
+    points_from(hash_address(text, true, &start) ? &start : NULL, text, first, count, ret_points);
 }
 
 /* A member's hash key and a separator, followed by space for a point number. */
@@ -286,6 +336,10 @@ static const struct {
     [RF_PLACEMENT_HAPROXY] = {"haproxy", 32, key_haproxy, points_haproxy},
     [RF_PLACEMENT_KETAMA_PLAIN] = {"ketama_plain", 32, key_ketama_plain, points_ketama_plain},
     [RF_PLACEMENT_UHASHRING] = {"uhashring", 64, key_uhashring, points_uhashring},
+    [RF_PLACEMENT_HAPROXY_3_0] = {"haproxy_3.0", 32, key_haproxy, points_haproxy_3_0},
+    [RF_PLACEMENT_HAPROXY_ADDR] = {"haproxy_addr", 32, key_haproxy, points_haproxy_addr},
+    [RF_PLACEMENT_HAPROXY_ADDR_PORT] = {"haproxy_addr_port", 32, key_haproxy,
+                                        points_haproxy_addr_port},
 };
 
 const char *rf_placement_name(enum rf_placement placement)
@@ -303,7 +357,7 @@ int rf_placement_parse(const char *name, enum rf_placement *ret_placement, struc
     }
     return rf_error_set(err, -EINVAL,
                         "placement %s: allowed are v1, crc32, nginx, ketama, ring_hash, haproxy, "
-                        "ketama_plain, uhashring",
+                        "ketama_plain, uhashring, haproxy_3.0, haproxy_addr, haproxy_addr_port",
                         RF_QUOTED(name));
 }
 

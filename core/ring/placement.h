@@ -18,7 +18,7 @@
 
 #include "core/base/error.h"
 
-/* The first point at or after a key owns it, except in haproxy. */
+/* The first point at or after a key owns it, except in HAProxy's placements. */
 enum rf_placement {
     RF_PLACEMENT_V1,           /* XXH3 */
     RF_PLACEMENT_CRC32,        /* the Go registry; a position is the complement of its crc */
@@ -28,12 +28,15 @@ enum rf_placement {
     RF_PLACEMENT_HAPROXY,      /* hash-type consistent: the nearest point on either side owns */
     RF_PLACEMENT_KETAMA_PLAIN, /* libmemcached without weights */
     RF_PLACEMENT_UHASHRING,    /* Python's uhashring */
+    RF_PLACEMENT_HAPROXY_3_0,  /* hash-type consistent, from HAProxy 3.0 to 3.2.6 */
+    RF_PLACEMENT_HAPROXY_ADDR, /* with hash-key addr */
+    RF_PLACEMENT_HAPROXY_ADDR_PORT, /* with hash-key addr-port */
 };
 
 enum {
-    RF_PLACEMENTS_COUNT = RF_PLACEMENT_UHASHRING + 1,
+    RF_PLACEMENTS_COUNT = RF_PLACEMENT_HAPROXY_ADDR_PORT + 1,
     RF_POSITION_TEXT_SIZE = 17,
-    RF_PLACEMENT_SPEC_TEXT_SIZE = 32, /* the longest is "ketama:one_at_a_time:npm:tag={}" */
+    RF_PLACEMENT_SPEC_TEXT_SIZE = 40, /* the longest is "haproxy_addr_port:source:avalanche" */
 };
 
 /*
@@ -53,6 +56,13 @@ static inline bool rf_placement_is_by_id(enum rf_placement placement)
     return placement == RF_PLACEMENT_V1 || placement == RF_PLACEMENT_CRC32;
 }
 
+/* True for HAProxy's placements, which differ only in the positions of their points. */
+static inline bool rf_placement_is_haproxy(enum rf_placement placement)
+{
+    return placement == RF_PLACEMENT_HAPROXY || placement == RF_PLACEMENT_HAPROXY_3_0 ||
+           placement == RF_PLACEMENT_HAPROXY_ADDR || placement == RF_PLACEMENT_HAPROXY_ADDR_PORT;
+}
+
 /* The width of a position: 32 or 64. */
 unsigned rf_placement_bits(enum rf_placement placement);
 
@@ -62,8 +72,8 @@ void rf_placement_format(enum rf_placement placement, uint64_t position,
 
 /*
  * Computes points `first` to `first` + `count` - 1 for the hash key `text`, which may be any
- * string. Points may coincide, even within one member. For haproxy the hash key is the server id;
- * other strings get the upper halves of their v1 points.
+ * string. Points may coincide, even within one member. In HAProxy's placements the hash key is the
+ * server id, or IP:PORT; other strings get the upper halves of their v1 points.
  * Cost: O(count); for nginx O(log first + count).
  */
 void rf_placement_points(enum rf_placement placement, const char *text, uint32_t first,
@@ -86,8 +96,8 @@ struct rf_placement_spec {
 #define RF_PLACEMENT_SPEC(kind) ((struct rf_placement_spec){.placement = (kind)})
 
 /*
- * Parses PLACEMENT, ketama[:FUNCTION][:npm][:tag=XY] or haproxy[:FUNCTION[:avalanche]]. `text` may
- * be untrusted.
+ * Parses PLACEMENT, ketama[:FUNCTION][:npm][:tag=XY], nginx:binary_addr, or one of HAProxy's
+ * placements with [:FUNCTION[:avalanche]]. `text` may be untrusted.
  * Errors: -EINVAL lists the valid values.
  */
 RF_NODISCARD int rf_placement_spec_parse(const char *text, struct rf_placement_spec *ret_spec,

@@ -42,7 +42,7 @@ RF_NODISCARD int rf_ring_points_make(const struct rf_ring *ring, const uint16_t 
  */
 static inline bool rf_ring_takes_nearest(enum rf_placement placement)
 {
-    return placement == RF_PLACEMENT_HAPROXY;
+    return rf_placement_is_haproxy(placement);
 }
 
 /* Moves each of the sorted points to the middle of the following gap. The last one may wrap. */

@@ -2,6 +2,7 @@
  *
  * spec.c - placement specs: parsing, key hashing and point counts.
  */
+#include <endian.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,6 +12,7 @@
 #include "core/base/text.h"
 #include "core/ring/placement.h"
 #include "core/ring/v1.h"
+#include "core/value/address.h"
 #include "core/value/crc32.h"
 #include "core/value/hashes.h"
 #include "core/value/member.h"
@@ -20,6 +22,22 @@ enum {
     RING_HASH_SIZE_MIN = 1024, /* gRPC's defaults */
     RING_HASH_SIZE_MAX = 4096,
 };
+
+/* HAProxy's `balance source`, for the text of an IP address. Other keys get its default hash. */
+static uint32_t hash_source(const void *key, size_t size)
+{
+    uint32_t words[4] = {0};
+    return rf_ip_parse(key, size, words) > 0 ? be32toh(words[0] ^ words[1] ^ words[2] ^ words[3])
+                                             : rf_hash_sdbm(key, size);
+}
+
+/* nginx's $binary_remote_addr, for the text of an IP address. Other keys are hashed as they are. */
+static uint32_t hash_binary_addr(const void *key, size_t size)
+{
+    uint32_t words[4];
+    const size_t ip_size = rf_ip_parse(key, size, words);
+    return ip_size > 0 ? rf_crc32(words, ip_size) : rf_crc32(key, size);
+}
 
 /* A name must come before any other name that is a prefix of it. */
 static const struct function {
@@ -49,6 +67,9 @@ static const struct function {
     {"wt6", rf_hash_wt6, RF_PLACEMENT_HAPROXY, false},
     {"crc32:avalanche", rf_crc32, RF_PLACEMENT_HAPROXY, true},
     {"crc32", rf_crc32, RF_PLACEMENT_HAPROXY, false},
+    {"source:avalanche", hash_source, RF_PLACEMENT_HAPROXY, true},
+    {"source", hash_source, RF_PLACEMENT_HAPROXY, false},
+    {"binary_addr", hash_binary_addr, RF_PLACEMENT_NGINX, false},
 };
 
 /* ---- text ---- */
@@ -65,8 +86,10 @@ static bool take(const char **rest, const char *word)
 
 static uint8_t take_function(const char **rest, enum rf_placement placement)
 {
+    const enum rf_placement family =
+        rf_placement_is_haproxy(placement) ? RF_PLACEMENT_HAPROXY : placement;
     for (size_t i = 1; i < sizeof(functions) / sizeof(functions[0]); i++) {
-        if (functions[i].placement == placement && take(rest, functions[i].name)) {
+        if (functions[i].placement == family && take(rest, functions[i].name)) {
             return functions[i].hash == NULL ? 0 : (uint8_t)i;
         }
     }
@@ -100,10 +123,11 @@ static const char *allowed_settings(enum rf_placement placement)
         return "write ketama[:HASH][:npm][:tag=XY]; HASH is md5, fnv1a_64, fnv1_64, fnv1a_32, "
                "fnv1_32, murmur, crc32a, crc32, crc16, hsieh, jenkins or one_at_a_time";
     }
-    if (placement == RF_PLACEMENT_HAPROXY) {
-        return "write haproxy[:HASH[:avalanche]]; HASH is sdbm, djb2, wt6 or crc32";
+    if (rf_placement_is_haproxy(placement)) {
+        return "the settings are [:HASH[:avalanche]]; HASH is sdbm, djb2, wt6, crc32 or source";
     }
-    return "only ketama and haproxy have settings";
+    return placement == RF_PLACEMENT_NGINX ? "write nginx or nginx:binary_addr"
+                                           : "only ketama, nginx and haproxy have settings";
 }
 
 int rf_placement_spec_parse(const char *text, struct rf_placement_spec *ret_spec,
@@ -241,6 +265,9 @@ static uint64_t count_member(struct rf_placement_spec spec, uint32_t weight,
     case RF_PLACEMENT_KETAMA_PLAIN:
         return 100 * (uint64_t)weight;
     case RF_PLACEMENT_HAPROXY:
+    case RF_PLACEMENT_HAPROXY_3_0:
+    case RF_PLACEMENT_HAPROXY_ADDR:
+    case RF_PLACEMENT_HAPROXY_ADDR_PORT:
         return 16 * (uint64_t)(weight < HAPROXY_WEIGHT_MAX ? weight : HAPROXY_WEIGHT_MAX);
     case RF_PLACEMENT_RING_HASH:
         break;

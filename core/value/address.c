@@ -237,6 +237,18 @@ const char *rf_host_port_format(const struct rf_host_port *host_port,
     return text;
 }
 
+size_t rf_ip_parse(const void *text, size_t size, uint32_t ret_words[4])
+{
+    char copy[INET6_ADDRSTRLEN] = "";
+    if (size == 0 || size >= sizeof(copy) || memchr(text, '\0', size) != NULL) {
+        return 0;
+    }
+    memcpy(copy, text, size);
+    return inet_pton(AF_INET, copy, ret_words) == 1    ? 4
+           : inet_pton(AF_INET6, copy, ret_words) == 1 ? 16
+                                                       : 0;
+}
+
 bool rf_host_is_ip(const char *host)
 {
     struct in6_addr ip;

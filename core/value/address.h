@@ -74,6 +74,10 @@ RF_NODISCARD int rf_host_port_parse_bind(const char *text, uint16_t default_port
 const char *rf_host_port_format(const struct rf_host_port *host_port,
                                 char text[RF_HOST_PORT_TEXT_SIZE]);
 
+/* Parses an IP literal of `size` bytes, without a NUL. Returns the size of the address, 4 or 16,
+ * whose bytes are then in `ret_words` in network order; 0 for any other text. */
+size_t rf_ip_parse(const void *text, size_t size, uint32_t ret_words[4]);
+
 /* Whether `host` is an IPv4 or IPv6 literal. */
 bool rf_host_is_ip(const char *host);
 

@@ -18,7 +18,7 @@ static void read_server(struct pools *pools, enum rf_placement placement, const 
                                  .hash_key = hash_key != NULL ? hash_key : text,
                                  .weight = is_by_id ? RF_REPLICAS_DEFAULT : 1};
     if (weight != NULL) { /* above the limit the ring would differ from the program's */
-        uint32_t max = placement == RF_PLACEMENT_HAPROXY ? 256 : RF_REPLICAS_MAX;
+        uint32_t max = rf_placement_is_haproxy(placement) ? 256 : RF_REPLICAS_MAX;
         if (placement == RF_PLACEMENT_NGINX || placement == RF_PLACEMENT_UHASHRING) {
             max = RF_REPLICAS_MAX / 160;
         } else if (placement == RF_PLACEMENT_KETAMA_PLAIN) {
@@ -29,8 +29,8 @@ static void read_server(struct pools *pools, enum rf_placement placement, const 
     if (hash_key != NULL && strchr(hash_key, '=') != NULL && weight == NULL) {
         rf_pools_report(pools, "server %s: write =WEIGHT before @HASH_KEY", RF_QUOTED(text));
     }
-    if (placement == RF_PLACEMENT_HAPROXY && hash_key == NULL &&
-        text[strspn(text, "0123456789")] != '\0') {
+    if ((placement == RF_PLACEMENT_HAPROXY || placement == RF_PLACEMENT_HAPROXY_3_0) &&
+        hash_key == NULL && text[strspn(text, "0123456789")] != '\0') {
         server.hash_key = NULL;
     }
     rf_pools_add(pools, server);

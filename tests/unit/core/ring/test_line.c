@@ -63,7 +63,7 @@ static void check_key(const struct rf_ring *ring, size_t count, uint64_t key)
 {
     size_t before, after;
     find_neighbours(count, key, &before, &after);
-    const bool is_before = rf_ring_placement(ring) == RF_PLACEMENT_HAPROXY &&
+    const bool is_before = rf_placement_is_haproxy(rf_ring_placement(ring)) &&
                            key - hashes[before] - 1 < hashes[after] - key;
     const size_t expected = is_before ? before : after;
     struct rf_ring_location location;

@@ -189,7 +189,8 @@ static void placement_is_named_and_parsed(void **state)
     assert_int_equal(placement, RF_PLACEMENT_CRC32);
     assert_int_equal(rf_placement_parse("CRC32", &placement, &err), -EINVAL);
     assert_string_equal(err.text, "placement 'CRC32': allowed are v1, crc32, nginx, ketama, "
-                                  "ring_hash, haproxy, ketama_plain, uhashring");
+                                  "ring_hash, haproxy, ketama_plain, uhashring, haproxy_3.0, "
+                                  "haproxy_addr, haproxy_addr_port");
     assert_int_equal(placement, RF_PLACEMENT_CRC32);
 }
 

@@ -29,11 +29,21 @@ static struct rf_placement_spec spec_of(const char *text)
 static void spec_has_one_text_and_sorts_by_it(void **state)
 {
     (void)state;
-    static const char *const sorted[] = {
-        "crc32",         "haproxy",      "haproxy:crc32:avalanche",
-        "haproxy:sdbm",  "ketama",       "ketama:crc32",
-        "ketama:crc32a", "ketama:npm",   "ketama:one_at_a_time:npm:tag={}",
-        "ketama:tag=::", "ketama_plain", "v1"};
+    static const char *const sorted[] = {"crc32",
+                                         "haproxy",
+                                         "haproxy:crc32:avalanche",
+                                         "haproxy:sdbm",
+                                         "haproxy_3.0:wt6",
+                                         "haproxy_addr_port:source:avalanche",
+                                         "ketama",
+                                         "ketama:crc32",
+                                         "ketama:crc32a",
+                                         "ketama:npm",
+                                         "ketama:one_at_a_time:npm:tag={}",
+                                         "ketama:tag=::",
+                                         "ketama_plain",
+                                         "nginx:binary_addr",
+                                         "v1"};
     for (size_t i = 0; i < COUNT(sorted); i++) {
         assert_string_equal(RF_PLACEMENT_SPEC_TEXT(spec_of(sorted[i])), sorted[i]);
         assert_true(i == 0 ||
@@ -59,6 +69,7 @@ static void spec_that_is_wrong_is_refused_in_one_clean_line(void **state)
                                         "ketama:tag={}}",
                                         "ketama:tag=\n}",
                                         "haproxy:npm",
+                                        "haproxy:binary_addr",
                                         "haproxy:avalanche"};
     for (size_t i = 0; i < COUNT(wrong); i++) {
         struct rf_placement_spec spec = {0};
