@@ -38,9 +38,12 @@ static void check_pool(struct pools *pools, const struct pool *pool)
 
 static void read_file(const char *format, const char *text)
 {
-    struct pools pools = {.budget = BUDGET, .line = {.file = ""}};
+    struct pools pools = {.budget = BUDGET,
+                          .haproxy_version = strlen(text) % 2 == 0 ? "3.0.11" : text,
+                          .line = {.file = ""}};
     rf_pool_format(format, text)->read(&pools, text);
     RF_ASSERT(pools.is_full || pools.open == NULL);
+    rf_pools_find_shared_names(&pools);
     for (const struct pool *pool = pools.first; pool != NULL && !pools.is_full; pool = pool->next) {
         check_pool(&pools, pool);
     }

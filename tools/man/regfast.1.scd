@@ -94,9 +94,10 @@ Without a command, *regfast* prints all groups with their members. In a pipe, li
 	The table has the 50 largest moves, and -json has all. Nothing is changed.
 
 *import* FILE
-	Reads a configuration of nginx, HAProxy or twemproxy. Prints each upstream, backend or pool, how to register its
-	servers, and which keys would move. Nothing is changed. Includes of nginx are followed; variables, templates and
-	conditions are not evaluated. Exits with 1 if a line was not understood, and with 3 if the file has no pool.
+	Reads a configuration of nginx, HAProxy or twemproxy. Prints each upstream, backend or pool, which keys would move, and
+	the commands that register its servers. If the file leaves that open, it prints what it does not know. Nothing is
+	changed. Includes of nginx are followed; variables, templates and conditions are not evaluated. Exits with 1 if a line
+	was not understood, and with 3 if the file has no pool.
 
 *verify*
 	Queries every registry that the first one knows. Prints which agree with the majority, which differ and in what group,
@@ -320,6 +321,9 @@ Options take one dash or two, before or after the command. *--* ends the options
 
 *-format* PROGRAM
 	Format of the file: nginx, haproxy or twemproxy. Default: detected.
+
+*-haproxy-version* VERSION
+	Version of the HAProxy that runs with this file, such as 3.0.11. Releases differ in where they place keys.
 
 ## Options of verify
 

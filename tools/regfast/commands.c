@@ -185,17 +185,19 @@ static const struct cli_command commands[] = {
         .arguments = "FILE",
         .summary = "plan a migration from nginx, HAProxy or twemproxy",
         .help = "Reads a configuration of nginx, HAProxy or twemproxy. Prints each upstream,\n"
-                "backend or pool, how to register its servers, and which keys would move.\n"
+                "backend or pool, which keys would move, and the commands that register its\n"
+                "servers. If the file leaves that open, it prints what it does not know.\n"
                 "Nothing is changed. Includes of nginx are followed; variables, templates and\n"
                 "conditions are not evaluated. Exits with 1 if a line was not understood, and\n"
                 "with 3 if the file has no pool.",
         .example = "$ regfast import nginx.conf\n"
                    "upstream cache (nginx.conf:12): hash $request_uri consistent\n"
                    "No key moves. With another placement about 44 % would.\n"
-                   "Register with: -placement nginx -hash-key HASH_KEY -weight WEIGHT\n"
+                   "The key is the value of '$request_uri'.\n"
                    "SERVER       ADDR         HASH_KEY     WEIGHT  STATE\n"
                    "10.0.0.7     10.0.0.7:80  10.0.0.7          1  up\n"
-                   "10.0.0.8:81  10.0.0.8:81  10.0.0.8:81       2  up",
+                   "10.0.0.8:81  10.0.0.8:81  10.0.0.8:81       2  up\n"
+                   "regfast register -group cache -id 10.0.0.7 -addr 10.0.0.7:80 ...",
         .run = rf_cli_import,
         .arguments_min = 1,
         .arguments_max = 1,
@@ -489,6 +491,10 @@ static const struct rf_option table[] = {
     {"format", "PROGRAM", "Format of the file: nginx, haproxy or twemproxy. Default: detected.",
      RF_OPTION_CHOICE, .choices = format_choices, .scope = CLI_SCOPE_IMPORT,
      .text = &rf_cli_values.format},
+    {"haproxy-version", "VERSION",
+     "Version of the HAProxy that runs with this file, such as 3.0.11. Releases differ in where "
+     "they place keys.",
+     RF_OPTION_TEXT, .scope = CLI_SCOPE_IMPORT, .text = &rf_cli_values.haproxy_version},
     {"hosts", "HOST,...",
      "IP addresses and host names of the registries, for clients such as curl and browsers. The "
      "certificate always has loopback and registry-group.regfast. Default for renew: as before.",

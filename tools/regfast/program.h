@@ -65,6 +65,7 @@ struct cli_options {
     const char *servers;
     /* import */
     const char *format;
+    const char *haproxy_version;
     /* groups */
     bool all;
     /* explain */

@@ -4,8 +4,10 @@ import json
 import os
 import random
 import re
+import shlex
 import socket
 import socketserver
+import subprocess
 import threading
 
 import pytest
@@ -13,6 +15,7 @@ from harness import TOP, need, until
 
 SAMPLES = TOP / "tests/fuzz/corpus/import"
 CHANCE = random.Random(1)
+VECTORS = TOP / "tests/vectors/import"
 KEYS = ["".join(CHANCE.choices("abcdefgh0123:/{}é€", k=1 + i % 40)) for i in range(int(os.getenv("RF_KEYS", "200")))]
 
 
@@ -35,9 +38,9 @@ class Case:
         assert (run.returncode, run.stderr) == (0, "")
         return sum(line != f"{key}\t{owner}" for line, key, owner in zip(run.stdout.splitlines(), keys, owners, strict=True))
 
-    def read(self, path, problems=()):
+    def read(self, path, problems=(), version="2.6.12"):
         """The pools of a file. `problems` has the line of each problem, and a part of its text."""
-        run = self.regfast("import", "-json", path)
+        run = self.regfast("import", "-json", *(["-haproxy-version", version] if version else []), path)
         answer = json.loads(run.stdout)
         assert run.stderr.splitlines() == ["regfast: {file}:{line}: {text}".format(**p) for p in answer["problems"]]
         assert [problem["line"] for problem in answer["problems"]] == [line for line, _ in problems], run.stderr
@@ -91,10 +94,10 @@ class TestLists(Case):
 
 
 class TestFiles(Case):
-    def check_sample(self, name, rule, servers, problems):
+    def check_sample(self, name, rule, servers, problems, share=0):
         pools = self.read(SAMPLES / name, problems)
         assert [(pool["name"], pool["moves_share"]) for pool in pools] == \
-            [("cache", 0), ("broken", None), ("modulo", 0.375), ("turns", None)]
+            [("cache", share), ("broken", None), ("modulo", 0.375), ("turns", None)]
         assert pools[0]["placement"] == rule
         assert ["{addr} {hash_key} {weight} {state}".format(**server) for server in pools[0]["servers"]] == servers
 
@@ -110,7 +113,7 @@ class TestFiles(Case):
             "haproxy.cfg", "haproxy:djb2:avalanche",
             ["${A}:80 2 2 up", "10.0.0.2:80 1 0 down", "web.example:80 4 2 up", "web.example:80 5 2 up",
              "10.0.0.3:80 6 2 backup"],
-            [(16, "sha1"), (17, ".if"), (18, "variable"), (20, "twice")])
+            [(16, "sha1"), (17, ".if"), (18, "variable"), (20, "twice")], share=None)
 
     def test_twemproxy_is_read_past_its_mistakes(self):
         self.check_sample(
@@ -127,12 +130,13 @@ class TestFiles(Case):
         assert (pool["file"], len(pool["servers"])) == (f"{self.directory}/sites/a.conf", 2)
 
     def test_shared_points_move_only_if_ids_sort_otherwise_than_lines(self):
-        path = self.write("ties", """upstream a { hash $uri consistent; server a; server unix:a; }
-                                     upstream b { hash $uri consistent; server unix:a; server a; }""")
+        path = self.write("ties", """upstream a { hash $uri consistent; server 10.0.0.1; server unix:10.0.0.1; }
+                                     upstream b { hash $uri consistent; server unix:10.0.0.1; server 10.0.0.1; }""")
         assert [pool["moves_share"] for pool in self.read(path)] == [0, 1]
 
     def test_weights_too_great_for_a_member_are_scaled_down(self):
-        path = self.write("heavy", "a:\n  servers: ['a:1:100000', 'b:1:1']\nb:\n  servers: ['a:1:1000001', 'b:1:1000000']")
+        path = self.write("heavy", "a:\n  servers: ['::1:1:100000', '::2:1:1']\n"
+                                   "b:\n  servers: ['a:1:1000001', 'b:1:1000000']")
         pool, _ = self.read(path, [(3, "65535")])
         assert ([server["weight"] for server in pool["servers"]], pool["moves_share"]) == ([50000, 1], 0)
 
@@ -140,16 +144,112 @@ class TestFiles(Case):
         path = self.write("nginx.conf", "\n" * 11 + """upstream cache {
             hash $request_uri consistent; server 10.0.0.7; server 10.0.0.8:81 weight=2; }""")
         printed = self.regfast("import", path).stdout.replace(str(path), path.name)
-        assert f"$ regfast import nginx.conf\n{printed}\n" in self.regfast("help", "import").stdout
+        example = re.search(r"(?s)\$ regfast import nginx.conf\n(.*?) \.\.\.\n", self.regfast("help", "import").stdout)[1]
+        assert printed.startswith(example) and "regfast register" in example
 
     def test_what_is_no_configuration_is_refused(self):
         for arguments, code, text in [
             ([self.directory / "gone"], 1, "No such file"), ([self.directory], 1, "Is a directory"), (["/dev/zero"], 1, "16 MiB"),
             (["/dev/null"], 3, "no upstream"), (["-format", "haproxy", SAMPLES / "nginx.conf"], 3, "no backend"),
+            (["-haproxy-version", "3", SAMPLES / "haproxy.cfg"], 2, "such as 3.0.11"),
         ]:
             run = self.regfast("import", *arguments)
             assert (run.returncode, run.stdout) == (code, ""), arguments
             assert text in run.stderr
+
+
+class TestVerdicts(Case):
+    SERVERS = "server a 10.0.0.1:80\nserver b 10.0.0.2:80\n"
+
+    def backend(self, lines, version="2.6.12"):
+        [pool] = self.read(self.write("file", f"backend b\nbalance uri\nhash-type consistent\n{lines}\n"), version=version)
+        return pool
+
+    def upstream(self, lines):
+        [pool] = self.read(self.write("file", f"upstream u {{ {lines} }}"))
+        return pool
+
+    @staticmethod
+    def assert_doubt(pool, text):
+        assert pool["moves_share"] is None and pool["verdict"].startswith("Keys may move") and text in pool["verdict"], pool
+
+    def test_the_version_of_haproxy_decides(self):
+        for versions, placement in ("1.8 2.9.15 3.2.7 3.3 3.4.0", "haproxy"), ("3.0.0 3.0.11-1+deb13u4 3.1.8 3.2.6", "haproxy_3.0"):
+            for version in versions.split():
+                pool = self.backend(self.SERVERS, version)
+                assert (pool["placement"], pool["moves_share"]) == (placement, 0), version
+        for version, text in (None, "-haproxy-version"), ("3.2", "three numbers"), ("3.0.20", "Compare"), ("4.0.1", "Compare"):
+            self.assert_doubt(self.backend(self.SERVERS, version), text)
+        for lines in "server a 10.0.0.1:80", "default-server hash-key addr\n" + self.SERVERS:
+            assert self.backend(lines, None)["moves_share"] == 0
+
+    def test_haproxy_settings_that_are_not_understood_are_named(self):
+        for lines, text in {
+            "balance hdr(Host) use_domain_only": "use_domain_only", "balance hash src": "hash src",
+            "balance hash path,sha1": "sha1", "server c web.example:80": "several addresses",
+            "server c web.example:80 resolvers r": "DNS supplies", "server-template t 3 _web._tcp.example": "DNS supplies",
+            "server c 10.0.0.3": "port of '10.0.0.3'", "server c *:80": "'*:80'", 'server c "${C}:80"': "${C}",
+            "server c 10.0.0.3:80 agent-check": "agent of 'c'", "load-server-state-from-file global": "state file",
+            "hash-balance-factor 150": "busy", "hash-preserve-affinity maxconn": "busy", "stick on src": "sessions",
+            "balance roundrobin\ncookie S insert": "sessions", "server c 10.0.0.3:80 hash-key addr": "differ",
+            "default-server hash-key other": "'other'", "default-server hash-key addr\nserver c /run/c": "no IP address",
+            "default-server hash-key addr\nserver c 10.0.0.1:81": "'c' and 'a' share", "server c 10.0.0.3:80 id 1048578": "share",
+            "default-server backup": "only backup",
+        }.items():
+            self.assert_doubt(self.backend(f"{lines}\n{self.SERVERS}"), text)
+        assert "no fixed server" in self.backend("mode tcp\n" + self.SERVERS)["verdict"]
+        assert self.backend(self.SERVERS + "server c web.example:80 backup\nserver d other:80 disabled")["moves_share"] == 0
+
+    def test_nginx_settings_that_are_not_understood_are_named(self):
+        servers = "server 10.0.0.1; server 10.0.0.2;"
+        for lines, text in {
+            "hash $shard consistent;": "'$shard'", "hash $host$binary_remote_addr consistent;": "'$binary_remote_addr'",
+            "hash $uri consistent; server web.example resolve;": "several addresses",
+            "hash $uri consistent; server 10.0.0.3 max_conns=9;": "busy", "sticky cookie s;": "sticky",
+        }.items():
+            self.assert_doubt(self.upstream(lines + servers), text)
+        self.assert_doubt(self.read(VECTORS / "one-name.conf")[0], "'multi.test:8080'")
+        pool = self.upstream(f"hash ${{host}}:$arg_id consistent; {servers} server 10.0.0.3 weight=50 down;")
+        assert 0.2 < pool["moves_share"] < 0.7 and "after 20 points" in pool["verdict"]
+
+
+class TestCommands(Case):
+    """The printed commands run in a shell, and the group that they form is asked."""
+
+    def register(self, *arguments):
+        registry = self.cluster.registry()
+        text = self.cluster.regfast("import", *arguments).stdout
+        commands = re.findall("(?m)^regfast (register .*)", text)
+        for command in commands:
+            self.cluster.start("sh", "-c", f"exec {self.cluster.build.regfast} {command} -registries {registry.gossip}")
+        for _, _, group, _, name, *_ in map(shlex.split, commands):
+            registry.await_state(group, name, "alive")
+        return registry, " ".join(text.split())
+
+    @pytest.mark.parametrize("name", sorted(path.stem for path in VECTORS.glob("*.tsv")))
+    def test_the_group_has_the_recorded_owners(self, name):
+        head, *rows = [line.split("\t") for line in (VECTORS / f"{name}.tsv").read_text().splitlines()]
+        [path] = VECTORS.glob(f"{name}.c*")
+        registry, text = self.register(*(["-haproxy-version", head[1].split()[-1]] if "HAProxy" in head[1] else []), path)
+        assert "No key moves" in text
+        keys = [key.split(",")[0] if "up to its first comma" in text else key for key, _ in rows]
+        lines = registry.regfast("match", text.split()[1], "-", input="\n".join(keys)).stdout.splitlines()
+        assert [line.split("\t")[1] for line in lines] == [owner for _, owner in rows]
+
+    def test_names_are_quoted_and_ids_are_unique(self):
+        registry, _ = self.register("-format", "twemproxy", self.write("file", """a:
+          hash_tag: "{}"
+          servers: ["10.0.0.1:1:2 it's;*", "::1:2:1"]\nb:
+          servers: ["10.0.0.1:3:1 it's;*"]"""))
+        assert {(name, m["addr"], m["hash_key"], m["weight"]) for group in "ab" for name, m in registry.members(group).items()} == {
+            ("a-it's;*", "10.0.0.1:1", "it's;*", 2), ("a-::1:2", "[::1]:2", "::1:2", 1), ("b-it's;*", "10.0.0.1:3", "it's;*", 1)}
+        assert registry.get("/v1/groups/a")["placement"] == "ketama:fnv1a_64:tag={}"
+
+    def test_only_servers_that_get_keys_have_a_command(self):
+        [pool] = self.read(self.write("file", "upstream u { server 10.0.0.1 down; server 10.0.0.2 backup; server unix:/a; }"))
+        assert [server["command"] for server in pool["servers"]] == \
+            [None, None, "regfast register -group u -id unix:/a -addr HOST:PORT -placement nginx -hash-key unix:/a -weight 1"]
+        assert "Where a command has HOST:PORT" in pool["notes"][-1]
 
 
 class Cache(socketserver.StreamRequestHandler):
@@ -239,7 +339,8 @@ class TestPrograms(Case):
                 server e {end} id 2000000000
                 server f {end}\n""" for i, name in enumerate(hashes)))
         self.start("haproxy", "-db", "-f", path)
-        for pool, _ in zip(self.read(path), hashes, strict=True):
+        version = re.search(r"version (\S+)", subprocess.getoutput("haproxy -v"))[1]
+        for pool, _ in zip(self.read(path, version=version), hashes, strict=True):
             self.check(pool, "name", self.ask_http(pool))
 
     def cache(self, path=None):

@@ -2,13 +2,15 @@
  *
  * haproxy.c - parses the backends of a HAProxy configuration.
  *
- * Only keywords that affect key placement are interpreted. An address does not, so it may contain
- * variables.
+ * Only keywords that affect key placement are interpreted. An address may contain variables.
  */
 #include <ctype.h>
 
+#include "core/base/assert.h"
 #include "core/base/text.h"
+#include "core/value/address.h"
 #include "tools/regfast/import/formats.h"
+#include "tools/regfast/import/haproxy_version.h"
 
 enum { WEIGHT_MAX = 256, TEMPLATE_SERVERS_MAX = 65535 /* the limit on a group's members */ };
 
@@ -18,12 +20,17 @@ struct settings {
     const char *balance; /* the entire line, as is hash_type */
     const char *hash_type;
     enum pool_method method; /* if hash-type is consistent */
-    struct rf_placement_spec spec;
+    const char *key;         /* as in struct pool */
+    const char *function;    /* of hash-type */
+    bool has_avalanche;
     bool is_consistent;
-    bool is_by_uri;
+    bool is_by_source;
+    bool needs_http;
+    bool is_tcp; /* explicitly */
     bool is_bounded;
+    bool passes_when_full;
     bool is_sticky;
-    bool has_hash_key;
+    bool loads_state;
     bool has_problems;
     struct pool_server server; /* default-server */
     struct settings *earlier;  /* links the `defaults` sections */
@@ -96,9 +103,14 @@ static void read_options(struct reader *reader, size_t first, struct pool_server
         } else if (RF_IS_ONE_OF(word, "disabled enabled")) {
             server->is_down = strcmp(word, "disabled") == 0;
         } else if (strcmp(word, "hash-key") == 0) {
-            reader->section->has_hash_key |= strcmp(reader->words[++i], "id") != 0;
+            server->hashed_by = reader->words[++i];
+        } else if (RF_IS_ONE_OF(word, "agent-check no-agent-check")) {
+            server->has_agent = strcmp(word, "agent-check") == 0;
+        } else if (strcmp(word, "resolvers") == 0) {
+            server->is_from_dns = true;
+            i++;
         } else if (RF_IS_ONE_OF(word,
-                                "cookie track resolvers verifyhost check-sni sni agent-send "
+                                "cookie track verifyhost check-sni sni agent-send "
                                 "namespace guid addr port inter fastinter downinter rise fall "
                                 "maxconn minconn maxqueue crt ca-file verify source")) {
             i++; /* skip the value, which may be any word, even "backup" */
@@ -108,12 +120,26 @@ static void read_options(struct reader *reader, size_t first, struct pool_server
     }
 }
 
+/* Rewrites an address as HOST:PORT where that is possible. */
+static void set_addr(struct pools *pools, struct pool_server *server, const char *addr)
+{
+    const size_t size = strcspn(addr, "@");
+    if (addr[size] == '@' && rf_word_is_in(addr, size, "ipv4 ipv6 tcp tcp4 tcp6")) {
+        addr += size + 1;
+    }
+    server->addr = rf_pools_bracket(pools, addr);
+    const enum pool_addr kind = rf_pool_addr_kind(server->addr);
+    server->is_from_dns &=
+        kind == POOL_ADDR_NAME ||
+        (kind == POOL_ADDR_OTHER && rf_host_is_name(addr) && !rf_host_is_ip(addr));
+}
+
 static void read_server(struct reader *reader)
 {
     struct pool_server server = reader->section->server;
     server.name = reader->words[1];
-    server.addr = reader->words[2];
     read_options(reader, 3, &server);
+    set_addr(reader->pools, &server, reader->words[2]);
     rf_pools_add(reader->pools, server);
 }
 
@@ -133,19 +159,69 @@ static void read_template(struct reader *reader)
         return;
     }
     struct pool_server server = reader->section->server;
-    server.addr = reader->words[3];
     read_options(reader, 4, &server);
+    server.is_from_dns = true;
+    set_addr(pools, &server, reader->words[3]);
     const struct pool_problem *before = pools->last_problem;
     for (uint32_t i = first; i <= last && pools->last_problem == before && !pools->is_full; i++) {
         server.name = rf_pools_text(pools, "%s%u", reader->words[1], i);
         rf_pools_add(pools, server);
     }
-    rf_pool_note(pools->open,
-                 "DNS fills the servers of a server-template in any order. Ask "
-                 "HAProxy 'show servers state' which address has which HASH_KEY (srv_id).");
 }
 
 /* ---- settings ---- */
+
+static bool has_word(const struct reader *reader, const char *word)
+{
+    for (size_t i = 2; i < reader->count; i++) {
+        if (strcmp(reader->words[i], word) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static const char *describe_uri(struct reader *reader)
+{
+    const bool is_cut = has_word(reader, "len") || has_word(reader, "depth");
+    return rf_pools_text(
+        reader->pools, "The key is the URI%s%s.%s",
+        has_word(reader, "whole") ? " with its query" : " up to '?'",
+        is_cut ? ", cut as 'len' and 'depth' say" : "",
+        has_word(reader, "path-only") ? "" : " With HTTP/2 it begins with scheme and host.");
+}
+
+/* Whether the expression of `balance hash` is one sample fetch that yields text. */
+static bool is_text_sample(const char *expression)
+{
+    return strchr(expression, ',') == NULL &&
+           rf_word_is_in(
+               expression, strcspn(expression, "("),
+               "path pathq query url base url_param urlp req.cook req.fhdr ssl_fc_sni req.ssl_sni");
+}
+
+/* What a `balance` line hashes; NULL if that is not known. `size` is that of the method's name. */
+static const char *describe_key(struct reader *reader, const char *name, size_t size)
+{
+    if (rf_word_is_in(name, size, "uri")) {
+        return describe_uri(reader);
+    }
+    if (rf_word_is_in(name, size, "source")) {
+        return "The key is the client's IP address, such as 10.0.0.7; on a socket for both IP "
+               "versions, ::ffff:10.0.0.7.";
+    }
+    if (rf_word_is_in(name, size, "hdr") && !has_word(reader, "use_domain_only")) {
+        return "The key is the header's value up to its first comma: clients must cut it there.";
+    }
+    if (rf_word_is_in(name, size, "url_param")) {
+        return "The key is the parameter's value as it is sent, not decoded.";
+    }
+    if (rf_word_is_in(name, size, "hash") && is_text_sample(reader->words[2])) {
+        return rf_pools_text(reader->pools, "The key is the value of %s.",
+                             RF_QUOTED(reader->words[2]));
+    }
+    return NULL;
+}
 
 static void read_balance(struct reader *reader)
 {
@@ -153,11 +229,11 @@ static void read_balance(struct reader *reader)
     const char *name = reader->count > 1 ? reader->words[1] : "roundrobin";
     const size_t size = strcspn(name, "(");
     section->balance = rf_pools_join(reader->pools, reader->words, reader->count);
-    section->is_by_uri = strcmp(name, "uri") == 0;
-    if (rf_word_is_in(name, size, "uri url_param hdr rdp-cookie hash log-hash")) {
+    section->key = describe_key(reader, name, size);
+    section->is_by_source = strcmp(name, "source") == 0;
+    section->needs_http = rf_word_is_in(name, size, "uri url_param hdr");
+    if (rf_word_is_in(name, size, "uri url_param hdr rdp-cookie hash log-hash source")) {
         section->method = POOL_SAME_PLACEMENT;
-    } else if (strcmp(name, "source") == 0) { /* hashes the address as a number, not as text */
-        section->method = POOL_OTHER_PLACEMENT;
     } else if (rf_word_is_in(name, size, "roundrobin static-rr leastconn first random sticky")) {
         section->method = POOL_NO_KEYS;
     } else {
@@ -168,14 +244,14 @@ static void read_balance(struct reader *reader)
 static void read_hash_type(struct reader *reader)
 {
     struct settings *section = reader->section;
-    section->hash_type = rf_pools_join(reader->pools, reader->words, reader->count);
-    section->is_consistent = strcmp(reader->words[1], "consistent") == 0;
-    const char *spec = "haproxy";
-    for (size_t i = 2; section->is_consistent && i < reader->count; i++) {
-        spec = rf_pools_text(reader->pools, "%s:%s", spec, reader->words[i]);
-    }
-    if (!RF_IS_ONE_OF(reader->words[1], "consistent map-based") ||
-        rf_placement_spec_parse(spec, &section->spec, NULL) < 0) {
+    const char *const *words = reader->words;
+    section->hash_type = rf_pools_join(reader->pools, words, reader->count);
+    section->is_consistent = strcmp(words[1], "consistent") == 0;
+    const bool is_named = RF_IS_ONE_OF(words[2], "sdbm djb2 wt6 crc32");
+    section->function = is_named ? words[2] : "sdbm";
+    section->has_avalanche = !is_named || strcmp(words[3], "avalanche") == 0;
+    const size_t count = is_named ? 3U + section->has_avalanche : 2;
+    if (section->is_consistent ? reader->count != count : strcmp(words[1], "map-based") != 0) {
         rf_pools_report(reader->pools,
                         "%s: expected map-based, or consistent [sdbm|djb2|wt6|crc32 [avalanche]]",
                         RF_QUOTED(section->hash_type));
@@ -198,6 +274,12 @@ static void read_setting(struct reader *reader)
         read_hash_type(reader);
     } else if (strcmp(keyword, "hash-balance-factor") == 0) {
         reader->section->is_bounded = strcmp(reader->words[1], "0") != 0;
+    } else if (strcmp(keyword, "hash-preserve-affinity") == 0) {
+        reader->section->passes_when_full = strcmp(reader->words[1], "always") != 0;
+    } else if (strcmp(keyword, "load-server-state-from-file") == 0) {
+        reader->section->loads_state = strcmp(reader->words[1], "none") != 0;
+    } else if (strcmp(keyword, "mode") == 0) {
+        reader->section->is_tcp = strcmp(reader->words[1], "tcp") == 0;
     } else if (RF_IS_ONE_OF(keyword, "cookie stick use-server")) {
         reader->section->is_sticky = true;
     }
@@ -205,37 +287,120 @@ static void read_setting(struct reader *reader)
 
 /* ---- sections ---- */
 
-static void note_exceptions(struct pool *pool, const struct settings *section)
+static void doubt_exceptions(struct pools *pools, const struct settings *section)
 {
     if (section->is_sticky) {
-        rf_pool_note(pool, "'cookie', 'stick' and 'use-server' choose a server before 'balance' "
-                           "does. Such sessions may move.");
+        rf_pools_doubt(pools, POOL_DOUBT_SESSIONS,
+                       "'cookie', 'stick' and 'use-server' choose a server before 'balance' does. "
+                       "A group has no sessions.");
     }
-    if (pool->method == POOL_SAME_PLACEMENT && section->is_bounded) {
-        rf_pool_note(pool, "With hash-balance-factor a busy server passes keys on. In a group they "
-                           "stay with their owner.");
+    if (section->is_bounded || section->passes_when_full) {
+        rf_pools_doubt(
+            pools, POOL_DOUBT_LOAD,
+            "With %s a busy server passes keys on. In a group they stay with their owner.",
+            section->is_bounded ? "hash-balance-factor" : "hash-preserve-affinity");
     }
-    if (pool->method == POOL_SAME_PLACEMENT && section->is_by_uri) {
-        rf_pool_note(pool, "The key is the URI up to '?', unless 'whole', 'len' or 'depth' is set. "
-                           "With HTTP/2 it has scheme and host, unless 'path-only' is set.");
+    if (section->loads_state) {
+        rf_pools_doubt(pools, POOL_DOUBT_SERVERS,
+                       "The server state file may change addresses and weights. Ask HAProxy 'show "
+                       "servers state' for them.");
+    }
+    for (const struct pool_server *at = pools->open->servers; at != NULL; at = at->next) {
+        if (at->has_agent) {
+            rf_pools_doubt(
+                pools, POOL_DOUBT_SERVERS,
+                "The agent of %s may change its weight. Ask HAProxy 'show servers state' for it.",
+                RF_QUOTED(at->name));
+        }
+    }
+}
+
+/* The hash-key setting of the servers that get keys. */
+static const char *common_hash_key(struct pools *pools)
+{
+    const char *common = NULL;
+    for (const struct pool_server *at = pools->open->servers; at != NULL; at = at->next) {
+        if (rf_pool_server_weight(at) == 0) {
+            continue;
+        }
+        common = common != NULL ? common : at->hashed_by;
+        if (strcmp(at->hashed_by, common) != 0) {
+            rf_pools_doubt(pools, POOL_DOUBT_POINTS,
+                           "The servers differ in their hash-key, but a group has one placement.");
+        }
+    }
+    return common != NULL ? common : "id";
+}
+
+/* With hash-key addr or addr-port, a server's hash key is its address instead of its id. */
+static void hash_addresses(struct pools *pools)
+{
+    for (struct pool_server *at = pools->open->servers; at != NULL; at = at->next) {
+        const enum pool_addr kind = rf_pool_addr_kind(at->addr);
+        at->hash_key = at->addr;
+        at->is_from_dns |= kind == POOL_ADDR_NAME;
+        if (kind == POOL_ADDR_SOCKET && rf_pool_server_weight(at) > 0) {
+            rf_pools_doubt(pools, POOL_DOUBT_POINTS,
+                           "HAProxy hashes the id of %s, which has no IP address, but a group has "
+                           "one placement.",
+                           RF_QUOTED(at->name));
+        }
+    }
+}
+
+static enum rf_placement choose_placement(struct pools *pools)
+{
+    const char *hashed_by = common_hash_key(pools);
+    if (strcmp(hashed_by, "id") == 0) {
+        return rf_haproxy_placement_by_id(pools);
+    }
+    pools->open->setting = rf_pools_text(pools, "%s, hash-key %s", pools->open->setting, hashed_by);
+    if (!RF_IS_ONE_OF(hashed_by, "addr addr-port")) {
+        rf_pools_doubt(pools, POOL_DOUBT_POINTS, "No placement is known to implement hash-key %s.",
+                       RF_QUOTED(hashed_by));
+        return RF_PLACEMENT_HAPROXY;
+    }
+    hash_addresses(pools);
+    return strcmp(hashed_by, "addr") == 0 ? RF_PLACEMENT_HAPROXY_ADDR
+                                          : RF_PLACEMENT_HAPROXY_ADDR_PORT;
+}
+
+static void set_placement(struct pools *pools, const struct settings *section)
+{
+    struct pool *pool = pools->open;
+    const char *spec = rf_pools_text(pools, "%s:%s%s", rf_placement_name(choose_placement(pools)),
+                                     section->is_by_source ? "source" : section->function,
+                                     section->has_avalanche ? ":avalanche" : "");
+    const int code = rf_placement_spec_parse(spec, &pool->spec, NULL);
+    RF_ASSERT(code == 0 || pools->is_full);
+    pool->key = section->key;
+    if (pool->key == NULL) {
+        rf_pools_doubt(pools, POOL_DOUBT_KEY,
+                       "The bytes that %s hashes are not known. Clients must hash the same.",
+                       RF_QUOTED(section->balance));
     }
 }
 
 static void end_backend(struct pools *pools, const struct settings *section)
 {
     struct pool *pool = pools->open;
-    pool->spec = section->spec;
     pool->method = section->method;
     pool->setting = section->balance;
     pool->has_problems |= section->has_problems;
+    if (section->needs_http && section->is_tcp) {
+        pool->method = POOL_NO_KEYS;
+        rf_pool_note(pool,
+                     "This method needs 'mode http'. With 'mode tcp' HAProxy uses round robin.");
+    }
     if (pool->method != POOL_NO_KEYS) {
-        pool->setting = rf_pools_text(pools, "%s, %s%s", section->balance, section->hash_type,
-                                      section->has_hash_key ? ", hash-key" : "");
-        if (!section->is_consistent || section->has_hash_key) {
+        pool->setting = rf_pools_text(pools, "%s, %s", section->balance, section->hash_type);
+        if (section->is_consistent) {
+            set_placement(pools, section);
+        } else {
             pool->method = POOL_OTHER_PLACEMENT;
         }
     }
-    note_exceptions(pool, section);
+    doubt_exceptions(pools, section);
     rf_pools_end(pools);
 }
 
@@ -268,8 +433,7 @@ static void begin_section(struct reader *reader)
     static const struct settings built_in = {
         .balance = "no 'balance'",
         .hash_type = "hash-type map-based",
-        .spec = {.placement = RF_PLACEMENT_HAPROXY},
-        .server = {.weight = 1},
+        .server = {.weight = 1, .hashed_by = "id"},
     };
     const bool is_defaults = strcmp(reader->words[0], "defaults") == 0;
     struct settings *section = rf_pools_alloc(reader->pools, sizeof(*section));

@@ -12,7 +12,7 @@ struct pool_moves {
     const char *text; /* explanation; owned by `pools` */
 };
 
-/* Assumes that the group uses the pool's placement, with the server names as member ids. */
+/* Assumes that the group uses the pool's placement, with ids that sort as the server names do. */
 struct pool_moves rf_pool_moves(struct pools *pools, const struct pool *pool);
 
 #endif

@@ -6,7 +6,6 @@
  */
 #include <ctype.h>
 #include <glob.h>
-#include <strings.h>
 #include <sys/stat.h>
 
 #include "core/base/text.h"
@@ -152,6 +151,10 @@ static void read_parameter(struct pools *pools, const char *word, struct pool_se
         server->is_down = true;
     } else if (strcmp(word, "backup") == 0) {
         server->is_backup = true;
+    } else if (strncmp(word, "max_conns=", 10) == 0 && strcmp(word + 10, "0") != 0) {
+        rf_pools_doubt(
+            pools, POOL_DOUBT_LOAD,
+            "With max_conns a busy server passes keys on. In a group they stay with their owner.");
     } else if (strncmp(word, "service=", 8) == 0) {
         rf_pools_report(pools, "%s: these servers come from DNS, not from the file",
                         RF_QUOTED(word));
@@ -194,7 +197,50 @@ static void set_method(struct pools *pools, const struct directive *directive,
                        enum pool_method method)
 {
     pools->open->method = method;
+    pools->open->key = pools->open->doubts[POOL_DOUBT_KEY] = NULL; /* the last directive counts */
+    pools->open->spec = RF_PLACEMENT_SPEC(RF_PLACEMENT_NGINX);
     pools->open->setting = rf_pools_join(pools, directive->words, directive->count);
+}
+
+/* Whether nginx itself defines the variable, as text that a client can know. */
+static bool is_text_variable(const char *name, size_t size)
+{
+    const size_t prefix_size = strcspn(name, "_");
+    return (prefix_size < size && rf_word_is_in(name, prefix_size, "arg http cookie")) ||
+           rf_word_is_in(name, size,
+                         "request_uri uri document_uri args query_string is_args host scheme "
+                         "request_method remote_addr remote_port remote_user server_addr "
+                         "server_name server_port ssl_server_name ssl_preread_server_name");
+}
+
+static void read_key(struct pools *pools, const char *expression)
+{
+    struct pool *pool = pools->open;
+    if (RF_IS_ONE_OF(expression, "$binary_remote_addr ${binary_remote_addr}") &&
+        rf_placement_spec_parse("nginx:binary_addr", &pool->spec, NULL) == 0) {
+        pool->key =
+            "The key is the client's IP address, such as 10.0.0.7. The placement hashes its "
+            "4 or 16 bytes, as nginx does.";
+        return;
+    }
+    bool is_decoded = false;
+    for (const char *at = strchr(expression, '$'); at != NULL; at = strchr(at, '$')) {
+        at += 1 + (at[1] == '{');
+        size_t size = 0;
+        while (isalnum((unsigned char)at[size]) || at[size] == '_') {
+            size++;
+        }
+        if (!is_text_variable(at, size)) {
+            rf_pools_doubt(pools, POOL_DOUBT_KEY,
+                           "The bytes of %s in the key are not known. Clients must hash the same.",
+                           RF_QUOTED(rf_pools_text(pools, "$%.*s", (int)size, at)));
+            return;
+        }
+        is_decoded |= rf_word_is_in(at, size, "uri document_uri");
+    }
+    pool->key =
+        rf_pools_text(pools, "The key is the value of %s.%s", RF_QUOTED(expression),
+                      is_decoded ? " Its path is decoded and normalized, and has no query." : "");
 }
 
 static void read_in_upstream(struct pools *pools, const struct directive *directive)
@@ -205,33 +251,19 @@ static void read_in_upstream(struct pools *pools, const struct directive *direct
         read_server(pools, directive);
     } else if (is_hash && directive->count == 3 && strcmp(directive->words[2], "consistent") == 0) {
         set_method(pools, directive, POOL_SAME_PLACEMENT);
+        read_key(pools, directive->words[1]);
     } else if ((is_hash && directive->count == 2) ||
                RF_IS_ONE_OF(name, "ip_hash consistent_hash")) {
         set_method(pools, directive, POOL_OTHER_PLACEMENT);
     } else if (RF_IS_ONE_OF(name, "least_conn least_time random fair")) {
         set_method(pools, directive, POOL_NO_KEYS);
     } else if (strcmp(name, "sticky") == 0) {
-        rf_pool_note(pools->open, "nginx keeps sticky sessions on their server. A group does not.");
+        rf_pools_doubt(pools, POOL_DOUBT_SESSIONS,
+                       "nginx keeps sticky sessions on their server. A group does not.");
     } else if (!rf_word_is_in(name, strcspn(name, "_"),
                               "zone keepalive resolver queue ntlm check")) {
         rf_pools_report(pools, "%s: not understood in an upstream",
                         RF_QUOTED(rf_pools_join(pools, directive->words, directive->count)));
-    }
-}
-
-static void note_exceptions(struct pool *pool)
-{
-    for (const struct pool_server *server = pool->servers; server != NULL; server = server->next) {
-        const char *name = server->name;
-        if (name[strspn(name, "0123456789.:")] != '\0' && name[0] != '[' &&
-            strncasecmp(name, "unix:", 5) != 0) {
-            rf_pool_note(pool, "If a name has several addresses, they take turns in nginx. In a "
-                               "group one member gets all keys of the name.");
-        }
-        if (server->is_down) {
-            rf_pool_note(pool, "nginx gives a key to any server after 20 points of servers that "
-                               "are down. A group always takes the next member.");
-        }
     }
 }
 
@@ -263,9 +295,6 @@ static void open_block(struct source *source, const struct directive *directive)
 
 static void end_upstream(struct source *source)
 {
-    if (source->pools->open != NULL && source->pools->open->method == POOL_SAME_PLACEMENT) {
-        note_exceptions(source->pools->open);
-    }
     rf_pools_end(source->pools);
     source->upstream_depth = 0;
 }

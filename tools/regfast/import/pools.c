@@ -6,9 +6,11 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <strings.h>
 
 #include "core/base/assert.h"
 #include "core/base/text.h"
+#include "core/value/address.h"
 #include "core/value/member.h"
 #include "tools/common/options.h"
 
@@ -216,6 +218,41 @@ void rf_pool_note(struct pool *pool, const char *note)
     pool->notes[i] = note;
 }
 
+void rf_pools_doubt(struct pools *pools, enum pool_doubt kind, const char *format, ...)
+{
+    if (pools->open->doubts[kind] == NULL) {
+        va_list args;
+        va_start(args, format);
+        pools->open->doubts[kind] = make_text(pools, format, args);
+        va_end(args);
+    }
+}
+
+const char *rf_pools_bracket(struct pools *pools, const char *addr)
+{
+    const char *colon = strrchr(addr, ':');
+    uint32_t words[4];
+    return colon != NULL && rf_ip_parse(addr, (size_t)(colon - addr), words) == sizeof(words)
+               ? rf_pools_text(pools, "[%.*s]%s", (int)(colon - addr), addr, colon)
+               : addr;
+}
+
+enum pool_addr rf_pool_addr_kind(const char *addr)
+{
+    if (addr[0] == '/' || strncasecmp(addr, "unix:", 5) == 0 ||
+        (strchr(addr, '@') != NULL &&
+         rf_word_is_in(addr, strcspn(addr, "@"), "unix uxst abns abnsz"))) {
+        return POOL_ADDR_SOCKET;
+    }
+    struct rf_host_port parsed;
+    if (rf_host_port_parse(addr, 0, &parsed, NULL) < 0 || rf_host_is_any(parsed.host)) {
+        return POOL_ADDR_OTHER;
+    }
+    return rf_host_is_ip(parsed.host)     ? POOL_ADDR_IP
+           : rf_host_is_name(parsed.host) ? POOL_ADDR_NAME
+                                          : POOL_ADDR_OTHER;
+}
+
 static int compare_names(const void *a, const void *b)
 {
     return strcmp(((const struct pool_server *)a)->name, ((const struct pool_server *)b)->name);
@@ -286,10 +323,6 @@ void rf_pools_add(struct pools *pools, struct pool_server server)
     } else if (rf_pool_server_weight(&server) == 0) {
         rf_pool_note(pool, "Register a server that is down only when it should get keys.");
     }
-    if (server.addr[0] == '/' || rf_word_is_in(server.addr, strcspn(server.addr, ":@"), "unix")) {
-        rf_pool_note(pool,
-                     "A member needs HOST:PORT as its address, not a socket. Keep its HASH_KEY.");
-    }
 }
 
 const uint32_t *rf_pools_count_points(struct pools *pools, const struct pool *pool)
@@ -314,6 +347,29 @@ static void keep(void *in_a_block)
     (void)in_a_block;
 }
 
+static void check_addr(struct pools *pools, const struct pool_server *server)
+{
+    const enum pool_addr kind = rf_pool_addr_kind(server->addr);
+    if (kind == POOL_ADDR_SOCKET || kind == POOL_ADDR_OTHER || server->is_from_dns) {
+        rf_pool_note(pools->open, "Where a command has HOST:PORT, put in the address at which "
+                                  "clients reach that server.");
+    }
+    if (server->is_from_dns) {
+        rf_pools_doubt(pools, POOL_DOUBT_SERVERS,
+                       "DNS supplies the servers for %s at run time. Ask HAProxy 'show servers "
+                       "state' for their addresses, weights and ids.",
+                       RF_QUOTED(server->addr));
+    } else if (kind == POOL_ADDR_NAME) {
+        rf_pools_doubt(pools, POOL_DOUBT_ADDRESSES,
+                       "Names such as %s are not resolved. One with several addresses does not act "
+                       "as one member.",
+                       RF_QUOTED(server->addr));
+    } else if (kind == POOL_ADDR_OTHER) {
+        rf_pools_doubt(pools, POOL_DOUBT_ADDRESSES, "The host or port of %s is not known.",
+                       RF_QUOTED(server->addr));
+    }
+}
+
 void rf_pools_end(struct pools *pools)
 {
     if (pools->open == NULL) {
@@ -321,6 +377,9 @@ void rf_pools_end(struct pools *pools)
     }
     size_t number = 0; /* a server with an explicit id also consumes a number */
     for (struct pool_server *server = pools->open->servers; server != NULL; server = server->next) {
+        if (rf_pool_server_weight(server) > 0) {
+            check_addr(pools, server);
+        }
         if (server->hash_key != NULL) {
             number++;
             continue;
@@ -334,4 +393,38 @@ void rf_pools_end(struct pools *pools)
     pools->names = NULL;
     pools->points = NULL;
     pools->open = NULL;
+}
+
+struct name_use {
+    const char *name;
+    struct pool *pool;
+};
+
+static int compare_uses(const void *a, const void *b)
+{
+    return strcmp(((const struct name_use *)a)->name, ((const struct name_use *)b)->name);
+}
+
+void rf_pools_find_shared_names(struct pools *pools)
+{
+    size_t count = 0;
+    for (const struct pool *pool = pools->first; pool != NULL; pool = pool->next) {
+        count += pool->servers_count;
+    }
+    struct name_use *uses = rf_pools_alloc(pools, count * sizeof(*uses));
+    if (uses == NULL) {
+        return;
+    }
+    count = 0;
+    for (struct pool *pool = pools->first; pool != NULL; pool = pool->next) {
+        for (const struct pool_server *at = pool->servers; at != NULL; at = at->next) {
+            uses[count++] = (struct name_use){at->name, pool};
+        }
+    }
+    qsort(uses, count, sizeof(*uses), compare_uses);
+    for (size_t i = 1; i < count; i++) {
+        if (compare_uses(&uses[i - 1], &uses[i]) == 0) {
+            uses[i - 1].pool->shares_names = uses[i].pool->shares_names = true;
+        }
+    }
 }

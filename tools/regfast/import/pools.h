@@ -31,6 +31,9 @@ struct pool_server {
     uint32_t weight;
     bool is_down;
     bool is_backup;
+    bool is_from_dns;      /* the program looks up its address at run time */
+    bool has_agent;        /* HAProxy's agent-check */
+    const char *hashed_by; /* HAProxy's hash-key setting */
     struct pool_server *next;
 };
 
@@ -40,13 +43,28 @@ enum pool_method {
     POOL_OTHER_PLACEMENT, /* keys are hashed by an unsupported method */
 };
 
+/* What the file does not tell, or what a group does not reproduce. Any of them may move keys. */
+enum pool_doubt {
+    POOL_DOUBT_VERSION,
+    POOL_DOUBT_KEY,
+    POOL_DOUBT_POINTS,
+    POOL_DOUBT_SERVERS, /* this and the following matter even for a single server */
+    POOL_DOUBT_ADDRESSES,
+    POOL_DOUBT_LOAD,
+    POOL_DOUBT_SESSIONS,
+    POOL_DOUBTS_COUNT,
+};
+
 struct pool {
     const char *name;
     struct pool_line line;
     const char *setting; /* the directive that selects the method */
     enum pool_method method;
     struct rf_placement_spec spec;
+    const char *key; /* sentences on what clients must use as the key; NULL if not known */
+    const char *doubts[POOL_DOUBTS_COUNT]; /* sentences; NULL: none of this kind */
     bool has_problems;
+    bool shares_names; /* with the servers of another pool: see rf_pools_find_shared_names */
     const char *notes[POOL_NOTES_MAX]; /* NULL-terminated */
     struct pool_server *servers;       /* in file order */
     struct pool_server *last_server;
@@ -64,9 +82,10 @@ struct pool_problem {
 struct pools {
     size_t budget; /* bytes that may still be allocated */
     bool is_full;
-    const char *directory; /* base for includes, with a trailing slash; NULL: skip includes */
-    struct pool_line line; /* current line, set by the parser */
-    struct pool *open;     /* current pool, or NULL */
+    const char *directory;       /* base for includes, with a trailing slash; NULL: skip includes */
+    const char *haproxy_version; /* as the user gave it; may be NULL */
+    struct pool_line line;       /* current line, set by the parser */
+    struct pool *open;           /* current pool, or NULL */
     struct pool *first, *last;
     struct pool_problem *problems, *last_problem;
     struct pool_block *blocks; /* private */
@@ -112,11 +131,30 @@ void rf_pools_add(struct pools *pools, struct pool_server server);
 /* Closes the open pool, if any. Servers without a hash key are numbered as in HAProxy. */
 void rf_pools_end(struct pools *pools);
 
+/* Sets `shares_names` of all pools. Call it after the last one is closed. */
+void rf_pools_find_shared_names(struct pools *pools);
+
 /* The number of ring points of each server. Returns NULL if out of memory. */
 const uint32_t *rf_pools_count_points(struct pools *pools, const struct pool *pool);
 
 /* Adds a static string as a note, unless it is already present. */
 void rf_pool_note(struct pool *pool, const char *note);
+
+/* Records a doubt about the open pool, unless it has one of this kind. */
+void rf_pools_doubt(struct pools *pools, enum pool_doubt kind, const char *format, ...)
+    RF_PRINTF(3, 4);
+
+/* Puts an IPv6 address that is written as ADDRESS:PORT in brackets. Returns any other unchanged. */
+const char *rf_pools_bracket(struct pools *pools, const char *addr);
+
+enum pool_addr {
+    POOL_ADDR_IP,   /* IP:PORT */
+    POOL_ADDR_NAME, /* NAME:PORT */
+    POOL_ADDR_SOCKET,
+    POOL_ADDR_OTHER, /* such as a variable, a wildcard, or a host without a port */
+};
+
+enum pool_addr rf_pool_addr_kind(const char *addr);
 
 /* The effective weight: 0 for a server that gets no keys. */
 static inline uint32_t rf_pool_server_weight(const struct pool_server *server)

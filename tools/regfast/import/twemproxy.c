@@ -68,6 +68,7 @@ static void read_server(struct pools *pools, const char *text)
     } else if (rf_pools_number(pools, "weight", weight, 1, INT32_MAX, &server.weight)) {
         server.name = name != NULL ? name : server.addr;
         server.hash_key = hash_key_of(pools, server.addr, name);
+        server.addr = rf_pools_bracket(pools, server.addr);
         rf_pools_add(pools, server);
     }
 }
@@ -188,6 +189,7 @@ static void read_pool(struct reader *reader, const char *name, int index)
                                   reader->hash);
     if (strcmp(reader->distribution, "ketama") == 0) {
         pool->method = POOL_SAME_PLACEMENT;
+        pool->key = "The key is that of the memcached or Redis command.";
     } else {
         pool->method =
             strcmp(reader->distribution, "random") == 0 ? POOL_NO_KEYS : POOL_OTHER_PLACEMENT;
