@@ -29,6 +29,7 @@ struct rf_freshness {
     uint8_t alone_s;      /* groups that wait at most this long are alone, unless current */
     bool is_unavailable;  /* the other groups are unavailable, rather than stale */
     bool may_lack_groups; /* an unknown group may have leases that were not renewed here yet */
+    bool is_warming_up;   /* members of any source may not have come back since the start */
 };
 
 /* "current", "alone", "stale" or "unavailable". */
@@ -74,13 +75,15 @@ static inline struct rf_freshness rf_freshness_worst(struct rf_freshness a, stru
     return (struct rf_freshness){.current_s = current_s,
                                  .alone_s = alone_s > current_s ? alone_s : 0,
                                  .is_unavailable = a.is_unavailable || b.is_unavailable,
-                                 .may_lack_groups = a.may_lack_groups || b.may_lack_groups};
+                                 .may_lack_groups = a.may_lack_groups || b.may_lack_groups,
+                                 .is_warming_up = a.is_warming_up || b.is_warming_up};
 }
 
 static inline bool rf_freshness_is_equal(struct rf_freshness a, struct rf_freshness b)
 {
     return a.current_s == b.current_s && a.alone_s == b.alone_s &&
-           a.is_unavailable == b.is_unavailable && a.may_lack_groups == b.may_lack_groups;
+           a.is_unavailable == b.is_unavailable && a.may_lack_groups == b.may_lack_groups &&
+           a.is_warming_up == b.is_warming_up;
 }
 
 #endif

@@ -381,6 +381,11 @@ void rf_monitor_targets(const struct rf_request *request)
         rf_rpc_fail(request->call, RF_CODE_UNAVAILABLE, "%s", result.message);
         return;
     }
+    const char *reason = rf_service_warm_up_reason(catalog);
+    if (reason != NULL && result.group == NULL) { /* the list of all groups may lack some too */
+        rf_rpc_fail(request->call, RF_CODE_UNAVAILABLE, "%s", reason);
+        return;
+    }
     request->call->reply.state = result.state;
     if (name.size > 0 && result.group == NULL) {
         rf_write(rf_request_reply_json(request), "[]\n");

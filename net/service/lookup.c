@@ -127,6 +127,14 @@ struct rf_result rf_service_find_member(const struct rf_catalog *catalog, struct
         .code = RF_CODE_NOT_FOUND, .state = found.state, .message = "no such member"};
 }
 
+const char *rf_service_warm_up_reason(const struct rf_catalog *catalog)
+{
+    return catalog->freshness.is_warming_up
+               ? "this registry started less than 30 s ago, and members may not have come back "
+                 "yet; retry"
+               : NULL;
+}
+
 struct rf_result rf_service_list(const struct rf_catalog *catalog)
 {
     const enum rf_cluster_state state = rf_freshness_state(catalog->freshness, catalog->wait_s);

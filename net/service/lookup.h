@@ -85,6 +85,12 @@ static inline bool rf_service_is_awaited(const struct rf_catalog *catalog,
            rf_catalog_state(catalog, NULL) < RF_CLUSTER_STALE;
 }
 
+/*
+ * For DNS and service discovery, whose consumers drop all their servers when they are told that
+ * there are none. Returns why the registry must not say so yet, a static string; otherwise NULL.
+ */
+const char *rf_service_warm_up_reason(const struct rf_catalog *catalog);
+
 /* Decides whether `catalog->groups` may be served. */
 struct rf_result rf_service_list(const struct rf_catalog *catalog);
 

@@ -46,8 +46,12 @@ static void ask(enum rf_dns_transport transport, const uint8_t *data, size_t siz
     static struct rf_dns_cache cache;
     static uint8_t reply[RF_DNS_REPLY_SIZE_MAX];
     catalog = catalog == NULL ? make_catalog() : catalog;
-    const struct rf_dns_context context = {catalog, NULL,   &counters, transport,
-                                           size,    &cache, 0,         false};
+    const struct rf_dns_context context = {.catalog = catalog,
+                                           .counters = &counters,
+                                           .transport = transport,
+                                           .random = size,
+                                           .cache = &cache,
+                                           .records_max = size % 3 == 0 ? 2 : 0};
     const size_t reply_size = rf_dns_answer(&context, data, size, reply);
     RF_ASSERT((reply_size > 0) == (size >= NS_HFIXEDSZ && data[2] < 0x80));
     if (reply_size == 0) {

@@ -124,6 +124,10 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 	Listen address for DNS, UDP and TCP; the default port is 8600. Serves GROUP.regfast and KEY.GROUP.regfast. Default: DNS
 	is off.
 
+*-dns-max-records* N
+	Maximum number of A, AAAA or SRV records in the answer for a group, for resolvers that fail on large answers. 0 sends
+	all that fit. Default: 0.
+
 *-max-ring-memory* SIZE
 	Memory for the hash rings of all groups, such as 512MiB or 2GiB. A ring is built on its first lookup, and takes up to 13
 	bytes per point. When the memory is used up, the least recently used ring is dropped. Use the same value on all

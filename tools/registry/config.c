@@ -242,6 +242,15 @@ static const struct rf_option table[] = {
      .port_default = RF_DNS_PORT_DEFAULT,
      .scope = HELP_CLIENTS,
      .text = &values.dns},
+    {.name = "dns-max-records",
+     .value_name = "N",
+     .help = "Maximum number of A, AAAA or SRV records in the answer for a group, for resolvers "
+             "that fail on large answers. 0 sends all that fit.",
+     .type = RF_OPTION_NUMBER,
+     .scope = HELP_CLIENTS,
+     .max = UINT16_MAX,
+     .default_value = "0",
+     .number32 = &values.dns_records_max},
     {.name = "max-ring-memory",
      .value_name = "SIZE",
      .help =

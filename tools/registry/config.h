@@ -39,11 +39,12 @@ struct rf_registry_config {
 
     struct rf_security_config security;
 
-    const char *advertise; /* advertised client address; NULL: server.addr */
-    const char *dns;       /* listen address; NULL: DNS is off */
-    const char *data_dir;  /* NULL: no persistence */
-    const char *admin;     /* path of the admin socket; NULL: none */
-    bool insecure_gossip;  /* suppresses the warning about unencrypted gossip */
+    const char *advertise;    /* advertised client address; NULL: server.addr */
+    const char *dns;          /* listen address; NULL: DNS is off */
+    uint32_t dns_records_max; /* 0: no limit */
+    const char *data_dir;     /* NULL: no persistence */
+    const char *admin;        /* path of the admin socket; NULL: none */
+    bool insecure_gossip;     /* suppresses the warning about unencrypted gossip */
     const char *placement;
     struct rf_placement_spec spec; /* parsed from `placement` */
     uint64_t rings_size_max;       /* bytes */

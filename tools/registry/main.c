@@ -194,6 +194,7 @@ static int start_dns(struct registry *registry, struct rf_error *err)
     const struct rf_dns_server_config config = {
         .sockets = registry->dns_sockets,
         .connections_max = limit_dns_connections(),
+        .records_max = registry->config.dns_records_max,
         .publisher = rf_reconciler_thread_publisher(registry->reconciler),
         .counters = &registry->dns_counters,
         .security = registry->security,

@@ -17,10 +17,15 @@ static const char not_granted[] =
     "DNS lacks the grant read for this group; add it to the line dns of the tokens file";
 
 /* A resolver caches NXDOMAIN. After SERVFAIL it tries the next registry. */
-static struct outcome failure(const struct rf_result *result, size_t matches_count)
+static struct outcome failure(const struct rf_catalog *catalog, const struct rf_result *result,
+                              size_t matches_count)
 {
     if (result->code == RF_CODE_UNAVAILABLE) {
         return (struct outcome){RF_DNS_SERVFAIL, result->message};
+    }
+    const char *reason = rf_service_warm_up_reason(catalog);
+    if (reason != NULL && matches_count <= 1) {
+        return (struct outcome){RF_DNS_SERVFAIL, reason};
     }
     return (struct outcome){
         RF_DNS_NXDOMAIN,
@@ -54,8 +59,10 @@ static struct outcome add_records(const struct rf_dns_context *context,
         if (hosts == NULL) {
             return (struct outcome){RF_DNS_SERVFAIL, "out of memory; retry on another registry"};
         }
-        has_addr = wants_host ? rf_dns_add_hosts(reply, group, hosts, (uint32_t)context->random)
-                              : rf_dns_add_services(reply, group, hosts);
+        const size_t count_max = context->records_max > 0 ? context->records_max : SIZE_MAX;
+        has_addr = wants_host
+                       ? rf_dns_add_hosts(reply, group, hosts, count_max, (uint32_t)context->random)
+                       : rf_dns_add_services(reply, group, hosts, count_max);
     }
     return (struct outcome){RF_DNS_NOERROR,
                             has_addr ? NULL : "DNS needs members whose addr is HOST:PORT"};
@@ -79,13 +86,26 @@ static struct outcome answer_group(const struct rf_dns_context *context,
         rf_group_touch(catalog, result.group, context->now_ns);
     }
     if (result.group == NULL) {
-        return failure(&result, matches_count);
+        return failure(catalog, &result, matches_count);
     }
     struct outcome outcome = add_records(context, name, result.group, reply);
     if (outcome.why == NULL && rf_mark_of(result.state) == RF_MARK_STALE) {
         outcome.why = "stale: this registry is not synchronized with the cluster";
     }
     return outcome;
+}
+
+static void answer_zone(const struct rf_dns_context *context, struct rf_dns_reply *reply)
+{
+    const uint16_t type = reply->query->type;
+    if (type == RF_DNS_SOA || type == RF_DNS_ANY) {
+        rf_dns_add_zone(reply, RF_DNS_ANSWER);
+    } else if (type == RF_DNS_NS) {
+        const struct rf_group *group = NULL;
+        (void)rf_dns_find_group(context->catalog, context->tokens, RF_REGISTRY_GROUP, &group);
+        rf_dns_add_name_server(reply,
+                               group != NULL ? rf_dns_hosts_of(context->cache, group) : NULL);
+    }
 }
 
 static struct outcome answer_question(const struct rf_dns_context *context,
@@ -113,12 +133,10 @@ static struct outcome answer_question(const struct rf_dns_context *context,
         *ret_method = name.key[0] != '\0' ? RF_METHOD_MATCH : RF_METHOD_MEMBERS;
         return answer_group(context, &name, reply);
     case RF_DNS_NAME_ADDRESS:
-        rf_dns_add_address(reply, &name.address);
+        rf_dns_add_address(reply, &name.address, RF_DNS_FIXED_TTL_S);
         break;
     case RF_DNS_NAME_ZONE:
-        if (query->type == RF_DNS_SOA || query->type == RF_DNS_ANY) {
-            rf_dns_add_zone(reply, RF_DNS_ANSWER);
-        }
+        answer_zone(context, reply);
         break;
     case RF_DNS_NAME_NON_TERMINAL: /* NXDOMAIN would deny all names below it too: RFC 8020 */
         break;

@@ -19,7 +19,8 @@ struct rf_dns_context {
     uint64_t random;            /* chooses which address comes first */
     struct rf_dns_cache *cache; /* the calling thread's own */
     uint64_t now_ns;
-    bool may_wait; /* for a ring that is not built; otherwise the reply is SERVFAIL */
+    bool may_wait;        /* for a ring that is not built; otherwise the reply is SERVFAIL */
+    uint32_t records_max; /* in the answer for a whole group; 0: as many as fit */
 };
 
 /* The query needs a ring, which has been requested. Try it again. */

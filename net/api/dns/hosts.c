@@ -8,6 +8,8 @@
 #include "core/base/random.h"
 #include "net/api/dns/names.h"
 
+enum { HAPROXY_DIVISOR = 256 };
+
 /* One allocation: this header, the entries and the lists. */
 struct cached {
     struct rf_hash_table_link by_name;
@@ -75,6 +77,40 @@ static void add_hosts(struct rf_dns_hosts *hosts, struct seen *seen, const struc
     }
 }
 
+static uint32_t haproxy_weight(uint32_t srv_weight)
+{
+    return (srv_weight + HAPROXY_DIVISOR - 1) / HAPROXY_DIVISOR;
+}
+
+static uint32_t service_weight(const struct rf_dns_hosts *hosts, const struct rf_group *group,
+                               size_t i)
+{
+    const uint32_t entry = hosts->lists[RF_DNS_HOSTS_SERVICE][i];
+    return rf_group_member_at(group, hosts->entries[entry].member_index)->replicas;
+}
+
+/*
+ * HAProxy divides SRV weights by 256 and rounds up, so 1, 2 and 200 would all become 1. If that
+ * changes the ratios, the weights are scaled up as far as they fit. HAProxy's own placements need
+ * the very weights, because these are numbers of points.
+ */
+static uint32_t weight_factor(const struct rf_dns_hosts *hosts, const struct rf_group *group)
+{
+    if (rf_placement_is_haproxy(group->spec.placement)) {
+        return HAPROXY_DIVISOR;
+    }
+    uint32_t first = 0;
+    uint32_t max = HAPROXY_DIVISOR;
+    bool keeps_ratios = true;
+    for (size_t i = 0; i < hosts->counts[RF_DNS_HOSTS_SERVICE]; i++) {
+        const uint32_t weight = service_weight(hosts, group, i);
+        first = i == 0 ? weight : first;
+        max = weight > max ? weight : max;
+        keeps_ratios &= haproxy_weight(weight) * first == haproxy_weight(first) * weight;
+    }
+    return keeps_ratios ? 1 : (UINT16_MAX + 1) / max;
+}
+
 static struct cached *build(const struct rf_group *group)
 {
     const size_t count = group->in_ring_count;
@@ -92,6 +128,7 @@ static struct cached *build(const struct rf_group *group)
             cached->hosts.lists[kind] = lists + kind * count;
         }
         add_hosts(&cached->hosts, &seen, group);
+        cached->hosts.weight_factor = weight_factor(&cached->hosts, group);
     }
     free(seen.slots);
     return cached;

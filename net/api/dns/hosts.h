@@ -34,6 +34,7 @@ struct rf_dns_hosts {
     size_t counts[RF_DNS_HOSTS_KINDS_COUNT];
     uint32_t *lists[RF_DNS_HOSTS_KINDS_COUNT]; /* indexes into `entries` */
     struct rf_dns_hosts_entry *entries;
+    uint32_t weight_factor; /* turns a member's weight into that of its SRV record; 1..256 */
 };
 
 struct rf_dns_cache { /* zeroed: empty */

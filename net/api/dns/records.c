@@ -13,10 +13,11 @@ enum {
     TARGETS_MAX = 256, /* whose addresses come with SRV records; a client asks for the others */
 };
 
-static struct rf_dns_record address_record(size_t name_at, const struct rf_address *address)
+static struct rf_dns_record address_record(size_t name_at, const struct rf_address *address,
+                                           uint16_t ttl_s)
 {
     return (struct rf_dns_record){name_at, address->ip_size == 4 ? RF_DNS_A : RF_DNS_AAAA,
-                                  address->ip, address->ip_size};
+                                  address->ip, address->ip_size, ttl_s};
 }
 
 static bool is_asked_for(const struct rf_dns_reply *reply, struct rf_dns_record record)
@@ -24,9 +25,10 @@ static bool is_asked_for(const struct rf_dns_reply *reply, struct rf_dns_record 
     return reply->query->type == record.type || reply->query->type == RF_DNS_ANY;
 }
 
-void rf_dns_add_address(struct rf_dns_reply *reply, const struct rf_address *address)
+void rf_dns_add_address(struct rf_dns_reply *reply, const struct rf_address *address,
+                        uint16_t ttl_s)
 {
-    const struct rf_dns_record record = address_record(RF_DNS_HEADER_SIZE, address);
+    const struct rf_dns_record record = address_record(RF_DNS_HEADER_SIZE, address, ttl_s);
     if (is_asked_for(reply, record)) {
         rf_dns_reply_add(reply, RF_DNS_ANSWER, record);
     }
@@ -39,13 +41,14 @@ bool rf_dns_add_host(struct rf_dns_reply *reply, const struct rf_member *member)
         return false;
     }
     if (host.address.ip_size > 0) {
-        rf_dns_add_address(reply, &host.address);
+        rf_dns_add_address(reply, &host.address, RF_DNS_TTL_S);
         return true;
     }
     uint8_t name[RF_DNS_NAME_SIZE_MAX];
     const size_t size = rf_dns_host_encode(&host, name);
-    rf_dns_reply_add(reply, RF_DNS_ANSWER,
-                     (struct rf_dns_record){RF_DNS_HEADER_SIZE, RF_DNS_CNAME, name, size});
+    rf_dns_reply_add(
+        reply, RF_DNS_ANSWER,
+        (struct rf_dns_record){RF_DNS_HEADER_SIZE, RF_DNS_CNAME, name, size, RF_DNS_TTL_S});
     return true;
 }
 
@@ -56,7 +59,7 @@ static const struct rf_dns_hosts_entry *entry_at(const struct rf_dns_hosts *host
 }
 
 bool rf_dns_add_hosts(struct rf_dns_reply *reply, const struct rf_group *group,
-                      const struct rf_dns_hosts *hosts, uint32_t random)
+                      const struct rf_dns_hosts *hosts, size_t count_max, uint32_t random)
 {
     if (hosts->counts[RF_DNS_HOSTS_IP] == 0) {
         return hosts->counts[RF_DNS_HOSTS_NAME] > 0 &&
@@ -69,8 +72,8 @@ bool rf_dns_add_hosts(struct rf_dns_reply *reply, const struct rf_group *group,
                                         : type == RF_DNS_AAAA ? RF_DNS_HOSTS_V6
                                                               : RF_DNS_HOSTS_IP;
     const size_t count = type == RF_DNS_CNAME ? 0 : hosts->counts[kind];
-    for (uint64_t i = 0; i < count && !reply->is_truncated; i++) {
-        rf_dns_add_address(reply, &entry_at(hosts, kind, random + i)->address);
+    for (uint64_t i = 0; i < count && i < count_max && !reply->is_truncated; i++) {
+        rf_dns_add_address(reply, &entry_at(hosts, kind, random + i)->address, RF_DNS_TTL_S);
     }
     return true;
 }
@@ -80,18 +83,21 @@ struct target {
     struct rf_address address;
 };
 
-static struct target add_service(struct rf_dns_reply *reply, const struct rf_member *member)
+static struct target add_service(struct rf_dns_reply *reply, const struct rf_member *member,
+                                 uint32_t weight_factor)
 {
     struct rf_dns_host host;
     if (!rf_dns_host_parse(member->addr, &host) || host.address.port == 0) {
         return (struct target){0};
     }
     uint8_t data[SRV_TARGET_AT + RF_DNS_NAME_SIZE_MAX] = {0};
-    rf_store_be16(data + SRV_WEIGHT_AT, (uint16_t)member->replicas);
+    const uint32_t weight = member->replicas * weight_factor;
+    rf_store_be16(data + SRV_WEIGHT_AT, weight < UINT16_MAX ? (uint16_t)weight : UINT16_MAX);
     rf_store_be16(data + SRV_PORT_AT, host.address.port);
     const size_t size = SRV_TARGET_AT + rf_dns_host_encode(&host, data + SRV_TARGET_AT);
     const size_t at = rf_dns_reply_add(
-        reply, RF_DNS_ANSWER, (struct rf_dns_record){RF_DNS_HEADER_SIZE, RF_DNS_SRV, data, size});
+        reply, RF_DNS_ANSWER,
+        (struct rf_dns_record){RF_DNS_HEADER_SIZE, RF_DNS_SRV, data, size, RF_DNS_TTL_S});
     const bool is_needed =
         at > 0 && at + SRV_TARGET_AT <= RF_DNS_POINTER_MAX && host.address.ip_size > 0;
     return (struct target){is_needed ? at + SRV_TARGET_AT : 0, host.address};
@@ -101,25 +107,27 @@ static void add_target(struct rf_dns_reply *reply, const struct target *target)
 {
     if (target->name_at > 0) {
         rf_dns_reply_add(reply, RF_DNS_ADDITIONAL,
-                         address_record(target->name_at, &target->address));
+                         address_record(target->name_at, &target->address, RF_DNS_FIXED_TTL_S));
     }
 }
 
 bool rf_dns_add_service(struct rf_dns_reply *reply, const struct rf_member *member)
 {
-    const struct target target = add_service(reply, member);
+    const struct target target = add_service(reply, member, 1);
     add_target(reply, &target);
     return rf_dns_reply_count(reply, RF_DNS_ANSWER) > 0;
 }
 
 bool rf_dns_add_services(struct rf_dns_reply *reply, const struct rf_group *group,
-                         const struct rf_dns_hosts *hosts)
+                         const struct rf_dns_hosts *hosts, size_t count_max)
 {
     struct target targets[TARGETS_MAX];
     size_t count = 0;
-    for (size_t i = 0; i < hosts->counts[RF_DNS_HOSTS_SERVICE] && !reply->is_truncated; i++) {
+    for (size_t i = 0;
+         i < hosts->counts[RF_DNS_HOSTS_SERVICE] && i < count_max && !reply->is_truncated; i++) {
         const size_t index = entry_at(hosts, RF_DNS_HOSTS_SERVICE, i)->member_index;
-        const struct target target = add_service(reply, rf_group_member_at(group, index));
+        const struct target target =
+            add_service(reply, rf_group_member_at(group, index), hosts->weight_factor);
         if (target.name_at > 0 && count < TARGETS_MAX) {
             targets[count++] = target;
         }
@@ -128,6 +136,19 @@ bool rf_dns_add_services(struct rf_dns_reply *reply, const struct rf_group *grou
         add_target(reply, &targets[i]);
     }
     return rf_dns_reply_count(reply, RF_DNS_ANSWER) > 0;
+}
+
+void rf_dns_add_name_server(struct rf_dns_reply *reply, const struct rf_dns_hosts *registries)
+{
+    static const uint8_t name[] = "\16" RF_REGISTRY_GROUP "\7" RF_DNS_ZONE;
+    static_assert(sizeof(RF_REGISTRY_GROUP) - 1 == 016, "the size before the label");
+    const size_t at = rf_dns_reply_add(
+        reply, RF_DNS_ANSWER,
+        (struct rf_dns_record){RF_DNS_HEADER_SIZE, RF_DNS_NS, name, sizeof(name), RF_DNS_TTL_S});
+    for (size_t i = 0; registries != NULL && i < registries->counts[RF_DNS_HOSTS_IP]; i++) {
+        const struct rf_address *address = &entry_at(registries, RF_DNS_HOSTS_IP, i)->address;
+        rf_dns_reply_add(reply, RF_DNS_ADDITIONAL, address_record(at, address, RF_DNS_TTL_S));
+    }
 }
 
 void rf_dns_add_zone(struct rf_dns_reply *reply, enum rf_dns_section section)
@@ -143,5 +164,5 @@ void rf_dns_add_zone(struct rf_dns_reply *reply, enum rf_dns_section section)
     }
     const size_t zone_at = RF_DNS_HEADER_SIZE + reply->query->name_size - sizeof("\7" RF_DNS_ZONE);
     rf_dns_reply_add(reply, section,
-                     (struct rf_dns_record){zone_at, RF_DNS_SOA, data, sizeof(data)});
+                     (struct rf_dns_record){zone_at, RF_DNS_SOA, data, sizeof(data), RF_DNS_TTL_S});
 }

@@ -161,7 +161,7 @@ size_t rf_dns_reply_add(struct rf_dns_reply *reply, enum rf_dns_section section,
     put16(reply, record.type);
     put16(reply, RF_DNS_CLASS_IN);
     put16(reply, 0); /* the time to live has 32 bits */
-    put16(reply, RF_DNS_TTL_S);
+    put16(reply, record.ttl_s);
     put16(reply, record.size);
     put(reply, record.data, record.size);
     count_record(reply, section);

@@ -19,12 +19,12 @@ enum {
     RF_DNS_REPLY_SIZE_MAX = 65535,
     /* Avoids IP fragmentation, and limits amplification. Used only if the client advertises it. */
     RF_DNS_DATAGRAM_SIZE_MAX = 1232,
-    RF_DNS_TTL_S = 1,
     RF_DNS_CLASS_IN = 1,
 };
 
 enum rf_dns_type {
     RF_DNS_A = 1,
+    RF_DNS_NS = 2,
     RF_DNS_CNAME = 5,
     RF_DNS_SOA = 6,
     RF_DNS_AAAA = 28,
@@ -81,6 +81,7 @@ struct rf_dns_record {
     enum rf_dns_type type;
     const uint8_t *data;
     size_t size;
+    uint16_t ttl_s;
 };
 
 /* Writes header and question. `query` and `out` are borrowed until rf_dns_reply_end. `out` holds

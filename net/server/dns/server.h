@@ -20,6 +20,7 @@ enum {
 struct rf_dns_server_config {
     struct rf_dns_sockets sockets;
     unsigned connections_max;       /* >= 1 */
+    uint32_t records_max;           /* in the answer for a whole group; 0: as many as fit */
     struct rf_publisher *publisher; /* of catalogs */
     struct rf_dns_counters *counters;
     struct rf_security *security; /* may be NULL; the server takes its own reference */

@@ -19,6 +19,7 @@ struct rf_dns_source {
     struct rf_random random;
     struct rf_dns_counters *counters;
     struct rf_dns_cache cache;
+    uint32_t records_max;
     uint64_t now_ns; /* when the thread last woke */
 };
 
@@ -36,6 +37,7 @@ static inline size_t rf_dns_source_answer(struct rf_dns_source *source,
         .cache = &source->cache,
         .now_ns = source->now_ns,
         .may_wait = source->now_ns < wait_end_ns,
+        .records_max = source->records_max,
     };
     const size_t size = rf_dns_answer(&context, in, in_size, out);
     rf_reader_leave(&source->reader);

@@ -28,6 +28,10 @@ def read_reply(stream):
     return struct.unpack_from(">H4xH", stream.read(size))
 
 
+def put(registry, group, addr, **fields):
+    assert registry.request("PUT", f"/v1/groups/{group}/members/{addr}", {"addr": addr, "ttl": 600, **fields}).status == 200
+
+
 def has_ipv6():
     try:
         socket.create_server(("::1", 0), family=socket.AF_INET6).close()
@@ -62,7 +66,7 @@ class Dns:
 
 @pytest.fixture(scope="module")
 def dns(module_cluster):
-    dns = Dns(module_cluster)
+    dns = Dns(module_cluster, "-data-dir", module_cluster.dir / "data")  # a first start, so it denies groups at once
     dns.registry.service("web", "web 1/ä", "10.0.0.1:81", "-weight", "1000")
     dns.registry.service("web", "web-2", "[2001:db8::2]:82", "-weight", "2000")
     for letter in "abc":  # too much for 512 bytes
@@ -205,7 +209,7 @@ def start_haproxy(cluster, dns, transport):
 
 @pytest.mark.full
 def test_haproxy_follows_a_group(cluster):
-    dns = Dns(cluster)
+    dns = Dns(cluster, "-data-dir", cluster.dir / "data")
     proxies = [start_haproxy(cluster, dns, transport) for transport in ("tcp@", "")]
 
     def expect(weights):
@@ -218,6 +222,61 @@ def test_haproxy_follows_a_group(cluster):
     expect({"127.0.0.1:82": 12})
     second.stop()
     expect({})
+
+
+@pytest.mark.full
+def test_haproxy_gets_the_ratios_of_any_weights(cluster):
+    dns = Dns(cluster, "-allow-leases")
+    servers = start_haproxy(cluster, dns, "tcp@")
+    for ours, theirs in ((1, 2, 3), (1, 2, 3)), ((100, 200, 256), (100, 200, 256)), ((10, 1000, 1100), (3, 231, 254)):
+        addrs = [f"127.0.0.1:{port}" for port in (81, 82, 83)]
+        for addr, weight in zip(addrs, ours):
+            put(dns.registry, "web", addr, weight=weight)
+        until(lambda: servers() == dict(zip(addrs, theirs)), f"HAProxy has the weights {theirs}")
+
+
+@pytest.mark.full
+def test_haproxy_keeps_its_servers_when_the_only_registry_restarts(cluster):
+    dns = Dns(cluster)
+    servers = start_haproxy(cluster, dns, "")
+    service = dns.registry.service("web", "web-1", "127.0.0.1:81")
+    until(lambda: servers() == {"127.0.0.1:81": 4}, "HAProxy has the server")
+    with service.paused():
+        dns.registry.kill()
+        dns.registry = dns.registry.again("-dns", f"127.0.0.1:{dns.port}")
+        until(lambda: dns.metric('requests_total{protocol="dns",method="members",code="unavailable"}') >= 8, "HAProxy asks")
+        assert servers() == {"127.0.0.1:81": 4}
+
+
+@pytest.mark.realtime
+@pytest.mark.parametrize("options", [(), ("-allow-leases",)], ids=["gossip", "leases"])
+def test_a_registry_that_may_have_restarted_does_not_say_that_a_group_is_gone(cluster, options):
+    dns = Dns(cluster, *options)
+    for question in "web.regfast", "key.web.regfast", "_web._tcp.regfast SRV":
+        assert re.search("(?s)SERVFAIL.*started less than 30 s ago", dns.dig(question))
+    for query_string, status in ("", 503), ("?group=web", 503), ("?group=registry-group", 200):
+        assert dns.registry.request("GET", "/v1/sd/prometheus" + query_string).status == status
+    assert dns.short("registry-group.regfast") == ["127.0.0.1"]
+
+
+def test_a_registry_beside_one_that_knows_all_groups_denies_one(cluster):
+    second = Dns(cluster, "-registries", Dns(cluster, "-data-dir", cluster.dir / "data").registry.gossip)
+    until(lambda: "NXDOMAIN" in second.dig("web.regfast"), "the group is denied")
+    assert second.registry.request("GET", "/v1/sd/prometheus").status == 200
+
+
+def test_answers_can_be_limited(cluster):
+    dns = Dns(cluster, "-allow-leases", "-dns-max-records", "2")
+    for i in range(1, 6):
+        put(dns.registry, "web", f"10.0.0.{i}:80")
+    assert dns.short("_web._tcp.regfast SRV") == [f"0 1000 80 10-0-0-{i}-80.by-ip.regfast." for i in (1, 2)]
+    addresses = dns.short("+noedns +ignore " + "web.regfast " * 100)
+    assert (len(addresses), len(set(addresses))) == (200, 5)
+
+
+def test_the_zone_names_its_servers(dns):
+    assert re.search(r"(?s)IN\s+NS\s+registry-group\.regfast\..*\nregistry-group\.regfast\.\s+1\s+IN\s+A\s+127\.0\.0\.1\n",
+                     dns.dig("regfast NS"))
 
 
 def test_a_group_without_owners_hides_no_other(cluster):

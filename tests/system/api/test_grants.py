@@ -28,7 +28,7 @@ def start(cluster, *options, tokens=TOKENS):
     secure = cluster.secure(name=f"secure-{len(cluster.secures)}")
     for name, grants in tokens.items():
         secure.add(name, *grants)
-    registry = cluster.registry(*secure.options, *options)
+    registry = cluster.registry(*secure.options, "-data-dir", f"{secure.dir}-data", *options)  # lists all targets at once
     for group in GROUPS:
         for member in "m", "m2":
             body = {"addr": "10.7.7.7:77" if group in HIDDEN else "10.0.0.1:80", "ttl": 3600}

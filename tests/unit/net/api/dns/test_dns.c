@@ -79,7 +79,9 @@ static void print_record(FILE *text, ns_sect section, const ns_rr *record)
 {
     const uint8_t *data = record->rdata;
     char name[NS_MAXDNAME] = "SOA";
-    assert_int_equal(record->ttl, 1);
+    const bool is_address = record->type == ns_t_a || record->type == ns_t_aaaa;
+    assert_int_equal(record->ttl,
+                     is_address && strcasestr(record->name, ".by-ip.") != NULL ? 3600 : 1);
     fputs("; ", text);
     if (section != ns_s_an) {
         fprintf(text, "%s ", record->name);
@@ -193,10 +195,11 @@ static void services_have_weights_and_targets_that_resolve(void **state)
     add("web", "10.0.0.2");
     const char *names[] = {"web.regfast", "_web._tcp.regfast", "_web._udp.regfast"};
     for (; context.random < 3; context.random++) {
-        EXPECT(names[context.random], srv,
-               "OK; 0 3000 80 10-0-0-1-80.by-ip.regfast; 0 10 81 0-0-0-0-0-0-0-1-81.by-ip.regfast; "
-               "0 10 82 web.example; "
-               "10-0-0-1-80.by-ip.regfast 10.0.0.1; 0-0-0-0-0-0-0-1-81.by-ip.regfast ::1");
+        EXPECT(
+            names[context.random], srv,
+            "OK; 0 63000 80 10-0-0-1-80.by-ip.regfast; 0 210 81 0-0-0-0-0-0-0-1-81.by-ip.regfast; "
+            "0 210 82 web.example; "
+            "10-0-0-1-80.by-ip.regfast 10.0.0.1; 0-0-0-0-0-0-0-1-81.by-ip.regfast ::1");
     }
     EXPECT("10-0-0-1-80.by-ip.regfast", a, "OK; 10.0.0.1");
     EXPECT("10-0-0-1-80.by-ip.regfast", aaaa, "OK; regfast SOA");

@@ -316,6 +316,7 @@ struct rf_leases_status rf_leases_status(const struct rf_leases *leases)
                 .is_unavailable = !leases->has_snapshot && !leases->had_majority &&
                                   !leases->was_alone && leases->connected_count == 1,
                 .may_lack_groups = leases->allows_leases && leases->incomplete_ns > 0,
+                .is_warming_up = leases->incomplete_ns > 0,
             },
         .has_majority = leases->has_majority,
         .holds_failures = holds_failures(leases),
