@@ -772,10 +772,12 @@ struct regfast_register_options {
      * regfast_leave. It must not block or call functions on this registration. NULL: none */
     void (*on_state)(void *context, int state);
     void *on_state_context; /* the `context` of `on_state` */
-    int starts_unhealthy;   /* non-zero: join as unhealthy, for a service that is not ready yet */
+    /* Non-zero: join as unhealthy, for a service that is not ready yet. It has no keys, even in
+     * panic mode, until it is first set healthy */
+    int starts_unhealthy;
     /* Metadata that clients see in struct regfast_member: up to 256 pairs with unique keys, and
      * 4096 bytes of keys and values. A gossiping member has about 400 bytes, and cannot use the
-     * keys group, addr, replicas, weight, hash-key, placement, check, check-output,
+     * keys group, addr, replicas, weight, hash-key, placement, check, check-failure, check-output,
      * default-placement and peer-version */
     const struct regfast_meta *meta;
     size_t meta_count; /* number of pairs in `meta` */

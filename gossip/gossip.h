@@ -108,7 +108,7 @@ struct rf_gossip_config {
     /* With `checks_weight`: `replicas` is a default that the member list may change to 10000. A
      * weight set by rf_gossip_set_tags is never changed. */
     bool chooses_weight;
-    bool starts_unhealthy; /* see rf_gossip_set_unhealthy */
+    bool starts_unhealthy; /* with RF_FAILURE_NEVER_PASSED; see rf_gossip_set_health */
     /* Optional. Called on the gossip thread on each state change. It must not block or call this
      * API. */
     void (*on_state)(void *context, enum rf_gossip_state state);
@@ -176,13 +176,21 @@ void rf_gossip_free(struct rf_gossip *gossip);
 RF_NODISCARD int rf_gossip_set_tags(struct rf_gossip *gossip, const struct rf_gossip_tag *tags,
                                     size_t tags_count, struct rf_error *err);
 
+/* What a service's tags say about it. Zeroed: healthy. */
+struct rf_gossip_health {
+    bool is_unhealthy;
+    bool has_exited; /* its program has crashed; overrides the other fields */
+    enum rf_failure failure;
+    char output[64 + 1]; /* empty: none */
+};
+
 /*
- * Adds or removes the tag check=failed, and check-output with the start of `output` (may be NULL)
- * if it fits. rf_gossip_set_tags preserves them. Errors: RF_ELIMIT the tag does not fit; -EPERM the
- * weight was rejected; -ESHUTDOWN the node has left; -ETIMEDOUT. Threads: any.
+ * Sets or removes the tag `check`, and check-failure and check-output as far as they fit.
+ * rf_gossip_set_tags preserves them. Errors: RF_ELIMIT `check` does not fit; -EPERM the weight was
+ * rejected; -ESHUTDOWN the node has left; -ETIMEDOUT. Threads: any.
  */
-RF_NODISCARD int rf_gossip_set_unhealthy(struct rf_gossip *gossip, bool is_unhealthy,
-                                         const char *output, struct rf_error *err);
+RF_NODISCARD int rf_gossip_set_health(struct rf_gossip *gossip,
+                                      const struct rf_gossip_health *health, struct rf_error *err);
 
 /* The bound address. Constant, and valid for the node's lifetime. */
 const struct rf_address *rf_gossip_bound(const struct rf_gossip *gossip);

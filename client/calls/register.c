@@ -28,6 +28,7 @@
 enum {
     REGISTRIES_TEXT_MAX = 16 * 1024, /* RF_GOSSIP_SEEDS_MAX names of maximum length */
     WAIT_STEP_MS = 10,               /* poll interval while waiting for the join */
+    CRASH_GOSSIP_MS = 400,           /* two more rounds, in case the direct packets are lost */
     NAME_SIZE = RF_NAME_SIZE_MAX + 1,
     WEIGHT_SIZE = 16,
     TAGS_MAX = 6, /* without metadata */
@@ -45,6 +46,7 @@ struct regfast_registration {
     int state_fd;     /* eventfd, signaled when the state changes */
     void (*on_state)(void *context, int state);
     void *on_state_context;
+    bool was_healthy;                /* ever */
     char addr[NAME_SIZE];            /* as configured */
     char advertised_addr[NAME_SIZE]; /* as advertised, with the host filled in */
     char group[NAME_SIZE];
@@ -374,6 +376,7 @@ static int start_lease(struct regfast_registration *registration,
         .placement = options->placement,
         .hash_key = options->hash_key,
         .is_unhealthy = options->starts_unhealthy != 0,
+        .failure = options->starts_unhealthy != 0 ? RF_FAILURE_NEVER_PASSED : RF_FAILURE_ERROR,
         .has_weight = options->weight > 0,
         .weight = options->weight,
         .ttl_s = options->ttl_s == 0 ? RF_LEASE_TTL_S_DEFAULT : options->ttl_s,
@@ -468,6 +471,7 @@ int regfast_register(const struct regfast_register_options *options,
         regfast_registration_free(registration);
         return rf_client_report(code, &err, errbuf, errbuf_size);
     }
+    registration->was_healthy = known.starts_unhealthy == 0;
     *ret_registration = registration;
     return 0;
 }
@@ -569,15 +573,22 @@ int regfast_set_weight(struct regfast_registration *registration, uint32_t weigh
     return rf_client_report(code, &err, errbuf, errbuf_size);
 }
 
-static int set_health(struct regfast_registration *registration, bool is_unhealthy,
+static int set_health(struct regfast_registration *registration, struct rf_gossip_health health,
                       const char *output, char *errbuf, size_t errbuf_size)
 {
     struct rf_error err = {0};
     int code = check_open(registration, &err);
-    if (code == 0 && registration->lease != NULL) {
-        rf_lease_renewer_set_health(registration->lease, is_unhealthy, output);
-    } else if (code == 0) {
-        code = rf_gossip_set_unhealthy(registration->gossip, is_unhealthy, output, &err);
+    if (code < 0) {
+        return rf_client_report(code, &err, errbuf, errbuf_size);
+    }
+    registration->was_healthy |= !health.is_unhealthy;
+    health.failure = registration->was_healthy ? health.failure : RF_FAILURE_NEVER_PASSED;
+    if (registration->lease != NULL) {
+        rf_lease_renewer_set_health(registration->lease, health.is_unhealthy, health.failure,
+                                    output);
+    } else {
+        (void)snprintf(health.output, sizeof(health.output), "%s", output != NULL ? output : "");
+        code = rf_gossip_set_health(registration->gossip, &health, &err);
     }
     return rf_client_report(code, &err, errbuf, errbuf_size);
 }
@@ -585,13 +596,21 @@ static int set_health(struct regfast_registration *registration, bool is_unhealt
 int regfast_set_healthy(struct regfast_registration *registration, int is_healthy, char *errbuf,
                         size_t errbuf_size)
 {
-    return set_health(registration, is_healthy == 0, NULL, errbuf, errbuf_size);
+    const struct rf_gossip_health health = {.is_unhealthy = is_healthy == 0};
+    return set_health(registration, health, NULL, errbuf, errbuf_size);
+}
+
+int rf_registration_set_failure(struct regfast_registration *registration, enum rf_failure failure,
+                                const char *output, char *errbuf, size_t errbuf_size)
+{
+    const struct rf_gossip_health health = {.is_unhealthy = true, .failure = failure};
+    return set_health(registration, health, output, errbuf, errbuf_size);
 }
 
 int regfast_set_unhealthy(struct regfast_registration *registration, const char *output,
                           char *errbuf, size_t errbuf_size)
 {
-    return set_health(registration, true, output, errbuf, errbuf_size);
+    return rf_registration_set_failure(registration, RF_FAILURE_ERROR, output, errbuf, errbuf_size);
 }
 
 int regfast_leave(struct regfast_registration *registration, uint32_t timeout_ms)
@@ -600,7 +619,7 @@ int regfast_leave(struct regfast_registration *registration, uint32_t timeout_ms
         return -EINVAL;
     }
     if (registration->lease != NULL) {
-        const int code = rf_lease_renewer_leave(registration->lease, timeout_ms);
+        const int code = rf_lease_renewer_leave(registration->lease, false, timeout_ms);
         rf_lease_renewer_free(registration->lease);
         registration->lease = NULL;
         state_changed(registration, REGFAST_REGISTRATION_LEFT);
@@ -625,6 +644,22 @@ static void wait_ms(uint32_t time_ms)
     const struct timespec end = rf_clock_timespec(rf_clock_ns() + time_ms * RF_MS);
     while (clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &end, NULL) == EINTR) {
     }
+}
+
+int rf_registration_report_crash(struct regfast_registration *registration, uint32_t timeout_ms)
+{
+    if (registration->lease != NULL) {
+        return rf_lease_renewer_leave(registration->lease, true, timeout_ms);
+    }
+    const struct rf_gossip_health exited = {.has_exited = true};
+    int code = check_open(registration, NULL);
+    code = code < 0 ? code : rf_gossip_set_health(registration->gossip, &exited, NULL);
+    /* Older registries know only the weight, and a Go registry only a leave. */
+    if (announce(registration, 0, NULL) == -EPERM) {
+        return regfast_leave(registration, timeout_ms);
+    }
+    wait_ms(timeout_ms < CRASH_GOSSIP_MS ? timeout_ms : CRASH_GOSSIP_MS);
+    return code;
 }
 
 int regfast_drain(struct regfast_registration *registration, uint32_t drain_ms,

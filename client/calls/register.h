@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * register.h - how regfast_register chooses between gossip and a lease.
+ * register.h - what the command line needs of a registration beyond the public API.
  */
 #ifndef RF_CLIENT_CALLS_REGISTER_H
 #define RF_CLIENT_CALLS_REGISTER_H
@@ -8,8 +8,20 @@
 #include <stdbool.h>
 
 #include "client/regfast.h"
+#include "core/value/member.h"
 
 /* True with the option `lease`, or with a token and no gossip key. Reads the environment. */
 bool rf_registration_is_lease(const struct regfast_register_options *options);
+
+/* As regfast_set_unhealthy, with the kind of failure. */
+int rf_registration_set_failure(struct regfast_registration *registration, enum rf_failure failure,
+                                const char *output, char *errbuf, size_t errbuf_size);
+
+/*
+ * Reports that the service has crashed, so that registries list it as failed at once. Only
+ * regfast_registration_free may follow. Errors: as regfast_leave; registries then find out by
+ * themselves that the registration has ended.
+ */
+int rf_registration_report_crash(struct regfast_registration *registration, uint32_t timeout_ms);
 
 #endif

@@ -33,7 +33,9 @@ static const char *group_of(const struct rf_call *call, char group[RF_NAME_SIZE_
     case RF_WIRE_PING:
     case RF_WIRE_WATCH:
     case RF_WIRE_REGISTER:
+    case RF_WIRE_REGISTER_CHECKED:
     case RF_WIRE_DEREGISTER:
+    case RF_WIRE_DEREGISTER_CRASHED:
     case RF_WIRE_AUTH:
     case RF_WIRE_GOSSIP:
         break;

@@ -25,7 +25,7 @@ int rf_lease_attempt_open(struct rf_lease_attempt *attempt, uint64_t timeout_ns,
         code = rf_link_start(&attempt->link, &attempt->host_port, &attempt->first, err);
     }
     attempt->out_size = attempt->out_sent = attempt->in_size = 0;
-    attempt->has_request = attempt->is_token_sent = false;
+    attempt->has_request = attempt->is_token_sent = attempt->lacks_checked = false;
     attempt->probe_id = 0;
     attempt->deadline_ns = now_ns + timeout_ns;
     attempt->is_open = true;
@@ -99,7 +99,10 @@ int rf_lease_attempt_send(struct rf_lease_attempt *attempt, const struct rf_leas
     }
     attempt->is_token_sent = true;
     attempt->lease_id = ++attempt->request_id;
-    attempt->out_size += rf_wire_lease_request_encode(attempt->out + attempt->out_size,
+    const enum rf_wire_op op = attempt->lacks_checked && request->op == RF_LEASE_PUT
+                                   ? RF_WIRE_REGISTER
+                                   : rf_wire_lease_op(request);
+    attempt->out_size += rf_wire_lease_request_encode(attempt->out + attempt->out_size, op,
                                                       attempt->lease_id, request, true);
     attempt->has_request = true;
     const int code = flush(attempt, err);
@@ -173,6 +176,11 @@ int rf_lease_attempt_receive(struct rf_lease_attempt *attempt,
     if (header.op == RF_WIRE_AUTH ? rf_session_is_authenticated(header.status)
                                   : header.op != RF_WIRE_NONE && !is_current) {
         return 0; /* if more has arrived, the socket is still readable */
+    }
+    if (header.op == RF_WIRE_REGISTER_CHECKED && header.status == RF_WIRE_UNSUPPORTED) {
+        attempt->lacks_checked = true;
+        attempt->has_request = false;
+        return 0;
     }
     const uint8_t *payload = attempt->in + RF_WIRE_HEADER_SIZE;
     if (!rf_wire_is_answer(header.status)) {

@@ -24,7 +24,8 @@ struct rf_lease_attempt {
     uint32_t probe_id;                 /* of the AUTH that tries a new token; 0: none */
     char token[RF_TOKEN_SIZE_MAX + 1]; /* for this connection */
     bool is_token_sent;
-    uint8_t *out; /* the preface, or one request after its AUTH */
+    bool lacks_checked; /* the registry is too old for REGISTER_CHECKED */
+    uint8_t *out;       /* the preface, or one request after its AUTH */
     size_t out_sent, out_size;
     uint8_t in[RF_WIRE_LEASE_REPLY_SIZE_MAX];
     size_t in_size;

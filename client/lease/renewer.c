@@ -595,13 +595,14 @@ void rf_lease_renewer_free(struct rf_lease_renewer *renewer)
     destroy(renewer);
 }
 
-int rf_lease_renewer_leave(struct rf_lease_renewer *renewer, uint32_t timeout_ms)
+int rf_lease_renewer_leave(struct rf_lease_renewer *renewer, bool has_crashed, uint32_t timeout_ms)
 {
     int code = 0;
     (void)pthread_mutex_lock(&lock);
     const bool is_unknown = !renewer->was_answered && rf_is_refusal(renewer->status.code);
     if (renewer->has_sent && !is_unknown && renewer->state != REGFAST_REGISTRATION_LEFT) {
         renewer->request.op = RF_LEASE_DELETE;
+        renewer->request.has_crashed = has_crashed;
         request_changed(renewer);
         await(renewer, &renewer->is_stopping, timeout_ms);
         code = renewer->state == REGFAST_REGISTRATION_LEFT ? renewer->status.code
@@ -638,15 +639,17 @@ void rf_lease_renewer_set_weight(struct rf_lease_renewer *renewer, uint32_t weig
 }
 
 void rf_lease_renewer_set_health(struct rf_lease_renewer *renewer, bool is_unhealthy,
-                                 const char *output)
+                                 enum rf_failure failure, const char *output)
 {
     struct rf_lease_request *request = &renewer->request;
     char text[NAME_SIZE];
     (void)snprintf(text, sizeof(text), "%s", is_unhealthy && output != NULL ? output : "");
     rf_text_clean(text);
     (void)pthread_mutex_lock(&lock);
-    if (request->is_unhealthy != is_unhealthy || (request->output == NULL && text[0] != '\0')) {
+    if (request->is_unhealthy != is_unhealthy || request->failure != failure ||
+        (request->output == NULL && text[0] != '\0')) {
         request->is_unhealthy = is_unhealthy;
+        request->failure = failure;
         request->output = text[0] == '\0' ? NULL : strcpy(renewer->output, text);
         request_changed(renewer);
     }

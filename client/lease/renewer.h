@@ -49,10 +49,11 @@ int rf_lease_renewer_status(struct rf_lease_renewer *renewer, char addr[RF_NAME_
 /* These return at once. `output` may be NULL, and is truncated. */
 void rf_lease_renewer_set_weight(struct rf_lease_renewer *renewer, uint32_t weight);
 void rf_lease_renewer_set_health(struct rf_lease_renewer *renewer, bool is_unhealthy,
-                                 const char *output);
+                                 enum rf_failure failure, const char *output);
 
-/* Deletes the instance. Only rf_lease_renewer_free may follow.
+/* Deletes the instance, as crashed or as stopped. Only rf_lease_renewer_free may follow.
  * Errors: no registry has stored the DELETE: -ETIMEDOUT, -EHOSTUNREACH, a refusal. */
-RF_NODISCARD int rf_lease_renewer_leave(struct rf_lease_renewer *renewer, uint32_t timeout_ms);
+RF_NODISCARD int rf_lease_renewer_leave(struct rf_lease_renewer *renewer, bool has_crashed,
+                                        uint32_t timeout_ms);
 
 #endif

@@ -80,7 +80,7 @@ struct rf_group {
     uint32_t state_counts[RF_MEMBER_STATES_COUNT]; /* members in each state */
     size_t unhealthy_count;                        /* running members whose health check fails */
     size_t go_weight_count; /* active members with the weight RF_REPLICAS_GO */
-    bool is_panic;          /* no active member is healthy, so the unhealthy ones are in the ring */
+    bool is_panic;          /* the ring has unhealthy members; see rf_member_table_update_panic */
     char spec_text[RF_PLACEMENT_SPEC_TEXT_SIZE];
     size_t spec_conflicts_count; /* running members that request another placement */
 };
@@ -91,10 +91,11 @@ struct rf_catalog {
     uint64_t digest;  /* of the default placement and all rings: equal digests mean equal answers */
     struct rf_placement_spec default_spec; /* for members without a placement tag */
     struct rf_freshness freshness;
-    uint8_t wait_s;         /* the longest of its groups, at least RF_WAIT_S_MIN */
-    uint64_t ring_built_ns; /* when the ring cache last got a new ring */
-    uint64_t hash_seed;     /* private: secret, because names are untrusted */
-    struct rf_tree *groups; /* items are struct rf_group, and their values are their versions */
+    uint8_t wait_s;          /* the longest of its groups, at least RF_WAIT_S_MIN */
+    uint8_t panic_threshold; /* percent; 0: off */
+    uint64_t ring_built_ns;  /* when the ring cache last got a new ring */
+    uint64_t hash_seed;      /* private: secret, because names are untrusted */
+    struct rf_tree *groups;  /* items are struct rf_group, and their values are their versions */
     size_t groups_count;
     size_t members_count; /* in all groups, including left and failed members */
     size_t in_ring_count;

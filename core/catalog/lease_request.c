@@ -60,12 +60,31 @@ static int check_addr(const char *addr, struct rf_host_port *ret_service, struct
     return 0;
 }
 
+static int check_settings(const struct rf_lease_request *request, struct rf_error *err)
+{
+    const struct rf_check_settings filled = rf_check_settings_filled(&request->check_settings);
+    if (request->check == NULL && rf_check_settings_are_set(&request->check_settings)) {
+        return rf_error_set(err, -EINVAL,
+                            "the settings of a check need `check`; add one, such as \"tcp\"");
+    }
+    if (check_number("check_interval_ms", filled.interval_ms, RF_LEASE_CHECK_INTERVAL_MS_MIN,
+                     RF_CHECK_TIME_MS_MAX, err) < 0 ||
+        check_number("check_timeout_ms", filled.timeout_ms, RF_CHECK_TIME_MS_MIN,
+                     RF_LEASE_CHECK_TIMEOUT_MS_MAX, err) < 0 ||
+        check_number("check_fall", filled.fall, 1, RF_CHECK_COUNT_MAX, err) < 0 ||
+        check_number("check_rise", filled.rise, 1, RF_CHECK_COUNT_MAX, err) < 0) {
+        return -EINVAL;
+    }
+    return check_number("failure", request->failure, 0, RF_FAILURES_COUNT - 1, err);
+}
+
 static int check_fields(const struct rf_lease_request *request, struct rf_error *err)
 {
     if (check_text("check", request->check, err) < 0 ||
         check_text("placement", request->placement, err) < 0 ||
         check_text("hash_key", request->hash_key, err) < 0 ||
         check_text("output", request->output, err) < 0 || rf_meta_check(request->meta, err) < 0 ||
+        check_settings(request, err) < 0 ||
         check_number("ttl", request->ttl_s, 1, RF_LEASE_TTL_S_MAX, err) < 0 ||
         check_number("weight", request->weight, 0, RF_REPLICAS_MAX, err) < 0 ||
         check_number("close_grace", request->close_grace_s, 0, RF_LEASE_CLOSE_GRACE_S_MAX, err) <

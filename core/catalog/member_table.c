@@ -476,20 +476,56 @@ int rf_member_table_remove(struct rf_member_table *table, const char *group, con
 
 /* ---- panic mode ---- */
 
+/* Which unhealthy members of a group stay in its ring. */
+struct panic {
+    bool keeps[RF_FAILURES_COUNT];
+};
+
+static struct panic panic_of(const struct rf_totals *totals, unsigned threshold)
+{
+    const size_t checked_count = totals->healthy_count +
+                                 totals->unhealthy_counts[RF_FAILURE_ERROR] +
+                                 totals->unhealthy_counts[RF_FAILURE_TIMEOUT];
+    const bool is_total = totals->healthy_count == 0;
+    const bool is_below = totals->healthy_count * 100 < checked_count * threshold;
+    return (struct panic){
+        .keeps = {[RF_FAILURE_ERROR] = is_total, [RF_FAILURE_TIMEOUT] = is_total || is_below}};
+}
+
 /* Returns false if out of memory. */
 static bool apply_panic(struct rf_member_table *table, const struct rf_member_table_group *group,
-                        bool is_panic)
+                        struct panic panic)
 {
     RF_LIST_EACH(entry, &group->running, struct rf_member_table_entry, in_group) {
         struct rf_member member = rf_record_unresolved(entry->record);
         if (member.is_unhealthy && rf_member_state_is_active(member.state) &&
-            member.in_panic != is_panic) {
-            member.in_panic = is_panic;
+            member.in_panic != panic.keeps[member.failure]) {
+            member.in_panic = !member.in_panic;
             if (set_member(table, entry, &member, NULL) < 0) {
                 return false;
             }
         }
     }
+    return true;
+}
+
+static void review_panic(struct rf_hash_table_link *link, void *table)
+{
+    struct rf_member_table_group *group = RF_CONTAINER(link, struct rf_member_table_group, by_name);
+    if (group->totals.unhealthy_counts[RF_FAILURE_TIMEOUT] > 0) {
+        rf_groups_add(table, RF_GROUPS_DIRTY, group);
+    }
+}
+
+bool rf_member_table_set_panic_threshold(struct rf_member_table *table, unsigned percent)
+{
+    RF_ASSERT(percent <= RF_PANIC_THRESHOLD_MAX);
+    if (table->catalog->panic_threshold == percent) {
+        return false;
+    }
+    table->catalog->panic_threshold = (uint8_t)percent;
+    table->is_dirty = true;
+    rf_hash_table_visit(&table->groups, review_panic, table);
     return true;
 }
 
@@ -499,9 +535,15 @@ bool rf_member_table_update_panic(struct rf_member_table *table,
     for (struct rf_member_table_group *group = NULL;
          (group = rf_groups_next(table, RF_GROUPS_DIRTY, group)) != NULL;) {
         const struct rf_totals *totals = &group->totals;
-        const bool is_panic = totals->healthy_count == 0 && totals->unhealthy_count > 0;
-        if (totals->in_panic_count != (is_panic ? totals->unhealthy_count : 0) &&
-            !apply_panic(table, group, is_panic)) {
+        const struct panic panic = panic_of(totals, table->catalog->panic_threshold);
+        bool is_panic = false;
+        bool is_applied = true;
+        for (int i = 0; i < RF_FAILURES_COUNT; i++) {
+            const size_t kept_count = panic.keeps[i] ? totals->unhealthy_counts[i] : 0;
+            is_panic |= kept_count > 0;
+            is_applied &= totals->in_panic_counts[i] == kept_count;
+        }
+        if (!is_applied && !apply_panic(table, group, panic)) {
             return false;
         }
         if (is_panic != group->is_panic && on_change != NULL) {

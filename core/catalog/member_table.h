@@ -49,9 +49,10 @@ RF_NODISCARD int rf_member_table_set_state(struct rf_member_table *table, const 
                                            struct rf_error *err);
 
 /*
- * Updates the panic mode of each changed group. If a group has unhealthy active members but no
- * healthy one, they are put into the ring. Otherwise they are taken out. `on_change` may be NULL,
- * and is called when a group enters or leaves panic mode.
+ * Updates the panic mode of each changed group, which keeps unhealthy active members in the ring:
+ * all of them if none is healthy, and those with RF_FAILURE_TIMEOUT if the share of healthy ones is
+ * below the panic threshold. Members with RF_FAILURE_NEVER_PASSED are neither counted nor kept.
+ * `on_change` may be NULL, and is called when a group enters or leaves panic mode.
  *
  * A registry calls this before it commits. A client's replica does not: it receives the result.
  * Returns false if out of memory; call it again later.
@@ -60,6 +61,14 @@ RF_NODISCARD int rf_member_table_set_state(struct rf_member_table *table, const 
 typedef void rf_member_table_on_panic(void *context, const char *group, bool is_panic);
 bool rf_member_table_update_panic(struct rf_member_table *table,
                                   rf_member_table_on_panic *on_change, void *context);
+
+/*
+ * Sets the panic threshold of all groups, in percent: 0 (off, the initial value) to
+ * RF_PANIC_THRESHOLD_MAX. The next rf_member_table_update_panic applies it. Returns whether it
+ * changed. Cost: O(groups) if it did.
+ */
+enum { RF_PANIC_THRESHOLD_MAX = 100 };
+bool rf_member_table_set_panic_threshold(struct rf_member_table *table, unsigned percent);
 
 /* Sets the freshness of future catalogs (initially current). Returns whether it changed. */
 bool rf_member_table_set_freshness(struct rf_member_table *table, struct rf_freshness freshness);

@@ -19,6 +19,7 @@ struct rf_ring_job {
     const struct rf_record *excluded; /* NULL: a build */
     struct rf_placement_spec default_spec;
     size_t size_max;
+    uint8_t panic_threshold;
     struct rf_group_block *without;
     size_t records_count;
     const struct rf_record *records[]; /* the other running members */
@@ -40,7 +41,8 @@ static struct rf_ring_job *job_new(const struct rf_member_table *table,
     *job = (struct rf_ring_job){.source = source,
                                 .excluded = excluded,
                                 .default_spec = table->catalog->default_spec,
-                                .size_max = table->catalog->rings_size_max};
+                                .size_max = table->catalog->rings_size_max,
+                                .panic_threshold = table->catalog->panic_threshold};
     if (excluded == NULL) {
         group->use->building = &source->group;
         return job;
@@ -84,6 +86,7 @@ struct rf_ring_job *rf_ring_job_take(struct rf_member_table *table, uint64_t now
 static int make_without(struct rf_ring_job *job, struct rf_member_table *table)
 {
     table->catalog->rings_size_max = job->size_max;
+    table->catalog->panic_threshold = job->panic_threshold;
     size_t size = sizeof(struct rf_group_block);
     for (size_t i = 0; i < job->records_count; i++) {
         const struct rf_member member = rf_record_unresolved(job->records[i]);

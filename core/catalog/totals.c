@@ -152,8 +152,9 @@ static void count_member(struct rf_totals *totals, const struct rf_member *membe
 {
     totals->members_count += sign;
     if (rf_member_state_is_active(member->state)) {
-        *(member->is_unhealthy ? &totals->unhealthy_count : &totals->healthy_count) += sign;
-        totals->in_panic_count += member->in_panic ? sign : 0;
+        *(member->is_unhealthy ? &totals->unhealthy_counts[member->failure]
+                               : &totals->healthy_count) += sign;
+        totals->in_panic_counts[member->failure] += member->in_panic ? sign : 0;
     }
     if (rf_member_is_in_ring(member)) {
         totals->in_ring_count += sign;

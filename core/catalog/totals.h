@@ -27,8 +27,8 @@ struct rf_totals {
     size_t members_count;
     size_t in_ring_count;
     size_t healthy_count; /* these three count active members only */
-    size_t unhealthy_count;
-    size_t in_panic_count;
+    size_t unhealthy_counts[RF_FAILURES_COUNT];
+    size_t in_panic_counts[RF_FAILURES_COUNT];
     uint64_t points[RF_PLACEMENTS_COUNT];
     uint64_t digest_by_id;
     uint64_t digest_by_hash_key;

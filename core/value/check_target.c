@@ -7,7 +7,37 @@
 
 #include "core/base/text.h"
 
-enum { HTTP_PORT = 80, HTTPS_PORT = 443 };
+static const struct scheme {
+    const char *prefix;
+    enum rf_check_kind kind;
+    bool has_tls;
+    uint16_t port; /* the default; 0: that of the service */
+} schemes[] = {
+    {"http://", RF_CHECK_HTTP, false, 80},
+    {"https://", RF_CHECK_HTTP, true, 443},
+    {"grpc://", RF_CHECK_GRPC, false, 0},
+    {"grpcs://", RF_CHECK_GRPC, true, 0},
+};
+
+struct rf_check_settings rf_check_settings_filled(const struct rf_check_settings *settings)
+{
+    return (struct rf_check_settings){
+        settings->interval_ms != 0 ? settings->interval_ms : RF_CHECK_INTERVAL_MS_DEFAULT,
+        settings->timeout_ms != 0 ? settings->timeout_ms : RF_CHECK_TIMEOUT_MS_DEFAULT,
+        settings->fall != 0 ? settings->fall : RF_CHECK_FALL_DEFAULT,
+        settings->rise != 0 ? settings->rise : RF_CHECK_RISE_DEFAULT,
+    };
+}
+
+static const struct scheme *find_scheme(const char *text)
+{
+    for (size_t i = 0; i < sizeof(schemes) / sizeof(schemes[0]); i++) {
+        if (strncmp(text, schemes[i].prefix, strlen(schemes[i].prefix)) == 0) {
+            return &schemes[i];
+        }
+    }
+    return NULL;
+}
 
 /* Other bytes could inject headers or a second request. */
 static bool is_visible_ascii(const char *text)
@@ -20,8 +50,9 @@ static bool is_visible_ascii(const char *text)
     return true;
 }
 
-/* `url` begins with the scheme of `target->kind`. */
-static int parse_url(const char *url, struct rf_check_target *target, struct rf_error *err)
+/* `url` begins with a scheme. */
+static int parse_url(const char *url, uint16_t port_default, struct rf_check_target *target,
+                     struct rf_error *err)
 {
     const char *rest = strchr(url, ':') + strlen("://");
     const size_t authority_size = strcspn(rest, "/?#");
@@ -41,8 +72,7 @@ static int parse_url(const char *url, struct rf_check_target *target, struct rf_
     }
     (void)snprintf(authority, sizeof(authority), "%.*s", (int)authority_size, rest);
     (void)snprintf(target->path, sizeof(target->path), "/%.*s", (int)path_size, path);
-    return rf_host_port_parse(authority, target->kind == RF_CHECK_HTTPS ? HTTPS_PORT : HTTP_PORT,
-                              &target->address, err);
+    return rf_host_port_parse(authority, port_default, &target->address, err);
 }
 
 int rf_check_target_parse(const char *text, const struct rf_host_port *service,
@@ -50,12 +80,14 @@ int rf_check_target_parse(const char *text, const struct rf_host_port *service,
 {
     struct rf_check_target target = {.kind = RF_CHECK_TCP, .address = *service};
     int code = 0;
-    const bool is_https = strncmp(text, "https://", strlen("https://")) == 0;
-    if (is_https || strncmp(text, "http://", strlen("http://")) == 0) {
-        target.kind = is_https ? RF_CHECK_HTTPS : RF_CHECK_HTTP;
-        code = parse_url(text, &target, err);
+    const struct scheme *scheme = find_scheme(text);
+    if (scheme != NULL) {
+        target.kind = scheme->kind;
+        target.has_tls = scheme->has_tls;
+        code = parse_url(text, scheme->port != 0 ? scheme->port : service->port, &target, err);
     } else if (strcmp(text, "tcp") != 0) {
-        code = rf_error_set(err, -EINVAL, "expected tcp or http[s]://HOST:PORT/PATH");
+        code = rf_error_set(
+            err, -EINVAL, "expected tcp, http[s]://HOST:PORT/PATH or grpc[s]://HOST:PORT/SERVICE");
     }
     if (code < 0) {
         return rf_error_prefix(err, code, "check %s", RF_QUOTED(text));

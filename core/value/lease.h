@@ -8,12 +8,16 @@
 #ifndef RF_CORE_VALUE_LEASE_H
 #define RF_CORE_VALUE_LEASE_H
 
+#include "core/value/check_target.h"
 #include "core/value/member.h"
 
 enum {
     RF_LEASE_TTL_S_DEFAULT = 30,
     RF_LEASE_TTL_S_MAX = 3600,
     RF_LEASE_CLOSE_GRACE_S_MAX = RF_LEASE_TTL_S_MAX, /* the TTL ends a longer one anyway */
+    /* All members share the connections with which a registry checks. */
+    RF_LEASE_CHECK_INTERVAL_MS_MIN = 500,
+    RF_LEASE_CHECK_TIMEOUT_MS_MAX = 10 * 1000,
 };
 
 /* JSON numbers are exact up to this value. */
@@ -32,15 +36,18 @@ struct rf_lease_request {
     enum rf_lease_op op;
     const char *group;
     const char *id;
-    uint64_t instance;      /* 1..RF_LEASE_INSTANCE_MAX; 0: the client gave none */
-    uint64_t held_instance; /* the `instance` in the result of the connection's PUT */
-    const char *addr;       /* optional for RF_LEASE_DELETE, which ignores the fields below */
-    const char *check;      /* optional; see core/value/check_target.h */
-    const char *placement;  /* optional */
-    const char *hash_key;   /* optional */
-    const char *meta;       /* optional; see core/value/meta.h */
-    const char *output;     /* optional; of the client's own check, if `is_unhealthy` */
-    bool is_unhealthy;      /* the client's own check fails */
+    uint64_t instance;       /* 1..RF_LEASE_INSTANCE_MAX; 0: the client gave none */
+    uint64_t held_instance;  /* the `instance` in the result of the connection's PUT */
+    bool has_crashed;        /* for RF_LEASE_DELETE: list the member as failed instead of left */
+    const char *addr;        /* optional for RF_LEASE_DELETE, which ignores the fields below */
+    const char *check;       /* optional; see core/value/check_target.h */
+    const char *placement;   /* optional */
+    const char *hash_key;    /* optional */
+    const char *meta;        /* optional; see core/value/meta.h */
+    const char *output;      /* optional; of the client's own check, if `is_unhealthy` */
+    bool is_unhealthy;       /* the client's own check fails */
+    enum rf_failure failure; /* of that check */
+    struct rf_check_settings check_settings; /* for `check` */
     /* Registries may check and probe `addr` even if rf_address_is_local. The registry that gets
      * the write sets it, never the client. */
     bool allows_local;

@@ -38,11 +38,37 @@ const char *rf_member_reason_name(enum rf_member_reason reason)
     return (unsigned)reason < RF_MEMBER_REASONS_COUNT ? names[reason] : "unknown";
 }
 
+static const char *const failure_names[RF_FAILURES_COUNT] = {"error", "timeout", "never_passed"};
+
+const char *rf_failure_name(enum rf_failure failure)
+{
+    return (unsigned)failure < RF_FAILURES_COUNT ? failure_names[failure] : "unknown";
+}
+
+bool rf_failure_parse(struct rf_slice name, enum rf_failure *ret_failure)
+{
+    for (int i = 0; i < RF_FAILURES_COUNT; i++) {
+        if (rf_slice_equal_text(name, failure_names[i])) {
+            *ret_failure = (enum rf_failure)i;
+            return true;
+        }
+    }
+    return false;
+}
+
 bool rf_member_tag_is_reserved(struct rf_slice name)
 {
-    static const char *const names[] = {
-        "group",     "addr",       "replicas",          "weight",         "hash-key",
-        "placement", RF_CHECK_TAG, RF_CHECK_OUTPUT_TAG, RF_PLACEMENT_TAG, "peer-version"};
+    static const char *const names[] = {"group",
+                                        "addr",
+                                        "replicas",
+                                        "weight",
+                                        "hash-key",
+                                        "placement",
+                                        RF_CHECK_TAG,
+                                        RF_CHECK_OUTPUT_TAG,
+                                        RF_CHECK_FAILURE_TAG,
+                                        RF_PLACEMENT_TAG,
+                                        "peer-version"};
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
         if (rf_slice_equal_text(name, names[i])) {
             return true;
@@ -53,7 +79,7 @@ bool rf_member_tag_is_reserved(struct rf_slice name)
 
 bool rf_member_is_equal(const struct rf_member *a, const struct rf_member *b)
 {
-    return a->state == b->state && a->is_unhealthy == b->is_unhealthy &&
+    return a->state == b->state && a->is_unhealthy == b->is_unhealthy && a->failure == b->failure &&
            a->in_panic == b->in_panic && a->replicas == b->replicas && a->weight == b->weight &&
            strcmp(a->id, b->id) == 0 && strcmp(a->group, b->group) == 0 &&
            strcmp(a->addr, b->addr) == 0 && rf_text_is_equal(a->hash_key, b->hash_key) &&
@@ -107,6 +133,10 @@ int rf_member_check(const struct rf_member *member, struct rf_error *err)
         return rf_error_set(err, -EINVAL,
                             "member %s: only an unhealthy, active member can be in panic mode",
                             RF_QUOTED(member->id));
+    }
+    if ((unsigned)member->failure >= RF_FAILURES_COUNT) {
+        return rf_error_set(err, -EINVAL, "member %s: failure %u: allowed 0..%d",
+                            RF_QUOTED(member->id), member->failure, RF_FAILURES_COUNT - 1);
     }
     if (member->weight > RF_REPLICAS_MAX) {
         return rf_error_set(err, -EINVAL, "member %s: weight %u: allowed 1..%d",

@@ -18,10 +18,13 @@
 #define RF_PEER_TAG "peer-version"
 #define RF_REPLICAS_DEFAULT_TEXT "1000" /* RF_REPLICAS_DEFAULT as a tag */
 #define RF_REPLICAS_GO_TEXT "10000"     /* RF_REPLICAS_GO as a tag */
-/* An unhealthy member has the tag check=failed. Other values are ignored. */
+/* An unhealthy member has the tag check=failed, and one whose program has crashed under
+ * `regfast run` has check=exited. Other values are ignored. */
 #define RF_CHECK_TAG "check"
 #define RF_CHECK_FAILED "failed"
-#define RF_CHECK_OUTPUT_TAG "check-output" /* the start of the failed check's output */
+#define RF_CHECK_EXITED "exited"
+#define RF_CHECK_FAILURE_TAG "check-failure" /* rf_failure_name; absent: "error" */
+#define RF_CHECK_OUTPUT_TAG "check-output"   /* the start of the failed check's output */
 
 enum {
     RF_NAME_SIZE_MAX = 255,     /* bytes of an id, group or address: one length byte on the wire */
@@ -64,6 +67,16 @@ enum rf_member_reason {
 
 enum { RF_MEMBER_REASONS_COUNT = RF_REASON_CHECK_FAILED + 1 };
 
+/* How the check of an unhealthy member fails, which decides whether panic mode applies to it. The
+ * values are those of the binary and the peer protocol. */
+enum rf_failure {
+    RF_FAILURE_ERROR,        /* a refusal, a bad answer, or not stated */
+    RF_FAILURE_TIMEOUT,      /* its latest checks have only timed out */
+    RF_FAILURE_NEVER_PASSED, /* it has not passed a check yet, and has perhaps not had one */
+};
+
+enum { RF_FAILURES_COUNT = RF_FAILURE_NEVER_PASSED + 1 };
+
 /*
  * A member is named by its group and id. Strings are NUL-terminated and, except for `meta`, have
  * 1..RF_NAME_SIZE_MAX bytes and no control characters.
@@ -76,6 +89,7 @@ struct rf_member {
     enum rf_member_state state;
     bool is_unhealthy; /* its health check fails, as last reported */
     bool in_panic;     /* unhealthy and active, but kept in the ring by its group's panic mode */
+    enum rf_failure failure; /* if unhealthy. Only registries know it; replicas have 0. */
 
     /* Tags for the placements of other programs. 0 or NULL if absent. */
     uint32_t weight;       /* replaces `replicas`; up to RF_REPLICAS_MAX */
@@ -102,6 +116,12 @@ const char *rf_member_source_name(enum rf_member_source source);
  * "check_failed". */
 const char *rf_member_reason_name(enum rf_member_reason reason);
 
+/* "error", "timeout" or "never_passed". */
+const char *rf_failure_name(enum rf_failure failure);
+
+/* The inverse of rf_failure_name. Returns false for another text. */
+bool rf_failure_parse(struct rf_slice name, enum rf_failure *ret_failure);
+
 /* Whether regfast interprets the gossip tag with this name. The other tags are metadata. */
 bool rf_member_tag_is_reserved(struct rf_slice name);
 
@@ -121,6 +141,14 @@ static inline bool rf_member_state_is_running(enum rf_member_state state)
 static inline bool rf_member_state_is_active(enum rf_member_state state)
 {
     return state == RF_MEMBER_ALIVE || state == RF_MEMBER_LEAVING;
+}
+
+/* Whether a member is unhealthy only because its first check has no verdict yet. That is a normal
+ * part of registering, and no failure. */
+static inline bool rf_member_awaits_check(const struct rf_member *member)
+{
+    return member->is_unhealthy && member->failure == RF_FAILURE_NEVER_PASSED &&
+           member->reason != RF_REASON_CHECK_FAILED;
 }
 
 /* Whether the member can own keys. */

@@ -13,8 +13,10 @@
 enum {
     RF_WIRE_LEASE_NAMES_MAX = 7,
     RF_WIRE_LEASE_TEXTS_SIZE = RF_WIRE_LEASE_NAMES_MAX * (1 + RF_NAME_SIZE_MAX) + RF_META_TEXT_SIZE,
+    RF_WIRE_LEASE_CHECK_SIZE = 11, /* what REGISTER_CHECKED adds */
     /* Of frames. */
-    RF_WIRE_LEASE_REQUEST_SIZE_MAX = RF_WIRE_HEADER_SIZE + 15 + RF_WIRE_LEASE_TEXTS_SIZE,
+    RF_WIRE_LEASE_REQUEST_SIZE_MAX =
+        RF_WIRE_HEADER_SIZE + 15 + RF_WIRE_LEASE_CHECK_SIZE + RF_WIRE_LEASE_TEXTS_SIZE,
     RF_WIRE_LEASE_REPLY_SIZE_MAX = RF_WIRE_HEADER_SIZE + 11 + RF_WIRE_ERROR_TEXT_SIZE_MAX,
 };
 
@@ -31,6 +33,7 @@ enum rf_wire_lease_result {
 /* Must not be copied: the strings of `lease` point into `texts`. */
 struct rf_wire_lease_request {
     struct rf_lease_request lease; /* RF_LEASE_PUT or RF_LEASE_DELETE; not validated */
+    enum rf_wire_op op;
     bool is_held;
     char texts[RF_WIRE_LEASE_TEXTS_SIZE];
 };
@@ -42,13 +45,17 @@ struct rf_wire_lease_reply {
     struct rf_slice message; /* may be empty; at most RF_WIRE_ERROR_TEXT_SIZE_MAX bytes */
 };
 
-/* `op` is RF_WIRE_REGISTER or RF_WIRE_DEREGISTER. Errors: RF_EMALFORMED. */
+/* `op` is RF_WIRE_REGISTER, RF_WIRE_DEREGISTER or a variant of them. Errors: RF_EMALFORMED. */
 RF_NODISCARD int rf_wire_lease_request_decode(uint8_t op, const uint8_t *payload, size_t size,
                                               struct rf_wire_lease_request *ret,
                                               struct rf_error *err);
 
-/* Encodes a valid PUT or DELETE, and returns the size of the frame. */
-size_t rf_wire_lease_request_encode(uint8_t out[RF_WIRE_LEASE_REQUEST_SIZE_MAX],
+/* The operation that carries all of a PUT or DELETE. It is a variant only if necessary, because
+ * older registries lack those. */
+enum rf_wire_op rf_wire_lease_op(const struct rf_lease_request *lease);
+
+/* Encodes as much of a valid PUT or DELETE as `op` carries, and returns the size of the frame. */
+size_t rf_wire_lease_request_encode(uint8_t out[RF_WIRE_LEASE_REQUEST_SIZE_MAX], enum rf_wire_op op,
                                     uint32_t request_id, const struct rf_lease_request *lease,
                                     bool is_held);
 

@@ -18,7 +18,7 @@
 struct rf_lookup {
     struct rf_host_port host_port;
     rf_resolve *resolve;
-    int event_fd; /* a duplicate, so that the number cannot be reused; -1 for a literal */
+    int event_fd; /* a duplicate, so that the number cannot be reused; or -1 */
     atomic_int refs;
     atomic_bool is_done;
     int result; /* count, or a negative code */
@@ -54,7 +54,9 @@ static bool parse_literal(const struct rf_host_port *host_port, struct rf_addres
 static void wake(int event_fd)
 {
     uint64_t one = 1;
-    (void)!write(event_fd, &one, sizeof(one)); /* fails only if already readable */
+    if (event_fd >= 0) {
+        (void)!write(event_fd, &one, sizeof(one)); /* fails only if already readable */
+    }
 }
 
 static void *run(void *context)
@@ -100,8 +102,8 @@ int rf_lookup_start_by(rf_resolve *resolve, const struct rf_host_port *host_port
         return -ENOMEM;
     }
     lookup->resolve = resolve;
-    lookup->event_fd = fcntl(event_fd, F_DUPFD_CLOEXEC, 0);
-    if (lookup->event_fd < 0) {
+    lookup->event_fd = event_fd < 0 ? -1 : fcntl(event_fd, F_DUPFD_CLOEXEC, 0);
+    if (event_fd >= 0 && lookup->event_fd < 0) {
         int code = -errno;
         lookup_unref(lookup);
         return rf_error_set(err, code, "lookup of %s: no descriptor: %s", host_port->host,

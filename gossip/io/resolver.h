@@ -20,7 +20,7 @@ struct rf_lookup; /* private to resolver.c */
 
 /*
  * Starts a lookup. The eventfd `event_fd` is signaled on completion; it is duplicated, so the
- * caller may close it earlier.
+ * caller may close it earlier. With -1, the caller polls rf_lookup_take.
  * Ownership: the caller frees *ret_lookup with rf_lookup_free.
  * Errors: -ENOMEM; -EAGAIN no thread; -EMFILE no descriptor.
  * Threads: start, take and free on the same thread. None of them blocks.

@@ -124,3 +124,26 @@ int rf_driver_tags_with(struct rf_slice tags, struct rf_gossip_tag tag,
     }
     return size;
 }
+
+int rf_driver_tags_with_health(struct rf_slice tags, const struct rf_gossip_health *health,
+                               size_t count, uint8_t ret_tags[RF_META_SIZE_MAX],
+                               struct rf_error *err)
+{
+    const char *check = health->is_unhealthy ? RF_CHECK_FAILED : "";
+    const struct rf_gossip_tag wanted[RF_HEALTH_TAGS_COUNT] = {
+        {RF_CHECK_TAG, health->has_exited ? RF_CHECK_EXITED : check},
+        {RF_CHECK_FAILURE_TAG,
+         health->failure != RF_FAILURE_ERROR ? rf_failure_name(health->failure) : ""},
+        {RF_CHECK_OUTPUT_TAG, health->output},
+    };
+    uint8_t bytes[RF_META_SIZE_MAX];
+    int size = 0;
+    for (size_t i = RF_HEALTH_TAGS_COUNT; i-- > 0 && size >= 0;) { /* removals come first */
+        const struct rf_gossip_tag tag = {wanted[i].name, i < count ? wanted[i].value : ""};
+        size = rf_driver_tags_with(tags, tag, ret_tags, err);
+        if (size >= 0) {
+            tags = rf_slice(memcpy(bytes, ret_tags, (size_t)size), (size_t)size);
+        }
+    }
+    return size;
+}

@@ -28,4 +28,15 @@ RF_NODISCARD int rf_driver_tags_encode(const struct rf_gossip_tag *tags, size_t 
 RF_NODISCARD int rf_driver_tags_with(struct rf_slice tags, struct rf_gossip_tag tag,
                                      uint8_t ret_tags[RF_META_SIZE_MAX], struct rf_error *err);
 
+enum { RF_HEALTH_TAGS_COUNT = 3 };
+
+/*
+ * Copies `tags` with the first `count` of check, check-failure and check-output set for `health`,
+ * and the others removed. Returns the size. Errors: RF_ELIMIT.
+ */
+RF_NODISCARD int rf_driver_tags_with_health(struct rf_slice tags,
+                                            const struct rf_gossip_health *health, size_t count,
+                                            uint8_t ret_tags[RF_META_SIZE_MAX],
+                                            struct rf_error *err);
+
 #endif

@@ -141,17 +141,13 @@ static int announce_with(struct rf_gossip *gossip, uint64_t now_ns, struct rf_sl
 
 /* Broadcasts `tags` with those for `health`. */
 static int announce_health(struct rf_gossip *gossip, uint64_t now_ns, struct rf_slice tags,
-                           const struct rf_driver_health *health, struct rf_error *err)
+                           const struct rf_gossip_health *health, struct rf_error *err)
 {
-    const struct rf_gossip_tag check = {RF_CHECK_TAG, health->is_unhealthy ? RF_CHECK_FAILED : ""};
-    const char *const outputs[] = {health->output, ""}; /* the second, if the first does not fit */
     int code = RF_ELIMIT;
-    for (size_t i = 0; i < 2 && code == RF_ELIMIT; i++) {
+    for (size_t count = RF_HEALTH_TAGS_COUNT; count > 0 && code == RF_ELIMIT; count--) {
         uint8_t bytes[RF_META_SIZE_MAX];
-        const int size = rf_driver_tags_with(
-            tags, (struct rf_gossip_tag){RF_CHECK_OUTPUT_TAG, outputs[i]}, bytes, err);
-        code = size < 0 ? size
-                        : announce_with(gossip, now_ns, rf_slice(bytes, (size_t)size), check, err);
+        const int size = rf_driver_tags_with_health(tags, health, count, bytes, err);
+        code = size < 0 ? size : announce(gossip, now_ns, rf_slice(bytes, (size_t)size), err);
     }
     return code;
 }
@@ -209,7 +205,7 @@ static int set_tags(struct rf_gossip *gossip, uint64_t now_ns, void *argument, s
     }
     int code = gossip->checks_weight ? check_weight(gossip->serf, tags, err) : 0;
     if (code == 0) {
-        code = gossip->health.is_unhealthy
+        code = gossip->health.is_unhealthy || gossip->health.has_exited
                    ? announce_health(gossip, now_ns, tags, &gossip->health, err)
                    : announce(gossip, now_ns, tags, err);
     }
@@ -231,15 +227,17 @@ int rf_gossip_set_tags(struct rf_gossip *gossip, const struct rf_gossip_tag *tag
     return rf_driver_call(gossip, set_tags, &argument, sizeof(argument), err);
 }
 
-static int set_unhealthy(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
-                         struct rf_error *err)
+static int set_health(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
+                      struct rf_error *err)
 {
-    const struct rf_driver_health *health = argument;
+    const struct rf_gossip_health *health = argument;
     const struct rf_slice tags = rf_slice(gossip->advertise.meta, gossip->advertise.meta_size);
     if (!gossip->is_open || gossip->is_leaving) {
         return fail_gone(gossip, err);
     }
     if (health->is_unhealthy == gossip->health.is_unhealthy &&
+        health->has_exited == gossip->health.has_exited &&
+        health->failure == gossip->health.failure &&
         strcmp(health->output, gossip->health.output) == 0) {
         return 0;
     }
@@ -250,14 +248,11 @@ static int set_unhealthy(struct rf_gossip *gossip, uint64_t now_ns, void *argume
     return code;
 }
 
-int rf_gossip_set_unhealthy(struct rf_gossip *gossip, bool is_unhealthy, const char *output,
-                            struct rf_error *err)
+int rf_gossip_set_health(struct rf_gossip *gossip, const struct rf_gossip_health *health,
+                         struct rf_error *err)
 {
-    struct rf_driver_health health = {.is_unhealthy = is_unhealthy};
-    if (is_unhealthy && output != NULL) {
-        memcpy(health.output, output, strnlen(output, sizeof(health.output) - 1));
-    }
-    return rf_driver_call(gossip, set_unhealthy, &health, sizeof(health), err);
+    struct rf_gossip_health argument = *health;
+    return rf_driver_call(gossip, set_health, &argument, sizeof(argument), err);
 }
 
 static int take_go_weight(struct rf_gossip *gossip, uint64_t now_ns, struct rf_slice tags,

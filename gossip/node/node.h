@@ -155,10 +155,7 @@ struct rf_gossip {
     struct rf_address advertised;
     struct rf_driver_snapshot snapshot;
     struct rf_error refusal; /* why the weight was rejected before joining; code 0: it was not */
-    struct rf_driver_health {
-        bool is_unhealthy;
-        char output[64 + 1]; /* empty: none */
-    } health;                /* see rf_gossip_set_unhealthy */
+    struct rf_gossip_health health;
     bool chooses_weight;
     bool widens_bind; /* cleared once it has rebound */
     bool is_open;     /* the sockets are open */

@@ -244,7 +244,6 @@ static struct rf_gossip *gossip_new(const struct rf_gossip_config *config)
     atomic_init(&gossip->encryption_wanted, config->encryption);
     gossip->chooses_weight = config->chooses_weight;
     gossip->widens_bind = config->widens_bind;
-    gossip->health.is_unhealthy = config->starts_unhealthy;
     gossip->on_state = config->on_state;
     gossip->on_state_context = config->on_state_context;
     gossip->wake_fd = -1;
@@ -272,25 +271,35 @@ static void log_started(const struct rf_gossip *gossip)
            gossip->sockets.udp_buffer_size);
 }
 
-/* Encodes the initial tags and returns their size. */
-static int first_tags(const struct rf_gossip_config *config, uint8_t ret_tags[RF_META_SIZE_MAX],
-                      struct rf_error *err)
+/* Sets the initial tags. Returns the size of the metadata to advertise. */
+static int first_tags(struct rf_gossip *gossip, const struct rf_gossip_config *config,
+                      uint8_t ret_meta[RF_META_SIZE_MAX], struct rf_error *err)
 {
-    uint8_t healthy[RF_META_SIZE_MAX];
-    int size = rf_driver_tags_encode(config->tags, config->tags_count,
-                                     config->starts_unhealthy ? healthy : ret_tags, err);
-    if (size < 0 || !config->starts_unhealthy) {
-        return size;
+    uint8_t given[RF_META_SIZE_MAX];
+    const int given_size = rf_driver_tags_encode(config->tags, config->tags_count, given, err);
+    if (given_size < 0) {
+        return given_size;
     }
-    return rf_driver_tags_with(rf_slice(healthy, (size_t)size),
-                               (struct rf_gossip_tag){RF_CHECK_TAG, RF_CHECK_FAILED}, ret_tags,
-                               err);
+    const struct rf_slice tags = rf_slice(given, (size_t)given_size);
+    if (!config->starts_unhealthy) {
+        return rf_advertise_set_tags(&gossip->advertise, tags, ret_meta, &gossip->log, err);
+    }
+    gossip->health =
+        (struct rf_gossip_health){.is_unhealthy = true, .failure = RF_FAILURE_NEVER_PASSED};
+    int size = RF_ELIMIT;
+    for (size_t count = RF_HEALTH_TAGS_COUNT; count > 0 && size == RF_ELIMIT; count--) {
+        uint8_t bytes[RF_META_SIZE_MAX];
+        size = rf_driver_tags_with_health(tags, &gossip->health, count, bytes, err);
+        size = size < 0 ? size
+                        : rf_advertise_set_tags(&gossip->advertise, rf_slice(bytes, (size_t)size),
+                                                ret_meta, &gossip->log, err);
+    }
+    return size;
 }
 
 static int start(struct rf_gossip *gossip, const struct rf_gossip_config *config,
                  struct rf_error *err)
 {
-    uint8_t given[RF_META_SIZE_MAX];
     uint8_t meta[RF_META_SIZE_MAX];
     int code = rf_swim_name_check(config->name, err);
     if (code < 0) {
@@ -298,11 +307,7 @@ static int start(struct rf_gossip *gossip, const struct rf_gossip_config *config
     }
     strcpy(gossip->name, config->name);
     gossip->advertise.peer = rf_first_peer(config->seeds, config->seeds_count);
-    int meta_size = first_tags(config, given, err);
-    if (meta_size >= 0) {
-        meta_size = rf_advertise_set_tags(&gossip->advertise, rf_slice(given, (size_t)meta_size),
-                                          meta, &gossip->log, err);
-    }
+    const int meta_size = first_tags(gossip, config, meta, err);
     if (meta_size < 0) {
         return meta_size;
     }

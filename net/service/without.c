@@ -7,9 +7,11 @@
 #include "net/base/scan.h"
 
 /* Whether the departure of a running member does nothing but remove its own points. */
-static bool only_removes_points(const struct rf_group *group, const struct rf_member *member)
+static bool only_removes_points(const struct rf_catalog *catalog, const struct rf_group *group,
+                                const struct rf_member *member)
 {
-    if (group->spec_conflicts_count > 0 || group->omitted_count > 0) {
+    if (group->spec_conflicts_count > 0 || group->omitted_count > 0 ||
+        (catalog->panic_threshold > 0 && group->unhealthy_count > 0)) {
         return false;
     }
     return !rf_member_is_in_ring(member) ||
@@ -53,7 +55,7 @@ int rf_without_init(struct rf_without *without, const struct rf_service_context 
     const struct rf_group *group = rf_catalog_group(context->catalog, name.data, name.size);
     const struct rf_member *member = rf_group_member(group, id);
     const bool is_simple = member == NULL || !rf_member_state_is_running(member->state) ||
-                           only_removes_points(group, member);
+                           only_removes_points(context->catalog, group, member);
     const int code = is_simple ? use_ring(without, context, group, id)
                                : use_other(without, context, group, id, since_ns, version_min);
     if (code < 0) {

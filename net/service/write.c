@@ -7,6 +7,7 @@
 #include "core/base/clock.h"
 #include "core/base/text.h"
 #include "core/catalog/lease_request.h"
+#include "net/base/scan.h"
 #include "net/service/authorize.h"
 
 enum { ACK_RETRIES_PER_HEARTBEAT = 4 };
@@ -25,6 +26,14 @@ int rf_lease_text_copy(const char *name, struct rf_slice value, struct rf_lease_
     }
     *ret_text = space->text;
     return 0;
+}
+
+int rf_lease_failure_parse(struct rf_slice name, enum rf_failure *ret_failure, struct rf_error *err)
+{
+    return rf_failure_parse(name, ret_failure)
+               ? 0
+               : rf_error_set(err, -EINVAL, "failure %s: expected error, timeout or never_passed",
+                              RF_SCAN_QUOTED(name));
 }
 
 /* ---- the phases of a write ---- */

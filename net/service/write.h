@@ -72,6 +72,10 @@ RF_NODISCARD int rf_lease_text_copy(const char *name, struct rf_slice value,
                                     struct rf_lease_text *space, const char **ret_text,
                                     struct rf_error *err);
 
+/* Parses the field `failure`. Errors: -EINVAL. */
+RF_NODISCARD int rf_lease_failure_parse(struct rf_slice name, enum rf_failure *ret_failure,
+                                        struct rf_error *err);
+
 /*
  * Authorizes, validates, copies and stages a PUT or DELETE.
  * Ownership: the caller ends *ret_pending with rf_service_end_write.

@@ -111,8 +111,13 @@ static void run(struct cluster *cluster, enum command command, struct rf_slice b
         rf_leases_tick(cluster->registry, cluster->time);
         rf_leases_tick(cluster->third, cluster->time);
     } else if (command == CHECK) {
-        RF_ASSERT(rf_leases_report_check(cluster->registry, "web", "a", number / 4, number % 4,
-                                         "refused") == 0);
+        const struct rf_lease_request lease = {
+            .group = "web", .id = "a", .instance = number / 4, .addr = "10.0.0.1:80"};
+        const struct rf_lease_check_result result = {.state =
+                                                         (enum rf_lease_check_state)(number % 4),
+                                                     .has_passed = number % 4 == 0,
+                                                     .output = "refused"};
+        RF_ASSERT(rf_leases_report_check(cluster->registry, &lease, &result) == 0);
     } else if (command == FRAMES) {
         read_frames(bytes);
     } else {

@@ -11,6 +11,7 @@
 #include <curl/curl.h>
 
 #include "core/base/assert.h"
+#include "tools/common/check/grpc_health.h"
 
 /*
  * The body is read and discarded, because closing a socket with unread data resets the connection,
@@ -80,6 +81,9 @@ struct rf_http_request {
     short events;
     size_t received_size;
     int status; /* of the current response; 0 before its status line */
+    bool is_grpc;
+    struct rf_grpc_health grpc;
+    char verdict[RF_GRPC_HEALTH_TEXT_SIZE];
 };
 
 static curl_socket_t lend_socket(void *context, curlsocktype purpose, struct curl_sockaddr *address)
@@ -116,6 +120,15 @@ static size_t discard(const char *bytes, size_t item_size, size_t count, void *c
     return request->received_size <= RESPONSE_SIZE_MAX ? count : 0;
 }
 
+static size_t read_body(const char *bytes, size_t item_size, size_t count, void *context)
+{
+    struct rf_http_request *request = context;
+    if (request->is_grpc) {
+        rf_grpc_health_take_body(&request->grpc, rf_slice(bytes, count));
+    }
+    return discard(bytes, item_size, count, context);
+}
+
 /* Parses the status line itself, so that only a valid one counts. */
 static size_t read_header(const char *line, size_t item_size, size_t count, void *context)
 {
@@ -123,44 +136,70 @@ static size_t read_header(const char *line, size_t item_size, size_t count, void
     if (request->status == 0) {
         char start[sizeof("HTTP/1.1 200 ")] = "";
         memcpy(start, line, count < sizeof(start) ? count : sizeof(start) - 1);
-        const char *digits = start + strlen("HTTP/1.1 ");
-        if (strncmp(start, "HTTP/1.", strlen("HTTP/1.")) != 0 ||
-            strspn(digits, "0123456789") != 3 || digits[0] == '0') {
+        const char *version = request->is_grpc ? "HTTP/2" : "HTTP/1.";
+        const char *digits = start + strlen(request->is_grpc ? "HTTP/2 " : "HTTP/1.1 ");
+        if (strncmp(start, version, strlen(version)) != 0 || strspn(digits, "0123456789") != 3 ||
+            digits[0] == '0') {
             return 0;
         }
         request->status = (int)strtol(digits, NULL, 10);
     } else if (request->status < 200 && (line[0] == '\r' || line[0] == '\n')) {
         request->status = 0; /* the end of an interim response */
+    } else if (request->is_grpc) {
+        rf_grpc_health_take_header(&request->grpc, rf_slice(line, count));
     }
     return discard(line, item_size, count, context);
 }
 
 #define SET(option, value) (curl.easy_setopt(request->easy, CURLOPT_##option, value) == CURLE_OK)
 
-/* Makes libcurl speak HTTP/1.1 on the caller's socket. */
+/* Makes libcurl speak on the caller's socket. */
 static bool use_socket(struct rf_http_request *request)
 {
     /* The socket is connected. A numeric address keeps libcurl from resolving the URL's host. */
     static char any_address[] = "::127.0.0.1:";
     static const struct curl_slist connect_to = {.data = any_address};
-    return SET(HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1) && SET(PROXY, "") && SET(NOSIGNAL, 1L) &&
-           SET(CONNECT_TO, &connect_to) && SET(OPENSOCKETFUNCTION, lend_socket) &&
-           SET(OPENSOCKETDATA, request) && SET(SOCKOPTFUNCTION, skip_connect) &&
-           SET(CLOSESOCKETFUNCTION, skip_close);
+    return SET(PROXY, "") && SET(NOSIGNAL, 1L) && SET(CONNECT_TO, &connect_to) &&
+           SET(OPENSOCKETFUNCTION, lend_socket) && SET(OPENSOCKETDATA, request) &&
+           SET(SOCKOPTFUNCTION, skip_connect) && SET(CLOSESOCKETFUNCTION, skip_close);
+}
+
+static bool configure_get(struct rf_http_request *request)
+{
+    static char close_header[] = "Connection: close"; /* so that the server keeps TIME_WAIT */
+    static const struct curl_slist headers = {.data = close_header};
+    return SET(HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1) && SET(HTTPHEADER, &headers);
+}
+
+static bool configure_grpc(struct rf_http_request *request, const struct rf_check_target *target)
+{
+    static char type_header[] = "Content-Type: application/grpc";
+    static char trailers_header[] = "TE: trailers";
+    static struct curl_slist trailers = {.data = trailers_header};
+    static const struct curl_slist headers = {.data = type_header, .next = &trailers};
+    uint8_t body[RF_GRPC_HEALTH_REQUEST_SIZE_MAX];
+    const size_t size = rf_grpc_health_encode(target->path + 1, body);
+    return SET(HTTP_VERSION, (long)CURL_HTTP_VERSION_2_PRIOR_KNOWLEDGE) &&
+           SET(HTTPHEADER, &headers) && SET(POSTFIELDSIZE, (long)size) &&
+           SET(COPYPOSTFIELDS, (char *)body);
 }
 
 static bool configure(struct rf_http_request *request, const struct rf_check_target *target)
 {
-    static char close_header[] = "Connection: close"; /* so that the server keeps TIME_WAIT */
-    static const struct curl_slist headers = {.data = close_header};
+    struct rf_host_port address = target->address;
+    if (address.host[0] == '\0') {
+        strcpy(address.host, "localhost"); /* for the Host header */
+    }
     char authority[RF_HOST_PORT_TEXT_SIZE];
     char url[sizeof("https://") + sizeof(authority) + sizeof(target->path)];
-    (void)snprintf(url, sizeof(url), "%s://%s%s", target->kind == RF_CHECK_HTTPS ? "https" : "http",
-                   rf_host_port_format(&target->address, authority), target->path);
-    return use_socket(request) && SET(URL, url) && SET(PATH_AS_IS, 1L) &&
-           SET(USERAGENT, "regfast-check") && SET(HTTPHEADER, &headers) &&
-           SET(SSL_VERIFYPEER, 0L) && SET(SSL_VERIFYHOST, 0L) && SET(HEADERFUNCTION, read_header) &&
-           SET(HEADERDATA, request) && SET(WRITEFUNCTION, discard) && SET(WRITEDATA, request) &&
+    (void)snprintf(url, sizeof(url), "%s://%s%s", target->has_tls ? "https" : "http",
+                   rf_host_port_format(&address, authority),
+                   request->is_grpc ? RF_GRPC_HEALTH_PATH : target->path);
+    return (request->is_grpc ? configure_grpc(request, target) : configure_get(request)) &&
+           use_socket(request) && SET(URL, url) && SET(PATH_AS_IS, 1L) &&
+           SET(USERAGENT, "regfast-check") && SET(SSL_VERIFYPEER, 0L) && SET(SSL_VERIFYHOST, 0L) &&
+           SET(HEADERFUNCTION, read_header) && SET(HEADERDATA, request) &&
+           SET(WRITEFUNCTION, read_body) && SET(WRITEDATA, request) &&
            curl.multi_setopt(request->multi, CURLMOPT_SOCKETFUNCTION, set_events) == CURLM_OK &&
            curl.multi_setopt(request->multi, CURLMOPT_SOCKETDATA, request) == CURLM_OK &&
            curl.multi_add_handle(request->multi, request->easy) == CURLM_OK;
@@ -173,8 +212,10 @@ struct rf_http_request *rf_http_request_new(const struct rf_check_target *target
     if (request == NULL) {
         return NULL;
     }
-    *request =
-        (struct rf_http_request){.multi = curl.multi_init(), .easy = curl.easy_init(), .fd = fd};
+    *request = (struct rf_http_request){.multi = curl.multi_init(),
+                                        .easy = curl.easy_init(),
+                                        .fd = fd,
+                                        .is_grpc = target->kind == RF_CHECK_GRPC};
     if (request->multi == NULL || request->easy == NULL || !configure(request, target)) {
         rf_http_request_free(request);
         return NULL;
@@ -195,10 +236,29 @@ static const char *describe(CURLcode code)
     case CURLE_WRITE_ERROR: /* rejected by read_header */
         return "the response is not HTTP";
     case CURLE_SSL_CONNECT_ERROR:
-        return "the TLS handshake failed; does the port speak HTTPS?";
+        return "the TLS handshake failed; does the port speak TLS?";
     default:
         return curl.easy_strerror(code);
     }
+}
+
+/* See struct rf_http_progress. `end` is the result of the transfer, or NULL while it runs. */
+static const char *judge(struct rf_http_request *request, const CURLcode *end)
+{
+    const int status = request->status;
+    if (status >= 400 || (request->is_grpc && status > 200)) {
+        (void)snprintf(request->verdict, sizeof(request->verdict), "status %d", status);
+        return request->verdict;
+    }
+    if (status >= 200 && !request->is_grpc) {
+        return "";
+    }
+    if (end == NULL) {
+        return NULL;
+    }
+    return request->is_grpc && *end != CURLE_SSL_CONNECT_ERROR
+               ? rf_grpc_health_verdict(&request->grpc, request->verdict)
+               : describe(*end);
 }
 
 struct rf_http_progress rf_http_request_step(struct rf_http_request *request)
@@ -210,14 +270,13 @@ struct rf_http_progress rf_http_request_step(struct rf_http_request *request)
            curl.multi_timeout(request->multi, &timeout_ms) == CURLM_OK && timeout_ms == 0) {
         code = curl.multi_socket_action(request->multi, CURL_SOCKET_TIMEOUT, 0, &count);
     }
-    struct rf_http_progress progress = {.status = request->status >= 200 ? request->status : 0};
     const CURLMsg *end = curl.multi_info_read(request->multi, &count);
-    if (end != NULL || code != CURLM_OK) {
-        progress.error = describe(end != NULL ? end->data.result : CURLE_OUT_OF_MEMORY);
-    } else {
-        progress.events = request->events != 0 ? request->events : POLLIN;
+    if (end == NULL && code == CURLM_OK) {
+        return (struct rf_http_progress){request->events != 0 ? request->events : POLLIN,
+                                         judge(request, NULL)};
     }
-    return progress;
+    const CURLcode result = end != NULL ? end->data.result : CURLE_OUT_OF_MEMORY;
+    return (struct rf_http_progress){.verdict = judge(request, &result)};
 }
 
 void rf_http_request_free(struct rf_http_request *request)

@@ -2,9 +2,9 @@
  *
  * http.h - HTTP requests by libcurl: health checks, and calls to the admin socket.
  *
- * A health check is one GET on a socket that the caller has connected. It sends no credentials, and
- * only its status is used. So the server's certificate is not verified, as in the probes of
- * Kubernetes. No redirect is followed, and no proxy is used.
+ * A health check is one GET or gRPC call on a socket that the caller has connected. It sends no
+ * credentials, and only its status is used. So the server's certificate is not verified, as in the
+ * probes of Kubernetes. No redirect is followed, and no proxy is used.
  *
  * Threads: one at a time for each request. No call blocks, except rf_http_load and rf_http_post.
  */
@@ -18,9 +18,10 @@ enum { RF_HTTP_FDS_MAX = 2 }; /* opened by libcurl per request, besides the call
 struct rf_http_request;
 
 struct rf_http_progress {
-    short events;      /* what to poll the socket for; 0: the request has ended */
-    int status;        /* 200 or above; 0 until a final status arrives */
-    const char *error; /* static string: why the request ended without a status */
+    short events; /* what to poll the socket for; 0: the request has ended */
+    /* NULL: not known yet. Empty: the check passes. Otherwise why it fails. It is set at the latest
+     * when the request ends, and is valid until the next step. */
+    const char *verdict;
 };
 
 /*

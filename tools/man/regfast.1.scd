@@ -225,11 +225,20 @@ Options take one dash or two, before or after the command. *--* ends the options
 	The group to join.
 
 *-check* CHECK
-	Health check: tcp, an HTTP or HTTPS URL, a shell command, or none. Three consecutive failures make the member unhealthy.
-	Default: tcp for run, none for register.
+	Health check: tcp, a URL (http, https, grpc or grpcs), a shell command, or none. Default: tcp for run, none for
+	register.
 
 *-check-interval* DURATION
-	Interval between health checks. A check times out after half of it. Default: 1s.
+	Interval between health checks. It is halved while a failure is being confirmed. Default: 1s.
+
+*-check-timeout* DURATION
+	Time after which a health check counts as failed. Default: 2500ms.
+
+*-check-fall* N
+	Consecutive failed checks that make the member unhealthy. Default: 3.
+
+*-check-rise* N
+	Consecutive passed checks that make an unhealthy member healthy again. Default: 1.
 
 *-id* ID
 	Member id, unique in the cluster. Default for run: HOSTNAME-PORT.

@@ -13,6 +13,7 @@
 
 #include "client/regfast.h"
 #include "core/base/error.h"
+#include "core/value/check_target.h"
 #include "tools/common/options.h"
 #include "tools/common/table.h"
 
@@ -56,7 +57,7 @@ struct cli_options {
     uint32_t drain_ms;
     bool has_drain;
     const char *check;
-    uint32_t check_interval_ms;
+    struct rf_check_settings check_settings;
     /* run */
     uint32_t port;
     uint32_t grace_ms;

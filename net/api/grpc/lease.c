@@ -43,7 +43,13 @@ static int read_register(const Regfast__V1__RegisterRequest *message, struct rf_
         .ttl_s = message->ttl == 0 ? RF_LEASE_TTL_S_DEFAULT : message->ttl,
         .close_grace_s = message->close_grace,
         .is_unhealthy = message->unhealthy != 0,
+        .check_settings = {message->check_interval_ms, message->check_timeout_ms,
+                           message->check_fall, message->check_rise},
     };
+    if (message->failure.len > 0 &&
+        rf_lease_failure_parse(rf_protobuf_bytes(message->failure), &lease->failure, err) < 0) {
+        return -EINVAL;
+    }
     if (read_text("group", message->group, &draft->group, &lease->group, err) < 0 ||
         read_text("id", message->id, &draft->id, &lease->id, err) < 0 ||
         read_text("addr", message->addr, &draft->addr, &lease->addr, err) < 0 ||
@@ -115,7 +121,8 @@ void rf_grpc_deregister(struct rf_rpc *call, const struct rf_service_context *co
                         const void *message)
 {
     const Regfast__V1__DeregisterRequest *request = message;
-    struct rf_lease_request lease = {.op = RF_LEASE_DELETE, .instance = request->instance};
+    struct rf_lease_request lease = {
+        .op = RF_LEASE_DELETE, .instance = request->instance, .has_crashed = request->crashed != 0};
     struct rf_lease_text group, id, addr;
     struct rf_error err = {0};
     if (read_text("group", request->group, &group, &lease.group, &err) < 0 ||

@@ -96,7 +96,8 @@ static int read_text_field(const char *name, const json_t *value, struct rf_leas
     }
     return rf_error_set(err, -EINVAL,
                         "unknown field %s; allowed are addr, weight, ttl, instance, close_grace, "
-                        "meta, check, healthy, output, placement and hash_key",
+                        "meta, check, check_interval_ms, check_timeout_ms, check_fall, check_rise, "
+                        "healthy, failure, output, placement and hash_key",
                         RF_QUOTED(name));
 }
 
@@ -104,15 +105,30 @@ static int read_field(const char *name, json_t *value, struct rf_lease_draft *dr
                       struct rf_error *err)
 {
     struct rf_lease_request *lease = &draft->lease;
-    if (strcmp(name, "ttl") == 0) {
-        return read_u32(name, value, 1, RF_LEASE_TTL_S_MAX, &lease->ttl_s, err);
+    struct rf_check_settings *check = &lease->check_settings;
+    const struct {
+        const char *name;
+        uint32_t min, max;
+        uint32_t *number;
+    } numbers[] = {
+        {"ttl", 1, RF_LEASE_TTL_S_MAX, &lease->ttl_s},
+        {"weight", 0, RF_REPLICAS_MAX, &lease->weight},
+        {"close_grace", 0, RF_LEASE_CLOSE_GRACE_S_MAX, &lease->close_grace_s},
+        {"check_interval_ms", RF_LEASE_CHECK_INTERVAL_MS_MIN, RF_CHECK_TIME_MS_MAX,
+         &check->interval_ms},
+        {"check_timeout_ms", RF_CHECK_TIME_MS_MIN, RF_LEASE_CHECK_TIMEOUT_MS_MAX,
+         &check->timeout_ms},
+        {"check_fall", 1, RF_CHECK_COUNT_MAX, &check->fall},
+        {"check_rise", 1, RF_CHECK_COUNT_MAX, &check->rise},
+    };
+    lease->has_weight |= strcmp(name, "weight") == 0;
+    for (size_t i = 0; i < sizeof(numbers) / sizeof(numbers[0]); i++) {
+        if (strcmp(name, numbers[i].name) == 0) {
+            return read_u32(name, value, numbers[i].min, numbers[i].max, numbers[i].number, err);
+        }
     }
-    if (strcmp(name, "weight") == 0) {
-        lease->has_weight = true;
-        return read_u32(name, value, 0, RF_REPLICAS_MAX, &lease->weight, err);
-    }
-    if (strcmp(name, "close_grace") == 0) {
-        return read_u32(name, value, 0, RF_LEASE_CLOSE_GRACE_S_MAX, &lease->close_grace_s, err);
+    if (strcmp(name, "failure") == 0) {
+        return rf_lease_failure_parse(slice_of(value), &lease->failure, err);
     }
     if (strcmp(name, "instance") == 0) {
         return read_number(name, value, 1, RF_LEASE_INSTANCE_MAX, &lease->instance, err);
@@ -155,6 +171,13 @@ static int read_query(const struct rf_request *request, struct rf_lease_draft *d
         (!rf_scan_number(&rest, 10, &lease->instance) || rest.size > 0 || lease->instance == 0)) {
         return rf_error_set(err, -EINVAL, "instance %s: expected an integer in 1..%" PRIu64,
                             RF_SCAN_QUOTED(instance), RF_LEASE_INSTANCE_MAX);
+    }
+    const struct rf_slice reason = rf_request_query(request, "reason");
+    lease->has_crashed = rf_slice_equal_text(reason, "crashed");
+    if (rf_request_has_query(request, "reason") && !lease->has_crashed &&
+        !rf_slice_equal_text(reason, "stopped")) {
+        return rf_error_set(err, -EINVAL, "reason %s: expected stopped or crashed",
+                            RF_SCAN_QUOTED(reason));
     }
     return rf_request_has_query(request, "addr")
                ? rf_lease_text_copy("addr", rf_request_query(request, "addr"), &draft->addr,

@@ -11,6 +11,7 @@
 struct call {
     struct rf_list_link link;
     struct rf_pending_write *pending;
+    enum rf_wire_op op;
     uint32_t request_id;
     bool is_held;
 };
@@ -29,7 +30,7 @@ static enum rf_method method_of(const struct rf_lease_request *lease)
     return lease->op == RF_LEASE_DELETE ? RF_METHOD_DEREGISTER : RF_METHOD_REGISTER;
 }
 
-static size_t encode(uint8_t *out, const struct rf_lease_request *lease, uint32_t request_id,
+static size_t encode(uint8_t *out, enum rf_wire_op op, uint32_t request_id,
                      const struct rf_write_step *step)
 {
     static const enum rf_wire_lease_result results[RF_CODES_COUNT] = {
@@ -39,7 +40,6 @@ static size_t encode(uint8_t *out, const struct rf_lease_request *lease, uint32_
         [RF_CODE_DELETED] = RF_WIRE_LEASE_DELETED,
         [RF_CODE_INVALID_ARGUMENT] = RF_WIRE_LEASE_INVALID,
     };
-    const enum rf_wire_op op = lease->op == RF_LEASE_DELETE ? RF_WIRE_DEREGISTER : RF_WIRE_REGISTER;
     if (step->code != RF_CODE_OK && results[step->code] == RF_WIRE_LEASE_CONFIRMED) {
         return rf_wire_error_encode(out, RF_WIRE_LEASE_REPLY_SIZE_MAX, op,
                                     rf_binary_error_status(step->code), request_id, step->message);
@@ -90,7 +90,7 @@ static int add_call(struct leases *leases, struct rf_peer *peer,
     if (call == NULL) {
         return rf_error_set(err, -ENOMEM, "out of memory for a write; retry on another registry");
     }
-    *call = (struct call){.request_id = request_id, .is_held = request->is_held};
+    *call = (struct call){.op = request->op, .request_id = request_id, .is_held = request->is_held};
     const struct rf_write_caller caller = {.watcher = &peer->watcher,
                                            .is_woken = &leases->is_woken,
                                            .token = peer->token,
@@ -150,7 +150,7 @@ size_t rf_binary_lease_start(struct rf_peer *peer, const struct rf_service_conte
         .event = RF_WRITE_ENDED, .code = rf_code_of_error(code), .message = err.text};
     rf_requests_count(&context->counters->requests, RF_VIA_BINARY, method_of(&request->lease),
                       step.code, 1);
-    return encode(out, &request->lease, request_id, &step);
+    return encode(out, request->op, request_id, &step);
 }
 
 bool rf_binary_leases_step(struct rf_peer *peer, const struct rf_service_context *context,
@@ -169,7 +169,7 @@ bool rf_binary_leases_step(struct rf_peer *peer, const struct rf_service_context
         }
         const struct rf_write_step step = rf_service_step_lease(context, call->pending);
         if (step.event != RF_WRITE_WAITING) {
-            *written += encode(out + *written, &call->pending->lease, call->request_id, &step);
+            *written += encode(out + *written, call->op, call->request_id, &step);
         }
         if (step.event == RF_WRITE_ENDED) {
             end_call(leases, call, step.code);

@@ -269,23 +269,34 @@ static void save(struct world *world, int slot)
     }
 }
 
-static void take_check(void *context, const struct rf_lease_request *lease, unsigned failures)
+struct found_check {
+    struct rf_lease_request lease;
+    struct rf_lease_check_result result;
+};
+
+static void take_check(void *context, const struct rf_lease_request *lease,
+                       const struct rf_lease_check_result *own, bool is_suspect)
 {
-    uint64_t *found = context;
-    found[0] = lease->instance;
-    found[1] = failures;
+    (void)is_suspect;
+    *(struct found_check *)context = (struct found_check){*lease, *own};
 }
 
+/* Three failures in a row count. The state between "suspect" and "fails" holds the second. */
 static void check(struct world *world, int slot)
 {
     struct rf_leases *leases = world->registries[slot].leases;
-    uint64_t found[2] = {0};
-    rf_leases_visit_checks(leases, take_check, found);
-    const unsigned failures = world_answers(world, slot, 0) ? 0
-                              : found[1] < 3                ? (unsigned)found[1] + 1
-                                                            : 3;
-    RF_ASSERT(found[0] == 0 ||
-              rf_leases_report_check(leases, "web", "a", found[0], failures, "timed out") == 0);
+    struct found_check found = {0};
+    rf_leases_visit_checks(leases, take_check, &found);
+    struct rf_lease_check_result *result = &found.result;
+    if (world_answers(world, slot, 0)) {
+        *result = (struct rf_lease_check_result){.has_passed = true};
+    } else {
+        result->state += result->state < RF_LEASE_CHECK_FAILS;
+        result->is_timeout = result->state == RF_LEASE_CHECK_FAILS;
+        result->output = "timed out";
+    }
+    RF_ASSERT(found.lease.instance == 0 ||
+              rf_leases_report_check(leases, &found.lease, result) == 0);
 }
 
 /* ---- clients ---- */

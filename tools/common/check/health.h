@@ -1,42 +1,35 @@
 /* SPDX-License-Identifier: MIT
  *
- * health.h - a member becomes unhealthy after three consecutive failed checks, and healthy after
- * one passed check.
+ * health.h - turns the results of a check into health, and schedules its attempts.
  */
 #ifndef RF_TOOLS_COMMON_CHECK_HEALTH_H
 #define RF_TOOLS_COMMON_CHECK_HEALTH_H
 
-#include <stdbool.h>
-#include <stdint.h>
+#include "core/value/check_target.h"
+#include "core/value/member.h"
 
-enum { RF_HEALTH_FAILURES_MAX = 3 }; /* one slow reply must not move keys */
+enum rf_check_result { RF_CHECK_PASSED, RF_CHECK_ERROR, RF_CHECK_TIMED_OUT };
 
-/* Zeroed: healthy. Set `is_unhealthy` for a service that has to pass a check first. */
+/* Zeroed: no result yet. The service is healthy if it has passed and is not failing. */
 struct rf_health {
-    bool is_unhealthy;
-    uint8_t failures_count; /* consecutive, up to RF_HEALTH_FAILURES_MAX */
+    bool has_passed; /* ever */
+    bool is_failing; /* from `fall` consecutive failures until `rise` passes, or the first ever */
+    bool is_timeout; /* it is failing, and no error came with or after its last `fall` timeouts */
+    uint32_t failures_count; /* these three are consecutive, and stop at their threshold */
+    uint32_t timeouts_count;
+    uint32_t passes_count;
 };
 
-/* Counts the result of one check. Returns whether `is_unhealthy` has changed. */
-static inline bool rf_health_count(struct rf_health *health, bool is_good)
-{
-    const bool was_unhealthy = health->is_unhealthy;
-    if (is_good) {
-        *health = (struct rf_health){0};
-    } else if (health->failures_count < RF_HEALTH_FAILURES_MAX) {
-        health->is_unhealthy |= ++health->failures_count == RF_HEALTH_FAILURES_MAX;
-    }
-    return health->is_unhealthy != was_unhealthy;
-}
+/* In both functions, `settings` has its defaults filled in. */
+void rf_health_count(struct rf_health *health, const struct rf_check_settings *settings,
+                     enum rf_check_result result);
 
-/*
- * A checker ticks twice per interval, and each tick ends the current attempt. Returns whether this
- * tick also starts one: normally every second tick does, but every tick while a failure is being
- * confirmed. A hung service is therefore unhealthy within 2.5 intervals.
- */
-static inline bool rf_health_wants_attempt(const struct rf_health *health, bool has_just_tried)
-{
-    return !has_just_tried || (health->failures_count > 0 && !health->is_unhealthy);
-}
+/* The time from the start of one attempt to the next: the interval, or half of it while a failure
+ * is being confirmed. Attempts never overlap. */
+uint64_t rf_health_period_ns(const struct rf_health *health,
+                             const struct rf_check_settings *settings);
+
+/* For a service that is not healthy. */
+enum rf_failure rf_health_failure(const struct rf_health *health);
 
 #endif

@@ -18,8 +18,13 @@
 static bool is_command(const char *text)
 {
     const size_t word_size = strspn(text, "abcdefghijklmnopqrstuvwxyz0123456789.");
-    return text[word_size] != ':' && strcmp(text, "tcp") != 0 && strcmp(text, "http") != 0 &&
-           strcmp(text, "https") != 0;
+    static const char *const kinds[] = {"tcp", "http", "https", "grpc", "grpcs"};
+    for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++) {
+        if (strcmp(text, kinds[i]) == 0) {
+            return false;
+        }
+    }
+    return text[word_size] != ':';
 }
 
 static int init_network(struct cli_checker *checker, const struct cli_options *options,
@@ -38,12 +43,8 @@ static int init_network(struct cli_checker *checker, const struct cli_options *o
     if (code < 0) {
         return rf_error_prefix(err, code, "check %s", RF_QUOTED(options->check));
     }
-    if (target.address.host[0] == '\0') {
-        strcpy(target.address.host, "localhost"); /* for the Host header */
-    }
-    rf_check_init(&checker->network, &target, port.addresses, port.count,
-                  checker->interval_ms * RF_MS, 0);
-    checker->network.health = checker->health;
+    rf_check_init(&checker->network, &target, &checker->settings);
+    rf_check_set_addresses(&checker->network, port.addresses, port.count);
     checker->kind = CLI_CHECK_NETWORK;
     return 0;
 }
@@ -52,11 +53,10 @@ int rf_cli_checker_init(struct cli_checker *checker, const struct cli_options *o
                         const struct rf_host_port *service, struct rf_error *err)
 {
     if (options->check == NULL || strcmp(options->check, "none") == 0) {
-        *checker = (struct cli_checker){.deadline_ns = UINT64_MAX};
+        *checker = (struct cli_checker){.health.has_passed = true, .deadline_ns = UINT64_MAX};
         return 0;
     }
-    *checker = (struct cli_checker){.health.is_unhealthy = true,
-                                    .interval_ms = options->check_interval_ms};
+    *checker = (struct cli_checker){.settings = options->check_settings};
     if (!is_command(options->check)) {
         return init_network(checker, options, service, err);
     }
@@ -86,9 +86,11 @@ struct pollfd rf_cli_checker_pollfd(const struct cli_checker *checker)
 static_assert((int)CLI_EXIT_TEXT_SIZE <= (int)RF_CHECK_REASON_SIZE, "an exit text fits a reason");
 
 /* Records the result, and kills any remaining processes of the command. */
-static void end_attempt(struct cli_checker *checker, bool is_good)
+static void end_attempt(struct cli_checker *checker, enum rf_check_result result)
 {
-    (void)rf_health_count(&checker->health, is_good);
+    rf_health_count(&checker->health, &checker->settings, result);
+    checker->deadline_ns =
+        checker->started_ns + rf_health_period_ns(&checker->health, &checker->settings);
     rf_cli_process_tree_signal_all(&checker->tree, SIGKILL);
     checker->phase = CLI_COMMAND_COUNTED;
 }
@@ -102,17 +104,17 @@ static void step_command(struct cli_checker *checker, uint64_t now_ns)
         strcpy(checker->reason, is_missing
                                     ? "command not found; -check takes tcp, a full URL or a command"
                                     : tree->first.text);
-        end_attempt(checker, tree->first.exit_code == 0);
+        end_attempt(checker, tree->first.exit_code == 0 ? RF_CHECK_PASSED : RF_CHECK_ERROR);
     }
-    if (now_ns >= checker->deadline_ns) {
-        if (checker->phase != CLI_COMMAND_COUNTED) {
-            (void)snprintf(checker->reason, sizeof(checker->reason), "timed out after %u ms",
-                           checker->interval_ms / 2);
-            end_attempt(checker, false);
-        }
-        checker->has_tried = rf_health_wants_attempt(&checker->health, checker->has_tried);
-        checker->phase = checker->has_tried ? CLI_COMMAND_DUE : CLI_COMMAND_COUNTED;
-        checker->deadline_ns = now_ns + checker->interval_ms * RF_MS / 2;
+    if (checker->phase != CLI_COMMAND_COUNTED && now_ns >= checker->deadline_ns) {
+        (void)snprintf(checker->reason, sizeof(checker->reason), "timed out after %u ms",
+                       checker->settings.timeout_ms);
+        end_attempt(checker, RF_CHECK_TIMED_OUT);
+    }
+    if (checker->phase == CLI_COMMAND_COUNTED && now_ns >= checker->deadline_ns) {
+        checker->phase = CLI_COMMAND_DUE;
+        checker->started_ns = now_ns;
+        checker->deadline_ns = now_ns + checker->settings.timeout_ms * RF_MS;
     }
     /* A command in uninterruptible sleep survives SIGKILL. Do not let such processes pile up. */
     if (checker->phase == CLI_COMMAND_DUE && !tree->is_any_running) {

@@ -12,21 +12,21 @@
 
 /* May be copied before its first step. */
 struct cli_checker {
-    struct rf_health health; /* unhealthy until a check passes; always healthy without a check */
+    struct rf_health health;           /* always healthy without a check */
     char reason[RF_CHECK_REASON_SIZE]; /* why the last check failed */
     uint64_t deadline_ns;              /* of the next step */
 
     enum { CLI_CHECK_NONE, CLI_CHECK_NETWORK, CLI_CHECK_COMMAND } kind;
     struct rf_check network;
     const char *command;
-    uint32_t interval_ms;
-    bool has_tried; /* see rf_health_wants_attempt */
+    struct rf_check_settings settings;
+    uint64_t started_ns; /* of the command's last attempt */
     struct cli_process_tree tree;
     enum { CLI_COMMAND_COUNTED, CLI_COMMAND_DUE, CLI_COMMAND_STARTED } phase;
 };
 
 /*
- * Applies -check and -check-interval. `service` is the target of "tcp". May block to resolve a
+ * Applies -check and its settings. `service` is the target of "tcp". May block to resolve a
  * name.
  * Errors: -EINVAL; -EHOSTUNREACH, unknown host; -ELIBACC, a URL without libcurl.
  */

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/calls/register.h"
 #include "client/connection/credentials.h"
 #include "core/base/clock.h"
 
@@ -60,21 +61,23 @@ static int follow_join(struct cli_member *member, uint64_t now_ns, char error[RE
 
 static int announce_health(struct cli_member *member, char error[REGFAST_ERROR_SIZE])
 {
-    const bool is_unhealthy = member->checker.health.is_unhealthy;
-    if (!member->was_unhealthy) { /* later failures are not broadcast */
+    const bool is_unhealthy = member->checker.health.is_failing;
+    const enum rf_failure failure = rf_health_failure(&member->checker.health);
+    if (!member->was_unhealthy || failure != member->failure) { /* others are not broadcast */
+        member->failure = failure;
         strcpy(member->output, member->checker.reason);
     }
-    int code =
-        is_unhealthy
-            ? regfast_set_unhealthy(member->registration, member->output, error, REGFAST_ERROR_SIZE)
-            : regfast_set_healthy(member->registration, 1, error, REGFAST_ERROR_SIZE);
+    int code = is_unhealthy
+                   ? rf_registration_set_failure(member->registration, failure, member->output,
+                                                 error, REGFAST_ERROR_SIZE)
+                   : regfast_set_healthy(member->registration, 1, error, REGFAST_ERROR_SIZE);
     if (code < 0 || is_unhealthy == member->was_unhealthy) {
         return code == -ETIMEDOUT ? 0 : code; /* the next step retries */
     }
     member->was_unhealthy = is_unhealthy;
     if (is_unhealthy) {
-        rf_cli_log(member->console, "unhealthy after %d failed checks: %s", RF_HEALTH_FAILURES_MAX,
-                   member->checker.reason);
+        rf_cli_log(member->console, "unhealthy after %u failed checks: %s",
+                   member->checker.settings.fall, member->checker.reason);
     } else {
         rf_cli_log(member->console, "healthy: the check passes");
     }
@@ -90,10 +93,10 @@ int rf_cli_member_step(struct cli_member *member, char error[REGFAST_ERROR_SIZE]
                                      now_ns + (member->has_joined ? RF_S : JOIN_POLL_MS * RF_MS));
     int code = 0;
     if (member->registration == NULL) {
-        if (health->is_unhealthy && health->failures_count < RF_HEALTH_FAILURES_MAX) {
+        if (!health->has_passed && !health->is_failing) {
             return 0;
         }
-        member->options.starts_unhealthy = health->is_unhealthy;
+        member->options.starts_unhealthy = health->is_failing;
         code = regfast_register(&member->options, &member->registration, error, REGFAST_ERROR_SIZE);
     }
     code = code < 0 ? code : announce_health(member, error);

@@ -2,7 +2,7 @@
  *
  * member.h - registers a service and keeps its health up to date.
  *
- * The member joins after its first passed check, or as unhealthy after three failed ones. It logs
+ * The member joins after its first passed check, or as unhealthy after `fall` failed ones. It logs
  * the join, the reason for a slow join, and each change of health.
  */
 #ifndef RF_TOOLS_REGFAST_SERVICE_MEMBER_H
@@ -22,8 +22,9 @@ struct cli_member {
         *registration;    /* NULL until registered; the caller leaves and frees it */
     uint64_t deadline_ns; /* of the next step, unless the checker's descriptor is ready earlier */
     bool has_joined;
-    bool was_accepted;                 /* it has joined, or waited for its id */
-    bool was_unhealthy;                /* the health last announced */
+    bool was_accepted;  /* it has joined, or waited for its id */
+    bool was_unhealthy; /* the health last announced */
+    enum rf_failure failure;
     char output[RF_CHECK_REASON_SIZE]; /* of the check that made it unhealthy */
     struct cli_reminder reminder;
 };

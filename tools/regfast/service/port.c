@@ -51,13 +51,15 @@ static bool accepts_connection(const struct rf_address *address)
 {
     const struct rf_check_target target = {.kind = RF_CHECK_TCP, .address.port = address->port};
     struct rf_check check;
-    rf_check_init(&check, &target, address, 1, RF_S, 0);
-    check.health.is_unhealthy = true;
+    rf_check_init(&check, &target, &(struct rf_check_settings){0});
+    rf_check_set_addresses(&check, address, 1);
     (void)rf_check_step(&check, 0);
     struct pollfd fd = rf_check_pollfd(&check);
-    const bool is_good = fd.fd >= 0 && poll(&fd, 1, PROBE_MS) > 0 && rf_check_step(&check, 0);
+    if (fd.fd >= 0 && poll(&fd, 1, PROBE_MS) > 0) {
+        (void)rf_check_step(&check, 0);
+    }
     rf_check_fini(&check);
-    return is_good;
+    return check.health.has_passed;
 }
 
 const struct rf_address *rf_cli_port_probe(const struct cli_port *port)

@@ -118,9 +118,10 @@ static void log_default_placement(struct rf_reconciler *reconciler,
 static void log_health(struct rf_reconciler *reconciler, const struct rf_member *before,
                        const struct rf_member *member)
 {
-    const bool was_unhealthy = before != NULL && before->is_unhealthy;
+    const bool was_unhealthy =
+        before != NULL && before->is_unhealthy && !rf_member_awaits_check(before);
     if (rf_member_state_is_active(member->state) && member->is_unhealthy != was_unhealthy &&
-        may_log(reconciler)) {
+        !rf_member_awaits_check(member) && may_log(reconciler)) {
         reconciler->lines_count++;
         rf_log(&reconciler->log, RF_LOG_INFO, "member_%s id=%s group=%s%s%s",
                rf_member_health_name(member->is_unhealthy), RF_QUOTED(member->id),
@@ -216,6 +217,7 @@ static void read_health(const struct rf_source_member *reported, struct candidat
 {
     struct rf_member *member = &candidate->member;
     member->is_unhealthy = reported->is_unhealthy;
+    member->failure = reported->is_unhealthy ? reported->failure : RF_FAILURE_ERROR;
     member->in_panic = member->is_unhealthy && rf_member_state_is_active(member->state) &&
                        candidate->is_listed && candidate->before.in_panic;
     if (member->is_unhealthy && reported->output != NULL && reported->output[0] != '\0') {

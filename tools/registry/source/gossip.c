@@ -33,10 +33,16 @@ static struct rf_gossip_source *self_of(const struct rf_source *source)
 struct rf_source_member rf_gossip_source_member(const struct rf_gossip_member *node)
 {
     const char *check = rf_gossip_member_tag(node, RF_CHECK_TAG);
+    enum rf_failure failure = RF_FAILURE_ERROR; /* also for a value of a later release */
+    (void)rf_failure_parse(rf_slice_text(rf_gossip_member_tag(node, RF_CHECK_FAILURE_TAG)),
+                           &failure);
+    const bool has_crashed = /* `regfast force-leave` turns it into a planned stop */
+        node->state == RF_MEMBER_ALIVE && rf_text_is_equal(check, RF_CHECK_EXITED);
     return (struct rf_source_member){
         .id = node->name,
-        .state = node->state,
-        .is_unhealthy = check != NULL && strcmp(check, RF_CHECK_FAILED) == 0,
+        .state = has_crashed ? RF_MEMBER_FAILED : node->state,
+        .is_unhealthy = rf_text_is_equal(check, RF_CHECK_FAILED),
+        .failure = failure,
         .group = rf_gossip_member_tag(node, "group"),
         .addr = rf_gossip_member_tag(node, "addr"),
         .replicas = rf_gossip_member_tag(node, "replicas"),

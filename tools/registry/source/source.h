@@ -26,6 +26,7 @@ struct rf_source_member {
     const char *id;
     enum rf_member_state state;
     bool is_unhealthy;
+    enum rf_failure failure;
     const char *group; /* NULL: it offers no service, and stays out of the catalog */
     const char *addr;
     const char *replicas;

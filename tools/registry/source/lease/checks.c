@@ -16,24 +16,18 @@ enum {
     SCAN_INTERVAL_MS = 10,     /* a scan takes O(checks) */
     IDLE_INTERVAL_MS = 1000,   /* for the watchdog */
     LINES_PER_MINUTE_MAX = 60, /* an outage may fail thousands of checks */
-    LOOKUP_INTERVAL_MS = 5000, /* while a check fails: the name may have another address now */
 };
 
 struct checked {
     struct rf_hash_table_link by_name;
     struct rf_list_link link; /* in `idle` or `open` */
     struct rf_check check;
-    struct rf_check_target target;
-    struct rf_lookup *lookup; /* NULL: none is in progress */
-    uint64_t lookup_ns;       /* the earliest next lookup */
+    struct rf_lease_request lease;         /* only what names the member's instance and address */
+    struct rf_lease_check_result reported; /* what the state machine knows */
     uint64_t generation;
-    uint64_t instance;
-    unsigned reported_count; /* failures that the state machine knows of */
-    bool is_resolved;        /* `check` is initialized */
     bool is_open;
-    bool allows_local;
-    const char *id;
-    char group[]; /* followed by the id */
+    bool is_open_failing;
+    char texts[];
 };
 
 /* Moves a check to the end of the list that matches its connection. */
@@ -41,16 +35,12 @@ static void requeue(struct rf_checks *checks, struct checked *checked)
 {
     rf_list_remove(checked->is_open ? &checks->open : &checks->idle, &checked->link);
     checks->open_count -= checked->is_open;
+    checks->failing_count -= checked->is_open_failing;
     checked->is_open = rf_check_pollfd(&checked->check).fd >= 0;
+    checked->is_open_failing = checked->is_open && checked->check.health.is_failing;
     checks->open_count += checked->is_open;
+    checks->failing_count += checked->is_open_failing;
     rf_list_append(checked->is_open ? &checks->open : &checks->idle, &checked->link);
-}
-
-static void end_lookup(struct rf_checks *checks, struct checked *checked)
-{
-    checks->lookups_count -= checked->lookup != NULL;
-    rf_lookup_free(checked->lookup);
-    checked->lookup = NULL;
 }
 
 /* ---- which members are checked ---- */
@@ -62,65 +52,90 @@ static void remove_if_old(struct rf_hash_table_link *link, void *context)
     if (checked->generation != checks->generation) {
         rf_check_fini(&checked->check);
         requeue(checks, checked);
-        end_lookup(checks, checked);
         rf_list_remove(&checks->idle, &checked->link);
         rf_hash_table_remove(&checks->by_name, link);
         free(checked);
     }
 }
 
-static bool is_same(const struct checked *checked, const struct rf_lease_request *lease,
-                    const struct rf_check_target *target)
+static bool is_same(const struct checked *checked, const struct rf_lease_request *lease)
 {
-    const struct rf_check_target *own = &checked->target;
-    return checked->instance == lease->instance && strcmp(checked->id, lease->id) == 0 &&
-           strcmp(checked->group, lease->group) == 0 && own->kind == target->kind &&
-           checked->allows_local == lease->allows_local &&
-           own->address.port == target->address.port &&
-           strcmp(own->address.host, target->address.host) == 0 &&
-           strcmp(own->path, target->path) == 0;
+    const struct rf_lease_request *own = &checked->lease;
+    return own->instance == lease->instance && strcmp(own->id, lease->id) == 0 &&
+           strcmp(own->group, lease->group) == 0 && strcmp(own->addr, lease->addr) == 0 &&
+           strcmp(own->check, lease->check) == 0 &&
+           checked->check.skips_local != lease->allows_local;
 }
 
-static void take_member(void *context, const struct rf_lease_request *lease, unsigned failures)
+/* A registry that joins in to confirm a failure counts that one as its first. */
+static struct rf_health first_health(const struct rf_lease_check_result *own, bool is_suspect)
+{
+    return (struct rf_health){.is_failing = own->state == RF_LEASE_CHECK_FAILS,
+                              .is_timeout = own->is_timeout,
+                              .failures_count = is_suspect,
+                              .timeouts_count = is_suspect};
+}
+
+/* Returns NULL if out of memory. */
+static struct checked *add_member(struct rf_checks *checks, const struct rf_lease_request *lease,
+                                  const struct rf_check_target *target, uint64_t hash)
+{
+    const size_t size = sizeof(struct checked) + rf_text_size(lease->group) +
+                        rf_text_size(lease->id) + rf_text_size(lease->addr) +
+                        rf_text_size(lease->check);
+    struct checked *checked = rf_hash_table_reserve(&checks->by_name) ? calloc(1, size) : NULL;
+    if (checked == NULL) {
+        return NULL;
+    }
+    char *at = checked->texts;
+    checked->lease.group = rf_text_put(&at, lease->group);
+    checked->lease.id = rf_text_put(&at, lease->id);
+    checked->lease.addr = rf_text_put(&at, lease->addr);
+    checked->lease.check = rf_text_put(&at, lease->check);
+    checked->lease.instance = lease->instance;
+    rf_check_init(&checked->check, target, &lease->check_settings);
+    checked->check.skips_local = !lease->allows_local;
+    rf_hash_table_insert(&checks->by_name, &checked->by_name, hash);
+    rf_list_append(&checks->idle, &checked->link);
+    return checked;
+}
+
+static struct checked *find_member(const struct rf_checks *checks,
+                                   const struct rf_lease_request *lease, uint64_t hash)
+{
+    struct rf_hash_table_link *link = rf_hash_table_find(&checks->by_name, hash);
+    while (link != NULL && !is_same(RF_CONTAINER(link, struct checked, by_name), lease)) {
+        link = rf_hash_table_next(link);
+    }
+    return link != NULL ? RF_CONTAINER(link, struct checked, by_name) : NULL;
+}
+
+static void take_member(void *context, const struct rf_lease_request *lease,
+                        const struct rf_lease_check_result *own, bool is_suspect)
 {
     struct rf_checks *checks = context;
-    struct rf_host_port service;
-    struct rf_check_target target;
-    if (rf_host_port_parse(lease->addr, 0, &service, NULL) < 0 ||
-        rf_check_target_parse_untrusted(lease->check, &service, &target, NULL) < 0) {
-        return;
-    }
     const uint64_t hash = XXH3_64bits_withSeed(
         lease->id, strlen(lease->id),
         XXH3_64bits_withSeed(lease->group, strlen(lease->group), checks->hash_seed));
-    struct rf_hash_table_link *link = rf_hash_table_find(&checks->by_name, hash);
-    for (; link != NULL; link = rf_hash_table_next(link)) {
-        struct checked *checked = RF_CONTAINER(link, struct checked, by_name);
-        if (is_same(checked, lease, &target)) {
-            checked->generation = checks->generation;
-            checked->reported_count = failures;
+    struct checked *checked = find_member(checks, lease, hash);
+    if (checked == NULL) {
+        struct rf_host_port service;
+        struct rf_check_target target;
+        if (rf_host_port_parse(lease->addr, 0, &service, NULL) < 0 ||
+            rf_check_target_parse_untrusted(lease->check, &service, &target, NULL) < 0) {
             return;
         }
+        checked = add_member(checks, lease, &target, hash);
+        if (checked == NULL) {
+            checks->is_incomplete = true;
+            return;
+        }
+        checked->check.health = first_health(own, is_suspect);
     }
-    const size_t size =
-        sizeof(struct checked) + rf_text_size(lease->group) + rf_text_size(lease->id);
-    struct checked *checked = rf_hash_table_reserve(&checks->by_name) ? calloc(1, size) : NULL;
-    if (checked == NULL) {
-        checks->is_incomplete = true;
-        return;
-    }
-    char *at = checked->group;
-    (void)rf_text_put(&at, lease->group);
-    checked->id = rf_text_put(&at, lease->id);
-    checked->target = target;
-    checked->allows_local = lease->allows_local;
-    checked->instance = lease->instance;
     checked->generation = checks->generation;
-    checked->reported_count = failures;
-    checked->check.health =
-        (struct rf_health){failures == RF_HEALTH_FAILURES_MAX, (uint8_t)failures};
-    rf_hash_table_insert(&checks->by_name, &checked->by_name, hash);
-    rf_list_append(&checks->idle, &checked->link);
+    checked->reported = *own;
+    checked->check.health.has_passed = own->has_passed;
+    checked->check.settings = rf_check_settings_filled(&lease->check_settings);
     checks->scan_ns = 0;
 }
 
@@ -152,7 +167,7 @@ static uint64_t take_list(struct rf_checks *checks, uint64_t now_ns)
 /* A registry without -allow-leases needs libcurl only when a peer's member has a URL. */
 static bool can_check(struct rf_checks *checks, const struct checked *checked)
 {
-    if (checked->target.kind != RF_CHECK_TCP && checks->http_code == 0) {
+    if (checked->check.target.kind != RF_CHECK_TCP && checks->http_code == 0) {
         struct rf_error err = {0};
         checks->http_code = rf_http_load(&err) < 0 ? err.code : 1;
         if (checks->http_code < 0) {
@@ -162,56 +177,34 @@ static bool can_check(struct rf_checks *checks, const struct checked *checked)
                    err.text);
         }
     }
-    return checked->target.kind == RF_CHECK_TCP || checks->http_code > 0;
-}
-
-static void resolve(struct rf_checks *checks, struct checked *checked, uint64_t now_ns)
-{
-    const bool is_ip = rf_host_is_ip(checked->target.address.host);
-    if (checked->lookup == NULL && (is_ip || checks->lookups_count < RF_CHECKS_LOOKUPS_MAX)) {
-        checked->lookup_ns = now_ns + LOOKUP_INTERVAL_MS * RF_MS;
-        checks->lookups_count +=
-            rf_lookup_start(&checked->target.address, checks->shared->wake_fds[RF_THREAD_CHECKS],
-                            &checked->lookup, NULL) == 0;
-    }
-    struct rf_address addresses[RF_LOOKUP_ADDRESSES_MAX];
-    const int count =
-        checked->lookup == NULL ? -EINPROGRESS : rf_lookup_take(checked->lookup, addresses, NULL);
-    if (count == -EINPROGRESS) {
-        return;
-    }
-    end_lookup(checks, checked);
-    checked->lookup_ns = is_ip ? UINT64_MAX : now_ns + LOOKUP_INTERVAL_MS * RF_MS;
-    if (count > 0 || !checked->is_resolved) { /* a failing name server takes no address away */
-        const struct rf_health health = checked->check.health;
-        size_t allowed_count = 0;
-        for (int i = 0; i < count; i++) {
-            if (checked->allows_local || !rf_address_is_local(&addresses[i])) {
-                addresses[allowed_count++] = addresses[i];
-            }
-        }
-        rf_check_init(&checked->check, &checked->target, addresses, allowed_count,
-                      RF_CHECK_INTERVAL_MS * RF_MS, rf_check_deadline_ns(&checked->check));
-        if (count > 0) {
-            checked->check.no_address_reason = "a local address needs -allow-local-checks";
-        }
-        checked->check.health = health;
-        checked->is_resolved = true;
-    }
+    return checked->check.target.kind == RF_CHECK_TCP || checks->http_code > 0;
 }
 
 static void report(struct rf_checks *checks, struct checked *checked)
 {
-    const unsigned failures = checked->check.health.failures_count;
+    const struct rf_health *health = &checked->check.health;
     char output[RF_CHECK_REASON_SIZE];
     memcpy(output, checked->check.reason, sizeof(output));
     rf_text_clean(output);
-    const int code =
-        rf_leases_report_check(rf_lease_lock(checks->shared), checked->group, checked->id,
-                               checked->instance, failures, output[0] != '\0' ? output : NULL);
+    const struct rf_lease_check_result result = {
+        .state = health->is_failing           ? RF_LEASE_CHECK_FAILS
+                 : health->failures_count > 0 ? RF_LEASE_CHECK_SUSPECT
+                                              : RF_LEASE_CHECK_PASSES,
+        .is_timeout = health->is_timeout,
+        .has_passed = health->has_passed,
+        .output = output[0] != '\0' ? output : NULL,
+    };
+    struct rf_lease_check_result *reported = &checked->reported;
+    if (result.state == reported->state && result.is_timeout == reported->is_timeout &&
+        result.has_passed == reported->has_passed) {
+        return;
+    }
+    if (rf_leases_report_check(rf_lease_lock(checks->shared), &checked->lease, &result) == 0) {
+        *reported = result;
+        reported->output = NULL;
+    }
     rf_lease_unlock(checks->shared);
     rf_lease_wake(checks->shared, RF_THREAD_STREAMS);
-    checked->reported_count = code == 0 ? failures : checked->reported_count;
 }
 
 static bool may_log(struct rf_checks *checks)
@@ -222,31 +215,38 @@ static bool may_log(struct rf_checks *checks)
     return checks->lines_count <= LINES_PER_MINUTE_MAX;
 }
 
+static void log_change(struct rf_checks *checks, const struct checked *checked)
+{
+    const struct rf_lease_request *lease = &checked->lease;
+    if (checked->check.health.is_failing) {
+        rf_log(&checks->shared->log, RF_LOG_WARN, "check_failed id=%s group=%s reason=\"%s\"",
+               RF_QUOTED(lease->id), RF_QUOTED(lease->group), checked->check.reason);
+    } else {
+        rf_log(&checks->shared->log, RF_LOG_INFO, "check_passed id=%s group=%s",
+               RF_QUOTED(lease->id), RF_QUOTED(lease->group));
+    }
+}
+
 static void step(struct rf_checks *checks, struct checked *checked)
 {
-    const bool was_open = checked->is_open;
-    const uint64_t deadline_ns = rf_check_deadline_ns(&checked->check);
-    if (rf_check_step(&checked->check, rf_clock_ns()) && may_log(checks)) {
-        if (checked->check.health.is_unhealthy) {
-            rf_log(&checks->shared->log, RF_LOG_WARN, "check_failed id=%s group=%s reason=\"%s\"",
-                   RF_QUOTED(checked->id), RF_QUOTED(checked->group), checked->check.reason);
-        } else {
-            rf_log(&checks->shared->log, RF_LOG_INFO, "check_passed id=%s group=%s",
-                   RF_QUOTED(checked->id), RF_QUOTED(checked->group));
+    const bool was_failing = checked->check.health.is_failing;
+    if (rf_check_step(&checked->check, rf_clock_ns())) {
+        if (checked->check.health.is_failing != was_failing && may_log(checks)) {
+            log_change(checks, checked);
         }
-    }
-    /* A hung service would keep its connection forever. If none is free, it misses an attempt. */
-    if (was_open && checks->open_count == RF_CHECKS_OPEN_MAX &&
-        deadline_ns != rf_check_deadline_ns(&checked->check)) {
-        rf_check_fini(&checked->check);
+        report(checks, checked);
     }
     requeue(checks, checked);
     if (!checked->is_open) {
         checks->scan_ns = rf_earlier(checks->scan_ns, rf_check_deadline_ns(&checked->check));
     }
-    if (checked->check.health.failures_count != checked->reported_count) {
-        report(checks, checked);
-    }
+}
+
+/* Members that hang hold a connection for entire timeouts, and must leave some for the others. */
+static bool has_room(const struct rf_checks *checks, const struct checked *checked)
+{
+    return checks->open_count < RF_CHECKS_OPEN_MAX &&
+           (!checked->check.health.is_failing || checks->failing_count < RF_CHECKS_FAILING_MAX);
 }
 
 /* Starts the attempts that are due. Those that find no free connection come first next time. */
@@ -261,13 +261,7 @@ static void scan_idle(struct rf_checks *checks, uint64_t now_ns)
         if (!can_check(checks, checked)) {
             continue;
         }
-        if (checked->lookup != NULL ||
-            (now_ns >= checked->lookup_ns &&
-             (!checked->is_resolved || checked->check.reason[0] != '\0'))) {
-            resolve(checks, checked, now_ns);
-        }
-        if (checked->is_resolved && rf_check_deadline_ns(&checked->check) <= now_ns &&
-            checks->open_count < RF_CHECKS_OPEN_MAX) {
+        if (rf_check_deadline_ns(&checked->check) <= now_ns && has_room(checks, checked)) {
             step(checks, checked);
         }
         next_ns = rf_earlier(next_ns, rf_check_deadline_ns(&checked->check));

@@ -11,10 +11,10 @@
 #include "tools/registry/source/lease/probes.h"
 
 enum {
-    RF_CHECKS_OPEN_MAX = 256,  /* connections at a time; further checks take turns */
-    RF_CHECKS_LOOKUPS_MAX = 8, /* of host names at a time: each is a thread */
+    RF_CHECKS_OPEN_MAX = 256, /* connections at a time; further checks take turns */
+    RF_CHECKS_FAILING_MAX = RF_CHECKS_OPEN_MAX / 2, /* of those, for members that already fail */
     RF_CHECKS_FDS_MAX =
-        RF_CHECKS_OPEN_MAX * RF_CHECK_FDS_MAX + RF_CHECKS_LOOKUPS_MAX * 2 + RF_PROBES_MAX * 2,
+        RF_CHECKS_OPEN_MAX * RF_CHECK_FDS_MAX + RF_CHECK_LOOKUPS_MAX * 2 + RF_PROBES_MAX * 2,
 };
 
 /* Allocated by the caller, and zeroed. Other threads may use only `probes` and `moved_ns`. */
@@ -29,11 +29,11 @@ struct rf_checks {
     struct rf_list idle; /* checks without a connection, in the order of their turns */
     struct rf_list open;
     size_t open_count;
-    size_t lookups_count;
-    uint64_t version;    /* of the state machine's list, when it was last read */
-    uint64_t generation; /* counts those reads */
-    uint64_t list_ns;    /* the earliest next read */
-    uint64_t scan_ns;    /* when `idle` is scanned next */
+    size_t failing_count; /* of the open ones */
+    uint64_t version;     /* of the state machine's list, when it was last read */
+    uint64_t generation;  /* counts those reads */
+    uint64_t list_ns;     /* the earliest next read */
+    uint64_t scan_ns;     /* when `idle` is scanned next */
     uint64_t log_minute;
     unsigned lines_count; /* logged in that minute */
     bool is_incomplete;   /* memory ran out during the last read */

@@ -162,6 +162,7 @@ static RfPeer__Record encode_member(const struct rf_catalog *catalog, const stru
         .meta = member->meta,
         .output = member->output,
         .is_unhealthy = member->is_unhealthy,
+        .failure = member->failure,
         .has_weight = true,
         .weight = member->state == RF_MEMBER_DRAINING ? 0 : member->replicas,
         .ttl_s = member->ttl_s,

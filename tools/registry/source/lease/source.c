@@ -84,6 +84,7 @@ static void copy_member(void *context, const struct rf_lease_view *view)
         member.reason = view->reason;
         member.since_ms = view->since_ms;
         member.is_unhealthy = view->is_unhealthy;
+        member.failure = view->failure;
         member.output = view->output;
     }
     const char **texts[] = {&member.group,    &member.id,        &member.addr,

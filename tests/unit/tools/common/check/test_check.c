@@ -34,8 +34,9 @@ static struct fixture fixture_begin(enum rf_check_kind kind)
     assert_int_equal(bind(fixture.fd, (struct sockaddr *)&name, size), 0);
     assert_int_equal(getsockname(fixture.fd, (struct sockaddr *)&name, &size), 0);
     rf_address_from_sockaddr((struct sockaddr *)&name, &bound);
-    const struct rf_check_target target = {kind, {"web.example", bound.port}, "/health?a=1"};
-    rf_check_init(&fixture.check, &target, addresses, 2, RF_S, RF_S);
+    const struct rf_check_target target = {kind, {"192.0.2.1", bound.port}, "/health?a=1", false};
+    rf_check_init(&fixture.check, &target, &(struct rf_check_settings){0});
+    rf_check_set_addresses(&fixture.check, addresses, 2);
     return fixture;
 }
 
@@ -45,29 +46,27 @@ static void fixture_end(struct fixture *fixture)
     close(fixture->fd);
 }
 
-/* Steps as long as the check waits for `events`. No time passes. Returns whether health changed. */
-static bool drive(struct rf_check *check, short events)
+/* Steps as long as the check waits for `events`. No time passes. */
+static void drive(struct rf_check *check, short events)
 {
-    bool is_changed = false;
     for (struct pollfd fd; (fd = rf_check_pollfd(check)).fd >= 0 && fd.events == events;) {
         assert_int_equal(poll(&fd, 1, TIMEOUT_MS), 1);
-        is_changed |= rf_check_step(check, 0);
+        (void)rf_check_step(check, check->started_ns);
     }
-    return is_changed;
 }
 
-static bool next_try(struct rf_check *check)
+/* Begins an attempt, and connects. Returns when it began, in milliseconds. */
+static uint64_t next_try(struct rf_check *check)
 {
-    bool is_changed = false;
-    do {
-        is_changed |= rf_check_step(check, rf_check_deadline_ns(check));
-    } while (!check->has_tried);
-    return drive(check, POLLOUT) || is_changed;
+    assert_int_equal(check->phase, RF_CHECK_IDLE);
+    (void)rf_check_step(check, rf_check_deadline_ns(check));
+    drive(check, POLLOUT);
+    return check->started_ns / RF_MS;
 }
 
 static int take_request(struct fixture *fixture)
 {
-    static const char start[] = "GET /health?a=1 HTTP/1.1\r\nHost: web.example:";
+    static const char start[] = "GET /health?a=1 HTTP/1.1\r\nHost: 192.0.2.1:";
     char request[512];
     next_try(&fixture->check);
     const int fd = accept(fixture->fd, NULL, NULL);
@@ -76,15 +75,31 @@ static int take_request(struct fixture *fixture)
     return fd;
 }
 
-static void only_three_failures_in_a_row_make_unhealthy(void **state)
+/* Results: + passed, - error, t timeout. Health: . healthy, ? no verdict yet, and the failures
+ * E error, T timeout, N never passed. */
+static void health_follows_fall_and_rise(void **state)
 {
     (void)state;
-    const char *results = "--+--+----+-";
-    const char *expected = "........SS..";
-    struct rf_health health = {0};
-    for (size_t i = 0; results[i] != '\0'; i++) {
-        assert_int_equal(rf_health_count(&health, results[i] == '+'), i == 8 || i == 10);
-        assert_int_equal(health.is_unhealthy, expected[i] == 'S');
+    static const struct {
+        uint32_t fall, rise;
+        const char *results, *expected;
+    } cases[] = {
+        {3, 1, "+--+--+----+-", ".........EE.."}, {3, 1, "--t-+", "??NN."},
+        {3, 1, "+ttt-ttt+", "...TEEET."},         {3, 1, "+-ttt", "...ET"},
+        {1, 3, "+-++-+++", ".EEEEEE."},           {1, 3, "-+t+t+++", "N.TTTTT."},
+    };
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        const struct rf_check_settings settings = {.fall = cases[i].fall, .rise = cases[i].rise};
+        struct rf_health health = {0};
+        char seen[16] = "";
+        for (size_t k = 0; cases[i].results[k] != '\0'; k++) {
+            static const char results[] = "+-t";
+            rf_health_count(&health, &settings,
+                            (enum rf_check_result)(strchr(results, cases[i].results[k]) - results));
+            seen[k] =
+                health.is_failing ? "ETN"[rf_health_failure(&health)] : "?."[health.has_passed];
+        }
+        assert_string_equal(seen, cases[i].expected);
     }
 }
 
@@ -92,13 +107,57 @@ static void tcp_follows_the_port(void **state)
 {
     (void)state;
     struct fixture fixture = fixture_begin(RF_CHECK_TCP);
-    for (int i = 1; i <= 4; i++) {
-        assert_int_equal(next_try(&fixture.check), i == 3);
+    static const uint64_t starts_ms[] = {0, 500, 1000, 2000};
+    for (int i = 0; i < 4; i++) {
+        assert_int_equal(next_try(&fixture.check), starts_ms[i]);
+        assert_int_equal(fixture.check.health.is_failing, i >= 2);
     }
     assert_string_equal(fixture.check.reason, rf_strerror(-ECONNREFUSED));
     assert_int_equal(listen(fixture.fd, 8), 0);
-    assert_true(next_try(&fixture.check));
-    assert_false(fixture.check.health.is_unhealthy);
+    next_try(&fixture.check);
+    assert_true(fixture.check.health.has_passed && !fixture.check.health.is_failing);
+    fixture_end(&fixture);
+}
+
+/* The kernel completes the handshake if this process stalls for 200 ms, so a few may be seen. */
+static void a_service_never_sees_a_tcp_check(void **state)
+{
+    (void)state;
+    struct fixture fixture = fixture_begin(RF_CHECK_TCP);
+    assert_int_equal(listen(fixture.fd, 8), 0);
+    int seen_count = 0;
+    for (int i = 0; i < 100; i++) {
+        next_try(&fixture.check);
+        assert_string_equal(fixture.check.reason, "");
+        if (poll(&(struct pollfd){.fd = fixture.fd, .events = POLLIN}, 1, 0) > 0) {
+            close(accept(fixture.fd, NULL, NULL));
+            seen_count++;
+        }
+    }
+    assert_in_range(seen_count, 0, 5);
+    fixture_end(&fixture);
+}
+
+/* A full accept queue drops a SYN, as a network might. */
+static void a_lost_handshake_is_repeated_within_the_attempt(void **state)
+{
+    (void)state;
+    struct fixture fixture = fixture_begin(RF_CHECK_TCP);
+    struct sockaddr_storage name;
+    socklen_t size = sizeof(name);
+    const int filler = socket(AF_INET, SOCK_STREAM, 0);
+    assert_int_equal(listen(fixture.fd, 0), 0);
+    assert_int_equal(getsockname(fixture.fd, (struct sockaddr *)&name, &size), 0);
+    assert_int_equal(connect(filler, (struct sockaddr *)&name, size), 0);
+    assert_int_equal(poll(&(struct pollfd){.fd = fixture.fd, .events = POLLIN}, 1, TIMEOUT_MS), 1);
+    rf_check_set_addresses(&fixture.check, &(struct rf_address){{127, 0, 0, 1}, 4, 0}, 1);
+    assert_false(rf_check_step(&fixture.check, 0));
+    assert_int_equal(rf_check_deadline_ns(&fixture.check), 100 * RF_MS);
+    close(accept(fixture.fd, NULL, NULL));
+    (void)rf_check_step(&fixture.check, 100 * RF_MS);
+    drive(&fixture.check, POLLOUT);
+    assert_true(fixture.check.health.has_passed);
+    close(filler);
     fixture_end(&fixture);
 }
 
@@ -133,24 +192,59 @@ static void http_judges_answers_that_come_byte_by_byte(void **state)
         drive(&fixture.check, POLLIN);
         assert_string_equal(fixture.check.reason, cases[i][1]);
     }
-    assert_true(fixture.check.health.is_unhealthy);
+    assert_true(fixture.check.health.is_failing);
     fixture_end(&fixture);
 }
 
-static void a_hang_just_after_a_good_try_makes_unhealthy_within_three_intervals(void **state)
+static void answer(struct fixture *fixture, int fd)
+{
+    assert_int_equal(write(fd, "HTTP/1.1 200\r\n\r\n", 16), 16);
+    close(fd);
+    drive(&fixture->check, POLLIN);
+}
+
+/* Lets the attempt time out. Returns that time in milliseconds. */
+static uint64_t time_out(struct rf_check *check)
+{
+    const uint64_t at_ns = rf_check_deadline_ns(check);
+    assert_true(rf_check_step(check, at_ns));
+    assert_string_equal(check->reason, "no response within 2500 ms");
+    return at_ns / RF_MS;
+}
+
+static void a_hang_just_after_a_good_try_is_a_timeout_within_ten_seconds(void **state)
 {
     (void)state;
     struct fixture fixture = fixture_begin(RF_CHECK_HTTP);
     assert_int_equal(listen(fixture.fd, 8), 0);
-    const int fd = take_request(&fixture); /* at 1 s */
-    assert_int_equal(write(fd, "HTTP/1.1 200\r\n\r\n", 16), 16);
-    close(fd);
-    drive(&fixture.check, POLLIN);
-    for (uint64_t ms = 1000; ms <= 3500; ms += 100) {
-        assert_int_equal(rf_check_step(&fixture.check, ms * RF_MS), ms == 3500);
+    answer(&fixture, take_request(&fixture));
+    for (uint64_t ms = 1000; ms < 8500; ms += 2500) {
+        assert_false(fixture.check.health.is_failing);
+        assert_true(rf_check_deadline_ns(&fixture.check) <= ms * RF_MS);
+        (void)rf_check_step(&fixture.check, ms * RF_MS);
         drive(&fixture.check, POLLOUT);
+        assert_int_equal(time_out(&fixture.check), ms + 2500);
     }
-    assert_string_equal(fixture.check.reason, "no response within 500 ms");
+    assert_true(fixture.check.health.is_failing);
+    assert_int_equal(rf_health_failure(&fixture.check.health), RF_FAILURE_TIMEOUT);
+    fixture_end(&fixture);
+}
+
+static void a_pause_of_three_seconds_is_one_failure_at_most(void **state)
+{
+    (void)state;
+    struct fixture fixture = fixture_begin(RF_CHECK_HTTP);
+    assert_int_equal(listen(fixture.fd, 8), 0);
+    const int fd = take_request(&fixture);
+    const uint64_t failed_ms = time_out(&fixture.check);
+    close(fd);
+    (void)rf_check_step(&fixture.check, failed_ms * RF_MS);
+    drive(&fixture.check, POLLOUT);
+    assert_false(rf_check_step(&fixture.check, 3 * RF_S));
+    const int second = accept(fixture.fd, NULL, NULL);
+    assert_true(read(second, (char[512]){0}, 512) > 0);
+    answer(&fixture, second);
+    assert_true(fixture.check.health.has_passed && fixture.check.health.failures_count == 0);
     fixture_end(&fixture);
 }
 
@@ -192,6 +286,8 @@ static void targets_are_read_or_refused(void **state)
     const char *const good[][2] = {{"tcp", "10.0.0.1 81 "},
                                    {"http://web", "web 80 /"},
                                    {"https://web", "web 443 /"},
+                                   {"grpc://web", "web 81 /"},
+                                   {"grpcs://:82/a.B", "10.0.0.1 82 /a.B"},
                                    {"http://:82?a#b", "10.0.0.1 82 /?a"},
                                    {"http://[::1]:83/a/b", "::1 83 /a/b"}};
     char text[600];
@@ -221,10 +317,13 @@ static void targets_are_read_or_refused(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(only_three_failures_in_a_row_make_unhealthy),
+        cmocka_unit_test(health_follows_fall_and_rise),
+        cmocka_unit_test(a_service_never_sees_a_tcp_check),
+        cmocka_unit_test(a_lost_handshake_is_repeated_within_the_attempt),
+        cmocka_unit_test(a_pause_of_three_seconds_is_one_failure_at_most),
         cmocka_unit_test(tcp_follows_the_port),
         cmocka_unit_test(http_judges_answers_that_come_byte_by_byte),
-        cmocka_unit_test(a_hang_just_after_a_good_try_makes_unhealthy_within_three_intervals),
+        cmocka_unit_test(a_hang_just_after_a_good_try_is_a_timeout_within_ten_seconds),
         cmocka_unit_test(an_endless_response_is_truncated),
         cmocka_unit_test(our_lack_of_descriptors_does_not_count),
         cmocka_unit_test(targets_are_read_or_refused),

@@ -34,6 +34,11 @@ RfPeer__Record rf_lease_fields_encode(const struct rf_lease_request *fields)
     record.weight = fields->weight;
     record.ttl_s = fields->ttl_s;
     record.is_unhealthy = fields->is_unhealthy;
+    record.failure = fields->failure;
+    record.check_interval_ms = fields->check_settings.interval_ms;
+    record.check_timeout_ms = fields->check_settings.timeout_ms;
+    record.check_fall = fields->check_settings.fall;
+    record.check_rise = fields->check_settings.rise;
     record.output = to_field(fields->output);
     record.token = to_field(fields->token);
     record.points = fields->points;
@@ -56,6 +61,10 @@ struct rf_lease_request rf_lease_fields_decode(const RfPeer__Record *record)
         .weight = record->weight,
         .ttl_s = record->ttl_s,
         .is_unhealthy = record->is_unhealthy,
+        .failure = record->failure < RF_FAILURES_COUNT ? (enum rf_failure)record->failure
+                                                       : RF_FAILURE_ERROR,
+        .check_settings = {record->check_interval_ms, record->check_timeout_ms, record->check_fall,
+                           record->check_rise},
         .output = from_field(record->output),
         .token = from_field(record->token),
         .points = record->points,

@@ -162,22 +162,40 @@ uint64_t rf_leases_leave(struct rf_leases *leases);
 
 /* ---- health checks ---- */
 
-/* Calls `visit` for each member that this registry must check now. `failures` are its own. */
-void rf_leases_visit_checks(const struct rf_leases *leases,
-                            void (*visit)(void *context, const struct rf_lease_request *lease,
-                                          unsigned failures),
+/* The values are sent to peers. */
+enum rf_lease_check_state {
+    RF_LEASE_CHECK_PASSES = 0,
+    RF_LEASE_CHECK_SUSPECT = 1, /* a failure is being confirmed; all registries then check */
+    RF_LEASE_CHECK_FAILS = 3,
+};
+
+/* What one registry has found. */
+struct rf_lease_check_result {
+    enum rf_lease_check_state state;
+    bool is_timeout;    /* it fails only by timeouts */
+    bool has_passed;    /* at any time, here or at another registry */
+    const char *output; /* of the last failure; may be NULL */
+};
+
+/* `own` is this registry's last report, without output. `is_suspect`: any registry has a failure.
+ */
+typedef void rf_leases_visit_check(void *context, const struct rf_lease_request *lease,
+                                   const struct rf_lease_check_result *own, bool is_suspect);
+
+/* Calls `visit` for each member that this registry must check now. */
+void rf_leases_visit_checks(const struct rf_leases *leases, rf_leases_visit_check *visit,
                             void *context);
 
 /* Increases whenever the result of rf_leases_visit_checks may have changed. */
 uint64_t rf_leases_checks_version(const struct rf_leases *leases);
 
 /*
- * Records the consecutive failures of a check, 0..3, and the last one's `output`. Ignored if the
- * instance is no longer listed.
+ * Records the result of checking the `group`, `id`, `instance` and `addr` of `lease`. Ignored if
+ * that is no longer listed, or if only the output is new.
  * Errors: -ENOMEM.
  */
-int rf_leases_report_check(struct rf_leases *leases, const char *group, const char *id,
-                           uint64_t instance, unsigned failures, const char *output);
+int rf_leases_report_check(struct rf_leases *leases, const struct rf_lease_request *lease,
+                           const struct rf_lease_check_result *result);
 
 /* ---- the merged view ---- */
 
@@ -190,6 +208,7 @@ struct rf_lease_view {
     enum rf_member_reason reason;
     uint64_t since_ms;
     bool is_unhealthy;
+    enum rf_failure failure;
     const char *output; /* of the failed check, or NULL */
     bool is_kept;       /* it has no lease, and is listed because the registry is stale */
 };

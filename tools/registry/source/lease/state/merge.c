@@ -11,6 +11,7 @@ struct verdict {
     enum rf_member_reason reason;
     uint64_t since_ms;
     bool is_kept;
+    enum rf_failure failure; /* as in struct rf_lease_member */
 };
 
 /* Unlike a DELETE, it lets the instance register again, with another token. */
@@ -21,7 +22,8 @@ static bool is_revocation(const struct rf_lease_value *tombstone)
 
 static enum rf_member_reason reason_of(const struct rf_lease_record *tombstone)
 {
-    return is_revocation(&tombstone->value) ? RF_REASON_EXPIRED : RF_REASON_STOPPED;
+    const enum rf_member_reason reason = tombstone->value.reason;
+    return reason == RF_REASON_EXPIRED || reason == RF_REASON_CRASHED ? reason : RF_REASON_STOPPED;
 }
 
 static bool covers(const struct rf_lease_value *tombstone, const struct rf_lease_value *lease)
@@ -143,13 +145,13 @@ static struct verdict decide(const struct rf_leases *leases, const struct rf_lea
         }
     }
     if (live != NULL) {
-        return (struct verdict){live, RF_MEMBER_ALIVE, live->value.reason, live->value.since_ms,
-                                false};
+        return (struct verdict){live,  RF_MEMBER_ALIVE, live->value.reason, live->value.since_ms,
+                                false, RF_FAILURE_ERROR};
     }
     const struct verdict departed = ended != NULL ? departure(leases, ended) : (struct verdict){0};
     return must_keep(leases, member, &departed)
                ? (struct verdict){member->listed, RF_MEMBER_ALIVE, member->reason, member->since_ms,
-                                  true}
+                                  true,           member->failure}
                : departed;
 }
 
@@ -161,7 +163,35 @@ static bool is_checked(const struct verdict *verdict)
            verdict->record->value.fields.check != NULL;
 }
 
-/* A check result ends with the instance that it is about. */
+/* Whether any record shows that the lease's instance has passed a check at its address. */
+static bool has_passed(const struct rf_lease_member *member, const struct rf_lease_value *lease)
+{
+    for (const struct rf_lease_record *at = member->records; at != NULL; at = at->next) {
+        const struct rf_lease_value *value = &at->value;
+        if (value->fields.instance == lease->fields.instance &&
+            rf_text_is_equal(value->fields.addr, lease->fields.addr) &&
+            (value->kind == RF_RECORD_CHECK
+                 ? value->has_passed && !value->is_ended
+                 : value->fields.check != NULL && !value->awaits_check && rf_lease_is_live(at))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Notes a first pass in the own leases, where it outlasts the registry that has checked. */
+static void note_passes(struct rf_leases *leases, const struct rf_lease_member *member)
+{
+    for (struct rf_lease_record *at = member->records; at != NULL; at = at->next) {
+        if (at->table == leases->own && at->value.awaits_check && !at->value.is_ended &&
+            has_passed(member, &at->value)) {
+            at->value.awaits_check = false;
+            rf_lease_record_republish(leases, at);
+        }
+    }
+}
+
+/* A check result ends with the instance that it is about, or when it has nothing to tell. */
 static void end_own_check(struct rf_leases *leases, const struct rf_lease_member *member,
                           const struct verdict *verdict)
 {
@@ -169,21 +199,29 @@ static void end_own_check(struct rf_leases *leases, const struct rf_lease_member
     struct rf_lease_record *own = rf_lease_record_find(member, leases->own, &key);
     if (own != NULL && !own->value.is_ended &&
         (!is_checked(verdict) ||
-         own->value.fields.instance != verdict->record->value.fields.instance)) {
+         own->value.fields.instance != verdict->record->value.fields.instance ||
+         (own->value.failures == RF_LEASE_CHECK_PASSES && !verdict->record->value.awaits_check))) {
         rf_lease_record_end(leases, own, RF_REASON_RECOVERED, 0);
     }
 }
 
-/* A failed check, if more than half of the registries that are heard report one. */
+static bool is_better_witness(const struct rf_lease_value *a, const struct rf_lease_value *b)
+{
+    return a->fields.failure != b->fields.failure ? a->fields.failure == RF_FAILURE_ERROR
+                                                  : a->stamp < b->stamp;
+}
+
+/* A failed check, if more than half of the registries that are heard report one. It is a timeout
+ * only if all of them are. */
 static struct rf_lease_record *vote(const struct rf_leases *leases,
                                     const struct rf_lease_member *member, uint64_t instance)
 {
     struct rf_lease_record *first = NULL;
     uint32_t count = 0;
     for (struct rf_lease_record *at = member->records; at != NULL; at = at->next) {
-        if (at->value.failures == RF_LEASE_FAILURES_MAX && at->table->is_heard &&
+        if (at->value.failures == RF_LEASE_CHECK_FAILS && at->table->is_heard &&
             at->value.fields.instance == instance) {
-            first = first == NULL || at->value.stamp < first->value.stamp ? at : first;
+            first = first == NULL || is_better_witness(&at->value, &first->value) ? at : first;
             count++;
         }
     }
@@ -207,6 +245,11 @@ static struct rf_lease_record *judge_health(const struct rf_leases *leases,
     struct rf_lease_record *failed = NULL;
     if (is_checked(verdict)) {
         failed = leases->is_cut_off ? before : vote(leases, member, instance);
+        const struct rf_lease_value *lease = &verdict->record->value;
+        verdict->failure = failed != NULL ? failed->value.fields.failure : RF_FAILURE_ERROR;
+        if (lease->awaits_check && !has_passed(member, lease)) {
+            verdict->failure = RF_FAILURE_NEVER_PASSED;
+        }
     }
     if ((failed != NULL) != (before != NULL)) {
         verdict->reason = failed != NULL ? RF_REASON_CHECK_FAILED : RF_REASON_RECOVERED;
@@ -219,7 +262,7 @@ static struct rf_lease_record *judge_health(const struct rf_leases *leases,
         verdict->reason = member->reason;
         verdict->since_ms = member->since_ms;
     }
-    return before;
+    return failed;
 }
 
 /* ---- quotas ---- */
@@ -277,6 +320,7 @@ static void list(struct rf_leases *leases, struct rf_lease_member *member,
                  const struct verdict *verdict, struct rf_lease_record *failed)
 {
     if (verdict->record != member->listed || failed != member->failed ||
+        verdict->failure != member->failure ||
         (verdict->record != NULL &&
          (verdict->state != member->state || verdict->reason != member->reason ||
           verdict->since_ms != member->since_ms))) {
@@ -285,6 +329,7 @@ static void list(struct rf_leases *leases, struct rf_lease_member *member,
     count_running(leases, member, -1);
     replace(&member->listed, verdict->record);
     replace(&member->failed, failed);
+    member->failure = verdict->failure;
     member->state = verdict->state;
     member->reason = verdict->reason;
     member->since_ms = verdict->since_ms;
@@ -299,6 +344,7 @@ void rf_lease_merge(struct rf_leases *leases)
     struct rf_lease_member *member;
     while ((member = RF_LIST_FIRST(&leases->dirty, struct rf_lease_member, dirty.link)) != NULL) {
         end_deleted(leases, member);
+        note_passes(leases, member);
         struct verdict verdict = decide(leases, member);
         end_own_check(leases, member, &verdict);
         struct rf_lease_record *failed = judge_health(leases, member, &verdict);
@@ -311,10 +357,32 @@ void rf_lease_merge(struct rf_leases *leases)
 
 void rf_lease_keep(struct rf_leases *leases, struct rf_lease_record *record)
 {
-    const struct verdict verdict = {record, RF_MEMBER_ALIVE, record->value.reason,
-                                    record->value.since_ms, true};
+    const struct verdict verdict = {
+        record, RF_MEMBER_ALIVE, record->value.reason, record->value.since_ms,
+        true,   RF_FAILURE_ERROR};
     list(leases, record->member, &verdict, NULL);
     rf_lease_record_unref(record);
+}
+
+/* Combines the registries' check with the client's own. */
+static void view_health(const struct rf_lease_member *member, struct rf_lease_view *view)
+{
+    const struct rf_lease_request *lease = view->lease;
+    const bool is_waiting = member->failure == RF_FAILURE_NEVER_PASSED;
+    if (lease->is_unhealthy) {
+        view->failure = lease->failure;
+        view->output = lease->output;
+    } else if (is_waiting) {
+        view->output = "waiting for the first check";
+    }
+    if (member->failed != NULL) {
+        view->output = member->failed->value.fields.output;
+    }
+    if (is_waiting || (member->failed != NULL &&
+                       (!lease->is_unhealthy || lease->failure == RF_FAILURE_TIMEOUT))) {
+        view->failure = member->failure;
+    }
+    view->is_unhealthy = lease->is_unhealthy || is_waiting || member->failed != NULL;
 }
 
 static struct rf_lease_view view_of(const struct rf_lease_member *member)
@@ -328,10 +396,8 @@ static struct rf_lease_view view_of(const struct rf_lease_member *member)
     view.reason = member->reason;
     view.since_ms = member->since_ms;
     view.is_kept = member->kept.is_linked;
-    view.is_unhealthy = is_running(member) && (member->failed != NULL || view.lease->is_unhealthy);
-    if (view.is_unhealthy) {
-        view.output =
-            member->failed != NULL ? member->failed->value.fields.output : view.lease->output;
+    if (is_running(member)) {
+        view_health(member, &view);
     }
     return view;
 }

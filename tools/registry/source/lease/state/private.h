@@ -13,7 +13,6 @@
 #define RF_LEASES_SILENCE_NS (RF_LEASES_SILENCE_MS * RF_MS)
 
 enum {
-    RF_LEASE_FAILURES_MAX = 3,
     /* The excess is for tables whose age is not known yet, so that they displace no newer one. */
     RF_LEASE_TABLES_MAX = RF_LEASES_RUNS_MAX + 32,
     RF_LEASE_TIMER_SLOTS = 1024, /* a timing wheel, in steps of RF_LEASES_TICK_MS */
@@ -25,14 +24,18 @@ enum rf_lease_kind { RF_RECORD_LEASE, RF_RECORD_TOMBSTONE, RF_RECORD_CHECK };
 /* What peers copy of a record. */
 struct rf_lease_value {
     enum rf_lease_kind kind;
-    /* A tombstone has only `instance` or `addr`; a check result has `instance` and `output`. */
+    /* A tombstone has only `instance` or `addr`; a check result has both, `output` and `failure`.
+     */
     struct rf_lease_request fields;
     uint64_t stamp;
     uint64_t since_ms;
-    enum rf_member_reason reason; /* of a tombstone: RF_REASON_EXPIRED for a revocation */
-    bool is_numbered;             /* the client chose the instance */
-    bool is_ended;                /* a lease that only keeps its member listed as departed */
-    uint8_t failures;             /* of a check result */
+    enum rf_member_reason
+        reason;       /* of a tombstone: RF_REASON_EXPIRED for a revocation, or RF_REASON_CRASHED */
+    bool is_numbered; /* the client chose the instance */
+    bool is_ended;    /* a lease that only keeps its member listed as departed */
+    bool awaits_check; /* a lease whose check has not passed yet, as far as its registry knows */
+    bool has_passed;   /* a check result that ends that wait */
+    uint8_t failures;  /* of a check result: an enum rf_lease_check_state */
 };
 
 struct rf_lease_record {
@@ -123,6 +126,7 @@ struct rf_lease_member {
     /* The result of the last merge. */
     struct rf_lease_record *listed; /* NULL: not listed */
     struct rf_lease_record *failed; /* the check result that made it unhealthy, or NULL */
+    enum rf_failure failure;        /* with `failed`; or RF_FAILURE_NEVER_PASSED, also without */
     enum rf_member_state state;
     enum rf_member_reason reason;
     uint64_t since_ms;
@@ -223,6 +227,9 @@ struct rf_lease_record *rf_lease_record_put(struct rf_leases *leases, struct rf_
 void rf_lease_record_remove(struct rf_leases *leases, struct rf_lease_record *record);
 void rf_lease_record_set_deadline(struct rf_leases *leases, struct rf_lease_record *record,
                                   uint64_t deadline_ns);
+
+/* Gives an own record that has changed in place a new version. */
+void rf_lease_record_republish(struct rf_leases *leases, struct rf_lease_record *record);
 
 /* Ends an own lease, or clears an own check result. It is purged once peers have had time to copy
  * it. */

@@ -282,18 +282,22 @@ struct rf_lease_record *rf_lease_record_put(struct rf_leases *leases, struct rf_
     return record;
 }
 
+void rf_lease_record_republish(struct rf_leases *leases, struct rf_lease_record *record)
+{
+    leases->own->log[record->log_index].record = NULL;
+    append_to_log(record, leases->own->version + 1);
+}
+
 void rf_lease_record_end(struct rf_leases *leases, struct rf_lease_record *record,
                          enum rf_member_reason reason, uint64_t since_ms)
 {
-    struct rf_lease_table *own = leases->own;
-    RF_ASSERT(record->table == own && !record->value.is_ended);
+    RF_ASSERT(record->table == leases->own && !record->value.is_ended);
     leases->own_leases_count -= is_own_lease(leases, record);
     record->value.is_ended = true;
     record->value.failures = 0;
     record->value.reason = reason;
     record->value.since_ms = since_ms;
-    own->log[record->log_index].record = NULL;
-    append_to_log(record, own->version + 1);
+    rf_lease_record_republish(leases, record);
     rf_lease_record_set_deadline(leases, record, leases->time.now_ns + RF_LEASES_DEPARTED_S * RF_S);
     rf_lease_link_set(&leases->dirty, &record->member->dirty, true);
 }

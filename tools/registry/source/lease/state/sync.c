@@ -127,6 +127,8 @@ static RfPeer__Record encode_record(const struct rf_leases *leases,
     message.reason = value->reason;
     message.is_ended = value->is_ended;
     message.failures = value->failures;
+    message.awaits_check = value->awaits_check;
+    message.has_passed = value->has_passed;
     if (value->is_ended || value->kind == RF_RECORD_TOMBSTONE) {
         const uint64_t now_ns = rf_earlier(leases->time.now_ns, record->deadline_ns);
         message.remaining_ms = (uint32_t)((record->deadline_ns - now_ns) / RF_MS + 1);
@@ -313,6 +315,7 @@ static bool decode_record(const RfPeer__Record *record, struct rf_lease_value *r
                                                                   : RF_REASON_REGISTERED),
         .is_numbered = record->is_numbered,
         .is_ended = record->is_ended,
+        .awaits_check = record->awaits_check,
     };
     const struct rf_lease_request all = value.fields;
     if (value.kind != RF_RECORD_LEASE) {
@@ -323,7 +326,10 @@ static bool decode_record(const RfPeer__Record *record, struct rf_lease_value *r
         value.fields.addr = all.addr;
     } else if (value.kind == RF_RECORD_CHECK) {
         value.fields.output = all.output != NULL && is_name(all.output) ? all.output : NULL;
-        value.failures = (uint8_t)rf_earlier(record->failures, RF_LEASE_FAILURES_MAX);
+        value.fields.addr = all.addr;
+        value.fields.failure = all.failure;
+        value.has_passed = record->has_passed;
+        value.failures = (uint8_t)rf_earlier(record->failures, RF_LEASE_CHECK_FAILS);
     } else if (all.instance == 0 || all.weight > RF_REPLICAS_MAX || all.points > RF_REPLICAS_MAX ||
                (all.token != NULL && !is_name(all.token))) {
         return false;

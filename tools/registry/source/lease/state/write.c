@@ -105,6 +105,8 @@ static bool has_same_points(const struct rf_lease_request *a, const struct rf_le
 static bool has_same_fields(const struct rf_lease_request *a, const struct rf_lease_request *b)
 {
     return has_same_points(a, b) && a->ttl_s == b->ttl_s && a->is_unhealthy == b->is_unhealthy &&
+           a->failure == b->failure &&
+           memcmp(&a->check_settings, &b->check_settings, sizeof(a->check_settings)) == 0 &&
            strcmp(a->addr, b->addr) == 0 && rf_text_is_equal(a->check, b->check) &&
            rf_text_is_equal(a->hash_key, b->hash_key) && rf_text_is_equal(a->meta, b->meta) &&
            rf_text_is_equal(a->output, b->output) && rf_text_is_equal(a->token, b->token) &&
@@ -144,6 +146,15 @@ static const struct rf_lease_value *running_lease(const struct rf_lease_member *
                : NULL;
 }
 
+/* A member that has had keys at this address keeps them, even if its check is new. */
+static bool awaits_check(const struct rf_lease_value *before, const struct rf_lease_request *fields)
+{
+    return fields->check != NULL &&
+           (before == NULL || before->awaits_check ||
+            strcmp(before->fields.addr, fields->addr) != 0 ||
+            (before->fields.is_unhealthy && before->fields.failure == RF_FAILURE_NEVER_PASSED));
+}
+
 /* The lease that `request` asks for. It borrows from the request, or from a record. */
 static struct rf_lease_value wanted_lease(const struct rf_leases *leases,
                                           const struct rf_lease_member *member,
@@ -169,6 +180,7 @@ static struct rf_lease_value wanted_lease(const struct rf_leases *leases,
         value.fields.instance =
             known != NULL ? known->value.fields.instance : choose_instance(leases, member);
     }
+    value.awaits_check = awaits_check(before, &value.fields);
     set_reason(leases, before, listed, &value);
     return value;
 }
@@ -254,6 +266,7 @@ static int deregister(struct rf_leases *leases, const struct rf_lease_request *r
                    .instance = request->instance,
                    .addr = request->instance == 0 ? request->addr : NULL},
         .since_ms = leases->time.wall_us / 1000,
+        .reason = request->has_crashed ? RF_REASON_CRASHED : RF_REASON_REGISTERED,
     };
     const bool is_known = request->instance == 0 && request->addr == NULL
                               ? running_lease(member) != NULL
@@ -406,24 +419,35 @@ static bool is_first_checker(const struct rf_leases *leases, const struct rf_lea
     return true;
 }
 
-void rf_leases_visit_checks(const struct rf_leases *leases,
-                            void (*visit)(void *context, const struct rf_lease_request *lease,
-                                          unsigned failures),
+/* The own result for the member's listed lease. */
+static struct rf_lease_check_result own_result(const struct rf_leases *leases,
+                                               const struct rf_lease_member *member)
+{
+    const struct rf_lease_value key = {.kind = RF_RECORD_CHECK};
+    const struct rf_lease_record *own = rf_lease_record_find(member, leases->own, &key);
+    struct rf_lease_check_result result = {.has_passed =
+                                               member->failure != RF_FAILURE_NEVER_PASSED};
+    if (own != NULL && own->value.fields.instance == member->listed->value.fields.instance) {
+        result.state = (enum rf_lease_check_state)own->value.failures;
+        result.is_timeout = own->value.failures == RF_LEASE_CHECK_FAILS &&
+                            own->value.fields.failure == RF_FAILURE_TIMEOUT;
+    }
+    return result;
+}
+
+void rf_leases_visit_checks(const struct rf_leases *leases, rf_leases_visit_check *visit,
                             void *context)
 {
     RF_LIST_EACH(member, &leases->checked, struct rf_lease_member, checked.link) {
         const struct rf_lease_request *lease = &member->listed->value.fields;
-        bool is_failing = false;
-        unsigned failures = 0;
+        const struct rf_lease_check_result own = own_result(leases, member);
+        bool is_suspect = false;
         for (const struct rf_lease_record *at = member->records; at != NULL; at = at->next) {
-            if (at->value.failures > 0 && at->table->is_heard &&
-                at->value.fields.instance == lease->instance) {
-                is_failing = true;
-                failures = at->table == leases->own ? at->value.failures : failures;
-            }
+            is_suspect |= at->value.failures != RF_LEASE_CHECK_PASSES && at->table->is_heard &&
+                          at->value.fields.instance == lease->instance;
         }
-        if (is_failing || is_first_checker(leases, member)) {
-            visit(context, lease, failures);
+        if (is_suspect || !own.has_passed || is_first_checker(leases, member)) {
+            visit(context, lease, &own, is_suspect);
         }
     }
 }
@@ -433,30 +457,35 @@ uint64_t rf_leases_checks_version(const struct rf_leases *leases)
     return leases->checks_version;
 }
 
-int rf_leases_report_check(struct rf_leases *leases, const char *group, const char *id,
-                           uint64_t instance, unsigned failures, const char *output)
+int rf_leases_report_check(struct rf_leases *leases, const struct rf_lease_request *lease,
+                           const struct rf_lease_check_result *result)
 {
-    RF_ASSERT(failures <= RF_LEASE_FAILURES_MAX);
-    struct rf_lease_value value = {
-        .kind = RF_RECORD_CHECK,
-        .fields = {.group = group, .id = id, .instance = instance, .output = output},
-        .failures = (uint8_t)failures,
-    };
-    const struct rf_lease_member *member = rf_lease_member_find(leases, group, id);
-    struct rf_lease_record *own = rf_lease_record_find(member, leases->own, &value);
+    const struct rf_lease_member *member = rf_lease_member_find(leases, lease->group, lease->id);
     if (member == NULL || !member->checked.is_linked ||
-        member->listed->value.fields.instance != instance ||
-        failures == (own != NULL ? own->value.failures : 0U)) {
+        member->listed->value.fields.instance != lease->instance ||
+        strcmp(member->listed->value.fields.addr, lease->addr) != 0) {
         return 0;
     }
-    int code = 0;
-    value.stamp = rf_lease_stamp(leases);
-    if (failures == 0) {
-        rf_lease_record_end(leases, own, RF_REASON_RECOVERED, 0);
-    } else if (rf_lease_record_put(leases, leases->own, &value, leases->own->version + 1, 0) ==
-               NULL) {
-        code = -ENOMEM;
+    const struct rf_lease_check_result before = own_result(leases, member);
+    if (result->state == before.state && result->is_timeout == before.is_timeout &&
+        (before.has_passed || !result->has_passed)) {
+        return 0;
     }
+    const struct rf_lease_value value = {
+        .kind = RF_RECORD_CHECK,
+        .fields = {.group = lease->group,
+                   .id = lease->id,
+                   .instance = lease->instance,
+                   .addr = lease->addr,
+                   .output = result->output,
+                   .failure = result->is_timeout ? RF_FAILURE_TIMEOUT : RF_FAILURE_ERROR},
+        .stamp = rf_lease_stamp(leases),
+        .failures = (uint8_t)result->state,
+        .has_passed =
+            member->listed->value.awaits_check && (result->has_passed || before.has_passed),
+    };
+    const bool is_stored =
+        rf_lease_record_put(leases, leases->own, &value, leases->own->version + 1, 0) != NULL;
     rf_lease_merge(leases);
-    return code;
+    return is_stored ? 0 : -ENOMEM;
 }
