@@ -194,9 +194,12 @@ class TestVerdicts(Case):
             "balance roundrobin\ncookie S insert": "sessions", "server c 10.0.0.3:80 hash-key addr": "differ",
             "default-server hash-key other": "'other'", "default-server hash-key addr\nserver c /run/c": "no IP address",
             "default-server hash-key addr\nserver c 10.0.0.1:81": "'c' and 'a' share", "server c 10.0.0.3:80 id 1048578": "share",
-            "default-server backup": "only backup",
+            "default-server backup": "only backup", "http-request set-path /a": "line 4",
+            "balance hdr(Key)\nhttp-request set-header key a": "line 5",
         }.items():
             self.assert_doubt(self.backend(f"{lines}\n{self.SERVERS}"), text)
+        self.assert_doubt(self.backend(self.SERVERS + "frontend f\nhttp-request normalize-uri path-merge-slashes"), "line 7")
+        assert self.backend(self.SERVERS + "http-request set-header Key a")["moves_share"] == 0
         assert "no fixed server" in self.backend("mode tcp\n" + self.SERVERS)["verdict"]
         assert self.backend(self.SERVERS + "server c web.example:80 backup\nserver d other:80 disabled")["moves_share"] == 0
 

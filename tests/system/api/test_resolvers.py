@@ -157,6 +157,19 @@ def test_forwarder(cluster, resolver):
     check_zone(site, follows_cname=False)
 
 
+@pytest.mark.realtime
+@pytest.mark.parametrize("resolver", [Site.unbound, Site.bind, Site.dnsmasq])
+def test_a_restart_without_the_data_is_no_denial(cluster, resolver):
+    site = Site(cluster)
+    site.put("web", "a", "10.0.0.1:80")
+    resolver(site)
+    site.registry.kill()
+    site.registry = cluster.registry("-allow-leases", "-dns", "127.0.0.1:8600", host=site.host)
+    assert site.dig("_web._tcp.regfast SRV") == ("SERVFAIL", [])
+    site.put("web", "a", "10.0.0.1:80")
+    site.expect("_web._tcp.regfast SRV", "NOERROR", "0 1000 80 10-0-0-1-80.by-ip.regfast.")
+
+
 def test_unbound_returns_to_a_registry_after_a_long_outage(cluster):
     site = Site(cluster)
     site.unbound()

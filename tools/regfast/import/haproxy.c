@@ -5,6 +5,7 @@
  * Only keywords that affect key placement are interpreted. An address may contain variables.
  */
 #include <ctype.h>
+#include <strings.h>
 
 #include "core/base/assert.h"
 #include "core/base/text.h"
@@ -21,6 +22,7 @@ struct settings {
     const char *hash_type;
     enum pool_method method; /* if hash-type is consistent */
     const char *key;         /* as in struct pool */
+    const char *part;        /* of the request that `balance` hashes; may be NULL */
     const char *function;    /* of hash-type */
     bool has_avalanche;
     bool is_consistent;
@@ -36,12 +38,23 @@ struct settings {
     struct settings *earlier;  /* links the `defaults` sections */
 };
 
+/* A rule that changes a part of the request, or a backend that hashes one. */
+struct part_use {
+    const char *part;  /* a header's name, or URI_PART */
+    struct pool *pool; /* NULL for a rule outside backends, which may apply to any */
+    size_t line_number;
+    struct part_use *earlier;
+};
+
+#define URI_PART ":uri"
+
 struct reader {
     struct pools *pools;
     struct settings *defaults;             /* the latest `defaults` section */
     struct settings *section;              /* NULL in a section that is ignored */
     const char *words[POOL_WORDS_MAX + 1]; /* of the current line, padded with "" */
     size_t count;
+    struct part_use *rewrites, *hashes;
 };
 
 /* ---- syntax ---- */
@@ -223,6 +236,21 @@ static const char *describe_key(struct reader *reader, const char *name, size_t 
     return NULL;
 }
 
+/* `method` is that of `balance`, or the expression of `balance hash`. */
+static const char *hashed_part(struct pools *pools, const char *method)
+{
+    const size_t size = strcspn(method, "(");
+    if (rf_word_is_in(method, size, "hdr req.fhdr") && method[size] == '(') {
+        const char *name = method + size + 1;
+        return rf_pools_text(pools, "%.*s", (int)strcspn(name, ")"), name);
+    }
+    if (rf_word_is_in(method, size, "req.cook")) {
+        return "cookie";
+    }
+    return rf_word_is_in(method, size, "uri url_param urlp path pathq query url base") ? URI_PART
+                                                                                       : NULL;
+}
+
 static void read_balance(struct reader *reader)
 {
     struct settings *section = reader->section;
@@ -230,6 +258,7 @@ static void read_balance(struct reader *reader)
     const size_t size = strcspn(name, "(");
     section->balance = rf_pools_join(reader->pools, reader->words, reader->count);
     section->key = describe_key(reader, name, size);
+    section->part = hashed_part(reader->pools, strcmp(name, "hash") == 0 ? reader->words[2] : name);
     section->is_by_source = strcmp(name, "source") == 0;
     section->needs_http = rf_word_is_in(name, size, "uri url_param hdr");
     if (rf_word_is_in(name, size, "uri url_param hdr rdp-cookie hash log-hash source")) {
@@ -258,6 +287,46 @@ static void read_hash_type(struct reader *reader)
     }
 }
 
+static void add_use(struct pools *pools, struct part_use **list, const char *part)
+{
+    struct part_use *use = part != NULL ? rf_pools_alloc(pools, sizeof(*use)) : NULL;
+    if (use != NULL) {
+        *use = (struct part_use){part, pools->open, pools->line.number, *list};
+        *list = use;
+    }
+}
+
+static void read_request_rule(struct reader *reader)
+{
+    const char *action = reader->words[1];
+    if (RF_IS_ONE_OF(action, "set-uri set-path set-pathq set-query replace-uri replace-path "
+                             "replace-pathq normalize-uri")) {
+        add_use(reader->pools, &reader->rewrites, URI_PART);
+    } else if (RF_IS_ONE_OF(action,
+                            "set-header add-header del-header replace-header replace-value")) {
+        add_use(reader->pools, &reader->rewrites, reader->words[2]);
+    }
+}
+
+/* HAProxy hashes a request as its rules have left it. */
+static void doubt_rewritten_keys(const struct reader *reader)
+{
+    for (const struct part_use *hash = reader->hashes; hash != NULL; hash = hash->earlier) {
+        const struct part_use *rule = reader->rewrites;
+        while (rule != NULL && ((rule->pool != NULL && rule->pool != hash->pool) ||
+                                strcasecmp(rule->part, hash->part) != 0)) {
+            rule = rule->earlier;
+        }
+        if (rule != NULL) {
+            hash->pool->doubts[POOL_DOUBT_KEY] =
+                rf_pools_text(reader->pools,
+                              "The rule in line %zu may change the key before it is hashed. "
+                              "Clients must do the same.",
+                              rule->line_number);
+        }
+    }
+}
+
 static void read_setting(struct reader *reader)
 {
     const char *keyword = reader->words[0];
@@ -280,7 +349,7 @@ static void read_setting(struct reader *reader)
         reader->section->loads_state = strcmp(reader->words[1], "none") != 0;
     } else if (strcmp(keyword, "mode") == 0) {
         reader->section->is_tcp = strcmp(reader->words[1], "tcp") == 0;
-    } else if (RF_IS_ONE_OF(keyword, "cookie stick use-server")) {
+    } else if (RF_IS_ONE_OF(keyword, "cookie stick use-server persist")) {
         reader->section->is_sticky = true;
     }
 }
@@ -407,6 +476,7 @@ static void end_backend(struct pools *pools, const struct settings *section)
 static void end_section(struct reader *reader)
 {
     if (reader->section != NULL && reader->pools->open != NULL) {
+        add_use(reader->pools, &reader->hashes, reader->section->part);
         end_backend(reader->pools, reader->section);
     }
     reader->section = NULL;
@@ -470,6 +540,8 @@ static void read_line(struct reader *reader)
         if (!rf_pools_refuse_variable(reader->pools, keyword)) {
             rf_pools_report(reader->pools, "%s is not a keyword", RF_QUOTED(keyword));
         }
+    } else if (strcmp(keyword, "http-request") == 0) {
+        read_request_rule(reader);
     } else if (reader->section != NULL) {
         read_setting(reader);
     }
@@ -491,4 +563,5 @@ void rf_pools_read_haproxy(struct pools *pools, const char *text)
         text = end + (*end != '\0');
     }
     end_section(&reader);
+    doubt_rewritten_keys(&reader);
 }
