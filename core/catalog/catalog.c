@@ -355,6 +355,12 @@ bool rf_catalog_replace(struct rf_catalog *catalog, const struct rf_group *befor
 
 /* ---- catalogs ---- */
 
+bool rf_catalog_has_metrics_for(const struct rf_catalog *catalog, const char *name)
+{
+    return catalog->groups_count < RF_METRICS_GROUPS_MAX ||
+           strcmp(name, rf_catalog_group_at(catalog, RF_METRICS_GROUPS_MAX - 1)->name) <= 0;
+}
+
 static void free_published(struct rf_published *published)
 {
     rf_catalog_free((struct rf_catalog *)published);
@@ -369,6 +375,7 @@ struct rf_catalog *rf_catalog_copy(const struct rf_catalog *catalog)
     *copy = *catalog;
     copy->published = (struct rf_published){.free = free_published};
     (void)rf_tree_retain(copy->groups);
+    (void)rf_exits_retain(copy->exits);
     for (size_t i = 0; i < RF_CATALOG_SHARDS; i++) {
         if (copy->shards[i] != NULL) {
             copy->shards[i]->refs++;
@@ -383,6 +390,7 @@ void rf_catalog_free(struct rf_catalog *catalog)
         return;
     }
     rf_tree_release(catalog->groups, &group_owner);
+    rf_exits_release(catalog->exits);
     for (size_t i = 0; i < RF_CATALOG_SHARDS; i++) {
         release_shard(catalog->shards[i]);
     }

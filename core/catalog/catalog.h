@@ -20,6 +20,7 @@
 #include "core/catalog/freshness.h"
 #include "core/catalog/journal.h"
 #include "core/catalog/tree.h"
+#include "core/metrics/exits.h"
 #include "core/ring/ring.h"
 #include "core/sync/publish.h"
 #include "core/value/member.h"
@@ -103,6 +104,7 @@ struct rf_catalog {
     size_t rings_size_max; /* its budget; SIZE_MAX if rings are not cached */
     struct rf_catalog_shard *shards[RF_CATALOG_SHARDS]; /* private: name -> group */
     struct rf_journal journal;
+    struct rf_exits *exits; /* a reference that the writer may add before publishing, or NULL */
 };
 
 /* ---- groups ---- */
@@ -120,11 +122,20 @@ static inline const struct rf_group *rf_catalog_group_at(const struct rf_catalog
 
 #define RF_CATALOG_EACH(group, catalog) RF_TREE_EACH(struct rf_group, group, (catalog)->groups)
 
+/* Whether a name is among those of the first RF_METRICS_GROUPS_MAX groups, or would be. */
+bool rf_catalog_has_metrics_for(const struct rf_catalog *catalog, const char *name);
+
 /* The state of a group. NULL gives the registry's own state, which applies to unknown groups. */
 static inline enum rf_cluster_state rf_catalog_state(const struct rf_catalog *catalog,
                                                      const struct rf_group *group)
 {
     return rf_freshness_state(catalog->freshness, group == NULL ? RF_WAIT_S_MIN : group->wait_s);
+}
+
+/* Whether no member owns keys, although not all of them have stopped as planned. */
+static inline bool rf_group_is_down(const struct rf_group *group)
+{
+    return group->in_ring_count == 0 && group->members_count > group->state_counts[RF_MEMBER_LEFT];
 }
 
 /* Casts a published value to its catalog. */

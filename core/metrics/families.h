@@ -20,6 +20,14 @@
       "1 for the present state: current, alone, stale or unavailable. The scope is registry, or "  \
       "groups for the worst state of any group.")                                                  \
     X(GAUGE, regfast_workers, "", "Worker threads that serve clients.")                            \
+    X(GAUGE, regfast_time_seconds, "", "Unix time on the host of this registry.")                  \
+    X(GAUGE, regfast_last_reload_failed, "",                                                       \
+      "1 if the last SIGHUP reloaded nothing because of an error, otherwise 0.")                   \
+    X(GAUGE, regfast_tokens_digest, "",                                                            \
+      "48-bit digest of the loaded tokens file, or 0 without one. Equal on registries that have "  \
+      "the same tokens.")                                                                          \
+    X(GAUGE, regfast_data_dir_failing, "file",                                                     \
+      "1 while a file in -data-dir cannot be written, otherwise 0.")                               \
     X(COUNTER, regfast_catalog_updates_total, "",                                                  \
       "Versions of the catalog published since the start.")                                        \
     X(GAUGE, regfast_catalog_digest, "",                                                           \
@@ -37,16 +45,21 @@
     X(GAUGE, regfast_group_panic, "group",                                                         \
       "1 if a group is in panic mode: no member is healthy, so the unhealthy ones stay in the "    \
       "ring.")                                                                                     \
+    X(GAUGE, regfast_group_down, "group",                                                          \
+      "1 if no member of a group owns keys, unless all have stopped as planned. A group whose "    \
+      "last leases have ended in failure stays at 1 for an hour after it is removed.")             \
     X(GAUGE, regfast_group_largest_share_ratio, "group",                                           \
       "Largest fraction of a group's key space that one member owns, while its ring is built.")    \
-    X(COUNTER, regfast_member_failures_total, "",                                                  \
-      "Transitions of a group member to the state failed.")                                        \
+    X(COUNTER, regfast_member_exits_total, "group,reason",                                         \
+      "Members that went out of service. The reasons crashed, expired and check_failed are "       \
+      "failures; the others are planned. Groups beyond the first 1000 count as (other).")          \
     X(COUNTER, regfast_members_limited_total, "action",                                            \
       "Member announcements that were refused, because of invalid tags or a ring that would be "   \
       "too large, or whose weight was capped at the maximum.")                                     \
     X(GAUGE, regfast_registries, "count",                                                          \
       "The cluster size, the registries that are heard, and those with a direct peer stream. "     \
-      "Each includes this registry.")                                                              \
+      "Each includes this registry. Differing are the connected ones whose catalog has not "       \
+      "equalled this one for 5 s.")                                                                \
     X(GAUGE, regfast_leases_held, "", "Leases that were last renewed at this registry.")           \
     X(COUNTER, regfast_peer_streams_total, "event",                                                \
       "Streams to other registries that were opened, lost, or rejected because of a key, a label " \
@@ -100,21 +113,21 @@
     X(GAUGE, regfast_gossip_health_score, "",                                                      \
       "Lifeguard local health score: 0 is healthy, higher values slow down this registry's "       \
       "probes.")                                                                                   \
-    X(COUNTER, regfast_gossip_probes_total, "", "Failure detection probes started.")               \
     X(COUNTER, regfast_gossip_probe_misses_total, "outcome",                                       \
       "Probes without a timely direct ack: unanswered, refused (port closed), acked late or "      \
       "indirectly, or acked only over TCP.")                                                       \
+    X(GAUGE, regfast_gossip_probes_without_udp, "",                                                \
+      "Probes that were acked only over TCP since the last ack over UDP. It grows while UDP to "   \
+      "or from this registry is blocked.")                                                         \
     X(COUNTER, regfast_gossip_failure_detector_events_total, "event",                              \
-      "Suspicions, refutations, isolation checks and local pauses seen by the failure detector.")  \
+      "Probes, suspicions, refutations, isolation checks and local pauses seen by the failure "    \
+      "detector.")                                                                                 \
     X(COUNTER, regfast_gossip_paused_seconds_total, "",                                            \
       "Total length of the pauses of this process that exceeded -pause-threshold.")                \
-    X(COUNTER, regfast_gossip_push_pulls_total, "result",                                          \
-      "Full state exchanges (push/pull) with other members, by result.")                           \
-    X(COUNTER, regfast_gossip_sync_attempts_total, "reason",                                       \
-      "Attempts to exchange state outside the periodic push/pull, by reason.")                     \
     X(COUNTER, regfast_gossip_events_total, "event",                                               \
-      "Name conflicts, member removals, queries, keyring requests, and unencrypted messages that " \
-      "were accepted.")                                                                            \
+      "TCP streams, state exchanges (push/pull) and their reasons (sync), writes of "              \
+      "members.snapshot, name conflicts, member removals, queries, keyring requests, and "         \
+      "unencrypted messages that were accepted.")                                                  \
     X(COUNTER, regfast_gossip_messages_received_total, "layer,type",                               \
       "Gossip messages received, including duplicates.")                                           \
     X(COUNTER, regfast_gossip_messages_dropped_total, "layer,reason",                              \
@@ -122,7 +135,6 @@
     X(COUNTER, regfast_gossip_packets_total, "direction", "Gossip UDP packets received and sent.") \
     X(COUNTER, regfast_gossip_packets_dropped_total, "reason",                                     \
       "Gossip UDP packets dropped. An invalid packet is malformed or cannot be decrypted.")        \
-    X(COUNTER, regfast_gossip_streams_total, "direction", "Gossip TCP streams opened.")            \
     X(COUNTER, regfast_gossip_stream_errors_total, "reason",                                       \
       "Gossip TCP streams that failed or were refused. An invalid stream is malformed or cannot "  \
       "be decrypted. A throttled one came from an address that exceeded its share of streams or "  \
@@ -133,13 +145,11 @@
     X(GAUGE, regfast_gossip_table_entries, "table",                                                \
       "Entries in each bounded table of the gossip thread.")                                       \
     X(GAUGE, regfast_gossip_buffer_bytes, "buffer",                                                \
-      "Memory held by gossip TCP streams (current and peak) and by recent user events.")           \
+      "Memory held by gossip TCP streams (current and peak) and by recent user events, and the "   \
+      "size of members.snapshot.")                                                                 \
     X(GAUGE, regfast_gossip_lamport_time, "clock", "Current value of each Serf Lamport clock.")    \
     X(GAUGE, regfast_gossip_keys, "",                                                              \
       "Encryption keys in the gossip keyring. 0 means that gossip is not encrypted.")              \
-    X(COUNTER, regfast_gossip_snapshot_writes_total, "result",                                     \
-      "Writes to the member snapshot in -data-dir, by result.")                                    \
-    X(GAUGE, regfast_gossip_snapshot_size_bytes, "", "Size of the member snapshot in -data-dir.")  \
     X(COUNTER, process_cpu_seconds_total, "", "User and system CPU time used by the process.")     \
     X(GAUGE, process_resident_memory_bytes, "", "Resident set size of the process.")               \
     X(GAUGE, process_virtual_memory_bytes, "",                                                     \

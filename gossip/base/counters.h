@@ -20,8 +20,8 @@
     X(packets_lost, regfast_gossip_packets_dropped_total, "receive_buffer_full")        \
     X(packet_send_errors, regfast_gossip_packets_dropped_total, "send_error")           \
     X(packet_parts_rejected, regfast_gossip_messages_dropped_total, "packet,malformed") \
-    X(streams_accepted, regfast_gossip_streams_total, "inbound")                        \
-    X(streams_connected, regfast_gossip_streams_total, "outbound")                      \
+    X(streams_accepted, regfast_gossip_events_total, "stream_inbound")                  \
+    X(streams_connected, regfast_gossip_events_total, "stream_outbound")                \
     X(streams_failed, regfast_gossip_stream_errors_total, "network")                    \
     X(streams_rejected, regfast_gossip_stream_errors_total, "invalid")                  \
     X(streams_timed_out, regfast_gossip_stream_errors_total, "timeout")                 \
@@ -31,17 +31,18 @@
     X(streams_refused_address, regfast_gossip_stream_errors_total, "throttled")         \
     X(stream_bytes_received, regfast_gossip_bytes_total, "tcp,received")                \
     X(stream_bytes_sent, regfast_gossip_bytes_total, "tcp,sent")                        \
-    X(join_attempts, regfast_gossip_sync_attempts_total, "join")                        \
+    X(join_attempts, regfast_gossip_events_total, "sync_join")                          \
     X(key_requests, regfast_gossip_events_total, "keyring_request")                     \
     X(key_requests_failed, regfast_gossip_events_total, "keyring_error")                \
     X(plaintext_packets, regfast_gossip_events_total, "plaintext_packet")               \
     X(plaintext_streams, regfast_gossip_events_total, "plaintext_stream")               \
     X(resyncs, regfast_gossip_events_total, "event_queue_overflow")                     \
-    X(snapshot_writes, regfast_gossip_snapshot_writes_total, "appended")                \
-    X(snapshot_compactions, regfast_gossip_snapshot_writes_total, "compacted")          \
-    X(snapshot_errors, regfast_gossip_snapshot_writes_total, "failed")                  \
-    X(snapshot_records_dropped, regfast_gossip_snapshot_writes_total, "skipped")        \
-    X(snapshot_size, regfast_gossip_snapshot_size_bytes, "")                            \
+    X(snapshot_writes, regfast_gossip_events_total, "snapshot_appended")                \
+    X(snapshot_compactions, regfast_gossip_events_total, "snapshot_compacted")          \
+    X(snapshot_errors, regfast_gossip_events_total, "snapshot_failed")                  \
+    X(snapshot_records_dropped, regfast_gossip_events_total, "snapshot_skipped")        \
+    X(snapshot_size, regfast_gossip_buffer_bytes, "snapshot")                           \
+    X(snapshot_failing, regfast_data_dir_failing, "members.snapshot")                   \
     X(streams, regfast_gossip_table_entries, "streams")                                 \
     X(stream_bytes, regfast_gossip_buffer_bytes, "streams")                             \
     X(stream_bytes_peak, regfast_gossip_buffer_bytes, "streams_peak")                   \
@@ -73,11 +74,12 @@ extern const struct rf_counter_info rf_gossip_counters_info[RF_GOSSIP_COUNTERS_C
     X(dropped_memory, regfast_gossip_messages_dropped_total, "swim,out_of_memory")                 \
     X(unknown_peers_refused, regfast_gossip_messages_dropped_total, "swim,unknown_peer")           \
     X(broadcasts_dropped, regfast_gossip_messages_dropped_total, "swim,broadcast_limit")           \
-    X(probes, regfast_gossip_probes_total, "")                                                     \
+    X(probes, regfast_gossip_failure_detector_events_total, "probe")                               \
     X(probes_failed, regfast_gossip_probe_misses_total, "unanswered")                              \
     X(probes_refused, regfast_gossip_probe_misses_total, "refused")                                \
     X(probes_indirect, regfast_gossip_probe_misses_total, "indirect")                              \
     X(probes_tcp, regfast_gossip_probe_misses_total, "tcp")                                        \
+    X(probes_without_udp, regfast_gossip_probes_without_udp, "")                                   \
     X(suspicions, regfast_gossip_failure_detector_events_total, "suspicion")                       \
     X(suspicions_fired, regfast_gossip_failure_detector_events_total, "suspicion_timeout")         \
     X(suspect_notifications, regfast_gossip_failure_detector_events_total, "suspect_notification") \
@@ -89,11 +91,11 @@ extern const struct rf_counter_info rf_gossip_counters_info[RF_GOSSIP_COUNTERS_C
     X(name_checks, regfast_gossip_events_total, "name_check")                                      \
     X(name_checks_dropped, regfast_gossip_events_total, "name_check_skipped")                      \
     X(address_changes, regfast_gossip_events_total, "address_change")                              \
-    X(push_pulls, regfast_gossip_push_pulls_total, "merged")                                       \
-    X(push_pulls_refused, regfast_gossip_push_pulls_total, "incompatible")                         \
-    X(push_pulls_failed, regfast_gossip_push_pulls_total, "failed")                                \
-    X(push_pulls_early, regfast_gossip_sync_attempts_total, "catch_up")                            \
-    X(unknown_peer_syncs, regfast_gossip_sync_attempts_total, "unknown_peer")                      \
+    X(push_pulls, regfast_gossip_events_total, "push_pull_merged")                                 \
+    X(push_pulls_refused, regfast_gossip_events_total, "push_pull_incompatible")                   \
+    X(push_pulls_failed, regfast_gossip_events_total, "push_pull_failed")                          \
+    X(push_pulls_early, regfast_gossip_events_total, "sync_catch_up")                              \
+    X(unknown_peer_syncs, regfast_gossip_events_total, "sync_unknown_peer")                        \
     X(nodes, regfast_gossip_table_entries, "nodes")                                                \
     X(nodes_suspect, regfast_gossip_table_entries, "suspects")                                     \
     X(relays, regfast_gossip_table_entries, "indirect_pings")                                      \
@@ -121,7 +123,7 @@ struct rf_swim_stats {
     X(serf_dropped_limit, regfast_gossip_messages_dropped_total, "serf,buffer_limit")        \
     X(serf_dropped_memory, regfast_gossip_messages_dropped_total, "serf,out_of_memory")      \
     X(refuted_leaves, regfast_gossip_failure_detector_events_total, "leave_refutation")      \
-    X(reconnects, regfast_gossip_sync_attempts_total, "reconnect")                           \
+    X(reconnects, regfast_gossip_events_total, "sync_reconnect")                             \
     X(queries_matched, regfast_gossip_events_total, "query")                                 \
     X(reaped, regfast_gossip_events_total, "member_reaped")                                  \
     X(force_leaves, regfast_gossip_events_total, "force_leave")                              \

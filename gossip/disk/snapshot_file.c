@@ -136,6 +136,7 @@ static void failed(struct rf_snapshot_file *file, int code)
            "snapshot_failed file=%s error=\"%s\" next=\"retrying with a full snapshot\"", FILE_NAME,
            rf_strerror(code));
     file->is_failing = true;
+    rf_counter_set(&file->counters->snapshot_failing, 1);
     file->retry_ms = rf_clock_ns() / RF_MS + file->pause_ms;
     file->pause_ms = 2 * file->pause_ms < PAUSE_MAX_MS ? 2 * file->pause_ms : PAUSE_MAX_MS;
 }
@@ -147,6 +148,7 @@ static void succeeded(struct rf_snapshot_file *file)
                (unsigned long long)file->size);
     }
     file->is_failing = false;
+    rf_counter_set(&file->counters->snapshot_failing, 0);
     file->pause_ms = PAUSE_MIN_MS;
     rf_counter_set(&file->counters->snapshot_size, file->size);
     uint64_t limit = 2 * file->full_size;

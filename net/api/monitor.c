@@ -90,6 +90,8 @@ static void write_node(struct rf_writer *out, const struct rf_service_context *c
     write_states(out, "groups", rf_service_list(catalog).state);
     write_metric(out, RF_METRIC_regfast_workers, info->workers_count);
     write_metric(out, RF_METRIC_regfast_connections_max, info->connections_max);
+    write_metric(out, RF_METRIC_regfast_time_seconds, rf_clock_wall_ns() / RF_S);
+    write_metric(out, RF_METRIC_regfast_tokens_digest, info->tokens_digest >> 16);
     const int64_t end_s = info->certificate_end_s;
     write_family(out, RF_METRIC_regfast_tls_certificate_expiry_timestamp_seconds);
     if (end_s != 0) {
@@ -237,6 +239,66 @@ static void write_largest_share(struct rf_writer *out, const struct rf_group *gr
     }
 }
 
+static void write_down(struct rf_writer *out, const char *group, bool is_down)
+{
+    write_label(out, "regfast_group_down{group=", group);
+    rf_write_format(out, "} %d\n", is_down);
+}
+
+/* Zeros are written too. Otherwise increase() would miss the first exit. NULL: all are 0. */
+static void write_exits(struct rf_writer *out, const char *group, const uint64_t *counts)
+{
+    for (int reason = 0; reason < RF_MEMBER_REASONS_COUNT; reason++) {
+        if (rf_reason_is_exit(reason)) {
+            write_label(out, "regfast_member_exits_total{group=", group);
+            rf_write_format(out, ",reason=\"%s\"} %" PRIu64 "\n", rf_member_reason_name(reason),
+                            counts != NULL ? counts[reason] : 0);
+        }
+    }
+}
+
+/* The next group from *index on that has recent exits, but is not exported any more; or NULL. */
+static const struct rf_group_exits *next_former(const struct rf_catalog *catalog, size_t *index)
+{
+    while (catalog->exits != NULL && *index < catalog->exits->count) {
+        const struct rf_group_exits *entry = &catalog->exits->groups[(*index)++];
+        if (rf_group_exits_are_recent(entry, rf_clock_ns()) &&
+            (rf_catalog_group(catalog, entry->group, strlen(entry->group)) == NULL ||
+             !rf_catalog_has_metrics_for(catalog, entry->group))) {
+            return entry;
+        }
+    }
+    return NULL;
+}
+
+/* These families outlive their groups. */
+static void encode_outages(struct rf_writer *out, const struct rf_catalog *catalog)
+{
+    const struct rf_group_exits *entry;
+    write_family(out, RF_METRIC_regfast_group_down);
+    for (size_t i = 0; i < exported_count(catalog) && !out->has_failed; i++) {
+        const struct rf_group *group = rf_catalog_group_at(catalog, i);
+        write_down(out, group->name, rf_group_is_down(group));
+    }
+    for (size_t i = 0; !out->has_failed && (entry = next_former(catalog, &i)) != NULL;) {
+        if (entry->is_lost) {
+            write_down(out, entry->group, true);
+        }
+    }
+    write_family(out, RF_METRIC_regfast_member_exits_total);
+    write_exits(out, RF_OTHER_GROUPS, catalog->exits != NULL ? catalog->exits->others : NULL);
+    for (size_t i = 0; i < exported_count(catalog) && !out->has_failed; i++) {
+        const char *group = rf_catalog_group_at(catalog, i)->name;
+        entry = rf_exits_find(catalog->exits, group);
+        if (strcmp(group, RF_OTHER_GROUPS) != 0) {
+            write_exits(out, group, entry != NULL ? entry->counts : NULL);
+        }
+    }
+    for (size_t i = 0; !out->has_failed && (entry = next_former(catalog, &i)) != NULL;) {
+        write_exits(out, entry->group, entry->counts);
+    }
+}
+
 static void encode_groups(struct rf_writer *out, const struct rf_body_view *view)
 {
     static const struct {
@@ -256,17 +318,23 @@ static void encode_groups(struct rf_writer *out, const struct rf_body_view *view
             families[k].write(out, rf_catalog_group_at(view->catalog, i));
         }
     }
+    encode_outages(out, view->catalog);
 }
 
-/* A hash of the versions of the exported groups' rings. */
-static uint64_t hash_rings(const struct rf_body_view *view)
+/* A hash of what changes without a new version: the exported groups' rings, and how many former
+ * groups are still exported. */
+static uint64_t variant_of_groups(const struct rf_body_view *view)
 {
     uint64_t versions[RF_METRICS_GROUPS_MAX] = {0};
     for (size_t i = 0; i < exported_count(view->catalog); i++) {
         const struct rf_group *group = rf_group_for_lookups(rf_catalog_group_at(view->catalog, i));
         versions[i] = group->ring != NULL ? group->version : 0;
     }
-    return XXH3_64bits(versions, sizeof(versions));
+    uint64_t former_count = 0;
+    for (size_t i = 0; next_former(view->catalog, &i) != NULL;) {
+        former_count++;
+    }
+    return XXH3_64bits_withSeed(versions, sizeof(versions), former_count);
 }
 
 /* Asks for the ring of each exported group only once, since their budget may not hold them all.
@@ -289,7 +357,8 @@ static bool build_rings(struct rf_rpc *call, const struct rf_service_context *co
 
 void rf_monitor_metrics(const struct rf_request *request)
 {
-    static const struct rf_body_format format = {.encode = encode_groups, .variant = hash_rings};
+    static const struct rf_body_format format = {.encode = encode_groups,
+                                                 .variant = variant_of_groups};
     struct rf_rpc *call = request->call;
     const struct rf_service_context *context = request->context;
     bool wants_shares;

@@ -7,9 +7,6 @@
 
 #include "net/rpc/router.h"
 
-/* Limit on groups with per-group metrics: 8000 series, about half a megabyte. */
-enum { RF_METRICS_GROUPS_MAX = 1000 };
-
 rf_handler rf_monitor_live, rf_monitor_ready;
 rf_handler rf_monitor_metrics; /* Prometheus text format 0.0.4 */
 rf_handler rf_monitor_targets; /* Prometheus HTTP service discovery */

@@ -8,9 +8,9 @@
 #include "core/base/assert.h"
 #include "core/ring/ring.h"
 
-/* 13 texts and 21 numbers, with names of at most 32 bytes, besides the counters. */
-static_assert(RF_WIRE_HEADER_SIZE + 2 + 13 * (36 + RF_INFO_TEXT_SIZE_MAX) +
-                      (21 + RF_METHODS_COUNT + RF_CODES_COUNT + RF_SERVER_COUNTERS_COUNT +
+/* 14 texts and 24 numbers, with names of at most 32 bytes, besides the counters. */
+static_assert(RF_WIRE_HEADER_SIZE + 2 + 14 * (36 + RF_INFO_TEXT_SIZE_MAX) +
+                      (24 + RF_METHODS_COUNT + RF_CODES_COUNT + RF_SERVER_COUNTERS_COUNT +
                        RF_INFO_OTHERS_MAX) *
                           (36 + 8) <=
                   RF_INFO_REPLY_SIZE_MAX,
@@ -131,6 +131,19 @@ static void add_latency(struct rows *rows, const struct rf_info_source *source)
     add_u64(rows, "latency_max_ns", rf_histogram_max_ns(&sum));
 }
 
+/* The groups that were removed after their last members had failed: no list has them any more. */
+static void add_lost_groups(struct rows *rows, const struct rf_exits *exits, uint64_t now_ns)
+{
+    size_t count = 0;
+    for (size_t i = 0; exits != NULL && i < exits->count; i++) {
+        const struct rf_group_exits *entry = &exits->groups[i];
+        if (entry->is_lost && rf_group_exits_are_recent(entry, now_ns) && count++ == 0) {
+            add_text(rows, "first_lost_group", entry->group);
+        }
+    }
+    add_u64(rows, "lost_groups", count);
+}
+
 size_t rf_info_reply_encode(uint8_t *out, size_t out_size, uint32_t request_id,
                             const struct rf_info_source *source, const struct rf_catalog *catalog,
                             uint64_t now_ns)
@@ -159,6 +172,7 @@ size_t rf_info_reply_encode(uint8_t *out, size_t out_size, uint32_t request_id,
         add_text(&rows, "tokens_digest", digest);
     }
     add_u64(&rows, "groups", catalog->groups_count);
+    add_lost_groups(&rows, catalog->exits, now_ns);
     add_u64(&rows, "members", catalog->members_count);
     add_u64(&rows, "in_ring", catalog->in_ring_count);
     add_text(&rows, "engine", source->engine);
@@ -166,6 +180,11 @@ size_t rf_info_reply_encode(uint8_t *out, size_t out_size, uint32_t request_id,
     add_u64(&rows, "workers", source->workers_count);
     add_u64(&rows, "connections_max", source->connections_max);
     add_u64(&rows, "uptime_ms", (now_ns - source->started_ns) / 1000000);
+    add_u64(&rows, "time_ms", rf_clock_wall_ns() / RF_MS);
+    const int64_t certificate_end_s = source->certificate_end_s;
+    if (certificate_end_s > 0) {
+        add_u64(&rows, "certificate_expiry_s", (uint64_t)certificate_end_s);
+    }
     add_requests(&rows, source);
     add_counters(&rows, source);
     add_latency(&rows, source);

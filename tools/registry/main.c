@@ -482,7 +482,9 @@ static void reload(struct registry *registry)
     struct rf_error err = {0};
     rf_notify_send(&registry->notify, -1, "RELOADING=1\nMONOTONIC_USEC=%llu",
                    (unsigned long long)(rf_clock_ns() / 1000));
-    if (reload_all(registry, &err) == 0) {
+    const bool is_reloaded = reload_all(registry, &err) == 0;
+    rf_counter_set(&registry->process_metrics.counters.last_reload_failed, !is_reloaded);
+    if (is_reloaded) {
         notify_ready(registry);
         return;
     }

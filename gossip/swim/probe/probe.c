@@ -287,6 +287,7 @@ static void probe_expire(struct rf_swim *swim, uint64_t now_ns, struct rf_swim_p
     struct rf_swim_probe probe = *expired;
     if (probe.tcp_acked) {
         swim->stats.probes_tcp++;
+        swim->stats.probes_without_udp++;
         rf_swim_notice(swim, RF_NOTICE_UDP_BROKEN, probe.node, NULL);
         probe_succeed(swim, expired);
         if (probe.node->state == RF_NODE_SUSPECT) { /* it can refute only in a push/pull */
@@ -445,6 +446,7 @@ bool rf_swim_probe_acked(struct rf_swim *swim, const struct rf_ack *ack)
         return false;
     }
     swim->stats.probes_indirect += probe->is_indirect;
+    swim->stats.probes_without_udp = 0;
     probe_succeed(swim, probe);
     return true;
 }

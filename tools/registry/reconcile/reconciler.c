@@ -115,21 +115,6 @@ static void log_default_placement(struct rf_reconciler *reconciler,
     }
 }
 
-static void log_health(struct rf_reconciler *reconciler, const struct rf_member *before,
-                       const struct rf_member *member)
-{
-    const bool was_unhealthy =
-        before != NULL && before->is_unhealthy && !rf_member_awaits_check(before);
-    if (rf_member_state_is_active(member->state) && member->is_unhealthy != was_unhealthy &&
-        !rf_member_awaits_check(member) && may_log(reconciler)) {
-        reconciler->lines_count++;
-        rf_log(&reconciler->log, RF_LOG_INFO, "member_%s id=%s group=%s%s%s",
-               rf_member_health_name(member->is_unhealthy), RF_QUOTED(member->id),
-               RF_QUOTED(member->group), member->output == NULL ? "" : " output=",
-               member->output == NULL ? "" : RF_QUOTED(member->output));
-    }
-}
-
 /* Exempt from may_log, since the members' own lines may have just exhausted the limit. */
 static void log_panic(void *context, const char *group, bool is_panic)
 {
@@ -313,7 +298,6 @@ static int store(struct rf_reconciler *reconciler, uint8_t source,
                  struct rf_error *err)
 {
     const struct rf_member *member = &candidate->member;
-    const struct rf_member *before = candidate->is_listed ? &candidate->before : NULL;
     for (size_t i = 0; i < candidate->ignored_count; i++) {
         log_ignored(reconciler, member->id, &candidate->ignored[i]);
     }
@@ -322,16 +306,11 @@ static int store(struct rf_reconciler *reconciler, uint8_t source,
     if (code < 0) {
         return code;
     }
-    log_health(reconciler, before, member);
     if (candidate->is_capped) {
         log_capped(reconciler, member->id, reported->replicas);
     }
     if (rf_member_is_in_ring(member) && strcmp(member->group, RF_REGISTRY_GROUP) == 0) {
         log_default_placement(reconciler, member, reported->default_placement);
-    }
-    if (member->state == RF_MEMBER_FAILED && before != NULL &&
-        rf_member_state_is_running(before->state)) {
-        rf_counter_add(&reconciler->counters.member_failures, 1);
     }
     return 0;
 }

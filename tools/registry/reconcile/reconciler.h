@@ -32,8 +32,7 @@ enum {
 /* X(field, metric family, label values): see core/metrics/counters.h. */
 #define RF_RECONCILER_COUNTERS(X)                                \
     X(members_refused, regfast_members_limited_total, "refused") \
-    X(members_capped, regfast_members_limited_total, "capped")   \
-    X(member_failures, regfast_member_failures_total, "")
+    X(members_capped, regfast_members_limited_total, "capped")
 
 RF_COUNTERS_STRUCT(rf_reconciler_counters, RF_RECONCILER_COUNTERS);
 

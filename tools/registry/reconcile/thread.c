@@ -15,6 +15,7 @@
 #include "core/base/clock.h"
 #include "core/catalog/member_table.h"
 #include "tools/registry/reconcile/reconciler.h"
+#include "tools/registry/reconcile/transitions.h"
 
 enum {
     RECLAIM_INTERVAL_MS = 1,       /* readers leave their sections within microseconds */
@@ -42,6 +43,7 @@ struct input {
 struct rf_reconciler_thread {
     struct rf_publisher publisher;
     struct rf_reconciler reconciler;
+    struct rf_transitions *transitions;
     struct rf_history history;
     struct rf_status_snapshot *status;
     struct input inputs[RF_RECONCILER_SOURCES_MAX];
@@ -240,6 +242,7 @@ static void publish_catalog(struct rf_reconciler_thread *thread)
            (unsigned long long)catalog->version, (unsigned long long)catalog->digest,
            catalog->groups_count, catalog->members_count, catalog->in_ring_count);
     const struct rf_catalog *before = rf_catalog_of(rf_publisher_current(&thread->publisher));
+    rf_transitions_record(thread->transitions, before, catalog, rf_clock_ns());
     rf_reconciler_log_groups(&thread->reconciler, before, catalog);
     rf_history_add(&thread->history, before, catalog, rf_clock_ns());
     rf_status_snapshot_set_history(thread->status, &thread->history);
@@ -414,7 +417,8 @@ int rf_reconciler_thread_new(struct rf_placement_spec default_spec, size_t rings
                                                                .large_points = LARGE_POINTS,
                                                                .wake_fd = thread->rings_fd});
     thread->status = rf_status_snapshot_new();
-    if (thread->status == NULL) {
+    thread->transitions = rf_transitions_new(log);
+    if (thread->status == NULL || thread->transitions == NULL) {
         ret = rf_error_set(err, -ENOMEM, "reconciler: out of memory");
         goto fail;
     }
@@ -432,6 +436,7 @@ int rf_reconciler_thread_new(struct rf_placement_spec default_spec, size_t rings
 fail:
     rf_status_snapshot_free(thread->status);
     rf_member_table_free(thread->reconciler.table);
+    rf_transitions_free(thread->transitions);
     if (thread->stop_fd >= 0) {
         (void)close(thread->stop_fd);
     }
@@ -521,6 +526,7 @@ void rf_reconciler_thread_free(struct rf_reconciler_thread *thread)
     rf_publisher_fini(&thread->publisher);
     rf_status_snapshot_free(thread->status);
     rf_member_table_free(thread->reconciler.table);
+    rf_transitions_free(thread->transitions);
     (void)pthread_mutex_destroy(&thread->notify_lock);
     (void)close(thread->stop_fd);
     (void)close(thread->rings_fd);

@@ -17,16 +17,19 @@
 #include "core/sync/publish.h"
 #include "tools/registry/source/lease/state/leases.h"
 
-/* X(field, metric family, label values). The stream thread writes them. */
+/* X(field, metric family, label values). The owner's thread writes the last, and the stream
+ * thread the others. */
 #define RF_LEASE_COUNTERS(X)                                                      \
     X(cluster_size, regfast_registries, "size")                                   \
     X(registries_heard, regfast_registries, "heard")                              \
     X(registries_connected, regfast_registries, "connected")                      \
+    X(registries_differing, regfast_registries, "differing")                      \
     X(plaintext_peer_frames, regfast_gossip_events_total, "plaintext_peer_frame") \
     X(leases_held, regfast_leases_held, "")                                       \
     X(peer_streams_opened, regfast_peer_streams_total, "opened")                  \
     X(peer_streams_lost, regfast_peer_streams_total, "lost")                      \
-    X(peer_streams_rejected, regfast_peer_streams_total, "rejected")
+    X(peer_streams_rejected, regfast_peer_streams_total, "rejected")              \
+    X(ring_snapshot_failing, regfast_data_dir_failing, "registry.snapshot")
 
 RF_COUNTERS_STRUCT(rf_lease_counters, RF_LEASE_COUNTERS);
 

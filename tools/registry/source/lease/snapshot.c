@@ -30,6 +30,7 @@ enum {
     URGENT_CHUNKS_PER_CALL = 256,
     RECORD_SIZE_MAX = 8 * RF_NAME_SIZE_MAX + RF_META_TEXT_SIZE, /* with room for tags and numbers */
     WAIT_S = 1,
+    STUCK_S = 10, /* a longer write counts as failing */
 };
 
 struct chunk {
@@ -329,6 +330,7 @@ static int start_writing(struct rf_ring_snapshot *snapshot)
         return EAGAIN;
     }
     snapshot->is_writing = true;
+    snapshot->write_ns = rf_clock_ns();
     return 0;
 }
 
@@ -378,6 +380,12 @@ void rf_ring_snapshot_save(struct rf_ring_snapshot *snapshot, struct rf_reader *
         record_result(snapshot, snapshot->job->error);
     }
     advance(snapshot, reader, settings, false);
+}
+
+bool rf_ring_snapshot_is_failing(const struct rf_ring_snapshot *snapshot)
+{
+    return snapshot->is_failing ||
+           (snapshot->is_writing && rf_clock_ns() - snapshot->write_ns > STUCK_S * RF_S);
 }
 
 static void await_write(struct rf_ring_snapshot *snapshot)

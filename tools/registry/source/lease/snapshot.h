@@ -27,9 +27,10 @@ struct rf_ring_snapshot {
 
     struct rf_snapshot_job *job; /* the next file, or NULL */
     pthread_t thread;
-    bool is_writing; /* the thread has the job */
-    bool is_saved;   /* the file has the following version and settings */
-    bool is_failing; /* only the first of consecutive failures is logged */
+    bool is_writing;   /* the thread has the job */
+    bool is_saved;     /* the file has the following version and settings */
+    bool is_failing;   /* only the first of consecutive failures is logged */
+    uint64_t write_ns; /* when the thread began */
     uint64_t version;
     struct rf_lease_settings settings;
 };
@@ -40,6 +41,9 @@ struct rf_ring_snapshot {
  */
 struct rf_leases *rf_ring_snapshot_load(struct rf_ring_snapshot *snapshot,
                                         struct rf_leases_config config, struct rf_lease_time time);
+
+/* Whether the last write has failed, or the present one has not ended for several seconds. */
+bool rf_ring_snapshot_is_failing(const struct rf_ring_snapshot *snapshot);
 
 /*
  * If the file is outdated, encodes up to 256 KiB of the next one (16 MiB after new settings), and

@@ -305,6 +305,8 @@ void rf_lease_source_tick(struct rf_lease_source *source, struct rf_status_snaps
     rf_reader_leave(&reader);
     rf_status_snapshot_set_survey(status, &survey);
     rf_ring_snapshot_save(&source->snapshot, &reader, &settings);
+    rf_counter_set(&source->shared.counters.ring_snapshot_failing,
+                   rf_ring_snapshot_is_failing(&source->snapshot));
     rf_reader_fini(&reader);
 }
 

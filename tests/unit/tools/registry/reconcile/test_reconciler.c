@@ -297,13 +297,13 @@ static void a_group_enters_panic_once_when_its_healthy_member_is_removed(void **
     see_checked(fixture, "a", 'a');
     see_checked(fixture, "b", 'A');
     member_table_text(fixture);
-    assert_string_equal(fixture->log, "member_unhealthy id='b' group='web'\n");
+    assert_string_equal(fixture->log, "");
     apply(fixture, RF_SOURCE_REMOVE, &(struct node){.name = "a", .group = "web"}, 1);
     for (int i = 0; i < 2; i++) {
         see_checked(fixture, "b", 'A');
         assert_string_equal(member_table_text(fixture), "web: b h:1 5 panic; ");
         assert_int_equal(fixture->catalog->version, 2);
-        assert_int_equal(fixture->lines_count, 2);
+        assert_int_equal(fixture->lines_count, 1);
     }
     assert_non_null(strstr(fixture->log, "group_panic group='web'"));
     see_checked(fixture, "b", 'a');
@@ -336,7 +336,7 @@ static void a_member_without_weight_drains_until_it_has_left(void **state)
     assert_int_equal(fixture->lines_count, 0);
 }
 
-static void each_failure_of_a_member_is_counted_once_and_it_keeps_its_place(void **state)
+static void a_member_keeps_its_place_through_failures(void **state)
 {
     struct fixture *fixture = *state;
     struct node a = {"a", "web", "10.0.0.1:80", "10", RF_MEMBER_ALIVE};
@@ -346,30 +346,13 @@ static void each_failure_of_a_member_is_counted_once_and_it_keeps_its_place(void
     for (int i = 1; i <= 5; i++) {
         a.state = RF_MEMBER_FAILED;
         see(fixture, a);
-        see(fixture, a); /* a repeat is not counted */
         assert_string_equal(member_table_text(fixture), "web: a 10.0.0.1:80 10 failed; ");
         a.state = RF_MEMBER_ALIVE;
         apply(fixture, RF_SOURCE_SNAPSHOT, &a, 1);
         assert_string_equal(member_table_text(fixture), "web: a 10.0.0.1:80 10 alive; ");
         assert_true(fixture->catalog->digest == digest);
-        assert_int_equal(rf_counter_get(&fixture->reconciler.counters.member_failures), i);
     }
     assert_int_equal(fixture->lines_count, 0);
-}
-
-/* A registry that starts is told of members that failed long ago. */
-static void a_member_that_has_failed_before_it_was_known_has_not_failed_now(void **state)
-{
-    struct fixture *fixture = *state;
-    struct node a = {"a", "web", "10.0.0.1:80", "10", RF_MEMBER_FAILED};
-    for (int i = 0; i < 3; i++) {
-        see(fixture, a);
-        apply(fixture, RF_SOURCE_REMOVE, &a, 1);
-    }
-    a.state = RF_MEMBER_ALIVE;
-    see(fixture, a);
-    assert_string_equal(member_table_text(fixture), "web: a 10.0.0.1:80 10 alive; ");
-    assert_int_equal(rf_counter_get(&fixture->reconciler.counters.member_failures), 0);
 }
 
 static void reconciler_follows_a_member_through_its_states(void **state)
@@ -676,10 +659,7 @@ int main(void)
             a_group_enters_panic_once_when_its_healthy_member_is_removed, setup, teardown),
         cmocka_unit_test_setup_teardown(a_member_without_weight_drains_until_it_has_left, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(
-            each_failure_of_a_member_is_counted_once_and_it_keeps_its_place, setup, teardown),
-        cmocka_unit_test_setup_teardown(
-            a_member_that_has_failed_before_it_was_known_has_not_failed_now, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_member_keeps_its_place_through_failures, setup, teardown),
         cmocka_unit_test_setup_teardown(reconciler_follows_a_member_through_its_states, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(reconciler_leaves_ordinary_nodes_alone, setup, teardown),

@@ -304,6 +304,17 @@ static uint8_t round_wait(const struct rf_leases *leases, uint64_t elapsed_ns)
     return (uint8_t)wait_s;
 }
 
+static uint32_t count_differing(const struct rf_leases *leases)
+{
+    uint32_t count = 0;
+    for (size_t i = 0; i < leases->tables_count; i++) {
+        const struct rf_lease_table *table = leases->tables[i];
+        count += table->is_connected &&
+                 leases->time.now_ns - table->agreed_ns > RF_LEASES_DIFFERING_S * RF_S;
+    }
+    return count;
+}
+
 struct rf_leases_status rf_leases_status(const struct rf_leases *leases)
 {
     const uint8_t current_s = round_wait(leases, leases->majority_ns);
@@ -323,6 +334,7 @@ struct rf_leases_status rf_leases_status(const struct rf_leases *leases)
         .size = rf_lease_cluster_size(leases),
         .heard_count = leases->heard_count,
         .connected_count = leases->connected_count,
+        .differing_count = count_differing(leases),
         .own_count = leases->own_leases_count,
         .tables_count = leases->tables_count,
         .settings = leases->settings,

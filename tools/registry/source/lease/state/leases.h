@@ -25,6 +25,7 @@ enum {
     RF_LEASES_SILENCE_MS = 3000, /* a registry is heard for this long after a heartbeat */
     RF_LEASES_DEPARTED_S = 60,   /* a member stays listed for this long after its lease ended */
     RF_LEASES_INCOMPLETE_S = 30, /* the default TTL: after a start, groups may be missing */
+    RF_LEASES_DIFFERING_S = 5,   /* no change takes this long to reach a connected registry */
     RF_LEASES_STREAMS_MAX = 64,
     RF_LEASES_SIZE_MAX = 31,     /* registries; a pair has two streams while one is replaced */
     RF_LEASES_LEFT_RUNS_MAX = 8, /* departures within RF_LEASES_SILENCE_MS */
@@ -233,6 +234,7 @@ struct rf_leases_status {
     uint32_t size;
     uint32_t heard_count;     /* registries, with this one */
     uint32_t connected_count; /* those with a direct stream, and this one */
+    uint32_t differing_count; /* of those, with another digest for RF_LEASES_DIFFERING_S */
     size_t own_count;         /* leases that this registry holds */
     size_t tables_count;
     struct rf_lease_settings settings;

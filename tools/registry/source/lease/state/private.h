@@ -101,6 +101,7 @@ struct rf_lease_table {
     struct rf_lease_size size;
     uint32_t size_estimate;
     uint64_t digest;
+    uint64_t agreed_ns; /* when that last equalled the own digest, or its first stream opened */
 
     struct rf_lease_cursor cursors[RF_LEASES_STREAMS_MAX];
 };

@@ -39,7 +39,9 @@ int rf_leases_open(struct rf_leases *leases, const char *name, uint64_t run, str
         return rf_error_set(err, -ENOMEM, "out of memory for a peer's table");
     }
     (void)snprintf(table->name, sizeof(table->name), "%s", name);
-    table->streams_count++;
+    if (table->streams_count++ == 0) {
+        table->agreed_ns = leases->time.now_ns;
+    }
     for (size_t i = 0; i < leases->tables_count; i++) {
         leases->tables[i]->cursors[stream] = (struct rf_lease_cursor){0};
     }
@@ -286,6 +288,7 @@ static int receive_status(struct rf_leases *leases, int stream, const RfPeer__St
     peer->size = rf_lease_size_decode(status->size);
     peer->size_estimate = (uint32_t)rf_earlier(status->size_estimate, RF_LEASES_SIZE_MAX);
     peer->digest = status->digest;
+    peer->agreed_ns = peer->digest == leases->digest ? leases->time.now_ns : peer->agreed_ns;
     leases->stamp = peer->size.stamp > leases->stamp ? peer->size.stamp : leases->stamp;
     leases->allows_leases |= status->allows_leases != 0;
     rf_lease_update(leases);

@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: MIT */
+#include "core/metrics/exits.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+size_t rf_exits_position(const struct rf_exits *exits, const char *group)
+{
+    size_t low = 0;
+    size_t high = exits->count;
+    while (low < high) {
+        const size_t middle = low + (high - low) / 2;
+        if (strcmp(exits->groups[middle].group, group) < 0) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
+const struct rf_group_exits *rf_exits_find(const struct rf_exits *exits, const char *group)
+{
+    if (exits == NULL) {
+        return NULL;
+    }
+    const size_t at = rf_exits_position(exits, group);
+    return at < exits->count && strcmp(exits->groups[at].group, group) == 0 ? &exits->groups[at]
+                                                                            : NULL;
+}
+
+struct rf_exits *rf_exits_copy(const struct rf_exits *exits)
+{
+    const size_t size = sizeof(*exits) + exits->count * sizeof(exits->groups[0]);
+    struct rf_exits *copy = malloc(size);
+    if (copy != NULL) {
+        memcpy(copy, exits, size);
+        copy->refs = 1;
+    }
+    return copy;
+}
+
+struct rf_exits *rf_exits_retain(struct rf_exits *exits)
+{
+    if (exits != NULL) {
+        exits->refs++;
+    }
+    return exits;
+}
+
+void rf_exits_release(struct rf_exits *exits)
+{
+    if (exits != NULL && --exits->refs == 0) {
+        free(exits);
+    }
+}

@@ -1,0 +1,82 @@
+# SPDX-License-Identifier: MIT
+"""The log and the metrics of every registry tell why a member went out of service, and in which group."""
+import re
+import signal
+
+import pytest
+from harness import until
+
+FAST = ("-profile", "local")
+
+
+def metrics(registry):
+    return registry.request("GET", "/metrics").body.decode()
+
+
+def exits(registry, group):
+    found = re.findall(rf'(?m)^regfast_member_exits_total{{group="{group}",reason="(\w+)"}} (\d+)$', metrics(registry))
+    return {reason: int(count) for reason, count in found}
+
+
+def put(registry, group, ttl):
+    until(lambda: registry.request("PUT", f"/v1/groups/{group}/members/m", {"addr": "10.0.0.1:80", "ttl": ttl}).status == 200)
+
+
+def test_each_way_out_has_its_own_reason_and_level(cluster):
+    first, second = registries = cluster.registries(2, "-allow-leases", *FAST)
+    flag = cluster.dir / "healthy"
+    flag.touch()
+    killed = first.service("killed", "killed-1", "10.0.0.1:80", *FAST)
+    stopped = first.service("stopped", "stopped-1", "10.0.0.1:80", *FAST)
+    first.service("checked", "checked-1", "10.0.0.1:80", "-check", f"test -e {flag}", *FAST)
+    for group in "expired", "deleted":
+        put(first, group, 600)
+    expected = {"killed": ("crashed", "warn member_crashed", 1), "expired": ("expired", "warn member_expired", 1),
+                "checked": ("check_failed", "warn member_unhealthy", 0), "stopped": ("stopped", "info member_stopped", 0),
+                "deleted": ("stopped", "info member_stopped", 0)}
+    for registry in registries:
+        for group in expected:
+            until(lambda: registry.alive(group), f"{registry.id} lists {group}")
+            assert exits(registry, group)[expected[group][0]] == 0
+
+    stopped.stop()
+    killed.kill()
+    flag.unlink()
+    put(first, "expired", 1)
+    second.request("DELETE", "/v1/groups/deleted/members/m")
+    for registry in registries:
+        for group, (reason, event, is_down) in expected.items():
+            until(lambda: exits(registry, group)[reason] > 0, f"{registry.id} counts {reason} in {group}")
+            assert {name for name, count in exits(registry, group).items() if count} - {"draining"} == {reason}
+            registry.wait_for(rf"{event} id='[^']+' group='{group}' addr='10.0.0.1:80'")
+            until(lambda: f'\nregfast_group_down{{group="{group}"}} {is_down}\n' in metrics(registry))
+
+
+@pytest.mark.full
+def test_a_group_stays_down_after_it_is_removed(cluster):
+    registry = cluster.registry("-allow-leases")
+    put(registry, "web", 1)
+    until(lambda: registry.request("GET", "/v1/groups/web").status == 404, seconds=120)
+    assert '\nregfast_group_down{group="web"} 1\n' in metrics(registry) and exits(registry, "web")["expired"] == 1
+    assert "critical  Group 'web' is down" in registry.regfast("doctor", "-wait", "0", code=1).stdout
+    put(registry, "web", 600)
+    assert re.findall(r'regfast_group_down{group="web"} (\d)', metrics(registry)) == ["0"]
+    registry.regfast("doctor")
+
+
+def test_a_group_with_the_name_of_the_other_groups_repeats_no_series(cluster):
+    registry = cluster.registry("-allow-leases")
+    put(registry, "(other)", 1)
+    until(lambda: exits(registry, r"\(other\)")["expired"] == 1)
+    assert metrics(registry).count('{group="(other)",reason="expired"}') == 1
+
+
+def test_a_failed_reload_shows_until_one_succeeds(cluster):
+    config = cluster.dir / "registry.conf"
+    config.touch()
+    registry = cluster.registry("-config", config)
+    assert "\nregfast_last_reload_failed 0\n" in metrics(registry)
+    for text, value in ("log-level = loud\n", 1), ("log-level = info\n", 0):
+        config.write_text(text)
+        registry.send_signal(signal.SIGHUP)
+        until(lambda: f"\nregfast_last_reload_failed {value}\n" in metrics(registry))
