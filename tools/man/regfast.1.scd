@@ -85,6 +85,15 @@ Without a command, *regfast* prints all groups with their members. In a pipe, li
 	Joins the cluster as a member of the group, and leaves on Ctrl-C or SIGTERM. Run it beside a service that cannot
 	register itself. If another node uses the id, the command waits until the id is free.
 
+*doctor*
+	Asks all registries, and checks their agreement, peer streams, clocks, ports, descriptors, versions, certificates and
+	files, and the members and shares of each group. Prints what is wrong, worst first, each with a command and a section of
+	docs/operations/runbook.md. Run a command after HOST# as root on that host. Nothing is changed. Problems that end within
+	\-wait are left out. Name all registries in -registries, so that a split cluster is noticed.
+
+	Exits with 0 if there is no problem, 1 if there is one, and 4 if no registry answers. A token needs the grants monitor
+	and read:\*; without them, the exit status is 5 instead of 0.
+
 *explain* GROUP KEY
 	Prints the owner of a key, the member that would take over, and each member's share of all keys. The result is computed
 	from the member list; the command fails if the registry's answer differs.
@@ -309,6 +318,11 @@ Options take one dash or two, before or after the command. *--* ends the options
 *-grace* DURATION
 	Time that the program gets to exit before it is killed. Default: 5s.
 
+## Options of doctor and verify
+
+*-wait* DURATION
+	Retry for up to this long while there is a problem. Default: 5s.
+
 ## Options of explain
 
 *-verbose*
@@ -374,7 +388,8 @@ Options take one dash or two, before or after the command. *--* ends the options
 	Success.
 
 *1*
-	Failure, described on standard error. For *verify*: the registries differ.
+	Failure, described on standard error. For *verify*: the registries differ. For *doctor*: it has printed a
+	problem.
 
 *2*
 	Usage error, or an unreadable CA file or token file.

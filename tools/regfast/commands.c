@@ -140,6 +140,31 @@ static const struct cli_command commands[] = {
         .scope = CLI_SCOPE_REGISTER,
     },
     {
+        .name = "doctor",
+        .arguments = "",
+        .summary = "find what is wrong with the cluster, and how to fix it",
+        .help = "Asks all registries, and checks their agreement, peer streams, clocks, ports,\n"
+                "descriptors, versions, certificates and files, and the members and shares of\n"
+                "each group. Prints what is wrong, worst first, each with a command and a\n"
+                "section of docs/operations/runbook.md. Run a command after HOST# as root on\n"
+                "that host. Nothing is changed. Problems that end within -wait are left out.\n"
+                "Name all registries in -registries, so that a split cluster is noticed.\n"
+                "\n"
+                "Exits with 0 if there is no problem, 1 if there is one, and 4 if no registry\n"
+                "answers. A token needs the grants monitor and read:*; without them, the exit\n"
+                "status is 5 instead of 0.",
+        .example = "$ regfast doctor\n"
+                   "warning   Registry 'r2' has a clock that is 90 s ahead of that of 'r1'.\n"
+                   "          Synchronize its clock.\n"
+                   "          10.0.0.2# timedatectl set-ntp true\n"
+                   "          Runbook: RegfastClockSkew\n"
+                   "\n"
+                   "Critical: 0. Warnings: 1. Registries that answer: 3 of 3.",
+        .run = rf_cli_doctor,
+        .section = CLI_SECTION_DIAGNOSE,
+        .scope = CLI_SCOPE_QUERY | CLI_SCOPE_VERIFY,
+    },
+    {
         .name = "explain",
         .arguments = "GROUP KEY",
         .summary = "show why a key belongs to a member",
@@ -519,8 +544,8 @@ static const struct rf_option table[] = {
     {"relay-factor", "N", "Number of other nodes that relay each response, against packet loss.",
      RF_OPTION_NUMBER, .max = 5, .scope = CLI_SCOPE_KEYRING, .default_value = "0",
      .number = &rf_cli_values.relay},
-    {"wait", "DURATION", "Retry for up to this long while registries differ or do not answer.",
-     RF_OPTION_DURATION, .max = 3600 * 1000, .scope = CLI_SCOPE_VERIFY, .default_value = "5s",
+    {"wait", "DURATION", "Retry for up to this long while there is a problem.", RF_OPTION_DURATION,
+     .max = 3600 * 1000, .scope = CLI_SCOPE_VERIFY, .default_value = "5s",
      .number = &rf_cli_values.wait_ms},
     {"remove", "ID", "A member to remove. May be repeated.", RF_OPTION_TEXT_LIST,
      .scope = CLI_SCOPE_WHAT_IF, .list = &rf_cli_values.remove},

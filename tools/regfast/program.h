@@ -91,9 +91,9 @@ struct cli_options {
 typedef int cli_run(const struct cli_options *options);
 
 cli_run rf_cli_match, rf_cli_owners, rf_cli_members, rf_cli_groups, rf_cli_info, rf_cli_ping,
-    rf_cli_explain, rf_cli_what_if, rf_cli_verify, rf_cli_complete, rf_cli_watch, rf_cli_register,
-    rf_cli_force_leave, rf_cli_cluster_size, rf_cli_keyring, rf_cli_help, rf_cli_overview,
-    rf_cli_import, rf_cli_run, rf_cli_bench, rf_cli_secure;
+    rf_cli_explain, rf_cli_what_if, rf_cli_verify, rf_cli_doctor, rf_cli_complete, rf_cli_watch,
+    rf_cli_register, rf_cli_force_leave, rf_cli_cluster_size, rf_cli_keyring, rf_cli_help,
+    rf_cli_overview, rf_cli_import, rf_cli_run, rf_cli_bench, rf_cli_secure;
 
 /*
  * POSTs `request` to `path` on the admin socket, and takes it (NULL: out of memory). Returns CLI_OK

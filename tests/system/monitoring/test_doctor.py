@@ -1,0 +1,230 @@
+# SPDX-License-Identifier: MIT
+"""regfast doctor names each fault of a real cluster and nothing else, and is content once it is repaired."""
+import concurrent.futures
+import itertools
+import json
+import threading
+from pathlib import Path
+
+import pytest
+from harness import run, until
+
+FAST = ("-profile", "local", "-workers", 1, "-gossip-option", "leave-propagate=1ms")
+
+
+def doctor(registry, *options, **run_options):
+    """The findings of one round. The exit status and the order must fit them."""
+    result = registry.regfast("doctor", "-json", "-wait", "0", *options, code=None, **run_options)
+    if result.returncode == 4:
+        return None
+    report = json.loads(result.stdout)
+    severities = [finding["severity"] for finding in report["findings"]]
+    assert severities == sorted(severities, key=["critical", "warning", "notice"].index)
+    assert (result.returncode == 0) == (report["status"] == "ok") == (set(severities) <= {"notice"})
+    for finding in report["findings"]:
+        run("sh", "-n", "-c", finding["command"])
+    return report["findings"]
+
+
+def expect(registry, *expected, options=()):
+    """Waits for exactly these findings, each "SEVERITY CHECK SUBJECT", and returns them."""
+    __tracebackhide__ = True
+    findings = None
+
+    def matches():
+        nonlocal findings
+        findings = doctor(registry, *options)
+        return findings is not None and list(expected) == [f"{one['severity']} {one['check']} {one['subject']}".strip()
+                                                           for one in findings]
+    try:
+        until(matches)
+    except TimeoutError:
+        pytest.fail(f"expected {expected}, but doctor says {findings}")
+    return findings
+
+
+def put(registry, group, name, **fields):
+    path = f"/v1/groups/{group}/members/{name}"
+    until(lambda: registry.request("PUT", path, {"addr": "10.0.0.1:80", "ttl": 600, **fields}).status == 200)
+
+
+def test_a_registry_that_is_paused_crashes_and_is_replaced(cluster):
+    a, b, c = cluster.registries(3, *FAST)
+    expect(a)
+    assert a.regfast("doctor").stdout == "No problems found. Registries that answer: 3 of 3.\n"
+    with c.paused():
+        expect(a, "critical reachable registry-3", options=("-timeout", "1s"))
+        assert "'registry-3' does not answer" in cluster.regfast("doctor", "-s", f"{c.addr},{a.addr}", "-timeout", "2s",
+                                                                 "-wait", "0", code=1).stdout
+    expect(a)
+    c.kill()
+    expect(a, "critical reachable registry-3")
+    text = a.regfast("doctor", "-wait", "0", code=1).stdout
+    assert "\n          127.0.0.1# systemctl restart regfast\n          Runbook: RegfastRegistryDown\n" in text
+    assert "Connection refused" in c.regfast("doctor", code=4).stderr
+
+    d = cluster.registry(*FAST, "-data-dir", cluster.dir / "d", join=b)
+    command = expect(a, "warning reachable registry-3")[0]["command"]
+    cluster.regfast(*command.replace("/var/lib/regfast", str(cluster.dir / "d")).split()[1:])
+    expect(a)
+    d.stop()
+    expect(a, "warning cluster_size")
+    b.kill()
+    assert expect(a, "critical reachable registry-2", "critical majority registry-1")[1]["command"].endswith("admin.sock 1")
+
+
+def test_a_wrong_size_and_separate_clusters(cluster):
+    a, b = cluster.registry(), cluster.registry("-cluster-size", 3)
+    expect(b, "critical majority registry-2", "warning cluster_size")
+    c = cluster.registry()
+    findings = until(lambda: [one for one in doctor(a, "-s", c.addr) or () if one["check"] == "peer_streams"])
+    assert [(one["severity"], one["subject"]) for one in findings] == [("critical", "registry-1"), ("critical", "registry-3")]
+    expect(a, f"warning reachable 127.0.0.1:{(port := cluster.reserve_port())}", options=("-s", f"127.0.0.1:{port}"))
+
+
+@pytest.mark.parametrize("rule, expected", [
+    ("tcp dport 9800 reject with tcp reset", ["critical ports registry-3"]),
+    ("meta l4proto udp drop", ["warning udp registry-3"]),
+    ("ip saddr 10.77.0.2 meta l4proto tcp drop", ["warning peer_streams registry-2", "warning peer_streams registry-3"]),
+    ("tcp dport != 9800 drop\nmeta l4proto udp drop", ["critical majority registry-3"]),
+], ids=["client", "udp", "tcp", "partition"])
+def test_a_firewall(cluster, rule, expected):
+    registries = []
+    for host in (cluster.host() for _ in range(3)):
+        registries.append(cluster.registry(*FAST, "-insecure-gossip", "-addr", f"{host.ip}:9800", host=host,
+                                           join=registries[0] if registries else None))
+    a, _, c = registries
+    expect(a)
+    c.host.filter(rule)
+    expect(a, *expected)
+    c.host.filter()
+    expect(a)
+
+
+def test_settings_that_differ(cluster):
+    a, b = cluster.registries(2, *FAST, "-allow-leases")
+    c = cluster.registry(*FAST, "-placement", "crc32", join=a)
+    assert expect(a, "critical placement")[0]["problem"].endswith("v1 on 'registry-1', v1 on 'registry-2', crc32 on 'registry-3'.")
+    until(lambda: [one.info()["registries_differing"] for one in (a, b, c)] == [1, 1, 2])
+    c.stop()
+    c = c.again("-placement", "v1", "-max-ring-memory", "1MiB")
+    expect(a)
+    until(lambda: [one.info()["registries_differing"] for one in (a, b, c)] == [0, 0, 0])
+    for name in "abc":
+        put(a, "web", name, weight=60000)
+    assert "'registry-3'" in expect(a, "critical agreement web")[0]["problem"]
+    a.regfast("doctor", "-wait", "1s", code=1)
+
+
+def test_another_version(cluster, tmp_path):
+    a, _ = cluster.registries(2, *FAST)
+    version = a.started["version"].encode()
+    other = tmp_path / "registry"
+    other.write_bytes(cluster.build.registry.read_bytes().replace(version + b"\0", b"9" * len(version) + b"\0"))
+    other.chmod(0o755)
+    cluster.registry(*FAST, join=a, wrapper=("sh", "-c", f'exec {other} "$@"'))
+    expect(a, "warning versions")
+
+
+def test_a_wrong_clock(cluster):
+    library = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None) or pytest.skip("libfaketime is not installed")
+    a, _ = cluster.registries(2, *FAST)
+    cluster.registry(*FAST, join=a, env={"LD_PRELOAD": library, "FAKETIME": "-1h", "FAKETIME_DONT_FAKE_MONOTONIC": 1,
+                                         "ASAN_OPTIONS": "verify_asan_link_order=0"})
+    assert " s behind that of 'registry-" in expect(a, "warning clock registry-3")[0]["problem"]
+
+
+def test_connections_and_the_data_directory(cluster):
+    data = cluster.dir / "data"
+    registry = cluster.registry("-max-connections", 50, "-allow-leases", "-data-dir", data)
+    connections = [cluster.enter(registry.connect()) for _ in range(42)]
+    expect(registry, "warning descriptors registry-1")
+    for connection in connections:
+        connection.close()
+    expect(registry)
+
+    until((data / "registry.snapshot").exists)
+    until(lambda: run("sh", "-c", "rm -f $0 && mkdir $0", data / "registry.snapshot", code=None).returncode == 0)
+    put(registry, "web", "a")
+    expect(registry, "warning data_dir registry-1")
+    assert b'\nregfast_data_dir_failing{file="registry.snapshot"} 1\n' in registry.request("GET", "/metrics").body
+    (data / "registry.snapshot").rmdir()
+    expect(registry)
+
+
+def test_certificates_tokens_and_grants(cluster):
+    secure = cluster.secure()
+    secure.add("reader", "read:*")
+    secure.add("monitor", "monitor")
+    a, b, c = cluster.registries(3, *FAST, *secure.options)
+    put(a, "web", "a")
+    expect(a)
+    assert "lacks the grant monitor" in a.regfast("doctor", env=secure.variables("reader"), code=5).stdout
+    assert "lacks the grant read for 1 of" in a.regfast("doctor", env=secure.variables("monitor"), code=5).stdout
+    assert "needs a token" in a.regfast("doctor", env={"REGFAST_TOKEN_FILE": None}, code=5).stderr
+
+    tokens = secure.tokens.read_text()
+    secure.tokens.write_text(tokens + "broken\n")
+    b.reload()
+    expect(a, "warning reload registry-2")
+    secure.tokens.write_text(tokens + "# changed\n")
+    secure.run("renew", "-days", 5)
+    b.reload()
+    expect(a, "warning certificate registry-2", "warning tokens")
+    secure.run("renew")
+    for registry in a, b, c:
+        registry.reload()
+    expect(a)
+
+    c.stop()
+    expired = c.again(*secure.expired_options())
+    assert "has expired" in expect(a, "critical certificate registry-3")[0]["problem"]
+    expired.stop()
+
+
+def test_groups_worst_first(cluster):
+    registry = cluster.registry("-allow-leases", "-allow-local-checks")
+    odd = "it's $(odd)"
+    put(registry, "stopped", "a")
+    registry.request("DELETE", "/v1/groups/stopped/members/a")
+    put(registry, "it's%20$(odd)", "a", weight=0)
+    for group, weights in ("light", (1, 1000)), ("heavy", (1000, 1000, 10000)), ("canary", (50, 1000, 1000, 2000)):
+        for number, weight in enumerate(weights):
+            put(registry, group, number, weight=weight)
+    for name in "abc":
+        put(registry, "twins", name, placement="nginx")
+    put(registry, "some", "well")
+    flag = cluster.dir / "healthy"
+    flag.touch()
+    for group in "some", "all":
+        registry.service(group, f"{group}-1", "10.0.0.1:80", "-check", f"test -e {flag}")
+        registry.await_state(group, f"{group}-1", "alive")
+    flag.unlink()
+    registry.service("some", "gone", "10.0.0.1:80").kill()
+    findings = expect(registry, f"critical group_down {odd}", "critical panic all", "warning failed_members some",
+                      "warning unhealthy_members some", "warning shares heavy", "warning shares light", "warning shares twins")
+    assert "draining" in run("sh", "-c", findings[0]["command"], env={
+        "PATH": f"{cluster.build.regfast.parent}:/bin", "REGFAST_REGISTRIES": registry.addr}).stdout
+
+
+def test_no_alarm_under_churn(cluster):
+    registries = cluster.registries(3, "-workers", 1, "-allow-leases")
+    put(registries[0], "web", "stays")
+    expect(registries[0])
+    ended = threading.Event()
+
+    def churn(registry):
+        for number in itertools.takewhile(lambda _: not ended.wait(0.002), itertools.count()):
+            path = f"/v1/groups/web/members/{registry.id}-{number % 50}"
+            registry.request("PUT", path, {"addr": "10.0.0.1:80", "ttl": 600, "instance": number + 1})
+            registry.request("DELETE", f"{path}?instance={number + 1}")
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        tasks = [pool.submit(churn, registry) for registry in registries]
+        try:
+            for registry in registries * 3:
+                registry.regfast("doctor", "-wait", "30s", "-timeout", "20s")
+        finally:
+            ended.set()
+        for task in tasks:
+            task.result()

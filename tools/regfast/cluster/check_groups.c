@@ -1,0 +1,445 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * check_groups.c - what doctor concludes from the members of each group.
+ */
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/base/clock.h"
+#include "core/base/text.h"
+#include "tools/regfast/cluster/checks.h"
+#include "tools/regfast/ring/group.h"
+
+enum {
+    /* These bound the time and the memory of a round. */
+    GROUPS_MAX = 1000, /* for each of: with differences, with members out of the ring, the others */
+    FINDINGS_PER_TOPIC_MAX = 16,
+    RING_POINTS_MAX = 4 * 1024 * 1024, /* of a group whose ring is built here */
+
+    DRAIN_S_MAX = 24 * 3600,
+    SHARE_FACTOR_MAX = 2,   /* between a member's share and what its weight asks for */
+    WEIGHT_FACTOR_MAX = 10, /* between the largest weight and the median */
+    POINTS_LIKELY_MIN = 10, /* in v1 and crc32, a smaller weight was probably meant as a factor */
+};
+
+struct scan {
+    const struct cli_cluster *cluster;
+    const struct cli_registry *source; /* of the members */
+    const struct cli_findings *earlier;
+    struct cli_findings *findings;
+    size_t compared_count;
+    size_t skipped_count;
+    /* A request has failed. Further ones could each take the entire timeout. */
+    const struct cli_registry *silent;
+    char error[REGFAST_ERROR_SIZE];
+};
+
+/* Returns NULL if the registry does not have the group, or if `scan->silent` is set. */
+static struct regfast_member_list *fetch(struct scan *scan, const struct cli_registry *registry,
+                                         const char *group)
+{
+    struct regfast_member_list *list = NULL;
+    if (scan->silent == NULL) {
+        const int code =
+            regfast_members(registry->client, group, &list, scan->error, sizeof(scan->error));
+        scan->silent = code < 0 && code != REGFAST_ENOTFOUND ? registry : NULL;
+    }
+    return list;
+}
+
+static const char *members_command(char text[CLI_TEXT_SIZE], const char *group)
+{
+    return rf_cli_text(text, "regfast members %s%s", group[0] == '-' ? "-- " : "", CLI_WORD(group));
+}
+
+/* Adds a finding about a group. Without a `command`, it is the one that lists the members. */
+static void report(const struct scan *scan, const char *group, struct cli_finding finding)
+{
+    char problem[CLI_TEXT_SIZE];
+    char command[CLI_TEXT_SIZE];
+    finding.subject = group;
+    finding.problem = rf_cli_text(problem, "Group '%s' %s.", group, finding.problem);
+    finding.command = finding.command != NULL ? finding.command : members_command(command, group);
+    rf_cli_findings_add(scan->findings, finding);
+}
+
+static bool is_current(const struct cli_registry *registry)
+{
+    return registry->groups != NULL &&
+           regfast_server_state(registry->client) == REGFAST_CLUSTER_CURRENT;
+}
+
+/* ---- agreement ---- */
+
+static int compare_id(const void *id, const void *member)
+{
+    return strcmp(id, ((const struct regfast_member *)member)->id);
+}
+
+/* Whether `list`, which may be NULL, has this member in its ring too, and alike. */
+static bool has_in_ring(const struct regfast_member_list *list, const struct regfast_member *member)
+{
+    const struct regfast_member *other =
+        list == NULL || list->count == 0
+            ? NULL
+            : bsearch(member->id, list->members, list->count, sizeof(*member), compare_id);
+    return other != NULL && other->in_ring && other->weight == member->weight &&
+           strcmp(other->addr, member->addr) == 0 &&
+           rf_text_is_equal(other->hash_key, member->hash_key);
+}
+
+static void report_difference(const struct scan *scan, const struct cli_registry *registry,
+                              const char *group, const char *member, const char *what)
+{
+    report(scan, group,
+           (struct cli_finding){
+               .severity = CLI_CRITICAL,
+               .check = CLI_CHECK_AGREEMENT,
+               .member = member,
+               .problem = CLI_TEXT("has different owners on '%s' and '%s', which disagree on %s",
+                                   registry->id, scan->cluster->reference->id, what),
+               .advice = "Repair the other findings first, and give all registries the same "
+                         "-max-ring-memory. Then restart the one that differs from the majority.",
+               .command = "systemctl restart regfast",
+               .host = registry});
+}
+
+/* Digests differ whenever a change is under way, so only a difference in one member can last. */
+static void compare_group(void *context, const struct cli_registry *registry, const char *group,
+                          uint64_t digest, uint64_t majority_digest)
+{
+    (void)digest;
+    (void)majority_digest;
+    struct scan *scan = context;
+    if (!is_current(registry) || !is_current(scan->cluster->reference) ||
+        (scan->earlier != NULL &&
+         !rf_cli_findings_have(scan->earlier, CLI_CHECK_AGREEMENT, group)) ||
+        scan->compared_count++ >= GROUPS_MAX) {
+        return;
+    }
+    struct regfast_member_list *lists[] = {fetch(scan, registry, group),
+                                           fetch(scan, scan->cluster->reference, group)};
+    if (lists[0] != NULL && lists[1] != NULL &&
+        strcmp(lists[0]->placement, lists[1]->placement) != 0) {
+        report_difference(scan, registry, group, NULL, "its placement");
+    }
+    size_t count = 0;
+    for (size_t side = 0; side < 2 && scan->silent == NULL; side++) {
+        for (size_t i = 0; lists[side] != NULL && i < lists[side]->count; i++) {
+            const struct regfast_member *member = &lists[side]->members[i];
+            if (member->in_ring && !has_in_ring(lists[1 - side], member) &&
+                count++ < FINDINGS_PER_TOPIC_MAX) {
+                report_difference(scan, registry, group, member->id,
+                                  CLI_TEXT("the member '%s'", member->id));
+            }
+        }
+    }
+    regfast_member_list_free(lists[0]);
+    regfast_member_list_free(lists[1]);
+}
+
+/* ---- members ---- */
+
+static bool is_failed(const struct regfast_member *member)
+{
+    return member->state == REGFAST_MEMBER_FAILED;
+}
+
+static bool is_unhealthy(const struct regfast_member *member)
+{
+    return member->health == REGFAST_UNHEALTHY &&
+           (member->state == REGFAST_MEMBER_ALIVE || member->state == REGFAST_MEMBER_LEAVING);
+}
+
+static bool is_long_drained(const struct regfast_member *member)
+{
+    return member->state == REGFAST_MEMBER_DRAINING &&
+           member->since_ms / 1000 + DRAIN_S_MAX < rf_clock_wall_ns() / RF_S;
+}
+
+static bool has_not_left(const struct regfast_member *member)
+{
+    return member->state != REGFAST_MEMBER_LEFT;
+}
+
+/* Reports the members that `matches` selects. `finding.problem` says what they are. */
+static void report_members(const struct scan *scan, const char *group,
+                           const struct regfast_member_list *list,
+                           bool (*matches)(const struct regfast_member *member),
+                           struct cli_finding finding)
+{
+    size_t count = 0;
+    size_t total = 0;
+    for (size_t i = 0; i < list->count; i++) {
+        count += matches(&list->members[i]);
+        total += has_not_left(&list->members[i]);
+    }
+    const char *what = finding.problem;
+    for (size_t i = 0, reported = 0; i < list->count && reported < FINDINGS_PER_TOPIC_MAX; i++) {
+        const struct regfast_member *member = &list->members[i];
+        char problem[CLI_TEXT_SIZE];
+        if (matches(member)) {
+            finding.member = member->id;
+            finding.problem = rf_cli_text(
+                problem, "%s: %zu of %zu, such as '%s' at %s (%s%s%s)", what, count, total,
+                member->id, member->addr, regfast_reason_name(member->reason),
+                member->output != NULL ? ": " : "", member->output != NULL ? member->output : "");
+            report(scan, group, finding);
+            reported++;
+        }
+    }
+}
+
+static void check_members(const struct scan *scan, const char *group,
+                          const struct regfast_member_list *list)
+{
+    bool has_ring = false;
+    for (size_t i = 0; i < list->count; i++) {
+        has_ring |= list->members[i].in_ring != 0;
+    }
+    if (!has_ring) {
+        report_members(
+            scan, group, list, has_not_left,
+            (struct cli_finding){.severity = CLI_CRITICAL,
+                                 .check = CLI_CHECK_GROUP_DOWN,
+                                 .problem = "is down, and its lookups fail. Members without keys",
+                                 .advice = "Start, repair or undrain a member."});
+        return;
+    }
+    report_members(
+        scan, group, list, is_unhealthy,
+        (struct cli_finding){
+            .severity = list->panic ? CLI_CRITICAL : CLI_WARNING,
+            .check = list->panic ? CLI_CHECK_PANIC : CLI_CHECK_UNHEALTHY,
+            .problem = list->panic ? "is in panic mode, so unhealthy members own keys"
+                                   : "has unhealthy members",
+            .advice =
+                list->panic
+                    ? "Look for a common cause: a dependency of the service, or the check itself."
+                    : "Repair or restart them. They get their keys back when the check passes."});
+    report_members(scan, group, list, is_failed,
+                   (struct cli_finding){.severity = CLI_WARNING,
+                                        .check = CLI_CHECK_FAILED,
+                                        .problem = "has failed members",
+                                        .advice = "Start them again. Remove one that gossips and "
+                                                  "will not return with regfast force-leave."});
+    report_members(
+        scan, group, list, is_long_drained,
+        (struct cli_finding){.severity = CLI_WARNING,
+                             .check = CLI_CHECK_DRAINED,
+                             .problem = "has members that have been draining for over a day",
+                             .advice = "Undrain them, or stop them."});
+}
+
+/* ---- shares ---- */
+
+static int compare_weights(const void *a, const void *b)
+{
+    return (int)((const struct rf_weighted_member *)a)->weight -
+           (int)((const struct rf_weighted_member *)b)->weight;
+}
+
+static void report_share(const struct scan *scan, const char *group, const char *problem,
+                         const char *advice)
+{
+    report(scan, group,
+           (struct cli_finding){.severity = CLI_WARNING,
+                                .check = CLI_CHECK_SHARES,
+                                .problem = CLI_TEXT("has uneven shares: %s", problem),
+                                .advice = advice});
+}
+
+/* `members` are sorted by weight. Returns whether it has reported them. */
+static bool check_weights(const struct scan *scan, const char *group, struct rf_placement_spec spec,
+                          const struct rf_weighted_member *members, size_t count)
+{
+    const struct rf_weighted_member *heaviest = &members[count - 1];
+    const uint32_t median = members[(count - 1) / 2].weight;
+    if (rf_placement_is_by_id(spec.placement) && members[0].weight < POINTS_LIKELY_MIN) {
+        report_share(scan, group,
+                     CLI_TEXT("'%s' has the weight %u", members[0].id, members[0].weight),
+                     "A weight is a number of points, and the default is 1000. Register it with a "
+                     "larger -weight.");
+        return true;
+    }
+    if (count > 2 && heaviest->weight >= WEIGHT_FACTOR_MAX * median) {
+        report_share(
+            scan, group,
+            CLI_TEXT("'%s' has the weight %u, and the median is %u", heaviest->id, heaviest->weight,
+                     median),
+            "Unless it has that much more capacity, register it with the -weight of the others.");
+        return true;
+    }
+    return false;
+}
+
+static void check_ring(const struct scan *scan, const char *group, struct rf_placement_spec spec,
+                       const struct rf_weighted_member *members, size_t count)
+{
+    uint64_t weights = 0;
+    for (size_t i = 0; i < count; i++) {
+        weights += members[i].weight;
+    }
+    /* Other placements have up to 160 points for each unit of weight. */
+    const uint64_t points = weights * (rf_placement_is_by_id(spec.placement) ? 1 : 160);
+    struct rf_weighted_ring ring;
+    if (points > RING_POINTS_MAX || rf_weighted_ring_init(spec, members, count, &ring, NULL) < 0) {
+        return;
+    }
+    for (size_t i = 0; i < count; i++) {
+        const double share = rf_cli_share(rf_weighted_ring_share(&ring, i));
+        const double expected = (double)members[i].weight / (double)weights;
+        if (share == 0 || share > SHARE_FACTOR_MAX * expected) {
+            report_share(scan, group,
+                         CLI_TEXT("'%s' owns %.2f %% of the keys, but its weight asks for %.2f %%",
+                                  members[i].id, 100 * share, 100 * expected),
+                         "Give each member an address or -hash-key of its own. If they have, "
+                         "multiply all weights by 10.");
+            break;
+        }
+    }
+    rf_weighted_ring_fini(&ring);
+}
+
+static void check_shares(const struct scan *scan, const char *group,
+                         const struct regfast_member_list *list)
+{
+    struct rf_weighted_member *members = calloc(2 * list->count + 1, sizeof(*members));
+    scan->findings->has_failed |= members == NULL;
+    size_t count = 0;
+    for (size_t i = 0; members != NULL && i < list->count; i++) {
+        const struct regfast_member *member = &list->members[i];
+        if (member->in_ring) {
+            members[count++] =
+                (struct rf_weighted_member){member->id, member->hash_key, member->weight};
+        }
+    }
+    struct rf_placement_spec spec;
+    if (count > 1 && rf_placement_spec_parse(list->placement, &spec, NULL) == 0) {
+        struct rf_weighted_member *sorted =
+            memcpy(members + count, members, count * sizeof(*members));
+        qsort(sorted, count, sizeof(*sorted), compare_weights);
+        if (!check_weights(scan, group, spec, sorted, count)) {
+            check_ring(scan, group, spec, members, count);
+        }
+    }
+    free(members);
+}
+
+/* ---- all groups ---- */
+
+static bool was_reported(const struct cli_findings *earlier, const char *group)
+{
+    static const enum cli_check checks[] = {CLI_CHECK_GROUP_DOWN, CLI_CHECK_PANIC,
+                                            CLI_CHECK_FAILED,     CLI_CHECK_UNHEALTHY,
+                                            CLI_CHECK_DRAINED,    CLI_CHECK_SHARES};
+    bool is_found = false;
+    for (size_t i = 0; i < sizeof(checks) / sizeof(checks[0]) && !is_found; i++) {
+        is_found = rf_cli_findings_have(earlier, checks[i], group);
+    }
+    return is_found;
+}
+
+static void check_each_group(struct scan *scan)
+{
+    size_t counts[2] = {0}; /* of the groups without and with members out of the ring */
+    for (size_t i = 0; i < scan->source->groups->count; i++) {
+        const struct regfast_group *group = &scan->source->groups->groups[i];
+        if (strcmp(group->name, CLI_REGISTRY_GROUP) == 0) {
+            continue;
+        }
+        if (counts[group->panic || group->in_ring_count < group->members_count]++ >= GROUPS_MAX) {
+            scan->skipped_count++;
+            continue;
+        }
+        struct regfast_member_list *list =
+            scan->earlier == NULL || was_reported(scan->earlier, group->name)
+                ? fetch(scan, scan->source, group->name)
+                : NULL;
+        if (list != NULL) {
+            check_members(scan, group->name, list);
+            check_shares(scan, group->name, list);
+        }
+        regfast_member_list_free(list);
+    }
+}
+
+/* A registry that has restarted since does not know of a lost group, so all are asked. */
+static void check_lost_groups(const struct scan *scan)
+{
+    for (size_t i = 0; i < scan->cluster->count; i++) {
+        const struct cli_registry *registry = &scan->cluster->registries[i];
+        const char *group = rf_cli_info_text(registry, "first_lost_group");
+        const uint64_t count = rf_cli_info_number(registry, "lost_groups");
+        if (group != NULL && is_current(registry)) {
+            report(
+                scan, group,
+                (struct cli_finding){
+                    .severity = CLI_CRITICAL,
+                    .check = CLI_CHECK_GROUP_DOWN,
+                    .problem = CLI_TEXT(
+                        "is down: its last leases ended in failure, and it was removed%s",
+                        count > 1 ? CLI_TEXT(". So were %" PRIu64 " other groups", count - 1) : ""),
+                    .advice = "Start its members again. The log tells which they were. If the "
+                              "group is retired, this ends within an hour.",
+                    .command = "journalctl -u regfast -p warning -n 20",
+                    .host = registry});
+        }
+    }
+}
+
+static void check_coverage(const struct scan *scan)
+{
+    /* With another version, the count may just be that of another moment. */
+    if (rf_cli_info_number(scan->source, "version") == scan->source->groups->version &&
+        rf_cli_info_number(scan->source, "groups") > scan->source->groups->count) {
+        rf_cli_findings_add(
+            scan->findings,
+            (struct cli_finding){.severity = CLI_WARNING,
+                                 .check = CLI_CHECK_GRANTS,
+                                 .subject = "read",
+                                 .problem = CLI_TEXT("The token lacks the grant read for %" PRIu64
+                                                     " of the groups, so they were not checked.",
+                                                     rf_cli_info_number(scan->source, "groups") -
+                                                         scan->source->groups->count),
+                                 .advice = "Use a token that may read all groups.",
+                                 .command =
+                                     "regfast secure token cluster operator 'read:*' monitor"});
+    }
+    if (scan->silent != NULL || scan->skipped_count > 0) {
+        rf_cli_findings_add(
+            scan->findings,
+            (struct cli_finding){.severity = scan->silent != NULL ? CLI_WARNING : CLI_NOTICE,
+                                 .check = CLI_CHECK_COVERAGE,
+                                 .subject = "",
+                                 .problem =
+                                     scan->silent != NULL
+                                         ? CLI_TEXT("Not all groups were checked: %s.", scan->error)
+                                         : CLI_TEXT("The members of %zu groups were not checked, "
+                                                    "because there are so many.",
+                                                    scan->skipped_count),
+                                 .advice = "This lists the state of all groups.",
+                                 .command = "regfast groups -all"});
+    }
+}
+
+bool rf_cli_check_groups(const struct cli_cluster *cluster, const struct cli_findings *earlier,
+                         struct cli_findings *findings)
+{
+    struct scan scan = {
+        .cluster = cluster, .source = cluster->reference, .earlier = earlier, .findings = findings};
+    if (scan.source == NULL) {
+        return false;
+    }
+    for (size_t i = 0; i < cluster->count && !is_current(scan.source); i++) {
+        scan.source = is_current(&cluster->registries[i]) ? &cluster->registries[i] : scan.source;
+    }
+    if (!rf_cli_findings_have(findings, CLI_CHECK_PLACEMENT, NULL)) { /* it explains them all */
+        rf_cli_cluster_each_difference(cluster, compare_group, &scan);
+    }
+    check_each_group(&scan);
+    check_lost_groups(&scan);
+    check_coverage(&scan);
+    return scan.silent == NULL;
+}

@@ -1,0 +1,452 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * check_registries.c - what doctor concludes from the status of each registry.
+ *
+ * Gossip ports are judged by what the registries report about one another. A probe from here would
+ * test the wrong path: firewalls rightly keep an operator's host away from those ports.
+ */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/connection/credentials.h"
+#include "core/base/clock.h"
+#include "tools/regfast/cluster/checks.h"
+
+enum {
+    DAY_S = 24 * 3600,
+    CERTIFICATE_NOTICE_S = 14 * DAY_S,
+    CLOCK_SKEW_MS_MAX = 5000,
+    USED_PERCENT_MAX = 80,
+    PROBES_WITHOUT_UDP_MIN = 3, /* fewer can be packet loss, or one member's firewall */
+};
+
+#define RESTART "systemctl restart regfast"
+#define RELOAD "systemctl reload regfast"
+#define WARNINGS "journalctl -u regfast -p warning -n 20"
+#define FIREWALL "nft list ruleset"
+#define RENEW "regfast secure renew cluster"
+#define RENEW_ADVICE "Renew it, copy cluster/registry/cert.pem to each registry, and reload them."
+
+struct round {
+    const struct cli_cluster *cluster;
+    struct cli_findings *findings;
+    /* Of the registries that have sent their status. */
+    size_t answered_count;
+    uint64_t size;          /* the largest cluster size */
+    uint64_t connected_max; /* the most peer streams, plus one */
+};
+
+/* Adds a finding whose subject is a registry, and whose command runs on that registry's host. */
+static void report(const struct round *round, const struct cli_registry *registry,
+                   enum cli_severity severity, enum cli_check check, const char *problem,
+                   const char *advice, const char *command)
+{
+    rf_cli_findings_add(
+        round->findings,
+        (struct cli_finding){.severity = severity,
+                             .check = check,
+                             .subject = registry->id,
+                             .problem = CLI_TEXT("Registry '%s' %s.", registry->id, problem),
+                             .advice = advice,
+                             .command = command,
+                             .host = registry});
+}
+
+/* Whether it has sent its status, and its address does not lead to another registry. */
+static bool has_status(const struct cli_registry *registry)
+{
+    const char *node = rf_cli_info_text(registry, "node");
+    return node != NULL && strcmp(node, registry->id) == 0;
+}
+
+/* ---- registries without a status ---- */
+
+static void check_refusal(const struct round *round, const struct cli_registry *registry)
+{
+    const char *problem = CLI_TEXT("cannot be queried: %s", registry->error);
+    if (registry->code == REGFAST_ETLS) {
+        report(round, registry, CLI_CRITICAL, CLI_CHECK_CERTIFICATE, problem,
+               "Give it a valid certificate of this cluster (" RENEW "), and reload it.", RELOAD);
+    } else {
+        report(round, registry, CLI_CRITICAL, CLI_CHECK_TOKENS, problem,
+               "Other registries accept this client. Copy their tokens file to it, and reload it.",
+               RELOAD);
+    }
+}
+
+static void check_silent(const struct round *round, const struct cli_registry *registry)
+{
+    const char *problem = CLI_TEXT("does not answer: %s", registry->error);
+    const bool is_failed = registry->state == REGFAST_MEMBER_FAILED;
+    const bool is_complete = round->answered_count > 0 && round->answered_count >= round->size;
+    if (is_complete && is_failed) {
+        rf_cli_findings_add(
+            round->findings,
+            (struct cli_finding){
+                .severity = CLI_WARNING,
+                .check = CLI_CHECK_REACHABLE,
+                .subject = registry->id,
+                .problem =
+                    CLI_TEXT("Registry '%s' has failed, and the cluster is complete without it.",
+                             registry->id),
+                .advice = "If it was replaced, remove it on the host of any other registry.",
+                .command = CLI_TEXT("regfast force-leave " CLI_ADMIN_OPTION " -- %s",
+                                    CLI_WORD(registry->id))});
+    } else if (is_complete) {
+        report(round, registry, CLI_NOTICE, CLI_CHECK_COVERAGE, problem,
+               "It gossips, but does not count toward the cluster size. A Go registry cannot be "
+               "checked. Any other should have peer streams.",
+               WARNINGS);
+    } else if (!is_failed && round->connected_max >= round->size && round->size > 0) {
+        report(round, registry, CLI_CRITICAL, CLI_CHECK_PORTS, problem,
+               CLI_TEXT("It runs, since the others hear it. Open TCP to %s in the firewall, or "
+                        "correct its -addr and -advertise.",
+                        registry->addr),
+               FIREWALL);
+    } else {
+        report(round, registry, CLI_CRITICAL, CLI_CHECK_REACHABLE, problem,
+               "It has crashed, is suspended, or is cut off. If its host is up, restart it.",
+               RESTART);
+    }
+}
+
+static void check_without_status(const struct round *round, const struct cli_registry *registry)
+{
+    if (registry->info != NULL) {
+        const char *node = rf_cli_info_text(registry, "node");
+        report(round, registry, CLI_CRITICAL, CLI_CHECK_PORTS,
+               CLI_TEXT("advertises %s, but '%s' answers there", registry->addr,
+                        node != NULL ? node : ""),
+               "Set its -advertise to an address at which clients reach it, and restart it. If it "
+               "no longer exists, use regfast force-leave.",
+               RESTART);
+    } else if (registry->groups != NULL) {
+        rf_cli_findings_add(
+            round->findings,
+            (struct cli_finding){
+                .severity = CLI_WARNING,
+                .check = CLI_CHECK_GRANTS,
+                .subject = "monitor",
+                .problem = "The token lacks the grant monitor, so peer streams, clocks, ports, "
+                           "descriptors, versions and certificates were not checked.",
+                .advice = "Use a token that has it.",
+                .command = "regfast secure token cluster operator 'read:*' monitor"});
+    } else if (rf_is_refusal(registry->code)) {
+        check_refusal(round, registry);
+    } else {
+        check_silent(round, registry);
+    }
+}
+
+/* ---- the network between registries ---- */
+
+static const char *gossip_of(const struct cli_registry *registry)
+{
+    const char *gossip = rf_cli_info_text(registry, "gossip");
+    return gossip != NULL ? gossip : "its gossip port";
+}
+
+static void check_majority(const struct round *round, const struct cli_registry *registry,
+                           const char *state)
+{
+    const uint64_t heard = rf_cli_info_number(registry, "registries_heard");
+    const uint64_t size = rf_cli_info_number(registry, "cluster_size");
+    const char *problem =
+        CLI_TEXT("is %s: it hears %" PRIu64 " of %" PRIu64 " registries", state, heard, size);
+    if (2 * heard > size) {
+        report(round, registry, CLI_WARNING, CLI_CHECK_MAJORITY, problem,
+               "That is normal for a few seconds after a start. If it lasts, read its log.",
+               WARNINGS);
+    } else if (2 * round->answered_count <= size) {
+        report(round, registry, CLI_CRITICAL, CLI_CHECK_MAJORITY, problem,
+               "Start or reconnect the others. Only if they are gone for good, lower the size.",
+               CLI_TEXT("regfast cluster-size " CLI_ADMIN_OPTION " %zu", round->answered_count));
+    } else if (rf_cli_info_number(registry, "peer_streams_rejected") +
+                   rf_cli_info_number(registry, "gossip_packets_rejected") +
+                   rf_cli_info_number(registry, "gossip_streams_rejected") >
+               0) {
+        report(round, registry, CLI_CRITICAL, CLI_CHECK_MAJORITY, problem,
+               "The others run, and it has rejected gossip. Give it their gossip key and -label, "
+               "and restart it. If these are equal, check the firewall.",
+               RESTART);
+    } else {
+        report(round, registry, CLI_CRITICAL, CLI_CHECK_MAJORITY, problem,
+               CLI_TEXT("The others run. Open TCP and UDP between them and %s in the firewall.",
+                        gossip_of(registry)),
+               FIREWALL);
+    }
+}
+
+static bool lacks_majority(const struct cli_registry *registry)
+{
+    return 2 * rf_cli_info_number(registry, "registries_heard") <=
+           rf_cli_info_number(registry, "cluster_size");
+}
+
+static void check_network(const struct round *round, const struct cli_registry *registry)
+{
+    const char *state = rf_cli_info_text(registry, "cluster_state");
+    if (state != NULL && strcmp(state, "current") != 0) {
+        check_majority(round, registry, state);
+        return;
+    }
+    uint64_t expected = 0; /* the absence of the others is reported as their problem */
+    for (size_t i = 0; i < round->cluster->count; i++) {
+        const struct cli_registry *other = &round->cluster->registries[i];
+        expected += has_status(other) && !lacks_majority(other);
+    }
+    const uint64_t connected = rf_cli_info_number(registry, "registries_connected");
+    if (connected > 0 && connected < expected) {
+        const bool is_split = rf_cli_info_number(registry, "cluster_size") < expected;
+        report(round, registry, is_split ? CLI_CRITICAL : CLI_WARNING, CLI_CHECK_PEER_STREAMS,
+               CLI_TEXT("has peer streams to %" PRIu64 " of the %" PRIu64 " others that run%s",
+                        connected - 1, expected - 1,
+                        is_split ? ", and takes its part for the whole cluster" : ""),
+               CLI_TEXT("Open TCP between %s and the gossip ports of the others. All need the same "
+                        "gossip key and -label, and one another in -registries.",
+                        gossip_of(registry)),
+               FIREWALL);
+    }
+    const uint64_t probes = rf_cli_info_number(registry, "swim_probes_without_udp");
+    if (probes >= PROBES_WITHOUT_UDP_MIN) {
+        report(round, registry, CLI_WARNING, CLI_CHECK_UDP,
+               CLI_TEXT("gets no gossip by UDP: its last %" PRIu64
+                        " probes were answered only over TCP",
+                        probes),
+               CLI_TEXT("Open UDP to and from %s in the firewall.", gossip_of(registry)), FIREWALL);
+    }
+}
+
+static void check_size(const struct round *round, const char *stopped_id)
+{
+    const struct cli_cluster *cluster = round->cluster;
+    if (round->answered_count < cluster->count || round->connected_max < cluster->count) {
+        return; /* that is the problem */
+    }
+    struct cli_finding finding = {
+        .severity = CLI_WARNING, .check = CLI_CHECK_CLUSTER_SIZE, .subject = ""};
+    char problem[CLI_TEXT_SIZE];
+    char command[CLI_TEXT_SIZE];
+    if (round->size > cluster->count) {
+        finding.problem = rf_cli_text(
+            problem, "The cluster size is %" PRIu64 ", but the number of registries is %zu.",
+            round->size, cluster->count);
+        finding.advice = "Start the missing ones. If they are gone for good, lower the size, and "
+                         "remove them from -registries.";
+        finding.command =
+            rf_cli_text(command, "regfast cluster-size " CLI_ADMIN_OPTION " %zu", cluster->count);
+        finding.host = &cluster->registries[0];
+    } else if (round->size == 2 || (round->size == 1 && stopped_id != NULL)) {
+        finding.problem = rf_cli_text(
+            problem, "The cluster size is %" PRIu64 ", so no registry may fail.%s", round->size,
+            stopped_id != NULL ? CLI_TEXT(" Registry '%s' was stopped.", stopped_id) : "");
+        finding.advice = "Run three registries. On the host of each missing one:";
+        finding.command = "systemctl start regfast";
+    } else {
+        return;
+    }
+    rf_cli_findings_add(round->findings, finding);
+}
+
+/* ---- the host of a registry ---- */
+
+static void check_descriptors(const struct round *round, const struct cli_registry *registry)
+{
+    static const struct {
+        const char *used, *limit, *what, *advice;
+    } resources[] = {
+        {"connections_open", "connections_max", "connections",
+         "Stop the client that holds the most, or raise -max-connections and LimitNOFILE."},
+        {"process_open_fds", "process_max_fds", "file descriptors",
+         "Stop the client that holds the most, or raise LimitNOFILE."},
+    };
+    const char *port = strrchr(registry->addr, ':');
+    for (size_t i = 0; i < sizeof(resources) / sizeof(resources[0]); i++) {
+        const uint64_t used = rf_cli_info_number(registry, resources[i].used);
+        const uint64_t limit = rf_cli_info_number(registry, resources[i].limit);
+        if (limit > 0 && (double)used * 100 > (double)limit * USED_PERCENT_MAX) {
+            report(round, registry, CLI_WARNING, CLI_CHECK_DESCRIPTORS,
+                   CLI_TEXT("uses %" PRIu64 " of %" PRIu64 " %s", used, limit, resources[i].what),
+                   resources[i].advice,
+                   CLI_TEXT("ss -Htn sport = %s | awk '{sub(/:[0-9]+$/, \"\", $5); print $5}' | "
+                            "sort | uniq -c",
+                            CLI_WORD(port != NULL ? port : ":" CLI_PORT_DEFAULT_TEXT)));
+            return;
+        }
+    }
+}
+
+static void check_certificate(const struct round *round, const struct cli_registry *registry)
+{
+    const uint64_t end_s = rf_cli_info_number(registry, "certificate_expiry_s");
+    const uint64_t now_s = registry->answered_ms / 1000;
+    char time[RF_TIME_TEXT_SIZE];
+    if (end_s != 0 && end_s < now_s + CERTIFICATE_NOTICE_S) {
+        rf_cli_findings_add(
+            round->findings,
+            (struct cli_finding){
+                .severity = end_s < now_s + DAY_S ? CLI_CRITICAL : CLI_WARNING,
+                .check = CLI_CHECK_CERTIFICATE,
+                .subject = registry->id,
+                .problem = CLI_TEXT("Registry '%s' has a certificate that expires at %.19sZ.",
+                                    registry->id, rf_clock_format(end_s * 1000, time)),
+                .advice = RENEW_ADVICE,
+                .command = RENEW});
+    }
+}
+
+static void check_files(const struct round *round, const struct cli_registry *registry)
+{
+    if (rf_cli_info_number(registry, "last_reload_failed") != 0) {
+        report(round, registry, CLI_WARNING, CLI_CHECK_RELOAD,
+               "failed to reload, and keeps its old configuration, certificate and tokens",
+               "Correct the error that this prints; then it reloads.",
+               "registry -check-config && " RELOAD);
+    }
+    if (rf_cli_info_number(registry, "gossip_snapshot_failing") +
+            rf_cli_info_number(registry, "ring_snapshot_failing") >
+        0) {
+        report(round, registry, CLI_WARNING, CLI_CHECK_DATA_DIR, "cannot write to its -data-dir",
+               "Free space there, or repair the disk or the permissions. It retries by itself.",
+               "df -h /var/lib/regfast; " WARNINGS);
+    }
+}
+
+/* How far the registry's clock is ahead of this host's. */
+static int64_t clock_offset_ms(const struct cli_registry *registry)
+{
+    return (int64_t)(rf_cli_info_number(registry, "time_ms") -
+                     (registry->asked_ms + registry->answered_ms) / 2);
+}
+
+static bool has_clock(const struct cli_registry *registry)
+{
+    return has_status(registry) && rf_cli_info_number(registry, "time_ms") != 0;
+}
+
+/* The duration of the requests is the uncertainty, so a slow answer is not taken for skew. */
+static bool clocks_agree(const struct cli_registry *a, const struct cli_registry *b)
+{
+    const double skew_ms = (double)clock_offset_ms(a) - (double)clock_offset_ms(b);
+    const double limit_ms =
+        CLOCK_SKEW_MS_MAX +
+        (double)(a->answered_ms - a->asked_ms + b->answered_ms - b->asked_ms) / 2;
+    return skew_ms <= limit_ms && -skew_ms <= limit_ms;
+}
+
+/* The clock that most others agree with is right. This host's only breaks a tie. */
+static void check_clocks(const struct round *round)
+{
+    const struct cli_cluster *cluster = round->cluster;
+    const struct cli_registry *best = NULL;
+    size_t best_count = 0;
+    for (size_t i = 0; i < cluster->count; i++) {
+        const struct cli_registry *registry = &cluster->registries[i];
+        size_t count = 0;
+        for (size_t k = 0; has_clock(registry) && k < cluster->count; k++) {
+            count += has_clock(&cluster->registries[k]) &&
+                     clocks_agree(registry, &cluster->registries[k]);
+        }
+        if (count > best_count ||
+            (best != NULL && count == best_count &&
+             llabs(clock_offset_ms(registry)) < llabs(clock_offset_ms(best)))) {
+            best = registry;
+            best_count = count;
+        }
+    }
+    for (size_t i = 0; best != NULL && i < cluster->count; i++) {
+        const struct cli_registry *registry = &cluster->registries[i];
+        if (has_clock(registry) && !clocks_agree(registry, best)) {
+            const double skew_s =
+                ((double)clock_offset_ms(registry) - (double)clock_offset_ms(best)) / 1000;
+            report(round, registry, CLI_WARNING, CLI_CHECK_CLOCK,
+                   CLI_TEXT("has a clock that is %.0f s %s that of '%s'",
+                            skew_s < 0 ? -skew_s : skew_s, skew_s < 0 ? "behind" : "ahead of",
+                            best->id),
+                   "Synchronize its clock.", "timedatectl set-ntp true");
+        }
+    }
+}
+
+/* ---- settings that must be equal ---- */
+
+static void check_settings(const struct round *round)
+{
+    static const struct {
+        const char *entry, *what;
+        enum cli_severity severity;
+        enum cli_check check;
+        const char *advice, *command;
+    } settings[] = {
+        {"placement", "default placements, so they name different owners for a key", CLI_CRITICAL,
+         CLI_CHECK_PLACEMENT,
+         "Give all the same placement in /etc/regfast/registry.conf. On each host that you change:",
+         RESTART},
+        {"tokens_digest", "tokens files; their SHA-256 begins with", CLI_WARNING, CLI_CHECK_TOKENS,
+         "Copy the current file to every registry. On each host:", RELOAD},
+        {"program_version", "versions", CLI_WARNING, CLI_CHECK_VERSIONS,
+         "Finish the upgrade, one registry at a time. On each host that is behind:",
+         "apt-get install --only-upgrade regfast-registry"},
+    };
+    for (size_t i = 0; i < sizeof(settings) / sizeof(settings[0]); i++) {
+        const struct cli_registry *pair[2];
+        if (!rf_cli_cluster_find_pair(round->cluster, settings[i].entry, pair)) {
+            continue;
+        }
+        char values[CLI_TEXT_SIZE] = "";
+        for (size_t k = 0; k < round->cluster->count; k++) {
+            const struct cli_registry *registry = &round->cluster->registries[k];
+            const char *value = rf_cli_info_text(registry, settings[i].entry);
+            const size_t used = strlen(values);
+            if (value != NULL) {
+                (void)snprintf(values + used, sizeof(values) - used, "%s%s on '%s'",
+                               used > 0 ? ", " : "", value, registry->id);
+            }
+        }
+        rf_cli_findings_add(
+            round->findings,
+            (struct cli_finding){.severity = settings[i].severity,
+                                 .check = settings[i].check,
+                                 .subject = "",
+                                 .problem = CLI_TEXT("The registries have different %s: %s.",
+                                                     settings[i].what, values),
+                                 .advice = settings[i].advice,
+                                 .command = settings[i].command});
+    }
+}
+
+static uint64_t greater(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+void rf_cli_check_registries(const struct cli_cluster *cluster, const char *stopped_id,
+                             struct cli_findings *findings)
+{
+    struct round round = {.cluster = cluster, .findings = findings};
+    for (size_t i = 0; i < cluster->count; i++) {
+        const struct cli_registry *registry = &cluster->registries[i];
+        if (has_status(registry)) {
+            round.answered_count++;
+            round.size = greater(round.size, rf_cli_info_number(registry, "cluster_size"));
+            round.connected_max =
+                greater(round.connected_max, rf_cli_info_number(registry, "registries_connected"));
+        }
+    }
+    for (size_t i = 0; i < cluster->count; i++) {
+        const struct cli_registry *registry = &cluster->registries[i];
+        if (!has_status(registry)) {
+            check_without_status(&round, registry);
+            continue;
+        }
+        check_network(&round, registry);
+        check_descriptors(&round, registry);
+        check_certificate(&round, registry);
+        check_files(&round, registry);
+    }
+    check_size(&round, stopped_id);
+    check_clocks(&round);
+    check_settings(&round);
+}

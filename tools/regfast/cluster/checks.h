@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * checks.h - the checks of doctor. Their thresholds are those of the alert rules in
+ * tools/packaging/monitoring/alerts.yml.
+ */
+#ifndef RF_TOOLS_REGFAST_CLUSTER_CHECKS_H
+#define RF_TOOLS_REGFAST_CLUSTER_CHECKS_H
+
+#include "tools/regfast/cluster/findings.h"
+
+/* Judges the answers of a queried cluster. `stopped_id` is a registry that has left, or NULL. */
+void rf_cli_check_registries(const struct cli_cluster *cluster, const char *stopped_id,
+                             struct cli_findings *findings);
+
+/* Fetches members, and judges groups. With `earlier`, only those that it has findings about.
+ * Returns false if a registry has failed to send them. */
+bool rf_cli_check_groups(const struct cli_cluster *cluster, const struct cli_findings *earlier,
+                         struct cli_findings *findings);
+
+#endif

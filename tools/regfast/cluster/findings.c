@@ -1,0 +1,272 @@
+/* SPDX-License-Identifier: MIT */
+#include "tools/regfast/cluster/findings.h"
+
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/base/grow.h"
+#include "core/base/text.h"
+#include "core/value/address.h"
+#include "tools/common/terminal.h"
+
+enum {
+    PRINTED_PER_CHECK_MAX = 10,
+    INDENT = 10, /* the width of the severity's column */
+};
+
+struct cli_stored_finding {
+    struct cli_finding finding; /* without `host` */
+    const char *host;           /* NULL: here */
+    char *texts;                /* holds all the strings */
+};
+
+static const char *const severity_names[] = {"critical", "warning", "notice"};
+
+static const struct {
+    const char *name;
+    const char *runbook;
+    bool must_last;
+} checks[] = {
+#define CHECK_ROW(constant, name, runbook, must_last) {name, runbook, must_last},
+    CLI_CHECKS(CHECK_ROW)
+#undef CHECK_ROW
+};
+
+const char *rf_cli_text(char text[CLI_TEXT_SIZE], const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(text, CLI_TEXT_SIZE, format, args);
+    va_end(args);
+    return text;
+}
+
+const char *rf_cli_shell_word(char word[CLI_TEXT_SIZE], const char *name)
+{
+    static const char plain[] =
+        "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.:/";
+    if (name[0] != '\0' && name[strspn(name, plain)] == '\0') {
+        return rf_cli_text(word, "%s", name);
+    }
+    char *at = stpcpy(word, "'");
+    for (size_t i = 0; name[i] != '\0' && i < REGFAST_NAME_SIZE; i++) {
+        at = stpcpy(at, name[i] == '\'' ? "'\\''" : (char[]){name[i], '\0'});
+    }
+    (void)stpcpy(at, "'");
+    return word;
+}
+
+/* ---- the list ---- */
+
+void rf_cli_findings_add(struct cli_findings *findings, struct cli_finding finding)
+{
+    struct cli_stored_finding item = {.finding = finding};
+    struct rf_host_port parsed;
+    if (finding.host != NULL) {
+        item.host = rf_host_port_parse(finding.host->addr, CLI_PORT_DEFAULT, &parsed, NULL) == 0
+                        ? parsed.host
+                        : finding.host->id;
+    }
+    item.finding.host = NULL;
+    item.finding.member = finding.member != NULL ? finding.member : "";
+    const char **texts[] = {&item.finding.subject, &item.finding.member,  &item.finding.problem,
+                            &item.finding.advice,  &item.finding.command, &item.host};
+    size_t size = 0;
+    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+        size += rf_text_size(*texts[i]);
+    }
+    item.texts =
+        RF_GROW(findings->items, findings->count, findings->capacity) ? malloc(size) : NULL;
+    if (item.texts == NULL) {
+        findings->has_failed = true;
+        return;
+    }
+    char *at = item.texts;
+    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+        *texts[i] = rf_text_put(&at, *texts[i]);
+    }
+    findings->items[findings->count++] = item;
+}
+
+static int compare_topics(const struct cli_finding *a, const struct cli_finding *b)
+{
+    if (a->severity != b->severity) {
+        return (int)a->severity - (int)b->severity;
+    }
+    return a->check != b->check ? (int)a->check - (int)b->check : strcmp(a->subject, b->subject);
+}
+
+static int compare(const void *left, const void *right)
+{
+    const struct cli_finding *a = &((const struct cli_stored_finding *)left)->finding;
+    const struct cli_finding *b = &((const struct cli_stored_finding *)right)->finding;
+    const int order = compare_topics(a, b);
+    return order != 0 ? order : strcmp(a->member, b->member);
+}
+
+void rf_cli_findings_settle(struct cli_findings *findings, const struct cli_findings *earlier)
+{
+    size_t kept_count = 0;
+    for (size_t i = 0; i < findings->count; i++) {
+        const struct cli_stored_finding *item = &findings->items[i];
+        if (earlier == NULL || !checks[item->finding.check].must_last ||
+            (earlier->count > 0 &&
+             bsearch(item, earlier->items, earlier->count, sizeof(*item), compare) != NULL)) {
+            findings->items[kept_count++] = *item;
+        } else {
+            free(item->texts);
+        }
+    }
+    findings->count = kept_count;
+    if (kept_count > 0) {
+        qsort(findings->items, kept_count, sizeof(findings->items[0]), compare);
+    }
+}
+
+bool rf_cli_findings_have_problem(const struct cli_findings *findings)
+{
+    return findings->count > 0 && findings->items[0].finding.severity != CLI_NOTICE &&
+           findings->items[0].finding.check != CLI_CHECK_GRANTS;
+}
+
+bool rf_cli_findings_must_last(const struct cli_findings *findings)
+{
+    for (size_t i = 0; i < findings->count; i++) {
+        const struct cli_finding *finding = &findings->items[i].finding;
+        if (finding->severity != CLI_NOTICE && checks[finding->check].must_last) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool rf_cli_findings_have(const struct cli_findings *findings, enum cli_check check,
+                          const char *subject)
+{
+    for (size_t i = 0; i < findings->count; i++) {
+        const struct cli_finding *finding = &findings->items[i].finding;
+        if (finding->check == check &&
+            (subject == NULL || strcmp(finding->subject, subject) == 0)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void rf_cli_findings_clear(struct cli_findings *findings)
+{
+    for (size_t i = 0; i < findings->count; i++) {
+        free(findings->items[i].texts);
+    }
+    free(findings->items);
+    *findings = (struct cli_findings){0};
+}
+
+/* ---- printing ---- */
+
+static bool is_repetition(const struct cli_findings *findings, size_t index)
+{
+    return index > 0 && compare_topics(&findings->items[index - 1].finding,
+                                       &findings->items[index].finding) == 0;
+}
+
+/* Only a terminal gets line breaks within a text, so that scripts can search for it. */
+static void print_line(const char *label, const char *text)
+{
+    const struct rf_terminal terminal = rf_terminal(stdout);
+    char *escaped =
+        terminal.is_tty && terminal.columns > (size_t)3 * INDENT ? rf_text_escape(text, "") : NULL;
+    rf_cli_print("%-*s%s", INDENT, label, escaped != NULL ? "" : text);
+    if (escaped != NULL) {
+        rf_table_print_prose(escaped, terminal.columns - INDENT, INDENT, stdout);
+    }
+    (void)putchar('\n');
+    free(escaped);
+}
+
+static void print_finding(const struct cli_stored_finding *item)
+{
+    const struct cli_finding *finding = &item->finding;
+    print_line(severity_names[finding->severity], finding->problem);
+    print_line("", finding->advice);
+    rf_cli_print("%*s%s%s %s\n", INDENT, "", item->host != NULL ? item->host : "",
+                 item->host != NULL ? "#" : "$", finding->command);
+    if (checks[finding->check].runbook != NULL) {
+        rf_cli_print("%*sRunbook: %s\n", INDENT, "", checks[finding->check].runbook);
+    }
+    (void)putchar('\n');
+}
+
+static bool has_answered(const struct cli_registry *registry)
+{
+    return registry->groups != NULL || registry->info != NULL;
+}
+
+void rf_cli_findings_print(const struct cli_findings *findings, const struct cli_cluster *cluster)
+{
+    size_t by_check[sizeof(checks) / sizeof(checks[0])] = {0};
+    size_t by_severity[CLI_NOTICE + 1] = {0};
+    size_t omitted_count = 0;
+    for (size_t i = 0; i < findings->count; i++) {
+        const struct cli_finding *finding = &findings->items[i].finding;
+        if (is_repetition(findings, i)) {
+            continue;
+        }
+        by_severity[finding->severity]++;
+        if (++by_check[finding->check] <= PRINTED_PER_CHECK_MAX) {
+            print_finding(&findings->items[i]);
+        } else {
+            omitted_count++;
+        }
+    }
+    if (omitted_count > 0) {
+        rf_cli_print("%zu similar findings are left out; -json has all.\n", omitted_count);
+    }
+    size_t answered_count = 0;
+    for (size_t i = 0; i < cluster->count; i++) {
+        answered_count += has_answered(&cluster->registries[i]);
+    }
+    rf_cli_print("%s. Registries that answer: %zu of %zu.\n",
+                 by_severity[CLI_CRITICAL] + by_severity[CLI_WARNING] == 0
+                     ? "No problems found"
+                     : CLI_TEXT("Critical: %zu. Warnings: %zu", by_severity[CLI_CRITICAL],
+                                by_severity[CLI_WARNING]),
+                 answered_count, cluster->count);
+}
+
+static json_t *json_finding(const struct cli_stored_finding *item)
+{
+    const struct cli_finding *finding = &item->finding;
+    return json_pack(
+        "{s:s, s:s, s:o, s:o, s:o, s:o, s:o, s:s?}", "severity", severity_names[finding->severity],
+        "check", checks[finding->check].name, "subject", rf_cli_json_name(finding->subject),
+        "problem", rf_cli_json_name(finding->problem), "advice", rf_cli_json_name(finding->advice),
+        "command", rf_cli_json_name(finding->command), "host",
+        item->host != NULL ? rf_cli_json_name(item->host) : json_null(), "runbook",
+        checks[finding->check].runbook);
+}
+
+int rf_cli_findings_print_json(const struct cli_findings *findings,
+                               const struct cli_cluster *cluster)
+{
+    json_t *registries = json_array();
+    json_t *list = json_array();
+    for (size_t i = 0; i < cluster->count; i++) {
+        const struct cli_registry *registry = &cluster->registries[i];
+        (void)json_array_append_new(registries, json_pack("{s:o, s:o, s:b}", "id",
+                                                          rf_cli_json_name(registry->id), "addr",
+                                                          rf_cli_json_name(registry->addr),
+                                                          "answers", has_answered(registry)));
+    }
+    for (size_t i = 0; i < findings->count; i++) {
+        if (!is_repetition(findings, i)) {
+            (void)json_array_append_new(list, json_finding(&findings->items[i]));
+        }
+    }
+    const enum cli_severity worst =
+        findings->count > 0 ? findings->items[0].finding.severity : CLI_NOTICE;
+    return rf_cli_print_json(json_pack("{s:s, s:o, s:o}", "status",
+                                       worst == CLI_NOTICE ? "ok" : severity_names[worst],
+                                       "registries", registries, "findings", list));
+}

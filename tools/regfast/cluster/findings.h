@@ -1,0 +1,103 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * findings.h - the problems that doctor has found: their order, their persistence and their output.
+ */
+#ifndef RF_TOOLS_REGFAST_CLUSTER_FINDINGS_H
+#define RF_TOOLS_REGFAST_CLUSTER_FINDINGS_H
+
+#include "tools/regfast/cluster/registries.h"
+
+/* From worst to best. A notice tells what was not checked, or may be intended. */
+enum cli_severity { CLI_CRITICAL, CLI_WARNING, CLI_NOTICE };
+
+/*
+ * X(constant, name in JSON, section of the runbook, whether it must last). Within a severity,
+ * findings are printed in this order: causes before their effects. Members change all the time, so
+ * a finding about one must last through all rounds.
+ */
+#define CLI_CHECKS(X)                                                   \
+    X(REACHABLE, "reachable", "RegfastRegistryDown", false)             \
+    X(CERTIFICATE, "certificate", "RegfastCertificateExpires", false)   \
+    X(MAJORITY, "majority", "RegfastNoMajority", false)                 \
+    X(PLACEMENT, "placement", "RegfastRegistriesDisagree", false)       \
+    X(AGREEMENT, "agreement", "RegfastRegistriesDisagree", true)        \
+    X(GROUP_DOWN, "group_down", "RegfastGroupDown", true)               \
+    X(PANIC, "panic", "RegfastGroupPanic", true)                        \
+    X(PORTS, "ports", "RegfastRegistryDown", false)                     \
+    X(PEER_STREAMS, "peer_streams", "RegfastPeerStreamMissing", false)  \
+    X(UDP, "udp", "RegfastUdpBlocked", false)                           \
+    X(CLUSTER_SIZE, "cluster_size", "RegfastClusterTooSmall", false)    \
+    X(RELOAD, "reload", "RegfastReloadFailed", false)                   \
+    X(TOKENS, "tokens", "RegfastTokensDiffer", false)                   \
+    X(DATA_DIR, "data_dir", "RegfastDataDirFailing", false)             \
+    X(DESCRIPTORS, "descriptors", "RegfastConnectionsNearLimit", false) \
+    X(CLOCK, "clock", "RegfastClockSkew", false)                        \
+    X(FAILED, "failed_members", "RegfastMembersFailed", true)           \
+    X(UNHEALTHY, "unhealthy_members", "RegfastMembersUnhealthy", true)  \
+    X(DRAINED, "drained_members", "RegfastDrainForgotten", true)        \
+    X(SHARES, "shares", "RegfastSharesUneven", true)                    \
+    X(VERSIONS, "versions", "RegfastVersionsDiffer", false)             \
+    X(GRANTS, "grants", NULL, false)                                    \
+    X(COVERAGE, "coverage", NULL, false)
+
+#define CLI_CHECK_CONSTANT(constant, name, runbook, must_last) CLI_CHECK_##constant,
+enum cli_check { CLI_CHECKS(CLI_CHECK_CONSTANT) };
+
+struct cli_finding {
+    enum cli_severity severity;
+    enum cli_check check;
+    const char *subject; /* a registry or group; "" for the cluster. Only one finding is printed for
+                            each check and subject. */
+    const char *member;  /* tells findings about one subject apart; NULL: none */
+    const char *problem;
+    const char *advice;
+    const char *command;             /* for a shell */
+    const struct cli_registry *host; /* where to run it; NULL: here */
+};
+
+/* Zero it, and free it with rf_cli_findings_clear. */
+struct cli_findings {
+    struct cli_stored_finding *items; /* private */
+    size_t count;
+    size_t capacity;
+    bool has_failed; /* out of memory */
+};
+
+enum { CLI_TEXT_SIZE = 2304 }; /* a sentence with two quoted names of the maximum size */
+
+/* Formats into a buffer that lives until the end of the enclosing block. Truncates. */
+#define CLI_TEXT(...) rf_cli_text((char[CLI_TEXT_SIZE]){""}, __VA_ARGS__)
+const char *rf_cli_text(char text[CLI_TEXT_SIZE], const char *format, ...) RF_PRINTF(2, 3);
+
+/* A name as one word for a shell, in such a buffer. Names come from untrusted peers. */
+#define CLI_WORD(name) rf_cli_shell_word((char[CLI_TEXT_SIZE]){""}, (name))
+const char *rf_cli_shell_word(char word[CLI_TEXT_SIZE], const char *name);
+
+#define CLI_ADMIN_OPTION "-admin /var/lib/regfast/admin.sock" /* of the package */
+
+/* Copies the strings. */
+void rf_cli_findings_add(struct cli_findings *findings, struct cli_finding finding);
+
+/*
+ * Sorts the findings of a round, and removes those that must last and are not in `earlier`, the
+ * result of the previous round. NULL: this is the first round. The functions below need this order.
+ */
+void rf_cli_findings_settle(struct cli_findings *findings, const struct cli_findings *earlier);
+
+/* Whether there is a critical finding or warning, besides missing grants; and one that must last.
+ */
+bool rf_cli_findings_have_problem(const struct cli_findings *findings);
+bool rf_cli_findings_must_last(const struct cli_findings *findings);
+
+/* Whether there is a finding of this check; about `subject`, unless that is NULL. */
+bool rf_cli_findings_have(const struct cli_findings *findings, enum cli_check check,
+                          const char *subject);
+
+/* Print to standard output, worst first. JSON returns an exit code. */
+void rf_cli_findings_print(const struct cli_findings *findings, const struct cli_cluster *cluster);
+int rf_cli_findings_print_json(const struct cli_findings *findings,
+                               const struct cli_cluster *cluster);
+
+void rf_cli_findings_clear(struct cli_findings *findings);
+
+#endif

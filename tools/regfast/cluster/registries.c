@@ -1,0 +1,216 @@
+/* SPDX-License-Identifier: MIT */
+#include "tools/regfast/cluster/registries.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/connection/credentials.h"
+#include "core/base/assert.h"
+#include "core/base/clock.h"
+#include "core/base/grow.h"
+#include "core/base/thread.h"
+
+/* ---- the list ---- */
+
+int rf_cli_open_registry(const struct cli_options *options, const char *addr,
+                         struct regfast_client **ret_client, char error[REGFAST_ERROR_SIZE])
+{
+    struct regfast_options client_options = options->connection;
+    client_options.call_timeout_ms = (uint32_t)options->timeout_ms;
+    *ret_client = NULL;
+    return regfast_open(addr, &client_options, ret_client, error, REGFAST_ERROR_SIZE);
+}
+
+bool rf_cli_cluster_has(const struct cli_cluster *cluster, const char *id)
+{
+    for (size_t i = 0; i < cluster->count; i++) {
+        if (strcmp(cluster->registries[i].id, id) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+int rf_cli_cluster_add(struct cli_cluster *cluster, const struct regfast_member_list *list)
+{
+    for (size_t i = 0; i < list->count; i++) {
+        const struct regfast_member *member = &list->members[i];
+        if (member->state == REGFAST_MEMBER_LEFT || rf_cli_cluster_has(cluster, member->id)) {
+            continue;
+        }
+        if (!RF_GROW(cluster->registries, cluster->count, cluster->capacity)) {
+            return rf_cli_fail(-ENOMEM, "out of memory for %zu registries", list->count);
+        }
+        struct cli_registry *registry = &cluster->registries[cluster->count++];
+        *registry = (struct cli_registry){.state = member->state};
+        (void)snprintf(registry->id, sizeof(registry->id), "%s", member->id); /* names fit */
+        (void)snprintf(registry->addr, sizeof(registry->addr), "%s", member->addr);
+        registry->code = rf_cli_open_registry(cluster->options, member->addr, &registry->client,
+                                              registry->error);
+    }
+    return CLI_OK;
+}
+
+void rf_cli_cluster_clear(struct cli_cluster *cluster)
+{
+    for (size_t i = 0; i < cluster->count; i++) {
+        regfast_group_list_free(cluster->registries[i].groups);
+        regfast_info_list_free(cluster->registries[i].info);
+        regfast_close(cluster->registries[i].client);
+    }
+    free(cluster->registries);
+    *cluster = (struct cli_cluster){.options = cluster->options};
+}
+
+/* ---- settings and counters ---- */
+
+static const struct regfast_info *find_entry(const struct cli_registry *registry, const char *name)
+{
+    for (size_t i = 0; registry->info != NULL && i < registry->info->count; i++) {
+        if (strcmp(registry->info->entries[i].name, name) == 0) {
+            return &registry->info->entries[i];
+        }
+    }
+    return NULL;
+}
+
+const char *rf_cli_info_text(const struct cli_registry *registry, const char *name)
+{
+    const struct regfast_info *entry = find_entry(registry, name);
+    return entry != NULL ? entry->text : NULL;
+}
+
+uint64_t rf_cli_info_number(const struct cli_registry *registry, const char *name)
+{
+    const struct regfast_info *entry = find_entry(registry, name);
+    return entry != NULL ? entry->number : 0;
+}
+
+bool rf_cli_cluster_find_pair(const struct cli_cluster *cluster, const char *name,
+                              const struct cli_registry *ret_pair[2])
+{
+    const char *first = NULL;
+    for (size_t i = 0; i < cluster->count; i++) {
+        const char *text = rf_cli_info_text(&cluster->registries[i], name);
+        if (text != NULL && first == NULL) {
+            first = text;
+            ret_pair[0] = &cluster->registries[i];
+        } else if (text != NULL && strcmp(first, text) != 0) {
+            ret_pair[1] = &cluster->registries[i];
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- querying and comparing ---- */
+
+/* INFO comes first, because a registry that is not synchronized answers nothing else. */
+static void *query(void *context)
+{
+    struct cli_registry *registry = context;
+    if (registry->client == NULL) {
+        return NULL;
+    }
+    registry->asked_ms = rf_clock_wall_ns() / RF_MS;
+    registry->code =
+        regfast_info(registry->client, &registry->info, registry->error, sizeof(registry->error));
+    registry->answered_ms = rf_clock_wall_ns() / RF_MS;
+    if (registry->code == 0 || rf_is_refusal(registry->code)) { /* digests need no grant */
+        registry->code = regfast_groups(registry->client, &registry->groups, registry->error,
+                                        sizeof(registry->error));
+    }
+    return NULL;
+}
+
+static size_t count_equal(const struct cli_cluster *cluster, uint64_t digest)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < cluster->count; i++) {
+        const struct regfast_group_list *groups = cluster->registries[i].groups;
+        count += groups != NULL && groups->digest == digest ? 1 : 0;
+    }
+    return count;
+}
+
+static void compare(struct cli_cluster *cluster)
+{
+    size_t most = 0;
+    uint64_t digest = 0; /* of the majority */
+    cluster->reference = NULL;
+    cluster->differ_count = 0;
+    cluster->unavailable_count = 0;
+    for (size_t i = 0; i < cluster->count; i++) {
+        const struct cli_registry *registry = &cluster->registries[i];
+        if (registry->groups == NULL) {
+            cluster->unavailable_count++;
+            continue;
+        }
+        size_t count = count_equal(cluster, registry->groups->digest);
+        if (count > most) {
+            most = count;
+            digest = registry->groups->digest;
+            cluster->reference = registry;
+        }
+    }
+    for (size_t i = 0; i < cluster->count; i++) {
+        struct cli_registry *registry = &cluster->registries[i];
+        registry->differs = registry->groups != NULL && registry->groups->digest != digest;
+        cluster->differ_count += registry->differs ? 1 : 0;
+    }
+}
+
+void rf_cli_cluster_query(struct cli_cluster *cluster)
+{
+    /* In parallel, so that timeouts overlap and the answers are nearly simultaneous. */
+    rf_thread_each(query, cluster->registries, cluster->count, sizeof(cluster->registries[0]));
+    compare(cluster);
+}
+
+static int compare_name(const void *name, const void *group)
+{
+    return strcmp(name, ((const struct regfast_group *)group)->name);
+}
+
+static const struct regfast_group *find_group(const struct cli_registry *registry, const char *name)
+{
+    const struct regfast_group_list *list = registry->groups; /* sorted by name */
+    return list->count == 0
+               ? NULL
+               : bsearch(name, list->groups, list->count, sizeof(list->groups[0]), compare_name);
+}
+
+/* 0 for an unknown group, which answers like a group with an empty ring. */
+static uint64_t digest_of(const struct cli_registry *registry, const char *name)
+{
+    const struct regfast_group *group = find_group(registry, name);
+    return group != NULL ? group->digest : 0;
+}
+
+void rf_cli_cluster_each_difference(const struct cli_cluster *cluster, cli_on_difference *visit,
+                                    void *context)
+{
+    const struct cli_registry *most = cluster->reference;
+    if (cluster->differ_count == 0) {
+        return;
+    }
+    RF_ASSERT(most != NULL && most->groups != NULL);
+    for (size_t i = 0; i < cluster->count; i++) {
+        const struct cli_registry *registry = &cluster->registries[i];
+        RF_ASSERT(!registry->differs || registry->groups != NULL);
+        for (size_t at = 0; registry->differs && at < registry->groups->count; at++) {
+            const struct regfast_group *group = &registry->groups->groups[at];
+            uint64_t digest = digest_of(most, group->name);
+            if (digest != group->digest) {
+                visit(context, registry, group->name, group->digest, digest);
+            }
+        }
+        for (size_t at = 0; registry->differs && at < most->groups->count; at++) {
+            const struct regfast_group *group = &most->groups->groups[at];
+            if (group->digest != 0 && find_group(registry, group->name) == NULL) {
+                visit(context, registry, group->name, 0, group->digest);
+            }
+        }
+    }
+}

@@ -1,0 +1,75 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * registries.h - queries all registries at once and compares their answers, for verify and doctor.
+ *
+ * The most common catalog digest is the reference; in a tie, the first in the list wins. Where a
+ * digest differs, the group digests locate the difference.
+ */
+#ifndef RF_TOOLS_REGFAST_CLUSTER_REGISTRIES_H
+#define RF_TOOLS_REGFAST_CLUSTER_REGISTRIES_H
+
+#include "tools/regfast/program.h"
+
+struct cli_registry {
+    char id[REGFAST_NAME_SIZE];
+    char addr[REGFAST_NAME_SIZE];
+    enum regfast_member_state state; /* in registry-group */
+    struct regfast_client *client;   /* NULL if `addr` is invalid */
+    /* NULL if it did not answer, or is not synchronized. Then `code` and `error` are set. */
+    struct regfast_group_list *groups;
+    /* NULL if it did not answer; with `groups`, if the token lacks the grant monitor. */
+    struct regfast_info_list *info;
+    uint64_t asked_ms, answered_ms; /* Unix times of this host, around the request for `info` */
+    char error[REGFAST_ERROR_SIZE];
+    int code;
+    bool differs;
+};
+
+/* Zero it, except for `options`. */
+struct cli_cluster {
+    const struct cli_options *options;
+    struct cli_registry *registries;
+    size_t count;
+    size_t capacity;
+    const struct cli_registry *reference; /* one of the majority; NULL if none has `groups` */
+    size_t differ_count;
+    size_t unavailable_count; /* without `groups` */
+};
+
+/* Opens a client for one address, with the TLS, token and timeout of the command line. */
+int rf_cli_open_registry(const struct cli_options *options, const char *addr,
+                         struct regfast_client **ret_client, char error[REGFAST_ERROR_SIZE]);
+
+/*
+ * Adds the registries of a list of registry-group that are not known yet. Skips those that left.
+ * Failed ones should answer, or be force-left. Returns an exit code, as cli_run does.
+ */
+int rf_cli_cluster_add(struct cli_cluster *cluster, const struct regfast_member_list *list);
+
+bool rf_cli_cluster_has(const struct cli_cluster *cluster, const char *id);
+
+/* Queries all registries in parallel, once, and compares them. Each request has the -timeout. */
+void rf_cli_cluster_query(struct cli_cluster *cluster);
+
+/* Removes all registries. The cluster can be used again. */
+void rf_cli_cluster_clear(struct cli_cluster *cluster);
+
+/* An entry of `info`, or NULL and 0 if it is missing, as it may be in another release. */
+const char *rf_cli_info_text(const struct cli_registry *registry, const char *name);
+uint64_t rf_cli_info_number(const struct cli_registry *registry, const char *name);
+
+/* Two registries whose text entries `name` exist and differ. Returns false if there are none. */
+bool rf_cli_cluster_find_pair(const struct cli_cluster *cluster, const char *name,
+                              const struct cli_registry *ret_pair[2]);
+
+typedef void cli_on_difference(void *context, const struct cli_registry *registry,
+                               const char *group, uint64_t digest, uint64_t majority_digest);
+
+/*
+ * Calls `visit` for each group in which a registry differs from the majority. There are none if
+ * only its -placement differs and no group uses that default.
+ */
+void rf_cli_cluster_each_difference(const struct cli_cluster *cluster, cli_on_difference *visit,
+                                    void *context);
+
+#endif
