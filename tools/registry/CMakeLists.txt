@@ -19,3 +19,6 @@ target_link_libraries(rf_registry PUBLIC rf_common rf_client rf_net rf_gossip rf
 add_executable(registry main.c)
 target_link_libraries(registry PRIVATE rf_registry)
 rf_program(registry)
+
+install(FILES ../packaging/monitoring/alerts.yml ../packaging/monitoring/dashboard.json
+        DESTINATION ${CMAKE_INSTALL_DATADIR}/regfast)

@@ -45,15 +45,15 @@ def metrics(registry, query=""):
     return text.decode()
 
 
-def test_the_queries_and_alerts_of_the_manual_are_valid(cluster):
+def test_the_queries_of_the_manual_are_valid(cluster):
     need("promtool")
     page = (TOP / "docs/operations/monitoring.md").read_text(encoding="utf-8")
     known = set(re.findall(r"(?m)^regfast_\w+", run(cluster.build.registry, "-list-metrics").stdout))
     assert set(re.findall(r"[(` ](regfast_\w+)", page.replace("_bucket", ""))) <= known
-    rules = re.search(r"```yaml\n(groups:.*?)```", page, re.S)[1]
-    for number, query in enumerate(re.findall(r"(?m)^\| .* \| `(.*)` \|$", page)):
-        rules += f"      - record: query_{number}\n        expr: {query}\n"
-    (cluster.dir / "rules.yml").write_text(rules)
+    queries = re.findall(r"(?m)^\| .* \| `(.*)` \|$", page)
+    assert queries
+    rules = [{"record": f"query_{number}", "expr": query} for number, query in enumerate(queries)]
+    (cluster.dir / "rules.yml").write_text(json.dumps({"groups": [{"name": "manual", "rules": rules}]}))
     run("promtool", "check", "rules", cluster.dir / "rules.yml")
 
 

@@ -1,0 +1,49 @@
+# SPDX-License-Identifier: MIT
+"""A real Prometheus that scrapes registries, with the shipped alert rules."""
+import contextlib
+import http.client
+import json
+import socket
+from urllib.parse import urlencode
+
+from .cluster import TOP
+from .process import TIMEOUT_S, need
+from .secure import SERVER_NAME
+
+MONITORING = TOP / "tools/packaging/monitoring"
+
+
+class Prometheus:
+    """Scrapes the client addresses `targets` every `seconds`, with the token "root" of `secure`. It listens at `addr`."""
+
+    def __init__(self, cluster, targets, secure, seconds=1, host=None):
+        need("prometheus")
+        job = {"job_name": "regfast", "scheme": "https", "static_configs": [{"targets": targets}],
+               "tls_config": {"ca_file": str(secure.ca), "server_name": SERVER_NAME},
+               "authorization": {"credentials_file": str(secure.token_file())}}
+        config = cluster.dir / "prometheus.yml"
+        config.write_text(json.dumps({"global": {"scrape_interval": f"{seconds}s", "evaluation_interval": f"{seconds}s"},
+                                      "rule_files": [str(MONITORING / "alerts.yml")], "scrape_configs": [job]}))
+        self._host, self._port = host, 9090 if host else cluster.reserve_port()
+        self.addr = f"127.0.0.1:{self._port}"
+        cluster.start("prometheus", f"--config.file={config}", f"--storage.tsdb.path={cluster.dir}/prometheus",
+                      f"--web.listen-address={self.addr}", host=host).wait_for("Server is ready")
+
+    def get(self, path, **parameters):
+        """The `data` of a successful answer of /api/v1/PATH."""
+        with contextlib.closing(http.client.HTTPConnection(self.addr)) as connection:
+            connection.sock = self._host.socket() if self._host else socket.socket()
+            connection.sock.settimeout(TIMEOUT_S)
+            connection.sock.connect(("127.0.0.1", self._port))
+            connection.request("GET", f"/api/v1/{path}?{urlencode(parameters)}")
+            answer = json.load(connection.getresponse())
+        assert answer["status"] == "success", (parameters, answer)
+        return answer["data"]
+
+    def query(self, expression):
+        """The series of an instant query, without those whose value is NaN."""
+        return [series for series in self.get("query", query=expression)["result"] if series["value"][1] != "NaN"]
+
+    def alerts(self, *states):
+        """The alerts that are in one of these states: "pending" or "firing"."""
+        return [alert for alert in self.get("alerts")["alerts"] if alert["state"] in states]

@@ -1,0 +1,253 @@
+# SPDX-License-Identifier: MIT
+# Prometheus alert rules for regfast. Each cluster is one job, whose name starts with "regfast".
+# After a change: promtool test rules alerts_test.yml
+
+groups:
+  - name: regfast-cluster
+    rules:
+      - alert: RegfastClusterDown
+        expr: max by (job) (up{job=~"regfast.*"}) == 0 or absent(up{job=~"regfast.*"})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Prometheus reaches no registry.'
+          runbook: docs/operations/runbook.md#regfastclusterdown
+
+      # Service discovery drops a failed registry, so `up` alone would miss it.
+      - alert: RegfastRegistryDown
+        expr: |
+          up{job=~"regfast.*"} == 0
+          or (max by (job) (regfast_registries{count="size"}) > max by (job) (regfast_registries{count="heard"})
+              unless on (job) up == 0)
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Registry {{ or $labels.instance "of the cluster" }} is down or cut off.'
+          runbook: docs/operations/runbook.md#regfastregistrydown
+
+      - alert: RegfastNoMajority
+        expr: regfast_cluster_state{scope="registry",state="current"} == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} hears no majority of the registries, so its answers may be wrong.'
+          runbook: docs/operations/runbook.md#regfastnomajority
+
+      # The registries compare their digests twice a second. Scraped digests would differ after every change.
+      # The second line finds registries that have formed separate clusters.
+      - alert: RegfastRegistriesDisagree
+        expr: |
+          max by (job) (regfast_registries{count="differing"}) > 0
+          or count by (job) (regfast_registries{count="size"}) > max by (job) (regfast_registries{count="size"})
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: 'The registries name different owners for the same key.'
+          runbook: docs/operations/runbook.md#regfastregistriesdisagree
+
+      - alert: RegfastPeerStreamMissing
+        expr: regfast_registries{count="connected"} < ignoring (count) regfast_registries{count="heard"}
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} hears a registry only through another one.'
+          runbook: docs/operations/runbook.md#regfastpeerstreammissing
+
+      - alert: RegfastUdpBlocked
+        expr: regfast_gossip_probes_without_udp >= 3
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} gets no gossip by UDP.'
+          runbook: docs/operations/runbook.md#regfastudpblocked
+
+      - alert: RegfastInvalidGossip
+        expr: rate(regfast_gossip_packets_dropped_total{reason="invalid"}[5m]) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} gets gossip with another key or label.'
+          runbook: docs/operations/runbook.md#regfastinvalidgossip
+
+      - alert: RegfastClusterTooSmall
+        expr: |
+          max by (job) (regfast_registries{count="size"}) == 2
+          or (max by (job) (regfast_registries{count="size"}) == 1
+              and max by (job) (max_over_time(regfast_registries{count="size"}[1d])) > 1)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The cluster size is {{ $value }}, so no registry may fail.'
+          runbook: docs/operations/runbook.md#regfastclustertoosmall
+
+      - alert: RegfastTokensDiffer
+        expr: min by (job) (regfast_tokens_digest) != max by (job) (regfast_tokens_digest)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The registries have different tokens files.'
+          runbook: docs/operations/runbook.md#regfasttokensdiffer
+
+      - alert: RegfastVersionsDiffer
+        expr: count by (job) (count by (job, version) (regfast_info)) > 1
+        for: 4h
+        labels: {severity: info}
+        annotations:
+          summary: 'The registries run {{ $value }} different versions.'
+          runbook: docs/operations/runbook.md#regfastversionsdiffer
+
+  - name: regfast-registry
+    rules:
+      - alert: RegfastRegistryRestarting
+        expr: changes(process_start_time_seconds[30m]) > 2 and on (job, instance) regfast_info
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} has restarted {{ $value }} times in 30 minutes.'
+          runbook: docs/operations/runbook.md#regfastregistryrestarting
+
+      - alert: RegfastRegistryPaused
+        expr: increase(regfast_gossip_paused_seconds_total[10m]) > 10
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} was suspended or starved of CPU.'
+          runbook: docs/operations/runbook.md#regfastregistrypaused
+
+      - alert: RegfastRequestsFailing
+        expr: |
+          sum by (job, code) (rate(regfast_requests_total{protocol!="dns",method=~"match.*|owners|register|auth",
+            code=~"not_found|unavailable|unauthenticated|permission_denied|resource_exhausted"}[5m]))
+          / on (job) group_left sum by (job) (rate(regfast_requests_total{protocol!="dns"}[5m])) > 0.05
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $value | humanizePercentage }} of the requests fail with {{ $labels.code }}.'
+          runbook: docs/operations/runbook.md#regfastrequestsfailing
+
+      - alert: RegfastConnectionsNearLimit
+        expr: |
+          regfast_connections_open / regfast_connections_max > 0.8
+          or (process_open_fds / process_max_fds > 0.8 and on (job, instance) regfast_info)
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its connections or file descriptors.'
+          runbook: docs/operations/runbook.md#regfastconnectionsnearlimit
+
+      - alert: RegfastCertificateExpires
+        expr: regfast_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: 'The certificate of {{ $labels.instance }} expires in less than 14 days.'
+          runbook: docs/operations/runbook.md#regfastcertificateexpires
+
+      - alert: RegfastReloadFailed
+        expr: regfast_last_reload_failed == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} failed to reload, and keeps its old configuration.'
+          runbook: docs/operations/runbook.md#regfastreloadfailed
+
+      - alert: RegfastDataDirFailing
+        expr: max by (job, instance) (regfast_data_dir_failing) == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} cannot write to its -data-dir.'
+          runbook: docs/operations/runbook.md#regfastdatadirfailing
+
+      - alert: RegfastClockSkew
+        expr: abs(regfast_time_seconds - timestamp(regfast_time_seconds)) > 5
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The clock of {{ $labels.instance }} differs from that of Prometheus by {{ $value | humanizeDuration }}.'
+          runbook: docs/operations/runbook.md#regfastclockskew
+
+      - alert: RegfastRingsEvicted
+        expr: |
+          rate(regfast_reply_cache_total{reply="ring"}[5m]) > 1 and on (job, instance)
+          (regfast_ring_memory_bytes{kind="used"} / ignoring (kind) regfast_ring_memory_bytes{kind="max"} > 0.5)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Lookups at {{ $labels.instance }} keep waiting for rings to be built again.'
+          runbook: docs/operations/runbook.md#regfastringsevicted
+
+  # Every registry reports every group. The median ignores one that is cut off or has just started.
+  - name: regfast-groups
+    rules:
+      - alert: RegfastGroupDown
+        expr: quantile by (job, group) (0.5, regfast_group_down) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'No member of {{ $labels.group }} owns keys, so its lookups fail.'
+          runbook: docs/operations/runbook.md#regfastgroupdown
+
+      - alert: RegfastGroupPanic
+        expr: quantile by (job, group) (0.5, regfast_group_panic) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Unhealthy members of {{ $labels.group }} own keys, because too few are healthy.'
+          runbook: docs/operations/runbook.md#regfastgrouppanic
+
+      - alert: RegfastMemberCrashed
+        expr: |
+          quantile by (job, group, reason) (0.5,
+            increase(regfast_member_exits_total{reason=~"crashed|expired"}[10m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: 'A member of {{ $labels.group }} has {{ $labels.reason }}.'
+          runbook: docs/operations/runbook.md#regfastmembercrashed
+
+      - alert: RegfastMembersFailed
+        expr: quantile by (job, group) (0.5, regfast_group_members{state="failed"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Failed members of {{ $labels.group }} have not returned.'
+          runbook: docs/operations/runbook.md#regfastmembersfailed
+
+      - alert: RegfastMembersUnhealthy
+        expr: quantile by (job, group) (0.5, regfast_group_unhealthy_members) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Members of {{ $labels.group }} fail their health check.'
+          runbook: docs/operations/runbook.md#regfastmembersunhealthy
+
+      - alert: RegfastMembersFlapping
+        expr: |
+          quantile by (job, group) (0.5, sum without (reason) (
+            increase(regfast_member_exits_total{reason=~"crashed|expired|check_failed"}[15m]))) > 10
+        labels: {severity: warning}
+        annotations:
+          summary: 'Members of {{ $labels.group }} have failed more than 10 times in 15 minutes.'
+          runbook: docs/operations/runbook.md#regfastmembersflapping
+
+      - alert: RegfastMembersRefused
+        expr: max by (job) (increase(regfast_members_limited_total{action="refused"}[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: 'A member is left out of the catalog.'
+          runbook: docs/operations/runbook.md#regfastmembersrefused
+
+      - alert: RegfastDrainForgotten
+        expr: quantile by (job, group) (0.5, regfast_group_members{state="draining"}) > 0
+        for: 1d
+        labels: {severity: warning}
+        annotations:
+          summary: 'A member of {{ $labels.group }} has been drained for over a day.'
+          runbook: docs/operations/runbook.md#regfastdrainforgotten
+
+      - alert: RegfastSharesUneven
+        expr: |
+          max by (job, group) (regfast_group_largest_share_ratio
+            * on (job, instance, group) (regfast_group_members{state="alive"} - ignoring (state) regfast_group_unhealthy_members)) > 2
+        for: 1h
+        labels: {severity: info}
+        annotations:
+          summary: 'A member of {{ $labels.group }} owns over twice the mean share of the keys.'
+          runbook: docs/operations/runbook.md#regfastsharesuneven
