@@ -42,7 +42,7 @@
     X(snapshot_errors, regfast_gossip_events_total, "snapshot_failed")                  \
     X(snapshot_records_dropped, regfast_gossip_events_total, "snapshot_skipped")        \
     X(snapshot_size, regfast_gossip_buffer_bytes, "snapshot")                           \
-    X(snapshot_failing, regfast_data_dir_failing, "members.snapshot")                   \
+    X(snapshot_failing, regfast_data_dir_failing, "members")                            \
     X(streams, regfast_gossip_table_entries, "streams")                                 \
     X(stream_bytes, regfast_gossip_buffer_bytes, "streams")                             \
     X(stream_bytes_peak, regfast_gossip_buffer_bytes, "streams_peak")                   \

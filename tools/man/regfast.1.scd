@@ -348,11 +348,6 @@ Options take one dash or two, before or after the command. *--* ends the options
 *-haproxy-version* VERSION
 	Version of the HAProxy that runs with this file, such as 3.0.11. Releases differ in where they place keys.
 
-## Options of verify
-
-*-wait* DURATION
-	Retry for up to this long while registries differ or do not answer. Default: 5s.
-
 ## Options of secure
 
 *-hosts* HOST,...

@@ -147,7 +147,7 @@ def test_connections_and_the_data_directory(cluster):
     until(lambda: run("sh", "-c", "rm -f $0 && mkdir $0", data / "registry.snapshot", code=None).returncode == 0)
     put(registry, "web", "a")
     expect(registry, "warning data_dir registry-1")
-    assert b'\nregfast_data_dir_failing{file="registry.snapshot"} 1\n' in registry.request("GET", "/metrics").body
+    assert b'\nregfast_data_dir_failing{file="registry"} 1\n' in registry.request("GET", "/metrics").body
     (data / "registry.snapshot").rmdir()
     expect(registry)
 

@@ -262,8 +262,8 @@ tests:
     interval: 1m
     input_series:
       - *up
-      - {series: 'regfast_data_dir_failing{job="regfast",instance="a",file="members.snapshot"}', values: 0 1x5}
-      - {series: 'regfast_data_dir_failing{job="regfast",instance="a",file="registry.snapshot"}', values: 0 1x5}
+      - {series: 'regfast_data_dir_failing{job="regfast",instance="a",file="members"}', values: 0 1x5}
+      - {series: 'regfast_data_dir_failing{job="regfast",instance="a",file="registry"}', values: 0 1x5}
     promql_expr_test:
       - {expr: *firing, eval_time: 2m, exp_samples: []}
       - expr: *firing

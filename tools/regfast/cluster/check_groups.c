@@ -146,9 +146,10 @@ static bool is_failed(const struct regfast_member *member)
     return member->state == REGFAST_MEMBER_FAILED;
 }
 
+/* A member that waits for its first check has another reason. */
 static bool is_unhealthy(const struct regfast_member *member)
 {
-    return member->health == REGFAST_UNHEALTHY &&
+    return member->reason == REGFAST_REASON_CHECK_FAILED &&
            (member->state == REGFAST_MEMBER_ALIVE || member->state == REGFAST_MEMBER_LEAVING);
 }
 

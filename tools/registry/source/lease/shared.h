@@ -29,7 +29,7 @@
     X(peer_streams_opened, regfast_peer_streams_total, "opened")                  \
     X(peer_streams_lost, regfast_peer_streams_total, "lost")                      \
     X(peer_streams_rejected, regfast_peer_streams_total, "rejected")              \
-    X(ring_snapshot_failing, regfast_data_dir_failing, "registry.snapshot")
+    X(ring_snapshot_failing, regfast_data_dir_failing, "registry")
 
 RF_COUNTERS_STRUCT(rf_lease_counters, RF_LEASE_COUNTERS);
 

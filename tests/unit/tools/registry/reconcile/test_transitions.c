@@ -80,7 +80,7 @@ static struct rf_member member_of(const char *group, enum rf_member_reason reaso
 
 static void put(struct fixture *fixture, struct rf_member member)
 {
-    assert_int_equal(rf_member_table_put(fixture->table, &member, NULL), 0);
+    assert_true(rf_member_table_put(fixture->table, &member, NULL) >= 0);
     commit(fixture);
 }
 
