@@ -77,9 +77,10 @@ class Lab:
     def _write_shell(self):
         variables = {"LAB": self.cluster.dir, "PATH": f"{Path(__file__).parent}/bin:{self.cluster.build.dir}/bin:{os.environ['PATH']}",
                      "REGFAST_REGISTRIES": ",".join(REGISTRIES), **self.secure.variables("operator")}
-        command = [*self.hosts[OPERATOR].prefix, "env", *(f"{name}={value}" for name, value in variables.items()), "bash", "--norc"]
+        command = [*self.hosts[OPERATOR].prefix, "env", "-C", str(self.home),
+                   *(f"{name}={value}" for name, value in variables.items()), "bash", "--norc"]
         self.shell = self.cluster.dir / "shell"
-        self.shell.write_text(f'#!/bin/sh\ncd {shlex.quote(str(self.home))} && exec {shlex.join(command)} "$@"\n')
+        self.shell.write_text(f'#!/bin/sh\nexec {shlex.join(command)} "$@"\n')
         self.shell.chmod(0o755)
 
     def _install_registry(self, ip):
