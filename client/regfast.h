@@ -361,6 +361,7 @@ enum regfast_reason {
     REGFAST_REASON_CRASHED = 5,      /* it ended without leaving */
     REGFAST_REASON_EXPIRED = 6,      /* its lease was not renewed */
     REGFAST_REASON_CHECK_FAILED = 7, /* its check fails */
+    REGFAST_REASON_DRAINED = 8,      /* by an operator; `output` may say why */
 };
 
 /* The name of a reason: "registered", "check_failed" and so on, or "unknown". */

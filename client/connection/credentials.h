@@ -33,10 +33,10 @@ struct rf_credentials {
     SSL_CTX *tls;                           /* NULL: plaintext */
     char token[RF_TOKEN_SIZE_MAX + 1];      /* "": none */
     char server_name[RF_HOST_SIZE_MAX + 1]; /* "": the host of each address */
+    char *ca_file;                          /* absolute; NULL: the system's CAs, or no TLS */
 
     /* private */
-    char *ca_file; /* this and the next are absolute, or NULL */
-    char *token_file;
+    char *token_file;           /* absolute, or NULL */
     struct rf_slice ca_pem;     /* from which `tls` was made */
     struct rf_error unreadable; /* why the last refresh kept an older CA or token; code 0: none */
 };

@@ -116,6 +116,13 @@ int rf_lease_request_check(const struct rf_lease_request *request, struct rf_err
         check_text("addr", request->addr, err) < 0) {
         return -EINVAL;
     }
+    if (rf_lease_op_is_drain(request->op)) {
+        return strcmp(request->group, RF_REGISTRY_GROUP) != 0
+                   ? check_text("reason", request->output, err)
+                   : rf_error_set(err, -EINVAL,
+                                  "a registry cannot be drained; stop it with SIGTERM, and its "
+                                  "clients move to the others");
+    }
     if (strcmp(request->group, RF_REGISTRY_GROUP) == 0) {
         return rf_error_set(err, -EINVAL,
                             "the group '" RF_REGISTRY_GROUP "' is for registries; choose another");

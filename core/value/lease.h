@@ -29,7 +29,16 @@ enum rf_lease_op {
     /* For a held connection. These repeat its PUT, with `held_instance` set. */
     RF_LEASE_RENEW,  /* renew with the newest fields of the instance, from any registry */
     RF_LEASE_CLOSED, /* the client has closed the connection: end the lease if `addr` refuses */
+    /* For an operator, and a member of any source (drain.h). These use only `group`, `id`,
+     * `is_forced`, and `output` as the reason. */
+    RF_LEASE_DRAIN,
+    RF_LEASE_UNDRAIN,
 };
+
+static inline bool rf_lease_op_is_drain(enum rf_lease_op op)
+{
+    return op == RF_LEASE_DRAIN || op == RF_LEASE_UNDRAIN;
+}
 
 /* The strings are borrowed and validated. Optional ones are NULL if absent. */
 struct rf_lease_request {
@@ -51,6 +60,7 @@ struct rf_lease_request {
     /* Registries may check and probe `addr` even if rf_address_is_local. The registry that gets
      * the write sets it, never the client. */
     bool allows_local;
+    bool is_forced; /* drain even the last member, an unknown one, or without a majority */
     bool has_weight;
     uint32_t weight;        /* 0..RF_REPLICAS_MAX; 0 drains */
     uint32_t ttl_s;         /* 1..RF_LEASE_TTL_S_MAX */
@@ -69,6 +79,10 @@ struct rf_lease_request {
  *   RF_EAUTH, -EACCES  a reload has revoked the token or its grant
  *   RF_ELIMIT  a limit or quota, which the text names; nothing is stored
  *   -ENOMEM, -ESHUTDOWN
+ * A drain or undrain can also end with:
+ *   RF_ENOTFOUND  the member is unknown
+ *   -EISCONN   it is the last one in its ring, or some registry could not see the mark
+ *   -EAGAIN    this registry has no majority
  */
 struct rf_lease_result {
     uint64_t instance; /* of the stored lease; 0: none was stored */

@@ -33,8 +33,8 @@ const char *rf_member_source_name(enum rf_member_source source)
 const char *rf_member_reason_name(enum rf_member_reason reason)
 {
     static const char *const names[RF_MEMBER_REASONS_COUNT] = {
-        "registered", "replaced", "recovered", "draining",
-        "stopped",    "crashed",  "expired",   "check_failed"};
+        "registered", "replaced", "recovered",    "draining", "stopped",
+        "crashed",    "expired",  "check_failed", "drained"};
     return (unsigned)reason < RF_MEMBER_REASONS_COUNT ? names[reason] : "unknown";
 }
 

@@ -63,9 +63,10 @@ enum rf_member_reason {
     RF_REASON_CRASHED,
     RF_REASON_EXPIRED, /* its lease was not renewed */
     RF_REASON_CHECK_FAILED,
+    RF_REASON_DRAINED, /* by an operator: see drain.h */
 };
 
-enum { RF_MEMBER_REASONS_COUNT = RF_REASON_CHECK_FAILED + 1 };
+enum { RF_MEMBER_REASONS_COUNT = RF_REASON_DRAINED + 1 };
 
 /* How the check of an unhealthy member fails, which decides whether panic mode applies to it. The
  * values are those of the binary and the peer protocol. */
@@ -98,7 +99,7 @@ struct rf_member {
 
     /* Rings and digests do not depend on the fields below, except that `source` ranks the vote. */
     const char *meta;   /* see meta.h; NULL if none */
-    const char *output; /* of the failed check: printable UTF-8; optional */
+    const char *output; /* of the failed check, or why it was drained: printable UTF-8; optional */
     uint64_t since_ms;  /* Unix time at which it got its present state and health */
     uint64_t instance;  /* of its lease, otherwise 0 */
     uint32_t ttl_s;     /* of its lease, otherwise 0 */
@@ -112,8 +113,8 @@ const char *rf_member_state_name(enum rf_member_state state);
 /* "gossip" or "lease". */
 const char *rf_member_source_name(enum rf_member_source source);
 
-/* "registered", "replaced", "recovered", "draining", "stopped", "crashed", "expired" or
- * "check_failed". */
+/* "registered", "replaced", "recovered", "draining", "stopped", "crashed", "expired",
+ * "check_failed" or "drained". */
 const char *rf_member_reason_name(enum rf_member_reason reason);
 
 /* "error", "timeout" or "never_passed". */

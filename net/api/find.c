@@ -122,17 +122,20 @@ const struct rf_group *rf_api_get_group(const struct rf_request *request, enum r
                : NULL;
 }
 
-bool rf_api_get_list(const struct rf_request *request)
+bool rf_api_admit_list(struct rf_rpc *call, const struct rf_service_context *context)
 {
-    if (!long_poll(request, rf_slice_text(""))) {
-        return false;
-    }
-    const struct rf_result result = rf_service_list(request->context->catalog);
-    request->call->reply.state = result.state;
+    const struct rf_result result = rf_service_list(context->catalog);
+    call->reply.state = result.state;
     if (result.code != RF_CODE_OK) {
-        rf_rpc_fail(request->call, result.code, "%s", result.message);
+        rf_rpc_fail(call, result.code, "%s", result.message);
     }
     return result.code == RF_CODE_OK;
+}
+
+bool rf_api_get_list(const struct rf_request *request)
+{
+    return long_poll(request, rf_slice_text("")) &&
+           rf_api_admit_list(request->call, request->context);
 }
 
 struct rf_body_view rf_api_list_view(const struct rf_request *request)

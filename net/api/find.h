@@ -50,7 +50,10 @@ const struct rf_member *rf_api_find_member(struct rf_rpc *call,
                                            struct rf_slice name, struct rf_slice id,
                                            const struct rf_group **ret_group);
 
-/* rf_service_list for a GET, with ETag and long poll. May suspend the call. */
+/* rf_service_list. */
+bool rf_api_admit_list(struct rf_rpc *call, const struct rf_service_context *context);
+
+/* The same for a GET, with ETag and long poll. May suspend the call. */
 bool rf_api_get_list(const struct rf_request *request);
 
 /* The view of all groups that the call may read. A filtered list has no ETag, because the filter

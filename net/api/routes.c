@@ -5,6 +5,7 @@
 #include "net/api/legacy/http.h"
 #include "net/api/monitor.h"
 #include "net/api/ui/ui.h"
+#include "net/api/v1/operations.h"
 #include "net/api/v1/registration.h"
 #include "net/api/v1/v1.h"
 #include "net/base/scan.h"
@@ -14,6 +15,7 @@
 #define ALLOW_ONLY_POST {1U << RF_HTTP_POST, "POST", "for one key use GET /v1/match/GROUP/KEY"}
 #define ALLOW_PUT {1U << RF_HTTP_PUT, "PUT", RF_SEE_SCHEMA}
 #define ALLOW_DELETE {1U << RF_HTTP_DELETE, "DELETE", RF_SEE_SCHEMA}
+#define ALLOW_DELETE_BESIDE_PUT {1U << RF_HTTP_DELETE, "PUT, DELETE", "GET /v1/drains lists the drains"}
 #define ALLOW_GET_BESIDE_WRITES {1U << RF_HTTP_GET | 1U << RF_HTTP_HEAD, \
                                  "GET, HEAD, PUT, DELETE", RF_SEE_SCHEMA}
 /* HAProxy's health checks use OPTIONS by default. */
@@ -42,6 +44,14 @@ const struct rf_route rf_routes[] = {
     {MEMBER, ALLOW_DELETE, RF_METHOD_DEREGISTER, RF_ACCESS_REGISTER, rf_v1_registration,
      RF_ROUTE_SHARED},
     {MEMBER, ALLOW_GET_BESIDE_WRITES, RF_METHOD_MEMBERS, RF_ACCESS_READ, rf_v1_member, 0},
+    {"/v1/groups/{group}/members/{id}/drain", ALLOW_PUT, RF_METHOD_DRAIN, RF_ACCESS_OPERATE,
+     rf_v1_drain, RF_ROUTE_SHARED},
+    {"/v1/groups/{group}/members/{id}/drain", ALLOW_DELETE_BESIDE_PUT, RF_METHOD_DRAIN,
+     RF_ACCESS_OPERATE, rf_v1_drain, 0},
+    {"/v1/drains", RF_ALLOW_GET, RF_METHOD_DRAIN, RF_ACCESS_LIST, rf_v1_drains, 0},
+    {"/v1/groups/{group}/history", RF_ALLOW_GET, RF_METHOD_HISTORY, RF_ACCESS_READ,
+     rf_v1_group_history, 0},
+    {"/v1/history", RF_ALLOW_GET, RF_METHOD_HISTORY, RF_ACCESS_LIST, rf_v1_history, 0},
     {"/openapi.json", RF_ALLOW_GET, RF_METHOD_SCHEMA, RF_ACCESS_PUBLIC, rf_v1_openapi, 0},
 
     {"/members", ALLOW_ONLY_GET, RF_METHOD_MEMBERS, RF_ACCESS_READ, rf_legacy_members, LEGACY},
@@ -61,13 +71,14 @@ const struct rf_route rf_routes[] = {
     {"/", RF_ALLOW_GET, RF_METHOD_UI, RF_ACCESS_PUBLIC, rf_ui_html, 0},
     {"/v1/status", RF_ALLOW_GET, RF_METHOD_INFO, RF_ACCESS_MONITOR, rf_ui_status, 0},
     {"/v1/ring/{group}", RF_ALLOW_GET, RF_METHOD_UI, RF_ACCESS_READ, rf_ui_ring, 0},
-    {"/v1/changes", RF_ALLOW_GET, RF_METHOD_UI, RF_ACCESS_LIST, rf_ui_changes, 0},
     {"/v1/registries", RF_ALLOW_GET, RF_METHOD_UI, RF_ACCESS_MONITOR, rf_ui_registries, 0},
 
     {"/v1/admin/force-leave", RF_ALLOW_POST, RF_METHOD_FORCE_LEAVE, RF_ACCESS_ADMIN,
      rf_admin_force_leave, 0},
     {"/v1/admin/cluster-size", RF_ALLOW_POST, RF_METHOD_CLUSTER_SIZE, RF_ACCESS_ADMIN,
      rf_admin_cluster_size, 0},
+    {"/v1/admin/panic-threshold", RF_ALLOW_POST, RF_METHOD_PANIC_THRESHOLD, RF_ACCESS_ADMIN,
+     rf_admin_panic_threshold, 0},
     {"/v1/admin/keyring/{operation}", RF_ALLOW_POST, RF_METHOD_KEYRING, RF_ACCESS_ADMIN,
      rf_admin_keyring, 0},
 };

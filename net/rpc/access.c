@@ -25,7 +25,7 @@ static const struct rf_token *authenticate(const struct rf_rpc *call,
 static int authorize_page(const struct rf_rpc *call, const struct rf_service_context *context,
                           enum rf_access access, struct rf_error *err)
 {
-    const bool is_write = access == RF_ACCESS_REGISTER;
+    const bool is_write = rf_access_is_write(access);
     /* Reads are guarded only on loopback: elsewhere clients use names that we cannot know. No
      * browser speaks HTTP/2 without TLS. */
     if (!is_write &&
@@ -37,7 +37,7 @@ static int authorize_page(const struct rf_rpc *call, const struct rf_service_con
         return 0;
     }
     return rf_authorize_page(context, call->token, access, rf_rpc_header(call, "host"),
-                             is_write && rf_rpc_header(call, "origin").data != NULL, err);
+                             is_write ? rf_rpc_header(call, "origin") : (struct rf_slice){0}, err);
 }
 
 bool rf_rpc_authorize(struct rf_rpc *call, const struct rf_service_context *context,

@@ -48,8 +48,8 @@ const struct rf_route *rf_router_match(const struct rf_route *routes, size_t cou
 
 static struct rf_slice group_of(const struct rf_route *route, const struct rf_request *request)
 {
-    if ((route->access != RF_ACCESS_READ && route->access != RF_ACCESS_REGISTER) ||
-        (route->flags & RF_ROUTE_GROUP_IN_BODY) != 0 || request->context->authorizer == NULL) {
+    if (!rf_access_has_group(route->access) || (route->flags & RF_ROUTE_GROUP_IN_BODY) != 0 ||
+        request->context->authorizer == NULL) {
         return (struct rf_slice){0};
     }
     return (route->flags & RF_ROUTE_GROUP_IN_QUERY) != 0 ? rf_request_query(request, "group")

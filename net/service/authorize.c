@@ -6,6 +6,7 @@
 
 #include "core/base/clock.h"
 #include "net/base/scan.h"
+#include "net/service/write_queue.h"
 
 #define SEND_TOKEN                                                                        \
     "send the header Authorization: Bearer TOKEN, or set REGFAST_TOKEN_FILE for regfast " \
@@ -107,8 +108,9 @@ static bool is_granted(const struct rf_token *line, enum rf_access access, struc
     if (access == RF_ACCESS_MONITOR) {
         return line->may_monitor;
     }
-    const struct rf_slice patterns =
-        line->patterns[access == RF_ACCESS_REGISTER ? RF_GRANT_REGISTER : RF_GRANT_READ];
+    const struct rf_slice patterns = line->patterns[access == RF_ACCESS_REGISTER ? RF_GRANT_REGISTER
+                                                    : access == RF_ACCESS_OPERATE ? RF_GRANT_OPERATE
+                                                                                  : RF_GRANT_READ];
     return group.data == NULL ? patterns.size > 0 : rf_patterns_match(patterns, group);
 }
 
@@ -124,6 +126,7 @@ static int refuse_grant(const struct rf_token *token, enum rf_access access, str
                         token->name,
                         access == RF_ACCESS_MONITOR    ? "monitor"
                         : access == RF_ACCESS_REGISTER ? "register"
+                        : access == RF_ACCESS_OPERATE  ? "operate"
                                                        : "read",
                         group.data != NULL ? " for the group " : "",
                         group.data != NULL ? RF_SCAN_QUOTED(group) : "");
@@ -158,6 +161,21 @@ static int decide(const struct rf_service_context *context, const struct rf_toke
                : refuse_grant(token, access, group, err);
 }
 
+static int check_writable(const struct rf_service_context *context, enum rf_access access,
+                          struct rf_error *err)
+{
+    const struct rf_write_queue *queue = context->info->writes;
+    const bool is_drain = access == RF_ACCESS_OPERATE;
+    if (queue != NULL && (!queue->is_admin_only || (is_drain && context->principal.is_admin))) {
+        return 0;
+    }
+    return rf_error_set(err, -EACCES,
+                        "%s start the registry with -allow-leases, or with -secure-dir and a token",
+                        is_drain ? "draining is disabled on the client port; use the admin socket "
+                                   "(regfast -admin DATA_DIR/admin.sock), or"
+                                 : "registration by lease is disabled;");
+}
+
 int rf_authorize(const struct rf_service_context *context, const struct rf_token *token,
                  enum rf_access access, struct rf_slice group, struct rf_error *err)
 {
@@ -180,12 +198,7 @@ int rf_authorize(const struct rf_service_context *context, const struct rf_token
             return rf_error_set(err, code, "%s", why.text);
         }
     }
-    if (access == RF_ACCESS_REGISTER && context->info->writes == NULL) {
-        return rf_error_set(err, -EACCES,
-                            "registration by lease is disabled; start the registry with "
-                            "-allow-leases, or with -secure-dir and a token");
-    }
-    return 0;
+    return rf_access_is_write(access) ? check_writable(context, access, err) : 0;
 }
 
 bool rf_authorize_dns(const struct rf_tokens *tokens, const char *group)
@@ -247,18 +260,26 @@ static bool may_be_site(struct rf_slice host)
     return has_dot && has_letter;
 }
 
+static bool is_same_origin(struct rf_slice origin, struct rf_slice host)
+{
+    return (rf_scan_skip(&origin, "http://") || rf_scan_skip(&origin, "https://")) &&
+           host.size > 0 && rf_slice_equal(origin, host);
+}
+
 int rf_authorize_page(const struct rf_service_context *context, const struct rf_token *token,
-                      enum rf_access access, struct rf_slice host, bool has_origin,
+                      enum rf_access access, struct rf_slice host, struct rf_slice origin,
                       struct rf_error *err)
 {
-    if (access == RF_ACCESS_REGISTER && has_origin) {
+    /* A proxy may have changed Host. Only the web UI has the token. */
+    if (origin.data != NULL &&
+        (access != RF_ACCESS_OPERATE || (token == NULL && !is_same_origin(origin, host)))) {
         return rf_error_set(err, -EACCES,
                             "writes from web pages are not allowed; do not send the Origin header");
     }
     if (context->principal.is_tls || token != NULL || access == RF_ACCESS_HEALTH) {
         return 0;
     }
-    if ((access == RF_ACCESS_REGISTER || may_be_site(host)) && !is_own_host(context->info, host)) {
+    if ((rf_access_is_write(access) || may_be_site(host)) && !is_own_host(context->info, host)) {
         return rf_error_set(err, -EACCES,
                             "Host %s is not a name of this registry; use its IP address, or add "
                             "the name to its -http-hosts",

@@ -24,9 +24,22 @@ enum rf_access {
     RF_ACCESS_LIST,       /* any token; the reply has only the groups of rf_readable_groups */
     RF_ACCESS_READ,       /* read: for the group */
     RF_ACCESS_REGISTER,   /* register: for the group; without tokens, -allow-leases */
+    RF_ACCESS_OPERATE, /* operate: for the group; without tokens, -allow-leases or the admin socket
+                        */
     RF_ACCESS_MONITOR,
     RF_ACCESS_ADMIN, /* the admin socket */
 };
+
+static inline bool rf_access_is_write(enum rf_access access)
+{
+    return access == RF_ACCESS_REGISTER || access == RF_ACCESS_OPERATE;
+}
+
+/* Whether the grant depends on the request's group. */
+static inline bool rf_access_has_group(enum rf_access access)
+{
+    return access == RF_ACCESS_READ || rf_access_is_write(access);
+}
 
 /* Lines per minute and worker that name a refused, plaintext or anonymous client. */
 enum { RF_CLIENTS_LOGGED_MAX = 256 };
@@ -64,14 +77,15 @@ RF_NODISCARD int rf_authorize(const struct rf_service_context *context,
 
 /*
  * Keeps other sites' web pages out, in addition to rf_authorize. A browser sends Origin with every
- * write. After DNS rebinding a page reaches this port under its own site's name, so the Host header
- * must name this registry. That is not needed with TLS, which the page's name would fail, or with a
- * token, which the page does not know.
- * Errors: -EACCES.
+ * write, and only the web UI may write: it drains. After DNS rebinding a page reaches this port
+ * under its own site's name, so the Host header must name this registry. That is not needed with
+ * TLS, which the page's name would fail, or with a token, which the page does not know. Errors:
+ * -EACCES.
  */
 RF_NODISCARD int rf_authorize_page(const struct rf_service_context *context,
                                    const struct rf_token *token, enum rf_access access,
-                                   struct rf_slice host, bool has_origin, struct rf_error *err);
+                                   struct rf_slice host, struct rf_slice origin,
+                                   struct rf_error *err);
 
 /* Whether DNS, which has no token, may serve a group. `tokens` may be NULL. */
 bool rf_authorize_dns(const struct rf_tokens *tokens, const char *group);

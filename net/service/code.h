@@ -41,8 +41,11 @@
     X(WATCH, "watch")                                                              \
     X(REGISTER, "register")                                                        \
     X(DEREGISTER, "deregister")                                                    \
+    X(DRAIN, "drain") /* also undrain, and the list of drains */                   \
+    X(HISTORY, "history")                                                          \
     X(FORCE_LEAVE, "force_leave")                                                  \
     X(CLUSTER_SIZE, "cluster_size")                                                \
+    X(PANIC_THRESHOLD, "panic_threshold")                                          \
     X(KEYRING, "keyring")                                                          \
     X(INFO, "info")                                                                \
     X(AUTH, "auth")                                                                \

@@ -1,82 +1,448 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/service/history.h"
 
-#include <stdio.h>
+#include <pthread.h>
+#include <stdlib.h>
 #include <string.h>
+#include <xxhash.h>
 
-#include "core/base/assert.h"
+#include "core/base/hash_table.h"
+#include "core/base/list.h"
+#include "core/base/random.h"
 #include "core/base/text.h"
+#include "core/security/tokens.h"
 
-/* The changes of one group in one catalog. */
-struct burst {
-    struct rf_history *history;
-    uint64_t at_ns;
+enum { SCAN_MAX = 10000 }; /* bounds the time for which a reader holds the lock */
+
+struct group {
+    struct rf_hash_table_link by_name;
+    struct rf_list entries; /* never empty */
     size_t count;
+    char name[];
 };
+
+/* Immutable once it is listed, except for its links. */
+struct entry {
+    struct rf_change change;
+    struct rf_list_link in_history, in_group;
+    struct group *group;
+    uint64_t version;
+    uint32_t size;
+    atomic_uint refs;
+    char texts[];
+};
+
+struct rf_history {
+    pthread_mutex_t lock; /* the writer needs it only for changes */
+    struct rf_list entries;
+    struct rf_hash_table groups;
+    struct rf_history_span span;
+    uint64_t version;
+    uint64_t hash_seed;
+    size_t size;
+    bool is_resumed;
+};
+
+static void lock(struct rf_history *history)
+{
+    (void)pthread_mutex_lock(&history->lock); /* cannot fail: this thread does not hold it */
+}
+
+static void unlock(struct rf_history *history)
+{
+    (void)pthread_mutex_unlock(&history->lock);
+}
+
+/* ---- entries ---- */
+
+static void release(struct entry *entry)
+{
+    if (atomic_fetch_sub(&entry->refs, 1) == 1) {
+        free(entry);
+    }
+}
+
+static struct entry *entry_new(struct rf_change change)
+{
+    const char **texts[] = {&change.group,
+                            &change.id,
+                            &change.reason,
+                            &change.output,
+                            &change.before.addr,
+                            &change.before.hash_key,
+                            &change.after.addr,
+                            &change.after.hash_key,
+                            &change.ring_before.placement,
+                            &change.ring_after.placement};
+    enum { TEXTS_COUNT = sizeof(texts) / sizeof(texts[0]) };
+    size_t size = sizeof(struct entry);
+    for (size_t i = 0; i < TEXTS_COUNT; i++) {
+        size += rf_text_size(*texts[i]);
+    }
+    struct entry *entry = malloc(size);
+    if (entry != NULL) {
+        char *at = entry->texts;
+        for (size_t i = 0; i < TEXTS_COUNT; i++) {
+            *texts[i] = rf_text_put(&at, *texts[i]);
+        }
+        entry->change = change;
+        entry->size = (uint32_t)size;
+        atomic_init(&entry->refs, 1);
+    }
+    return entry;
+}
+
+static struct group *find_group(const struct rf_history *history, struct rf_slice name)
+{
+    struct rf_hash_table_link *link = rf_hash_table_find(
+        &history->groups, XXH3_64bits_withSeed(name.data, name.size, history->hash_seed));
+    for (; link != NULL; link = rf_hash_table_next(link)) {
+        struct group *group = RF_CONTAINER(link, struct group, by_name);
+        if (rf_slice_equal_text(name, group->name)) {
+            return group;
+        }
+    }
+    return NULL;
+}
+
+static struct group *get_group(struct rf_history *history, const char *name)
+{
+    const size_t size = strlen(name);
+    struct group *group = find_group(history, rf_slice(name, size));
+    if (group == NULL && rf_hash_table_reserve(&history->groups) &&
+        (group = calloc(1, sizeof(*group) + size + 1)) != NULL) {
+        memcpy(group->name, name, size);
+        rf_hash_table_insert(&history->groups, &group->by_name,
+                             XXH3_64bits_withSeed(name, size, history->hash_seed));
+    }
+    return group;
+}
+
+static void drop(struct rf_history *history, struct entry *entry)
+{
+    struct group *group = entry->group;
+    rf_list_remove(&history->entries, &entry->in_history);
+    rf_list_remove(&group->entries, &entry->in_group);
+    history->size -= entry->size;
+    release(entry);
+    if (--group->count == 0) {
+        rf_hash_table_remove(&history->groups, &group->by_name);
+        free(group);
+    }
+}
+
+static void raise_since(struct rf_history_span *span, uint64_t since_ms)
+{
+    span->since_ms = since_ms > span->since_ms ? since_ms : span->since_ms;
+}
+
+static void trim(struct rf_history *history)
+{
+    struct entry *oldest;
+    while (history->size > RF_HISTORY_SIZE_MAX &&
+           (oldest = RF_LIST_FIRST(&history->entries, struct entry, in_history)) != NULL) {
+        raise_since(&history->span, oldest->change.at_ms);
+        drop(history, oldest);
+    }
+}
+
+/* False: out of memory. No other group loses a change. */
+static bool append(struct rf_history *history, const struct rf_change *change)
+{
+    struct entry *entry = entry_new(*change);
+    lock(history);
+    struct group *group = entry != NULL ? get_group(history, change->group) : NULL;
+    if (group == NULL) {
+        raise_since(&history->span, change->at_ms);
+        free(entry);
+    } else {
+        entry->group = group;
+        entry->version = ++history->version;
+        rf_list_append(&history->entries, &entry->in_history);
+        rf_list_append(&group->entries, &entry->in_group);
+        history->size += entry->size;
+        if (++group->count > RF_HISTORY_CHANGES_MAX) {
+            drop(history, RF_CONTAINER(group->entries.first, struct entry, in_group));
+        }
+    }
+    unlock(history);
+    return group != NULL;
+}
+
+bool rf_history_restore(struct rf_history *history, const struct rf_change *change)
+{
+    const bool is_added = append(history, change);
+    lock(history);
+    trim(history);
+    unlock(history);
+    return is_added;
+}
+
+void rf_history_restore_span(struct rf_history *history, const struct rf_history_span *span)
+{
+    lock(history);
+    const uint64_t since_ms = history->span.since_ms;
+    history->span = *span;
+    raise_since(&history->span, since_ms);
+    unlock(history);
+}
+
+struct rf_history *rf_history_new(void)
+{
+    struct rf_history *history = calloc(1, sizeof(*history));
+    if (history != NULL) {
+        (void)pthread_mutex_init(&history->lock, NULL); /* cannot fail without attributes */
+        history->hash_seed = rf_random_seed();          /* no output depends on it */
+    }
+    return history;
+}
+
+void rf_history_free(struct rf_history *history)
+{
+    if (history == NULL) {
+        return;
+    }
+    while (history->entries.first != NULL) {
+        drop(history, RF_CONTAINER(history->entries.first, struct entry, in_history));
+    }
+    rf_hash_table_fini(&history->groups);
+    (void)pthread_mutex_destroy(&history->lock);
+    free(history);
+}
+
+/* ---- comparing catalogs ---- */
 
 static struct rf_member_summary summary_of(const struct rf_member *member)
 {
     return member == NULL ? (struct rf_member_summary){0}
-                          : (struct rf_member_summary){true,
-                                                       member->state,
-                                                       member->replicas,
-                                                       member->is_unhealthy,
-                                                       rf_member_is_in_ring(member),
-                                                       member->reason};
+                          : (struct rf_member_summary){.addr = member->addr,
+                                                       .hash_key = member->hash_key,
+                                                       .weight = member->replicas,
+                                                       .state = member->state,
+                                                       .is_unhealthy = member->is_unhealthy,
+                                                       .in_ring = rf_member_is_in_ring(member)};
 }
 
-/* Either `before` or `after` may be NULL. */
-static void add_change(struct burst *burst, const struct rf_member *before,
-                       const struct rf_member *after)
+static struct rf_ring_summary ring_of(const struct rf_group *group)
 {
-    struct rf_history *history = burst->history;
-    if (++burst->count > RF_HISTORY_BURST_MAX) {
-        history->changes[(history->added_count - 1) % RF_HISTORY_CHANGES_MAX].more_count++;
-        return;
+    return group == NULL ? (struct rf_ring_summary){0}
+                         : (struct rf_ring_summary){group->digest, group->spec_text};
+}
+
+static bool is_running(const struct rf_member *member)
+{
+    return member != NULL && rf_member_state_is_running(member->state);
+}
+
+/* Either member may be NULL. Returns NULL for a change that is not worth an entry. */
+static const char *reason_of(const struct rf_member *before, const struct rf_member *after)
+{
+    if (!is_running(before) && !is_running(after)) {
+        return NULL;
     }
-    const struct rf_member *member = after != NULL ? after : before;
-    RF_ASSERT(member != NULL);
-    struct rf_change *change = &history->changes[history->added_count++ % RF_HISTORY_CHANGES_MAX];
-    *change = (struct rf_change){
-        .at_ns = burst->at_ns, .before = summary_of(before), .after = summary_of(after)};
-    (void)snprintf(change->group, sizeof(change->group), "%s", member->group); /* names fit */
-    (void)snprintf(change->id, sizeof(change->id), "%s", member->id);
+    if (after == NULL) {
+        return "removed";
+    }
+    if (!is_running(before) || !is_running(after)) {
+        return rf_member_reason_name(after->reason);
+    }
+    if ((before->reason == RF_REASON_DRAINED) != (after->reason == RF_REASON_DRAINED)) {
+        return after->reason == RF_REASON_DRAINED ? "drained" : "undrained";
+    }
+    if (before->instance != after->instance || strcmp(before->addr, after->addr) != 0) {
+        return "replaced";
+    }
+    if (before->is_unhealthy != after->is_unhealthy) {
+        return after->is_unhealthy                          ? "check_failed"
+               : before->failure == RF_FAILURE_NEVER_PASSED ? "check_passed"
+                                                            : "recovered";
+    }
+    if (before->state != after->state ||
+        (before->reason != after->reason && after->reason == RF_REASON_CHECK_FAILED)) {
+        return rf_member_reason_name(after->reason);
+    }
+    if (before->in_panic != after->in_panic) {
+        return after->in_panic ? "panic" : "panic_ended";
+    }
+    return before->replicas != after->replicas ||
+                   !rf_text_is_equal(before->hash_key, after->hash_key)
+               ? "updated"
+               : NULL;
 }
 
-static bool is_same(const struct rf_member *a, const struct rf_member *b)
+static void add_group(struct rf_history *history, const struct rf_group *before,
+                      const struct rf_group *after, uint64_t now_ms)
 {
-    return a->state == b->state && a->is_unhealthy == b->is_unhealthy &&
-           a->in_panic == b->in_panic && a->replicas == b->replicas && a->reason == b->reason &&
-           a->instance == b->instance && strcmp(a->addr, b->addr) == 0 &&
-           rf_text_is_equal(a->meta, b->meta);
-}
-
-static const struct rf_tree *members_of(const struct rf_group *group)
-{
-    return group != NULL ? group->members : NULL;
-}
-
-void rf_history_add(struct rf_history *history, const struct rf_catalog *before,
-                    const struct rf_catalog *after, uint64_t now_ns)
-{
-    struct rf_tree_diff groups = rf_tree_compare(before->groups, after->groups);
-    while (rf_tree_diff_next(&groups)) {
-        struct burst burst = {.history = history, .at_ns = now_ns};
-        struct rf_tree_diff members =
-            rf_tree_compare(members_of(groups.before), members_of(groups.after));
-        while (rf_tree_diff_next(&members)) {
-            if (members.before == NULL || members.after == NULL ||
-                !is_same(members.before, members.after)) {
-                add_change(&burst, members.before, members.after);
-            }
+    const struct rf_group *group = after != NULL ? after : before;
+    RF_ASSERT(group != NULL);
+    struct rf_change change = {.at_ms = now_ms,
+                               .group = group->name,
+                               .reason = "placement_changed",
+                               .ring_before = ring_of(before),
+                               .ring_after = ring_of(after)};
+    if (before != NULL && strcmp(before->spec_text, group->spec_text) != 0) {
+        (void)append(history, &change);
+    }
+    struct rf_tree_diff members = rf_tree_compare(before != NULL ? before->members : NULL,
+                                                  after != NULL ? after->members : NULL);
+    while (rf_tree_diff_next(&members)) {
+        const struct rf_member *old = members.before;
+        const struct rf_member *new = members.after;
+        const struct rf_member *member = new != NULL ? new : old;
+        change.reason = reason_of(old, new);
+        if (change.reason != NULL && member != NULL) {
+            change.id = member->id;
+            change.output = new != NULL ? new->output : NULL;
+            change.before = summary_of(old);
+            change.after = summary_of(new);
+            (void)append(history, &change);
         }
     }
 }
 
-const struct rf_change *rf_history_change(const struct rf_history *history, size_t index)
+struct resumption {
+    struct rf_history *history;
+    const struct rf_catalog *catalog;
+    uint64_t now_ms;
+};
+
+/* Notes that a ring differs from the saved one, so that nobody undoes changes across that. */
+static void resume_group(struct rf_hash_table_link *link, void *context)
 {
-    if (index >= history->added_count || index >= RF_HISTORY_CHANGES_MAX) {
-        return NULL;
+    const struct resumption *resumption = context;
+    const struct group *group = RF_CONTAINER(link, struct group, by_name);
+    const struct entry *last = RF_CONTAINER(group->entries.last, struct entry, in_group);
+    const struct rf_change change = {.at_ms = resumption->now_ms,
+                                     .group = group->name,
+                                     .reason = "registry_restarted",
+                                     .ring_before = last->change.ring_after,
+                                     .ring_after = ring_of(rf_catalog_group(
+                                         resumption->catalog, group->name, strlen(group->name)))};
+    if (change.ring_before.digest != change.ring_after.digest) {
+        (void)append(resumption->history, &change);
     }
-    return &history->changes[(history->added_count - 1 - index) % RF_HISTORY_CHANGES_MAX];
+}
+
+static void extend_span(struct rf_history_span *span, uint64_t now_ms)
+{
+    if (now_ms >= span->until_ms + RF_HISTORY_GAP_MS_MIN) {
+        if (span->gaps_count == RF_HISTORY_GAPS_MAX) {
+            raise_since(span, span->gaps[0].to_ms);
+            memmove(span->gaps, span->gaps + 1, --span->gaps_count * sizeof(span->gaps[0]));
+        }
+        span->gaps[span->gaps_count++] = (struct rf_history_gap){span->until_ms, now_ms};
+    }
+    span->until_ms = now_ms;
+}
+
+bool rf_history_add(struct rf_history *history, const struct rf_catalog *before,
+                    const struct rf_catalog *after, uint64_t now_ms)
+{
+    const enum rf_cluster_state state = rf_catalog_state(after, NULL);
+    const uint64_t version = history->version;
+    if (history->is_resumed) {
+        for (struct rf_tree_diff groups = rf_tree_compare(before->groups, after->groups);
+             rf_tree_diff_next(&groups);) {
+            add_group(history, groups.before, groups.after, now_ms);
+        }
+    } else if (state == RF_CLUSTER_UNAVAILABLE) {
+        return false;
+    } else {
+        rf_hash_table_visit(&history->groups, resume_group,
+                            &(struct resumption){history, after, now_ms});
+    }
+    lock(history);
+    if (!history->is_resumed && history->span.until_ms == 0) {
+        history->span.since_ms = history->span.until_ms = now_ms;
+    }
+    history->is_resumed = true;
+    if (state < RF_CLUSTER_STALE) {
+        extend_span(&history->span, now_ms);
+    }
+    trim(history);
+    unlock(history);
+    return history->version != version;
+}
+
+/* ---- reading ---- */
+
+static struct entry *hold(struct entry *entry)
+{
+    atomic_fetch_add(&entry->refs, 1);
+    return entry;
+}
+
+static void visit_all(struct entry **entries, size_t count, rf_history_visitor *visit,
+                      void *context)
+{
+    for (size_t i = 0; i < count; i++) {
+        visit(context, &entries[i]->change);
+        release(entries[i]);
+    }
+}
+
+static bool is_selected(const struct rf_history_query *query, const struct rf_change *change)
+{
+    return (query->id.size == 0 ||
+            (change->id != NULL && rf_slice_equal_text(query->id, change->id))) &&
+           (query->readable.data == NULL ||
+            rf_patterns_match(query->readable, rf_slice_text(change->group)));
+}
+
+struct rf_history_span rf_history_read(struct rf_history *history,
+                                       const struct rf_history_query *query,
+                                       rf_history_visitor *visit, void *context)
+{
+    if (history == NULL) {
+        return (struct rf_history_span){0};
+    }
+    RF_ASSERT(query->limit <= RF_HISTORY_CHANGES_MAX);
+    struct entry *entries[RF_HISTORY_CHANGES_MAX];
+    size_t count = 0;
+    const bool is_all = query->group.size == 0;
+    lock(history);
+    struct rf_history_span span = history->span;
+    const struct group *group = is_all ? NULL : find_group(history, query->group);
+    struct rf_list_link *link = group != NULL ? group->entries.last : NULL;
+    link = is_all ? history->entries.last : link;
+    for (size_t i = 0; link != NULL && count < query->limit && i < SCAN_MAX; i++) {
+        struct entry *entry = is_all ? RF_CONTAINER(link, struct entry, in_history)
+                                     : RF_CONTAINER(link, struct entry, in_group);
+        if (is_selected(query, &entry->change)) {
+            entries[count++] = hold(entry);
+        }
+        link = link->previous;
+    }
+    if (group != NULL && group->count == RF_HISTORY_CHANGES_MAX) {
+        raise_since(&span,
+                    RF_CONTAINER(group->entries.first, struct entry, in_group)->change.at_ms);
+    }
+    unlock(history);
+    visit_all(entries, count, visit, context);
+    return span;
+}
+
+struct rf_history_span rf_history_follow(struct rf_history *history, uint64_t *version,
+                                         rf_history_visitor *visit, void *context)
+{
+    lock(history);
+    const struct rf_history_span span = history->span;
+    size_t count = 0;
+    struct rf_list_link *link = history->entries.last;
+    for (; link != NULL && RF_CONTAINER(link, struct entry, in_history)->version > *version;
+         link = link->previous) {
+        count++;
+    }
+    /* Without memory, the next call has them. */
+    struct entry **entries = count > 0 ? calloc(count, sizeof(const void *)) : NULL;
+    count = entries != NULL ? count : 0;
+    link = history->entries.last;
+    for (size_t i = count; i-- > 0 && link != NULL; link = link->previous) {
+        entries[i] = hold(RF_CONTAINER(link, struct entry, in_history));
+    }
+    *version = entries != NULL ? history->version : *version;
+    unlock(history);
+    visit_all(entries, count, visit, context);
+    free((void *)entries);
+    return span;
 }

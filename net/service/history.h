@@ -1,6 +1,12 @@
 /* SPDX-License-Identifier: MIT
  *
- * history.h - the latest changes of members, found by comparing one catalog with the next.
+ * history.h - the latest changes of each group, found by comparing one catalog with the next.
+ *
+ * A change has the member's values before it, so undoing the changes after some time gives the ring
+ * of that time. The digest then shows whether the result is right.
+ *
+ * Threads: one adds changes, and any may read. The lock covers only pointers, and lookups never
+ * take it.
  */
 #ifndef RF_NET_SERVICE_HISTORY_H
 #define RF_NET_SERVICE_HISTORY_H
@@ -8,46 +14,103 @@
 #include "core/catalog/catalog.h"
 
 enum {
-    RF_HISTORY_CHANGES_MAX = 100, /* 55 KiB */
-    /* Changes of one group in one catalog. The rest is only counted, so that a large group does
-     * not push the changes of all other groups out. */
-    RF_HISTORY_BURST_MAX = 10,
+    RF_HISTORY_CHANGES_MAX = 1000,    /* of one group, and of one reply */
+    RF_HISTORY_CHANGES_DEFAULT = 100, /* of one reply */
+    RF_HISTORY_SIZE_MAX = 16 << 20,   /* bytes of all changes, usually about 60000 */
+    RF_HISTORY_GAPS_MAX = 32,
+    RF_HISTORY_GAP_MS_MIN = 3000, /* the time after which peers miss a registry */
 };
 
 /* A member before or after a change. */
 struct rf_member_summary {
-    bool is_listed; /* false: the group does not have this member */
-    enum rf_member_state state;
+    const char *addr;     /* NULL: the group does not have this member */
+    const char *hash_key; /* optional */
     uint32_t weight;
+    enum rf_member_state state;
     bool is_unhealthy;
     bool in_ring;
-    enum rf_member_reason reason;
 };
 
-/* If `before` equals `after`, the member's address, instance or metadata has changed. */
+/* The group before or after the catalog that has a change. */
+struct rf_ring_summary {
+    uint64_t digest;
+    const char *placement; /* NULL: there is no such group */
+};
+
 struct rf_change {
-    uint64_t at_ns;
-    char group[RF_NAME_SIZE_MAX + 1];
-    char id[RF_NAME_SIZE_MAX + 1];
-    struct rf_member_summary before;
-    struct rf_member_summary after;
-    uint32_t more_count; /* further changes of this group at that time, which have no entry */
+    uint64_t at_ms; /* Unix time */
+    const char *group;
+    const char *id;     /* NULL: a change of the entire group */
+    const char *reason; /* a member's, or one of docs/reference/http-grpc.md */
+    const char *output; /* optional: of a failed check, or the reason of a drain */
+    struct rf_member_summary before, after;
+    struct rf_ring_summary ring_before, ring_after;
 };
 
-/* All-zero: empty. It holds no pointers, so it may be copied. */
-struct rf_history {
-    uint64_t added_count;
-    struct rf_change changes[RF_HISTORY_CHANGES_MAX];
+/* The times that a history covers, as Unix times. */
+struct rf_history_span {
+    uint64_t since_ms; /* it has all later changes; 0: it has not begun */
+    uint64_t until_ms; /* when the registry was last known to be current or alone */
+    size_t gaps_count;
+    struct rf_history_gap { /* the registry was down, paused or stale; oldest first */
+        uint64_t from_ms, to_ms;
+    } gaps[RF_HISTORY_GAPS_MAX];
 };
+
+/* These include the present gap, if there is one at `now_ms`. */
+static inline size_t rf_history_gaps_count(const struct rf_history_span *span, uint64_t now_ms)
+{
+    return span->gaps_count +
+           (span->until_ms != 0 && now_ms >= span->until_ms + RF_HISTORY_GAP_MS_MIN);
+}
+
+static inline struct rf_history_gap rf_history_gap_at(const struct rf_history_span *span,
+                                                      size_t index, uint64_t now_ms)
+{
+    return index < span->gaps_count ? span->gaps[index]
+                                    : (struct rf_history_gap){span->until_ms, now_ms};
+}
+
+struct rf_history;
+
+/* NULL: out of memory. */
+struct rf_history *rf_history_new(void);
+void rf_history_free(struct rf_history *history); /* accepts NULL */
+
+/* ---- for the writer ---- */
 
 /*
- * Adds the differences between two catalogs. The oldest changes are overwritten.
+ * Adds the differences between two catalogs, and returns whether there are any. The history begins,
+ * or resumes after a restart, with the first catalog that is not unavailable. Changes that find no
+ * memory are lost. Call it at least once a second, if need be with the same catalog twice.
  * Cost: O(log members) for each member that has changed.
  */
-void rf_history_add(struct rf_history *history, const struct rf_catalog *before,
-                    const struct rf_catalog *after, uint64_t now_ns);
+bool rf_history_add(struct rf_history *history, const struct rf_catalog *before,
+                    const struct rf_catalog *after, uint64_t now_ms);
 
-/* Index 0 is the newest change. Returns NULL past the oldest. */
-const struct rf_change *rf_history_change(const struct rf_history *history, size_t index);
+/* These restore a saved history, before the first rf_history_add. False: out of memory. */
+RF_NODISCARD bool rf_history_restore(struct rf_history *history, const struct rf_change *change);
+void rf_history_restore_span(struct rf_history *history, const struct rf_history_span *span);
+
+/* ---- for readers ---- */
+
+struct rf_history_query {
+    struct rf_slice group;    /* empty: all groups, among the latest 10000 changes */
+    struct rf_slice readable; /* for all groups: see rf_readable_groups */
+    struct rf_slice id;       /* empty: all members */
+    size_t limit;             /* 1..RF_HISTORY_CHANGES_MAX */
+};
+
+typedef void rf_history_visitor(void *context, const struct rf_change *change);
+
+/* Visits the selected changes, newest first. Returns the span that applies to the group. A NULL
+ * `history` is empty. */
+struct rf_history_span rf_history_read(struct rf_history *history,
+                                       const struct rf_history_query *query,
+                                       rf_history_visitor *visit, void *context);
+
+/* Visits all changes after *version, oldest first, and advances it. Returns the span. */
+struct rf_history_span rf_history_follow(struct rf_history *history, uint64_t *version,
+                                         rf_history_visitor *visit, void *context);
 
 #endif

@@ -5,11 +5,20 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/text.h"
+#include "core/security/tokens.h"
 #include "core/sync/publish.h"
 
 struct rf_status_snapshot {
-    struct rf_publisher history;
+    struct rf_publisher drains;
     struct rf_publisher survey;
+    struct rf_history *history;
+};
+
+struct drain_list {
+    struct rf_published published;
+    size_t count;
+    struct rf_drain drains[]; /* followed by their strings */
 };
 
 struct blob {
@@ -56,19 +65,45 @@ static int read_blob(struct rf_publisher *publisher, void *ret_value, size_t siz
     return 0;
 }
 
+static struct drain_list *drain_list_new(const struct rf_drain *drains, size_t count)
+{
+    size_t size = sizeof(struct drain_list) + count * sizeof(*drains);
+    for (size_t i = 0; i < count; i++) {
+        size += rf_text_size(drains[i].group) + rf_text_size(drains[i].id) +
+                rf_text_size(drains[i].reason);
+    }
+    struct drain_list *list = calloc(1, size);
+    if (list == NULL) {
+        return NULL;
+    }
+    list->published.free = blob_free;
+    list->count = count;
+    char *at = (char *)(list->drains + count);
+    for (size_t i = 0; i < count; i++) {
+        list->drains[i].group = rf_text_put(&at, drains[i].group);
+        list->drains[i].id = rf_text_put(&at, drains[i].id);
+        list->drains[i].reason = rf_text_put(&at, drains[i].reason);
+        list->drains[i].since_ms = drains[i].since_ms;
+    }
+    return list;
+}
+
 struct rf_status_snapshot *rf_status_snapshot_new(void)
 {
     struct rf_status_snapshot *status =
         aligned_alloc(alignof(struct rf_status_snapshot), sizeof(*status));
-    struct blob *history = blob_new(sizeof(struct rf_history));
+    struct rf_history *history = rf_history_new();
+    struct drain_list *drains = drain_list_new(NULL, 0);
     struct blob *survey = blob_new(sizeof(struct rf_survey));
-    if (status == NULL || history == NULL || survey == NULL) {
+    if (status == NULL || history == NULL || drains == NULL || survey == NULL) {
         free(status);
-        free(history);
+        rf_history_free(history);
+        free(drains);
         free(survey);
         return NULL;
     }
-    rf_publisher_init(&status->history, &history->published);
+    status->history = history;
+    rf_publisher_init(&status->drains, &drains->published);
     rf_publisher_init(&status->survey, &survey->published);
     return status;
 }
@@ -76,16 +111,27 @@ struct rf_status_snapshot *rf_status_snapshot_new(void)
 void rf_status_snapshot_free(struct rf_status_snapshot *status)
 {
     if (status != NULL) {
-        rf_publisher_fini(&status->history);
+        rf_history_free(status->history);
+        rf_publisher_fini(&status->drains);
         rf_publisher_fini(&status->survey);
         free(status);
     }
 }
 
-void rf_status_snapshot_set_history(struct rf_status_snapshot *status,
-                                    const struct rf_history *history)
+struct rf_history *rf_status_snapshot_history(struct rf_status_snapshot *status)
 {
-    publish_blob(&status->history, history, sizeof(*history));
+    return status != NULL ? status->history : NULL;
+}
+
+bool rf_status_snapshot_set_drains(struct rf_status_snapshot *status, const struct rf_drain *drains,
+                                   size_t count)
+{
+    struct drain_list *list = drain_list_new(drains, count);
+    if (list != NULL) {
+        rf_publish(&status->drains, &list->published);
+        (void)rf_publisher_reclaim(&status->drains); /* or a later call frees the old one */
+    }
+    return list != NULL;
 }
 
 void rf_status_snapshot_set_survey(struct rf_status_snapshot *status,
@@ -94,14 +140,25 @@ void rf_status_snapshot_set_survey(struct rf_status_snapshot *status,
     publish_blob(&status->survey, survey, sizeof(*survey));
 }
 
-int rf_status_snapshot_read_history(struct rf_status_snapshot *status,
-                                    struct rf_history *ret_history)
+int rf_status_snapshot_read_drains(struct rf_status_snapshot *status, struct rf_slice readable,
+                                   void (*visit)(void *context, const struct rf_drain *drain),
+                                   void *context)
 {
-    if (status == NULL) {
-        *ret_history = (struct rf_history){0};
-        return 0;
+    struct rf_reader reader;
+    const int code = status != NULL ? rf_reader_init(&reader, &status->drains) : 0;
+    if (status == NULL || code < 0) {
+        return code;
     }
-    return read_blob(&status->history, ret_history, sizeof(*ret_history));
+    const struct drain_list *list = (const struct drain_list *)rf_reader_enter(&reader);
+    for (size_t i = 0; i < list->count; i++) {
+        const struct rf_drain *drain = &list->drains[i];
+        if (readable.data == NULL || rf_patterns_match(readable, rf_slice_text(drain->group))) {
+            visit(context, drain);
+        }
+    }
+    rf_reader_leave(&reader);
+    rf_reader_fini(&reader);
+    return 0;
 }
 
 int rf_status_snapshot_read_survey(struct rf_status_snapshot *status, struct rf_survey *ret_survey)

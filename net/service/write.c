@@ -186,12 +186,17 @@ static int check_target(const struct rf_lease_request *request, struct rf_error 
                         RF_QUOTED(request->addr));
 }
 
+static enum rf_access access_of(const struct rf_lease_request *request)
+{
+    return rf_lease_op_is_drain(request->op) ? RF_ACCESS_OPERATE : RF_ACCESS_REGISTER;
+}
+
 int rf_service_start_lease(const struct rf_service_context *context,
                            const struct rf_write_caller *caller,
                            const struct rf_lease_request *request,
                            struct rf_pending_write **ret_pending, struct rf_error *err)
 {
-    const int code = rf_authorize(context, caller->token, RF_ACCESS_REGISTER,
+    const int code = rf_authorize(context, caller->token, access_of(request),
                                   rf_slice_text(request->group != NULL ? request->group : ""), err);
     if (code < 0) {
         return code;
@@ -210,8 +215,8 @@ int rf_service_reauthorize_lease(const struct rf_service_context *context,
                                  const struct rf_token *token,
                                  const struct rf_pending_write *pending, struct rf_error *err)
 {
-    return rf_authorize(context, token, RF_ACCESS_REGISTER, rf_slice_text(pending->lease.group),
-                        err);
+    return rf_authorize(context, token, access_of(&pending->lease),
+                        rf_slice_text(pending->lease.group), err);
 }
 
 static struct rf_write_step result_of(const struct rf_pending_write *pending)

@@ -77,7 +77,7 @@ RF_NODISCARD int rf_lease_failure_parse(struct rf_slice name, enum rf_failure *r
                                         struct rf_error *err);
 
 /*
- * Authorizes, validates, copies and stages a PUT or DELETE.
+ * Authorizes, validates, copies and stages a PUT, DELETE, DRAIN or UNDRAIN.
  * Ownership: the caller ends *ret_pending with rf_service_end_write.
  * Errors:    those of rf_authorize; -EINVAL; -ENOMEM memory or buffers are low, or too many writes
  *            are pending.

@@ -18,7 +18,7 @@ struct rf_write_inbox {
 
 const char *rf_admin_op_name(enum rf_admin_op op)
 {
-    static const char *const names[] = {"force-leave", "cluster-size", "list",
+    static const char *const names[] = {"force-leave", "cluster-size", "panic-threshold", "list",
                                         "install",     "use",          "remove"};
     return names[op];
 }

@@ -26,13 +26,14 @@ enum {
 enum rf_admin_op {
     RF_ADMIN_FORCE_LEAVE,
     RF_ADMIN_CLUSTER_SIZE,
+    RF_ADMIN_PANIC_THRESHOLD,
     RF_ADMIN_KEYRING_LIST,
     RF_ADMIN_KEYRING_INSTALL,
     RF_ADMIN_KEYRING_USE,
     RF_ADMIN_KEYRING_REMOVE,
 };
 
-/* "force-leave", "cluster-size", "list", "install", "use", "remove". */
+/* "force-leave", "cluster-size", "panic-threshold", "list", "install", "use", "remove". */
 const char *rf_admin_op_name(enum rf_admin_op op);
 
 struct rf_admin_request {
@@ -42,6 +43,7 @@ struct rf_admin_request {
     bool force;                          /* keyring */
     long long relay_factor;              /* keyring; the consumer checks its range */
     uint32_t size;                       /* cluster-size; 0 only reads it */
+    int percent;                         /* panic-threshold: 0..100; -1 only reads it */
     uint32_t uid, pid;                   /* of the client, for the log */
 };
 
@@ -103,11 +105,12 @@ struct rf_pending_write {
     char strings[];
 };
 
-/* Owned by the consumer, and zeroed except for the first two fields. It outlives the server, and
+/* Owned by the consumer, and zeroed except for the first three fields. It outlives the server, and
  * all its writes must be completed before it is freed. */
 struct rf_write_queue {
-    int wake_fd;       /* a non-blocking eventfd, signalled when writes are submitted */
-    bool allows_local; /* every writer gets rf_lease_request.allows_local */
+    int wake_fd;        /* a non-blocking eventfd, signalled when writes are submitted */
+    bool allows_local;  /* every writer gets rf_lease_request.allows_local */
+    bool is_admin_only; /* leases are not allowed, and drains only on the admin socket */
     _Atomic(struct rf_pending_write *) newest;
     atomic_size_t pending_size;
 };

@@ -289,29 +289,93 @@ void rf_http_request_free(struct rf_http_request *request)
     }
 }
 
-/* ---- a blocking POST ---- */
+/* ---- a blocking call ---- */
 
-static bool configure_post(struct rf_http_request *request, const struct rf_http_post *post,
-                           FILE *body)
+enum { CALL_BODY_SIZE_MAX = 1 << 30, CALL_URL_SIZE = 4096 };
+
+/* What libcurl borrows during a call. */
+struct call_state {
+    FILE *body;
+    char connect_to[RF_HOST_PORT_TEXT_SIZE + 2];
+    struct curl_slist connect_list;
+    char error[CURL_ERROR_SIZE];
+};
+
+static size_t keep(const char *bytes, size_t item_size, size_t count, void *body)
+{
+    return ftell(body) < CALL_BODY_SIZE_MAX ? fwrite(bytes, item_size, count, body) : 0;
+}
+
+/* Without TLS the host is localhost, a name that every registry accepts as its own. */
+static bool configure_target(struct rf_http_request *request, const struct rf_http_call *call,
+                             struct call_state *state)
+{
+    char url[CALL_URL_SIZE];
+    const bool is_tls = call->server_name != NULL;
+    const char *host = is_tls ? call->server_name : "localhost";
+    (void)snprintf(url, sizeof(url), strchr(host, ':') != NULL ? "%s://[%s]%s" : "%s://%s%s",
+                   is_tls ? "https" : "http", host, call->path);
+    if (call->socket_path != NULL) {
+        return SET(URL, url) && SET(UNIX_SOCKET_PATH, call->socket_path);
+    }
+    (void)snprintf(state->connect_to, sizeof(state->connect_to), "::%s", call->address);
+    state->connect_list.data = state->connect_to;
+    return SET(URL, url) && SET(CONNECT_TO, &state->connect_list) &&
+           SET(SSLVERSION, (long)CURL_SSLVERSION_TLSv1_3) &&
+           (call->ca_file == NULL || (SET(CAINFO, call->ca_file) && SET(CAPATH, (char *)NULL)));
+}
+
+static bool configure_call(struct rf_http_request *request, const struct rf_http_call *call,
+                           struct call_state *state)
 {
     static char type_header[] = "Content-Type: application/json";
     static const struct curl_slist headers = {.data = type_header};
-    return SET(UNIX_SOCKET_PATH, post->path) && SET(PROXY, "") && SET(NOSIGNAL, 1L) &&
-           SET(URL, post->url) && SET(HTTPHEADER, &headers) && SET(POSTFIELDS, post->json) &&
-           SET(TIMEOUT_MS, (long)post->timeout_ms) && SET(WRITEDATA, body);
+    return configure_target(request, call, state) && SET(PROXY, "") && SET(NOSIGNAL, 1L) &&
+           SET(HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1) && SET(PATH_AS_IS, 1L) &&
+           SET(CUSTOMREQUEST, call->method) && SET(ERRORBUFFER, state->error) &&
+           (call->json == NULL || (SET(HTTPHEADER, &headers) && SET(POSTFIELDS, call->json))) &&
+           (call->token == NULL ||
+            (SET(HTTPAUTH, (long)CURLAUTH_BEARER) && SET(XOAUTH2_BEARER, call->token))) &&
+           SET(TIMEOUT_MS, (long)call->timeout_ms) && SET(WRITEFUNCTION, keep) &&
+           SET(WRITEDATA, state->body);
 }
 
-int rf_http_post(const struct rf_http_post *post, char **ret_body, struct rf_error *err)
+/* `error` is an errno, or 0. */
+static int fail_call(const struct rf_http_call *call, CURLcode code, int error, const char *text,
+                     struct rf_error *err)
 {
-    RF_ASSERT(curl.is_loaded && post->timeout_ms > 0);
+    /* libcurl does not wait for a full backlog, and 7.88.1 reports no errno for it. */
+    if (call->socket_path != NULL &&
+        (error == ENOTCONN || error == EAGAIN || (code == CURLE_COULDNT_CONNECT && error == 0))) {
+        return rf_error_set(err, -EAGAIN, "the backlog is full");
+    }
+    if (code == CURLE_COULDNT_CONNECT) {
+        error = error != 0 ? error : ECONNREFUSED;
+        return rf_error_set(err, -error, "%s%s",
+                            call->socket_path != NULL ? "" : "cannot connect: ", strerror(error));
+    }
+    if (code == CURLE_OPERATION_TIMEDOUT) {
+        return rf_error_set(err, -ETIMEDOUT, "no reply within %llu ms",
+                            (unsigned long long)call->timeout_ms);
+    }
+    if (code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_CONNECT_ERROR ||
+        code == CURLE_SSL_CACERT_BADFILE) {
+        return rf_error_set(err, RF_ETLS, "TLS failed: %s; check -ca and -server-name", text);
+    }
+    return rf_error_set(err, -EIO, "%s", describe(code));
+}
+
+int rf_http_call(const struct rf_http_call *call, char **ret_body, struct rf_error *err)
+{
+    RF_ASSERT(curl.is_loaded && call->timeout_ms > 0);
     char *text = NULL;
     size_t size;
-    FILE *body = open_memstream(&text, &size);
+    struct call_state state = {.body = open_memstream(&text, &size)};
     struct rf_http_request request = {.easy = curl.easy_init()};
     CURLcode code = CURLE_OUT_OF_MEMORY;
     long status = 0;
     long error = 0;
-    if (body != NULL && request.easy != NULL && configure_post(&request, post, body)) {
+    if (state.body != NULL && request.easy != NULL && configure_call(&request, call, &state)) {
         code = curl.easy_perform(request.easy);
         (void)curl.easy_getinfo(request.easy, CURLINFO_OS_ERRNO, &error); /* or it stays 0 */
     }
@@ -319,20 +383,12 @@ int rf_http_post(const struct rf_http_post *post, char **ret_body, struct rf_err
         code = curl.easy_getinfo(request.easy, CURLINFO_RESPONSE_CODE, &status);
     }
     curl.easy_cleanup(request.easy);
-    if (body != NULL && fclose(body) != 0) {
+    if (state.body != NULL && fclose(state.body) != 0) {
         code = CURLE_OUT_OF_MEMORY;
     }
     if (code != CURLE_OK) {
         free(text);
-        /* libcurl does not wait for a full backlog, and 7.88.1 reports no errno for it. */
-        if (error == ENOTCONN || error == EAGAIN || (code == CURLE_COULDNT_CONNECT && error == 0)) {
-            return rf_error_set(err, -EAGAIN, "the backlog is full");
-        }
-        if (code == CURLE_COULDNT_CONNECT) {
-            return rf_error_set(err, (int)-error, "%s", strerror((int)error));
-        }
-        return rf_error_set(err, code == CURLE_OPERATION_TIMEDOUT ? -ETIMEDOUT : -EIO, "%s",
-                            describe(code));
+        return fail_call(call, code, (int)error, state.error, err);
     }
     *ret_body = text;
     return (int)status;

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: MIT
  *
- * http.h - HTTP requests by libcurl: health checks, and calls to the admin socket.
+ * http.h - HTTP requests by libcurl: health checks, and calls to a registry.
  *
  * A health check is one GET or gRPC call on a socket that the caller has connected. It sends no
  * credentials, and only its status is used. So the server's certificate is not verified, as in the
  * probes of Kubernetes. No redirect is followed, and no proxy is used.
  *
- * Threads: one at a time for each request. No call blocks, except rf_http_load and rf_http_post.
+ * Threads: one at a time for each request. No call blocks, except rf_http_load and rf_http_call.
  */
 #ifndef RF_TOOLS_COMMON_HTTP_H
 #define RF_TOOLS_COMMON_HTTP_H
@@ -43,20 +43,26 @@ struct rf_http_progress rf_http_request_step(struct rf_http_request *request);
 /* Accepts NULL. */
 void rf_http_request_free(struct rf_http_request *request);
 
-struct rf_http_post {
-    const char *path; /* of the Unix socket */
-    const char *url;  /* its host is only sent in the Host header */
-    const char *json; /* the request body */
+struct rf_http_call {
+    const char *socket_path; /* of a Unix socket; NULL: TCP */
+    const char *address;     /* HOST:PORT, for TCP */
+    const char *server_name; /* that the certificate must have; NULL: no TLS */
+    const char *ca_file;     /* NULL: the system's CAs */
+    const char *token;       /* optional */
+    const char *method;
+    const char *path; /* percent-encoded, with the query */
+    const char *json; /* the request body; optional */
     uint64_t timeout_ms;
 };
 
 /*
- * Sends a POST and blocks until the response is complete. Returns its status, and sets *ret_body to
- * its NUL-terminated body, which the caller frees. The body has no size limit: trust the server.
+ * Sends a request and blocks until the response is complete. Returns its status, and sets *ret_body
+ * to its NUL-terminated body, which the caller frees. The body may have up to 1 GiB.
  *
- * Errors: -EAGAIN the backlog is full, and nothing was sent; those of connect; -ETIMEDOUT; -EIO.
+ * Errors: -EAGAIN the backlog of the Unix socket is full, and nothing was sent; those of connect;
+ * -ETIMEDOUT; RF_ETLS; -EIO.
  */
-RF_NODISCARD int rf_http_post(const struct rf_http_post *post, char **ret_body,
+RF_NODISCARD int rf_http_call(const struct rf_http_call *call, char **ret_body,
                               struct rf_error *err);
 
 #endif

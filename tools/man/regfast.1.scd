@@ -98,6 +98,10 @@ Without a command, *regfast* prints all groups with their members. In a pipe, li
 	Prints the owner of a key, the member that would take over, and each member's share of all keys. The result is computed
 	from the member list; the command fails if the registry's answer differs.
 
+*history* GROUP [ID]
+	Prints the latest changes of a group or of one member, oldest first, as the registry has seen them. It keeps 1000 for
+	each group, and saves them in its -data-dir.
+
 *what-if* GROUP [-remove ID]... [-add ID]... [-weight ID=N]...
 	Prints how many keys a change to the group would move between which members, and each member's share before and after.
 	The table has the 50 largest moves, and -json has all. Nothing is changed.
@@ -117,6 +121,15 @@ Without a command, *regfast* prints all groups with their members. In a pipe, li
 *info*
 	Prints the registry's version, settings and counters. registry -list-metrics describes the counters. A token needs the
 	grant monitor.
+
+*drain* [GROUP [ID]]
+	Moves the keys of a member to the others, until regfast undrain. The mark outlasts restarts of the member and of the
+	registries, and expires when the member has been absent for 7 days. Without ID, lists the marks.
+
+	Needs the admin socket, a token with the grant operate, or registries with -allow-leases and no tokens.
+
+*undrain* GROUP ID
+	Lifts the mark of regfast drain. A member that has set its own weight to 0 stays out of the ring.
 
 *secure* init DIR | token DIR NAME GRANT... | revoke DIR NAME | renew DIR
 	Maintains the files for TLS, tokens and encrypted gossip. No registry is contacted: copy DIR/registry to each one, and
@@ -149,6 +162,10 @@ Without a command, *regfast* prints all groups with their members. In a pipe, li
 *cluster-size* [N]
 	A registry is current while it hears more than half of this number. Set it when registries have died and will not be
 	replaced. Uses the admin socket.
+
+*panic-threshold* [PERCENT]
+	While fewer than PERCENT of a group's members are healthy, those whose checks only time out keep their keys. It applies
+	to all groups and registries. 0, the default, turns it off. Uses the admin socket.
 
 *keyring* list | rotate [FILE] | install KEY | use KEY | remove KEY
 	Lists or changes the gossip keys on every node, through the admin socket. NODES counts the nodes that have a key, IN USE
@@ -328,6 +345,15 @@ Options take one dash or two, before or after the command. *--* ends the options
 *-verbose*
 	Also show the key's hash and its position on the ring.
 
+*-at* TIME
+	Show the owner at an earlier time: 14:05 or '2026-03-01 14:05:09' in local time, 2026-03-01T13:05:09Z, or how long ago,
+	such as 10m.
+
+## Options of history
+
+*-limit* N
+	Number of changes to show. Default: 100.
+
 ## Options of what-if
 
 *-remove* ID
@@ -348,6 +374,19 @@ Options take one dash or two, before or after the command. *--* ends the options
 *-haproxy-version* VERSION
 	Version of the HAProxy that runs with this file, such as 3.0.11. Releases differ in where they place keys.
 
+## Options of drain and undrain and force-leave and cluster-size and panic-threshold and keyring
+
+*-admin* PATH
+	Admin socket of a registry: admin.sock in its -data-dir, or its -admin. Default: REGFAST\_ADMIN.
+
+## Options of drain
+
+*-reason* TEXT
+	Why the member is drained. Lists show it. Up to 255 bytes.
+
+*-force*
+	Drain even the last member of a ring, a member that has not joined yet, or at a registry that hears no majority.
+
 ## Options of secure
 
 *-hosts* HOST,...
@@ -356,11 +395,6 @@ Options take one dash or two, before or after the command. *--* ends the options
 
 *-days* N
 	Validity of the certificate. Default: 365.
-
-## Options of force-leave and cluster-size and keyring
-
-*-admin* PATH
-	Admin socket of a registry: admin.sock in its -data-dir, or its -admin. Default: REGFAST\_ADMIN.
 
 ## Options of force-leave
 

@@ -184,6 +184,23 @@ static const struct cli_command commands[] = {
         .scope = CLI_SCOPE_QUERY | CLI_SCOPE_EXPLAIN,
     },
     {
+        .name = "history",
+        .arguments = "GROUP [ID]",
+        .summary = "list the changes of a group, with time and reason",
+        .help = "Prints the latest changes of a group or of one member, oldest first, as the\n"
+                "registry has seen them. It keeps 1000 for each group, and saves them in its\n"
+                "-data-dir.",
+        .example = "$ regfast history web web-2\n"
+                   "TIME                      MEMBER  ADDR         STATE   IN RING  REASON\n"
+                   "2026-03-01T09:12:40.118Z  web-2   10.0.0.8:80  alive   yes      registered\n"
+                   "2026-03-01T13:05:09.250Z  web-2   10.0.0.8:80  failed  no       crashed",
+        .run = rf_cli_history,
+        .arguments_min = 1,
+        .arguments_max = 2,
+        .section = CLI_SECTION_DIAGNOSE,
+        .scope = CLI_SCOPE_QUERY | CLI_SCOPE_HISTORY,
+    },
+    {
         .name = "what-if",
         .arguments = "GROUP [-remove ID]... [-add ID]... [-weight ID=N]...",
         .summary = "preview which keys a change would move",
@@ -261,6 +278,40 @@ static const struct cli_command commands[] = {
         .scope = CLI_SCOPE_QUERY,
     },
     {
+        .name = "drain",
+        .arguments = "[GROUP [ID]]",
+        .summary = "keep a member out of the ring, or list the drained ones",
+        .help = "Moves the keys of a member to the others, until regfast undrain. The mark\n"
+                "outlasts restarts of the member and of the registries, and expires when the\n"
+                "member has been absent for 7 days. Without ID, lists the marks.\n"
+                "\n"
+                "Needs the admin socket, a token with the grant operate, or registries with\n"
+                "-allow-leases and no tokens.",
+        .example = "$ regfast drain web web-2 -reason 'new disk'\n"
+                   "drained 'web-2' in group 'web'\n"
+                   "$ regfast drain\n"
+                   "GROUP  MEMBER  SINCE                     REASON\n"
+                   "web    web-2   2026-03-01T13:05:09.250Z  new disk",
+        .run = rf_cli_drain,
+        .arguments_max = 2,
+        .section = CLI_SECTION_OPERATE,
+        .scope = CLI_SCOPE_QUERY | CLI_SCOPE_ADMIN | CLI_SCOPE_DRAIN,
+    },
+    {
+        .name = "undrain",
+        .arguments = "GROUP ID",
+        .summary = "give a drained member its keys back",
+        .help = "Lifts the mark of regfast drain. A member that has set its own weight to 0\n"
+                "stays out of the ring.",
+        .example = "$ regfast undrain web web-2\n"
+                   "undrained 'web-2' in group 'web'",
+        .run = rf_cli_undrain,
+        .arguments_min = 2,
+        .arguments_max = 2,
+        .section = CLI_SECTION_OPERATE,
+        .scope = CLI_SCOPE_QUERY | CLI_SCOPE_ADMIN,
+    },
+    {
         .name = "secure",
         .arguments = "init DIR | token DIR NAME GRANT... | revoke DIR NAME | renew DIR",
         .summary = "create certificates, the gossip key and tokens",
@@ -313,6 +364,20 @@ static const struct cli_command commands[] = {
                    "SIZE  HEARD  CONNECTED\n"
                    "   1      1          1",
         .run = rf_cli_cluster_size,
+        .arguments_max = 1,
+        .section = CLI_SECTION_OPERATE,
+        .scope = CLI_SCOPE_ADMIN,
+    },
+    {
+        .name = "panic-threshold",
+        .arguments = "[PERCENT]",
+        .summary = "show or set when slow members keep their keys",
+        .help = "While fewer than PERCENT of a group's members are healthy, those whose checks\n"
+                "only time out keep their keys. It applies to all groups and registries. 0, the\n"
+                "default, turns it off. Uses the admin socket.",
+        .example = "$ regfast panic-threshold 50\n"
+                   "50 %",
+        .run = rf_cli_panic_threshold,
         .arguments_max = 1,
         .section = CLI_SECTION_OPERATE,
         .scope = CLI_SCOPE_ADMIN,
@@ -416,6 +481,18 @@ static const struct rf_option table[] = {
      .scope = CLI_SCOPE_GROUPS, .flag = &rf_cli_values.all},
     {"verbose", NULL, "Also show the key's hash and its position on the ring.", RF_OPTION_FLAG,
      .scope = CLI_SCOPE_EXPLAIN, .flag = &rf_cli_values.verbose},
+    {"at", "TIME",
+     "Show the owner at an earlier time: 14:05 or '2026-03-01 14:05:09' in local time, "
+     "2026-03-01T13:05:09Z, or how long ago, such as 10m.",
+     RF_OPTION_TEXT, .scope = CLI_SCOPE_EXPLAIN, .text = &rf_cli_values.at},
+    {"limit", "N", "Number of changes to show.", RF_OPTION_NUMBER, .min = 1, .max = 1000,
+     .scope = CLI_SCOPE_HISTORY, .default_value = "100", .number32 = &rf_cli_values.limit},
+    {"reason", "TEXT", "Why the member is drained. Lists show it. Up to 255 bytes.", RF_OPTION_TEXT,
+     .scope = CLI_SCOPE_DRAIN, .text = &rf_cli_values.reason},
+    {"force", NULL,
+     "Drain even the last member of a ring, a member that has not joined yet, or at a registry "
+     "that hears no majority.",
+     RF_OPTION_FLAG, .scope = CLI_SCOPE_DRAIN, .flag = &rf_cli_values.force},
     {"prune", NULL, "Remove the member immediately, instead of keeping a tombstone for 24 hours.",
      RF_OPTION_FLAG, .scope = CLI_SCOPE_FORCE_LEAVE, .flag = &rf_cli_values.prune},
     {"group", "GROUP", "The group to join.", RF_OPTION_TEXT, .scope = CLI_SCOPE_REGISTER,

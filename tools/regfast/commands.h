@@ -27,6 +27,8 @@ enum {
     CLI_SCOPE_MATCH = 8192,
     CLI_SCOPE_IMPORT = 16384,
     CLI_SCOPE_SECURE = 32768,
+    CLI_SCOPE_DRAIN = 1 << 20,
+    CLI_SCOPE_HISTORY = 1 << 21,
 };
 
 /* Sections of the command list. */

@@ -240,8 +240,9 @@ static void print_arguments(const struct input *input, const char *prefix)
         usage += strcspn(usage, " ");
         usage += strspn(usage, " ");
     }
+    usage += strspn(usage, "[");
     char word[WORD_SIZE];
-    (void)snprintf(word, sizeof(word), "%.*s", (int)strcspn(usage, " "), usage);
+    (void)snprintf(word, sizeof(word), "%.*s", (int)strcspn(usage, " ]"), usage);
     print_kind(input, word, "", prefix);
 }
 

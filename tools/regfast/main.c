@@ -199,6 +199,9 @@ static void warn_unless_current(int status)
 
 static int run_command(const struct cli_command *command, int arguments_count, char **arguments)
 {
+    if (rf_cli_values.admin == NULL && !rf_cli_values.has_server) {
+        rf_cli_values.admin = getenv("REGFAST_ADMIN");
+    }
     if ((command->scope & (CLI_SCOPE_QUERY | CLI_SCOPE_REGISTER)) != 0 &&
         read_registries_variable() != CLI_OK) {
         return CLI_USAGE;
@@ -216,9 +219,6 @@ static int run_command(const struct cli_command *command, int arguments_count, c
     (void)unsetenv("REGFAST_ENCRYPT"); /* child processes must not inherit the key */
     rf_cli_values.arguments = arguments;
     rf_cli_values.arguments_count = arguments_count;
-    if (rf_cli_values.admin == NULL) {
-        rf_cli_values.admin = getenv("REGFAST_ADMIN");
-    }
     if (rf_cli_values.timeout_ms == 0) {
         rf_cli_values.timeout_ms = default_timeout_ms(command);
     }

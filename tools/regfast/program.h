@@ -71,6 +71,11 @@ struct cli_options {
     bool all;
     /* explain */
     bool verbose;
+    const char *at;
+    /* history */
+    uint32_t limit;
+    /* drain, with `force` */
+    const char *reason;
     /* keyring */
     uint64_t relay;
     bool force;
@@ -94,6 +99,8 @@ cli_run rf_cli_match, rf_cli_owners, rf_cli_members, rf_cli_groups, rf_cli_info,
     rf_cli_explain, rf_cli_what_if, rf_cli_verify, rf_cli_doctor, rf_cli_complete, rf_cli_watch,
     rf_cli_register, rf_cli_force_leave, rf_cli_cluster_size, rf_cli_keyring, rf_cli_help,
     rf_cli_overview, rf_cli_import, rf_cli_run, rf_cli_bench, rf_cli_secure;
+
+cli_run rf_cli_drain, rf_cli_undrain, rf_cli_history, rf_cli_explain_at, rf_cli_panic_threshold;
 
 /*
  * POSTs `request` to `path` on the admin socket, and takes it (NULL: out of memory). Returns CLI_OK

@@ -1,10 +1,15 @@
 # SPDX-License-Identifier: MIT
 set(generated ${CMAKE_CURRENT_BINARY_DIR}/generated)
-set(lease ${CMAKE_CURRENT_SOURCE_DIR}/source/lease)
 file(MAKE_DIRECTORY ${generated})
-add_custom_command(OUTPUT ${generated}/peer.pb-c.c ${generated}/peer.pb-c.h DEPENDS ${lease}/peer.proto
-    COMMAND ${PROTOC} -I${lease} --plugin=protoc-gen-c=${PROTOC_GEN_C} --c_out=${generated} peer.proto)
-add_library(rf_peer_generated STATIC ${generated}/peer.pb-c.c)
+add_library(rf_peer_generated STATIC)
+foreach(path source/lease/peer store/history)
+    cmake_path(GET path PARENT_PATH directory)
+    cmake_path(GET path FILENAME name)
+    add_custom_command(OUTPUT ${generated}/${name}.pb-c.c ${generated}/${name}.pb-c.h DEPENDS ${path}.proto
+        COMMAND ${PROTOC} -I${CMAKE_CURRENT_SOURCE_DIR}/${directory} --plugin=protoc-gen-c=${PROTOC_GEN_C}
+                --c_out=${generated} ${name}.proto)
+    target_sources(rf_peer_generated PRIVATE ${generated}/${name}.pb-c.c)
+endforeach()
 target_include_directories(rf_peer_generated SYSTEM PUBLIC ${generated})
 target_link_libraries(rf_peer_generated PUBLIC PkgConfig::PROTOBUF_C)
 target_compile_options(rf_peer_generated PRIVATE -w)

@@ -357,6 +357,9 @@ static int start(struct registry *registry, struct rf_error *err)
         ret = rf_reconciler_thread_new(registry->config.spec, registry->config.rings_size_max,
                                        &registry->log, &registry->reconciler, err);
     }
+    if (ret == 0 && registry->data_dir.fd >= 0) {
+        ret = rf_reconciler_thread_keep_history(registry->reconciler, registry->data_dir.fd, err);
+    }
     if (ret == 0) {
         ret = open_leases(registry, err);
     }

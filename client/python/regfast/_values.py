@@ -55,6 +55,7 @@ class Reason(enum.IntEnum):
     CRASHED = 5
     EXPIRED = 6  # its lease was not renewed
     CHECK_FAILED = 7
+    DRAINED = 8  # by an operator
     UNKNOWN = -1  # a reason of a newer registry
 
     @classmethod

@@ -61,6 +61,24 @@ static int parse_cluster_size(const struct rf_request *request, json_t *body,
     return 0;
 }
 
+static int parse_panic_threshold(const struct rf_request *request, json_t *body,
+                                 struct rf_admin_request *admin, struct rf_error *err)
+{
+    (void)request;
+    json_int_t percent = -1;
+    json_error_t error;
+    if (json_unpack_ex(body, &error, 0, "{s?:I !}", "percent", &percent) < 0) {
+        return rf_error_set(err, -EINVAL, "%s; expected optionally the integer percent",
+                            error.text);
+    }
+    if (json_object_size(body) > 0 && (percent < 0 || percent > 100)) {
+        return rf_error_set(err, -EINVAL, "percent %lld: allowed 1..100, or 0 for off", percent);
+    }
+    admin->op = RF_ADMIN_PANIC_THRESHOLD;
+    admin->percent = (int)percent;
+    return 0;
+}
+
 /* No message repeats a part of the request, because a key may be anywhere in it. */
 static int parse_keyring(const struct rf_request *request, json_t *body,
                          struct rf_admin_request *admin, struct rf_error *err)
@@ -156,6 +174,11 @@ void rf_admin_force_leave(const struct rf_request *request)
 void rf_admin_cluster_size(const struct rf_request *request)
 {
     run(request, parse_cluster_size, "{\"size\":3}");
+}
+
+void rf_admin_panic_threshold(const struct rf_request *request)
+{
+    run(request, parse_panic_threshold, "{\"percent\":50}");
 }
 
 void rf_admin_keyring(const struct rf_request *request)

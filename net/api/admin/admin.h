@@ -7,6 +7,6 @@
 
 #include "net/rpc/router.h"
 
-rf_handler rf_admin_force_leave, rf_admin_cluster_size, rf_admin_keyring;
+rf_handler rf_admin_force_leave, rf_admin_cluster_size, rf_admin_panic_threshold, rf_admin_keyring;
 
 #endif

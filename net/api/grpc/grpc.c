@@ -8,6 +8,7 @@
 
 #include "core/base/clock.h"
 #include "net/api/grpc/lease.h"
+#include "net/api/grpc/operations.h"
 #include "net/api/grpc/registry.h"
 #include "net/api/grpc/standard.h"
 #include "net/base/scan.h"
@@ -39,6 +40,14 @@ const struct rf_grpc_route rf_grpc_routes[] = {
      rf_grpc_hold, &regfast__v1__register_request__descriptor},
     {"regfast.v1.Registry", "Deregister", RF_GRPC_UNARY, RF_METHOD_DEREGISTER, RF_ACCESS_REGISTER,
      rf_grpc_deregister, &regfast__v1__deregister_request__descriptor},
+    {"regfast.v1.Registry", "Drain", RF_GRPC_UNARY, RF_METHOD_DRAIN, RF_ACCESS_OPERATE,
+     rf_grpc_drain, &regfast__v1__drain_request__descriptor},
+    {"regfast.v1.Registry", "Undrain", RF_GRPC_UNARY, RF_METHOD_DRAIN, RF_ACCESS_OPERATE,
+     rf_grpc_undrain, &regfast__v1__drain_request__descriptor},
+    {"regfast.v1.Registry", "Drains", RF_GRPC_UNARY, RF_METHOD_DRAIN, RF_ACCESS_LIST,
+     rf_grpc_drains, &regfast__v1__drains_request__descriptor},
+    {"regfast.v1.Registry", "History", RF_GRPC_UNARY, RF_METHOD_HISTORY, RF_ACCESS_READ,
+     rf_grpc_history, &regfast__v1__history_request__descriptor},
     {"grpc.health.v1.Health", "Check", RF_GRPC_UNARY, RF_METHOD_HEALTH, RF_ACCESS_HEALTH,
      rf_grpc_health_check, &grpc__health__v1__health_check_request__descriptor},
     {"grpc.health.v1.Health", "Watch", RF_GRPC_SERVER_STREAM, RF_METHOD_HEALTH, RF_ACCESS_HEALTH,
@@ -96,8 +105,7 @@ void rf_grpc_admit(struct rf_rpc *call, const struct rf_service_context *context
 static bool admit_group(struct rf_rpc *call, const struct rf_service_context *context,
                         const struct rf_grpc_route *method, const void *message)
 {
-    if (context->authorizer == NULL ||
-        (method->access != RF_ACCESS_READ && method->access != RF_ACCESS_REGISTER)) {
+    if (context->authorizer == NULL || !rf_access_has_group(method->access)) {
         return true;
     }
     const ProtobufCFieldDescriptor *field =

@@ -5,7 +5,6 @@
 
 #include "core/base/clock.h"
 #include "net/api/find.h"
-#include "net/rpc/access.h"
 #include "net/service/status.h"
 #include "net/service/work.h"
 
@@ -103,48 +102,6 @@ void rf_ui_ring(const struct rf_request *request)
         view.needs_ring = true;
         rf_rpc_reply_body(request->call, request->context, "application/json", &format, &view);
     }
-}
-
-static void write_summary(struct rf_writer *out, const char *before,
-                          struct rf_member_summary summary)
-{
-    rf_write(out, before);
-    if (summary.is_listed) {
-        rf_write_format(
-            out,
-            "{\"state\":\"%s\",\"health\":\"%s\",\"in_ring\":%s,\"weight\":%u,\"reason\":\"%s\"}",
-            rf_member_state_name(summary.state), rf_member_health_name(summary.is_unhealthy),
-            summary.in_ring ? "true" : "false", summary.weight,
-            rf_member_reason_name(summary.reason));
-    } else {
-        rf_write(out, "null");
-    }
-}
-
-void rf_ui_changes(const struct rf_request *request)
-{
-    struct rf_history history; /* 55 KiB; a worker's stack has megabytes */
-    if (rf_status_snapshot_read_history(request->context->info->status, &history) < 0) {
-        rf_rpc_fail_memory(request->call);
-        return;
-    }
-    struct rf_writer *out = rf_request_reply_json(request);
-    rf_write(out, "{\"changes\":[");
-    const struct rf_slice readable = rf_readable_groups(request->context, request->call->token);
-    const struct rf_change *change;
-    for (size_t i = 0; (change = rf_history_change(&history, i)) != NULL; i++) {
-        if (readable.data != NULL && !rf_patterns_match(readable, rf_slice_text(change->group))) {
-            continue;
-        }
-        rf_write_comma(out);
-        rf_write_format(out, "{\"age_ms\":%" PRIu64, age_ms(request, change->at_ns));
-        rf_write_json(out, ",\"group\":", change->group);
-        rf_write_json(out, ",\"id\":", change->id);
-        write_summary(out, ",\"before\":", change->before);
-        write_summary(out, ",\"after\":", change->after);
-        rf_write_format(out, ",\"more\":%u}", change->more_count);
-    }
-    rf_write(out, "]}\n");
 }
 
 static void write_answer(struct rf_writer *out, const struct rf_survey_answer *answer)

@@ -7,6 +7,6 @@
 
 #include "net/rpc/router.h"
 
-rf_handler rf_ui_html, rf_ui_status, rf_ui_ring, rf_ui_changes, rf_ui_registries;
+rf_handler rf_ui_html, rf_ui_status, rf_ui_ring, rf_ui_registries;
 
 #endif

@@ -175,11 +175,13 @@ function recordTraffic(before, now) {
 const isRefusal = ({ code }) => code === "unauthenticated" || code === "permission_denied";
 
 async function loadRegistry() {
-  const answers = await Promise.all([ask(["changes"]), ask(["status"]), ask(["registries"])]);
+  const answers = await Promise.all([ask(["history"]), ask(["status"]), ask(["registries"])]);
   const failure = answers.find((answer) => answer.message && !isRefusal(answer));
   if (failure) throw new Error(failure.message);
   if (isRefusal(answers[0])) return Object.assign(data, noData(), { refusal: answers[0] });
-  const [{ changes }, status, survey] = answers.map((answer) => isRefusal(answer) ? null : answer);
+  const [history, status, survey] = answers.map((answer) => isRefusal(answer) ? null : answer);
+  const changes = history.changes.filter((change) => change.id)
+    .map((change) => ({ ...change, age_ms: Math.max(0, Date.parse(history.now) - Date.parse(change.time)) }));
   const catalog = await renew(status && data.catalog, [status?.version], () => ask(["groups"]));
   if (status) recordTraffic(data.status, status);
   Object.assign(data, { status, changes, survey, catalog, offlineSince: null, refusal: null });
@@ -476,22 +478,22 @@ function drawRegistries() {
     differing.length && row([note("This is normal for some seconds after a change. If it lasts, run “regfast verify”.")]));
 }
 
-function describe({ before, after }) {
+function describe({ before, after, reason }) {
   if (!after) return "was removed";
   if (!before) return sectionOf(after) === "alive" ? "joined" : `appeared as ${STATES[sectionOf(after)].label ?? sectionOf(after)}`;
-  if (after.reason === "replaced" && before.reason !== "replaced") return "was replaced";
-  if (after.reason === "expired") return "expired";
+  if (reason === "replaced") return "was replaced";
+  if (reason === "expired") return "expired";
   if (before.health !== after.health && before.state === after.state && !(after.health === "unhealthy" && after.in_ring)) return `is ${after.health}`;
   if (before.state !== after.state) return STATES[after.state].change;
   if (sectionOf(before) !== sectionOf(after)) return STATES[sectionOf(after)].change;
-  return before.weight !== after.weight ? `changed its weight to ${after.weight}` : "changed its address or metadata";
+  return before.weight !== after.weight ? `changed its weight to ${after.weight}` : "changed its hash key";
 }
 
 function changeRow(change) {
   const text = describe(change);
   return row(
     [bold(name(change.id)), " ", [STATES.failed.change, "expired"].includes(text) ? badge("bad", text) : text,
-      note("in ", name(change.group), change.more && `, with ${counted(change.more, "more change")}`)],
+      note("in ", name(change.group))],
     html("span", { class: "note" }, `${duration(change.age_ms)} ago`));
 }
 

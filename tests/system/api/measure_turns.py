@@ -91,7 +91,7 @@ LOADS = {
     "targets": get(b"/v1/sd/prometheus"),
     "metrics": get(b"/metrics"),
     "status": get(b"/v1/status"),
-    "changes": get(b"/v1/changes"),
+    "history": get(b"/v1/history?limit=1000"),
     "samples": get(b"/v1/ring/skewed"),
     "events": lambda: (request(b"Accept: text/event-stream", target=b"/v1/groups/big"), b""),
     "match": get(b"/v1/match/ketama/alice"),

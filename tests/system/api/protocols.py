@@ -142,7 +142,8 @@ def reads(group, member="m"):
     yield from over_http(*(("GET", path) for path in (
         f"/v1/match/{group}/k", f"/v1/match/{escaped}/k", f"/v1/match/{group}/k?without={member}2", f"/v1/owners/{group}/k",
         f"/v1/explain/{group}/k", f"/v1/groups/{group}", f"/v1/groups/{group}?delta=true",
-        f"/v1/groups/{group}/members/{member}", f"/v1/ring/{group}", f"/v1/sd/prometheus?group={group}",
+        f"/v1/groups/{group}/members/{member}", f"/v1/ring/{group}", f"/v1/groups/{group}/history",
+        f"/v1/sd/prometheus?group={group}",
         f"/v1/groups/{group}?group=registry-group", f"/match?group={group}&group=registry-group&key=k",
         f"/match/?group={escaped}&key=k", f"/members?group={group}", f"/members/?group={group}")))
     yield from over_http(("HEAD", f"/v1/groups/{group}"), ("POST", f"/v1/match/{group}", body),
@@ -151,7 +152,7 @@ def reads(group, member="m"):
     twice = proto("registry-group") + proto(group)  # the last value of a field counts
     yield from over_grpc({"/R/Match": proto(group, "k"), "/R/Members": twice, V1 + "Match": proto(group, "k"),
                           V1 + "MatchMany": proto(group, "k"), V1 + "Owners": proto(group, "k"), V1 + "Members": proto(group),
-                          V1 + "GetMember": proto(group, member)})
+                          V1 + "GetMember": proto(group, member), V1 + "History": proto(group)})
     yield from over_grpc({V1 + "Watch": proto(group)}, is_stream=True)
     yield from over_binary((MATCH, name(group) + b"k"), (MATCH_MANY, name(group) + b"\1\0\1\0k"),
                            (OWNERS, name(group) + b"\1\0k"), (MEMBERS, name(group) + b"\0"), (WATCH, binary_watch(group)))
@@ -168,9 +169,17 @@ def writes(group, member):
     yield from over_binary((REGISTER, binary_put(group, member)), (DEREGISTER, name(group) + name(member) + bytes(9)))
 
 
+def operations(group, member):
+    """The last one undrains the member."""
+    path = f"/v1/groups/{group}/members/{member}/drain"
+    yield from over_http(("PUT", path, b"{}"), ("DELETE", path))
+    yield from over_grpc({V1 + "Drain": proto(group, member), V1 + "Undrain": proto(group, member)})
+
+
 def lists():
     yield from over_http(("GET", "/v1/groups"), ("GET", "/v1/sd/prometheus"), ("GET", "/v1/sd/prometheus?group="),
-                         ("GET", "/v1/changes"))
+                         ("GET", "/v1/history"), ("GET", "/v1/drains"))
+    yield from over_grpc({V1 + "Drains": b""})
     yield from over_binary((GROUPS, b"\0"))
 
 
@@ -180,7 +189,8 @@ def monitoring():
 
 
 def administration():
-    yield from over_http(*(("POST", f"/v1/admin/{path}", b"{}") for path in ("force-leave", "cluster-size", "keyring/list")))
+    yield from over_http(*(("POST", f"/v1/admin/{path}", b"{}")
+                           for path in ("force-leave", "cluster-size", "panic-threshold", "keyring/list")))
 
 
 def public():

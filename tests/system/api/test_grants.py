@@ -18,7 +18,7 @@ TOKENS = {
     "reader": ("read:shop", "read:team"),
     "prefix": ("read:shop-*",),
     "writer": ("register:shop-*",),
-    "operator": ("operate:*",),
+    "operator": ("operate:shop-*",),
     "monitor": ("monitor",),
 }
 READABLE = {"reader": {"shop", "team"}, "prefix": {"shop-a", "shop-b"}, "root": set(GROUPS)}
@@ -33,6 +33,7 @@ def start(cluster, *options, tokens=TOKENS):
         for member in "m", "m2":
             body = {"addr": "10.7.7.7:77" if group in HIDDEN else "10.0.0.1:80", "ttl": 3600}
             until(lambda: registry.request("PUT", f"/v1/groups/{group}/members/{member}", body).status == 200)
+        assert registry.request("PUT", f"/v1/groups/{group}/members/absent/drain", {"force": True}).status == 200
     return registry
 
 
@@ -82,6 +83,15 @@ def test_a_token_writes_only_its_groups(registry, name):
 
 
 @pytest.mark.parametrize("name", [*TOKENS, "root"])
+def test_a_token_drains_only_its_groups(registry, name):
+    client = client_of(registry, name)
+    check(client, protocols.operations("shop-a", "m2"), "ok" if name in ("operator", "root") else "denied")
+    if name != "root":
+        assert all(b"lacks the grant operate" in data for data in check(client, protocols.operations("shop", "m2"), "denied"))
+    assert registry.states("shop") == registry.states("shop-a") == {"m": "alive", "m2": "alive"}
+
+
+@pytest.mark.parametrize("name", [*TOKENS, "root"])
 def test_lists_show_only_readable_groups(registry, name):
     client = client_of(registry, name)
     readable = READABLE.get(name, set())
@@ -104,7 +114,7 @@ def test_monitoring_needs_its_grant_and_administration_its_socket(registry, name
 def test_without_a_valid_token_only_public_requests_work(registry, name):
     client = client_of(registry, name)
     for attempts in (protocols.reads("shop"), protocols.reads("registry-group"), protocols.writes("shop", "m"),
-                     protocols.lists(), protocols.monitoring()):
+                     protocols.operations("shop", "m"), protocols.lists(), protocols.monitoring()):
         for data in check(client, attempts, "unauthenticated"):
             assert not data or (b"Authorization: Bearer" if name == "none" else b"regfast secure token") in data
     check(client, [*protocols.public(), *protocols.health()], "ok")
@@ -115,7 +125,7 @@ def test_without_a_valid_token_only_public_requests_work(registry, name):
 def test_plaintext_gets_only_health_checks(registry, name):
     client = client_of(registry, name, registry.connect_tcp)
     for attempts in (protocols.reads("shop"), protocols.writes("shop", "m"), protocols.lists(), protocols.monitoring(),
-                     protocols.public()):
+                     protocols.operations("shop", "m"), protocols.public()):
         assert all(not data or b"requires TLS" in data for data in check(client, attempts, "denied"))
     check(client, protocols.health(), "ok")
 

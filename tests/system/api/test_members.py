@@ -98,5 +98,5 @@ def test_one_id_is_in_several_groups(cluster, registry):
     assert registry.request("DELETE", "/v1/groups/web/members/a?instance=7").status == 200
     assert await_reason(registry, "stopped")["state"] == "left"
     assert registry.states("db") == {"a": "alive"}
-    assert [(change["group"], change["after"]["reason"]) for change in registry.get("/v1/changes")["changes"] if change["id"] == "a"] == \
+    assert [(change["group"], change["reason"]) for change in registry.get("/v1/history")["changes"] if change["id"] == "a"] == \
         [("web", "stopped"), ("db", "registered"), ("web", "registered")]

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The routes that feed the page: /v1/status, /v1/ring, /v1/changes and /v1/registries."""
+"""The routes that feed the page: /v1/status, /v1/ring, /v1/history and /v1/registries."""
 
 import pytest
 from harness import until
@@ -38,11 +38,12 @@ def test_ring_and_changes_follow_the_members(registry):
         index = int(answer["position"] * 180)
         assert [answer["owner"]["id"], answer["next"]["id"]] in (samples * 2)[index:index + 2]
 
-    changes = registry.get("/v1/changes")["changes"]
-    assert changes[0].pop("age_ms") <= changes[-1]["age_ms"]
-    assert changes[0] == {"group": "web", "id": "web-2", "before": None,
-                          "after": {"state": "alive", "health": "healthy", "in_ring": True, "weight": 1, "reason": "registered"},
-                          "more": 0}
+    history = registry.get("/v1/history")
+    changes = history["changes"]
+    assert history["since"] <= changes[-1]["time"] <= changes[0].pop("time") <= history["now"]
+    assert changes[0].pop("previous_digest") != registry.get("/v1/groups/web")["digest"]
+    assert changes[0] == {"group": "web", "id": "web-2", "reason": "registered", "before": None, "previous_placement": "v1",
+                          "after": {"addr": "10.0.0.2:80", "state": "alive", "health": "healthy", "in_ring": True, "weight": 1}}
 
 
 def test_registries_report_their_digests_until_they_leave(cluster, registry):

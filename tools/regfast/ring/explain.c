@@ -268,6 +268,9 @@ static int fail_differs(const struct explanation *explanation)
 
 int rf_cli_explain(const struct cli_options *options)
 {
+    if (options->at != NULL) {
+        return rf_cli_explain_at(options);
+    }
     struct explanation explanation = {.key = options->arguments[1]};
     int status = query(options, options->arguments[0], &explanation);
     status = status == CLI_OK ? compute(&explanation) : status;

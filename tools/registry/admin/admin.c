@@ -51,6 +51,10 @@ static void execute(const struct rf_admin *admin, struct rf_pending_write *pendi
                        RF_QUOTED(request->argument));
     } else if (request->op == RF_ADMIN_CLUSTER_SIZE) {
         (void)snprintf(command, sizeof(command), "cluster-size size=%u", request->size);
+    } else if (request->op == RF_ADMIN_PANIC_THRESHOLD) {
+        (void)snprintf(command, sizeof(command),
+                       request->percent < 0 ? "panic-threshold" : "panic-threshold percent=%d",
+                       request->percent);
     } else {
         (void)snprintf(command, sizeof(command), "keyring operation=%s",
                        rf_admin_op_name(request->op));

@@ -37,16 +37,27 @@ static int cluster_size(struct rf_lease_source *leases, const struct rf_admin_re
     return code;
 }
 
+static json_t *panic_threshold(struct rf_lease_source *leases,
+                               const struct rf_admin_request *request)
+{
+    const struct rf_leases_status status =
+        rf_lease_source_set_panic_threshold(leases, request->percent);
+    return json_pack("{s:i, s:i, s:i}", "percent", (int)status.settings.panic_threshold.percent,
+                     "size", (int)status.size, "heard", (int)status.heard_count);
+}
+
 int rf_admin_execute(struct rf_gossip *gossip, struct rf_lease_source *leases,
                      const struct rf_admin_request *request, char **ret_response,
                      struct rf_error *err)
 {
     json_t *result = NULL;
-    int code;
+    int code = 0;
     if (request->op == RF_ADMIN_FORCE_LEAVE) {
         code = force_leave(gossip, request, &result, err);
     } else if (request->op == RF_ADMIN_CLUSTER_SIZE) {
         code = cluster_size(leases, request, &result, err);
+    } else if (request->op == RF_ADMIN_PANIC_THRESHOLD) {
+        result = panic_threshold(leases, request);
     } else {
         code = rf_admin_keyring_execute(gossip, request, &result, err);
     }

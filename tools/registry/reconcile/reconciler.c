@@ -161,13 +161,14 @@ static void log_excess_weight(struct rf_reconciler *reconciler, const struct rf_
 /* A reported member, converted for the table. */
 struct candidate {
     struct rf_member member;
-    struct rf_member before; /* the listed member; its strings are valid until the table changes */
+    struct rf_member before; /* the listed one, as if not drained; valid until the table changes */
     bool is_listed;
     bool is_capped;
     struct rf_placement_spec spec; /* that it requests */
     struct rf_error ignored[3];    /* why tags were ignored */
     size_t ignored_count;
     char output[RF_OUTPUT_SIZE_MAX + 1];
+    char output_before[RF_OUTPUT_SIZE_MAX + 1];
 };
 
 /* An invalid value is ignored, not refused: older services may use these tag names for other
@@ -266,6 +267,9 @@ static int convert(const struct rf_reconciler *reconciler, const struct rf_sourc
     }
     ret_candidate->is_listed =
         rf_member_table_find(reconciler->table, member->group, member->id, &ret_candidate->before);
+    if (ret_candidate->is_listed) {
+        rf_drains_revert(&reconciler->drains, &ret_candidate->before, ret_candidate->output_before);
+    }
     ret_candidate->spec = reconciler->default_spec;
     read_placement_tags(reported, ret_candidate);
     read_health(reported, ret_candidate);
@@ -302,7 +306,9 @@ static int store(struct rf_reconciler *reconciler, uint8_t source,
         log_ignored(reconciler, member->id, &candidate->ignored[i]);
     }
     log_excess_weight(reconciler, member, candidate->spec);
-    const int code = rf_member_table_put_from(reconciler->table, source, member, err);
+    struct rf_member listed = *member;
+    rf_drains_apply(&reconciler->drains, &listed);
+    const int code = rf_member_table_put_from(reconciler->table, source, &listed, err);
     if (code < 0) {
         return code;
     }
@@ -409,6 +415,28 @@ static bool put(struct rf_reconciler *reconciler, uint8_t source,
     return true;
 }
 
+/* Returns false if an allocation failed. */
+static bool put_drain(struct rf_reconciler *reconciler, const struct rf_drain *drain)
+{
+    struct rf_member member;
+    char output[RF_OUTPUT_SIZE_MAX + 1];
+    if (!rf_member_table_find(reconciler->table, drain->group, drain->id, &member)) {
+        return rf_drains_put(&reconciler->drains, drain);
+    }
+    const uint8_t source =
+        (uint8_t)rf_member_table_source(reconciler->table, drain->group, drain->id);
+    rf_drains_revert(&reconciler->drains, &member, output);
+    if (drain->is_lifted) { /* the mark must last until the table has the member's own values */
+        return rf_member_table_put_from(reconciler->table, source, &member, NULL) >= 0 &&
+               rf_drains_put(&reconciler->drains, drain);
+    }
+    if (!rf_drains_put(&reconciler->drains, drain)) {
+        return false;
+    }
+    rf_drains_apply(&reconciler->drains, &member);
+    return rf_member_table_put_from(reconciler->table, source, &member, NULL) >= 0;
+}
+
 bool rf_reconciler_update_panic(struct rf_reconciler *reconciler)
 {
     return rf_member_table_update_panic(reconciler->table, log_panic, reconciler);
@@ -467,6 +495,8 @@ bool rf_reconciler_apply(struct rf_reconciler *reconciler, uint8_t source,
         return put_all(reconciler, source, event);
     case RF_SOURCE_SNAPSHOT:
         return apply_snapshot(reconciler, source, event);
+    case RF_SOURCE_DRAIN:
+        return put_drain(reconciler, &event->drain);
     case RF_SOURCE_REMOVE:
         for (size_t i = 0; i < event->count; i++) {
             remove_member(reconciler, source, &event->members[i]);

@@ -16,6 +16,7 @@
 #include "core/base/log.h"
 #include "core/catalog/member_table.h"
 #include "core/metrics/counters.h"
+#include "tools/registry/reconcile/drains.h"
 #include "tools/registry/source/source.h"
 
 enum {
@@ -64,6 +65,7 @@ struct rf_reconciler {
     uint64_t minute;      /* of the monotonic clock */
     uint32_t lines_count; /* in that minute */
     struct rf_reconciler_source sources[RF_RECONCILER_SOURCES_MAX];
+    struct rf_drains drains; /* the caller frees them */
 };
 
 /*

@@ -16,6 +16,7 @@
 #include "core/catalog/member_table.h"
 #include "tools/registry/reconcile/reconciler.h"
 #include "tools/registry/reconcile/transitions.h"
+#include "tools/registry/store/history_file.h"
 
 enum {
     RECLAIM_INTERVAL_MS = 1,       /* readers leave their sections within microseconds */
@@ -44,7 +45,7 @@ struct rf_reconciler_thread {
     struct rf_publisher publisher;
     struct rf_reconciler reconciler;
     struct rf_transitions *transitions;
-    struct rf_history history;
+    struct rf_log_file *history_file; /* NULL without a data directory */
     struct rf_status_snapshot *status;
     struct input inputs[RF_RECONCILER_SOURCES_MAX];
     uint8_t inputs_count; /* 0: the thread is not running */
@@ -133,15 +134,36 @@ static void tick_sources(struct rf_reconciler_thread *thread)
     }
 }
 
+static void follow_panic_threshold(struct rf_reconciler_thread *thread)
+{
+    for (uint8_t i = 0; i < thread->inputs_count; i++) {
+        const struct rf_source *source = thread->inputs[i].source;
+        if (source->panic_threshold != NULL) {
+            thread->is_commit_wanted |= rf_member_table_set_panic_threshold(
+                thread->reconciler.table, source->panic_threshold(source));
+        }
+    }
+}
+
 static int admit(void *context, const struct rf_source_member *member, struct rf_error *err)
 {
     return rf_reconciler_admit(context, member, err);
+}
+
+static void add_history(struct rf_reconciler_thread *thread, const struct rf_catalog *before,
+                        const struct rf_catalog *after)
+{
+    if (rf_history_add(rf_status_snapshot_history(thread->status), before, after,
+                       rf_clock_wall_ns() / RF_MS)) {
+        rf_log_file_wake(thread->history_file);
+    }
 }
 
 /* Returns when the sources want the next round. */
 static uint64_t report_catalog(struct rf_reconciler_thread *thread)
 {
     const struct rf_catalog *catalog = rf_catalog_of(rf_publisher_current(&thread->publisher));
+    add_history(thread, catalog, catalog); /* for the time that it covers */
     uint64_t next_ns = UINT64_MAX;
     for (uint8_t i = 0; i < thread->inputs_count; i++) {
         struct rf_source *source = thread->inputs[i].source;
@@ -244,8 +266,7 @@ static void publish_catalog(struct rf_reconciler_thread *thread)
     const struct rf_catalog *before = rf_catalog_of(rf_publisher_current(&thread->publisher));
     rf_transitions_record(thread->transitions, before, catalog, rf_clock_ns());
     rf_reconciler_log_groups(&thread->reconciler, before, catalog);
-    rf_history_add(&thread->history, before, catalog, rf_clock_ns());
-    rf_status_snapshot_set_history(thread->status, &thread->history);
+    add_history(thread, before, catalog);
     rf_publish(&thread->publisher, &catalog->published);
     thread->is_retired = true;
     thread->trim_at_ns = rf_clock_ns() + TRIM_AFTER_MS * RF_MS;
@@ -368,6 +389,8 @@ static void *run(void *context)
         for (uint8_t i = 0; i < thread->inputs_count; i++) {
             take_snapshot_if_due(thread, i);
         }
+        rf_drains_publish(&thread->reconciler.drains, thread->status);
+        follow_panic_threshold(thread);
         const struct rf_freshness freshness = least_fresh(thread);
         set_freshness(thread, rf_freshness_worst(thread->freshness, freshness));
         reclaim(thread); /* an old ring would prevent a patch */
@@ -447,6 +470,13 @@ fail:
     return ret;
 }
 
+int rf_reconciler_thread_keep_history(struct rf_reconciler_thread *thread, int dir_fd,
+                                      struct rf_error *err)
+{
+    return rf_history_file_open(dir_fd, rf_status_snapshot_history(thread->status),
+                                &thread->reconciler.log, &thread->history_file, err);
+}
+
 struct rf_counters_view rf_reconciler_thread_counters(const struct rf_reconciler_thread *thread)
 {
     return (struct rf_counters_view){.info = rf_reconciler_counters_info,
@@ -517,6 +547,7 @@ void rf_reconciler_thread_free(struct rf_reconciler_thread *thread)
         return;
     }
     rf_reconciler_thread_stop(thread);
+    rf_log_file_close(thread->history_file);
     end_job(thread);
     if (thread->job != NULL) {
         /* Its thread still uses the table and may take seconds, which must not delay the exit. */
@@ -524,6 +555,7 @@ void rf_reconciler_thread_free(struct rf_reconciler_thread *thread)
         return;
     }
     rf_publisher_fini(&thread->publisher);
+    rf_drains_fini(&thread->reconciler.drains);
     rf_status_snapshot_free(thread->status);
     rf_member_table_free(thread->reconciler.table);
     rf_transitions_free(thread->transitions);

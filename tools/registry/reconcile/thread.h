@@ -31,10 +31,15 @@ RF_NODISCARD int rf_reconciler_thread_new(struct rf_placement_spec default_spec,
                                           struct rf_reconciler_thread **ret_thread,
                                           struct rf_error *err);
 
+/* Restores the history of changes from the data directory, and saves it there from now on. Call it
+ * before the start. Errors: see rf_log_file_open. */
+RF_NODISCARD int rf_reconciler_thread_keep_history(struct rf_reconciler_thread *thread, int dir_fd,
+                                                   struct rf_error *err);
+
 /* Where servers read the catalog. Valid as long as `thread`. */
 struct rf_publisher *rf_reconciler_thread_publisher(struct rf_reconciler_thread *thread);
 
-/* Where the thread posts the history of changes. Valid as long as `thread`. */
+/* Where the thread posts the history and the drain marks. Valid as long as `thread`. */
 struct rf_status_snapshot *rf_reconciler_thread_status(struct rf_reconciler_thread *thread);
 
 /* Valid as long as `thread`. Threads: any. */

@@ -19,6 +19,7 @@ struct known_node {
     struct rf_list_link in_registries;
     struct rf_address address;
     enum rf_node_kind kind;
+    bool is_older; /* it counts in `older_count` */
     enum rf_member_state state;
     const char *group;
     const char *meta;
@@ -96,6 +97,7 @@ static void forget(struct rf_gossip_source *self, struct known_node *known)
     if (known != NULL) {
         rf_hash_table_remove(&self->nodes, &known->by_name);
         self->summary.counts[known->kind] -= rf_member_state_is_running(known->state);
+        self->summary.older_count -= known->is_older;
         if (known->kind == RF_NODE_REGISTRY) {
             rf_list_remove(&self->registries, &known->in_registries);
             self->summary.registries_version++;
@@ -126,6 +128,9 @@ static void classify(struct rf_gossip_source *self, const struct rf_gossip_membe
         rf_list_append(&self->registries, &known->in_registries);
         self->summary.registries_version++;
     }
+    known->is_older = known->kind == RF_NODE_REGISTRY && rf_member_state_is_running(known->state) &&
+                      strcmp(rf_gossip_member_tag(node, RF_PEER_TAG), "1") == 0;
+    self->summary.older_count += known->is_older;
     self->summary.counts[known->kind] += rf_member_state_is_running(known->state);
 }
 
@@ -218,7 +223,8 @@ static int convert(struct rf_gossip_source *self, enum rf_source_event_kind kind
     if (kind == RF_SOURCE_SNAPSHOT) {
         rf_hash_table_visit(&self->nodes, forget_if_old, self);
     }
-    *ret_event = (struct rf_source_event){kind, self->members, nodes->count};
+    *ret_event =
+        (struct rf_source_event){.kind = kind, .members = self->members, .count = nodes->count};
     return 0;
 }
 
@@ -235,7 +241,8 @@ static bool leaves_group(struct rf_gossip_source *self, struct rf_source_event *
         return false;
     }
     self->single = (struct rf_source_member){.id = known->name, .group = known->group};
-    *ret_event = (struct rf_source_event){RF_SOURCE_REMOVE, &self->single, 1};
+    *ret_event =
+        (struct rf_source_event){.kind = RF_SOURCE_REMOVE, .members = &self->single, .count = 1};
     return true;
 }
 

@@ -34,6 +34,7 @@ struct rf_gossip_summary {
     uint64_t version;                     /* increases with every event */
     uint64_t registries_version;          /* increases when a registry may have changed */
     uint32_t counts[RF_NODE_KINDS_COUNT]; /* running nodes that have a group, this one included */
+    uint32_t older_count;                 /* running registries with the peer version 1 */
     uint32_t seeds_count;                 /* other registries that the seeds name */
     bool has_exchanged;                   /* state with a node, or there is none to contact */
     bool is_isolated;

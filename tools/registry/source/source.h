@@ -19,7 +19,7 @@
 #include <stdint.h>
 
 #include "core/catalog/catalog.h"
-#include "core/value/member.h"
+#include "core/value/drain.h"
 
 /* A member as its source describes it. The strings are not validated; all but `id` may be NULL. */
 struct rf_source_member {
@@ -51,6 +51,7 @@ enum rf_source_event_kind {
     RF_SOURCE_UPSERT,   /* these members are new or have changed */
     RF_SOURCE_REMOVE,   /* these members are gone; only `group` and `id` are read */
     RF_SOURCE_SNAPSHOT, /* all members of this source; replaces its earlier events */
+    RF_SOURCE_DRAIN,    /* this mark is set or lifted; after a snapshot, all are repeated */
 };
 
 /* Borrows from the source until the next call of `next` or `snapshot`. */
@@ -58,6 +59,7 @@ struct rf_source_event {
     enum rf_source_event_kind kind;
     const struct rf_source_member *members;
     size_t count;
+    struct rf_drain drain; /* of RF_SOURCE_DRAIN, which has no members */
 };
 
 /* Threads: the functions are called on the reconciler thread only. */
@@ -80,6 +82,9 @@ struct rf_source {
 
     /* Optional. How current the members are, as of the last event that `next` returned. */
     struct rf_freshness (*freshness)(const struct rf_source *source);
+
+    /* Optional, for one source. See rf_member_table_set_panic_threshold. */
+    unsigned (*panic_threshold)(const struct rf_source *source);
 
     /* Optional housekeeping. Called about once a second, after pending changes are published. */
     void (*tick)(struct rf_source *source);

@@ -29,6 +29,9 @@ static const unsigned allowed[RF_METHODS_COUNT] = {
     [RF_METHOD_WATCH] = MAY(READ),
     [RF_METHOD_REGISTER] = MAY(REGISTER),
     [RF_METHOD_DEREGISTER] = MAY(REGISTER),
+    [RF_METHOD_DRAIN] = MAY(OPERATE) | MAY(LIST),
+    [RF_METHOD_HISTORY] = MAY(READ) | MAY(LIST),
+    [RF_METHOD_PANIC_THRESHOLD] = MAY(ADMIN),
     [RF_METHOD_FORCE_LEAVE] = MAY(ADMIN),
     [RF_METHOD_CLUSTER_SIZE] = MAY(ADMIN),
     [RF_METHOD_KEYRING] = MAY(ADMIN),
@@ -36,12 +39,12 @@ static const unsigned allowed[RF_METHODS_COUNT] = {
     [RF_METHOD_HEALTH] = MAY(HEALTH),
     [RF_METHOD_METRICS] = MAY(MONITOR),
     [RF_METHOD_SCHEMA] = MAY(PUBLIC),
-    [RF_METHOD_UI] = MAY(PUBLIC) | MAY(LIST) | MAY(READ) | MAY(MONITOR),
+    [RF_METHOD_UI] = MAY(PUBLIC) | MAY(READ) | MAY(MONITOR),
 };
 
 static bool is_for_group(enum rf_access access)
 {
-    return access == RF_ACCESS_READ || access == RF_ACCESS_REGISTER;
+    return access == RF_ACCESS_READ || access == RF_ACCESS_REGISTER || access == RF_ACCESS_OPERATE;
 }
 
 static void each_http_route_declares_its_access_and_its_group(void **state)
@@ -55,7 +58,8 @@ static void each_http_route_declares_its_access_and_its_group(void **state)
             (route->allowed.bits & (1U << RF_HTTP_PUT | 1U << RF_HTTP_DELETE)) != 0;
         if ((allowed[route->method] & 1U << route->access) == 0 ||
             has_group != is_for_group(route->access) ||
-            is_write != (route->access == RF_ACCESS_REGISTER)) {
+            is_write !=
+                (route->access == RF_ACCESS_REGISTER || route->access == RF_ACCESS_OPERATE)) {
             fail_msg("%s declares the access %d", route->pattern, route->access);
         }
     }

@@ -12,14 +12,17 @@
 
 static struct rf_member_table *table;
 static struct rf_catalog *catalog;
-static struct rf_history history;
+static struct rf_history *history;
+static uint64_t now_ms;
 
 static int set_up(void **state)
 {
     (void)state;
-    history = (struct rf_history){0};
+    history = rf_history_new();
+    now_ms = 1000000;
     assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &table, NULL), 0);
-    return rf_member_table_commit(table, &catalog, NULL);
+    assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
+    return rf_history_add(history, catalog, catalog, now_ms);
 }
 
 static int tear_down(void **state)
@@ -27,6 +30,7 @@ static int tear_down(void **state)
     (void)state;
     rf_catalog_free(catalog);
     rf_member_table_free(table);
+    rf_history_free(history);
     return 0;
 }
 
@@ -38,30 +42,53 @@ static void put(const char *group, const char *id, const char *addr, uint32_t we
 
 static const char *state_of(struct rf_member_summary standing)
 {
-    return standing.is_listed ? rf_member_state_name(standing.state) : "-";
+    return standing.addr != NULL ? rf_member_state_name(standing.state) : "-";
 }
 
-/* Returns the changes of this commit as text, the last one first. */
-static const char *commit(void)
+struct seen {
+    char text[1024]; /* the changes of the last commit, the last one first */
+    size_t count;
+    uint32_t oldest_weight;
+    struct rf_history_span span;
+};
+
+static void see(void *context, const struct rf_change *change)
 {
-    static char text[1024];
+    struct seen *seen = context;
+    const size_t used = strlen(seen->text);
+    if (change->at_ms == now_ms) {
+        (void)snprintf(seen->text + used, sizeof(seen->text) - used, "%s/%s %s %s %u > %s %u;",
+                       change->group, change->id != NULL ? change->id : "*", change->reason,
+                       state_of(change->before), change->before.weight, state_of(change->after),
+                       change->after.weight);
+    }
+    seen->count++;
+    seen->oldest_weight = change->after.weight;
+}
+
+static const struct seen *look(const char *group, const char *id)
+{
+    static struct seen seen;
+    seen = (struct seen){0};
+    const struct rf_history_query query = {
+        .group = rf_slice_text(group), .id = rf_slice_text(id), .limit = RF_HISTORY_CHANGES_MAX};
+    seen.span = rf_history_read(history, &query, see, &seen);
+    return &seen;
+}
+
+static void advance(void)
+{
     struct rf_catalog *next;
     assert_int_equal(rf_member_table_commit(table, &next, NULL), 0);
-    rf_history_add(&history, catalog, next, next->version);
+    (void)rf_history_add(history, catalog, next, ++now_ms);
     rf_catalog_free(catalog);
     catalog = next;
+}
 
-    const struct rf_change *change;
-    char *end = text;
-    *end = '\0';
-    for (size_t i = 0; (change = rf_history_change(&history, i)) != NULL; i++) {
-        if (change->at_ns == catalog->version) {
-            end += sprintf(end, "%s/%s %s %u > %s %u;", change->group, change->id,
-                           state_of(change->before), change->before.weight, state_of(change->after),
-                           change->after.weight);
-        }
-    }
-    return text;
+static const char *commit(void)
+{
+    advance();
+    return look("", "")->text;
 }
 
 static void each_kind_of_change_is_found(void **state)
@@ -69,20 +96,28 @@ static void each_kind_of_change_is_found(void **state)
     (void)state;
     put("web", "a", "h:1", 1);
     put("web", "c", "h:1", 1);
-    assert_string_equal(commit(), "web/c - 0 > alive 1;web/a - 0 > alive 1;");
+    assert_string_equal(commit(), "web/c registered - 0 > alive 1;web/a registered - 0 > alive 1;");
     put("web", "b", "h:1", 1);
-    assert_string_equal(commit(), "web/b - 0 > alive 1;");
+    assert_string_equal(commit(), "web/b registered - 0 > alive 1;");
     put("web", "b", "h:1", 2);
-    assert_string_equal(commit(), "web/b alive 1 > alive 2;");
+    assert_string_equal(commit(), "web/b updated alive 1 > alive 2;");
     put("web", "b", "h:2", 2);
-    assert_string_equal(commit(), "web/b alive 2 > alive 2;");
-    assert_int_equal(rf_member_table_set_state(table, "web", "c", RF_MEMBER_FAILED, NULL), 1);
-    assert_string_equal(commit(), "web/c alive 1 > failed 1;");
+    assert_string_equal(commit(), "web/b replaced alive 2 > alive 2;");
+    const struct rf_member crashed = {.id = "c",
+                                      .group = "web",
+                                      .addr = "h:1",
+                                      .replicas = 1,
+                                      .state = RF_MEMBER_FAILED,
+                                      .reason = RF_REASON_CRASHED};
+    assert_int_equal(rf_member_table_put(table, &crashed, NULL), 1);
+    assert_string_equal(commit(), "web/c crashed alive 1 > failed 1;");
     assert_int_equal(
         rf_member_table_remove(table, "web", "a") + rf_member_table_remove(table, "web", "c"), 2);
-    assert_string_equal(commit(), "web/c failed 1 > - 0;web/a alive 1 > - 0;");
+    assert_string_equal(commit(), "web/a removed alive 1 > - 0;");
     assert_true(rf_member_table_set_freshness(table, rf_freshness_of(RF_CLUSTER_STALE)));
     assert_string_equal(commit(), "");
+    assert_int_equal(look("web", "b")->count, 3);
+    assert_int_equal(look("other", "")->count, 0);
 }
 
 static void groups_come_and_go_around_one_that_stays(void **state)
@@ -93,38 +128,106 @@ static void groups_come_and_go_around_one_that_stays(void **state)
     commit();
     assert_int_equal(rf_member_table_remove(table, "a", "x"), 1);
     put("z", "x", "h:1", 1);
-    assert_string_equal(commit(), "z/x - 0 > alive 1;a/x alive 1 > - 0;");
+    assert_string_equal(commit(), "z/x registered - 0 > alive 1;a/x removed alive 1 > - 0;");
     assert_int_equal(rf_member_table_remove(table, "z", "x"), 1);
     put("a", "x", "h:1", 1);
-    assert_string_equal(commit(), "z/x alive 1 > - 0;a/x - 0 > alive 1;");
+    assert_string_equal(commit(), "z/x removed alive 1 > - 0;a/x registered - 0 > alive 1;");
 }
 
-static void a_burst_is_counted_and_leaves_room_for_other_groups(void **state)
+static void a_busy_group_drops_only_its_own_oldest_changes(void **state)
 {
     (void)state;
-    for (int i = 0; i < 500; i++) {
-        char id[16];
-        (void)snprintf(id, sizeof(id), "%d", i);
-        put("large", id, "h:1", 1);
-    }
-    put("small", "x", "h:1", 1);
-    commit();
-    assert_string_equal(rf_history_change(&history, 0)->id, "x");
-    assert_int_equal(rf_history_change(&history, 1)->more_count, 500 - RF_HISTORY_BURST_MAX);
-    assert_null(rf_history_change(&history, 1 + RF_HISTORY_BURST_MAX));
-}
-
-static void the_oldest_changes_are_dropped(void **state)
-{
-    (void)state;
-    for (uint32_t weight = 1; weight <= 250; weight++) {
+    const uint64_t start_ms = now_ms;
+    put("quiet", "x", "h:1", 1);
+    for (uint32_t weight = 1; weight <= RF_HISTORY_CHANGES_MAX + 250; weight++) {
         put("web", "a", "h:1", weight);
-        commit();
+        advance();
     }
-    for (size_t i = 0; i < RF_HISTORY_CHANGES_MAX; i++) {
-        assert_int_equal(rf_history_change(&history, i)->after.weight, 250 - i);
+    const struct seen *seen = look("web", "");
+    assert_int_equal(seen->count, RF_HISTORY_CHANGES_MAX);
+    assert_int_equal(seen->oldest_weight, 251);
+    assert_int_equal(seen->span.since_ms, start_ms + 251);
+    seen = look("quiet", "");
+    assert_int_equal(seen->count, 1);
+    assert_int_equal(seen->span.since_ms, start_ms);
+}
+
+static void count_change(void *count, const struct rf_change *change)
+{
+    (void)change;
+    ++*(size_t *)count;
+}
+
+static void all_groups_together_have_a_limit_too(void **state)
+{
+    (void)state;
+    enum { COUNT = 100000 };
+    for (uint64_t i = 1; i <= COUNT; i++) {
+        char group[16];
+        (void)snprintf(group, sizeof(group), "%u", (unsigned)i);
+        const struct rf_change change = {.at_ms = now_ms + i, .group = group, .reason = "removed"};
+        assert_true(rf_history_restore(history, &change));
     }
-    assert_null(rf_history_change(&history, RF_HISTORY_CHANGES_MAX));
+    size_t count = 0;
+    uint64_t version = 0;
+    const struct rf_history_span span = rf_history_follow(history, &version, count_change, &count);
+    assert_uint_in_range(count, COUNT / 2, RF_HISTORY_SIZE_MAX / sizeof(struct rf_change));
+    assert_int_equal(span.since_ms, now_ms + COUNT - count);
+    count = 0;
+    (void)rf_history_follow(history, &version, count_change, &count);
+    assert_int_equal(count, 0);
+}
+
+static void a_pause_and_a_stale_time_are_gaps(void **state)
+{
+    (void)state;
+    const uint64_t start_ms = now_ms;
+    (void)rf_history_add(history, catalog, catalog, now_ms += RF_HISTORY_GAP_MS_MIN - 1);
+    assert_int_equal(look("", "")->span.gaps_count, 0);
+    for (int i = 0; i < RF_HISTORY_GAPS_MAX; i++) {
+        (void)rf_history_add(history, catalog, catalog, now_ms += 10000);
+    }
+    assert_int_equal(look("", "")->span.since_ms, start_ms);
+
+    const uint64_t stale_ms = now_ms;
+    assert_true(rf_member_table_set_freshness(table, rf_freshness_of(RF_CLUSTER_STALE)));
+    advance();
+    for (int i = 0; i < 5; i++) {
+        (void)rf_history_add(history, catalog, catalog, now_ms += 1000);
+    }
+    assert_int_equal(rf_history_gaps_count(&look("", "")->span, now_ms), RF_HISTORY_GAPS_MAX + 1);
+    assert_true(rf_member_table_set_freshness(table, rf_freshness_of(RF_CLUSTER_CURRENT)));
+    advance();
+    const struct rf_history_span *span = &look("", "")->span;
+    assert_int_equal(rf_history_gaps_count(span, now_ms), RF_HISTORY_GAPS_MAX);
+    assert_int_equal(span->gaps[RF_HISTORY_GAPS_MAX - 1].from_ms, stale_ms);
+    assert_int_equal(span->gaps[RF_HISTORY_GAPS_MAX - 1].to_ms, now_ms);
+    assert_int_equal(span->since_ms, span->gaps[0].from_ms); /* the forgotten gap is not covered */
+}
+
+static void copy_change(void *copy, const struct rf_change *change)
+{
+    assert_true(rf_history_restore(copy, change));
+}
+
+static void a_restart_notes_the_groups_that_differ(void **state)
+{
+    (void)state;
+    put("same", "a", "h:1", 1);
+    put("changed", "a", "h:1", 1);
+    advance();
+    struct rf_history *next = rf_history_new();
+    const struct rf_history_span span =
+        rf_history_follow(history, &(uint64_t){0}, copy_change, next);
+    rf_history_restore_span(next, &span);
+    rf_history_free(history);
+    history = next;
+    assert_true(rf_member_table_set_freshness(table, rf_freshness_of(RF_CLUSTER_UNAVAILABLE)));
+    put("changed", "b", "h:1", 1);
+    assert_string_equal(commit(), "");
+    assert_true(rf_member_table_set_freshness(table, rf_freshness_of(RF_CLUSTER_STALE)));
+    assert_string_equal(commit(), "changed/* registry_restarted - 0 > - 0;");
+    assert_int_equal(look("same", "")->count, 1);
 }
 
 int main(void)
@@ -133,9 +236,11 @@ int main(void)
         cmocka_unit_test_setup_teardown(each_kind_of_change_is_found, set_up, tear_down),
         cmocka_unit_test_setup_teardown(groups_come_and_go_around_one_that_stays, set_up,
                                         tear_down),
-        cmocka_unit_test_setup_teardown(a_burst_is_counted_and_leaves_room_for_other_groups, set_up,
+        cmocka_unit_test_setup_teardown(a_busy_group_drops_only_its_own_oldest_changes, set_up,
                                         tear_down),
-        cmocka_unit_test_setup_teardown(the_oldest_changes_are_dropped, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(all_groups_together_have_a_limit_too, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_pause_and_a_stale_time_are_gaps, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_restart_notes_the_groups_that_differ, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -17,10 +17,10 @@
 #include "gossip/envelope/crypt.h"
 #include "tools/registry/source/lease/state/leases.h"
 
-#define RF_PEER_VERSION_TEXT "1" /* the value of RF_PEER_TAG */
+#define RF_PEER_VERSION_TEXT "2" /* the value of RF_PEER_TAG */
 
 enum {
-    RF_PEER_VERSION = 1,
+    RF_PEER_VERSION = 2, /* 2 adds drain marks and the panic threshold */
     RF_PEER_PREFACE_SIZE = 20,
     RF_PEER_HEADER_SIZE = 5,
     RF_PEER_OVERHEAD = RF_PEER_HEADER_SIZE + RF_CRYPT_OVERHEAD,

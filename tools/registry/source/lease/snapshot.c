@@ -137,6 +137,7 @@ struct rf_leases *rf_ring_snapshot_load(struct rf_ring_snapshot *snapshot,
         return rf_leases_new(&config, time);
     }
     config.settings.size = rf_lease_size_decode(file->size);
+    config.settings.panic_threshold = rf_lease_panic_threshold_decode(file->panic_threshold);
     config.settings.size_estimate = (uint32_t)rf_earlier(file->size_estimate, RF_LEASES_SIZE_MAX);
     struct rf_leases *leases = rf_leases_new(&config, time);
     if (leases != NULL && restore_members(leases, file) < 0) {
@@ -153,6 +154,7 @@ static RfPeer__Record encode_member(const struct rf_catalog *catalog, const stru
                                     const struct rf_member *member)
 {
     const bool is_default = rf_placement_spec_compare(group->spec, catalog->default_spec) == 0;
+    const bool is_drained = member->reason == RF_REASON_DRAINED; /* the mark has its own file */
     const struct rf_lease_request fields = {
         .group = group->name,
         .id = member->id,
@@ -161,7 +163,7 @@ static RfPeer__Record encode_member(const struct rf_catalog *catalog, const stru
         .placement = is_default ? NULL : group->spec_text,
         .hash_key = member->hash_key,
         .meta = member->meta,
-        .output = member->output,
+        .output = is_drained ? NULL : member->output,
         .is_unhealthy = member->is_unhealthy,
         .failure = member->failure,
         .has_weight = true,
@@ -169,7 +171,7 @@ static RfPeer__Record encode_member(const struct rf_catalog *catalog, const stru
         .ttl_s = member->ttl_s,
     };
     RfPeer__Record record = rf_lease_fields_encode(&fields);
-    record.reason = member->reason;
+    record.reason = is_drained ? RF_REASON_DRAINING : member->reason;
     record.since_ms = member->since_ms;
     return record;
 }
@@ -234,6 +236,9 @@ static int encode_chunk(struct rf_ring_snapshot *snapshot, struct rf_reader *rea
     if (has_room) {
         RfPeer__Size cluster_size = rf_lease_size_encode(&snapshot->settings.size);
         RfPeer__Snapshot tail = RF_PEER__SNAPSHOT__INIT;
+        RfPeer__PanicThreshold threshold =
+            rf_lease_panic_threshold_encode(snapshot->settings.panic_threshold);
+        tail.panic_threshold = &threshold;
         tail.size = &cluster_size;
         tail.size_estimate = snapshot->settings.size_estimate;
         chunk->size += rf_peer__snapshot__pack(&tail, chunk->bytes + chunk->size);
@@ -341,8 +346,10 @@ static void advance(struct rf_ring_snapshot *snapshot, struct rf_reader *reader,
     if (snapshot->dir_fd < 0 || snapshot->is_writing) {
         return;
     }
-    const bool has_new_settings = snapshot->settings.size.stamp != settings->size.stamp ||
-                                  snapshot->settings.size_estimate != settings->size_estimate;
+    const bool has_new_settings =
+        snapshot->settings.size.stamp != settings->size.stamp ||
+        snapshot->settings.panic_threshold.stamp != settings->panic_threshold.stamp ||
+        snapshot->settings.size_estimate != settings->size_estimate;
     if (snapshot->job == NULL) {
         const uint64_t version = rf_catalog_of(rf_reader_enter(reader))->version;
         rf_reader_leave(reader);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * snapshot.h - the file "registry.snapshot" in the data directory: the cluster size, and the last
- * ring.
+ * snapshot.h - the file "registry.snapshot" in the data directory: the cluster's settings, and the
+ * last ring.
  *
  *     "RFSN" | version u8 | CRC-32 of the rest u32, little-endian | the message Snapshot of
  * peer.proto

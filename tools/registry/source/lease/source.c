@@ -14,6 +14,7 @@
 #include "core/base/random.h"
 #include "core/base/text.h"
 #include "tools/registry/source/lease/snapshot.h"
+#include "tools/registry/source/lease/state/drains.h"
 #include "tools/registry/source/lease/writes.h"
 
 enum {
@@ -44,13 +45,18 @@ struct rf_lease_source {
 
     /* The reconciler thread's. */
     struct rf_lease_writes writes;
+    struct rf_lease_drains drains;
+    uint64_t drains_version; /* of the last mark that was reported */
+    struct rf_drain drain;   /* that mark */
+    char drain_texts[3 * (RF_NAME_SIZE_MAX + 1)];
+    unsigned panic_threshold;
     struct rf_gossip_source *gossip;
     uint64_t gossip_version;
     uint64_t registries_version;
     struct copies event;
     struct copies found;
     struct rf_freshness freshness;
-    bool is_drained; /* the last call of `next` found no event */
+    bool is_idle; /* the last call of `next` found no event */
 };
 
 static struct rf_lease_source *self_of(const struct rf_source *interface)
@@ -119,6 +125,8 @@ static void follow_gossip(struct rf_lease_source *self, struct rf_leases *leases
     }
     self->gossip_version = summary->version;
     self->writes.has_go_registry = summary->counts[RF_NODE_GO_REGISTRY] > 0;
+    self->drains.has_go_registry = self->writes.has_go_registry;
+    self->drains.has_older_registry = summary->older_count > 0;
     self->writes.wakes_streams = true;
     const uint32_t registries_count = summary->counts[RF_NODE_REGISTRY];
     rf_leases_set_gossip(leases, &(struct rf_leases_gossip){
@@ -138,10 +146,35 @@ static void follow_gossip(struct rf_lease_source *self, struct rf_leases *leases
 }
 
 /* A worse state applies at once, a better one only when the reconciler has all members. */
-static void follow_freshness(struct rf_lease_source *self, const struct rf_leases *leases)
+static void follow_status(struct rf_lease_source *self, const struct rf_leases *leases)
 {
-    const struct rf_freshness now = rf_leases_status(leases).freshness;
-    self->freshness = self->is_drained ? now : rf_freshness_worst(self->freshness, now);
+    const struct rf_leases_status status = rf_leases_status(leases);
+    const struct rf_freshness now = status.freshness;
+    self->panic_threshold = status.settings.panic_threshold.percent;
+    self->freshness = self->is_idle ? now : rf_freshness_worst(self->freshness, now);
+}
+
+static bool copy_drain(void *context, const struct rf_drain_record *record)
+{
+    struct rf_lease_source *self = context;
+    char *at = self->drain_texts;
+    self->drain = record->drain;
+    self->drain.group = rf_text_put(&at, record->drain.group);
+    self->drain.id = rf_text_put(&at, record->drain.id);
+    self->drain.reason = rf_text_put(&at, record->drain.reason);
+    return false;
+}
+
+/* Marks come before members, so that a drained one never enters the ring. */
+static bool take_drain(struct rf_lease_source *self, const struct rf_leases *leases,
+                       struct rf_source_event *ret_event)
+{
+    self->drain.id = NULL;
+    rf_leases_visit_drains(leases, &self->drains_version, copy_drain, self);
+    if (self->drain.id != NULL) {
+        *ret_event = (struct rf_source_event){.kind = RF_SOURCE_DRAIN, .drain = self->drain};
+    }
+    return self->drain.id != NULL;
 }
 
 /* Returns false if there are no changes. */
@@ -158,44 +191,46 @@ static bool take_changes(struct rf_lease_source *self, struct rf_leases *leases,
         rf_leases_consume_change(leases);
     } while (self->event.count < EVENT_MEMBERS_MAX && rf_leases_peek_change(leases, &view) &&
              (view.lease != NULL) == is_listed);
-    *ret_event = (struct rf_source_event){is_listed ? RF_SOURCE_UPSERT : RF_SOURCE_REMOVE,
-                                          self->event.members, self->event.count};
+    *ret_event = (struct rf_source_event){.kind = is_listed ? RF_SOURCE_UPSERT : RF_SOURCE_REMOVE,
+                                          .members = self->event.members,
+                                          .count = self->event.count};
     return true;
 }
 
 static int next(struct rf_source *interface, struct rf_source_event *ret_event)
 {
     struct rf_lease_source *self = self_of(interface);
-    if (self->is_drained) {
+    if (self->is_idle) {
         rf_lease_clear_wake(&self->shared, RF_THREAD_RECONCILER);
     }
     clear(&self->event);
     *ret_event = (struct rf_source_event){.kind = RF_SOURCE_UPSERT};
     struct rf_leases *leases = rf_lease_lock(&self->shared);
     follow_gossip(self, leases);
-    self->is_drained = false;
-    for (int i = 0; i < WRITES_PER_LOCK_MAX && !self->is_drained; i++) {
-        if (take_changes(self, leases, ret_event)) {
+    self->is_idle = false;
+    for (int i = 0; i < WRITES_PER_LOCK_MAX && !self->is_idle; i++) {
+        if (take_drain(self, leases, ret_event) || take_changes(self, leases, ret_event)) {
             break;
         }
-        self->is_drained = !rf_lease_writes_execute(&self->writes);
+        self->is_idle = !rf_lease_writes_execute(&self->writes);
     }
-    follow_freshness(self, leases);
+    follow_status(self, leases);
     rf_lease_unlock(&self->shared);
     if (self->event.count == 0) { /* so that peers get a burst of writes in one message */
         rf_lease_writes_flush(&self->writes);
     }
-    return self->event.is_failed ? -ENOMEM : !self->is_drained;
+    return self->event.is_failed ? -ENOMEM : !self->is_idle;
 }
 
 static int snapshot(struct rf_source *interface, struct rf_source_event *ret_event)
 {
     struct rf_lease_source *self = self_of(interface);
     clear(&self->event);
+    self->drains_version = 0;
     rf_leases_visit(rf_lease_lock(&self->shared), copy_member, &self->event);
     rf_lease_unlock(&self->shared);
-    *ret_event =
-        (struct rf_source_event){RF_SOURCE_SNAPSHOT, self->event.members, self->event.count};
+    *ret_event = (struct rf_source_event){
+        .kind = RF_SOURCE_SNAPSHOT, .members = self->event.members, .count = self->event.count};
     return self->event.is_failed ? -ENOMEM : 0;
 }
 
@@ -220,6 +255,11 @@ static struct rf_freshness freshness(const struct rf_source *interface)
     return self_of(interface)->freshness;
 }
 
+static unsigned panic_threshold(const struct rf_source *interface)
+{
+    return self_of(interface)->panic_threshold;
+}
+
 static uint64_t published(struct rf_source *interface, const struct rf_catalog *catalog)
 {
     struct rf_lease_source *self = self_of(interface);
@@ -227,6 +267,7 @@ static uint64_t published(struct rf_source *interface, const struct rf_catalog *
     self->writes.catalog = catalog;
     struct rf_leases *leases = rf_lease_lock(&self->shared);
     rf_leases_set_digest(leases, catalog->digest);
+    rf_lease_drains_tick(&self->drains, catalog);
     const uint64_t next_ns = rf_lease_writes_review(&self->writes);
     const struct rf_leases_status status = rf_leases_status(leases);
     rf_lease_unlock(&self->shared);
@@ -235,7 +276,7 @@ static uint64_t published(struct rf_source *interface, const struct rf_catalog *
                               rf_freshness_worst(catalog->freshness, status.freshness))) {
         rf_lease_renew_catalog(&self->shared, now_ns);
     }
-    if (!self->is_drained) {
+    if (!self->is_idle) {
         return 0;
     }
     atomic_store(&self->is_restored, true);
@@ -358,6 +399,19 @@ int rf_lease_source_set_size(struct rf_lease_source *source, uint32_t size,
     return code;
 }
 
+struct rf_leases_status rf_lease_source_set_panic_threshold(struct rf_lease_source *source,
+                                                            int percent)
+{
+    struct rf_leases *leases = rf_lease_lock(&source->shared);
+    if (percent >= 0) {
+        rf_leases_set_panic_threshold(leases, (uint32_t)percent);
+    }
+    const struct rf_leases_status status = rf_leases_status(leases);
+    rf_lease_unlock(&source->shared);
+    rf_lease_wake(&source->shared, RF_THREAD_STREAMS);
+    return status;
+}
+
 bool rf_lease_source_is_settled(struct rf_lease_source *source)
 {
     return atomic_load(&source->is_settled);
@@ -393,18 +447,24 @@ static int init(struct rf_lease_source *self, struct rf_error *err)
                                          .snapshot = snapshot,
                                          .find = find,
                                          .freshness = freshness,
+                                         .panic_threshold = panic_threshold,
                                          .published = published};
     self->writes = (struct rf_lease_writes){
-        .queue = {.wake_fd = fd, .allows_local = config->allows_local},
+        .queue = {.wake_fd = fd,
+                  .allows_local = config->allows_local,
+                  .is_admin_only = !config->allows_leases},
         .tokens = config->tokens,
         .shared = &self->shared,
         .probes = &self->checks.probes,
+        .drains = &self->drains,
         .source = &self->interface,
     };
     self->freshness = rf_freshness_of(RF_CLUSTER_UNAVAILABLE);
-    return config->cluster_size != 0
-               ? rf_leases_set_size(self->shared.leases, config->cluster_size, err)
-               : 0;
+    self->drains.shared = &self->shared;
+    const int code = config->cluster_size != 0
+                         ? rf_leases_set_size(self->shared.leases, config->cluster_size, err)
+                         : 0;
+    return code < 0 ? code : rf_lease_drains_open(&self->drains, config->data_dir_fd, err);
 }
 
 int rf_lease_source_new(const struct rf_lease_source_config *config,
@@ -435,7 +495,7 @@ int rf_lease_source_new(const struct rf_lease_source_config *config,
 
 struct rf_write_queue *rf_lease_source_queue(struct rf_lease_source *source)
 {
-    return source->config.allows_leases ? &source->writes.queue : NULL;
+    return &source->writes.queue;
 }
 
 struct rf_counters_view rf_lease_source_counters(const struct rf_lease_source *source)
@@ -475,6 +535,7 @@ void rf_lease_source_free(struct rf_lease_source *source)
     if (source == NULL) {
         return;
     }
+    rf_log_file_close(source->drains.file);
     rf_checks_fini(&source->checks);
     rf_ring_snapshot_fini(&source->snapshot);
     rf_lease_writes_fini(&source->writes);

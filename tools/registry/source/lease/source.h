@@ -31,14 +31,14 @@ struct rf_lease_source_config {
 struct rf_lease_source;
 
 /*
- * Reads the snapshot. Starts no thread.
+ * Reads the snapshot and the drain marks.
  * Ownership: the caller frees *ret_source with rf_lease_source_free.
- * Errors: -ENOMEM, -EMFILE; -ELIBACC leases are allowed, and libcurl cannot be loaded.
+ * Errors: -ENOMEM, -EMFILE, -EAGAIN; -ELIBACC leases are allowed, and libcurl cannot be loaded.
  */
 RF_NODISCARD int rf_lease_source_new(const struct rf_lease_source_config *config,
                                      struct rf_lease_source **ret_source, struct rf_error *err);
 
-/* Where the server submits writes; NULL unless leases are allowed. */
+/* Where the server submits writes. */
 struct rf_write_queue *rf_lease_source_queue(struct rf_lease_source *source);
 
 struct rf_counters_view rf_lease_source_counters(const struct rf_lease_source *source);
@@ -68,6 +68,10 @@ uint64_t rf_lease_source_moved_ns(struct rf_lease_source *source, enum rf_lease_
 RF_NODISCARD int rf_lease_source_set_size(struct rf_lease_source *source, uint32_t size,
                                           struct rf_leases_status *ret_status,
                                           struct rf_error *err);
+
+/* Sets the panic threshold, unless `percent` is -1, and returns the status. Threads: any. */
+struct rf_leases_status rf_lease_source_set_panic_threshold(struct rf_lease_source *source,
+                                                            int percent);
 
 /* Replaces the tokens, which are borrowed until the next call. Ends the leases that were last
  * renewed here with a token or grant that is now revoked. Threads: the owner's. */

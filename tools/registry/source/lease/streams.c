@@ -579,7 +579,13 @@ static void report_status(struct rf_peer_streams *streams)
     const uint64_t checks_version = rf_leases_checks_version(leases);
     rf_lease_unlock(shared);
     const struct rf_leases_status *before = &streams->status;
-    if (has_changes || !rf_freshness_is_equal(status.freshness, before->freshness) ||
+    const uint32_t threshold = status.settings.panic_threshold.percent;
+    const bool is_new_threshold = threshold != before->settings.panic_threshold.percent;
+    if (is_new_threshold) {
+        rf_log(&shared->log, RF_LOG_INFO, "panic_threshold percent=%u", threshold);
+    }
+    if (has_changes || is_new_threshold || status.drains_version != before->drains_version ||
+        !rf_freshness_is_equal(status.freshness, before->freshness) ||
         (streams->has_received && atomic_load(&shared->has_waiting_writes))) {
         rf_lease_wake(shared, RF_THREAD_RECONCILER);
     }

@@ -12,6 +12,7 @@
 enum {
     PEERS_WAIT_MS = 100,
     CATALOG_WAIT_MS = 500,     /* only the ring of a very large group takes longer to build */
+    DRAIN_WAIT_MS = 1000,      /* replaces both: an operator can wait, and wants to be sure */
     DEPARTED_ALLOWANCE = 1000, /* members of a token that have just left, besides twice its quota */
 };
 
@@ -109,10 +110,20 @@ static bool is_listed(const struct rf_lease_writes *writes, const struct rf_leas
         return member != NULL || !is_running;
     }
     const struct rf_lease_request *lease = is_running ? view.lease : NULL;
-    return lease != NULL && member->instance == lease->instance &&
-           member->since_ms == view.since_ms && member->ttl_s == lease->ttl_s &&
-           (!lease->has_weight || member->replicas == lease->weight) &&
+    return lease != NULL && member->instance == lease->instance && member->ttl_s == lease->ttl_s &&
+           (member->reason == RF_REASON_DRAINED ||
+            (member->since_ms == view.since_ms &&
+             (!lease->has_weight || member->replicas == lease->weight))) &&
            strcmp(member->addr, lease->addr) == 0 && rf_text_is_equal(member->meta, lease->meta);
+}
+
+/* The same for a drain or undrain, which the file must have too. */
+static bool is_applied(const struct rf_lease_writes *writes, const struct rf_lease_request *request)
+{
+    const struct rf_member *member = find_running(writes, request);
+    return rf_lease_drains_are_saved(writes->drains) &&
+           (member == NULL ||
+            (member->reason == RF_REASON_DRAINED) == (request->op == RF_LEASE_DRAIN));
 }
 
 /* Sets the result, unless peers may still confirm the write in time. */
@@ -127,7 +138,7 @@ static bool settle(struct rf_lease_writes *writes, struct rf_pending_write *writ
     if (!confirmation.is_confirmed) {
         write->result = (struct rf_error){0}; /* a minority cannot judge a conflict */
     } else if (write->result.code == 0 && write->lease.op != RF_LEASE_DELETE &&
-               belongs_to_gossip(writes, &write->lease)) {
+               !rf_lease_op_is_drain(write->lease.op) && belongs_to_gossip(writes, &write->lease)) {
         (void)rf_error_set(&write->result, -EEXIST,
                            "member %s is listed as a process that gossips; keep renewing to take "
                            "over when it ends",
@@ -147,10 +158,11 @@ static struct rf_pending_write *pop(struct rf_list *list)
 
 /* ---- tokens ---- */
 
-static bool may_register(const struct rf_token *token, const struct rf_lease_request *lease)
+static bool may_write(const struct rf_token *token, const struct rf_lease_request *lease)
 {
-    return token != NULL &&
-           rf_patterns_match(token->patterns[RF_GRANT_REGISTER], rf_slice_text(lease->group));
+    const enum rf_grant grant =
+        rf_lease_op_is_drain(lease->op) ? RF_GRANT_OPERATE : RF_GRANT_REGISTER;
+    return token != NULL && rf_patterns_match(token->patterns[grant], rf_slice_text(lease->group));
 }
 
 static uint32_t count_points_in(struct rf_placement_spec spec, const struct rf_group *group,
@@ -219,12 +231,12 @@ static int charge(const struct rf_lease_writes *writes, const struct rf_pending_
     const struct rf_token *token = write->has_token
                                        ? rf_tokens_find(writes->tokens, write->token_hash)
                                        : rf_tokens_anonymous(writes->tokens);
-    if (!may_register(token, lease)) {
+    if (!may_write(token, lease)) {
         return rf_error_set(err, token == NULL ? RF_EAUTH : -EACCES,
                             "the token or its grant has just been revoked; ask for a new one");
     }
     lease->token = token->name;
-    if (lease->op == RF_LEASE_DELETE) {
+    if (lease->op == RF_LEASE_DELETE || rf_lease_op_is_drain(lease->op)) {
         return 0;
     }
     lease->points = count_points(writes, lease);
@@ -252,7 +264,7 @@ static bool is_revoked(void *context, const struct rf_lease_request *lease)
     const struct reload *reload = context;
     const struct rf_token *before = rf_tokens_named(reload->before, lease->token);
     const struct rf_token *after = rf_tokens_named(reload->after, lease->token);
-    return !may_register(after, lease) ||
+    return !may_write(after, lease) ||
            (before != NULL && memcmp(before->hash, after->hash, sizeof(after->hash)) != 0);
 }
 
@@ -270,6 +282,27 @@ void rf_lease_writes_set_tokens(struct rf_lease_writes *writes, const struct rf_
 }
 
 /* ---- the queue ---- */
+
+static int execute_drain(struct rf_lease_writes *writes, struct rf_pending_write *write)
+{
+    struct rf_lease_request request = write->lease;
+    const bool is_admin = write->client.ip_size == 0;
+    int code =
+        writes->tokens != NULL && !is_admin ? charge(writes, write, &request, &write->result) : 0;
+    if (code == 0) {
+        code = rf_lease_drains_execute(writes->drains, writes->catalog, &request, &write->version,
+                                       &write->result);
+    }
+    if (code == 0) {
+        char from[RF_ADDRESS_TEXT_SIZE];
+        rf_log(&writes->shared->log, RF_LOG_INFO, "%s token=%s from=%s group=%s id=%s",
+               request.op == RF_LEASE_DRAIN ? "drain_set" : "drain_lifted",
+               request.token != NULL ? request.token : "-",
+               is_admin ? "admin" : rf_address_format(&write->client, from),
+               RF_QUOTED(request.group), RF_QUOTED(request.id));
+    }
+    return code;
+}
 
 static int execute(struct rf_lease_writes *writes, struct rf_pending_write *write)
 {
@@ -301,12 +334,13 @@ bool rf_lease_writes_execute(struct rf_lease_writes *writes)
     }
     struct rf_leases *leases = writes->shared->leases;
     write->version = 0;
+    const bool is_drain = rf_lease_op_is_drain(write->lease.op);
     if (!rf_pending_write_is_abandoned(write)) {
-        write->result.code = execute(writes, write);
+        write->result.code = is_drain ? execute_drain(writes, write) : execute(writes, write);
     }
     struct rf_lease_view view;
     if (write->version == 0 ||
-        (!rf_leases_peek_change(leases, &view) && settle(writes, write, false))) {
+        (!is_drain && !rf_leases_peek_change(leases, &view) && settle(writes, write, false))) {
         rf_list_append(&writes->done, &write->link);
         return true;
     }
@@ -324,15 +358,21 @@ uint64_t rf_lease_writes_review(struct rf_lease_writes *writes)
     struct rf_list before = writes->unlisted;
     writes->unlisted = (struct rf_list){0};
     for (struct rf_pending_write *write; (write = pop(&before)) != NULL;) {
-        const uint64_t end_ns = write->deadline_ns + CATALOG_WAIT_MS * RF_MS;
-        const bool is_over = now_ns >= end_ns || is_listed(writes, &write->lease);
+        const struct rf_lease_request *request = &write->lease;
+        const bool is_drain = rf_lease_op_is_drain(request->op);
+        const uint64_t end_ns =
+            write->deadline_ns + (is_drain ? DRAIN_WAIT_MS : CATALOG_WAIT_MS) * RF_MS;
+        const bool is_over = now_ns >= end_ns ||
+                             (is_drain ? is_applied(writes, request) : is_listed(writes, request));
         rf_list_append(is_over ? &writes->unconfirmed : &writes->unlisted, &write->link);
         next_ns = is_over ? next_ns : rf_earlier(next_ns, end_ns);
     }
     before = writes->unconfirmed;
     writes->unconfirmed = (struct rf_list){0};
     for (struct rf_pending_write *write; (write = pop(&before)) != NULL;) {
-        const uint64_t end_ns = write->deadline_ns + PEERS_WAIT_MS * RF_MS;
+        const uint64_t end_ns =
+            write->deadline_ns +
+            (rf_lease_op_is_drain(write->lease.op) ? DRAIN_WAIT_MS : PEERS_WAIT_MS) * RF_MS;
         const bool is_over = settle(writes, write, now_ns >= end_ns);
         rf_list_append(is_over ? &writes->done : &writes->unconfirmed, &write->link);
         next_ns = is_over ? next_ns : rf_earlier(next_ns, end_ns);

@@ -3,7 +3,8 @@
  * writes.h - executes the clients' writes, and completes them.
  *
  * A write that changes something is completed when the local catalog shows it, so that a client
- * reads its own write, and when the connected peers have it. Both waits are limited.
+ * reads its own write, and when the connected peers have it. A drain also waits for the disk. All
+ * waits are limited.
  *
  * Threads: the reconciler's. The caller holds the shared lock.
  */
@@ -11,14 +12,16 @@
 #define RF_TOOLS_REGISTRY_SOURCE_LEASE_WRITES_H
 
 #include "core/catalog/catalog.h"
+#include "tools/registry/source/lease/drains.h"
 #include "tools/registry/source/lease/probes.h"
 #include "tools/registry/source/source.h"
 
-/* Zeroed except for the first four fields. */
+/* Zeroed except for the first five fields. */
 struct rf_lease_writes {
     struct rf_write_queue queue;
     struct rf_lease_shared *shared;
     struct rf_probes *probes;
+    struct rf_lease_drains *drains;
     const struct rf_source *source; /* for its `admit` */
 
     const struct rf_catalog *catalog; /* the published one; NULL at first */

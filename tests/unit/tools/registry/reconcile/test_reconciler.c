@@ -79,7 +79,7 @@ static bool apply_nodes(struct fixture *fixture, uint8_t source, enum rf_source_
     for (size_t i = 0; i < nodes->count; i++) {
         members[i] = rf_gossip_source_member(&nodes->items[i]);
     }
-    const struct rf_source_event event = {kind, members, nodes->count};
+    const struct rf_source_event event = {.kind = kind, .members = members, .count = nodes->count};
     const bool is_complete = rf_reconciler_apply(&fixture->reconciler, source, &event);
     free(members);
     return is_complete;
@@ -565,7 +565,8 @@ static struct rf_member report(struct fixture *fixture, uint8_t source,
 {
     reported.id = "a";
     reported.group = "web";
-    const struct rf_source_event event = {kind, &reported, kind == RF_SOURCE_SNAPSHOT ? 0 : 1};
+    const struct rf_source_event event = {
+        .kind = kind, .members = &reported, .count = kind == RF_SOURCE_SNAPSHOT ? 0 : 1};
     assert_true(rf_reconciler_apply(&fixture->reconciler, source, &event));
     struct rf_member listed = {.addr = "none"};
     (void)rf_member_table_find(fixture->reconciler.table, "web", "a", &listed);

@@ -117,6 +117,16 @@ int rf_leases_set_size(struct rf_leases *leases, uint32_t size, struct rf_error 
     return 0;
 }
 
+void rf_leases_set_panic_threshold(struct rf_leases *leases, uint32_t percent)
+{
+    RF_ASSERT(percent <= 100);
+    leases->settings.panic_threshold =
+        (struct rf_lease_panic_threshold){percent, rf_lease_stamp(leases)};
+    for (size_t i = 0; i < RF_LEASES_STREAMS_MAX; i++) {
+        leases->streams[i].wants_status = true;
+    }
+}
+
 /* ---- who is heard ---- */
 
 /* A registry that has just restarted has two tables with recent heartbeats, but one vote. */
@@ -337,6 +347,7 @@ struct rf_leases_status rf_leases_status(const struct rf_leases *leases)
         .differing_count = count_differing(leases),
         .own_count = leases->own_leases_count,
         .tables_count = leases->tables_count,
+        .drains_version = leases->drains.version,
         .settings = leases->settings,
     };
 }
@@ -391,7 +402,9 @@ struct rf_leases *rf_leases_new(const struct rf_leases_config *config, struct rf
     leases->timers_step = time.now_ns / (RF_LEASES_TICK_MS * RF_MS);
     leases->hash_seed = rf_random_seed(); /* no output depends on it */
     leases->settings = config->settings;
-    leases->stamp = config->settings.size.stamp;
+    leases->stamp = config->settings.size.stamp > config->settings.panic_threshold.stamp
+                        ? config->settings.size.stamp
+                        : config->settings.panic_threshold.stamp;
     leases->size_estimate = RF_LEASES_SIZE_MAX; /* no majority before gossip has reported */
     leases->allows_leases = config->allows_leases;
     leases->incomplete_ns = config->is_first_start ? 0 : RF_LEASES_INCOMPLETE_S * RF_S;
@@ -443,5 +456,6 @@ void rf_leases_free(struct rf_leases *leases)
     rf_hash_table_fini(&leases->members);
     rf_hash_table_fini(&leases->groups);
     rf_hash_table_fini(&leases->accounts);
+    rf_drain_map_fini(&leases->drains);
     free(leases);
 }

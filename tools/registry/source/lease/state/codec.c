@@ -3,32 +3,25 @@
 
 #include <string.h>
 
-/* protobuf-c does not modify a message that it packs. */
-static char *to_field(const char *text)
-{
-    union {
-        const char *text;
-        char *field;
-    } cast = {text != NULL ? text : ""};
-    return cast.field;
-}
+#include "core/base/text.h"
+#include "tools/registry/store/field.h"
 
-static const char *from_field(const char *field)
+bool rf_lease_is_name(const char *text)
 {
-    return field[0] != '\0' ? field : NULL;
+    return text[0] != '\0' && strlen(text) <= RF_NAME_SIZE_MAX && rf_text_is_printable(text);
 }
 
 RfPeer__Record rf_lease_fields_encode(const struct rf_lease_request *fields)
 {
     RfPeer__Record record = RF_PEER__RECORD__INIT;
-    record.group = to_field(fields->group);
-    record.id = to_field(fields->id);
+    record.group = rf_to_field(fields->group);
+    record.id = rf_to_field(fields->id);
     record.instance = fields->instance;
-    record.addr = to_field(fields->addr);
-    record.check = to_field(fields->check);
-    record.placement = to_field(fields->placement);
-    record.hash_key = to_field(fields->hash_key);
-    record.meta = to_field(fields->meta);
+    record.addr = rf_to_field(fields->addr);
+    record.check = rf_to_field(fields->check);
+    record.placement = rf_to_field(fields->placement);
+    record.hash_key = rf_to_field(fields->hash_key);
+    record.meta = rf_to_field(fields->meta);
     record.allows_local = fields->allows_local;
     record.has_weight = fields->has_weight;
     record.weight = fields->weight;
@@ -39,8 +32,8 @@ RfPeer__Record rf_lease_fields_encode(const struct rf_lease_request *fields)
     record.check_timeout_ms = fields->check_settings.timeout_ms;
     record.check_fall = fields->check_settings.fall;
     record.check_rise = fields->check_settings.rise;
-    record.output = to_field(fields->output);
-    record.token = to_field(fields->token);
+    record.output = rf_to_field(fields->output);
+    record.token = rf_to_field(fields->token);
     record.points = fields->points;
     return record;
 }
@@ -51,11 +44,11 @@ struct rf_lease_request rf_lease_fields_decode(const RfPeer__Record *record)
         .group = record->group,
         .id = record->id,
         .instance = record->instance,
-        .addr = from_field(record->addr),
-        .check = from_field(record->check),
-        .placement = from_field(record->placement),
-        .hash_key = from_field(record->hash_key),
-        .meta = from_field(record->meta),
+        .addr = rf_from_field(record->addr),
+        .check = rf_from_field(record->check),
+        .placement = rf_from_field(record->placement),
+        .hash_key = rf_from_field(record->hash_key),
+        .meta = rf_from_field(record->meta),
         .allows_local = record->allows_local,
         .has_weight = record->has_weight,
         .weight = record->weight,
@@ -65,8 +58,8 @@ struct rf_lease_request rf_lease_fields_decode(const RfPeer__Record *record)
                                                        : RF_FAILURE_ERROR,
         .check_settings = {record->check_interval_ms, record->check_timeout_ms, record->check_fall,
                            record->check_rise},
-        .output = from_field(record->output),
-        .token = from_field(record->token),
+        .output = rf_from_field(record->output),
+        .token = rf_from_field(record->token),
         .points = record->points,
     };
 }
@@ -102,4 +95,44 @@ struct rf_lease_size rf_lease_size_decode(const RfPeer__Size *message)
         size.left_runs[i] = message->left_runs[i];
     }
     return size;
+}
+
+RfPeer__PanicThreshold rf_lease_panic_threshold_encode(struct rf_lease_panic_threshold threshold)
+{
+    RfPeer__PanicThreshold message = RF_PEER__PANIC_THRESHOLD__INIT;
+    message.percent = threshold.percent;
+    message.stamp = threshold.stamp;
+    return message;
+}
+
+struct rf_lease_panic_threshold
+rf_lease_panic_threshold_decode(const RfPeer__PanicThreshold *message)
+{
+    return message == NULL || message->percent > 100 || message->stamp >= RF_LEASE_NUMBER_MAX
+               ? (struct rf_lease_panic_threshold){0}
+               : (struct rf_lease_panic_threshold){message->percent, message->stamp};
+}
+
+RfPeer__Drain rf_drain_record_encode(const struct rf_drain_record *record)
+{
+    RfPeer__Drain message = RF_PEER__DRAIN__INIT;
+    message.group = rf_to_field(record->drain.group);
+    message.id = rf_to_field(record->drain.id);
+    message.reason = rf_to_field(record->drain.reason);
+    message.since_ms = record->drain.since_ms;
+    message.is_lifted = record->drain.is_lifted;
+    message.stamp = record->stamp;
+    message.remaining_ms = record->remaining_ms;
+    return message;
+}
+
+struct rf_drain_record rf_drain_record_decode(const RfPeer__Drain *message)
+{
+    return (struct rf_drain_record){.drain = {.group = message->group,
+                                              .id = message->id,
+                                              .reason = rf_from_field(message->reason),
+                                              .since_ms = message->since_ms,
+                                              .is_lifted = message->is_lifted},
+                                    .stamp = message->stamp,
+                                    .remaining_ms = message->remaining_ms};
 }

@@ -50,10 +50,17 @@ struct rf_lease_size {
     uint64_t left_runs[RF_LEASES_LEFT_RUNS_MAX]; /* departures that `value` accounts for, or 0 */
 };
 
+/* See rf_member_table_set_panic_threshold. */
+struct rf_lease_panic_threshold {
+    uint32_t percent;
+    uint64_t stamp; /* the greatest wins; 0: not set */
+};
+
 /* What a registry saves across restarts, besides its members. */
 struct rf_lease_settings {
     struct rf_lease_size size;
     uint32_t size_estimate; /* learned from peers */
+    struct rf_lease_panic_threshold panic_threshold;
 };
 
 struct rf_leases_config {
@@ -158,6 +165,9 @@ void rf_leases_refused(struct rf_leases *leases, const struct rf_lease_request *
  */
 RF_NODISCARD int rf_leases_set_size(struct rf_leases *leases, uint32_t size, struct rf_error *err);
 
+/* Sets the panic threshold, 0..100, for all registries. */
+void rf_leases_set_panic_threshold(struct rf_leases *leases, uint32_t percent);
+
 /* Announces a clean shutdown, after which peers lower the size. Returns the version to confirm. */
 uint64_t rf_leases_leave(struct rf_leases *leases);
 
@@ -237,6 +247,7 @@ struct rf_leases_status {
     uint32_t differing_count; /* of those, with another digest for RF_LEASES_DIFFERING_S */
     size_t own_count;         /* leases that this registry holds */
     size_t tables_count;
+    uint64_t drains_version; /* see drains.h */
     struct rf_lease_settings settings;
 };
 

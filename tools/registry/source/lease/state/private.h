@@ -102,6 +102,7 @@ struct rf_lease_table {
     uint32_t size_estimate;
     uint64_t digest;
     uint64_t agreed_ns; /* when that last equalled the own digest, or its first stream opened */
+    uint64_t drains_version; /* of its drain marks, as far as they have arrived */
 
     struct rf_lease_cursor cursors[RF_LEASES_STREAMS_MAX];
 };
@@ -143,10 +144,18 @@ struct rf_lease_member {
 struct rf_lease_stream {
     struct rf_lease_table *table; /* the peer's; NULL: closed */
     uint64_t received_ns;
-    uint64_t status_ns; /* when the last status was sent */
-    bool has_status;    /* the peer has sent its versions */
+    uint64_t status_ns;      /* when the last status was sent */
+    uint64_t drains_version; /* of the own drain marks, as far as the peer has been sent them */
+    bool has_status;         /* the peer has sent its versions */
     bool wants_status;
     bool was_caught_up; /* in the last status */
+};
+
+struct rf_drain_map {
+    struct rf_hash_table by_name; /* marks and tombstones */
+    struct rf_list by_version;
+    uint64_t version;
+    size_t marks_count;
 };
 
 struct rf_leases {
@@ -176,6 +185,7 @@ struct rf_leases {
     struct rf_list timers[RF_LEASE_TIMER_SLOTS];
     uint64_t timers_step; /* the last one that was processed */
 
+    struct rf_drain_map drains;
     struct rf_leases_gossip gossip;
     struct rf_lease_settings settings;
     uint32_t size_estimate; /* from -registries */
@@ -279,6 +289,10 @@ struct rf_lease_usage rf_lease_usage_of(const struct rf_leases *leases,
                                         const struct rf_lease_member *member,
                                         const struct rf_lease_record *known,
                                         const struct rf_lease_request *request);
+
+/* ---- drains.c ---- */
+
+void rf_drain_map_fini(struct rf_drain_map *map);
 
 /* ---- cluster.c: majority, size and freshness ---- */
 

@@ -11,18 +11,14 @@
 enum {
     BATCH_RECORDS_MAX = 256,
     BATCH_SIZE = RF_LEASES_MESSAGE_SIZE_MAX / 2, /* the record that exceeds it has a few KiB */
+    BATCH_DRAINS_MAX = 128,                      /* each has less than 1 KiB */
     /* The longest life of a tombstone, rounded up. */
     REMAINING_MS_MAX = 3 * RF_LEASE_TTL_S_MAX * 1000,
 };
 
-static bool is_name(const char *text)
-{
-    return text[0] != '\0' && strlen(text) <= RF_NAME_SIZE_MAX && rf_text_is_printable(text);
-}
-
 int rf_leases_open(struct rf_leases *leases, const char *name, uint64_t run, struct rf_error *err)
 {
-    if (!is_name(name) || run == 0 || run == leases->own->run ||
+    if (!rf_lease_is_name(name) || run == 0 || run == leases->own->run ||
         strcmp(name, leases->own->name) == 0) {
         return rf_error_set(err, -EINVAL, "the peer's id %s is invalid or is this registry's own",
                             RF_QUOTED(name));
@@ -179,6 +175,34 @@ static size_t send_changes(struct rf_leases *leases, int stream, struct rf_lease
     return rf_peer__message__pack(&message, out);
 }
 
+struct drain_batch {
+    RfPeer__Drain drains[BATCH_DRAINS_MAX];
+    RfPeer__Drain *pointers[BATCH_DRAINS_MAX];
+    size_t count;
+};
+
+static bool add_drain(void *context, const struct rf_drain_record *record)
+{
+    struct drain_batch *batch = context;
+    batch->drains[batch->count] = rf_drain_record_encode(record);
+    batch->pointers[batch->count] = &batch->drains[batch->count];
+    return ++batch->count < BATCH_DRAINS_MAX;
+}
+
+static size_t send_drains(const struct rf_leases *leases, struct rf_lease_stream *stream,
+                          uint8_t *out)
+{
+    struct drain_batch batch = {0};
+    rf_leases_visit_drains(leases, &stream->drains_version, add_drain, &batch);
+    RfPeer__Drains drains = RF_PEER__DRAINS__INIT;
+    drains.version = stream->drains_version;
+    drains.n_drains = batch.count;
+    drains.drains = batch.pointers;
+    RfPeer__Message message = RF_PEER__MESSAGE__INIT;
+    message.drains = &drains;
+    return rf_peer__message__pack(&message, out);
+}
+
 /* Whether a table arrives from its own registry, so that no peer needs to relay it. */
 static bool arrives_directly(const struct rf_leases *leases, const struct rf_lease_table *table)
 {
@@ -195,6 +219,8 @@ static size_t send_status(struct rf_leases *leases, struct rf_lease_stream *stre
     RfPeer__TableVersion versions[RF_LEASE_TABLES_MAX];
     RfPeer__TableVersion *pointers[RF_LEASE_TABLES_MAX];
     RfPeer__Size size = rf_lease_size_encode(&leases->settings.size);
+    RfPeer__PanicThreshold threshold =
+        rf_lease_panic_threshold_encode(leases->settings.panic_threshold);
     RfPeer__Status status = RF_PEER__STATUS__INIT;
     status.tables = pointers;
     for (size_t i = 0; i < leases->tables_count; i++) {
@@ -217,6 +243,8 @@ static size_t send_status(struct rf_leases *leases, struct rf_lease_stream *stre
     status.size = &size;
     status.size_estimate = leases->size_estimate;
     status.digest = leases->digest;
+    status.drains_version = stream->table->drains_version;
+    status.panic_threshold = &threshold;
     stream->status_ns = leases->time.now_ns;
     stream->wants_status = false;
     stream->was_caught_up = is_caught_up;
@@ -229,11 +257,15 @@ size_t rf_leases_send(struct rf_leases *leases, int number, uint8_t out[RF_LEASE
 {
     struct rf_lease_stream *stream = &leases->streams[number];
     struct rf_lease_table *table = next_table(leases, number);
-    const bool is_caught_up = table == NULL && stream->has_status;
+    const bool has_drains = stream->has_status && stream->drains_version < leases->drains.version;
+    const bool is_caught_up = table == NULL && stream->has_status && !has_drains;
     /* The first status must precede the first heartbeat, which makes the peer count this vote. */
     if (stream->wants_status || (is_caught_up && !stream->was_caught_up) ||
         leases->time.now_ns - stream->status_ns >= RF_LEASES_OVERDUE_MS * RF_MS) {
         return send_status(leases, stream, is_caught_up, out);
+    }
+    if (has_drains) { /* so that no peer counts as connected, or confirms a write, without them */
+        return send_drains(leases, stream, out);
     }
     return table != NULL ? send_changes(leases, number, table, out) : 0;
 }
@@ -274,6 +306,30 @@ static int receive_versions(struct rf_leases *leases, int stream, const RfPeer__
     return 0;
 }
 
+static void adopt_panic_threshold(struct rf_leases *leases, struct rf_lease_panic_threshold theirs)
+{
+    struct rf_lease_panic_threshold *own = &leases->settings.panic_threshold;
+    if (theirs.stamp > own->stamp ||
+        (theirs.stamp == own->stamp && theirs.percent > own->percent)) {
+        *own = theirs;
+        leases->stamp = theirs.stamp > leases->stamp ? theirs.stamp : leases->stamp;
+    }
+}
+
+static int receive_drains(struct rf_leases *leases, struct rf_lease_table *peer,
+                          const RfPeer__Drains *drains, struct rf_error *err)
+{
+    for (size_t i = 0; i < drains->n_drains; i++) {
+        const struct rf_drain_record record = rf_drain_record_decode(drains->drains[i]);
+        if (!rf_leases_merge_drain(leases, &record)) {
+            return rf_error_set(err, -ENOMEM, "out of memory for a peer's drain mark");
+        }
+    }
+    peer->drains_version =
+        drains->version > peer->drains_version ? drains->version : peer->drains_version;
+    return 0;
+}
+
 static int receive_status(struct rf_leases *leases, int stream, const RfPeer__Status *status,
                           struct rf_error *err)
 {
@@ -284,7 +340,12 @@ static int receive_status(struct rf_leases *leases, int stream, const RfPeer__St
         return code;
     }
     struct rf_lease_table *peer = leases->streams[stream].table;
+    if (!leases->streams[stream].has_status) {
+        leases->streams[stream].drains_version =
+            rf_earlier(status->drains_version, leases->drains.version);
+    }
     leases->streams[stream].has_status = true;
+    adopt_panic_threshold(leases, rf_lease_panic_threshold_decode(status->panic_threshold));
     peer->size = rf_lease_size_decode(status->size);
     peer->size_estimate = (uint32_t)rf_earlier(status->size_estimate, RF_LEASES_SIZE_MAX);
     peer->digest = status->digest;
@@ -328,13 +389,14 @@ static bool decode_record(const RfPeer__Record *record, struct rf_lease_value *r
     if (value.kind == RF_RECORD_TOMBSTONE) {
         value.fields.addr = all.addr;
     } else if (value.kind == RF_RECORD_CHECK) {
-        value.fields.output = all.output != NULL && is_name(all.output) ? all.output : NULL;
+        value.fields.output =
+            all.output != NULL && rf_lease_is_name(all.output) ? all.output : NULL;
         value.fields.addr = all.addr;
         value.fields.failure = all.failure;
         value.has_passed = record->has_passed;
         value.failures = (uint8_t)rf_earlier(record->failures, RF_LEASE_CHECK_FAILS);
     } else if (all.instance == 0 || all.weight > RF_REPLICAS_MAX || all.points > RF_REPLICAS_MAX ||
-               (all.token != NULL && !is_name(all.token))) {
+               (all.token != NULL && !rf_lease_is_name(all.token))) {
         return false;
     }
     *ret_value = value;
@@ -425,7 +487,7 @@ static int receive_changes(struct rf_leases *leases, struct rf_lease_stream *str
     if (changes->from > changes->to || changes->to > changes->latest ||
         changes->floor > changes->latest || changes->latest >= RF_LEASE_NUMBER_MAX ||
         changes->heartbeat == 0 || changes->run == 0 || changes->run == leases->own->run ||
-        !is_name(changes->name) || !stream->has_status) {
+        !rf_lease_is_name(changes->name) || !stream->has_status) {
         return malformed("an invalid batch of changes", err);
     }
     struct rf_lease_table *table = rf_lease_table_get(leases, changes->run);
@@ -472,6 +534,8 @@ int rf_leases_receive(struct rf_leases *leases, int stream, struct rf_slice byte
         code = receive_status(leases, stream, message->status, err);
     } else if (message->changes != NULL) {
         code = receive_changes(leases, &leases->streams[stream], message->changes, err);
+    } else if (message->drains != NULL) {
+        code = receive_drains(leases, leases->streams[stream].table, message->drains, err);
     }
     rf_peer__message__free_unpacked(message, NULL);
     rf_lease_update(leases);

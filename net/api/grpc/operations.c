@@ -1,0 +1,164 @@
+/* SPDX-License-Identifier: MIT */
+#include "net/api/grpc/operations.h"
+
+#include <regfast.pb-c.h>
+
+#include "core/base/clock.h"
+#include "net/api/find.h"
+#include "net/rpc/access.h"
+#include "net/rpc/lease.h"
+#include "net/service/status.h"
+
+static ProtobufCBinaryData optional_name(const char *name, struct rf_protobuf_name *space)
+{
+    return rf_protobuf_name(name != NULL ? name : "", space);
+}
+
+/* ---- drains ---- */
+
+static void encode_result(struct rf_rpc *call, const struct rf_lease_request *request,
+                          const struct rf_write_step *step)
+{
+    (void)request;
+    if (step->code == RF_CODE_OK || step->code == RF_CODE_UNCONFIRMED) {
+        Regfast__V1__DrainResponse response = REGFAST__V1__DRAIN_RESPONSE__INIT;
+        response.confirmed = step->code == RF_CODE_OK;
+        rf_protobuf_add(call, &response.base);
+        call->reply.code = step->code;
+        call->reply.is_complete = true;
+    }
+}
+
+static void run_drain(struct rf_rpc *call, const struct rf_service_context *context,
+                      const Regfast__V1__DrainRequest *message, enum rf_lease_op op)
+{
+    struct rf_lease_request drain = {.op = op, .is_forced = message->force != 0};
+    struct rf_lease_text group, id, reason;
+    struct rf_error err = {0};
+    if (rf_lease_text_copy("group", rf_protobuf_bytes(message->group), &group, &drain.group, &err) <
+            0 ||
+        rf_lease_text_copy("id", rf_protobuf_bytes(message->id), &id, &drain.id, &err) < 0 ||
+        (op == RF_LEASE_DRAIN && message->reason.len > 0 &&
+         rf_lease_text_copy("reason", rf_protobuf_bytes(message->reason), &reason, &drain.output,
+                            &err) < 0)) {
+        rf_rpc_fail_error(call, &err);
+        return;
+    }
+    rf_rpc_run_lease(call, context, &drain, false, encode_result);
+}
+
+void rf_grpc_drain(struct rf_rpc *call, const struct rf_service_context *context,
+                   const void *message)
+{
+    run_drain(call, context, message, RF_LEASE_DRAIN);
+}
+
+void rf_grpc_undrain(struct rf_rpc *call, const struct rf_service_context *context,
+                     const void *message)
+{
+    run_drain(call, context, message, RF_LEASE_UNDRAIN);
+}
+
+static void add_drain(void *call, const struct rf_drain *drain)
+{
+    struct rf_protobuf_name group, id, reason;
+    Regfast__V1__DrainMark mark = REGFAST__V1__DRAIN_MARK__INIT;
+    mark.group = rf_protobuf_name(drain->group, &group);
+    mark.id = rf_protobuf_name(drain->id, &id);
+    mark.reason = optional_name(drain->reason, &reason);
+    mark.since_ms = drain->since_ms;
+    Regfast__V1__DrainsResponse part = REGFAST__V1__DRAINS_RESPONSE__INIT;
+    part.n_drains = 1;
+    part.drains = (Regfast__V1__DrainMark *[]){&mark};
+    rf_protobuf_add(call, &part.base);
+}
+
+void rf_grpc_drains(struct rf_rpc *call, const struct rf_service_context *context,
+                    const void *message)
+{
+    (void)message;
+    if (rf_api_admit_list(call, context)) {
+        const Regfast__V1__DrainsResponse empty = REGFAST__V1__DRAINS_RESPONSE__INIT;
+        rf_protobuf_add(call, &empty.base);
+        call->reply.body.has_failed |=
+            rf_status_snapshot_read_drains(context->info->status,
+                                           rf_readable_groups(context, call->token), add_drain,
+                                           call) < 0;
+    }
+}
+
+/* ---- history ---- */
+
+struct summary_message {
+    Regfast__V1__Member item;
+    struct rf_protobuf_name addr, hash_key;
+};
+
+static Regfast__V1__Member *fill_summary(struct summary_message *message,
+                                         const struct rf_member_summary *member)
+{
+    if (member->addr == NULL) {
+        return NULL;
+    }
+    Regfast__V1__Member *item = &message->item;
+    regfast__v1__member__init(item);
+    item->addr = rf_protobuf_name(member->addr, &message->addr);
+    item->state = rf_protobuf_text(rf_member_state_name(member->state));
+    item->health = rf_protobuf_text(rf_member_health_name(member->is_unhealthy));
+    item->in_ring = member->in_ring;
+    item->weight = member->weight;
+    item->hash_key = optional_name(member->hash_key, &message->hash_key);
+    return item;
+}
+
+static void add_change(void *call, const struct rf_change *change)
+{
+    struct rf_protobuf_name id, reason, output;
+    struct summary_message before, after;
+    Regfast__V1__Change item = REGFAST__V1__CHANGE__INIT;
+    item.time_ms = change->at_ms;
+    item.id = optional_name(change->id, &id);
+    item.reason = rf_protobuf_name(change->reason, &reason);
+    item.output = optional_name(change->output, &output);
+    item.before = fill_summary(&before, &change->before);
+    item.after = fill_summary(&after, &change->after);
+    Regfast__V1__HistoryResponse part = REGFAST__V1__HISTORY_RESPONSE__INIT;
+    part.n_changes = 1;
+    part.changes = (Regfast__V1__Change *[]){&item};
+    rf_protobuf_add(call, &part.base);
+}
+
+void rf_grpc_history(struct rf_rpc *call, const struct rf_service_context *context,
+                     const void *message)
+{
+    const Regfast__V1__HistoryRequest *request = message;
+    const struct rf_history_query query = {
+        .group = rf_protobuf_bytes(request->group),
+        .id = rf_protobuf_bytes(request->id),
+        .limit = request->limit != 0 ? request->limit : RF_HISTORY_CHANGES_DEFAULT};
+    if (query.group.size == 0) {
+        (void)rf_api_find(call, context, query.group, RF_NEED_MEMBERS); /* it fails */
+        return;
+    }
+    if (query.limit > RF_HISTORY_CHANGES_MAX) {
+        rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT, "limit %zu: allowed 1..%d", query.limit,
+                    RF_HISTORY_CHANGES_MAX);
+        return;
+    }
+    const struct rf_history_span span = rf_history_read(
+        rf_status_snapshot_history(context->info->status), &query, add_change, call);
+    const uint64_t now_ms = rf_clock_wall_ns() / RF_MS;
+    Regfast__V1__HistoryResponse part = REGFAST__V1__HISTORY_RESPONSE__INIT;
+    part.since_ms = span.since_ms != 0 ? span.since_ms : now_ms;
+    rf_protobuf_add(call, &part.base);
+    for (size_t i = 0; i < rf_history_gaps_count(&span, now_ms); i++) {
+        const struct rf_history_gap gap = rf_history_gap_at(&span, i, now_ms);
+        Regfast__V1__Gap item = REGFAST__V1__GAP__INIT;
+        item.from_ms = gap.from_ms;
+        item.to_ms = gap.to_ms;
+        regfast__v1__history_response__init(&part);
+        part.n_gaps = 1;
+        part.gaps = (Regfast__V1__Gap *[]){&item};
+        rf_protobuf_add(call, &part.base);
+    }
+}

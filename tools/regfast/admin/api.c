@@ -1,0 +1,214 @@
+/* SPDX-License-Identifier: MIT */
+#include "tools/regfast/admin/api.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/un.h>
+
+#include "client/connection/credentials.h"
+#include "core/base/clock.h"
+#include "core/value/entries.h"
+#include "tools/common/http.h"
+
+enum { RETRY_MS = 10 };
+
+int rf_cli_escape(const char *what, const char *name, char ret_text[CLI_ESCAPED_SIZE])
+{
+    const size_t size = strlen(name);
+    if (size == 0 || size > RF_NAME_SIZE_MAX) {
+        return rf_cli_fail(-EINVAL, "%s has %zu bytes, allowed 1..%d", what, size,
+                           RF_NAME_SIZE_MAX);
+    }
+    for (; *name != '\0'; name++) {
+        const unsigned char byte = (unsigned char)*name;
+        ret_text += sprintf(ret_text, isalnum(byte) || byte == '-' ? "%c" : "%%%02X", byte);
+    }
+    return CLI_OK;
+}
+
+/* ---- one request ---- */
+
+/* These return the HTTP status, or a negative code. */
+static int call_socket(const struct cli_options *options, struct rf_http_call call, char **ret_body,
+                       struct rf_error *err)
+{
+    call.socket_path = options->admin;
+    const uint64_t end_ms = rf_clock_ns() / RF_MS + options->timeout_ms;
+    int code = strlen(options->admin) < sizeof(((struct sockaddr_un *)0)->sun_path)
+                   ? -EAGAIN
+                   : rf_error_set(err, -ENAMETOOLONG, "%s", strerror(ENAMETOOLONG));
+    for (uint64_t now_ms; code == -EAGAIN && (now_ms = rf_clock_ns() / RF_MS) < end_ms;) {
+        call.timeout_ms = end_ms - now_ms;
+        code = rf_http_call(&call, ret_body, err);
+        (void)poll(NULL, 0, code == -EAGAIN ? RETRY_MS : 0);
+    }
+    if (code == -EAGAIN || code == -ETIMEDOUT) {
+        return rf_error_set(err, -ETIMEDOUT, "admin socket '%s': no reply within %llu ms",
+                            options->admin, (unsigned long long)options->timeout_ms);
+    }
+    if (code == -ENOENT || code == -ECONNREFUSED) {
+        return rf_error_set(err, REGFAST_EUNAVAILABLE,
+                            "admin socket '%s': no registry serves it (%s); it is admin.sock in "
+                            "the registry's -data-dir, or its -admin PATH",
+                            options->admin, strerror(-code));
+    }
+    return code < 0 ? rf_error_prefix(err, code, "admin socket '%s'", options->admin) : code;
+}
+
+static int call_port(const struct cli_api *api, struct rf_http_call call, char **ret_body,
+                     struct rf_error *err)
+{
+    const struct rf_credentials *credentials = api->credentials;
+    call.address = api->name;
+    call.ca_file = credentials->ca_file;
+    call.token = credentials->token[0] != '\0' ? credentials->token : NULL;
+    call.timeout_ms = api->options->timeout_ms;
+    if (credentials->tls != NULL) {
+        call.server_name =
+            credentials->server_name[0] != '\0' ? credentials->server_name : api->address.host;
+    } else if (call.token != NULL && !rf_entry_is_loopback(api->name)) {
+        return rf_error_set(err, REGFAST_ETLS,
+                            "%s: a token is sent only over TLS or to loopback; set -ca", api->name);
+    }
+    const int code = rf_http_call(&call, ret_body, err);
+    return code < 0 ? rf_error_prefix(err, code == RF_ETLS ? code : REGFAST_EUNAVAILABLE, "%s",
+                                      api->name)
+                    : code;
+}
+
+static int code_of(int status)
+{
+    switch (status) {
+    case 400:
+        return -EINVAL;
+    case 401:
+        return REGFAST_EUNAUTHENTICATED;
+    case 403:
+        return REGFAST_EDENIED;
+    case 404:
+        return REGFAST_ENOTFOUND;
+    case 503:
+        return REGFAST_EUNAVAILABLE;
+    default:
+        return -EIO;
+    }
+}
+
+static int fail_response(const struct cli_api *api, int status, const json_t *response,
+                         struct rf_error *err)
+{
+    const char *message = rf_cli_field(response, "message", NULL);
+    if (api->credentials == NULL) {
+        /* The socket needs no token, so a refusal is about the request. */
+        return message != NULL
+                   ? rf_error_set(err, status == 403 ? -EIO : code_of(status), "%s", message)
+                   : rf_error_set(err, -EIO,
+                                  "unexpected response with status %d; is -admin the socket of a "
+                                  "registry?",
+                                  status);
+    }
+    if (message == NULL || strncmp(message, "no route ", strlen("no route ")) == 0) {
+        return rf_error_set(err, REGFAST_EUNAVAILABLE,
+                            "%s: unexpected response with status %d; is it a registry of this "
+                            "release?",
+                            api->name, status);
+    }
+    return rf_error_set(err, code_of(status), "%s", message);
+}
+
+int rf_cli_api_call(const struct cli_api *api, const char *method, const char *path,
+                    const json_t *body, json_t **ret_result, struct rf_error *err)
+{
+    int status = rf_http_load(err);
+    if (status < 0) {
+        return status;
+    }
+    char *json = body != NULL ? json_dumps(body, JSON_COMPACT) : NULL;
+    if (body != NULL && json == NULL) {
+        return rf_error_set(err, -ENOMEM, "out of memory");
+    }
+    const struct rf_http_call call = {.method = method, .path = path, .json = json};
+    char *text = NULL;
+    status = api->credentials == NULL ? call_socket(api->options, call, &text, err)
+                                      : call_port(api, call, &text, err);
+    free(json);
+    if (status < 0) {
+        return status;
+    }
+    json_t *response = json_loads(text, 0, NULL);
+    free(text);
+    if ((status == 200 || status == 202) && json_is_object(response)) {
+        *ret_result = response;
+        return status;
+    }
+    status = fail_response(api, status, response, err);
+    json_decref(response);
+    return status;
+}
+
+/* ---- choosing a registry ---- */
+
+static int try_registries(struct cli_api *api, cli_attempt *attempt, void *context,
+                          struct rf_error *err)
+{
+    struct rf_entries entries = rf_entries(api->options->server);
+    const char *entry;
+    size_t size;
+    int code = REGFAST_EUNAVAILABLE;
+    struct rf_error refusal = {0}; /* it says more than a later registry that is down */
+    while ((code == REGFAST_EUNAVAILABLE || rf_is_refusal(code)) &&
+           rf_entries_next(&entries, &entry, &size, NULL) == 1) {
+        (void)snprintf(api->name, sizeof(api->name), "%.*s", (int)size, entry);
+        code = rf_host_port_parse(api->name, CLI_PORT_DEFAULT, &api->address, err);
+        if (code == 0) {
+            (void)rf_host_port_format(&api->address, api->name);
+            code = attempt(api, context, err);
+        }
+        refusal = rf_is_refusal(code) ? *err : refusal;
+    }
+    if (code == REGFAST_EUNAVAILABLE && refusal.code != 0) {
+        *err = refusal;
+        return refusal.code;
+    }
+    return code;
+}
+
+int rf_cli_api_try(const struct cli_options *options, bool may_use_admin, cli_attempt *attempt,
+                   void *context, struct rf_error *err)
+{
+    struct cli_api api = {.options = options, .name = "the registry"};
+    if (may_use_admin && options->admin != NULL) {
+        return attempt(&api, context, err);
+    }
+    const struct rf_credentials_options given = RF_CREDENTIALS_OPTIONS(&options->connection);
+    struct rf_credentials credentials = {0};
+    api.credentials = &credentials;
+    const int code = rf_credentials_init(&credentials, &given, err) < 0
+                         ? -EINVAL
+                         : try_registries(&api, attempt, context, err);
+    rf_credentials_fini(&credentials);
+    return code;
+}
+
+int rf_cli_admin_post(const struct cli_options *options, const char *path, json_t *request,
+                      json_t **ret_result)
+{
+    struct rf_error err = {0};
+    int code;
+    if (options->admin == NULL) {
+        code = rf_error_set(
+            &err, -EINVAL,
+            "this command needs a registry's admin socket: give -admin PATH, or set REGFAST_ADMIN; "
+            "the socket is admin.sock in the registry's -data-dir");
+    } else if (request == NULL) {
+        code = rf_error_set(&err, -ENOMEM, "out of memory");
+    } else {
+        code = rf_cli_api_call(&(struct cli_api){.options = options}, "POST", path, request,
+                               ret_result, &err);
+    }
+    json_decref(request);
+    return code < 0 ? rf_cli_fail(code, "%s", err.text) : CLI_OK;
+}

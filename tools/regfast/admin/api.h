@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * api.h - the client of a registry's HTTP API, for what the binary protocol does not carry.
+ */
+#ifndef RF_TOOLS_REGFAST_ADMIN_API_H
+#define RF_TOOLS_REGFAST_ADMIN_API_H
+
+#include "core/value/address.h"
+#include "core/value/member.h"
+#include "tools/regfast/program.h"
+
+enum { CLI_ESCAPED_SIZE = 3 * RF_NAME_SIZE_MAX + 1, CLI_PATH_SIZE = 2 * CLI_ESCAPED_SIZE + 64 };
+
+/* One registry: its client port, or its admin socket. */
+struct cli_api {
+    const struct cli_options *options;
+    const struct rf_credentials *credentials; /* NULL: the admin socket */
+    struct rf_host_port address;
+    char name[RF_HOST_PORT_TEXT_SIZE]; /* for messages */
+};
+
+/*
+ * Sends a request. `body` may be NULL. Returns the status 200 or 202, and sets *ret_result to an
+ * object that the caller releases.
+ * Errors: those that rf_cli_fail maps to exit codes, with the registry's message.
+ */
+RF_NODISCARD int rf_cli_api_call(const struct cli_api *api, const char *method, const char *path,
+                                 const json_t *body, json_t **ret_result, struct rf_error *err);
+
+/*
+ * Calls `attempt` for the admin socket if `may_use_admin` and there is one. Otherwise calls it for
+ * each registry, until one gives a result that another could not improve.
+ * Returns the last result of `attempt`, or -EINVAL if the credentials cannot be read.
+ */
+typedef int cli_attempt(const struct cli_api *api, void *context, struct rf_error *err);
+RF_NODISCARD int rf_cli_api_try(const struct cli_options *options, bool may_use_admin,
+                                cli_attempt *attempt, void *context, struct rf_error *err);
+
+/* Percent-encodes a group or id. Returns an exit code, after printing an error about `what`. */
+int rf_cli_escape(const char *what, const char *name, char ret_text[CLI_ESCAPED_SIZE]);
+
+/* A string field of an object, or `fallback`. */
+static inline const char *rf_cli_field(const json_t *object, const char *key, const char *fallback)
+{
+    const char *text = json_string_value(json_object_get(object, key));
+    return text != NULL ? text : fallback;
+}
+
+#endif

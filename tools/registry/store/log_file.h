@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * log_file.h - an append-only file of protobuf messages in the data directory, with compaction.
+ *
+ *     "RFLG" | version u8 | { size u32 | CRC-32 of the message u32 | message }...
+ *
+ * Numbers are little-endian. A thread of its own writes the file, so a slow disk delays nothing
+ * else. It appends what has changed, and replaces the file atomically at the start, after a
+ * failure, and when the file has doubled.
+ */
+#ifndef RF_TOOLS_REGISTRY_STORE_LOG_FILE_H
+#define RF_TOOLS_REGISTRY_STORE_LOG_FILE_H
+
+#include <protobuf-c/protobuf-c.h>
+#include <stdio.h>
+
+#include "core/base/log.h"
+
+/* All pointers and the descriptor are borrowed until rf_log_file_close. */
+struct rf_log_file_config {
+    int dir_fd;
+    const char *name; /* static */
+    const ProtobufCMessageDescriptor *type;
+    bool is_synced; /* each append is followed by fsync */
+    struct rf_log log;
+
+    /* Gets each message of the existing file, in order. False: out of memory. */
+    bool (*load)(void *context, const void *message);
+    /* Passes the changes after *version to rf_log_file_put, and advances *version. 0 asks for
+     * everything. Runs on the file's thread, when it is woken and every 10 s. */
+    void (*encode)(void *context, uint64_t *version, FILE *out);
+    /* Optional. The changes up to `version` are written, or the attempt has failed. */
+    void (*on_written)(void *context, uint64_t version);
+    void *context;
+};
+
+struct rf_log_file;
+
+/*
+ * Loads the file, and starts the thread. A file that is unreadable or of a newer version is ignored
+ * with a warning, and so is the rest of one from its first damaged message.
+ * Errors: -ENOMEM, -EMFILE, -EAGAIN.
+ */
+RF_NODISCARD int rf_log_file_open(const struct rf_log_file_config *config,
+                                  struct rf_log_file **ret_file, struct rf_error *err);
+
+/* For `encode`. Errors show in the stream's error indicator. */
+void rf_log_file_put(FILE *out, const ProtobufCMessage *message);
+
+/* Tells the thread that there are changes. Does not block. Accepts NULL. Threads: any. */
+void rf_log_file_wake(struct rf_log_file *file);
+
+/* Writes the last changes. Waits for the disk for a second at most. Accepts NULL. */
+void rf_log_file_close(struct rf_log_file *file);
+
+#endif
