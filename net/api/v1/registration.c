@@ -196,15 +196,23 @@ static bool parse(const struct rf_request *request, struct rf_lease_draft *draft
         code =
             rf_lease_text_copy("id", rf_request_param(request, "id"), &draft->id, &lease->id, &err);
     }
-    if (code == 0 && lease->op == RF_LEASE_DELETE) {
-        code = read_query(request, draft, &err);
-    } else if (code == 0) {
+    /* A DELETE may repeat the body of its PUT. Ignoring that would delete other instances. */
+    const bool is_delete = lease->op == RF_LEASE_DELETE;
+    if (code == 0 && (!is_delete || rf_writer_size(&request->call->request.body) > 0)) {
         json_t *body = rf_request_json(request, JSON_ALLOW_NUL, EXAMPLE);
         if (body == NULL) {
             return false;
         }
         code = read_body(body, draft, &err);
         json_decref(body);
+    }
+    if (code == 0 && is_delete) {
+        *lease = (struct rf_lease_request){.op = RF_LEASE_DELETE,
+                                           .group = lease->group,
+                                           .id = lease->id,
+                                           .instance = lease->instance,
+                                           .addr = lease->addr};
+        code = read_query(request, draft, &err);
     }
     if (code < 0) {
         rf_rpc_fail(request->call, RF_CODE_INVALID_ARGUMENT, "%s", err.text);

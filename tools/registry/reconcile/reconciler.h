@@ -30,10 +30,12 @@ enum {
     RF_RECONCILER_GO_COUNT = 64,
 };
 
-/* X(field, metric family, label values): see core/metrics/counters.h. */
+/* X(field, metric family, label values): see core/metrics/counters.h. Its file's thread writes the
+ * last. */
 #define RF_RECONCILER_COUNTERS(X)                                \
     X(members_refused, regfast_members_limited_total, "refused") \
-    X(members_capped, regfast_members_limited_total, "capped")
+    X(members_capped, regfast_members_limited_total, "capped")   \
+    X(history_failing, regfast_data_dir_failing, "history")
 
 RF_COUNTERS_STRUCT(rf_reconciler_counters, RF_RECONCILER_COUNTERS);
 

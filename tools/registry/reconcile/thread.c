@@ -473,8 +473,9 @@ fail:
 int rf_reconciler_thread_keep_history(struct rf_reconciler_thread *thread, int dir_fd,
                                       struct rf_error *err)
 {
-    return rf_history_file_open(dir_fd, rf_status_snapshot_history(thread->status),
-                                &thread->reconciler.log, &thread->history_file, err);
+    return rf_history_file_open(
+        dir_fd, rf_status_snapshot_history(thread->status), &thread->reconciler.log,
+        &thread->reconciler.counters.history_failing, &thread->history_file, err);
 }
 
 struct rf_counters_view rf_reconciler_thread_counters(const struct rf_reconciler_thread *thread)

@@ -112,12 +112,14 @@ static void encode(void *history, uint64_t *version, FILE *out)
 }
 
 int rf_history_file_open(int dir_fd, struct rf_history *history, const struct rf_log *log,
-                         struct rf_log_file **ret_file, struct rf_error *err)
+                         struct rf_counter *failing, struct rf_log_file **ret_file,
+                         struct rf_error *err)
 {
     const struct rf_log_file_config config = {.dir_fd = dir_fd,
                                               .name = "history.log",
                                               .type = &rf_saved__entry__descriptor,
                                               .log = *log,
+                                              .failing = failing,
                                               .load = load,
                                               .encode = encode,
                                               .context = history};

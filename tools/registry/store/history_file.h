@@ -10,7 +10,7 @@
 
 /* Restores an empty `history`, which is borrowed until rf_log_file_close. See rf_log_file_open. */
 RF_NODISCARD int rf_history_file_open(int dir_fd, struct rf_history *history,
-                                      const struct rf_log *log, struct rf_log_file **ret_file,
-                                      struct rf_error *err);
+                                      const struct rf_log *log, struct rf_counter *failing,
+                                      struct rf_log_file **ret_file, struct rf_error *err);
 
 #endif

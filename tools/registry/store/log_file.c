@@ -162,6 +162,7 @@ static void report(struct rf_log_file *file, int error)
                config->name, strerror(error));
     }
     file->is_failing = error != 0;
+    rf_counter_set(config->failing, file->is_failing);
     if (config->on_written != NULL) {
         config->on_written(config->context, file->version);
     }

@@ -15,6 +15,7 @@
 #include <stdio.h>
 
 #include "core/base/log.h"
+#include "core/metrics/counters.h"
 
 /* All pointers and the descriptor are borrowed until rf_log_file_close. */
 struct rf_log_file_config {
@@ -23,6 +24,7 @@ struct rf_log_file_config {
     const ProtobufCMessageDescriptor *type;
     bool is_synced; /* each append is followed by fsync */
     struct rf_log log;
+    struct rf_counter *failing; /* set to 1 while the file cannot be written */
 
     /* Gets each message of the existing file, in order. False: out of memory. */
     bool (*load)(void *context, const void *message);

@@ -196,6 +196,7 @@ int rf_lease_drains_open(struct rf_lease_drains *drains, int dir_fd, struct rf_e
                                               .type = &rf_peer__drain__descriptor,
                                               .is_synced = true,
                                               .log = drains->shared->log,
+                                              .failing = &drains->shared->counters.drains_failing,
                                               .load = load,
                                               .encode = encode,
                                               .on_written = on_written,

@@ -17,8 +17,7 @@
 #include "core/sync/publish.h"
 #include "tools/registry/source/lease/state/leases.h"
 
-/* X(field, metric family, label values). The owner's thread writes the last, and the stream
- * thread the others. */
+/* X(field, metric family, label values). The stream thread writes all but the last two. */
 #define RF_LEASE_COUNTERS(X)                                                      \
     X(cluster_size, regfast_registries, "size")                                   \
     X(registries_heard, regfast_registries, "heard")                              \
@@ -29,7 +28,8 @@
     X(peer_streams_opened, regfast_peer_streams_total, "opened")                  \
     X(peer_streams_lost, regfast_peer_streams_total, "lost")                      \
     X(peer_streams_rejected, regfast_peer_streams_total, "rejected")              \
-    X(ring_snapshot_failing, regfast_data_dir_failing, "registry")
+    X(ring_snapshot_failing, regfast_data_dir_failing, "registry")                \
+    X(drains_failing, regfast_data_dir_failing, "drains")
 
 RF_COUNTERS_STRUCT(rf_lease_counters, RF_LEASE_COUNTERS);
 

@@ -11,8 +11,9 @@
 
 enum {
     PEERS_WAIT_MS = 100,
-    CATALOG_WAIT_MS = 500,     /* only the ring of a very large group takes longer to build */
-    DRAIN_WAIT_MS = 1000,      /* replaces both: an operator can wait, and wants to be sure */
+    CATALOG_WAIT_MS = 500, /* only the ring of a very large group takes longer to build */
+    DRAIN_WAIT_MS = 1000,  /* replaces both: an operator can wait, and wants to be sure */
+    WARNING_INTERVAL_S = 10,
     DEPARTED_ALLOWANCE = 1000, /* members of a token that have just left, besides twice its quota */
 };
 
@@ -304,6 +305,23 @@ static int execute_drain(struct rf_lease_writes *writes, struct rf_pending_write
     return code;
 }
 
+/* Two hosts with one id and one instance would take the member from each other with each renewal.
+ * With different instances the older one gets a conflict. */
+static void warn_of_new_address(struct rf_lease_writes *writes,
+                                const struct rf_lease_request *lease)
+{
+    const struct rf_member *member = lease->op == RF_LEASE_PUT ? find_running(writes, lease) : NULL;
+    if (member != NULL && lease->instance != 0 && member->instance == lease->instance &&
+        strcmp(member->addr, lease->addr) != 0 && rf_clock_ns() >= writes->warn_at_ns) {
+        writes->warn_at_ns = rf_clock_ns() + WARNING_INTERVAL_S * RF_S;
+        rf_log(&writes->shared->log, RF_LOG_WARN,
+               "lease_address_changed group=%s id=%s from=%s to=%s text=\"if two processes share "
+               "this id and instance, give each its own id\"",
+               RF_QUOTED(lease->group), RF_QUOTED(lease->id), RF_QUOTED(member->addr),
+               RF_QUOTED(lease->addr));
+    }
+}
+
 static int execute(struct rf_lease_writes *writes, struct rf_pending_write *write)
 {
     struct rf_lease_request lease = write->lease;
@@ -311,6 +329,9 @@ static int execute(struct rf_lease_writes *writes, struct rf_pending_write *writ
     if (code == 0) {
         code = rf_leases_write(writes->shared->leases, &lease, admit, writes, &write->lease_result,
                                &write->version, &write->result);
+    }
+    if (write->lease_result.is_changed) {
+        warn_of_new_address(writes, &lease);
     }
     if (write->lease_result.is_changed && lease.token != NULL) {
         log_change(writes, write, lease.token);

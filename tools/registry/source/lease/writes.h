@@ -31,6 +31,7 @@ struct rf_lease_writes {
     struct rf_list unlisted;    /* waiting for the catalog */
     struct rf_list unconfirmed; /* waiting for peers */
     struct rf_list done;
+    uint64_t warn_at_ns; /* the earliest time for the next warning about an address */
     bool wakes_streams;
     bool wakes_checks;
 };

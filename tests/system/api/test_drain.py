@@ -1,0 +1,260 @@
+# SPDX-License-Identifier: MIT
+"""regfast drain and undrain, and their routes. tests/system/failures/test_drains.py has the faults."""
+import concurrent.futures
+import json
+import signal
+import socket
+import time
+
+import pytest
+from harness import until
+
+KEYS = [f"key-{i}" for i in range(100)]
+
+
+def put(registry, name, group="web", **fields):
+    return registry.request("PUT", f"/v1/groups/{group}/members/{name}", {"addr": f"{name}.test:80", "ttl": 3600, **fields}).status
+
+
+def drain(registry, name, body=None, method="PUT", headers=None):
+    response = registry.request(method, f"/v1/groups/web/members/{name}/drain", body, headers)
+    return response.status, json.loads(response.body).get("message")
+
+
+def owners(registry):
+    return [owner["id"] for owner in json.loads(registry.request("POST", "/v1/match/web", {"keys": KEYS}).body)["owners"]]
+
+
+def marks(registry):
+    return [(mark["id"], mark.get("reason")) for mark in registry.get("/v1/drains")["drains"]]
+
+
+@pytest.fixture
+def registry(cluster):
+    registry = cluster.registry("-allow-leases", "-data-dir", cluster.dir / "data")
+    assert [put(registry, name) for name in ("a", "b")] == [200, 200]
+    return registry
+
+
+def test_only_the_keys_of_the_member_move_and_they_come_back(registry):
+    registry.service("web", "gossips", "10.0.0.3:80", "-weight", "2000")
+    before, members = owners(registry), registry.members("web")
+    for name in "a", "gossips":
+        assert registry.regfast("drain", "web", name, "-reason", "new disk").stdout == f"drained '{name}' in group 'web'\n"
+        assert all(new != name and (old == name or old == new) for old, new in zip(before, owners(registry)))
+        member = registry.members("web")[name]
+        assert [member[key] for key in ("state", "in_ring", "reason", "output")] == ["draining", False, "drained", "new disk"]
+        assert "\tdrained: new disk\t" in registry.regfast("members", "web").stdout
+        assert registry.regfast("drain").stdout == registry.regfast("drain", "web").stdout == \
+            f"web\t{name}\t{member['since']}\tnew disk\n"
+        assert registry.regfast("drain", "db").stdout == ""
+        assert registry.regfast("undrain", "web", name).stdout == f"undrained '{name}' in group 'web'\n"
+        assert (owners(registry), registry.members("web"), marks(registry)) == (before, members, [])
+    assert 'regfast_member_exits_total{group="web",reason="drained"} 2' in registry.request("GET", "/metrics").body.decode()
+    registry.wait_for(r"drain_lifted token=- from=127\S+ group='web' id='gossips'")
+
+
+def test_it_outlasts_renewals_and_restarts_of_the_member(registry):
+    service = registry.service("web", "gossips", "10.0.0.3:80")
+    assert drain(registry, "a") == drain(registry, "gossips") == (200, None)
+    assert put(registry, "a") == put(registry, "a", weight=7) == 200
+    assert registry.request("DELETE", "/v1/groups/web/members/a").status == 200
+    service.stop()
+    registry.await_state("web", "gossips", "left")
+    assert registry.states("web")["a"] == "left"
+    assert put(registry, "a", addr="10.0.0.9:80", weight=9) == 200
+    registry.service("web", "gossips", "10.0.0.4:80")
+    assert registry.states("web") == {"a": "draining", "b": "alive", "gossips": "draining"}
+    changes = registry.get("/v1/groups/web/history")["changes"]
+    assert [change["id"] for change in changes if change["after"]["in_ring"]] == ["gossips", "b", "a"]  # only at first
+    assert drain(registry, "a", method="DELETE") == (200, None)
+    assert (registry.members("web")["a"]["weight"], registry.states("web")["a"]) == (9, "alive")
+
+
+@pytest.mark.parametrize("fields, state", [({"weight": 0}, "draining"), ({"healthy": False, "output": "disk full"}, "unhealthy")])
+def test_undrain_restores_what_the_member_has_said_meanwhile(registry, fields, state):
+    assert drain(registry, "a", {"reason": "ours"})[0] == put(registry, "a", **fields) == 200
+    assert registry.members("web")["a"]["output"] == "ours"
+    assert drain(registry, "a", method="DELETE")[0] == 200
+    member = registry.members("web")["a"]
+    assert (registry.states("web")["a"], member.get("output")) == (state, fields.get("output"))
+    assert member["reason"] != "drained"
+
+
+def test_a_drained_member_stays_out_in_panic_mode(registry):
+    assert drain(registry, "a")[0] == put(registry, "b", healthy=False) == put(registry, "a", healthy=False) == 200
+    assert registry.states("web") == {"a": "draining", "b": "panic"}
+    assert drain(registry, "a", method="DELETE")[0] == 200
+    assert registry.states("web") == {"a": "panic", "b": "panic"}
+
+
+def test_a_repetition_keeps_the_time_and_may_change_the_reason(registry):
+    assert drain(registry, "a", {"reason": "first"})[0] == 200
+    since = registry.members("web")["a"]["since"]
+    for body, reason in (None, "first"), ({"reason": "second"}, "second"):
+        assert drain(registry, "a", body)[0] == 200
+        assert marks(registry) == [("a", reason)]
+        assert (registry.members("web")["a"]["output"], registry.members("web")["a"]["since"]) == (reason, since)
+    assert drain(registry, "a", method="DELETE") == drain(registry, "a", method="DELETE") == (200, None)
+
+
+def test_the_last_member_needs_force(registry):
+    assert put(registry, "c", healthy=False) == 200
+    registry.regfast("drain", "web", "a")
+    assert registry.regfast("drain", "web", "b", code=1).stderr == \
+        "regfast: 'b' is the last member in the ring of group 'web'; add or undrain another one, or use -force\n"
+    registry.regfast("drain", "web", "c")
+    registry.regfast("drain", "web", "b", "-force")
+    assert registry.get("/v1/match/web/k")["code"] == "not_found"
+
+
+def test_concurrent_drains_leave_one_member(registry):
+    names = ["a", "b", *(f"m{i}" for i in range(14))]
+    assert {put(registry, name) for name in names} == {200}
+    with concurrent.futures.ThreadPoolExecutor(len(names)) as pool:
+        assert sorted(status for status, _ in pool.map(lambda name: drain(registry, name), names)) == [200] * 15 + [409]
+    assert len(registry.alive("web")) == 1
+
+
+def test_an_unknown_member_needs_force_and_then_joins_drained(registry):
+    assert "no member 'c'; check the id, or use -force" in registry.regfast("drain", "web", "c", code=3).stderr
+    assert "no member 'c'" in registry.regfast("undrain", "web", "c", code=3).stderr
+    registry.regfast("drain", "web", "c", "-force")
+    assert put(registry, "c") == 200
+    assert registry.states("web")["c"] == "draining"
+
+
+def test_names_are_escaped(registry):
+    group, name = "a/b?c", ".."
+    assert put(registry, "%2E%2E", "a%2Fb%3Fc", addr="10.0.0.1:80") == 200
+    assert json.loads(registry.regfast("drain", group, name, "-force", "-json").stdout) == {"group": group, "id": name, "drained": True}
+    assert registry.states(group) == {name: "draining"}
+    assert registry.regfast("history", group, name).stdout.endswith("\tdrained\n")
+
+
+def test_bad_requests_name_the_mistake(registry):
+    for body, text in (({"reason": "x" * 256}, "reason has 256 bytes"), ({"reason": "a\x1b[2J"}, "only printable"),
+                       ({"reason": 1}, "the string reason"), ({"why": "x"}, "why"), ({"force": "yes"}, "boolean force"),
+                       ("[", "JSON")):
+        status, message = drain(registry, "a", body)
+        assert status == 400 and text in message, message
+    assert drain(registry, "a", method="GET")[0] == 405
+    assert "a registry cannot be drained" in registry.regfast("drain", "registry-group", registry.id, code=2).stderr
+    assert "need GROUP and ID" in registry.regfast("drain", "web", "-reason", "x", code=2).stderr
+    assert "ID has 0 bytes" in registry.regfast("drain", "web", "", code=2).stderr
+    assert marks(registry) == []
+
+
+def test_only_the_own_page_may_drain(registry):
+    for headers, status in (({"Origin": "http://elsewhere.example"}, 403), ({"Origin": "null"}, 403),
+                            ({"Origin": "http://elsewhere.example", "Host": "elsewhere.example"}, 403),
+                            ({"Origin": f"http://{registry.addr}"}, 200)):
+        assert drain(registry, "a", headers=headers)[0] == status
+        assert bool(marks(registry)) == (status == 200)
+
+
+def test_without_leases_it_needs_the_admin_socket(cluster):
+    registry = cluster.registry("-data-dir", cluster.dir / "data")
+    admin = cluster.dir / "data/admin.sock"
+    for name in "a", "b":
+        registry.service("web", name, "10.0.0.1:80")
+    assert "use the admin socket (regfast -admin" in registry.regfast("drain", "web", "a", code=5, env={"REGFAST_ADMIN": str(admin)}).stderr
+    cluster.regfast("drain", "web", "a", "-admin", admin)
+    assert registry.states("web") == {"a": "draining", "b": "alive"}
+    assert registry.regfast("drain").stdout.startswith("web\ta\t")
+    registry.regfast("undrain", "web", "a", code=5)
+    cluster.regfast("undrain", "web", "a", env={"REGFAST_ADMIN": str(admin)})
+    assert registry.states("web") == {"a": "alive", "b": "alive"}
+
+
+def test_the_command_uses_tls_and_its_token(cluster):
+    secure = cluster.secure()
+    secure.add("operator", "operate:web")
+    secure.add("reader", "read:web")
+    registry = cluster.registry(*secure.options, "-data-dir", cluster.dir / "data")
+    assert [put(registry, name) for name in ("a", "b")] == [200, 200]
+    assert "lacks the grant operate" in registry.regfast("drain", "web", "a", code=5, env=secure.variables("reader")).stderr
+    assert "TLS failed" in registry.regfast("drain", "web", "a", "-server-name", "other.example", code=5).stderr
+    assert "TLS failed" in registry.regfast("drain", "web", "a", "-ca", cluster.secure(name="other").ca, code=5).stderr
+    assert "requires TLS" in cluster.regfast("-s", registry.addr, "drain", "web", "a", code=5).stderr
+    registry.regfast("drain", "web", "a", env=secure.variables("operator"))
+    registry.wait_for("drain_set token=operator ")
+    assert registry.regfast("history", "web", "a", env=secure.variables("reader")).stdout.endswith("\tdrained\n")
+    cluster.regfast("undrain", "web", "a", "-admin", cluster.dir / "data/admin.sock")
+    assert marks(registry) == []
+
+
+def test_the_command_goes_on_to_the_next_registry(cluster, registry):
+    silent = cluster.enter(socket.create_server(("127.0.0.1", 0))).getsockname()[1]
+    down = f"127.0.0.1:{cluster.reserve_port()}"
+    assert f"{down}: cannot connect" in cluster.regfast("-s", down, "drain", "web", "a", code=4).stderr
+    cluster.regfast("-s", f"{down},127.0.0.1:{silent},localhost:{registry.port}", "drain", "web", "a")
+    assert marks(registry) == [("a", None)]
+
+
+@pytest.mark.parametrize("tags, text", [((), "a Go registry"), (("-tag=peer-version=1",), "a registry of an older release")])
+def test_it_is_refused_beside_a_registry_that_could_not_see_it(cluster, registry, tags, text):
+    assert put(registry, "c") == drain(registry, "c")[0] == 200
+    other = cluster.serf("old", "-tag=group=registry-group", "-tag=addr=127.0.0.1:1", "-tag=replicas=10000", *tags,
+                         f"-join={registry.gossip}")
+    registry.await_state("registry-group", "old", "alive")
+    assert f"{text} is alive" in registry.regfast("drain", "web", "a", "-force", code=1).stderr
+    registry.regfast("undrain", "web", "c")
+    other.send_signal(signal.SIGINT)
+    until(lambda: drain(registry, "a")[0] == 200, "the other has left")
+
+
+def test_an_answered_drain_survives_a_crash_of_the_only_registry(registry):
+    for method, expected in ("PUT", [("a", "kept")]), ("DELETE", []):
+        until(lambda: put(registry, "a") == put(registry, "b") == 200)
+        assert drain(registry, "a", {"reason": "kept"} if method == "PUT" else None, method)[0] == 200
+        until(lambda: b"kept" in (registry.cluster.dir / "data/drains.log").read_bytes())  # unless the disk takes over a second
+        registry.kill()
+        registry = registry.again()
+        until(lambda: put(registry, "a") == 200)
+        assert marks(registry) == expected
+        assert registry.states("web")["a"] == ("draining" if expected else "alive")
+
+
+def test_a_failing_disk_is_reported_and_the_files_recover(cluster, registry):
+    def failing():
+        return {name for name in ("drains", "history")
+                if f'regfast_data_dir_failing{{file="{name}"}} 1' in registry.request("GET", "/metrics").body.decode()}
+
+    files = [cluster.dir / "data" / name for name in ("drains.log", "history.log")]
+    for file in files:
+        until(file.exists)
+        file.with_suffix(".log.new").mkdir()
+        file.unlink()
+    assert drain(registry, "a")[0] == 200
+    until(lambda: len(failing()) == 2)
+    registry.wait_for("save_failed file=drains.log")
+    for file in files:
+        file.with_suffix(".log.new").rmdir()
+    registry.stop()
+    registry = registry.again()
+    assert (marks(registry), failing()) == ([("a", None)], set())
+    assert [change["reason"] for change in registry.get("/v1/groups/web/history?id=a")["changes"]] == ["drained", "registered"]
+
+
+def test_a_stuck_disk_delays_neither_drains_nor_the_stop(cluster):
+    registry = cluster.registry("-allow-leases", "-data-dir", cluster.dir / "data", wrapper=cluster.stuck_disk())
+    assert put(registry, "a") == put(registry, "b") == drain(registry, "a")[0] == 200
+    assert registry.states("web")["a"] == "draining"
+    registry.stop()
+
+
+def test_two_hosts_with_one_id_do_not_harm_each_other(registry):
+    def listed():
+        member = registry.members("web")["app"]
+        return member["addr"], member["state"]
+
+    first, second = {"addr": "10.0.0.1:80"}, {"addr": "10.0.0.2:80"}
+    assert [put(registry, "app", **host) for host in (first, second, first, second)] == [200, 200, 409, 200]
+    assert registry.request("DELETE", "/v1/groups/web/members/app", {**first, "ttl": 30}).status == 200
+    assert registry.request("DELETE", "/v1/groups/web/members/app", {"adr": "10.0.0.1:80"}).status == 400
+    assert listed() == ("10.0.0.2:80", "alive")
+    assert "lease_address_changed" not in registry.log()
+    instance = int(time.time() * 1000) + 10000
+    assert put(registry, "app", instance=instance, **first) == put(registry, "app", instance=instance, **second) == 200
+    registry.wait_for(r"warn .*lease_address_changed group='web' id='app' from='10.0.0.1:80' to='10.0.0.2:80'")

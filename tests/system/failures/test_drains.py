@@ -1,0 +1,75 @@
+# SPDX-License-Identifier: MIT
+"""Drain marks and the panic threshold, while registries restart, pause and are cut off."""
+import signal
+
+import pytest
+from harness import until
+from leasing import await_current, during, put, renew, ring, start, state
+
+NAMES = ["a", "b", "c"]
+
+
+@pytest.fixture
+def three(cluster, request):
+    registries = start(cluster, has_data=getattr(request, "param", True))
+    renew(cluster, registries, NAMES)
+    await_current(registries, NAMES)
+    return registries
+
+
+@pytest.mark.parametrize("three", [False, True], indirect=True)
+def test_a_drain_outlasts_the_crash_of_each_registry(three):
+    three[0].regfast("drain", "web", "a", "-reason", "new disk")
+    assert all(ring(registry) == {"b", "c"} for registry in three)
+    for index, registry in enumerate(three):
+        registry.kill()
+        three[index] = registry = registry.again()
+        until(lambda: "a" in ring(registry) or state(registry) == "current" and ring(registry) == {"b", "c"})
+        assert all("a" not in ring(registry) for registry in three)
+        until(lambda: all(other.info()["registries_connected"] == 3 for other in three))
+    assert {registry.members("web")["a"]["output"] for registry in three} == {"new disk"}
+
+
+def test_a_drain_outlasts_a_power_failure_of_all(cluster, three):
+    three[0].regfast("drain", "web", "a", "-reason", "new disk")
+    until(lambda: all(b"new disk" in (cluster.dir / registry.ip / "drains.log").read_bytes() for registry in three))
+    for registry in three:
+        registry.kill()
+    three[:] = [registry.again() for registry in three]
+    await_current(three, {"b", "c"})
+    until(lambda: all(registry.states("web").get("a") == "draining" for registry in three))
+
+
+@pytest.mark.parametrize("fault", ["down", "paused"])
+def test_a_registry_that_has_missed_an_undrain_does_not_revive_the_mark(cluster, three, fault):
+    three[0].regfast("drain", "web", "a", "-reason", "new disk")
+    until(lambda: b"new disk" in (cluster.dir / three[2].ip / "drains.log").read_bytes())
+    three[2].kill() if fault == "down" else three[2].send_signal(signal.SIGSTOP)
+    three[1].regfast("undrain", "web", "a")
+    three[0].regfast("drain", "web", "b")
+    if fault == "down":
+        three[2] = three[2].again()
+    else:
+        three[2].send_signal(signal.SIGCONT)
+    await_current(three, {"a", "c"})
+    for _ in during(1):
+        assert all([mark["id"] for mark in registry.get("/v1/drains")["drains"]] == ["b"] for registry in three)
+
+
+def test_both_sides_of_a_partition_converge_on_the_latest_command(cluster, three):
+    alone = three[2]
+    with cluster.partition(alone.host):
+        until(lambda: state(alone, "registry-group") != "current")
+        assert "hears no majority" in alone.regfast("drain", "web", "a", code=4).stderr
+        three[0].regfast("drain", "web", "a")
+        three[0].regfast("drain", "web", "b")
+        for command in ("undrain", "web", "a"), ("drain", "web", "c", "-force"):
+            assert "no majority of the registries has confirmed this" in alone.regfast(*command, code=4).stderr
+        assert ring(three[1]) == {"c"}
+    await_current(three, {"a"})
+
+
+def test_a_mark_reaches_a_registry_that_is_connected_only_indirectly(cluster, three):
+    with cluster.cut(lambda source, target: {source, target} == {three[0].host, three[2].host}):
+        three[0].regfast("drain", "web", "a")
+        until(lambda: ring(three[2]) == {"b", "c"})
