@@ -1,10 +1,11 @@
 # SPDX-License-Identifier: MIT
 """Drain marks and the panic threshold, while registries restart, pause and are cut off."""
 import signal
+import sys
 
 import pytest
 from harness import until
-from leasing import await_current, during, put, renew, ring, start, state
+from leasing import await_current, during, listen, renew, ring, start, state
 
 NAMES = ["a", "b", "c"]
 
@@ -73,3 +74,29 @@ def test_a_mark_reaches_a_registry_that_is_connected_only_indirectly(cluster, th
     with cluster.cut(lambda source, target: {source, target} == {three[0].host, three[2].host}):
         three[0].regfast("drain", "web", "a")
         until(lambda: ring(three[2]) == {"b", "c"})
+
+
+def test_the_panic_threshold_reaches_all_registries_and_outlasts_them(cluster):
+    def threshold(registry, *arguments):
+        return cluster.regfast("panic-threshold", *arguments, "-admin", cluster.dir / registry.ip / "admin.sock").stdout
+
+    three = start(cluster, has_data=True)
+    host = cluster.host()
+    slow = cluster.start(sys.executable, "-m", "http.server", "-b", host.ip, "81", host=host)
+    good, _ = listen(cluster, host)
+    renew(cluster, three, ["good"], addr=good)
+    renew(cluster, three, ["slow-1", "slow-2"], addr=f"{host.ip}:81", check=f"http://{host.ip}:81/", check_timeout_ms=500, check_fall=1)
+    await_current(three, {"good", "slow-1", "slow-2"})
+    slow.send_signal(signal.SIGSTOP)
+    await_current(three, {"good"})
+    assert (threshold(three[0]), threshold(three[0], "50%")) == ("off\n", "50 %\n")
+    await_current(three, {"good", "slow-1", "slow-2"})
+    assert "allowed 1..100" in cluster.regfast("panic-threshold", "101", code=2).stderr
+    for registry in three:
+        registry.stop()
+    three[:] = [registry.again() for registry in three]
+    assert [threshold(registry) for registry in three] == ["50 %\n"] * 3
+    until(lambda: all(state(registry, "registry-group") == "current" for registry in three))
+    assert threshold(three[2], "0") == "off\n"
+    until(lambda: {threshold(registry) for registry in three} == {"off\n"})
+    await_current(three, {"good"})

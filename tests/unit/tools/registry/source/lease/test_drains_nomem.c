@@ -253,9 +253,9 @@ static void a_failed_allocation_changes_nothing(void **state)
 {
     (void)state;
     assert_int_equal(set(0, "x", true, "first"), 0);
-    fail_allocation(0);
+    failing_alloc_in = 1;
     const int code = set(0, "x", false, NULL);
-    assert_true(allocation_has_failed());
+    assert_int_equal(failing_alloc_in, 0);
     assert_int_equal(code, -ENOMEM);
     assert_string_equal(views("x"), "d--");
 }
