@@ -236,7 +236,7 @@ static const char *describe(CURLcode code)
     case CURLE_WRITE_ERROR: /* rejected by read_header */
         return "the response is not HTTP";
     case CURLE_SSL_CONNECT_ERROR:
-        return "the TLS handshake failed; does the port speak TLS?";
+        return "the TLS handshake failed; does the port speak HTTPS?";
     default:
         return curl.easy_strerror(code);
     }

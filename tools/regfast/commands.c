@@ -116,7 +116,8 @@ static const struct cli_command commands[] = {
         .help = "Starts the program, and joins the group once the port accepts connections. On\n"
                 "Ctrl-C or SIGTERM the member drains, and then the program gets the signal.\n"
                 "Other signals are forwarded immediately. When the program exits, the member\n"
-                "leaves, and this command exits with the program's status.",
+                "leaves, or has failed if the status is not 0. This command exits with the\n"
+                "program's status.",
         .example = "$ regfast run -group web -port 8081 -- python3 -m http.server 8081\n"
                    "joined group 'web' as 'myhost-8081' for 10.0.0.7:8081",
         .run = rf_cli_run,
@@ -522,6 +523,10 @@ static const struct rf_option table[] = {
      .default_value = "1", .number32 = &rf_cli_values.check_settings.rise},
     {"restart", NULL, "Restart the program when it exits, with a backoff from 1s to 1m.",
      RF_OPTION_FLAG, .scope = CLI_SCOPE_RUN, .flag = &rf_cli_values.restart},
+    {"stop-signal", "SIGNAL",
+     "The signal that stops the program, such as USR1 or WINCH. It starts the drain, as TERM does, "
+     "and the program gets it after every drain. Default: the signal that was received.",
+     RF_OPTION_TEXT, .scope = CLI_SCOPE_RUN, .text = &rf_cli_values.stop_signal},
     {"grace", "DURATION", "Time that the program gets to exit before it is killed.",
      RF_OPTION_DURATION, .max = 24 * 3600 * 1000, .scope = CLI_SCOPE_RUN, .default_value = "5s",
      .number32 = &rf_cli_values.grace_ms},

@@ -62,6 +62,7 @@ struct cli_options {
     uint32_t port;
     uint32_t grace_ms;
     bool restart;
+    const char *stop_signal;
     /* match, with registration.placement */
     const char *servers;
     /* import */

@@ -1,10 +1,13 @@
 # SPDX-License-Identifier: MIT
-"""HTTP and HTTPS health checks, by `regfast register` and by a registry, against a real web server."""
+"""Health checks, by `regfast register` and by a registry, against real servers. measure_checks.py has the times."""
+import concurrent.futures
 import http.server
 import json
 import select
+import socket
 import ssl
 import threading
+import time
 
 import pytest
 from harness import need, run, until
@@ -13,6 +16,7 @@ from harness import need, run, until
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         self.server.requests.append((self.path, self.headers["Host"]))
+        time.sleep(self.server.delays.get(self.path, 0))
         self.send_response(self.server.status)
         self.send_header("Location", "/elsewhere")
         self.end_headers()
@@ -21,15 +25,28 @@ class Handler(http.server.BaseHTTPRequestHandler):
         pass
 
 
+class Server(http.server.ThreadingHTTPServer):
+    request_queue_size = 100
+
+    def handle_error(self, *_):
+        """A check that has timed out has closed its connection."""
+
+
+def certificate(cluster):
+    need("openssl")
+    pem = cluster.dir / "server.pem"
+    run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
+        "-subj", "/CN=other.example", "-keyout", pem, "-out", pem)
+    return pem
+
+
 def web_server(cluster, scheme):
-    server = cluster.enter(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler))
+    server = cluster.enter(Server(("127.0.0.1", 0), Handler))
+    server.delays = {}
     server.status, server.requests, server.addr = 200, [], f"localhost:{server.server_port}"
     if scheme == "https":
-        need("openssl")
-        pem = cluster.dir / "server.pem"
-        run("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=other.example", "-keyout", pem, "-out", pem)
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-        context.load_cert_chain(pem)
+        context.load_cert_chain(certificate(cluster))
         server.socket = context.wrap_socket(server.socket, server_side=True)
     threading.Thread(target=server.serve_forever, args=[0.05]).start()
     cluster.defer(server.shutdown)
@@ -57,6 +74,140 @@ def test_health_follows_the_status_and_ignores_redirects_and_proxies(cluster, mo
     server.status = 302
     registry.await_state("web", "it", "alive")
     assert set(server.requests) == {("/a/../health?deep=1", server.addr)}
+
+
+def start_check(registry, checker, name, addr, check, **settings):
+    """`settings` are the fields of a PUT without their prefix, such as timeout_ms."""
+    if checker == "registry":
+        response = put(registry, name, addr, check=check, **{f"check_{key}": value for key, value in settings.items()})
+        assert response.status == 200, response.body
+        return
+    options = [word for key, value in settings.items()
+               for word in (f"-check-{key.removesuffix('_ms')}", f"{value}{'ms' * key.endswith('_ms')}")]
+    registry.cluster.service(registry.addr, "web", name, addr, "-check", check, *options, *["-lease"] * (checker == "lease"),
+                             host=registry.host)
+
+
+def await_output(registry, name, text):
+    until(lambda: text in registry.members("web").get(name, {}).get("output", ""), f"{name} has the output {text}")
+
+
+@pytest.mark.parametrize("scheme", ["grpc", "grpcs"])
+@pytest.mark.parametrize("checker", ["gossip", "registry"])
+def test_grpc_health_of_the_server_and_of_one_service(cluster, scheme, checker):
+    grpc = pytest.importorskip("grpc")
+    long_name = "a" * 200
+    statuses = {b"": 1, b"\x0a\x07shop.Db": 1, b"\x0a\xc8\x01" + long_name.encode(): 1}
+
+    def check(request, context):
+        if request not in statuses:
+            context.abort(grpc.StatusCode.NOT_FOUND, "unknown service")
+        return bytes([8, statuses[request]])
+
+    handler = grpc.method_handlers_generic_handler("grpc.health.v1.Health", {"Check": grpc.unary_unary_rpc_method_handler(check)})
+    server = grpc.server(concurrent.futures.ThreadPoolExecutor(4), [handler])
+    if scheme == "grpcs":
+        pem = certificate(cluster).read_bytes()
+        port = server.add_secure_port("127.0.0.1:0", grpc.ssl_server_credentials([(pem, pem)]))
+    else:
+        port = server.add_insecure_port("127.0.0.1:0")
+    server.start()
+    cluster.defer(lambda: server.stop(0).wait())
+    first, second = cluster.registries(2, "-allow-leases")
+    checks = {"all": f"{scheme}://:{port}", "db": f"{scheme}://:{port}/shop.Db", "long": f"{scheme}://:{port}/{long_name}",
+              "typo": f"{scheme}://:{port}/shop.DB", "web": f"grpc://:{web_server(cluster, 'http').server_port}"}
+    for name, url in checks.items():
+        start_check(first, checker, name, f"127.0.0.1:{port}", url, timeout_ms=10000, fall=1)
+    second.await_alive("all", "db", "long", group="web")
+    await_output(second, "typo", "gRPC status 5: unknown service name")
+    await_output(second, "web", "the response is not gRPC")
+    statuses[b"\x0a\x07shop.Db"] = 2
+    await_output(second, "db", "NOT_SERVING")
+    second.await_alive("all", "long", group="web")
+
+
+@pytest.mark.parametrize("checker", ["gossip", "lease", "registry"])
+def test_no_keys_before_the_first_pass_even_in_panic_mode(cluster, checker):
+    registries = cluster.registries(2, "-allow-leases")
+    port = cluster.reserve_port(reuse=socket.SO_REUSEPORT)
+    start_check(registries[0], checker, "it", f"127.0.0.1:{port}", "tcp")
+
+    def has_failed_everywhere():
+        members = [registry.members("web").get("it", {}) for registry in registries]
+        assert not any(member.get("in_ring") for member in members)
+        return all(member.get("reason") == "check_failed" for member in members)
+
+    until(has_failed_everywhere, "its check fails")
+    with socket.create_server(("127.0.0.1", port), reuse_port=True):
+        registries[1].await_state("web", "it", "alive")
+    registries[1].await_state("web", "it", "panic")
+
+
+def test_a_first_pass_outlasts_the_registries_that_saw_it(cluster):
+    first = cluster.registry("-allow-leases")
+    with socket.create_server((cluster.ip, 8080)):
+        start_check(first, "registry", "it", f"{cluster.ip}:8080", "tcp")
+        first.await_state("web", "it", "alive")
+    first.await_state("web", "it", "panic")
+    second = cluster.registry("-allow-leases", join=first)
+    second.await_state("web", "it", "panic")
+    start_check(second, "registry", "it", f"{cluster.ip}:8080", "tcp")
+    first.stop()
+    assert second.states("web")["it"] in ("alive", "panic")
+    second.await_state("web", "it", "panic")
+    assert put(second, "it", f"{cluster.ip}:8081", check="tcp").status == 200
+    assert second.states("web")["it"] == "unhealthy"
+
+
+@pytest.mark.realtime
+def test_slow_answers_keep_their_keys_unless_the_timeout_is_shorter(cluster):
+    registry, server = cluster.registry("-allow-leases"), web_server(cluster, "http")
+    server.delays["/slow"] = 1
+    names = [f"slow-{i}" for i in range(8)]
+    for name in names:
+        start_check(registry, "registry", name, server.addr, f"http://{server.addr}/slow")
+    start_check(registry, "gossip", "own", server.addr, f"http://{server.addr}/slow")
+    start_check(registry, "registry", "fast", server.addr, f"http://{server.addr}/")
+    registry.await_alive("fast", "own", *names, group="web")
+    before = registry.members("web")
+    start_check(registry, "registry", "fast", server.addr, f"http://{server.addr}/slow", timeout_ms=700, fall=4)
+    await_output(registry, "fast", "no response within 700 ms")
+    assert registry.members("web") | {"fast": None} == before | {"fast": None}
+
+
+def test_invalid_settings_name_the_field_and_its_range(cluster):
+    registry = cluster.registry("-allow-leases")
+    for fields, text in (({"check": "tcp", "check_interval_ms": 499}, "check_interval_ms 499: expected an integer in 500.."),
+                         ({"check": "tcp", "check_timeout_ms": 10001}, "check_timeout_ms 10001: expected an integer in 10..10000"),
+                         ({"check": "tcp", "check_fall": 0}, "check_fall 0"), ({"check": "tcp", "check_rise": 101}, "check_rise 101"),
+                         ({"check_rise": 2}, "need `check`"), ({"check": "redis-cli ping"}, "expected tcp"),
+                         ({"healthy": False, "failure": "slow"}, "expected error, timeout or never_passed"),
+                         ({"healthy": False, "failure": 1}, "expected error, timeout or never_passed")):
+        response = put(registry, "it", "10.0.0.1:80", **fields)
+        assert response.status == 400 and text in response.body.decode(), response.body
+    assert put(registry, "it", "10.0.0.1:80", healthy=False, failure="never_passed").status == 200
+    assert registry.states("web") == {"it": "unhealthy"}
+    assert registry.request("DELETE", "/v1/groups/web/members/it?reason=bored").status == 400
+    assert registry.request("DELETE", "/v1/groups/web/members/it?reason=crashed").status == 200
+    assert registry.members("web")["it"].items() >= {"state": "failed", "reason": "crashed"}.items()
+
+
+@pytest.mark.parametrize("checker", ["gossip", "registry"])
+def test_a_name_that_moves_is_resolved_again(cluster, checker):
+    host, hosts = cluster.host(), cluster.dir / "hosts"
+    hosts.write_text("127.0.0.5 db.test\n")
+    host.run("mount", "--bind", hosts, "/etc/hosts")
+    registry = cluster.registry("-allow-leases", "-allow-local-checks", "-insecure-gossip", host=host)
+    old, new = cluster.enter(host.socket()), cluster.enter(host.socket())
+    for listener, ip in (old, "127.0.0.5"), (new, "127.0.0.6"):
+        listener.bind((ip, 80))
+        listener.listen()
+    start_check(registry, checker, "it", "db.test:80", "tcp", fall=1)
+    registry.await_state("web", "it", "alive")
+    old.close()
+    registry.await_state("web", "it", "panic")
+    hosts.write_text("127.0.0.6 db.test\n")
+    registry.await_state("web", "it", "alive")
 
 
 @pytest.mark.realtime
@@ -113,7 +264,7 @@ def test_a_remote_client_cannot_have_a_local_address_checked(cluster):
             response = put(registry, "it", f"{host}:80", check=check)
             assert response.status == 400 and b"-allow-local-checks" in response.body, (host, response.body)
     for host in LOCAL_NAMES:
-        assert put(registry, host, f"{host}:80", check="tcp").status == 200
+        assert put(registry, host, f"{host}:80", check="http://:80/").status == 200
     for host in LOCAL_NAMES:
         registry.wait_for(f"check_failed id='{host}' .*a local address needs -allow-local-checks")
     assert not was_reached(listener)
@@ -136,8 +287,8 @@ def test_the_permission_for_local_checks_travels_with_the_lease(cluster, options
     first, listener = start_on_a_host(cluster, *options)
     second = cluster.registry(join=first, host=first.host)
     first.ip = first.ip if options else "127.0.0.1"
-    until(lambda: put(first, "it", "127.0.0.1:80", check="tcp").status == 200, "the write is accepted")
-    second.await_state("web", "it", "alive")
+    until(lambda: put(first, "it", "127.0.0.1:80", check="http://:80/").status == 200, "the write is accepted")
+    until(lambda: "it" in second.members("web"), "the other registry has the lease")
     first.stop()
     while was_reached(listener):
         listener.accept()[0].close()

@@ -4,6 +4,7 @@ import os
 import re
 import signal
 import socket
+import struct
 import subprocess
 import sys
 import time
@@ -45,23 +46,23 @@ class TestServices:
     @pytest.fixture(autouse=True)
     def start_up(self, cluster):
         self.cluster = cluster
-        self.registry = self.cluster.registry()
+        self.registry = self.cluster.registry("-allow-leases")
         self.port = cluster.reserve_port("", socket.SO_REUSEPORT)  # it refuses until the service listens
         self.url = f"http://:{self.port}/health"
         yield
         assert self.registry.running()
 
-    def regfast(self, *arguments, before=()):
+    def regfast(self, *arguments, before=(), **more):
         return self.cluster.start(*before, self.cluster.build.regfast, *arguments, kind=Run, stderr=subprocess.STDOUT,
-                                  start_new_session=not before)  # setsid would fork
+                                  start_new_session=not before, **more)  # setsid would fork
 
     def service(self, *habits):
         return [sys.executable, "-S", Path(__file__).with_name("service.py"), str(self.port), *habits]
 
-    def start(self, program, *options, before=()):
+    def start(self, program, *options, **more):
         defaults = ("-group", "web", "-id", "it", "-port", self.port, "-bind", "127.0.0.1:0", "-registries", self.registry.addr,
                     "-check-interval", INTERVAL, "-drain", "0", "-grace", FOR_EVER)
-        return self.regfast("run", *override(defaults, options), "--", *program, before=before)
+        return self.regfast("run", *override(defaults, options), "--", *program, **more)
 
     def joined(self, program, *options, **more):
         run = self.start(program, *options, **more)
@@ -95,7 +96,7 @@ class TestServices:
     @pytest.mark.realtime
     def test_a_service_that_hangs_or_reports_errors_has_no_keys_until_it_is_well(self):
         self.other()
-        run = self.joined(self.service("public"), "-check", self.url)
+        run = self.joined(self.service("public"), "-check", self.url, "-check-timeout", "1s")
         before = until(lambda: "it" in (owners := self.owners()) and owners, "it has keys")
         for pid, harm, cure, reason in ((run.pids()[0], signal.SIGSTOP, signal.SIGCONT, "no response within"),
                                         (run.pid, signal.SIGUSR1, signal.SIGUSR1, "status 503")):
@@ -110,12 +111,70 @@ class TestServices:
         run = self.joined(self.service(), before=("env", "REGFAST_ENCRYPT=" + key))
         assert key.encode() not in Path(f"/proc/{run.pids()[0]}/environ").read_bytes()
 
-    def test_a_service_that_crashes_leaves_without_a_check(self):
+    @pytest.mark.parametrize("way", [(), ("-lease",)], ids=["gossip", "lease"])
+    def test_every_registry_tells_a_crash_from_a_stop(self, way):
+        """The workers keep the port open, so no registry could find out by itself."""
         self.other()
-        run = self.joined(self.service(), "-check-interval", FOR_EVER, "-drain", FOR_EVER)
-        self.loses_keys(run.pids()[0], signal.SIGKILL, "draining", "left")
-        assert run.wait() == 137
+        second = self.cluster.registry(join=self.registry)
+        for number, code, state, reason in (signal.SIGKILL, 137, "failed", "crashed"), (signal.SIGWINCH, 0, "left", "stopped"):
+            run = self.joined(self.service("forks"), *way, "-check-interval", FOR_EVER)
+            second.await_state("web", "it", "alive")
+            pids = run.pids(3)
+            for pid in pids[1:] if code == 0 else ():
+                os.kill(pid, signal.SIGKILL)
+                until(lambda: process_state(pid) in ("Z", "gone"), "the worker has ended")
+            os.kill(pids[0], number)
+            for registry in self.registry, second:
+                registry.await_state("web", "it", state)
+                assert registry.members("web")["it"]["reason"] == reason
+            until(lambda: run.terminate() or not run.running(), "the command ends")  # skips the wait for the workers
+            assert run.wait() == code
+            assert self.registry.states("web")["it"] == state
+
+    @pytest.mark.parametrize("given, sent", [("SIGWINCH", signal.SIGWINCH), ("winch", signal.SIGTERM), ("28", signal.SIGWINCH)])
+    def test_a_stop_signal_drains_and_ends_despite_restart(self, given, sent):
+        self.other()
+        run = self.joined(self.service(), "-stop-signal", given, "-restart", "-drain", FOR_EVER)
+        self.loses_keys(run.pid, sent, "draining")
+        assert process_state(run.pids()[0]) not in ("Z", "gone")
+        time.sleep(0.2)  # two signals at once are one request
+        run.send_signal(sent)
+        assert (run.wait(), len(run.pids())) == (0, 1)
         self.becomes("left")
+
+    def test_upgrades_in_place_move_no_key_and_the_successor_can_crash(self):
+        self.other()
+        run = self.joined(self.service(), "-restart")
+        before = self.registry.members("web")["it"]
+        for count in 1, 2:
+            run.send_signal(signal.SIGHUP)
+            until(lambda: process_state(run.pids(count + 1)[-2]) == "gone", "the predecessor has ended")
+        assert self.registry.members("web")["it"] == before and "terminated" not in run.output()
+        os.kill(run.pids()[-1], signal.SIGKILL)
+        run.says("terminated with signal 9")
+        run.pids(4)
+        self.becomes("alive")
+
+    def test_sockets_and_notifications_of_systemd_pass_through(self):
+        manager = self.cluster.enter(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
+        manager.bind("")
+        manager.setsockopt(socket.SOL_SOCKET, socket.SO_PASSCRED, 1)
+        manager.settimeout(60)
+        listener = self.cluster.enter(socket.create_server(("127.0.0.1", self.port), reuse_port=True))
+        start = (f"exec 3<&0 </dev/null; export LISTEN_PID=$$ WATCHDOG_PID=$$ LISTEN_FDS=1 LISTEN_FDNAMES=http "
+                 f'NOTIFY_SOCKET=@{manager.getsockname()[1:].decode()}; exec "$@"')
+        check = 'test -z "$LISTEN_FDS$NOTIFY_SOCKET" && ! test -S /proc/self/fd/3'
+        run = self.joined(self.service("activated"), "-restart", "-check", check, before=["sh", "-c", start, "sh"], stdin=listener)
+        for life in 1, 2:
+            text, control, _, _ = manager.recvmsg(100, 100)
+            control = {kind: data for _, kind, data in control}
+            assert text == b"FDSTORE=1\nREADY=1" and struct.unpack("3i", control[socket.SCM_CREDENTIALS])[0] == run.pid
+            with socket.socket(fileno=struct.unpack("i", control[socket.SCM_RIGHTS])[0]) as stored:
+                assert stored.getsockname() == listener.getsockname()
+            with socket.create_connection(listener.getsockname(), 60) as client:
+                client.sendall(b"GET / HTTP/1.0\r\n\r\n")
+                assert client.recv(100).startswith(b"HTTP/1.0 200")
+            os.kill(run.pids(life)[-1], signal.SIGKILL)
 
     def test_a_service_that_ignores_sigterm_drains_first_and_is_killed(self):
         self.other()
@@ -132,7 +191,7 @@ class TestServices:
     def test_workers_that_still_answer_end_with_their_crashed_parent(self):
         self.other()
         run = self.joined(self.service("forks"), "-grace", "300ms")
-        self.loses_keys(run.pids(3)[0], signal.SIGKILL, "draining", "left")
+        self.loses_keys(run.pids(3)[0], signal.SIGKILL, "failed")
         assert run.wait() == 137
         assert "killing the remaining processes of the program" in run.output()
         self.assert_gone(run.pids())
@@ -186,7 +245,9 @@ class TestServices:
                 (["/"], [], 126, "Permission denied"),
                 (["true"], ["-port", str(self.registry.port)], 125, f"already listens at {self.registry.addr}"),
                 (self.service(), ["-encrypt", "x", "-restart"], 125, "encrypt"),
-                (["true"], ["-check", "ftp://a/"], 2, "expected tcp or http[s]://"),
+                (["true"], ["-check", "ftp://a/"], 2, "expected tcp, http[s]://"),
+                (["true"], ["-stop-signal", "KILL"], 2, "-stop-signal 'KILL': expected HUP"),
+                (["true"], ["-check-fall", "0"], 2, "allowed 1..100"),
                 ([], ["true"], 2, "write -- before the program 'true'")):
             run = self.start(program, *options)
             assert run.wait() == code, run.output()
@@ -202,7 +263,8 @@ class TestServices:
     def test_a_path_as_check_is_a_command_that_is_not_found(self):
         for interval in ("200ms", "1s", "5s"):  # on a busy machine the shell may be too slow
             run = self.regfast("register", "-group", "web", "-id", interval, "-addr", "10.0.0.2:80",
-                               "-bind", "127.0.0.1:0", "-registries", self.registry.addr, "-check", "/health", "-check-interval", interval)
+                               "-bind", "127.0.0.1:0", "-registries", self.registry.addr, "-check", "/health",
+                               "-check-interval", "100ms", "-check-timeout", interval)
             run.says("unhealthy after 3 failed checks")
             if "timed out after" not in until(lambda: re.search(r"failed checks: .*\n", run.output()), "the line is whole")[0]:
                 break
@@ -244,9 +306,12 @@ class TestServices:
     def test_if_all_are_unhealthy_all_keep_their_keys_also_at_a_new_registry(self):
         script = self.cluster.dir / "check"
         script.write_text("true")
-        other = self.other("-check", f". {script}", "-check-interval", "1s")  # a shell starts slowly under load
+        other = self.other("-check", f". {script}", "-check-timeout", "1s")  # a shell starts slowly under load
+        listener = socket.create_server(("127.0.0.1", self.port), reuse_port=True)
         self.regfast("register", "-group", "web", "-id", "it", "-addr", f"localhost:{self.port}",
                      "-bind", "127.0.0.1:0", "-registries", self.registry.addr, "-check", "tcp", "-check-interval", INTERVAL)
+        with listener:
+            self.becomes("alive")
         self.becomes("unhealthy")
         watch = self.regfast("-s", self.registry.addr, "watch", "web")
         watch.says("unhealthy")

@@ -99,7 +99,7 @@ static void step_command(struct cli_checker *checker, uint64_t now_ns)
 {
     struct cli_process_tree *tree = &checker->tree;
     rf_cli_process_tree_update(tree);
-    if (checker->phase == CLI_COMMAND_STARTED && !tree->is_first_running) {
+    if (checker->phase == CLI_COMMAND_STARTED && tree->ends_count > 0) {
         const bool is_missing = tree->first.exit_code == CLI_EXIT_NOT_FOUND;
         strcpy(checker->reason, is_missing
                                     ? "command not found; -check takes tcp, a full URL or a command"
@@ -119,7 +119,7 @@ static void step_command(struct cli_checker *checker, uint64_t now_ns)
     /* A command in uninterruptible sleep survives SIGKILL. Do not let such processes pile up. */
     if (checker->phase == CLI_COMMAND_DUE && !tree->is_any_running) {
         const char *argv[] = {SHELL, "-c", checker->command, NULL};
-        rf_cli_process_tree_start(tree, (char *const *)argv, true);
+        rf_cli_process_tree_start(tree, (char *const *)argv, NULL);
         checker->phase = CLI_COMMAND_STARTED;
     }
 }

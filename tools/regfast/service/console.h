@@ -13,7 +13,7 @@
 #include "tools/common/async_log.h"
 
 enum {
-    CLI_WAIT_FDS_MAX = 2,
+    CLI_WAIT_FDS_MAX = 3,
     /* timeout(1) signals a program and then its process group. Count that as one request. */
     CLI_SAME_SIGNAL_MS = 50,
 };

@@ -33,20 +33,24 @@ static struct cli_exit exit_of(int status)
 static void note_failure(struct cli_process_tree *tree, int error)
 {
     tree->has_failed_to_start = true;
-    tree->is_first_running = false;
+    tree->is_main_running = false;
+    tree->ends_count = 1;
     tree->first.exit_code = error == ENOENT ? CLI_EXIT_NOT_FOUND : EXIT_CANNOT_RUN;
     (void)snprintf(tree->first.text, sizeof(tree->first.text), "%s", strerror(error));
+    tree->main = tree->first;
 }
 
 static void stop_listening(struct cli_process_tree *tree)
 {
     (void)close(tree->report_fd);
     tree->is_any_running = false;
-    tree->is_first_running = false;
+    tree->ends_count += tree->is_main_running;
+    tree->main = tree->is_main_running ? exit_by_signal(SIGKILL) : tree->main;
+    tree->is_main_running = false;
 }
 
 /* Returns the subreaper's pid, or -errno. */
-static pid_t fork_subreaper(char *const *argv, bool is_quiet, int report_fd)
+static pid_t fork_subreaper(char *const *argv, struct cli_systemd *systemd, int report_fd)
 {
     sigset_t all;
     sigset_t before;
@@ -55,14 +59,15 @@ static pid_t fork_subreaper(char *const *argv, bool is_quiet, int report_fd)
     const pid_t self = getpid();
     const pid_t subreaper = fork();
     if (subreaper == 0) {
-        rf_cli_subreaper_run(argv, is_quiet, self, report_fd);
+        rf_cli_subreaper_run(argv, systemd, self, report_fd);
     }
     const int error = errno;
     (void)sigprocmask(SIG_SETMASK, &before, NULL);
     return subreaper < 0 ? -error : subreaper;
 }
 
-void rf_cli_process_tree_start(struct cli_process_tree *tree, char *const *argv, bool is_quiet)
+void rf_cli_process_tree_start(struct cli_process_tree *tree, char *const *argv,
+                               struct cli_systemd *systemd)
 {
     /* Defaults in case no report arrives: killing the subreaper kills the program. */
     *tree = (struct cli_process_tree){.first = exit_by_signal(SIGKILL),
@@ -72,10 +77,10 @@ void rf_cli_process_tree_start(struct cli_process_tree *tree, char *const *argv,
         note_failure(tree, errno);
         return;
     }
-    tree->subreaper = fork_subreaper(argv, is_quiet, fds[1]);
+    tree->subreaper = fork_subreaper(argv, systemd, fds[1]);
     tree->report_fd = fds[0];
     tree->is_any_running = true;
-    tree->is_first_running = true;
+    tree->is_main_running = true;
     (void)close(fds[1]);
     if (tree->subreaper < 0) {
         note_failure(tree, -tree->subreaper);
@@ -100,9 +105,10 @@ void rf_cli_process_tree_update(struct cli_process_tree *tree)
             note_failure(tree, report.value);
         } else if (report.kind == CLI_REPORT_LAST_ENDED) {
             tree->last = exit_of(report.value);
-        } else if (tree->is_first_running) {
-            tree->is_first_running = false;
-            tree->first = exit_of(report.value);
+        } else if (tree->is_main_running) {
+            tree->is_main_running = report.has_successor;
+            tree->main = exit_of(report.value);
+            tree->first = tree->ends_count++ == 0 ? tree->main : tree->first;
         }
     }
 }

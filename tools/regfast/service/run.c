@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "client/calls/register.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
 #include "tools/regfast/service/member.h"
@@ -15,7 +16,6 @@
 enum {
     EXIT_OWN_FAILURE = 125, /* as in env(1) and timeout(1); 1 could be the program's */
     PROBE_INTERVAL_MS = 100,
-    DAEMON_MS = 1000, /* a daemon may open its port before it forks into the background */
     KILL_TIMEOUT_MS = 5000,
     LEAVE_TIMEOUT_MS = 3000, /* the keys have already moved, and a container has 10 s to stop */
     PAUSE_FIRST_S = 1,
@@ -25,19 +25,20 @@ enum {
 struct run {
     struct cli_run_config config;
     struct cli_console console;
+    struct cli_systemd systemd;
     bool has_ever_started;
 
     /* Stop requests. Each further one ends the current wait. */
     unsigned stops_count;
-    int stop_signal; /* of the last one */
+    int stop_signal; /* for the program */
     uint64_t stop_ns;
 
     /* State of the current run of the program. */
     struct cli_process_tree tree;
     struct cli_member member;
-    uint64_t daemon_until_ns;
+    enum { RUN_STARTING, RUN_SERVING, RUN_STOPPING } phase;
     bool has_crashed; /* it failed without being asked to stop */
-    bool is_daemon;   /* the first process exited after starting the others */
+    bool is_daemon;   /* a main process has exited, and the others carry on */
     char loopback_addr[RF_ADDRESS_TEXT_SIZE];
 };
 
@@ -60,7 +61,7 @@ static void request_stop(struct run *run, int signal_number)
     const uint64_t now_ns = rf_clock_ns();
     if (now_ns - run->stop_ns > CLI_SAME_SIGNAL_MS * RF_MS) {
         run->stops_count++;
-        run->stop_signal = signal_number;
+        run->stop_signal = run->config.stop_signal != 0 ? run->config.stop_signal : signal_number;
         run->stop_ns = now_ns;
     }
 }
@@ -72,7 +73,8 @@ static bool is_terminal_closed(void)
 
 static void handle_signal(struct run *run, int signal_number)
 {
-    if (signal_number == SIGTERM || signal_number == SIGINT || signal_number == SIGQUIT) {
+    if (signal_number == SIGTERM || signal_number == SIGINT || signal_number == SIGQUIT ||
+        signal_number == run->config.stop_signal) {
         request_stop(run, signal_number);
     } else if (signal_number == SIGHUP && is_terminal_closed()) {
         request_stop(run, SIGTERM);
@@ -87,15 +89,29 @@ static void handle_signal(struct run *run, int signal_number)
 
 /* ---- waiting ---- */
 
+/* After a main process has exited. A server that upgrades in place keeps its port open. */
+static bool carries_on(const struct run *run)
+{
+    if (run->tree.main.exit_code != 0 || !run->tree.is_any_running) {
+        return false;
+    }
+    return run->phase == RUN_STARTING ||
+           (run->phase == RUN_SERVING && rf_cli_port_probe(&run->config.port) != NULL);
+}
+
 static void wait_for_event(struct run *run, uint64_t deadline_ns)
 {
     struct cli_process_tree *tree = &run->tree;
     const struct pollfd fds[] = {rf_cli_process_tree_pollfd(tree),
-                                 rf_cli_checker_pollfd(&run->member.checker)};
-    const int signal_number = rf_cli_console_wait(&run->console, fds, 2, deadline_ns);
+                                 rf_cli_checker_pollfd(&run->member.checker),
+                                 {.fd = run->systemd.notify_fd, .events = POLLIN}};
+    const int signal_number = rf_cli_console_wait(&run->console, fds, 3, deadline_ns);
+    const unsigned ends_count = tree->ends_count;
+    rf_cli_systemd_relay(&run->systemd);
     rf_cli_process_tree_update(tree);
-    run->is_daemon |= !tree->is_first_running && tree->first.exit_code == 0 &&
-                      rf_clock_ns() < run->daemon_until_ns;
+    if (tree->ends_count != ends_count) {
+        run->is_daemon = carries_on(run);
+    }
     if (signal_number != 0) {
         handle_signal(run, signal_number);
     }
@@ -108,7 +124,13 @@ static bool has_processes(const struct run *run)
 
 static bool is_running(const struct run *run)
 {
-    return run->is_daemon ? has_processes(run) : run->tree.is_first_running;
+    return run->is_daemon ? has_processes(run) : run->tree.ends_count == 0;
+}
+
+/* How the program has ended. */
+static const struct cli_exit *end_of(const struct run *run)
+{
+    return run->is_daemon ? &run->tree.last : &run->tree.main;
 }
 
 static bool should_run(const struct run *run)
@@ -133,7 +155,8 @@ static uint64_t after_ms(uint32_t time_ms)
 
 /* ---- one run of the program ---- */
 
-/* If another process holds the port, its answers would be mistaken for the program's. */
+/* If another process holds the port, its answers would be mistaken for the program's. With socket
+ * activation it is open from the start. */
 static bool is_port_free(struct run *run)
 {
     char text[RF_ADDRESS_TEXT_SIZE];
@@ -142,7 +165,8 @@ static bool is_port_free(struct run *run)
         rf_cli_log(&run->console, "%s", err.text);
         return false;
     }
-    const struct rf_address *taken = rf_cli_port_probe(&run->config.port);
+    const struct rf_address *taken =
+        run->systemd.sockets_count > 0 ? NULL : rf_cli_port_probe(&run->config.port);
     if (taken != NULL) {
         rf_cli_log(&run->console,
                    "another process already listens at %s: stop it, or use another -port",
@@ -188,14 +212,14 @@ static bool serve(struct run *run)
 {
     char error[REGFAST_ERROR_SIZE];
     int code = 0;
-    run->daemon_until_ns = UINT64_MAX;
+    run->phase = RUN_STARTING;
     wait_for_port(run);
-    run->daemon_until_ns = after_ms(DAEMON_MS);
+    run->phase = RUN_SERVING;
     while (is_running(run) && should_run(run) &&
            (code = rf_cli_member_step(&run->member, error)) == 0) {
         wait_for_event(run, run->member.deadline_ns);
     }
-    run->daemon_until_ns = 0;
+    run->phase = RUN_STOPPING;
     rf_cli_checker_stop(&run->member.checker);
     if (code < 0) {
         rf_cli_log(&run->console, "%s", error);
@@ -204,13 +228,22 @@ static bool serve(struct run *run)
     return code == 0;
 }
 
+/* Such a lease keeps its keys through a crash, and ends when the registry finds its port closed. */
+static bool has_close_grace(const struct run *run)
+{
+    return run->config.options.registration.close_grace_s > 0;
+}
+
 static void leave(struct run *run)
 {
     struct regfast_registration *registration = run->member.registration;
-    /* A lease that is closed without being deleted is listed as crashed. */
-    const bool is_deleted = !run->has_crashed || !run->config.options.lease;
-    if (registration != NULL && is_deleted && regfast_leave(registration, LEAVE_TIMEOUT_MS) < 0) {
+    if (registration == NULL) {
+        return;
+    }
+    if (!run->has_crashed && regfast_leave(registration, LEAVE_TIMEOUT_MS) < 0) {
         rf_cli_log(&run->console, "left, but the leave may not have reached all members");
+    } else if (run->has_crashed && !has_close_grace(run)) {
+        (void)rf_registration_report_crash(registration, LEAVE_TIMEOUT_MS); /* it only saves time */
     }
     regfast_registration_free(registration);
     run->member.registration = NULL;
@@ -236,7 +269,7 @@ static void drain(struct run *run)
 }
 
 /*
- * Signals only the first process, so that it can stop its workers in its own order. Returns whether
+ * Signals only the main process, so that it can stop its workers in its own order. Returns whether
  * all processes exited in time.
  */
 static bool terminate(struct run *run)
@@ -246,7 +279,7 @@ static bool terminate(struct run *run)
     rf_cli_process_tree_signal_all(tree, SIGCONT);
     if (is_running(run)) {
         /* A shell script reacts to SIGINT only if its child gets it too, as on a terminal. */
-        if (run->stop_signal == SIGINT || run->is_daemon) {
+        if (run->stop_signal == SIGINT || !tree->is_main_running) {
             rf_cli_process_tree_signal_all(tree, run->stop_signal);
         } else {
             rf_cli_process_tree_signal(tree, run->stop_signal);
@@ -286,7 +319,7 @@ static const char *remedy_for(const char *program)
 /* Returns the program's exit code. */
 static int report_end(const struct run *run)
 {
-    const struct cli_exit *end = run->is_daemon ? &run->tree.last : &run->tree.first;
+    const struct cli_exit *end = end_of(run);
     const char *program = run->config.options.arguments[0];
     if (run->tree.has_failed_to_start) {
         rf_cli_log(&run->console, "cannot start %s: %s%s", RF_QUOTED(program), end->text,
@@ -297,7 +330,7 @@ static int report_end(const struct run *run)
     return end->exit_code;
 }
 
-/* Runs the program once. Returns an exit code. The member is then drained but has not left. */
+/* Runs the program once. Returns an exit code. The member may not have left yet. */
 static int run_once(struct run *run)
 {
     const struct cli_options *options = &run->config.options;
@@ -309,14 +342,14 @@ static int run_once(struct run *run)
                                       .options = options->registration,
                                       .prints_json = options->json,
                                       .checker = run->config.checker};
-    rf_cli_process_tree_start(&run->tree, options->arguments, false);
+    rf_cli_process_tree_start(&run->tree, options->arguments, &run->systemd);
     const bool is_accepted = serve(run);
-    const struct cli_exit *end = run->is_daemon ? &run->tree.last : &run->tree.first;
-    run->has_crashed = should_run(run) && end->exit_code != 0;
-    if (run->has_crashed && options->lease && !has_processes(run)) {
+    run->has_crashed = should_run(run) && end_of(run)->exit_code != 0;
+    if (!run->has_crashed) {
+        drain(run);
+    } else if (!has_close_grace(run)) {
         leave(run);
     }
-    drain(run);
     end_processes(run);
     run->has_ever_started |= !run->tree.has_failed_to_start;
     return is_accepted ? report_end(run) : EXIT_OWN_FAILURE;
@@ -347,9 +380,10 @@ static int supervise(struct run *run)
 
 int rf_cli_run(const struct cli_options *options)
 {
-    struct run run = {.console.command = "run"};
+    static struct run run = {.console.command = "run"}; /* parts live until the process exits */
     struct rf_error err = {0};
     int code = rf_cli_run_config_init(&run.config, options, &err);
+    code = code < 0 ? code : rf_cli_systemd_init(&run.systemd, &err);
     if (code == 0) {
         run.console.id = run.config.options.registration.id;
         code = rf_cli_console_open(&run.console, handled_signals(), false, &err);

@@ -2,7 +2,9 @@
 #include "tools/regfast/service/run_config.h"
 
 #include <errno.h>
+#include <signal.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "core/base/text.h"
@@ -22,6 +24,42 @@ static int check_usage(const struct cli_options *options, struct rf_error *err)
     }
     if (options->port == 0 && options->registration.addr == NULL) {
         return rf_error_set(err, -EINVAL, "-port is missing; see regfast run --help");
+    }
+    return 0;
+}
+
+/* Accepts what an image's STOPSIGNAL may be: USR1, SIGUSR1, 10 or SIGRTMIN+3. Returns 0 for others,
+ * and for signals that have a fixed meaning. */
+static int parse_signal(const char *text)
+{
+    static const struct {
+        const char *name;
+        int number;
+    } signals[] = {{"HUP", SIGHUP},   {"INT", SIGINT},   {"QUIT", SIGQUIT},   {"USR1", SIGUSR1},
+                   {"USR2", SIGUSR2}, {"TERM", SIGTERM}, {"WINCH", SIGWINCH}, {"PWR", SIGPWR}};
+    const char *name = strncasecmp(text, "SIG", 3) == 0 ? text + 3 : text;
+    const bool is_realtime = strncasecmp(name, "RTMIN+", 6) == 0;
+    uint64_t parsed = 0;
+    const int number =
+        rf_options_parse_number("", is_realtime ? name + 6 : text, 0, NSIG, &parsed, NULL) == 0
+            ? (int)parsed + (is_realtime ? SIGRTMIN : 0)
+            : 0;
+    for (size_t i = 0; i < sizeof(signals) / sizeof(signals[0]); i++) {
+        if (strcasecmp(name, signals[i].name) == 0 || number == signals[i].number) {
+            return signals[i].number;
+        }
+    }
+    return number >= SIGRTMIN && number <= SIGRTMAX ? number : 0;
+}
+
+static int set_stop_signal(struct cli_run_config *config, struct rf_error *err)
+{
+    const char *text = config->options.stop_signal;
+    if (text != NULL && (config->stop_signal = parse_signal(text)) == 0) {
+        return rf_error_set(err, -EINVAL,
+                            "-stop-signal %s: expected HUP, INT, QUIT, USR1, USR2, TERM, WINCH, "
+                            "PWR or RTMIN+N",
+                            RF_QUOTED(text));
     }
     return 0;
 }
@@ -74,7 +112,8 @@ int rf_cli_run_config_init(struct cli_run_config *config, const struct cli_optio
     own->check = own->check != NULL ? own->check : "tcp";
     own->drain_ms = own->has_drain ? own->drain_ms : DRAIN_MS;
     int code;
-    if ((code = check_usage(options, err)) < 0 || (code = set_identity(config, err)) < 0) {
+    if ((code = check_usage(options, err)) < 0 || (code = set_identity(config, err)) < 0 ||
+        (code = set_stop_signal(config, err)) < 0) {
         return code;
     }
     return rf_cli_checker_init(&config->checker, own, &config->port.endpoint, err);

@@ -17,7 +17,7 @@ enum {
 
 struct subreaper {
     int report_fd;
-    pid_t first; /* 0 once it has exited */
+    pid_t main;  /* 0: none */
     pid_t group; /* of the first process; 0 once it is empty, because the id may be reused */
 };
 
@@ -29,7 +29,7 @@ static void report(int fd, struct cli_report what)
 
 _Noreturn static void fail_to_start(int report_fd)
 {
-    report(report_fd, (struct cli_report){CLI_REPORT_NOT_STARTED, errno});
+    report(report_fd, (struct cli_report){.kind = CLI_REPORT_NOT_STARTED, .value = errno});
     _exit(EXIT_FAILURE);
 }
 
@@ -41,9 +41,12 @@ static void tie_to_parent(pid_t parent, int signal_number)
     }
 }
 
-_Noreturn static void exec_program(char *const *argv, bool is_quiet, int report_fd)
+_Noreturn static void exec_program(char *const *argv, struct cli_systemd *systemd, int report_fd)
 {
-    const int null_fd = is_quiet ? open("/dev/null", O_RDWR | O_CLOEXEC) : -1;
+    if (systemd != NULL) {
+        rf_cli_systemd_pass_on(systemd);
+    }
+    const int null_fd = systemd == NULL ? open("/dev/null", O_RDWR | O_CLOEXEC) : -1;
     for (int fd = STDIN_FILENO; null_fd >= 0 && fd <= STDERR_FILENO; fd++) {
         (void)dup2(null_fd, fd);
     }
@@ -64,18 +67,33 @@ static bool is_child(pid_t pid)
     return waitid(P_PID, (id_t)pid, &info, WEXITED | WNOHANG | WNOWAIT) == 0;
 }
 
+/* Lists the pids, separated by spaces. Without /proc the list is empty. */
+static void read_children(char text[CHILDREN_TEXT_SIZE])
+{
+    const int fd = open("/proc/thread-self/children", O_RDONLY);
+    const ssize_t size = fd < 0 ? 0 : read(fd, text, CHILDREN_TEXT_SIZE - 1);
+    text[size > 0 ? size : 0] = '\0';
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+}
+
+/* Returns 0 unless there is exactly one. */
+static pid_t only_child(void)
+{
+    char text[CHILDREN_TEXT_SIZE];
+    read_children(text);
+    char *at = text;
+    const pid_t child = (pid_t)strtol(at, &at, 10);
+    return child > 0 && strtol(at, NULL, 10) == 0 && is_child(child) ? child : 0;
+}
+
 /* Signals each child or, with `signals_groups`, the process groups that daemons have created. */
 static void signal_children(const struct subreaper *subreaper, int signal_number,
                             bool signals_groups)
 {
     char text[CHILDREN_TEXT_SIZE];
-    const int fd = open("/proc/thread-self/children", O_RDONLY);
-    if (fd < 0) {
-        return;
-    }
-    const ssize_t size = read(fd, text, sizeof(text) - 1);
-    (void)close(fd);
-    text[size > 0 ? size : 0] = '\0';
+    read_children(text);
     char *at = text;
     for (pid_t child; (child = (pid_t)strtol(at, &at, 10)) > 0;) {
         const pid_t group = is_child(child) ? getpgid(child) : -1;
@@ -97,8 +115,8 @@ static void forward_signal(const struct subreaper *subreaper, int command)
 {
     if (command < 0) {
         signal_all(subreaper, -command);
-    } else if (subreaper->first > 0) {
-        (void)kill(subreaper->first, command);
+    } else if (subreaper->main > 0) {
+        (void)kill(subreaper->main, command);
     } else {
         signal_children(subreaper, command, false);
     }
@@ -108,15 +126,19 @@ static void forward_signal(const struct subreaper *subreaper, int command)
 static void reap(struct subreaper *subreaper)
 {
     int status = 0;
+    int main_status = -1;
     pid_t pid;
     while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
-        if (pid == subreaper->first) {
-            subreaper->first = 0;
-            report(subreaper->report_fd, (struct cli_report){CLI_REPORT_FIRST_ENDED, status});
-        }
+        main_status = pid == subreaper->main ? status : main_status;
+    }
+    if (main_status >= 0) {
+        subreaper->main = main_status == 0 ? only_child() : 0;
+        report(subreaper->report_fd,
+               (struct cli_report){CLI_REPORT_MAIN_ENDED, main_status, subreaper->main > 0});
     }
     if (pid < 0) {
-        report(subreaper->report_fd, (struct cli_report){CLI_REPORT_LAST_ENDED, status});
+        report(subreaper->report_fd,
+               (struct cli_report){.kind = CLI_REPORT_LAST_ENDED, .value = status});
         _exit(EXIT_SUCCESS);
     }
     /* The kernel does not reuse a process group id while the group has members. */
@@ -147,7 +169,8 @@ _Noreturn static void supervise(struct subreaper *subreaper)
     }
 }
 
-void rf_cli_subreaper_run(char *const *argv, bool is_quiet, pid_t parent, int report_fd)
+void rf_cli_subreaper_run(char *const *argv, struct cli_systemd *systemd, pid_t parent,
+                          int report_fd)
 {
     /* In its own session the program can read the terminal, but Ctrl-C reaches only regfast. */
     (void)setsid();
@@ -162,7 +185,7 @@ void rf_cli_subreaper_run(char *const *argv, bool is_quiet, pid_t parent, int re
     (void)setpgid(first, first); /* in both processes, since either may run first */
     if (first == 0) {
         tie_to_parent(self, SIGKILL);
-        exec_program(argv, is_quiet, report_fd);
+        exec_program(argv, systemd, report_fd);
     }
-    supervise(&(struct subreaper){.report_fd = report_fd, .first = first, .group = first});
+    supervise(&(struct subreaper){.report_fd = report_fd, .main = first, .group = first});
 }

@@ -12,20 +12,24 @@
 #include <signal.h>
 #include <stdbool.h>
 
-/* Sent by sigqueue. The value is a signal for the first process, or a negated signal for all. */
+#include "tools/regfast/service/systemd.h"
+
+/* Sent by sigqueue. The value is a signal for the main process, or a negated signal for all. */
 #define CLI_SUBREAPER_SEND SIGRTMIN
 /* Kills processes until none is left. */
 #define CLI_SUBREAPER_KILL (SIGRTMIN + 1)
 
 struct cli_report {
-    enum { CLI_REPORT_NOT_STARTED, CLI_REPORT_FIRST_ENDED, CLI_REPORT_LAST_ENDED } kind;
-    int value; /* errno for NOT_STARTED, otherwise a waitpid status */
+    enum { CLI_REPORT_NOT_STARTED, CLI_REPORT_MAIN_ENDED, CLI_REPORT_LAST_ENDED } kind;
+    int value;          /* errno for NOT_STARTED, otherwise a waitpid status */
+    bool has_successor; /* for MAIN_ENDED */
 };
 
 /*
  * Call right after fork, with all signals blocked. Takes no lock and allocates nothing, because the
- * parent has threads. With `is_quiet`, the program's standard streams are /dev/null.
+ * parent has threads. See rf_cli_process_tree_start for `systemd`.
  */
-_Noreturn void rf_cli_subreaper_run(char *const *argv, bool is_quiet, pid_t parent, int report_fd);
+_Noreturn void rf_cli_subreaper_run(char *const *argv, struct cli_systemd *systemd, pid_t parent,
+                                    int report_fd);
 
 #endif

@@ -18,7 +18,9 @@ RfPeer__Record rf_lease_fields_encode(const struct rf_lease_request *fields)
     record.id = rf_to_field(fields->id);
     record.instance = fields->instance;
     record.addr = rf_to_field(fields->addr);
-    record.check = rf_to_field(fields->check);
+    const bool is_grpc = fields->check != NULL && strncmp(fields->check, "grpc", 4) == 0;
+    record.check = rf_to_field(is_grpc ? "tcp" : fields->check);
+    record.grpc_check = rf_to_field(is_grpc ? fields->check : NULL);
     record.placement = rf_to_field(fields->placement);
     record.hash_key = rf_to_field(fields->hash_key);
     record.meta = rf_to_field(fields->meta);
@@ -45,7 +47,7 @@ struct rf_lease_request rf_lease_fields_decode(const RfPeer__Record *record)
         .id = record->id,
         .instance = record->instance,
         .addr = rf_from_field(record->addr),
-        .check = rf_from_field(record->check),
+        .check = rf_from_field(record->grpc_check[0] != '\0' ? record->grpc_check : record->check),
         .placement = rf_from_field(record->placement),
         .hash_key = rf_from_field(record->hash_key),
         .meta = rf_from_field(record->meta),
