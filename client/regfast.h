@@ -397,7 +397,7 @@ struct regfast_member_list {
     size_t count;
     const struct regfast_member *members; /* sorted by id */
     const char *placement; /* the algorithm that maps keys to members, such as "v1" or "nginx" */
-    int panic;             /* 1: panic mode: the ring has only unhealthy members */
+    int panic;             /* 1: panic mode: the ring has unhealthy members */
 };
 
 /*
@@ -893,7 +893,7 @@ REGFAST_API int regfast_set_weight(struct regfast_registration *registration, ui
  * it recovers. You may call this after every check: only changes are sent.
  *
  * If the ring would have no healthy member, the group enters panic mode, and its unhealthy members
- * stay in the ring. A Go registry treats every member as healthy.
+ * stay in the ring if they have ever been healthy. A Go registry treats every member as healthy.
  * Errors: -ESHUTDOWN it has left; -EPERM its weight was rejected; -ETIMEDOUT the gossip thread did
  * not respond: retry; REGFAST_ELIMIT `group` and `addr` leave less than the required 13 bytes of
  * gossip metadata.

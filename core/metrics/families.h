@@ -43,7 +43,7 @@
     X(GAUGE, regfast_group_unhealthy_members, "group",                                             \
       "Running members of a group whose health check fails.")                                      \
     X(GAUGE, regfast_group_panic, "group",                                                         \
-      "1 if a group is in panic mode: no member is healthy, so the unhealthy ones stay in the "    \
+      "1 if a group is in panic mode: too few members are healthy, so unhealthy ones stay in the " \
       "ring.")                                                                                     \
     X(GAUGE, regfast_group_down, "group",                                                          \
       "1 if no member of a group owns keys, unless all have stopped as planned. A group whose "    \

@@ -63,7 +63,7 @@ Without a command, *regfast* prints all groups with their members. In a pipe, li
 	```
 
 	HEALTH is the result of the health check. Only members IN RING own keys. An unhealthy member is not in the ring, unless
-	no member is healthy (panic mode). REASON tells why a member got its state and health, and AGE when. A terminal omits
+	too few are healthy (panic mode). REASON tells why a member got its state and health, and AGE when. A terminal omits
 	SOURCE (gossip or lease) and META if no member has a lease or metadata.
 
 *groups*
@@ -78,8 +78,8 @@ Without a command, *regfast* prints all groups with their members. In a pipe, li
 
 *run* -group GROUP -port PORT -- PROGRAM [ARGUMENT]...
 	Starts the program, and joins the group once the port accepts connections. On Ctrl-C or SIGTERM the member drains, and
-	then the program gets the signal. Other signals are forwarded immediately. When the program exits, the member leaves,
-	and this command exits with the program's status.
+	then the program gets the signal. Other signals are forwarded immediately. When the program exits, the member leaves, or
+	has failed if the status is not 0. This command exits with the program's status.
 
 *register* -group GROUP -id ID -addr HOST:PORT
 	Joins the cluster as a member of the group, and leaves on Ctrl-C or SIGTERM. Run it beside a service that cannot
@@ -331,6 +331,10 @@ Options take one dash or two, before or after the command. *--* ends the options
 
 *-restart*
 	Restart the program when it exits, with a backoff from 1s to 1m.
+
+*-stop-signal* SIGNAL
+	The signal that stops the program, such as USR1 or WINCH. It starts the drain, as TERM does, and the program gets it
+	after every drain. Default: the signal that was received.
 
 *-grace* DURATION
 	Time that the program gets to exit before it is killed. Default: 5s.

@@ -61,7 +61,7 @@ static const struct cli_command commands[] = {
                 "  failed    crashed, or its lease expired; owns no keys\n"
                 "  left      left gracefully; owns no keys\n"
                 "HEALTH is the result of the health check. Only members IN RING own keys. An\n"
-                "unhealthy member is not in the ring, unless no member is healthy (panic mode).\n"
+                "unhealthy member is not in the ring, unless too few are healthy (panic mode).\n"
                 "REASON tells why a member got its state and health, and AGE when. A terminal\n"
                 "omits SOURCE (gossip or lease) and META if no member has a lease or metadata.",
         .example = "$ regfast members web\n"

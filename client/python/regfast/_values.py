@@ -123,7 +123,7 @@ class MemberList:
     digest: int  # equal on all registries that agree
     members: tuple[Member, ...]
     placement: str = "v1"  # the algorithm that maps keys to members
-    panic: bool = False  # panic mode: the ring has only unhealthy members
+    panic: bool = False  # panic mode: the ring has unhealthy members
 
     def __len__(self) -> int:
         return len(self.members)

@@ -19,7 +19,7 @@ const STATES = {
   alive: { tone: "good", change: "is alive again" },
   leaving: { tone: "warn", change: "is leaving", hint: "still has keys" },
   draining: { tone: "warn", change: "is draining", hint: "runs, and has no keys" },
-  panic: { tone: "bad", label: "unhealthy", change: "is unhealthy and in the ring", hint: "panic mode: no member is healthy, so all keep their keys" },
+  panic: { tone: "bad", label: "unhealthy", change: "is unhealthy and in the ring", hint: "panic mode: too few members are healthy, so it keeps its keys" },
   unhealthy: { tone: "bad", change: "is unhealthy", hint: "its check fails: no keys" },
   failed: { tone: "bad", change: "failed", hint: "no keys" },
   left: { tone: "", change: "left", hint: "no keys" },

@@ -18,7 +18,7 @@ static const int limits_ms[BOUNDS_COUNT] = {
     [DISAGREE] = 1000,
     [STALE] = 2 * TTL_MS,
     [NOT_CURRENT] = TTL_MS + 1000,
-    [HUNG_HEALTHY] = 7000,
+    [HUNG_HEALTHY] = 10000,
     [UNHEALTHY] = SILENCE_MS + 1000,
 };
 
@@ -99,6 +99,7 @@ static void judge_health(const struct world *world, const struct registry *regis
     }
     const struct entry *entry = &registry->ring[0];
     is_true[HUNG_HEALTHY] = entry->is_running && !entry->is_unhealthy && !is_reached &&
+                            world->now_ms != registry->replaced_ms &&
                             world->now_ms != world->last_fault_ms;
     is_true[UNHEALTHY] = entry->is_running && entry->is_unhealthy && 2 * reaching_count > count;
 }

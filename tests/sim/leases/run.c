@@ -200,6 +200,7 @@ static void start(struct run *run, int slot, bool has_file, bool is_renamed)
     memset(run->others[slot], 0, sizeof(run->others[slot]));
     registry->others_count = 0;
     registry->wakes_ms = 0;
+    registry->check.instance = 0;
     registry->has_exchanged = false;
 }
 
@@ -272,31 +273,42 @@ static void save(struct world *world, int slot)
 struct found_check {
     struct rf_lease_request lease;
     struct rf_lease_check_result result;
+    bool is_suspect;
 };
 
 static void take_check(void *context, const struct rf_lease_request *lease,
                        const struct rf_lease_check_result *own, bool is_suspect)
 {
-    (void)is_suspect;
-    *(struct found_check *)context = (struct found_check){*lease, *own};
+    *(struct found_check *)context = (struct found_check){*lease, *own, is_suspect};
 }
 
-/* Three failures in a row count. The state between "suspect" and "fails" holds the second. */
+/* As checks.c, with the default settings. A member answers at once or never. */
 static void check(struct world *world, int slot)
 {
-    struct rf_leases *leases = world->registries[slot].leases;
+    struct registry *registry = &world->registries[slot];
     struct found_check found = {0};
-    rf_leases_visit_checks(leases, take_check, &found);
+    rf_leases_visit_checks(registry->leases, take_check, &found);
     struct rf_lease_check_result *result = &found.result;
+    if (registry->check.instance != found.lease.instance) {
+        registry->check.instance = found.lease.instance;
+        registry->check.started_ms = world->now_ms;
+        registry->check.failures = found.is_suspect;
+    }
+    const int age_ms = world->now_ms - registry->check.started_ms;
+    if (found.lease.instance == 0 || age_ms < 0) {
+        return;
+    }
     if (world_answers(world, slot, 0)) {
         *result = (struct rf_lease_check_result){.has_passed = true};
-    } else {
-        result->state += result->state < RF_LEASE_CHECK_FAILS;
-        result->is_timeout = result->state == RF_LEASE_CHECK_FAILS;
+        registry->check.started_ms = world->now_ms + RF_CHECK_INTERVAL_MS_DEFAULT;
+        registry->check.failures = 0;
+    } else if (age_ms >= RF_CHECK_TIMEOUT_MS_DEFAULT) {
+        result->is_timeout |= ++registry->check.failures >= RF_CHECK_FALL_DEFAULT;
+        result->state = result->is_timeout ? RF_LEASE_CHECK_FAILS : RF_LEASE_CHECK_SUSPECT;
         result->output = "timed out";
+        registry->check.started_ms = world->now_ms;
     }
-    RF_ASSERT(found.lease.instance == 0 ||
-              rf_leases_report_check(leases, &found.lease, result) == 0);
+    RF_ASSERT(rf_leases_report_check(registry->leases, &found.lease, result) == 0);
 }
 
 /* ---- clients ---- */
@@ -664,9 +676,13 @@ static void step(struct run *run)
     }
     EACH_AWAKE(slot, world)
     {
+        const uint64_t instance = world->registries[slot].ring[0].instance;
         follow_view(run, slot);
+        if (world->registries[slot].ring[0].instance != instance) {
+            world->registries[slot].replaced_ms = world->now_ms;
+        }
+        check(world, slot);
         if (world->now_ms % 1000 == 0) {
-            check(world, slot);
             save(world, slot);
         }
     }

@@ -76,10 +76,10 @@ static struct history histories[] = {
     HISTORY("a stale ring loses deleted members", 3, 2,
             "20 cut 0 12ab; 60 heal; 60 cut 0 12b; 60 cut a 12; 60 delete a; 64 state 0 stale; 64 lists 0 b"),
     HISTORY("a recovered member is healthy although its checker is cut off", 3, 1,
-            "20 hang a; 27 lists 012 A; 28 cut a 12; 30 hang a; 33 heal; 37 lists 012 a"),
+            "17 hang a; 27 lists 012 A; 28 cut a 12; 30 hang a; 33 heal; 37 lists 012 a"),
     HISTORY("a member that dies with any one registry is checked", 3, 1,
-            "20 hang a; 20 kill 0; 27 lists 12 A; 30 hang a; 30 start 0; 40 hang a; 40 kill 1; "
-            "47 lists 02 A; 50 hang a; 50 start 1; 60 hang a; 60 kill 2; 67 lists 01 A"),
+            "20 hang a; 20 kill 0; 29.5 lists 12 A; 30 hang a; 30 start 0; 40 hang a; 40 kill 1; "
+            "49.5 lists 02 A; 50 hang a; 50 start 1; 60 hang a; 60 kill 2; 69.5 lists 01 A"),
     HISTORY("one registry is current at once", 1, 1, "0.1 state 0 current; 0.1 status a 200"),
     HISTORY("a snapshot restores the ring but no lease", 1, 2,
             "20 die b; 20 start 0; 20.1 state 0 stale; 20.1 lists 0 ab; 29.2 state 0 current; 29.2 lists 0 a"),

@@ -69,8 +69,14 @@ struct registry {
     uint64_t run;
     int wakes_ms;
     bool has_exchanged;
+    struct {
+        uint64_t instance; /* 0: it does not check */
+        int started_ms;
+        unsigned failures;
+    } check;
     struct entry ring[MEMBERS_MAX + 1]; /* the last is g, from the snapshot */
-    size_t others_count;                /* running members of the other group */
+    int replaced_ms;     /* when another instance of a was listed, whose check begins only then */
+    size_t others_count; /* running members of the other group */
     struct rf_leases_status status;
     enum rf_cluster_state state; /* of the group */
     bool is_group_unknown;       /* lookups are unavailable, whatever the state */

@@ -175,6 +175,28 @@ def test_slow_answers_keep_their_keys_unless_the_timeout_is_shorter(cluster):
     assert registry.members("web") | {"fast": None} == before | {"fast": None}
 
 
+@pytest.mark.realtime
+def test_below_the_panic_threshold_only_members_that_time_out_keep_their_keys(cluster):
+    admin, server = cluster.dir / "admin.sock", web_server(cluster, "http")
+    registries = [cluster.registry("-allow-leases", "-admin", admin)]
+    registries.append(cluster.registry("-allow-leases", join=registries[0]))
+    slow = {"gossip", "lease", "registry"}
+    for checker in slow:
+        start_check(registries[0], checker, checker, server.addr, f"http://{server.addr}/slow", timeout_ms=500, fall=1)
+    put(registries[0], "good", "10.0.0.1:80")
+    put(registries[0], "broken", "10.0.0.2:80", healthy=False)
+    registries[1].await_alive("good", *slow, group="web")
+    server.delays["/slow"] = 2
+    for percent, state in (0, "unhealthy"), (50, "panic"), (20, "unhealthy"):
+        cluster.regfast("panic-threshold", "-admin", admin, percent)
+        for registry in registries:
+            until(lambda: registry.states("web") == {"good": "alive", "broken": "unhealthy", **dict.fromkeys(slow, state)}, state)
+    keys = [f"k{i}" for i in range(50)]
+    cluster.regfast("panic-threshold", "-admin", admin, 21)
+    registries[0].await_state("web", "lease", "panic")
+    assert {registries[0].get(f"/v1/match/web/{key}?without=broken")["id"] for key in keys} == {"good"}
+
+
 def test_invalid_settings_name_the_field_and_its_range(cluster):
     registry = cluster.registry("-allow-leases")
     for fields, text in (({"check": "tcp", "check_interval_ms": 499}, "check_interval_ms 499: expected an integer in 500.."),

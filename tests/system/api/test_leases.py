@@ -22,7 +22,7 @@ QUICK = ["-workers", "1", "-gossip-option", "leave-propagate=1ms"]
 WRITE = ["-allow-leases", *QUICK]
 NOBODY = "127.0.0.1:1"
 PREFACE = b"\xabRFB\x01\0\0\0"
-REGISTER, DEREGISTER = 9, 10
+REGISTER, DEREGISTER, REGISTER_CHECKED = 9, 10, 13
 CONFIRMED, RENEWED, UNCONFIRMED, SUPERSEDED, CONFLICT, DELETED, INVALID = range(7)
 
 
@@ -378,6 +378,26 @@ def test_binary_results(cluster, registry, minority, reader):
     assert connection.ask(register("b", 2)) == DELETED
     assert connection.ask(frame(DEREGISTER, b"\3web")) == "status 2"
     assert connection.file.read() == b""
+
+
+def test_binary_and_grpc_carry_the_settings_of_a_check(cluster, registry):
+    def over_binary(name, timeout_ms):
+        numbers = struct.pack("<BHHHIIBBB", 0, 0, 600, 0, 500, timeout_ms, 1, 2, 0)
+        payload = sized("web") + sized(name) + bytes(8) + sized(addr) + numbers + sized(url) + bytes(3)
+        return connection.ask(frame(REGISTER_CHECKED, payload)) == CONFIRMED
+
+    def over_grpc(name, timeout_ms):
+        timeout = bytes([0x80, 1, timeout_ms & 127 | 128, timeout_ms >> 7])  # field 16; 17 is the fall
+        body = b"\x0a" + sized("web") + b"\x12" + sized(name) + b"\x1a" + sized(addr) + b"\x4a" + sized(url) + timeout + b"\x88\1\1"
+        return registry.request("POST", "/regfast.v1.Registry/Register", body, {"Content-Type": "application/proto"}).status == 200
+
+    silent, connection = cluster.enter(socket.create_server(("127.0.0.1", 0))), Binary(cluster, registry)
+    addr = f"127.0.0.1:{silent.getsockname()[1]}"
+    url = f"http://{addr}/"
+    for write in over_binary, over_grpc:
+        assert not write(write.__name__, 10001) and write(write.__name__, 123)
+        until(lambda: "within 123 ms" in registry.members("web")[write.__name__]["output"], "its check times out")
+        assert registry.request("DELETE", f"/v1/groups/web/members/{write.__name__}").status == 200
 
 
 @pytest.mark.both_engines

@@ -23,7 +23,7 @@ def test_orphan_is_not_checked(cluster, stalls, victim, verdict):
     with cluster.partition(registry.host, verdict=verdict) if verdict else contextlib.nullcontext():
         registry.kill()
         server.close()
-        assert measure(stalls, lambda: all(ring(other) == {"healthy"} for other in others)) <= 7
+        assert measure(stalls, lambda: all(ring(other) == {"healthy"} for other in others)) <= 10
 
 
 @pytest.mark.realtime

@@ -257,8 +257,9 @@ static void drain(struct run *run)
     if (registration == NULL) {
         return;
     }
-    const bool is_known =
-        run->member.has_joined || regfast_registration_wait(registration, 0, NULL, 0) == 0;
+    /* After a restart, registries list the member before it knows that it has its id back. */
+    const bool is_known = run->has_ever_started || run->member.has_joined ||
+                          regfast_registration_wait(registration, 0, NULL, 0) == 0;
     if (regfast_set_weight(registration, 0, NULL, 0) < 0) {
         leave(run); /* a Go registry does not support weight 0 */
     }

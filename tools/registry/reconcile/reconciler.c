@@ -121,7 +121,8 @@ static void log_panic(void *context, const char *group, bool is_panic)
     const struct rf_reconciler *reconciler = context;
     if (is_panic) {
         rf_log(&reconciler->log, RF_LOG_WARN,
-               "group_panic group=%s text=\"all members are unhealthy, so all stay in the ring: "
+               "group_panic group=%s text=\"too few members are healthy, so unhealthy ones stay in "
+               "the ring: "
                "inspect the health check and the dependencies of the service\"",
                RF_QUOTED(group));
     } else {

@@ -156,7 +156,10 @@ static void count_registries(struct rf_leases *leases)
         const bool is_heard = has_heartbeat(leases, table) && !table->has_left &&
                               !is_accounted_for(&leases->settings.size, table->run) &&
                               !is_superseded(leases, table);
-        is_changed |= is_heard != table->is_heard;
+        const bool is_prompt = is_heard && (int64_t)leases->time.now_ns - table->heartbeat_ns <
+                                               (int64_t)RF_LEASES_SILENCE_NS / 2;
+        is_changed |= is_heard != table->is_heard || is_prompt != table->is_prompt;
+        table->is_prompt = is_prompt;
         table->is_heard = is_heard;
         table->is_connected = is_heard && is_direct(leases, table);
         table->was_connected |= table->is_connected;

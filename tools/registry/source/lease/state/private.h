@@ -88,6 +88,7 @@ struct rf_lease_table {
     uint64_t ttls[RF_LEASE_TTL_S_MAX / 64 + 1]; /* a bit for each TTL that it has had */
     uint64_t keep_until_ns; /* its last tombstone, or a while after it was last mentioned */
     bool is_heard;
+    bool is_prompt; /* heard within half of the silence: it does its share of checks */
 
     /* What its registry has sent on direct streams. */
     unsigned streams_count;

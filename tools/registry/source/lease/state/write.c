@@ -403,7 +403,8 @@ size_t rf_leases_revoke(struct rf_leases *leases,
 
 /* ---- health checks ---- */
 
-/* Rendezvous hashing (Thaler and Ravishankar, 1998) among the registries that are heard. */
+/* Rendezvous hashing (Thaler and Ravishankar, 1998) among the registries that are prompt. Waiting
+ * until one is no longer heard would leave too little time to find a hang. */
 static bool is_first_checker(const struct rf_leases *leases, const struct rf_lease_member *member)
 {
     const char *group = member->group->name;
@@ -412,7 +413,8 @@ static bool is_first_checker(const struct rf_leases *leases, const struct rf_lea
     const uint64_t own = XXH3_64bits_withSeed(leases->own->name, strlen(leases->own->name), seed);
     for (size_t i = 0; i < leases->tables_count; i++) {
         const struct rf_lease_table *table = leases->tables[i];
-        if (table->is_heard && XXH3_64bits_withSeed(table->name, strlen(table->name), seed) > own) {
+        if (table->is_prompt &&
+            XXH3_64bits_withSeed(table->name, strlen(table->name), seed) > own) {
             return false;
         }
     }
