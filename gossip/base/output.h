@@ -59,6 +59,7 @@ enum rf_notice {
     RF_NOTICE_SUSPECT,        /* a node became suspect */
     RF_NOTICE_DEAD,           /* a node was declared dead by the node named in `text` */
     RF_NOTICE_PUSH_PULL_FAIL, /* a periodic push/pull or a reconnect failed: `text` */
+    RF_NOTICE_ADDRESS_REUSED, /* another node answers at the address of one that we know */
     RF_NOTICE_PAUSED,         /* this process was paused; `text` gives the duration */
     RF_NOTICE_LIMIT,          /* limits caused drops in the last minute: `text` */
 };

@@ -30,6 +30,7 @@ static uint32_t lines_max(enum rf_driver_topic topic)
     case RF_TOPIC_ACCEPT_FAILED:
     case RF_TOPIC_RESYNC:
     case RF_TOPIC_OWN_CONFLICT:
+    case RF_TOPIC_ADDRESS_REUSED:
     case RF_TOPIC_UDP_BROKEN:
     case RF_TOPIC_LIMIT:
     case RF_TOPICS_COUNT:
@@ -175,6 +176,12 @@ void rf_driver_log_notice(struct rf_gossip *gossip, const struct rf_output *outp
     case RF_NOTICE_PUSH_PULL_FAIL:
         rf_driver_log(gossip, RF_TOPIC_PUSH_PULL, RF_LOG_INFO,
                       "push_pull_failed address=%s error=\"%s\"", address, text);
+        break;
+    case RF_NOTICE_ADDRESS_REUSED:
+        rf_driver_log(gossip, RF_TOPIC_ADDRESS_REUSED, RF_LOG_WARN,
+                      "address_reused address=%s text=\"%s, so it is not joined; if the former "
+                      "node is gone for good, remove it with regfast force-leave\"",
+                      address, text);
         break;
     case RF_NOTICE_PAUSED:
         rf_driver_log(gossip, RF_TOPIC_PAUSED, RF_LOG_WARN,

@@ -162,8 +162,10 @@ static void push_pull_done(struct rf_serf *serf, const struct rf_swim_exchange *
                                              rf_swim_joins_count(serf->swim, exchange->join_id)};
         (void)rf_output_put(&serf->out, &output); /* if lost, a resync follows */
     } else if (code < 0) {
-        rf_output_notice(&serf->out, RF_NOTICE_PUSH_PULL_FAIL, rf_slice(NULL, 0),
-                         &exchange->address, text);
+        const bool is_reused = exchange->is_name_check && code == -ECONNRESET;
+        rf_output_notice(&serf->out,
+                         is_reused ? RF_NOTICE_ADDRESS_REUSED : RF_NOTICE_PUSH_PULL_FAIL,
+                         rf_slice(NULL, 0), &exchange->address, text);
     }
 }
 

@@ -166,6 +166,8 @@ def test_clusters_merge(cluster, path):
         until(lambda: counter(ours, "messages_received", "ack") >= probes + 3)
     else:
         until(lambda: "another name" in ours.log() or "staging" in ours.members("web"), "it has dialed the address")
+    if path in ("reconnect", "push-pull"):
+        ours.wait_for(rf"warn address_reused address={cluster.ip}:7946 ")
     assert "staging" not in ours.members("web")
     assert set(theirs.members("web")) == {"staging"} and theirs.alive() == {theirs.id}
 

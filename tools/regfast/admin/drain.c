@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "core/base/text.h"
-#include "tools/regfast/admin/api.h"
+#include "tools/regfast/query/api.h"
 
 struct exchange {
     const char *method;

@@ -14,7 +14,7 @@
 #include "core/base/text.h"
 #include "core/catalog/digest.h"
 #include "core/catalog/weighted.h"
-#include "tools/regfast/admin/api.h"
+#include "tools/regfast/query/api.h"
 #include "tools/regfast/history/time.h"
 
 /* A group at some time, according to one registry. */

@@ -5,7 +5,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "tools/regfast/admin/api.h"
+#include "tools/regfast/query/api.h"
 #include "tools/regfast/print/failure.h"
 
 struct fetch {

@@ -7,6 +7,7 @@
 #include "core/base/clock.h"
 #include "core/base/text.h"
 #include "tools/registry/source/lease/state/codec.h"
+#include "tools/registry/source/lease/state/drains.h"
 
 enum { AGE_INTERVAL_S = 60 };
 

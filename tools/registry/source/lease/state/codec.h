@@ -7,7 +7,7 @@
 
 #include <peer.pb-c.h>
 
-#include "tools/registry/source/lease/state/drains.h"
+#include "tools/registry/source/lease/state/leases.h"
 
 /* Whether a string from outside may be a name or an output. */
 bool rf_lease_is_name(const char *text);

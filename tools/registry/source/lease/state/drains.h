@@ -9,17 +9,9 @@
 #ifndef RF_TOOLS_REGISTRY_SOURCE_LEASE_STATE_DRAINS_H
 #define RF_TOOLS_REGISTRY_SOURCE_LEASE_STATE_DRAINS_H
 
-#include "core/value/drain.h"
 #include "tools/registry/source/lease/state/leases.h"
 
 enum { RF_DRAIN_TOMBSTONES_MAX = 50000 }; /* beyond this, the oldest are purged early */
-
-/* What peers copy of a mark. */
-struct rf_drain_record {
-    struct rf_drain drain;
-    uint64_t stamp;        /* the greatest wins */
-    uint64_t remaining_ms; /* until the mark expires, or its tombstone is purged */
-};
 
 /*
  * Sets or lifts a mark. `since_ms` is ignored. *ret_version is for rf_leases_confirmation.

@@ -16,6 +16,7 @@
 
 #include "core/base/slice.h"
 #include "core/catalog/freshness.h"
+#include "core/value/drain.h"
 #include "core/value/lease.h"
 
 enum {
@@ -54,6 +55,13 @@ struct rf_lease_size {
 struct rf_lease_panic_threshold {
     uint32_t percent;
     uint64_t stamp; /* the greatest wins; 0: not set */
+};
+
+/* What peers copy of a drain mark. See drains.h. */
+struct rf_drain_record {
+    struct rf_drain drain;
+    uint64_t stamp;        /* the greatest wins */
+    uint64_t remaining_ms; /* until the mark expires, or its tombstone is purged */
 };
 
 /* What a registry saves across restarts, besides its members. */

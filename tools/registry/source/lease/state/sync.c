@@ -6,6 +6,7 @@
 #include "core/base/text.h"
 #include "core/catalog/lease_request.h"
 #include "tools/registry/source/lease/state/codec.h"
+#include "tools/registry/source/lease/state/drains.h"
 #include "tools/registry/source/lease/state/private.h"
 
 enum {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "tools/regfast/admin/api.h"
+#include "tools/regfast/query/api.h"
 
 #include <ctype.h>
 #include <errno.h>

@@ -2,8 +2,8 @@
  *
  * api.h - the client of a registry's HTTP API, for what the binary protocol does not carry.
  */
-#ifndef RF_TOOLS_REGFAST_ADMIN_API_H
-#define RF_TOOLS_REGFAST_ADMIN_API_H
+#ifndef RF_TOOLS_REGFAST_QUERY_API_H
+#define RF_TOOLS_REGFAST_QUERY_API_H
 
 #include "core/value/address.h"
 #include "core/value/member.h"
