@@ -14,8 +14,8 @@
 #include "core/base/text.h"
 #include "core/catalog/digest.h"
 #include "core/catalog/weighted.h"
-#include "tools/regfast/query/api.h"
 #include "tools/regfast/history/time.h"
+#include "tools/regfast/query/api.h"
 
 /* A group at some time, according to one registry. */
 struct past {

@@ -5,8 +5,8 @@
 #include <errno.h>
 #include <string.h>
 
-#include "tools/regfast/query/api.h"
 #include "tools/regfast/print/failure.h"
+#include "tools/regfast/query/api.h"
 
 struct fetch {
     char path[CLI_PATH_SIZE];
