@@ -80,3 +80,23 @@ def test_a_failed_reload_shows_until_one_succeeds(cluster):
         config.write_text(text)
         registry.send_signal(signal.SIGHUP)
         until(lambda: f"\nregfast_last_reload_failed {value}\n" in metrics(registry))
+
+
+def test_a_rolling_restart_counts_as_no_failure(cluster):
+    options = ("-allow-leases", "-workers", 1, "-gossip-option", "leave-propagate=1ms")
+    registries = []
+    for name in "abc":
+        registries.append(cluster.registry(*options, "-data-dir", cluster.dir / name, join=registries[0] if registries else None))
+    registries[0].service("gossips", "gossips-1", "10.0.0.1:80")
+    put(registries[0], "leased", 600)
+    put(registries[0], "ends", 600)
+    for number in range(3):
+        for registry in registries:
+            registry.await_alive("registry-1", "registry-2", "registry-3")
+            until(lambda: registry.info()["registries_connected"] == 3 and registry.alive("leased") and registry.alive("gossips"))
+        registries[number].stop()
+        registries[number - 1].request("DELETE", "/v1/groups/ends/members/m")
+        registries[number] = registries[number].again()
+    until(lambda: registries[2].regfast("doctor", code=None).returncode == 0)
+    for log in cluster.dir.glob("*registry.log"):
+        assert not re.search("member_(crashed|expired|unhealthy)", log.read_text()), log
