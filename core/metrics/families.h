@@ -27,7 +27,7 @@
       "48-bit digest of the loaded tokens file, or 0 without one. Equal on registries that have "  \
       "the same tokens.")                                                                          \
     X(GAUGE, regfast_data_dir_failing, "file",                                                     \
-      "1 while a file in -data-dir cannot be written, otherwise 0.")                               \
+      "1 while a snapshot or log in -data-dir cannot be written, otherwise 0.")                    \
     X(COUNTER, regfast_catalog_updates_total, "",                                                  \
       "Versions of the catalog published since the start.")                                        \
     X(GAUGE, regfast_catalog_digest, "",                                                           \
@@ -41,10 +41,13 @@
       "Groups left out of the per-group metrics, which cover 1000 groups.")                        \
     X(GAUGE, regfast_group_members, "group,state", "Members of a group, by state.")                \
     X(GAUGE, regfast_group_unhealthy_members, "group",                                             \
-      "Running members of a group whose health check fails.")                                      \
+      "Alive or leaving members of a group whose health check fails, or has not passed yet.")      \
     X(GAUGE, regfast_group_panic, "group",                                                         \
       "1 if a group is in panic mode: too few members are healthy, so unhealthy ones stay in the " \
       "ring.")                                                                                     \
+    X(GAUGE, regfast_group_drain_timestamp_seconds, "group",                                       \
+      "Unix time at which the oldest drain of a running member began. Absent if none is "          \
+      "draining.")                                                                                 \
     X(GAUGE, regfast_group_down, "group",                                                          \
       "1 if no member of a group owns keys, unless all have stopped as planned. A group whose "    \
       "last leases have ended in failure stays at 1 for an hour after it is removed.")             \
@@ -143,13 +146,11 @@
       "Gossip payload bytes received and sent.")                                                   \
     X(GAUGE, regfast_gossip_queue_messages, "queue", "Broadcasts waiting to be gossiped.")         \
     X(GAUGE, regfast_gossip_table_entries, "table",                                                \
-      "Entries in each bounded table of the gossip thread.")                                       \
+      "Entries in each bounded table of the gossip thread. With 0 keys, gossip is not encrypted.") \
     X(GAUGE, regfast_gossip_buffer_bytes, "buffer",                                                \
       "Memory held by gossip TCP streams (current and peak) and by recent user events, and the "   \
       "size of members.snapshot.")                                                                 \
     X(GAUGE, regfast_gossip_lamport_time, "clock", "Current value of each Serf Lamport clock.")    \
-    X(GAUGE, regfast_gossip_keys, "",                                                              \
-      "Encryption keys in the gossip keyring. 0 means that gossip is not encrypted.")              \
     X(COUNTER, process_cpu_seconds_total, "", "User and system CPU time used by the process.")     \
     X(GAUGE, process_resident_memory_bytes, "", "Resident set size of the process.")               \
     X(GAUGE, process_virtual_memory_bytes, "",                                                     \

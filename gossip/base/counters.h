@@ -46,7 +46,7 @@
     X(streams, regfast_gossip_table_entries, "streams")                                 \
     X(stream_bytes, regfast_gossip_buffer_bytes, "streams")                             \
     X(stream_bytes_peak, regfast_gossip_buffer_bytes, "streams_peak")                   \
-    X(keys, regfast_gossip_keys, "")                                                    \
+    X(keys, regfast_gossip_table_entries, "keys")                                       \
     X(members_alive, regfast_gossip_members, "alive")
 
 RF_COUNTERS_STRUCT(rf_gossip_counters, RF_GOSSIP_COUNTERS);

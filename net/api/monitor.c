@@ -218,10 +218,40 @@ static void write_member_counts(struct rf_writer *out, const struct rf_group *gr
     }
 }
 
+struct drains {
+    uint64_t since_ms; /* the earliest; UINT64_MAX: none */
+    size_t unhealthy_count;
+};
+
+static struct drains drains_of(const struct rf_group *group)
+{
+    struct drains drains = {.since_ms = UINT64_MAX};
+    struct rf_tree_cursor cursor = rf_group_members(group, rf_slice_text(""), 0);
+    for (uint32_t left = group->state_counts[RF_MEMBER_DRAINING]; left > 0;) {
+        const struct rf_member *member = rf_group_next(&cursor);
+        if (member->state == RF_MEMBER_DRAINING) {
+            drains.since_ms = rf_earlier(drains.since_ms, member->since_ms);
+            drains.unhealthy_count += member->is_unhealthy;
+            left--;
+        }
+    }
+    return drains;
+}
+
+static void write_drain_time(struct rf_writer *out, const struct rf_group *group)
+{
+    const uint64_t since_ms = drains_of(group).since_ms;
+    if (since_ms != UINT64_MAX) {
+        write_label(out, "regfast_group_drain_timestamp_seconds{group=", group->name);
+        rf_write_format(out, "} %" PRIu64 "\n", since_ms / 1000);
+    }
+}
+
+/* A member that is drained for maintenance is expected to fail its check. */
 static void write_unhealthy_count(struct rf_writer *out, const struct rf_group *group)
 {
     write_label(out, "regfast_group_unhealthy_members{group=", group->name);
-    rf_write_format(out, "} %zu\n", group->unhealthy_count);
+    rf_write_format(out, "} %zu\n", group->unhealthy_count - drains_of(group).unhealthy_count);
 }
 
 static void write_panic(struct rf_writer *out, const struct rf_group *group)
@@ -307,6 +337,7 @@ static void encode_groups(struct rf_writer *out, const struct rf_body_view *view
     } families[] = {
         {RF_METRIC_regfast_group_members, write_member_counts},
         {RF_METRIC_regfast_group_unhealthy_members, write_unhealthy_count},
+        {RF_METRIC_regfast_group_drain_timestamp_seconds, write_drain_time},
         {RF_METRIC_regfast_group_panic, write_panic},
         {RF_METRIC_regfast_group_largest_share_ratio, write_largest_share},
     };

@@ -31,8 +31,8 @@ nft add table inet filter && nft add chain inet filter input '{ type filter hook
 # Members of the group web, whose health the registries check.
 RENEW_WEB = """
 while sleep 5; do for n in 1 2 3; do for registry in $REGISTRIES; do
-    curl -fs -m 2 -o /dev/null --cacert ca.pem -H "Authorization: Bearer $(cat web.token)" -X PUT \
-        -d '{"addr": "'$ADDR'", "check": "http://'$ADDR'/"}' https://$registry:9800/v1/groups/web/members/web-$n && break
+    curl -s -m 2 -o /dev/null -w %{http_code} --cacert ca.pem -H "Authorization: Bearer $(cat web.token)" -X PUT \
+        -d '{"addr": "'$ADDR'", "check": "http://'$ADDR'/"}' https://$registry:9800/v1/groups/web/members/web-$n | grep -q 200 && break
 done; done; done
 """
 
@@ -138,7 +138,7 @@ def drop(ip, match):
 
 
 def distribute(name, *hosts, variables=""):
-    return [(OPERATOR, f"HOST={ip} {variables} :: {command}") for ip in hosts
+    return [(OPERATOR, f"{variables}HOST={ip} :: {command}") for ip in hosts
             for command in (f"scp -p cluster/registry/{name} root@$HOST:{SECURE_DIR}/", "ssh root@$HOST systemctl reload regfast")]
 
 
@@ -179,7 +179,7 @@ INCIDENTS = [
               (R2, 'COUNT=500 :: echo "max-connections = $COUNT" >>/etc/regfast/registry.conf'), (R2, "systemctl reload regfast")]),
     Incident("the token of the group cache is revoked", change_everywhere("regfast secure revoke cluster cache", "tokens"),
              "RegfastGroupDown", "group_down",
-             [(R1, '''GROUP=cache :: journalctl -u regfast -n 1000 | grep "group='$GROUP'"'''),
+             [(OPERATOR, "GROUP=cache :: regfast history $GROUP"), (R1, "journalctl -u regfast -n 50"),
               (OPERATOR, 'NAME=cache-2 GROUP=cache :: regfast secure token cluster $NAME "register:$GROUP"'), *distribute("tokens", *REGISTRIES),
               (OPERATOR, f"NAME=cache-2 HOST={SERVICES} FILE=/var/lib/cache.token :: scp -p cluster/$NAME.token root@$HOST:$FILE")]),
     Incident("a firewall blocks the health checks of the group web", drop(SERVICES, f"ip saddr {R1}-{R3} tcp dport 8080"),
@@ -192,5 +192,5 @@ INCIDENTS = [
              [(R1, WARNINGS), (R1, f"sha256sum {SECURE_DIR}/keyring.json"),
               (OPERATOR, f"GOOD={R2} HOST={R1} :: scp -p root@$GOOD:{SECURE_DIR}/keyring.json root@$HOST:{SECURE_DIR}/"), (R1, RESTART)]),
     Incident("r3 gets SIGHUP with half a certificate", on(R3, f"truncate -s 300 {SECURE_DIR}/cert.pem && kill -HUP $(cat $LAB_HOST/pid)"),
-             "RegfastReloadFailed", "reload", [(R3, WARNINGS), *distribute("$FILE", R3, variables="FILE=cert.pem")]),
+             "RegfastReloadFailed", "reload", [(R3, WARNINGS), *distribute("$FILE", R3, variables="FILE=cert.pem ")]),
 ]

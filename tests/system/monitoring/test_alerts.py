@@ -37,6 +37,8 @@ def test_a_real_prometheus_runs_the_dashboard_and_the_rules(cluster):
     until(lambda: registry.request("PUT", member, {"addr": "10.0.0.1:80", "ttl": 600}).status == 200)
     until(lambda: registry.request("GET", "/v1/match/web/alice").status == 200)
 
+    until(lambda: registry.request("PUT", "/v1/groups/db/members/db-1", {"addr": "10.0.0.1:80", "ttl": 600, "weight": 0}).status == 200)
+
     def expand(query):
         return query.replace("$job", "regfast").replace("$group", ".*").replace("$__rate_interval", "5m")
 

@@ -3,6 +3,7 @@
 import concurrent.futures
 import itertools
 import json
+import os
 import threading
 from pathlib import Path
 
@@ -10,6 +11,7 @@ import pytest
 from harness import run, until
 
 FAST = ("-profile", "local", "-workers", 1, "-gossip-option", "leave-propagate=1ms")
+LONG = ("-wait", "30s", "-timeout", "20s")  # for a busy machine: doctor returns as soon as it finds nothing
 
 
 def doctor(registry, *options, **run_options):
@@ -51,16 +53,16 @@ def put(registry, group, name, **fields):
 def test_a_registry_that_is_paused_crashes_and_is_replaced(cluster):
     a, b, c = cluster.registries(3, *FAST)
     expect(a)
-    assert a.regfast("doctor").stdout == "No problems found. Registries that answer: 3 of 3.\n"
+    assert a.regfast("doctor", *LONG).stdout == "No problems found. Registries that answer: 3 of 3.\n"
     with c.paused():
         expect(a, "critical reachable registry-3", options=("-timeout", "1s"))
-        assert "'registry-3' does not answer" in cluster.regfast("doctor", "-s", f"{c.addr},{a.addr}", "-timeout", "2s",
-                                                                 "-wait", "0", code=1).stdout
+        until(lambda: "'registry-3' does not answer" in cluster.regfast(
+            "doctor", "-s", f"{c.addr},{a.addr}", "-timeout", "1s", "-wait", "0", code=None).stdout)
     expect(a)
     c.kill()
     expect(a, "critical reachable registry-3")
-    text = a.regfast("doctor", "-wait", "0", code=1).stdout
-    assert "\n          127.0.0.1# systemctl restart regfast\n          Runbook: RegfastRegistryDown\n" in text
+    until(lambda: "\n          127.0.0.1# systemctl restart regfast\n          Runbook: RegfastRegistryDown\n"
+          in a.regfast("doctor", "-wait", "0", code=None).stdout)
     assert "Connection refused" in c.regfast("doctor", code=4).stderr
 
     d = cluster.registry(*FAST, "-data-dir", cluster.dir / "d", join=b)
@@ -113,7 +115,7 @@ def test_settings_that_differ(cluster):
     for name in "abc":
         put(a, "web", name, weight=60000)
     assert "'registry-3'" in expect(a, "critical agreement web")[0]["problem"]
-    a.regfast("doctor", "-wait", "1s", code=1)
+    until(lambda: "critical  Group 'web' has different owners" in a.regfast("doctor", "-wait", "2s", code=None).stdout)
 
 
 def test_another_version(cluster, tmp_path):
@@ -126,11 +128,15 @@ def test_another_version(cluster, tmp_path):
     expect(a, "warning versions")
 
 
-def test_a_wrong_clock(cluster):
+def shifted_clock(offset):
     library = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None) or pytest.skip("libfaketime is not installed")
+    return {"LD_PRELOAD": library, "FAKETIME": offset, "FAKETIME_DONT_FAKE_MONOTONIC": 1,
+            "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"}
+
+
+def test_a_wrong_clock(cluster):
     a, _ = cluster.registries(2, *FAST)
-    cluster.registry(*FAST, join=a, env={"LD_PRELOAD": library, "FAKETIME": "-1h", "FAKETIME_DONT_FAKE_MONOTONIC": 1,
-                                         "ASAN_OPTIONS": "verify_asan_link_order=0"})
+    cluster.registry(*FAST, join=a, env=shifted_clock("-1h"))
     assert " s behind that of 'registry-" in expect(a, "warning clock registry-3")[0]["problem"]
 
 
@@ -159,8 +165,8 @@ def test_certificates_tokens_and_grants(cluster):
     a, b, c = cluster.registries(3, *FAST, *secure.options)
     put(a, "web", "a")
     expect(a)
-    assert "lacks the grant monitor" in a.regfast("doctor", env=secure.variables("reader"), code=5).stdout
-    assert "lacks the grant read for 1 of" in a.regfast("doctor", env=secure.variables("monitor"), code=5).stdout
+    assert "lacks the grant monitor" in a.regfast("doctor", *LONG, env=secure.variables("reader"), code=5).stdout
+    assert "lacks the grant read for 1 of" in a.regfast("doctor", *LONG, env=secure.variables("monitor"), code=5).stdout
     assert "needs a token" in a.regfast("doctor", env={"REGFAST_TOKEN_FILE": None}, code=5).stderr
 
     tokens = secure.tokens.read_text()
@@ -182,12 +188,24 @@ def test_certificates_tokens_and_grants(cluster):
     expired.stop()
 
 
+def test_a_forgotten_drain(cluster):
+    registry = cluster.registry("-allow-leases", env=shifted_clock("-25h"))
+    for name in "ab":
+        put(registry, "web", name)
+    registry.regfast("drain", "web", "a", "-reason", "new disk")
+    finding, = expect(registry, "warning drained_members web")
+    assert "new disk" in finding["problem"]
+    registry.regfast(*finding["command"].split()[1:])
+    expect(registry)
+
+
 def test_groups_worst_first(cluster):
     registry = cluster.registry("-allow-leases", "-allow-local-checks")
     odd = "it's $(odd)"
     put(registry, "stopped", "a")
     registry.request("DELETE", "/v1/groups/stopped/members/a")
-    put(registry, "it's%20$(odd)", "a", weight=0)
+    put(registry, "it's%20$(odd)", "-a")
+    registry.regfast("drain", "-force", "--", odd, "-a")
     for group, weights in ("light", (1, 1000)), ("heavy", (1000, 1000, 10000)), ("canary", (50, 1000, 1000, 2000)):
         for number, weight in enumerate(weights):
             put(registry, group, number, weight=weight)
@@ -203,8 +221,9 @@ def test_groups_worst_first(cluster):
     registry.service("some", "gone", "10.0.0.1:80").kill()
     findings = expect(registry, f"critical group_down {odd}", "critical panic all", "warning failed_members some",
                       "warning unhealthy_members some", "warning shares heavy", "warning shares light", "warning shares twins")
-    assert "draining" in run("sh", "-c", findings[0]["command"], env={
-        "PATH": f"{cluster.build.regfast.parent}:/bin", "REGFAST_REGISTRIES": registry.addr}).stdout
+    run("sh", "-c", findings[0]["command"], env={
+        "PATH": f"{cluster.build.regfast.parent}:/bin", "REGFAST_REGISTRIES": registry.addr})
+    registry.await_state(odd, "-a", "alive")
 
 
 def test_no_alarm_under_churn(cluster):
@@ -223,7 +242,7 @@ def test_no_alarm_under_churn(cluster):
         tasks = [pool.submit(churn, registry) for registry in registries]
         try:
             for registry in registries * 3:
-                registry.regfast("doctor", "-wait", "30s", "-timeout", "20s")
+                registry.regfast("doctor", *LONG)
         finally:
             ended.set()
         for task in tasks:

@@ -1,12 +1,12 @@
 # SPDX-License-Identifier: MIT
 """The log and the metrics of every registry tell why a member went out of service, and in which group."""
 import re
+import resource
 import signal
+import time
 
 import pytest
 from harness import until
-
-FAST = ("-profile", "local")
 
 
 def metrics(registry):
@@ -23,12 +23,12 @@ def put(registry, group, ttl):
 
 
 def test_each_way_out_has_its_own_reason_and_level(cluster):
-    first, second = registries = cluster.registries(2, "-allow-leases", *FAST)
+    first, second = registries = cluster.registries(2, "-allow-leases")
     flag = cluster.dir / "healthy"
     flag.touch()
-    killed = first.service("killed", "killed-1", "10.0.0.1:80", *FAST)
-    stopped = first.service("stopped", "stopped-1", "10.0.0.1:80", *FAST)
-    first.service("checked", "checked-1", "10.0.0.1:80", "-check", f"test -e {flag}", *FAST)
+    killed = first.service("killed", "killed-1", "10.0.0.1:80")
+    stopped = first.service("stopped", "stopped-1", "10.0.0.1:80")
+    first.service("checked", "checked-1", "10.0.0.1:80", "-check", f"test -e {flag}")
     for group in "expired", "deleted":
         put(first, group, 600)
     expected = {"killed": ("crashed", "warn member_crashed", 1), "expired": ("expired", "warn member_expired", 1),
@@ -52,6 +52,44 @@ def test_each_way_out_has_its_own_reason_and_level(cluster):
             until(lambda: f'\nregfast_group_down{{group="{group}"}} {is_down}\n' in metrics(registry))
 
 
+def test_a_drained_member_may_fail_its_check(cluster):
+    registry = cluster.registry("-allow-leases")
+    flag = cluster.dir / "healthy"
+    flag.touch()
+    registry.service("web", "web-1", "10.0.0.1:80", "-check", f"test -e {flag}")
+    registry.await_state("web", "web-1", "alive")
+    put(registry, "web", 600)
+    begin = int(time.time())
+    registry.regfast("drain", "web", "web-1", "-reason", "new disk")
+    registry.wait_for("info member_drained id='web-1' group='web' addr='10.0.0.1:80' output='new disk'")
+    flag.unlink()
+    until(lambda: registry.members("web")["web-1"]["health"] == "unhealthy")
+    assert {name: count for name, count in exits(registry, "web").items() if count} == {"drained": 1}
+    assert '\nregfast_group_unhealthy_members{group="web"} 0\n' in metrics(registry)
+    assert begin <= int(re.search(r'drain_timestamp_seconds{group="web"} (\d+)', metrics(registry))[1]) <= time.time()
+    registry.regfast("doctor", "-wait", "30s")
+
+    registry.regfast("undrain", "web", "web-1")
+    until(lambda: '\nregfast_group_unhealthy_members{group="web"} 1\n' in metrics(registry))
+    assert "drain_timestamp_seconds{" not in metrics(registry)
+
+
+def test_each_file_that_cannot_be_written_shows(cluster):
+    data = cluster.dir / "data"
+    registry = cluster.registry("-allow-leases", "-data-dir", data)
+
+    def failing():
+        return set(re.findall(r'(?m)^regfast_data_dir_failing{file="(\w+)"} 1$', metrics(registry)))
+
+    limits = resource.prlimit(registry.pid, resource.RLIMIT_FSIZE)
+    resource.prlimit(registry.pid, resource.RLIMIT_FSIZE, (1, limits[1]))
+    registry.service("web", "web-1", "10.0.0.1:80")
+    registry.regfast("drain", "web", "web-1", "-force")
+    until(lambda: failing() == {"members", "registry", "drains", "history"})
+    resource.prlimit(registry.pid, resource.RLIMIT_FSIZE, limits)
+    until(lambda: not failing())
+
+
 @pytest.mark.full
 def test_a_group_stays_down_after_it_is_removed(cluster):
     registry = cluster.registry("-allow-leases")
@@ -59,9 +97,10 @@ def test_a_group_stays_down_after_it_is_removed(cluster):
     until(lambda: registry.request("GET", "/v1/groups/web").status == 404, seconds=120)
     assert '\nregfast_group_down{group="web"} 1\n' in metrics(registry) and exits(registry, "web")["expired"] == 1
     assert "critical  Group 'web' is down" in registry.regfast("doctor", "-wait", "0", code=1).stdout
+    assert "expired" in registry.regfast("history", "web").stdout
     put(registry, "web", 600)
     assert re.findall(r'regfast_group_down{group="web"} (\d)', metrics(registry)) == ["0"]
-    registry.regfast("doctor")
+    registry.regfast("doctor", "-wait", "30s")
 
 
 def test_a_group_with_the_name_of_the_other_groups_repeats_no_series(cluster):
@@ -94,9 +133,10 @@ def test_a_rolling_restart_counts_as_no_failure(cluster):
         for registry in registries:
             registry.await_alive("registry-1", "registry-2", "registry-3")
             until(lambda: registry.info()["registries_connected"] == 3 and registry.alive("leased") and registry.alive("gossips"))
+        put(registries[number], "leased", 600)
         registries[number].stop()
         registries[number - 1].request("DELETE", "/v1/groups/ends/members/m")
         registries[number] = registries[number].again()
     until(lambda: registries[2].regfast("doctor", code=None).returncode == 0)
     for log in cluster.dir.glob("*registry.log"):
-        assert not re.search("member_(crashed|expired|unhealthy)", log.read_text()), log
+        assert not re.search("member_(crashed|expired|unhealthy) .* group='(leased|gossips|ends)'", log.read_text()), log

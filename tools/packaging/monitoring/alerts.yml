@@ -235,8 +235,7 @@ groups:
           runbook: docs/operations/runbook.md#regfastmembersrefused
 
       - alert: RegfastDrainForgotten
-        expr: quantile by (job, group) (0.5, regfast_group_members{state="draining"}) > 0
-        for: 1d
+        expr: time() - quantile by (job, group) (0.5, regfast_group_drain_timestamp_seconds) > 86400
         labels: {severity: warning}
         annotations:
           summary: 'A member of {{ $labels.group }} has been drained for over a day.'

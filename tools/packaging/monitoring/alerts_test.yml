@@ -42,7 +42,7 @@ tests:
   - name: discovery has dropped a failed registry
     interval: 1m
     input_series:
-      - &up {series: 'up{job="regfast",instance="a"}', values: 1x1450}
+      - &up {series: 'up{job="regfast",instance="a"}', values: 1x250}
       - {series: 'regfast_registries{job="regfast",instance="a",count="size"}', values: 3x9}
       - {series: 'regfast_registries{job="regfast",instance="a",count="heard"}', values: 3 2x8}
     promql_expr_test:
@@ -437,15 +437,15 @@ tests:
         exp_samples:
           - {labels: '{alertname="RegfastMembersRefused"}', value: 1}
 
-  - name: a forgotten drain
+  - name: a drain that began two minutes less than a day ago
     interval: 1m
     input_series:
       - *up
-      - {series: 'regfast_group_members{job="regfast",instance="a",group="web",state="draining"}', values: 1x1450}
+      - {series: 'regfast_group_drain_timestamp_seconds{job="regfast",instance="a",group="web"}', values: -86280x5}
     promql_expr_test:
-      - {expr: *firing, eval_time: 23h, exp_samples: []}
+      - {expr: *firing, eval_time: 2m, exp_samples: []}
       - expr: *firing
-        eval_time: 24h
+        eval_time: 3m
         exp_samples:
           - {labels: '{alertname="RegfastDrainForgotten",group="web"}', value: 1}
 

@@ -48,9 +48,10 @@ static struct regfast_member_list *fetch(struct scan *scan, const struct cli_reg
     return list;
 }
 
-static const char *members_command(char text[CLI_TEXT_SIZE], const char *group)
+/* Without "--", such a name would be read as an option. */
+static const char *dashes_for(const char *group, const char *id)
 {
-    return rf_cli_text(text, "regfast members %s%s", group[0] == '-' ? "-- " : "", CLI_WORD(group));
+    return group[0] == '-' || id[0] == '-' ? "-- " : "";
 }
 
 /* Adds a finding about a group. Without a `command`, it is the one that lists the members. */
@@ -60,7 +61,9 @@ static void report(const struct scan *scan, const char *group, struct cli_findin
     char command[CLI_TEXT_SIZE];
     finding.subject = group;
     finding.problem = rf_cli_text(problem, "Group '%s' %s.", group, finding.problem);
-    finding.command = finding.command != NULL ? finding.command : members_command(command, group);
+    finding.command = finding.command != NULL ? finding.command
+                                              : rf_cli_text(command, "regfast members %s%s",
+                                                            dashes_for(group, ""), CLI_WORD(group));
     rf_cli_findings_add(scan->findings, finding);
 }
 
@@ -180,8 +183,14 @@ static void report_members(const struct scan *scan, const char *group,
     for (size_t i = 0, reported = 0; i < list->count && reported < FINDINGS_PER_TOPIC_MAX; i++) {
         const struct regfast_member *member = &list->members[i];
         char problem[CLI_TEXT_SIZE];
+        char command[CLI_TEXT_SIZE];
         if (matches(member)) {
             finding.member = member->id;
+            finding.command =
+                member->reason != REGFAST_REASON_DRAINED
+                    ? NULL
+                    : rf_cli_text(command, "regfast undrain %s%s %s", dashes_for(group, member->id),
+                                  CLI_WORD(group), CLI_WORD(member->id));
             finding.problem = rf_cli_text(
                 problem, "%s: %zu of %zu, such as '%s' at %s (%s%s%s)", what, count, total,
                 member->id, member->addr, regfast_reason_name(member->reason),
@@ -382,10 +391,10 @@ static void check_lost_groups(const struct scan *scan)
                     .problem = CLI_TEXT(
                         "is down: its last leases ended in failure, and it was removed%s",
                         count > 1 ? CLI_TEXT(". So were %" PRIu64 " other groups", count - 1) : ""),
-                    .advice = "Start its members again. The log tells which they were. If the "
+                    .advice = "Start its members again. The history tells which they were. If the "
                               "group is retired, this ends within an hour.",
-                    .command = "journalctl -u regfast -p warning -n 20",
-                    .host = registry});
+                    .command =
+                        CLI_TEXT("regfast history %s%s", dashes_for(group, ""), CLI_WORD(group))});
         }
     }
 }

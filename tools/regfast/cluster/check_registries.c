@@ -161,7 +161,8 @@ static void check_majority(const struct round *round, const struct cli_registry 
                WARNINGS);
     } else if (2 * round->answered_count <= size) {
         report(round, registry, CLI_CRITICAL, CLI_CHECK_MAJORITY, problem,
-               "Start or reconnect the others. Only if they are gone for good, lower the size.",
+               "Start or reconnect the others. Only if they are gone for good, and never during a "
+               "partition, lower the size.",
                CLI_TEXT("regfast cluster-size " CLI_ADMIN_OPTION " %zu", round->answered_count));
     } else if (rf_cli_info_number(registry, "peer_streams_rejected") +
                    rf_cli_info_number(registry, "gossip_packets_rejected") +
@@ -306,7 +307,9 @@ static void check_files(const struct round *round, const struct cli_registry *re
                "registry -check-config && " RELOAD);
     }
     if (rf_cli_info_number(registry, "gossip_snapshot_failing") +
-            rf_cli_info_number(registry, "ring_snapshot_failing") >
+            rf_cli_info_number(registry, "ring_snapshot_failing") +
+            rf_cli_info_number(registry, "drains_failing") +
+            rf_cli_info_number(registry, "history_failing") >
         0) {
         report(round, registry, CLI_WARNING, CLI_CHECK_DATA_DIR, "cannot write to its -data-dir",
                "Free space there, or repair the disk or the permissions. It retries by itself.",
