@@ -10,12 +10,14 @@
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/base/text.h"
 #include "core/catalog/lease_request.h"
 #include "tools/registry/source/lease/frame.h"
+#include "tools/registry/source/lease/state/drains.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-enum command { MESSAGE_1, MESSAGE_2, TICK, PUT, DELETE, CHECK, FRAMES, COMMANDS_COUNT };
+enum command { MESSAGE_1, MESSAGE_2, TICK, PUT, DELETE, CHECK, FRAMES, DRAIN, COMMANDS_COUNT };
 
 struct cluster {
     struct rf_lease_time time;
@@ -51,6 +53,15 @@ static void check_view(struct rf_leases *leases)
     RF_ASSERT(status.freshness.current_s <= RF_WAIT_S_MAX);
 }
 
+static bool check_copy(void *third, const struct rf_drain_record *record)
+{
+    const struct rf_drain *drain = &record->drain;
+    const struct rf_drain *copy = rf_leases_find_drain(third, drain->group, drain->id);
+    RF_ASSERT(copy != NULL && copy->is_lifted == drain->is_lifted &&
+              rf_text_is_equal(copy->reason, drain->reason));
+    return true;
+}
+
 static void relay(struct cluster *cluster)
 {
     int code = 0;
@@ -68,6 +79,8 @@ static void relay(struct cluster *cluster)
         rf_leases_close(cluster->registry, cluster->to_third);
         rf_leases_close(cluster->third, cluster->from_third);
         open_third(cluster);
+    } else {
+        rf_leases_visit_drains(cluster->registry, &(uint64_t){0}, check_copy, cluster->third);
     }
     for (int i = 0; i < 2; i++) {
         while (rf_leases_send(cluster->registry, cluster->peers[i], buffer) > 0) {
@@ -118,6 +131,9 @@ static void run(struct cluster *cluster, enum command command, struct rf_slice b
                                                      .has_passed = number % 4 == 0,
                                                      .output = "refused"};
         RF_ASSERT(rf_leases_report_check(cluster->registry, &lease, &result) == 0);
+    } else if (command == DRAIN) {
+        const struct rf_drain drain = {.group = "web", .id = "a", .is_lifted = number % 2 != 0};
+        RF_ASSERT(rf_leases_drain(cluster->registry, &drain, &(uint64_t){0}, NULL) == 0);
     } else if (command == FRAMES) {
         read_frames(bytes);
     } else {

@@ -2,12 +2,14 @@
 """regfast drain and undrain, and their routes. tests/system/failures/test_drains.py has the faults."""
 import concurrent.futures
 import json
+import re
 import signal
 import socket
+import subprocess
 import time
 
 import pytest
-from harness import until
+from harness import TOP, until
 
 KEYS = [f"key-{i}" for i in range(100)]
 
@@ -143,6 +145,33 @@ def test_bad_requests_name_the_mistake(registry):
     assert "need GROUP and ID" in registry.regfast("drain", "web", "-reason", "x", code=2).stderr
     assert "ID has 0 bytes" in registry.regfast("drain", "web", "", code=2).stderr
     assert marks(registry) == []
+
+
+def test_the_grpc_methods(registry):
+    def call(method, request, reply, text):
+        def protoc(option, data):
+            return subprocess.run(["protoc", f"-I{TOP}/net/api/grpc", option, "regfast.proto"], input=data, capture_output=True,
+                                  check=True).stdout
+
+        response = registry.request("POST", f"/regfast.v1.Registry/{method}", protoc(f"--encode=regfast.v1.{request}", text.encode()),
+                                    {"Content-Type": "application/proto"})
+        if response.status != 200:
+            return json.loads(response.body)["code"]
+        return re.sub(r"_ms: \d{13}", "_ms: T", " ".join(protoc(f"--decode=regfast.v1.{reply}", response.body).decode().split()))
+
+    drain_types = "DrainRequest", "DrainResponse"
+    assert call("Drains", "DrainsRequest", "DrainsResponse", "") == ""
+    assert call("Drain", *drain_types, 'group: "web" id: "a" reason: "new disk"') == "confirmed: true"
+    assert call("Drain", *drain_types, 'group: "web" id: "b"') == "failed_precondition"
+    assert call("Drain", *drain_types, 'group: "web" id: "b" force: true') == "confirmed: true"
+    assert call("Undrain", *drain_types, 'group: "web" id: "b"') == "confirmed: true"
+    assert call("Undrain", *drain_types, 'group: "web"') == "invalid_argument"
+    assert call("Drains", "DrainsRequest", "DrainsResponse", "") == 'drains { group: "web" id: "a" reason: "new disk" since_ms: T }'
+    assert call("History", "HistoryRequest", "HistoryResponse", 'group: "web" id: "a" limit: 1').startswith(
+        'changes { time_ms: T id: "a" reason: "drained" output: "new disk" '
+        'before { addr: "a.test:80" state: "alive" weight: 1000 health: "healthy" in_ring: true } '
+        'after { addr: "a.test:80" state: "draining" health: "healthy" } } since_ms: T')
+    assert call("History", "HistoryRequest", "HistoryResponse", 'group: "web" limit: 1001') == "invalid_argument"
 
 
 def test_only_the_own_page_may_drain(registry):
