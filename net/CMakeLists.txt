@@ -31,8 +31,8 @@ foreach(name r regfast health reflection)
     set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${proto})
     file(READ ${proto} text)
     # The key of a map cannot be bytes, so the map of a request becomes the equivalent list.
-    string(REPLACE "map<string, string> meta = 14;"
-           "message Pair { string key = 1; string value = 2; } repeated Pair meta = 14;" text "${text}")
+    string(REGEX REPLACE "map<string, string> meta = (4|14);"
+           "message Pair { string key = 1; string value = 2; } repeated Pair meta = \\1;" text "${text}")
     # protobuf-c has no optional fields in proto3. A oneof is the same on the wire.
     string(REPLACE "optional double share = 5;" "oneof known { double share = 5; }" text "${text}")
     string(REPLACE " string " " bytes " text "${text}")

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/api/find.h"
 
+#include <errno.h>
+
 #include "net/base/scan.h"
 #include "net/rpc/access.h"
 #include "net/rpc/wait.h"
@@ -79,6 +81,40 @@ bool rf_api_get_flag(const struct rf_request *request, const char *name, bool *r
     rf_rpc_fail(request->call, RF_CODE_INVALID_ARGUMENT, "%s %s: expected true or false", name,
                 RF_SCAN_QUOTED(value));
     return false;
+}
+
+static int read_meta(const struct rf_request *request, char buffer[RF_META_TEXT_SIZE],
+                     const char **ret_meta, struct rf_error *err)
+{
+    struct rf_meta_pair pairs[RF_META_PAIRS_MAX + 1]; /* rf_meta_build refuses the last */
+    size_t count = 0;
+    struct rf_slice text;
+    for (size_t at = 0;
+         count <= RF_META_PAIRS_MAX && rf_request_next_query(request, "meta", &at, &text);) {
+        struct rf_slice value = text;
+        const struct rf_slice key = rf_scan_until(&value, '=');
+        if (key.size == text.size) {
+            return rf_error_set(err, -EINVAL, "meta %s: expected KEY=VALUE", RF_SCAN_QUOTED(text));
+        }
+        pairs[count++] = (struct rf_meta_pair){key, value};
+    }
+    return rf_meta_build(pairs, count, buffer, ret_meta, err);
+}
+
+bool rf_api_get_filter(const struct rf_request *request, char buffer[RF_META_TEXT_SIZE],
+                       struct rf_member_filter *ret_filter)
+{
+    *ret_filter = (struct rf_member_filter){0};
+    struct rf_error err;
+    struct rf_slice names;
+    int code = read_meta(request, buffer, &ret_filter->meta, &err);
+    for (size_t at = 0; code == 0 && rf_request_next_query(request, "state", &at, &names);) {
+        code = rf_member_filter_add_states(ret_filter, names, &err);
+    }
+    if (code < 0) {
+        rf_rpc_fail_error(request->call, &err);
+    }
+    return code == 0 && rf_api_get_flag(request, "all", &ret_filter->wants_all);
 }
 
 void rf_api_set_version(struct rf_rpc *call, const struct rf_group *group)

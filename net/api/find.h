@@ -8,6 +8,7 @@
 #ifndef RF_NET_API_FIND_H
 #define RF_NET_API_FIND_H
 
+#include "core/value/meta.h"
 #include "net/rpc/body.h"
 #include "net/rpc/request.h"
 #include "net/service/lookup.h"
@@ -43,6 +44,10 @@ static inline bool rf_api_has_shares(const struct rf_group *group)
 
 /* Reads a query parameter that is `true`, `false` or absent. */
 bool rf_api_get_flag(const struct rf_request *request, const char *name, bool *ret_is_set);
+
+/* Reads the query parameters `state`, `meta` and `all`. The filter borrows `buffer`. */
+bool rf_api_get_filter(const struct rf_request *request, char buffer[RF_META_TEXT_SIZE],
+                       struct rf_member_filter *ret_filter);
 
 /* rf_service_find_member. Sets *ret_group if it finds the member. */
 const struct rf_member *rf_api_find_member(struct rf_rpc *call,

@@ -101,30 +101,31 @@ struct rf_slice rf_request_param(const struct rf_request *request, const char *n
     return value;
 }
 
-/* `data` is NULL if there is no such parameter. */
-static struct rf_slice find_query(const struct rf_request *request, const char *name)
+bool rf_request_next_query(const struct rf_request *request, const char *name, size_t *at,
+                           struct rf_slice *ret_value)
 {
-    for (struct rf_slice rest = request->query; rest.size > 0;) {
+    const struct rf_slice query = request->query;
+    while (*at < query.size) {
+        struct rf_slice rest = rf_slice_after(query, *at);
+        const struct rf_slice pair = rf_scan_until(&rest, '&');
+        *at = query.size - rest.size;
         struct rf_slice found;
-        struct rf_slice value;
-        if (decode_pair(request, rf_scan_until(&rest, '&'), &found, &value) &&
-            rf_scan_is(found, name)) {
-            return value;
+        if (decode_pair(request, pair, &found, ret_value) && rf_scan_is(found, name)) {
+            return true;
         }
     }
-    return (struct rf_slice){0};
+    return false;
 }
 
 struct rf_slice rf_request_query(const struct rf_request *request, const char *name)
 {
-    const struct rf_slice value =
-        request->query.size == 0 ? (struct rf_slice){0} : find_query(request, name);
-    return value.data == NULL ? rf_slice_text("") : value;
+    struct rf_slice value;
+    return rf_request_next_query(request, name, &(size_t){0}, &value) ? value : rf_slice_text("");
 }
 
 bool rf_request_has_query(const struct rf_request *request, const char *name)
 {
-    return find_query(request, name).data != NULL;
+    return rf_request_next_query(request, name, &(size_t){0}, &(struct rf_slice){0});
 }
 
 /* jansson needs about 200 bytes and 100 ns per value, and a value can be as short as 2 bytes. */

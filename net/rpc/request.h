@@ -43,6 +43,10 @@ struct rf_slice rf_request_param(const struct rf_request *request, const char *n
  * pairs are skipped, as in Go's net/url. Cost: O(size of the query). */
 struct rf_slice rf_request_query(const struct rf_request *request, const char *name);
 
+/* For a parameter that may be repeated: reads its next value. *at starts at 0. False: no more. */
+bool rf_request_next_query(const struct rf_request *request, const char *name, size_t *at,
+                           struct rf_slice *ret_value);
+
 /* Whether the query has this parameter, even with an empty value. */
 bool rf_request_has_query(const struct rf_request *request, const char *name);
 

@@ -126,7 +126,7 @@ class Registry(Process):
 
     def members(self, group):
         """{id: member as JSON} of a group, without `share`, which comes and goes with the group's ring."""
-        members = self.get("/v1/groups/" + quote(group, safe="")).get("members", [])
+        members = self.get("/v1/groups/" + quote(group, safe="") + "?all=true").get("members", [])
         return {member["id"]: {key: value for key, value in member.items() if key != "share"} for member in members}
 
     def states(self, group):

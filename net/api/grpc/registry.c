@@ -10,6 +10,7 @@
 #include "net/api/find.h"
 #include "net/api/legacy/find.h"
 #include "net/rpc/wait.h"
+#include "net/service/member_list.h"
 #include "net/service/work.h"
 
 enum { DIGEST_TEXT_SIZE = 17, OWNER_WORK_SIZE = 32 };
@@ -62,10 +63,12 @@ static void encode_services(struct rf_writer *out, const struct rf_body_view *vi
 
 /* `group` may be NULL. */
 static void reply_list(struct rf_rpc *call, const struct rf_service_context *context,
-                       const struct rf_body_format *format, const struct rf_group *group)
+                       const struct rf_body_format *format, const struct rf_group *group,
+                       struct rf_member_filter filter)
 {
     if (group != NULL) {
-        const struct rf_body_view view = rf_rpc_view(call, context, group);
+        struct rf_body_view view = rf_rpc_view(call, context, group);
+        view.filter = filter;
         rf_protobuf_reply(call, rf_rpc_attach_body(call, context, format, &view));
     }
 }
@@ -76,7 +79,8 @@ void rf_grpc_legacy_members(struct rf_rpc *call, const struct rf_service_context
     static const struct rf_body_format format = {.encode = encode_services};
     const MembersRequest *request = message;
     reply_list(call, context, &format,
-               rf_legacy_find(call, context, rf_protobuf_bytes(request->group), RF_NEED_MEMBERS));
+               rf_legacy_find(call, context, rf_protobuf_bytes(request->group), RF_NEED_MEMBERS),
+               (struct rf_member_filter){0});
 }
 
 /* ---- regfast.proto ---- */
@@ -228,18 +232,16 @@ static void fill_member(struct member_message *message, const struct rf_member *
     fill_meta(message, member->meta);
 }
 
-static void write_members(struct rf_writer *out, const struct rf_body_view *view, bool with_shares)
+/* `group` is as for fill_member. */
+static void write_member(struct rf_writer *out, const struct rf_member *member,
+                         const struct rf_group *group)
 {
-    struct rf_tree_cursor cursor = rf_group_members(view->group, rf_slice_text(""), view->base);
-    const struct rf_member *member;
-    while (!out->has_failed && (member = rf_group_next(&cursor)) != NULL) {
-        struct member_message message;
-        fill_member(&message, member, with_shares ? view->group : NULL);
-        Regfast__V1__MembersResponse part = REGFAST__V1__MEMBERS_RESPONSE__INIT;
-        part.n_members = 1;
-        part.members = (Regfast__V1__Member *[]){&message.item};
-        rf_protobuf_write(out, &part.base);
-    }
+    struct member_message message;
+    fill_member(&message, member, group);
+    Regfast__V1__MembersResponse part = REGFAST__V1__MEMBERS_RESPONSE__INIT;
+    part.n_members = 1;
+    part.members = (Regfast__V1__Member *[]){&message.item};
+    rf_protobuf_write(out, &part.base);
 }
 
 void rf_grpc_get_member(struct rf_rpc *call, const struct rf_service_context *context,
@@ -260,7 +262,34 @@ void rf_grpc_get_member(struct rf_rpc *call, const struct rf_service_context *co
 static void encode_members(struct rf_writer *out, const struct rf_body_view *view)
 {
     write_version(out, view);
-    write_members(out, view, true);
+    struct rf_member_list list;
+    rf_member_list_init(&list, view->group, &view->filter);
+    const struct rf_member *member;
+    while (!out->has_failed && (member = rf_member_list_next(&list)) != NULL) {
+        write_member(out, member, view->group);
+    }
+    Regfast__V1__MembersResponse part = REGFAST__V1__MEMBERS_RESPONSE__INIT;
+    part.omitted_failed = (uint32_t)list.failed.omitted_count;
+    part.omitted_left = (uint32_t)list.left.omitted_count;
+    rf_protobuf_write(out, &part.base);
+}
+
+/* The filter borrows `buffer`. Errors: -EINVAL. */
+static int read_filter(const Regfast__V1__MembersRequest *request, char buffer[RF_META_TEXT_SIZE],
+                       struct rf_member_filter *ret_filter, struct rf_error *err)
+{
+    *ret_filter = (struct rf_member_filter){.wants_all = request->all};
+    struct rf_meta_pair pairs[RF_META_PAIRS_MAX + 1]; /* rf_meta_build refuses the last */
+    size_t count = 0;
+    for (; count < request->n_meta && count <= RF_META_PAIRS_MAX; count++) {
+        pairs[count] = (struct rf_meta_pair){rf_protobuf_bytes(request->meta[count]->key),
+                                             rf_protobuf_bytes(request->meta[count]->value)};
+    }
+    int code = rf_meta_build(pairs, count, buffer, &ret_filter->meta, err);
+    for (size_t i = 0; code == 0 && i < request->n_states; i++) {
+        code = rf_member_filter_add_states(ret_filter, rf_protobuf_bytes(request->states[i]), err);
+    }
+    return code;
 }
 
 void rf_grpc_members(struct rf_rpc *call, const struct rf_service_context *context,
@@ -269,9 +298,17 @@ void rf_grpc_members(struct rf_rpc *call, const struct rf_service_context *conte
     static const struct rf_body_format format = {.encode = encode_members,
                                                  .variant = rf_body_has_ring};
     const Regfast__V1__MembersRequest *request = message;
+    char meta[RF_META_TEXT_SIZE];
+    struct rf_member_filter filter;
+    struct rf_error err;
+    if (read_filter(request, meta, &filter, &err) < 0) {
+        rf_rpc_fail_error(call, &err);
+        return;
+    }
     const struct rf_group *group =
         rf_api_find(call, context, rf_protobuf_bytes(request->group), RF_NEED_MEMBERS);
-    reply_list(call, context, &format, rf_api_with_shares(call, context, group, request->shares));
+    reply_list(call, context, &format, rf_api_with_shares(call, context, group, request->shares),
+               filter);
 }
 
 static void write_removed(struct rf_writer *out, const char *id)
@@ -287,7 +324,11 @@ static void encode_update(struct rf_writer *out, const struct rf_body_view *view
 {
     const struct rf_group *group = view->group;
     write_version(out, view);
-    write_members(out, view, false);
+    struct rf_tree_cursor cursor = rf_group_members(group, rf_slice_text(""), view->base);
+    const struct rf_member *member;
+    while (!out->has_failed && (member = rf_group_next(&cursor)) != NULL) {
+        write_member(out, member, NULL);
+    }
     for (size_t i = 0; view->base > 0 && i < group->tombstones_count; i++) {
         if (group->tombstones[i].version > view->base) {
             write_removed(out, group->tombstones[i].id);

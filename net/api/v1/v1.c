@@ -9,6 +9,7 @@
 #include "net/api/find.h"
 #include "net/base/scan.h"
 #include "net/rpc/wait.h"
+#include "net/service/member_list.h"
 #include "net/service/without.h"
 #include "net/service/work.h"
 
@@ -264,6 +265,9 @@ static void encode_groups(struct rf_writer *out, const struct rf_body_view *view
     struct rf_group_list list = rf_group_list(catalog, view->readable, rf_slice_text(""));
     const struct rf_group *group;
     while (!out->has_failed && (group = rf_group_list_next(&list)) != NULL) {
+        if (rf_member_filter_is_set(&view->filter) && !rf_group_has_match(group, &view->filter)) {
+            continue;
+        }
         rf_write_comma(out);
         rf_write_json(out, "{\"name\":", group->name);
         rf_write_format(out, ",\"members\":%zu,\"in_ring\":%zu,\"failed\":%u,\"unhealthy\":%zu,",
@@ -279,8 +283,11 @@ static void encode_groups(struct rf_writer *out, const struct rf_body_view *view
 void rf_v1_groups(const struct rf_request *request)
 {
     static const struct rf_body_format format = {.encode = encode_groups};
-    if (rf_api_get_list(request)) {
-        const struct rf_body_view view = rf_api_list_view(request);
+    char meta[RF_META_TEXT_SIZE];
+    struct rf_member_filter filter;
+    if (rf_api_get_filter(request, meta, &filter) && rf_api_get_list(request)) {
+        struct rf_body_view view = rf_api_list_view(request);
+        view.filter = filter;
         rf_rpc_reply_body(request->call, request->context, "application/json", &format, &view);
     }
 }
@@ -341,10 +348,12 @@ static void encode_group(struct rf_writer *out, const struct rf_body_view *view)
     rf_write_json(out, "{\"name\":", group->name);
     rf_write(out, ",");
     write_group_head(out, view, group);
-    rf_write(out, ",\"members\":[");
-    struct rf_tree_cursor cursor = rf_group_members(group, rf_slice_text(""), 0);
+    struct rf_member_list list;
+    rf_member_list_init(&list, group, &view->filter);
+    rf_write_format(out, ",\"omitted\":{\"failed\":%zu,\"left\":%zu},\"members\":[",
+                    list.failed.omitted_count, list.left.omitted_count);
     const struct rf_member *member;
-    while (!out->has_failed && (member = rf_group_next(&cursor)) != NULL) {
+    while (!out->has_failed && (member = rf_member_list_next(&list)) != NULL) {
         rf_write_comma(out);
         write_member(out, group, member);
     }
@@ -357,14 +366,26 @@ void rf_v1_group(const struct rf_request *request)
     static const struct rf_body_format update = {.encode = encode_update};
     struct rf_rpc *call = request->call;
     const struct rf_service_context *context = request->context;
-    if (call->request.method == RF_HTTP_GET && rf_rpc_accepts(call, "text/event-stream")) {
-        watch_group(request);
-        return;
-    }
+    char meta[RF_META_TEXT_SIZE];
+    struct rf_member_filter filter;
     bool wants_shares;
     bool wants_delta;
-    if (!rf_api_get_flag(request, "shares", &wants_shares) ||
+    if (!rf_api_get_filter(request, meta, &filter) ||
+        !rf_api_get_flag(request, "shares", &wants_shares) ||
         !rf_api_get_flag(request, "delta", &wants_delta)) {
+        return;
+    }
+    const bool wants_events =
+        call->request.method == RF_HTTP_GET && rf_rpc_accepts(call, "text/event-stream");
+    if ((wants_events || wants_delta) && rf_member_filter_is_set(&filter)) {
+        rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT,
+                    "state and meta do not apply to %s, which has the changes of all members; use "
+                    "a long poll without delta",
+                    wants_events ? "an event stream" : "a delta");
+        return;
+    }
+    if (wants_events) {
+        watch_group(request);
         return;
     }
     const struct rf_group *group = rf_api_with_shares(
@@ -373,6 +394,7 @@ void rf_v1_group(const struct rf_request *request)
         return;
     }
     struct rf_body_view view = rf_rpc_view(call, context, group);
+    view.filter = filter;
     struct rf_version since;
     if (wants_delta && rf_version_parse(rf_request_query(request, "since"), &since)) {
         view.base = rf_update_base(context, group, since);

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "core/base/text.h"
 #include "net/service/lookup.h"
 
 uint64_t rf_body_has_ring(const struct rf_body_view *view)
@@ -13,16 +14,19 @@ uint64_t rf_body_has_ring(const struct rf_body_view *view)
 struct rf_body *rf_body_new(const struct rf_body_format *format, const struct rf_body_view *view)
 {
     const size_t name_size = view->group == NULL ? 0 : view->group->name_size;
-    struct rf_body *body = malloc(sizeof(*body) + name_size + view->readable.size);
+    const size_t key_size = name_size + view->readable.size + rf_text_size(view->filter.meta);
+    struct rf_body *body = malloc(sizeof(*body) + key_size);
     if (body == NULL) {
         return NULL;
     }
     *body = (struct rf_body){.format = format,
                              .base = view->base,
+                             .filter = view->filter,
                              .state = view->state,
                              .needs_ring = view->needs_ring,
                              .name_size = name_size,
-                             .readable_size = view->readable.size};
+                             .readable_size = view->readable.size,
+                             .key_size = key_size};
     atomic_init(&body->refs, 1);
     if (name_size > 0) {
         memcpy(body->name, view->group->name, name_size);
@@ -30,6 +34,8 @@ struct rf_body *rf_body_new(const struct rf_body_format *format, const struct rf
     if (view->readable.size > 0) {
         memcpy(body->name + name_size, view->readable.data, view->readable.size);
     }
+    char *meta = body->name + name_size + view->readable.size;
+    body->filter.meta = rf_text_put(&meta, view->filter.meta);
     return body;
 }
 
@@ -41,21 +47,22 @@ void rf_body_free(struct rf_body *body)
 
 size_t rf_body_memory_size(const struct rf_body *body)
 {
-    return sizeof(*body) + body->name_size + body->readable_size + rf_buffer_used(body->buffer);
+    return sizeof(*body) + body->key_size + rf_buffer_used(body->buffer);
 }
 
 bool rf_body_has_same_key(const struct rf_body *a, const struct rf_body *b)
 {
     return a->format == b->format && a->base == b->base && a->state == b->state &&
            a->name_size == b->name_size && a->readable_size == b->readable_size &&
-           memcmp(a->name, b->name, a->name_size + a->readable_size) == 0;
+           a->filter.states == b->filter.states && a->filter.wants_all == b->filter.wants_all &&
+           a->key_size == b->key_size && memcmp(a->name, b->name, a->key_size) == 0;
 }
 
 bool rf_body_find_view(const struct rf_body *body, const struct rf_catalog *catalog,
                        uint64_t instance, struct rf_body_view *ret_view)
 {
-    *ret_view =
-        (struct rf_body_view){.catalog = catalog, .instance = instance, .state = body->state};
+    *ret_view = (struct rf_body_view){
+        .catalog = catalog, .instance = instance, .filter = body->filter, .state = body->state};
     if (body->name_size == 0) {
         ret_view->readable =
             rf_slice(body->readable_size > 0 ? body->name : NULL, body->readable_size);

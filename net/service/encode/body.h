@@ -11,16 +11,18 @@
 #include "core/base/hash_table.h"
 #include "core/base/list.h"
 #include "core/catalog/catalog.h"
+#include "core/value/member_filter.h"
 #include "net/base/writer.h"
 
 /* All that an encoding may depend on. Lifetime: one epoch section. */
 struct rf_body_view {
     const struct rf_catalog *catalog;
-    const struct rf_group *group; /* NULL: the body describes all groups */
-    struct rf_slice readable;     /* of all groups, only these (rf_readable_groups) */
-    uint64_t instance;            /* of this process */
-    uint64_t base;                /* only the group's changes after this version; 0: all of it */
-    enum rf_cluster_state state;  /* of the group, or of the list of groups */
+    const struct rf_group *group;   /* NULL: the body describes all groups */
+    struct rf_slice readable;       /* of all groups, only these (rf_readable_groups) */
+    uint64_t instance;              /* of this process */
+    uint64_t base;                  /* only the group's changes after this version; 0: all of it */
+    struct rf_member_filter filter; /* for the formats that have one */
+    enum rf_cluster_state state;    /* of the group, or of the list of groups */
     bool needs_ring; /* `group` has a ring, and is rf_group_for_lookups of the newest version */
 };
 
@@ -45,6 +47,7 @@ enum rf_body_phase {
 struct rf_body {
     const struct rf_body_format *format;
     uint64_t base;
+    struct rf_member_filter filter; /* its `meta` is the end of `name` */
     enum rf_cluster_state state;
     bool needs_ring;
     uint64_t version; /* of the group or catalog that was encoded */
@@ -60,7 +63,9 @@ struct rf_body {
     uint64_t used_ns;
     size_t name_size;
     size_t readable_size; /* 0: absent */
-    char name[];          /* of the group, or empty for all groups; then the view's `readable` */
+    size_t key_size;      /* of all that is in `name` */
+    char
+        name[]; /* of the group, or empty for all groups; then `readable` and the filter's `meta` */
 };
 
 /* The `variant` of a format that shows shares if the group has a ring: 1 if it has. */

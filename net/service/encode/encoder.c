@@ -69,8 +69,9 @@ static void destroy(struct rf_body *body)
 
 static uint64_t hash_of(const struct rf_encoder *encoder, const struct rf_body *body)
 {
-    const uint64_t seed = encoder->hash_seed + (uintptr_t)body->format + (body->base << 24);
-    return XXH3_64bits_withSeed(body->name, body->name_size + body->readable_size, seed);
+    const uint64_t seed =
+        encoder->hash_seed + (uintptr_t)body->format + (body->base << 24) + body->filter.states;
+    return XXH3_64bits_withSeed(body->name, body->key_size, seed);
 }
 
 static void add_garbage(struct rf_encoder *encoder, struct rf_body *body)
@@ -417,7 +418,9 @@ static bool may_be_small(const struct rf_body_format *format, const struct rf_bo
 {
     const size_t count =
         view->group == NULL ? view->catalog->members_count : view->group->members_count;
-    return !format->is_slow && (view->base > 0 || count <= RF_BODY_SMALL_MEMBERS_MAX);
+    /* Metadata takes time to compare, even if nothing is written. */
+    return !format->is_slow && view->filter.meta == NULL &&
+           (view->base > 0 || count <= RF_BODY_SMALL_MEMBERS_MAX);
 }
 
 size_t rf_encoder_get(const struct rf_service_context *context, const struct rf_body_format *format,

@@ -10,7 +10,7 @@ from contextlib import closing
 from pathlib import Path
 
 import raw
-from lists import put, write_all
+from lists import delete_all, put, write_all
 
 DEPARTED = {"none": 0, "some": 3600, "many": 50000}
 CHANGES = 500
@@ -20,12 +20,7 @@ def test_cpu_per_change(cluster):
     registry = cluster.registry("-allow-leases", "-workers", "1", "-busy-poll", "0")
     for group, count in DEPARTED.items():
         write_all(registry, [put(group, f"m{i}", weight=1000 if i < 24 else 1) for i in range(24 + count)])
-        for start in range(24, 24 + count, 100):
-            with closing(raw.Http1(registry.port)) as client:
-                for i in range(start, start + 100):
-                    client.send(raw.request(method=b"DELETE", target=f"/v1/groups/{group}/members/m{i}?instance=1".encode())
-                                .replace(b"Host: a", b"Host: localhost"))
-                    assert client.next() == "200"
+        delete_all(registry, group, [f"m{i}" for i in range(24, 24 + count)])
         assert "id" in registry.get(f"/v1/match/{group}/alice")
 
     def cpu_ns():

@@ -11,6 +11,7 @@ import pytest
 from channels import CLIENTS, HEALTH, V1, Status
 from harness import NO_PROBES, announce, run, until
 from harness.cluster import condition
+from harness.gossip import depart
 
 ALICE = {"group": "one", "key": "alice"}
 OWNER = {"id": "one-1", "addr": "10.0.0.1:80"}
@@ -18,6 +19,7 @@ SERVICE = {**OWNER, "group": "one"}
 ONE = [("one", "one-1", "10.0.0.1:80")]
 WEB = [("web", f"web-{i}", f"10.0.1.{i}:80") for i in range(5)]
 BIG = [("big", f"{i:0200}", f"{'h' * 200}:{i}") for i in range(1, 1001)]  # 400 kB in a reply
+CHURN = [("churn", f"churn-{i}", "10.0.5.1:80") for i in range(30)]
 MESSAGE_MAX = 4 << 20
 JOIN_WAIT_S = 2
 SERVING = {"status": "SERVING"}
@@ -55,7 +57,10 @@ def registry(module_cluster):
     registry = module_cluster.registry(*NO_PROBES, "-placement", "crc32")
     registry.service("emptied", "emptied-1", "10.0.2.1:80").stop()
     registry.await_state("emptied", "emptied-1", "left")
-    announce(registry, ONE + WEB + BIG + [("latin", b"caf\xe9", "10.0.3.1:80")])
+    registry.service("zoned", "zoned-1", "10.0.4.1:80", "-meta", "zone=a")
+    announce(registry, ONE + WEB + BIG + CHURN + [("latin", b"caf\xe9", "10.0.3.1:80")])
+    depart(registry, [name for _, name, _ in CHURN[1:]])
+    registry.await_alive("churn-0", group="churn")
     return registry
 
 
@@ -149,7 +154,20 @@ class TestOwnService:
                 member.setdefault("meta", {})
                 assert int(member.pop("since_ms")) == round(datetime.fromisoformat(other.pop("since")).timestamp() * 1000)
             assert reply.pop("cluster_state") == "current"
+            assert expected.pop("omitted") == {"failed": 0, "left": 0}
             assert {"panic": False, **reply, "name": group} == expected  # proto3 omits defaults
+
+    def test_members_are_filtered_and_few_departed_ones_are_listed(self, registry, channel):
+        def ask(group, **fields):
+            reply = channel.ask(V1 + "Members", {"group": group, **fields})
+            return len(reply.get("members", [])), reply.get("omitted_failed", 0), reply.get("omitted_left", 0)
+
+        assert ask("churn") == (21, 0, 9)
+        assert ask("churn", all=True) == (30, 0, 0)
+        assert ask("churn", states=["alive", "failed"]) == (1, 0, 0)
+        assert ask("churn", meta={"zone": "a"}) == (0, 0, 0)
+        assert ask("zoned", meta={"zone": "a"}) == (1, 0, 0)
+        assert_status(channel.ask(V1 + "Members", {"group": "web", "states": ["up"]}), "INVALID_ARGUMENT", "state 'up': expected")
 
     def test_one_member(self, channel):
         assert_status(channel.ask(V1 + "GetMember", {"group": "one", "id": "web-1"}), "NOT_FOUND", "no member 'web-1'")

@@ -25,7 +25,7 @@ def registry(cluster):
     registry = cluster.registry("-allow-leases", "-workers", "1", "-buffers-mib", "16", "-stall-timeout", "300s",
                                 "-gossip-option", "leave-propagate=1ms")
     write_all(registry, [put("web", "web-1")] + [put("big", f"m{i}", meta=PAD) for i in range(COUNT)])
-    until(lambda: len(registry.members("big")) == COUNT, "all are listed")
+    until(lambda: len(registry.get("/v1/groups/big")["members"]) == COUNT, "all are listed")
     return registry
 
 

@@ -77,7 +77,7 @@ CASES = {
                      '{"name":"registry-group","members":1,"in_ring":1,"failed":0,"unhealthy":0,V,"placement":"v1","panic":false,"cluster_state":"current"},'
                      '{"name":"web","members":2,"in_ring":2,"failed":0,"unhealthy":0,V,"placement":"v1","panic":false,"cluster_state":"current"}]}'),
     "/v1/groups/web?shares=1": wrong("shares '1': expected true or false"),
-    "/v1/groups/web?shares=true": ok(f'{{"name":"web",V,"placement":"v1","panic":false,"members":[{MEMBER_ONE},{MEMBER_TWO}]}}'),
+    "/v1/groups/web?shares=true": ok(f'{{"name":"web",V,"placement":"v1","panic":false,"omitted":{{"failed":0,"left":0}},"members":[{MEMBER_ONE},{MEMBER_TWO}]}}'),
     "/v1/groups/wbe": NO_GROUP,
     "/v1/groups/web/members/web-2?shares=true": ok(MEMBER_TWO),
     "/v1/groups/web/members/web-3":
