@@ -36,7 +36,10 @@ $ regfast -s 10.0.0.1 -ca cluster/ca.pem -token-file cluster/shop.token groups
 
 # COMMANDS
 
-Without a command, *regfast* prints all groups with their members. In a pipe, lists are tab-separated and have no header.
+Without a command, *regfast* prints all groups with their members, problems first. If there are over 40, a terminal gets
+only those that are unhealthy, failed or draining. *-state*, *-meta* and *-all* apply as for *members*.
+
+In a pipe, lists are tab-separated and have no header.
 *regfast help* _COMMAND_ shows an example of each command.
 
 ; begin generated regfast-commands: edit tools/regfast/commands.c, then run tools/generate-reference
@@ -66,15 +69,23 @@ Without a command, *regfast* prints all groups with their members. In a pipe, li
 	too few are healthy (panic mode). REASON tells why a member got its state and health, and AGE when. A terminal omits
 	SOURCE (gossip or lease) and META if no member has a lease or metadata.
 
+	Unhealthy members come first, then those that failed, drain, are alive and left. Without -all it prints the 20 most
+	recent that failed and that left, and a terminal gets 20 that are alive and 20 that drain. Standard error tells how many
+	are not shown. -json is sorted by id, and counts them in omitted.
+
 *groups*
-	Prints each group with the number of members that are in the ring, unhealthy and failed. In a pipe it prints all groups,
-	with the columns NAME, MEMBERS, IN RING, VERSION, DIGEST and PLACEMENT.
+	Prints each group with the number of members that are in the ring, unhealthy and failed, and the reason and age of its
+	latest problem. Groups without a healthy owner come first, then those with unhealthy and with failed members. With
+	\-state or -meta it prints the groups that have such a member. A terminal needs -all for groups whose members have all
+	left. In a pipe the columns are NAME, MEMBERS, IN RING, VERSION, DIGEST, PLACEMENT, UNHEALTHY, FAILED, REASON and its
+	time.
 
 *watch* GROUP
 	Prints a line for each member (present), then one for each change (new, changed or removed), until interrupted. If the
 	registry fails, the command continues with the next one. It reports on standard error when its view is stale, alone or
 	live again, and when it refused the incomplete list of a restarted registry. Scripts and terminals of at least 100
-	columns also get REASON and META.
+	columns also get REASON and META. The first lines are sorted and limited as for members. With -state or -meta, a change
+	is printed if the member matches before or after it.
 
 *run* -group GROUP -port PORT -- PROGRAM [ARGUMENT]...
 	Starts the program, and joins the group once the port accepts connections. On Ctrl-C or SIGTERM the member drains, and
@@ -95,16 +106,16 @@ Without a command, *regfast* prints all groups with their members. In a pipe, li
 	and read:\*; without them, the exit status is 5 instead of 0.
 
 *explain* GROUP KEY
-	Prints the owner of a key, the member that would take over, and each member's share of all keys. The result is computed
-	from the member list; the command fails if the registry's answer differs.
+	Prints the owner of a key, the member that would take over, and their shares of all keys. The result is computed from
+	the member list; the command fails if the registry's answer differs.
 
 *history* GROUP [ID]
 	Prints the latest changes of a group or of one member, oldest first, as the registry has seen them. It keeps 1000 for
 	each group, and saves them in its -data-dir.
 
 *what-if* GROUP [-remove ID]... [-add ID]... [-weight ID=N]...
-	Prints how many keys a change to the group would move between which members, and each member's share before and after.
-	The table has the 50 largest moves, and -json has all. Nothing is changed.
+	Prints how many keys a change to the group would move between which members, and the shares before and after. The tables
+	have the 10 largest moves and changes of a share; -all and -json have all. Nothing is changed.
 
 *import* FILE
 	Reads a configuration of nginx, HAProxy or twemproxy. Prints each upstream, backend or pool, which keys would move, and
@@ -240,10 +251,19 @@ Options take one dash or two, before or after the command. *--* ends the options
 	(1000 for v1 and crc32); 0 means down. HASH\_KEY is the name in twemproxy or the id in HAProxy, where the others are
 	numbered in order.
 
-## Options of groups
+## Options of members and groups and watch
+
+*-state* STATE,...
+	Only members in one of these states: alive, leaving, draining, drained (by an operator), healthy, unhealthy, failed or
+	left. May be repeated.
+
+*-meta* KEY=VALUE
+	Only members with this metadata. If repeated, all pairs must match.
+
+## Options of members and groups and watch and explain and what-if
 
 *-all*
-	Also show groups with no member in the ring.
+	Do not shorten lists.
 
 ## Options of run and register
 

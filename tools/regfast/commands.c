@@ -63,31 +63,41 @@ static const struct cli_command commands[] = {
                 "HEALTH is the result of the health check. Only members IN RING own keys. An\n"
                 "unhealthy member is not in the ring, unless too few are healthy (panic mode).\n"
                 "REASON tells why a member got its state and health, and AGE when. A terminal\n"
-                "omits SOURCE (gossip or lease) and META if no member has a lease or metadata.",
+                "omits SOURCE (gossip or lease) and META if no member has a lease or metadata.\n"
+                "\n"
+                "Unhealthy members come first, then those that failed, drain, are alive and\n"
+                "left. Without -all it prints the 20 most recent that failed and that left, and\n"
+                "a terminal gets 20 that are alive and 20 that drain. Standard error tells how\n"
+                "many are not shown. -json is sorted by id, and counts them in omitted.",
         .example = "$ regfast members web\n"
                    "MEMBER  ADDR         WEIGHT  STATE   HEALTH   IN RING  REASON      AGE\n"
+                   "web-2   10.0.0.8:80    1000  failed  -        no       crashed      5s\n"
                    "web-1   10.0.0.7:80    1000  alive   healthy  yes      registered   3h\n"
-                   "web-2   10.0.0.8:80    1000  failed  -        no       crashed      5s",
+                   "$ regfast members web -state unhealthy,failed -meta zone=eu-1",
         .run = rf_cli_members,
         .arguments_min = 1,
         .arguments_max = 1,
         .section = CLI_SECTION_QUERY,
-        .scope = CLI_SCOPE_QUERY,
+        .scope = CLI_SCOPE_QUERY | CLI_SCOPE_FILTER,
     },
     {
         .name = "groups",
         .arguments = "",
         .summary = "list the groups",
         .help = "Prints each group with the number of members that are in the ring, unhealthy\n"
-                "and failed. In a pipe it prints all groups, with the columns NAME, MEMBERS, IN\n"
-                "RING, VERSION, DIGEST and PLACEMENT.",
+                "and failed, and the reason and age of its latest problem. Groups without a\n"
+                "healthy owner come first, then those with unhealthy and with failed members.\n"
+                "With -state or -meta it prints the groups that have such a member. A terminal\n"
+                "needs -all for groups whose members have all left. In a pipe the columns are\n"
+                "NAME, MEMBERS, IN RING, VERSION, DIGEST, PLACEMENT, UNHEALTHY, FAILED, REASON\n"
+                "and its time.",
         .example = "$ regfast groups\n"
-                   "GROUP           IN RING  UNHEALTHY  FAILED  PLACEMENT\n"
-                   "registry-group        3          0       0  v1\n"
-                   "web                   5          0       1  nginx",
+                   "GROUP           IN RING  UNHEALTHY  FAILED  PLACEMENT  REASON   AGE\n"
+                   "web                   5          0       1  nginx      crashed   5s\n"
+                   "registry-group        3          0       0  v1         -          -",
         .run = rf_cli_groups,
         .section = CLI_SECTION_QUERY,
-        .scope = CLI_SCOPE_QUERY | CLI_SCOPE_GROUPS,
+        .scope = CLI_SCOPE_QUERY | CLI_SCOPE_FILTER,
     },
     {
         .name = "watch",
@@ -98,7 +108,8 @@ static const struct cli_command commands[] = {
                 "continues with the next one. It reports on standard error when its view is\n"
                 "stale, alone or live again, and when it refused the incomplete list of a\n"
                 "restarted registry. Scripts and terminals of at least 100 columns also get\n"
-                "REASON and META.",
+                "REASON and META. The first lines are sorted and limited as for members. With\n"
+                "-state or -meta, a change is printed if the member matches before or after it.",
         .example = "$ regfast watch web\n"
                    "TIME      CHANGE   MEMBER  ADDR         WEIGHT  STATE   HEALTH   IN RING\n"
                    "14:03:07  present  web-1   10.0.0.7:80    1000  alive   healthy  yes\n"
@@ -107,7 +118,7 @@ static const struct cli_command commands[] = {
         .arguments_min = 1,
         .arguments_max = 1,
         .section = CLI_SECTION_QUERY,
-        .scope = CLI_SCOPE_QUERY,
+        .scope = CLI_SCOPE_QUERY | CLI_SCOPE_FILTER,
     },
     {
         .name = "run",
@@ -169,8 +180,8 @@ static const struct cli_command commands[] = {
         .name = "explain",
         .arguments = "GROUP KEY",
         .summary = "show why a key belongs to a member",
-        .help = "Prints the owner of a key, the member that would take over, and each member's\n"
-                "share of all keys. The result is computed from the member list; the command\n"
+        .help = "Prints the owner of a key, the member that would take over, and their shares\n"
+                "of all keys. The result is computed from the member list; the command\n"
                 "fails if the registry's answer differs.",
         .example = "$ regfast explain web alice\n"
                    "alice -> web-1 (alive), next web-3\n"
@@ -206,8 +217,8 @@ static const struct cli_command commands[] = {
         .arguments = "GROUP [-remove ID]... [-add ID]... [-weight ID=N]...",
         .summary = "preview which keys a change would move",
         .help = "Prints how many keys a change to the group would move between which members,\n"
-                "and each member's share before and after. The table has the 50 largest moves,\n"
-                "and -json has all. Nothing is changed.",
+                "and the shares before and after. The tables have the 10 largest moves and\n"
+                "changes of a share; -all and -json have all. Nothing is changed.",
         .example = "$ regfast what-if web -remove web-3\n"
                    "50.8 % of the keys of 'web' move.\n"
                    "\n"
@@ -469,6 +480,8 @@ struct cli_options rf_cli_values = {
     .registration = {.size = sizeof(struct regfast_register_options)},
 };
 
+static const char *const state_choices[] = {
+    "alive", "leaving", "draining", "drained", "healthy", "unhealthy", "failed", "left", NULL};
 static const char *const format_choices[] = {"nginx", "haproxy", "twemproxy", NULL};
 static const char *const encryption_choices[] = {"accept", "send", "require", NULL};
 static const char *const profile_choices[] = {"lan", "wan", "local", NULL};
@@ -478,8 +491,15 @@ static const struct rf_option table[] = {
      "Admin socket of a registry: admin.sock in its -data-dir, or its -admin. Default: "
      "REGFAST_ADMIN.",
      RF_OPTION_TEXT, .scope = CLI_SCOPE_ADMIN, .text = &rf_cli_values.admin},
-    {"all", NULL, "Also show groups with no member in the ring.", RF_OPTION_FLAG,
-     .scope = CLI_SCOPE_GROUPS, .flag = &rf_cli_values.all},
+    {"state", "STATE,...",
+     "Only members in one of these states: alive, leaving, draining, drained (by an operator), "
+     "healthy, unhealthy, failed or left. May be repeated.",
+     RF_OPTION_TEXT_LIST, .choices = state_choices, .scope = CLI_SCOPE_FILTER,
+     .list = &rf_cli_values.states},
+    {"meta", "KEY=VALUE", "Only members with this metadata. If repeated, all pairs must match.",
+     RF_OPTION_TEXT_LIST, .scope = CLI_SCOPE_FILTER, .list = &rf_cli_values.meta},
+    {"all", NULL, "Do not shorten lists.", RF_OPTION_FLAG,
+     .scope = CLI_SCOPE_FILTER | CLI_SCOPE_EXPLAIN | CLI_SCOPE_WHAT_IF, .flag = &rf_cli_values.all},
     {"verbose", NULL, "Also show the key's hash and its position on the ring.", RF_OPTION_FLAG,
      .scope = CLI_SCOPE_EXPLAIN, .flag = &rf_cli_values.verbose},
     {"at", "TIME",

@@ -191,9 +191,9 @@ static void print_kind(const struct input *input, const char *kind, const char *
         print_placements(head, prefix);
     } else if (strcmp(kind, "CHECK") == 0) {
         print_words(checks, head, prefix);
-    } else if (strcmp(kind, "[COMMAND]") == 0) {
+    } else if (strcmp(kind, "COMMAND") == 0) {
         print_commands(input->program, prefix);
-    } else if (strcmp(kind, "[BENCHMARK") == 0) {
+    } else if (strcmp(kind, "BENCHMARK") == 0) {
         rf_cli_print_benchmarks(prefix);
     }
 }

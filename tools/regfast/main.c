@@ -142,22 +142,41 @@ static int set_seeds(void)
     return CLI_OK;
 }
 
-/* Converts the -meta options. Returns an exit code. */
-static int read_meta(void)
+/* Converts the -meta options to one static string. Returns an exit code. */
+static int join_meta(const char **ret_text)
 {
     static struct rf_meta_pair pairs[RF_OPTION_LIST_MAX];
-    static struct rf_meta_strings strings;
-    static struct regfast_meta meta[RF_META_PAIRS_MAX];
+    static char buffer[RF_META_TEXT_SIZE];
     const struct rf_option_list *list = &rf_cli_values.meta;
     struct rf_error err;
     int code = 0;
     for (size_t i = 0; code == 0 && i < list->count; i++) {
         code = rf_meta_pair_parse(list->texts[i], &pairs[i], &err);
     }
-    char buffer[RF_META_TEXT_SIZE];
+    code = code < 0 ? code : rf_meta_build(pairs, list->count, buffer, ret_text, &err);
+    return code < 0 ? rf_cli_fail(-EINVAL, "-%s", err.text) : CLI_OK;
+}
+
+static int read_filter(void)
+{
+    const struct rf_option_list *list = &rf_cli_values.states;
+    struct rf_member_filter *filter = &rf_cli_values.filter;
+    struct rf_error err;
+    for (size_t i = 0; i < list->count; i++) {
+        if (rf_member_filter_add_states(filter, rf_slice_text(list->texts[i]), &err) < 0) {
+            return rf_cli_fail(-EINVAL, "-%s", err.text);
+        }
+    }
+    return join_meta(&filter->meta);
+}
+
+static int read_meta(void)
+{
+    static struct rf_meta_strings strings;
+    static struct regfast_meta meta[RF_META_PAIRS_MAX];
     const char *text = NULL;
-    if (code < 0 || rf_meta_build(pairs, list->count, buffer, &text, &err) < 0) {
-        return rf_cli_fail(-EINVAL, "-%s", err.text);
+    if (join_meta(&text) != CLI_OK) {
+        return CLI_USAGE;
     }
     rf_meta_split(text, &strings);
     for (size_t i = 0; i < strings.count; i++) {
@@ -216,6 +235,9 @@ static int run_command(const struct cli_command *command, int arguments_count, c
             return status;
         }
     }
+    if ((command->scope & CLI_SCOPE_FILTER) != 0 && read_filter() != CLI_OK) {
+        return CLI_USAGE;
+    }
     (void)unsetenv("REGFAST_ENCRYPT"); /* child processes must not inherit the key */
     rf_cli_values.arguments = arguments;
     rf_cli_values.arguments_count = arguments_count;
@@ -273,7 +295,8 @@ static int count_literals(int argc, char **argv)
 static int run(int argc, char **argv)
 {
     /* The default command. */
-    static const struct cli_command overview = {.run = rf_cli_overview, .scope = CLI_SCOPE_QUERY};
+    static const struct cli_command overview = {.run = rf_cli_overview,
+                                                .scope = CLI_SCOPE_QUERY | CLI_SCOPE_FILTER};
     struct rf_error err = {0};
     int status = run_pass_through(argc, argv);
     if (status >= 0) {

@@ -14,6 +14,7 @@
 #include "client/regfast.h"
 #include "core/base/error.h"
 #include "core/value/check_target.h"
+#include "core/value/member_filter.h"
 #include "tools/common/options.h"
 #include "tools/common/table.h"
 
@@ -68,8 +69,10 @@ struct cli_options {
     /* import */
     const char *format;
     const char *haproxy_version;
-    /* groups */
+    /* lists */
     bool all;
+    struct rf_option_list states;
+    struct rf_member_filter filter; /* from -state and -meta */
     /* explain */
     bool verbose;
     const char *at;
@@ -133,7 +136,6 @@ json_t *rf_cli_json_digest(uint64_t digest);
 
 json_t *rf_cli_json_name(const char *name);
 json_t *rf_cli_json_member(const struct regfast_member *member);
-json_t *rf_cli_json_members(const struct regfast_member_list *list);
 
 /* The HEALTH column: "-" for a member that has left or failed. */
 const char *rf_cli_health(const struct regfast_member *member);
@@ -141,6 +143,9 @@ const char *rf_cli_health(const struct regfast_member *member);
 /* Add one cell: the reason with the check's output; the metadata as K=V,... or "-". */
 void rf_cli_add_reason(struct rf_table *table, const struct regfast_member *member);
 void rf_cli_add_meta(struct rf_table *table, const struct regfast_member *member);
+
+/* Adds one cell: on a terminal the age of a Unix time, such as "5m"; for a script the time. */
+void rf_cli_add_since(struct rf_table *table, uint64_t since_ms);
 
 /* Prints the document on one line and frees it. NULL is reported as out of memory. */
 int rf_cli_print_json(json_t *document);

@@ -45,8 +45,8 @@ DETAILS_TEXT = "\tregistered\t1970-01-01T00:00:00.000Z\tgossip\t-\n"
 
 def test_members(ask):
     assert ask("members", "web") == "".join(line + DETAILS_TEXT for line in (
-        "web-1\t10.0.0.1:80\t100\talive\thealthy\tyes", "web-2\t10.0.0.2:80\t100\talive\thealthy\tyes",
-        "web-3\t10.0.0.3:80\t300\tleaving\thealthy\tyes", "web-4\t10.0.0.4:80\t100\tfailed\t-\tno"))
+        "web-4\t10.0.0.4:80\t100\tfailed\t-\tno", "web-1\t10.0.0.1:80\t100\talive\thealthy\tyes",
+        "web-2\t10.0.0.2:80\t100\talive\thealthy\tyes", "web-3\t10.0.0.3:80\t300\tleaving\thealthy\tyes"))
     group = json.loads(ask("members", "web", "--json"))
     assert group["group"] == "web" and len(group["digest"]) == 16 and group["version"] > 0
     assert group["members"][2] == {"id": "web-3", "addr": "10.0.0.3:80", "weight": 300, "state": "leaving",
@@ -92,7 +92,7 @@ def test_owners_begins_with_the_match(ask):
 
 
 def test_groups_info_and_ping(ask, addr):
-    assert [row[:3] for row in rows(ask("groups"))] == [["gone", "1", "0"], ["web", "4", "3"]]
+    assert [row[:3] for row in rows(ask("groups"))] == [["web", "4", "3"], ["gone", "1", "0"]]
     groups = json.loads(ask("groups", "--json"))
     assert [group["name"] for group in groups["groups"]] == ["gone", "web"] and len(groups["digest"]) == 16
     assert ["placement", "v1"] in rows(ask("info"))
@@ -108,7 +108,7 @@ def test_explain_agrees_with_the_registry(ask):
     key_hash = "4da10dd61a0116b0"
     [match] = column(ask("match", "web", "alice"), 1)
     owners = column(ask("owners", "web", "alice", 9))
-    text = ask("explain", "web", "alice")
+    text = ask("explain", "web", "alice", "-all")
     assert re.match(rf"alice -> {match} \((alive|leaving)\), next {owners[1]}\n", text)
     assert sum(map(float, re.findall(r"(?m)^ *web-.* (\d+\.\d) %$", text))) == pytest.approx(100, abs=0.2)
     assert key_hash not in text
@@ -271,8 +271,9 @@ def test_the_manual_has_every_command_and_option(say):
 
 
 def test_without_a_command_it_lists_all_members(ask, addr):
-    assert ask() == ("gone\tgone-1\t10.0.1.1:80\tleft\t-\nweb\tweb-1\t10.0.0.1:80\talive\thealthy\nweb\tweb-2\t10.0.0.2:80\talive\thealthy\n"
-                     "web\tweb-3\t10.0.0.3:80\tleaving\thealthy\nweb\tweb-4\t10.0.0.4:80\tfailed\t-\n")
+    assert ask() == "".join(line + "\tregistered\t1970-01-01T00:00:00.000Z\n" for line in (
+        "web\tweb-4\t10.0.0.4:80\tfailed\t-", "web\tweb-1\t10.0.0.1:80\talive\thealthy", "web\tweb-2\t10.0.0.2:80\talive\thealthy",
+        "web\tweb-3\t10.0.0.3:80\tleaving\thealthy", "gone\tgone-1\t10.0.1.1:80\tleft\t-"))
     answer = json.loads(ask("-json"))
     assert answer["server"] == addr and [group["name"] for group in answer["groups"]] == ["gone", "web"]
     assert answer["groups"][1]["members"][3] == {"id": "web-4", "addr": "10.0.0.4:80", "weight": 100, "state": "failed",

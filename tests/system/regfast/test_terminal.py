@@ -1,51 +1,13 @@
 # SPDX-License-Identifier: MIT
 """regfast in interactive use: lists on a terminal, and completion in shells."""
-import fcntl
 import os
 import re
-import select
-import struct
-import termios
 
 import pytest
-from harness import TOP, need, run, until
+from harness import TOP, need, run
+from harness.terminal import Terminal, plain
 
 COMPLETION = TOP / "tools/regfast/completion"
-
-
-class Terminal:
-    """A program on a pseudo terminal of its own."""
-
-    def __init__(self, cluster, *command, columns=200, env=None):
-        self.master, slave = os.openpty()
-        cluster.defer(os.close, self.master)
-        cluster.defer(os.close, slave)
-        fcntl.ioctl(self.master, termios.TIOCSWINSZ, struct.pack("HHHH", 24, columns, 0, 0))
-        self.output = b""
-        self.process = cluster.start(*command, stdin=slave, stdout=slave, stderr=slave,
-                                     env={"TERM": "xterm", "NO_COLOR": None, **(env or {})},
-                                     preexec_fn=lambda: fcntl.ioctl(0, termios.TIOCSCTTY, 0))
-
-    def type(self, text):
-        os.write(self.master, text.encode())
-
-    def read(self):
-        """All output so far."""
-        while select.select([self.master], [], [], 0)[0]:
-            self.output += os.read(self.master, 65536)
-        return self.output.decode(errors="replace").replace("\r\n", "\n")
-
-    def wait_for(self, text):
-        until(lambda: text in re.sub("[\r\b]", "", plain(self.read())), f"the terminal shows {text!r}")
-
-    def finish(self):
-        """Waits until the program has exited with 0, and returns all output."""
-        def has_ended():
-            self.read()  # a full terminal would block the program
-            return not self.process.running()
-        until(has_ended, "the program ends")
-        assert self.process.wait() == 0, self.read()
-        return self.read()
 
 
 @pytest.fixture
@@ -55,18 +17,14 @@ def shown(cluster, addr):
         Terminal(cluster, cluster.build.regfast, "-s", addr, *arguments, columns=columns, env=env).finish()
 
 
-def plain(text):
-    return re.sub(r"\x1b\[[0-9;?]*[a-zA-Z]", "", text)
-
-
 def test_lists_have_a_header_and_colours(shown):
     def members(**options):
         return re.sub(r"\d{5}d", "AGE", shown("members", "web", **options))
 
     lines = members().split("\n")
     assert plain(lines[0]) == "MEMBER  ADDR         WEIGHT  STATE    HEALTH   IN RING  REASON         AGE"
-    assert lines[1] == "\x1b[0mweb-1   10.0.0.1:80     100  \x1b[32malive\x1b[0m    healthy  yes      registered  AGE"
-    assert lines[4] == "web-4   10.0.0.4:80     100  \x1b[31mfailed\x1b[0m   -        no       registered  AGE"
+    assert lines[2] == "web-1   10.0.0.1:80     100  \x1b[32malive\x1b[0m    healthy  yes      registered  AGE"
+    assert lines[1] == "\x1b[0mweb-4   10.0.0.4:80     100  \x1b[31mfailed\x1b[0m   -        no       registered  AGE"
     for env in ({"NO_COLOR": "1"}, {"TERM": "dumb"}):
         assert members(env=env) == plain("\n".join(lines)), env
     assert "\x1b[32m" in shown("members", "web", env={"NO_COLOR": ""})
@@ -91,21 +49,25 @@ def test_lists_show_no_byte_that_a_terminal_obeys(shown):
     assert lines[1].startswith("\x1b[0ma\\x1b[2Jb\\x07  web-")
 
 
-def test_lists_of_groups_omit_those_with_an_empty_ring(shown):
-    assert plain(shown("groups")).split("\n") == [
-        "GROUP  IN RING  UNHEALTHY  FAILED  PLACEMENT", "web          3          0       1  v1", "",
-        "-all shows 1 more with no member in the ring.", ""]
-    assert plain(shown("groups", "-all")).split("\n") == [
-        "GROUP  IN RING  UNHEALTHY  FAILED  PLACEMENT", "gone         0          0       0  v1", "web          3          0       1  v1", ""]
+def ageless(text):
+    return re.sub(r"\d{5}d", "   AGE", plain(text)).split("\n")
+
+
+def test_lists_of_groups_omit_those_whose_members_have_left(shown):
+    lines = ["GROUP  IN RING  UNHEALTHY  FAILED  PLACEMENT  REASON         AGE",
+             "web          3          0       1  v1         registered     AGE"]
+    assert ageless(shown("groups")) == [*lines, "", "-all shows 1 more whose members have all left.", ""]
+    assert ageless(shown("groups", "-all")) == [*lines, "gone         0          0       0  v1         -                -", ""]
 
 
 def test_lists_of_all_groups_name_their_members(shown):
-    assert plain(shown()).split("\n") == [
-        "GROUP  MEMBER  ADDR         STATE    HEALTH",
-        "web    web-1   10.0.0.1:80  alive    healthy",
-        "       web-2   10.0.0.2:80  alive    healthy",
-        "       web-3   10.0.0.3:80  leaving  healthy",
-        "       web-4   10.0.0.4:80  failed   -", ""]
+    assert ageless(shown()) == [
+        "GROUP  MEMBER  ADDR         STATE    HEALTH   REASON         AGE",
+        "web    web-4   10.0.0.4:80  failed   -        registered     AGE",
+        "       web-1   10.0.0.1:80  alive    healthy  registered     AGE",
+        "       web-2   10.0.0.2:80  alive    healthy  registered     AGE",
+        "       web-3   10.0.0.3:80  leaving  healthy  registered     AGE", "",
+        "In total: 1 failed, 3 alive, 1 left.", "Not shown: 1 left; -all shows them.", ""]
 
 
 def test_lists_of_changes_have_one_header(cluster, addr):
@@ -114,7 +76,7 @@ def test_lists_of_changes_have_one_header(cluster, addr):
     terminal.type("\x03")
     lines = plain(terminal.finish()).split("\n")
     assert lines[0] == "TIME      CHANGE   MEMBER  ADDR         WEIGHT  STATE    HEALTH   IN RING"
-    assert re.fullmatch(r"\d\d:\d\d:\d\d  present  web-4   10\.0\.0\.4:80     100  failed   -        no", lines[4])
+    assert re.fullmatch(r"\d\d:\d\d:\d\d  present  web-4   10\.0\.0\.4:80     100  failed   -        no", lines[1])
 
 
 # Typed, and what the line then is, or a choice that is shown.

@@ -12,6 +12,7 @@
 #include "core/base/clock.h"
 #include "core/base/text.h"
 #include "core/value/meta.h"
+#include "tools/common/terminal.h"
 #include "tools/regfast/program.h"
 
 /* Escapes control characters, because names come from untrusted peers. */
@@ -147,13 +148,24 @@ const char *rf_cli_health(const struct regfast_member *member)
     return is_running ? regfast_health_name(member->health) : "-";
 }
 
-json_t *rf_cli_json_members(const struct regfast_member_list *list)
+void rf_cli_add_since(struct rf_table *table, uint64_t since_ms)
 {
-    json_t *members = json_array();
-    for (size_t i = 0; i < list->count; i++) {
-        (void)json_array_append_new(members, rf_cli_json_member(&list->members[i]));
+    static const struct {
+        uint64_t s;
+        const char *name;
+    } units[] = {{86400, "d"}, {3600, "h"}, {60, "m"}, {1, "s"}};
+    char text[RF_TIME_TEXT_SIZE];
+    if (!rf_terminal(stdout).is_tty) {
+        rf_table_add(table, "%s", rf_clock_format(since_ms, text));
+        return;
     }
-    return members;
+    const uint64_t now_ms = rf_clock_wall_ns() / RF_MS;
+    const uint64_t age_s = (now_ms - rf_earlier(now_ms, since_ms)) / 1000;
+    size_t i = 0;
+    while (units[i].s > 1 && age_s < units[i].s) {
+        i++;
+    }
+    rf_table_add(table, "%" PRIu64 "%s", age_s / units[i].s, units[i].name);
 }
 
 int rf_cli_print_json(json_t *document)

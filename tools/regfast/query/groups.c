@@ -4,100 +4,210 @@
  */
 #include <errno.h>
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "tools/common/table.h"
 #include "tools/common/terminal.h"
 #include "tools/regfast/commands.h"
 #include "tools/regfast/print/failure.h"
+#include "tools/regfast/query/listing.h"
 
-enum { MEMBERS_SHOWN_MAX = 20 /* per group, in the overview on a terminal */ };
+enum { OVERVIEW_ROWS_MAX = 40 }; /* on a terminal, a longer overview shows only the problems */
+
+/* In the order in which groups are printed. */
+enum severity { SEVERITY_DOWN, SEVERITY_UNHEALTHY, SEVERITY_FAILED, SEVERITY_NONE };
+
+struct entry {
+    const struct regfast_group *group;
+    struct regfast_member_list *list; /* NULL if it was not needed */
+    struct cli_listing listing;
+    size_t unhealthy_count, failed_count; /* whatever the filter */
+    const struct regfast_member *problem; /* the latest of the worst rank; NULL: none */
+};
+
+/* The groups that match the filter. */
+struct survey {
+    struct regfast_group_list *groups;
+    struct entry *entries;
+    size_t count;
+};
+
+/* ---- fetching ---- */
+
+static void find_problems(struct entry *entry)
+{
+    for (size_t i = 0; i < entry->list->count; i++) {
+        const struct regfast_member *member = &entry->list->members[i];
+        const struct regfast_member *worst = entry->problem;
+        const enum cli_rank rank = rf_cli_rank(member);
+        const bool is_running = rank != CLI_RANK_FAILED && rank != CLI_RANK_LEFT;
+        entry->unhealthy_count += is_running && member->health == REGFAST_UNHEALTHY;
+        entry->failed_count += rank == CLI_RANK_FAILED;
+        /* A drain is a problem only if it leaves the keys without an owner. */
+        if (rank <= (entry->group->in_ring_count == 0 ? CLI_RANK_DRAINING : CLI_RANK_FAILED) &&
+            (worst == NULL || rank < rf_cli_rank(worst) ||
+             (rank == rf_cli_rank(worst) && member->since_ms > worst->since_ms))) {
+            entry->problem = member;
+        }
+    }
+}
+
+static enum severity severity_of(const struct entry *entry)
+{
+    if (entry->problem == NULL) {
+        return SEVERITY_NONE;
+    }
+    if (entry->group->in_ring_count == 0 || entry->group->panic) {
+        return SEVERITY_DOWN;
+    }
+    return entry->problem->state == REGFAST_MEMBER_FAILED ? SEVERITY_FAILED : SEVERITY_UNHEALTHY;
+}
+
+static int compare_entries(const void *a, const void *b)
+{
+    const struct entry *x = a;
+    const struct entry *y = b;
+    if (severity_of(x) != severity_of(y)) {
+        return severity_of(x) < severity_of(y) ? -1 : 1;
+    }
+    return strverscmp(x->group->name, y->group->name);
+}
+
+static void free_entry(struct entry *entry)
+{
+    rf_cli_listing_fini(&entry->listing);
+    regfast_member_list_free(entry->list);
+}
+
+static int add_group(struct survey *survey, const struct cli_options *options,
+                     const struct regfast_group *group, bool needs_members)
+{
+    struct entry entry = {.group = group};
+    const bool is_filtered = rf_member_filter_is_set(&options->filter);
+    if (needs_members || is_filtered || group->panic ||
+        group->in_ring_count < group->members_count) {
+        char error[REGFAST_ERROR_SIZE];
+        int code = regfast_members(options->client, group->name, &entry.list, error, sizeof(error));
+        if (code < 0) { /* it may have been removed since the list of groups was fetched */
+            return code == REGFAST_ENOTFOUND ? CLI_OK
+                                             : rf_cli_fail_call(options, NULL, code, error);
+        }
+        const int status = rf_cli_listing_init(&entry.listing, options, entry.list);
+        if (status != CLI_OK || (is_filtered && entry.listing.count == 0)) {
+            free_entry(&entry);
+            return status;
+        }
+        find_problems(&entry);
+    }
+    survey->entries[survey->count++] = entry;
+    return CLI_OK;
+}
+
+/* Sorts worst first; with -json by name, as in the APIs. After an error it has some groups. */
+static int add_groups(struct survey *survey, const struct cli_options *options, bool needs_members)
+{
+    survey->entries = calloc(survey->groups->count + 1, sizeof(survey->entries[0]));
+    if (survey->entries == NULL) {
+        return rf_cli_fail(-ENOMEM, "out of memory for %zu groups", survey->groups->count);
+    }
+    int status = CLI_OK;
+    for (size_t i = 0; status == CLI_OK && i < survey->groups->count; i++) {
+        status = add_group(survey, options, &survey->groups->groups[i], needs_members);
+    }
+    if (!options->json) {
+        qsort(survey->entries, survey->count, sizeof(survey->entries[0]), compare_entries);
+    }
+    return status;
+}
+
+static void free_survey(struct survey *survey)
+{
+    for (size_t i = 0; i < survey->count; i++) {
+        free_entry(&survey->entries[i]);
+    }
+    free(survey->entries);
+    regfast_group_list_free(survey->groups);
+}
 
 /* ---- groups ---- */
 
-static int print_groups_json(const struct regfast_group_list *list)
+static int print_groups_json(const struct survey *survey)
 {
     json_t *groups = json_array();
-    for (size_t i = 0; i < list->count; i++) {
-        const struct regfast_group *group = &list->groups[i];
+    for (size_t i = 0; i < survey->count; i++) {
+        const struct entry *entry = &survey->entries[i];
+        const struct regfast_group *group = entry->group;
         (void)json_array_append_new(
             groups,
-            json_pack("{s:o, s:I, s:I, s:I, s:o, s:o, s:b, s:s}", "name",
+            json_pack("{s:o, s:I, s:I, s:I, s:I, s:I, s:o, s:o, s:b, s:s}", "name",
                       rf_cli_json_name(group->name), "members", (json_int_t)group->members_count,
-                      "in_ring", (json_int_t)group->in_ring_count, "version",
-                      (json_int_t)group->version, "digest", rf_cli_json_digest(group->digest),
-                      "placement", rf_cli_json_name(group->placement), "panic", group->panic,
-                      "cluster_state", regfast_cluster_state_name(group->cluster_state)));
+                      "in_ring", (json_int_t)group->in_ring_count, "failed",
+                      (json_int_t)entry->failed_count, "unhealthy",
+                      (json_int_t)entry->unhealthy_count, "version", (json_int_t)group->version,
+                      "digest", rf_cli_json_digest(group->digest), "placement",
+                      rf_cli_json_name(group->placement), "panic", group->panic, "cluster_state",
+                      regfast_cluster_state_name(group->cluster_state)));
     }
-    return rf_cli_print_json(json_pack("{s:I, s:o, s:o}", "version", (json_int_t)list->version,
-                                       "digest", rf_cli_json_digest(list->digest), "groups",
-                                       groups));
+    return rf_cli_print_json(
+        json_pack("{s:I, s:o, s:o}", "version", (json_int_t)survey->groups->version, "digest",
+                  rf_cli_json_digest(survey->groups->digest), "groups", groups));
 }
 
-static int print_groups_for_scripts(const struct regfast_group_list *list)
+/* Adds the cells REASON and AGE. `member` may be NULL. */
+static void add_cause(struct rf_table *table, const struct regfast_member *member)
 {
-    static const struct rf_column columns[] = {{"NAME", RF_TEXT},       {"MEMBERS", RF_NUMBER},
-                                               {"IN RING", RF_NUMBER},  {"VERSION", RF_NUMBER},
-                                               {"DIGEST", RF_VERBATIM}, {"PLACEMENT", RF_VERBATIM}};
+    if (member == NULL) {
+        rf_table_add(table, "-");
+        rf_table_add(table, "-");
+    } else {
+        rf_cli_add_reason(table, member);
+        rf_cli_add_since(table, member->since_ms);
+    }
+}
+
+static int print_groups_for_scripts(const struct survey *survey)
+{
+    static const struct rf_column columns[] = {{"NAME", RF_TEXT},        {"MEMBERS", RF_NUMBER},
+                                               {"IN RING", RF_NUMBER},   {"VERSION", RF_NUMBER},
+                                               {"DIGEST", RF_VERBATIM},  {"PLACEMENT", RF_VERBATIM},
+                                               {"UNHEALTHY", RF_NUMBER}, {"FAILED", RF_NUMBER},
+                                               {"REASON", RF_TEXT},      {"SINCE", RF_VERBATIM}};
     struct rf_table table = {RF_TABLE(columns), .is_list = true};
-    for (size_t i = 0; i < list->count; i++) {
-        const struct regfast_group *group = &list->groups[i];
+    for (size_t i = 0; i < survey->count; i++) {
+        const struct entry *entry = &survey->entries[i];
+        const struct regfast_group *group = entry->group;
         rf_table_add(&table, "%s", group->name);
         rf_table_add(&table, "%" PRIu32, group->members_count);
         rf_table_add(&table, "%" PRIu32, group->in_ring_count);
         rf_table_add(&table, "%" PRIu64, group->version);
         rf_table_add(&table, "%016" PRIx64, group->digest);
         rf_table_add(&table, "%s", group->placement);
+        rf_table_add(&table, "%zu", entry->unhealthy_count);
+        rf_table_add(&table, "%zu", entry->failed_count);
+        add_cause(&table, entry->problem);
     }
     return rf_cli_print_table(&table);
 }
 
-struct faults {
-    size_t unhealthy_count;
-    size_t failed_count;
-};
-
-/* Returns 0 or a negative error code. A group that has since disappeared has no faults. */
-static int count_faults(struct regfast_client *client, const char *group, struct faults *ret_faults,
-                        char error[REGFAST_ERROR_SIZE])
+static int print_groups_for_terminal(const struct cli_options *options, const struct survey *survey)
 {
-    struct regfast_member_list *list;
-    *ret_faults = (struct faults){0};
-    int code = regfast_members(client, group, &list, error, REGFAST_ERROR_SIZE);
-    if (code < 0) {
-        return code == REGFAST_ENOTFOUND ? 0 : code;
-    }
-    for (size_t i = 0; i < list->count; i++) {
-        const enum regfast_member_state state = list->members[i].state;
-        ret_faults->unhealthy_count += list->members[i].health == REGFAST_UNHEALTHY &&
-                                       state != REGFAST_MEMBER_LEFT &&
-                                       state != REGFAST_MEMBER_FAILED;
-        ret_faults->failed_count += state == REGFAST_MEMBER_FAILED;
-    }
-    regfast_member_list_free(list);
-    return 0;
-}
-
-static int print_groups_for_terminal(const struct cli_options *options,
-                                     const struct regfast_group_list *list)
-{
-    static const struct rf_column columns[] = {{"GROUP", RF_TEXT},
-                                               {"IN RING", RF_NUMBER},
-                                               {"UNHEALTHY", RF_FAULTS},
-                                               {"FAILED", RF_FAULTS},
-                                               {"PLACEMENT", RF_TEXT}};
+    static const struct rf_column columns[] = {{"GROUP", RF_TEXT},       {"IN RING", RF_NUMBER},
+                                               {"UNHEALTHY", RF_FAULTS}, {"FAILED", RF_FAULTS},
+                                               {"PLACEMENT", RF_TEXT},   {"REASON", RF_TEXT},
+                                               {"AGE", RF_NUMBER}};
     struct rf_table table = {RF_TABLE(columns)};
-    char error[REGFAST_ERROR_SIZE];
+    const bool has_problems = survey->count > 0 && survey->entries[0].problem != NULL;
+    table.columns_count -= has_problems ? 0 : 2;
     size_t hidden_count = 0;
-    int code = 0;
-    for (size_t i = 0; code == 0 && i < list->count; i++) {
-        const struct regfast_group *group = &list->groups[i];
-        struct faults faults;
-        if (group->in_ring_count == 0 && !options->all) {
+    for (size_t i = 0; i < survey->count; i++) {
+        const struct entry *entry = &survey->entries[i];
+        const struct regfast_group *group = entry->group;
+        if (group->in_ring_count == 0 && entry->problem == NULL && !options->all &&
+            !rf_member_filter_is_set(&options->filter)) {
             hidden_count++;
             continue;
         }
-        code = count_faults(options->client, group->name, &faults, error);
         if (group->cluster_state == REGFAST_CLUSTER_CURRENT) {
             rf_table_add(&table, "%s", group->name);
         } else {
@@ -105,115 +215,109 @@ static int print_groups_for_terminal(const struct cli_options *options,
                          regfast_cluster_state_name(group->cluster_state));
         }
         rf_table_add(&table, "%" PRIu32, group->in_ring_count);
-        rf_table_add(&table, "%zu%s", faults.unhealthy_count, group->panic ? " (panic)" : "");
-        rf_table_add(&table, "%zu", faults.failed_count);
+        rf_table_add(&table, "%zu%s", entry->unhealthy_count, group->panic ? " (panic)" : "");
+        rf_table_add(&table, "%zu", entry->failed_count);
         rf_table_add(&table, "%s", group->placement);
+        if (has_problems) {
+            add_cause(&table, entry->problem);
+        }
     }
     int status = rf_cli_print_table(&table);
     if (hidden_count > 0) {
-        printf("\n-all shows %zu more with no member in the ring.\n", hidden_count);
+        printf("\n-all shows %zu more whose members have all left.\n", hidden_count);
     }
-    return code < 0 ? rf_cli_fail_call(options, NULL, code, error) : status;
+    return status;
 }
 
 int rf_cli_groups(const struct cli_options *options)
 {
     char error[REGFAST_ERROR_SIZE];
-    struct regfast_group_list *list;
-    int status;
-    int code = regfast_groups(options->client, &list, error, sizeof(error));
+    struct survey survey = {0};
+    int code = regfast_groups(options->client, &survey.groups, error, sizeof(error));
     if (code < 0) {
         return rf_cli_fail_call(options, NULL, code, error);
     }
-    if (options->json) {
-        status = print_groups_json(list);
-    } else if (rf_terminal(stdout).is_tty) {
-        status = print_groups_for_terminal(options, list);
-    } else {
-        status = print_groups_for_scripts(list);
+    int status = add_groups(&survey, options, false);
+    if (status == CLI_OK && options->json) {
+        status = print_groups_json(&survey);
+    } else if (status == CLI_OK) {
+        status = rf_terminal(stdout).is_tty ? print_groups_for_terminal(options, &survey)
+                                            : print_groups_for_scripts(&survey);
     }
-    regfast_group_list_free(list);
+    free_survey(&survey);
     return status;
 }
 
 /* ---- groups with their members ---- */
 
-struct overview {
-    struct rf_table table;
-    json_t *groups;    /* NULL without -json */
-    bool is_shortened; /* on a terminal: limit the members per group, and omit those that left */
-};
-
-static void add_members(struct overview *overview, const char *group,
-                        const struct regfast_member_list *list)
+static int print_overview_json(const struct cli_options *options, const struct survey *survey)
 {
-    struct rf_table *table = &overview->table;
-    size_t shown_count = 0;
-    size_t more_count = 0;
-    for (size_t i = 0; i < list->count; i++) {
-        const struct regfast_member *member = &list->members[i];
-        if (overview->is_shortened && member->state == REGFAST_MEMBER_LEFT) {
-            continue;
-        }
-        if (overview->is_shortened && shown_count == MEMBERS_SHOWN_MAX) {
-            more_count++;
-            continue;
-        }
-        bool is_named = overview->is_shortened && shown_count > 0;
-        rf_table_add(table, "%s", is_named ? "" : group);
+    json_t *groups = json_array();
+    for (size_t i = 0; i < survey->count; i++) {
+        const struct entry *entry = &survey->entries[i];
+        (void)json_array_append_new(
+            groups, json_pack("{s:o, s:o, s:o}", "name", rf_cli_json_name(entry->group->name),
+                              "omitted", rf_cli_json_omitted(&entry->listing), "members",
+                              rf_cli_json_listing(&entry->listing)));
+    }
+    return rf_cli_print_json(
+        json_pack("{s:s, s:o}", "server", regfast_server(options->client), "groups", groups));
+}
+
+/* The last rank that the overview shows. */
+static enum cli_rank last_rank(const struct cli_options *options, const struct survey *survey)
+{
+    if (options->all || rf_member_filter_is_set(&options->filter) || !rf_terminal(stdout).is_tty) {
+        return CLI_RANK_LEFT;
+    }
+    size_t rows_count = 0;
+    for (size_t i = 0; i < survey->count; i++) {
+        const struct cli_listing *listing = &survey->entries[i].listing;
+        rows_count += listing->count + listing->counts.omitted[CLI_RANK_LEFT] -
+                      listing->counts.matching[CLI_RANK_LEFT];
+    }
+    return rows_count > OVERVIEW_ROWS_MAX ? CLI_RANK_DRAINING : CLI_RANK_ALIVE;
+}
+
+static void add_members(struct rf_table *table, const struct entry *entry, enum cli_rank last,
+                        struct cli_counts *counts)
+{
+    const struct cli_listing *listing = &entry->listing;
+    const bool is_tty = rf_terminal(stdout).is_tty;
+    for (size_t i = 0; i < listing->count && rf_cli_rank(listing->members[i]) <= last; i++) {
+        const struct regfast_member *member = listing->members[i];
+        rf_table_add(table, "%s", is_tty && i > 0 ? "" : entry->group->name);
         rf_table_add(table, "%s", member->id);
         rf_table_add(table, "%s", member->addr);
         rf_table_add(table, "%s", regfast_member_state_name(member->state));
         rf_table_add(table, "%s", rf_cli_health(member));
-        shown_count++;
+        add_cause(table, member);
     }
-    if (more_count > 0) {
-        rf_table_add(table, "%s", "");
-        rf_table_add(table, "%zu more", more_count);
-        rf_table_add(table, "%s", "");
-        rf_table_add(table, "%s", "");
-        rf_table_add(table, "%s", "");
+    for (size_t rank = 0; rank < CLI_RANKS_COUNT; rank++) {
+        const size_t matching_count = listing->counts.matching[rank];
+        counts->matching[rank] += matching_count;
+        counts->omitted[rank] += rank <= last ? listing->counts.omitted[rank] : matching_count;
     }
 }
 
-/* Fetches the members of each group. Returns 0 or a negative error code. */
-static int add_groups(struct overview *overview, struct regfast_client *client,
-                      const struct regfast_group_list *groups, char error[REGFAST_ERROR_SIZE])
+static int print_overview(const struct cli_options *options, const struct survey *survey)
 {
-    for (size_t i = 0; i < groups->count; i++) {
-        const char *name = groups->groups[i].name;
-        struct regfast_member_list *members;
-        int code = regfast_members(client, name, &members, error, REGFAST_ERROR_SIZE);
-        if (code == REGFAST_ENOTFOUND) {
-            continue; /* removed since the list was fetched */
-        }
-        if (code < 0) {
-            return code;
-        }
-        if (overview->groups != NULL) {
-            (void)json_array_append_new(overview->groups,
-                                        json_pack("{s:o, s:o}", "name", rf_cli_json_name(name),
-                                                  "members", rf_cli_json_members(members)));
-        } else {
-            add_members(overview, name, members);
-        }
-        regfast_member_list_free(members);
+    static const struct rf_column columns[] = {
+        {"GROUP", RF_TEXT},   {"MEMBER", RF_TEXT}, {"ADDR", RF_TEXT}, {"STATE", RF_STATE},
+        {"HEALTH", RF_STATE}, {"REASON", RF_TEXT}, {"AGE", RF_NUMBER}};
+    struct rf_table table = {RF_TABLE(columns), .is_list = true};
+    struct cli_counts counts = {0};
+    const enum cli_rank last = last_rank(options, survey);
+    for (size_t i = 0; i < survey->count; i++) {
+        add_members(&table, &survey->entries[i], last, &counts);
     }
-    return 0;
-}
-
-static int print_overview(struct overview *overview, struct regfast_client *client,
-                          const struct regfast_group_list *groups)
-{
-    if (overview->groups != NULL) {
-        return rf_cli_print_json(
-            json_pack("{s:s, s:O}", "server", regfast_server(client), "groups", overview->groups));
-    }
-    int status = rf_cli_print_table(&overview->table);
-    bool has_services =
+    const int status = survey->count > 0 ? rf_cli_print_table(&table) : CLI_OK;
+    rf_cli_print_omitted(&counts);
+    const struct regfast_group_list *groups = survey->groups;
+    const bool has_services =
         groups->count > 1 ||
         (groups->count == 1 && strcmp(groups->groups[0].name, CLI_REGISTRY_GROUP) != 0);
-    if (overview->is_shortened && !has_services) {
+    if (rf_terminal(stdout).is_tty && !has_services) {
         printf("\nNo service is registered. To register one, see: regfast help register\n"
                "After a registry restart, running services rejoin within a minute.\n");
     }
@@ -222,14 +326,9 @@ static int print_overview(struct overview *overview, struct regfast_client *clie
 
 int rf_cli_overview(const struct cli_options *options)
 {
-    static const struct rf_column columns[] = {{"GROUP", RF_TEXT},
-                                               {"MEMBER", RF_TEXT},
-                                               {"ADDR", RF_TEXT},
-                                               {"STATE", RF_STATE},
-                                               {"HEALTH", RF_STATE}};
     char error[REGFAST_ERROR_SIZE];
-    struct regfast_group_list *groups;
-    int code = regfast_groups(options->client, &groups, error, sizeof(error));
+    struct survey survey = {0};
+    int code = regfast_groups(options->client, &survey.groups, error, sizeof(error));
     if (code < 0) {
         if (!options->json) {
             rf_cli_print_help(options->program, NULL);
@@ -237,15 +336,13 @@ int rf_cli_overview(const struct cli_options *options)
         }
         return rf_cli_fail_call(options, NULL, code, error);
     }
-    struct overview overview = {.table = {RF_TABLE(columns), .is_list = true},
-                                .groups = options->json ? json_array() : NULL,
-                                .is_shortened = rf_terminal(stdout).is_tty};
-    code = add_groups(&overview, options->client, groups, error);
-    int status = CLI_OK;
-    if (code == 0 || !options->json) { /* a partial table is still useful */
-        status = print_overview(&overview, options->client, groups);
+    int status = add_groups(&survey, options, true);
+    if (options->json) {
+        status = status == CLI_OK ? print_overview_json(options, &survey) : status;
+    } else if (status == CLI_OK || survey.count > 0) { /* a partial table is still useful */
+        const int printed = print_overview(options, &survey);
+        status = status == CLI_OK ? printed : status;
     }
-    json_decref(overview.groups);
-    regfast_group_list_free(groups);
-    return code < 0 ? rf_cli_fail_call(options, NULL, code, error) : status;
+    free_survey(&survey);
+    return status;
 }

@@ -7,12 +7,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/base/clock.h"
 #include "tools/common/options.h"
 #include "tools/common/table.h"
 #include "tools/common/terminal.h"
 #include "tools/regfast/print/failure.h"
 #include "tools/regfast/program.h"
+#include "tools/regfast/query/listing.h"
 
 /* ---- owners ---- */
 
@@ -67,28 +67,7 @@ int rf_cli_owners(const struct cli_options *options)
 
 /* ---- members ---- */
 
-/* A terminal gets the age, and a script the time. */
-static void add_since(struct rf_table *table, uint64_t since_ms)
-{
-    static const struct {
-        uint64_t s;
-        const char *name;
-    } units[] = {{86400, "d"}, {3600, "h"}, {60, "m"}, {1, "s"}};
-    char text[RF_TIME_TEXT_SIZE];
-    if (!rf_terminal(stdout).is_tty) {
-        rf_table_add(table, "%s", rf_clock_format(since_ms, text));
-        return;
-    }
-    const uint64_t now_ms = rf_clock_wall_ns() / RF_MS;
-    const uint64_t age_s = (now_ms - rf_earlier(now_ms, since_ms)) / 1000;
-    size_t i = 0;
-    while (units[i].s > 1 && age_s < units[i].s) {
-        i++;
-    }
-    rf_table_add(table, "%" PRIu64 "%s", age_s / units[i].s, units[i].name);
-}
-
-static int print_members(const struct regfast_member_list *list)
+static int print_members(const struct cli_listing *listing)
 {
     static const struct rf_column columns[] = {
         {"MEMBER", RF_TEXT},     {"ADDR", RF_TEXT},    {"WEIGHT", RF_NUMBER}, {"STATE", RF_STATE},
@@ -97,14 +76,14 @@ static int print_members(const struct regfast_member_list *list)
     struct rf_table table = {RF_TABLE(columns), .is_list = true};
     bool has_meta = !rf_terminal(stdout).is_tty; /* a script gets every column */
     bool has_leases = false;
-    for (size_t i = 0; i < list->count; i++) {
-        has_meta |= list->members[i].meta_count > 0;
-        has_leases |= list->members[i].source != REGFAST_SOURCE_GOSSIP;
+    for (size_t i = 0; i < listing->count; i++) {
+        has_meta |= listing->members[i]->meta_count > 0;
+        has_leases |= listing->members[i]->source != REGFAST_SOURCE_GOSSIP;
     }
     const bool has_source = has_meta || has_leases;
     table.columns_count -= (size_t)(!has_meta + !has_source);
-    for (size_t i = 0; i < list->count; i++) {
-        const struct regfast_member *member = &list->members[i];
+    for (size_t i = 0; i < listing->count; i++) {
+        const struct regfast_member *member = listing->members[i];
         rf_table_add(&table, "%s", member->id);
         rf_table_add(&table, "%s", member->addr);
         rf_table_add(&table, "%" PRIu32, member->weight);
@@ -112,7 +91,7 @@ static int print_members(const struct regfast_member_list *list)
         rf_table_add(&table, "%s", rf_cli_health(member));
         rf_table_add(&table, "%s", member->in_ring ? "yes" : "no");
         rf_cli_add_reason(&table, member);
-        add_since(&table, member->since_ms);
+        rf_cli_add_since(&table, member->since_ms);
         if (has_source) {
             rf_table_add(&table, "%s", regfast_source_name(member->source));
         }
@@ -120,16 +99,19 @@ static int print_members(const struct regfast_member_list *list)
             rf_cli_add_meta(&table, member);
         }
     }
-    return rf_cli_print_table(&table);
+    const int status = listing->count > 0 ? rf_cli_print_table(&table) : CLI_OK;
+    rf_cli_print_omitted(&listing->counts);
+    return status;
 }
 
-static int print_members_json(const char *group, const struct regfast_member_list *list)
+static int print_members_json(const char *group, const struct regfast_member_list *list,
+                              const struct cli_listing *listing)
 {
     return rf_cli_print_json(
-        json_pack("{s:o, s:I, s:o, s:o, s:b, s:o}", "group", rf_cli_json_name(group), "version",
-                  (json_int_t)list->version, "digest", rf_cli_json_digest(list->digest),
-                  "placement", rf_cli_json_name(list->placement), "panic", list->panic, "members",
-                  rf_cli_json_members(list)));
+        json_pack("{s:o, s:I, s:o, s:o, s:b, s:o, s:o}", "group", rf_cli_json_name(group),
+                  "version", (json_int_t)list->version, "digest", rf_cli_json_digest(list->digest),
+                  "placement", rf_cli_json_name(list->placement), "panic", list->panic, "omitted",
+                  rf_cli_json_omitted(listing), "members", rf_cli_json_listing(listing)));
 }
 
 int rf_cli_members(const struct cli_options *options)
@@ -140,8 +122,13 @@ int rf_cli_members(const struct cli_options *options)
     if (code < 0) {
         return rf_cli_fail_call(options, options->arguments[0], code, error);
     }
-    int status =
-        options->json ? print_members_json(options->arguments[0], list) : print_members(list);
+    struct cli_listing listing;
+    int status = rf_cli_listing_init(&listing, options, list);
+    if (status == CLI_OK) {
+        status = options->json ? print_members_json(options->arguments[0], list, &listing)
+                               : print_members(&listing);
+    }
+    rf_cli_listing_fini(&listing);
     regfast_member_list_free(list);
     return status;
 }

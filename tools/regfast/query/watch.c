@@ -19,6 +19,7 @@
 #include "tools/common/table.h"
 #include "tools/common/terminal.h"
 #include "tools/regfast/program.h"
+#include "tools/regfast/query/listing.h"
 
 static const struct rf_column columns[] = {
     {"TIME", RF_VERBATIM}, {"CHANGE", RF_VERBATIM}, {"MEMBER", RF_TEXT},  {"ADDR", RF_TEXT},
@@ -83,6 +84,10 @@ static int print_change(struct watcher *watcher, const struct regfast_watch_stat
                         const struct regfast_member *was)
 {
     char text[RF_TIME_TEXT_SIZE];
+    const struct rf_member_filter *filter = &watcher->options->filter;
+    if (!rf_cli_matches(filter, member) && (was == NULL || !rf_cli_matches(filter, was))) {
+        return CLI_OK;
+    }
     if (!watcher->options->json) {
         return add_change(watcher, change, member);
     }
@@ -135,26 +140,40 @@ static bool is_equal(const struct regfast_member *a, const struct regfast_member
            has_equal_meta(a, b);
 }
 
+static int print_present(struct watcher *watcher, const struct regfast_watch_status *status,
+                         const struct regfast_member_list *list)
+{
+    struct cli_listing listing;
+    int code = rf_cli_listing_init(&listing, watcher->options, list);
+    for (size_t i = 0; code == CLI_OK && i < listing.count; i++) {
+        code = print_change(watcher, status, "present", listing.members[i], NULL);
+    }
+    code = code == CLI_OK && watcher->table.count > 0 ? rf_cli_print_table(&watcher->table) : code;
+    if (code == CLI_OK && list->count > 0) {
+        rf_cli_print_omitted(&listing.counts);
+    }
+    rf_cli_listing_fini(&listing);
+    return code;
+}
+
 /* Both lists are sorted by id. */
 static int print_changes(struct watcher *watcher, const struct regfast_watch_status *status,
                          const struct regfast_member_list *before,
                          const struct regfast_member_list *after)
 {
-    static const struct regfast_member empty;
-    const struct regfast_member *olds = before != NULL ? before->members : &empty;
-    size_t old_count = before != NULL ? before->count : 0;
+    size_t old_count = before->count;
     size_t new_count = after->count;
     size_t old_at = 0;
     size_t new_at = 0;
     int code = CLI_OK;
     while (code == CLI_OK && (old_at < old_count || new_at < new_count)) {
-        const struct regfast_member *was = &olds[old_at]; /* may point past the end, as may `is` */
+        const struct regfast_member *was = &before->members[old_at]; /* either may be the end */
         const struct regfast_member *is = &after->members[new_at];
         int order = old_at == old_count ? 1 : new_at == new_count ? -1 : strcmp(was->id, is->id);
         if (order < 0) {
             code = print_change(watcher, status, "removed", was, was);
         } else if (order > 0) {
-            code = print_change(watcher, status, before == NULL ? "present" : "new", is, NULL);
+            code = print_change(watcher, status, "new", is, NULL);
         } else if (!is_equal(was, is)) {
             code = print_change(watcher, status, "changed", is, was);
         }
@@ -172,7 +191,8 @@ static int handle_update(struct watcher *watcher, const struct regfast_watch_sta
     if (code < 0) {
         return rf_cli_fail(code, "watch '%s': %s", watcher->group, error);
     }
-    code = print_changes(watcher, status, watcher->known, list);
+    code = watcher->known == NULL ? print_present(watcher, status, list)
+                                  : print_changes(watcher, status, watcher->known, list);
     regfast_member_list_free(watcher->known);
     watcher->known = list;
     watcher->updates_seen = status->updates;

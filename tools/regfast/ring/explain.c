@@ -142,21 +142,51 @@ static bool registry_agrees(const struct explanation *explanation)
 
 /* ---- printing ---- */
 
-static int print_shares(const struct explanation *explanation)
+static void add_share(struct rf_table *table, const struct cli_ring *ring, size_t index)
+{
+    const struct regfast_member *member = ring->in_ring[index];
+    rf_table_add(table, "%s", member->id);
+    rf_table_add(table, "%s", member->addr);
+    rf_table_add(table, "%" PRIu32, member->weight);
+    rf_table_add(table, "%.1f %%",
+                 100 * rf_cli_share(rf_weighted_ring_share(&ring->placed, index)));
+}
+
+static int compare_naturally(const void *a, const void *b, void *ring)
+{
+    const struct regfast_member **members = ((const struct cli_ring *)ring)->in_ring;
+    return strverscmp(members[*(const size_t *)a]->id, members[*(const size_t *)b]->id);
+}
+
+/* The owner and its successor, or all members. */
+static int print_shares(const struct explanation *explanation, bool wants_all)
 {
     static const struct rf_column columns[] = {
         {"MEMBER", RF_TEXT}, {"ADDR", RF_TEXT}, {"WEIGHT", RF_NUMBER}, {"SHARE", RF_NUMBER}};
-    struct rf_table table = {RF_TABLE(columns)};
-    for (size_t i = 0; i < explanation->ring.members_count; i++) {
-        const struct regfast_member *member = explanation->ring.in_ring[i];
-        rf_table_add(&table, "%s", member->id);
-        rf_table_add(&table, "%s", member->addr);
-        rf_table_add(&table, "%" PRIu32, member->weight);
-        rf_table_add(&table, "%.1f %%",
-                     100 * rf_cli_share(rf_weighted_ring_share(&explanation->ring.placed, i)));
+    const struct cli_ring *ring = &explanation->ring;
+    size_t *indexes = calloc(ring->members_count, sizeof(indexes[0]));
+    if (indexes == NULL) {
+        return rf_cli_fail(-ENOMEM, "out of memory for %zu members", ring->members_count);
     }
+    size_t count = 0;
+    for (size_t i = 0; i < ring->members_count; i++) {
+        if (wants_all || ring->in_ring[i] == owner_at(explanation, 0) ||
+            ring->in_ring[i] == explanation->successor) {
+            indexes[count++] = i;
+        }
+    }
+    qsort_r(indexes, count, sizeof(indexes[0]), compare_naturally, (void *)ring);
+    struct rf_table table = {RF_TABLE(columns)};
+    for (size_t i = 0; i < count; i++) {
+        add_share(&table, ring, indexes[i]);
+    }
+    free(indexes);
     (void)putchar('\n');
-    return rf_cli_print_table(&table);
+    const int status = rf_cli_print_table(&table);
+    if (count < ring->members_count) {
+        printf("%zu more in the ring; -all shows them\n", ring->members_count - count);
+    }
+    return status;
 }
 
 /* "alice -> web-1 (alive), next web-3" */
@@ -200,7 +230,7 @@ static int print_text(const struct cli_options *options, const struct explanatio
     if (options->verbose) {
         print_ring(explanation);
     }
-    return print_shares(explanation);
+    return print_shares(explanation, options->all);
 }
 
 static json_t *json_owner(const char *id, const char *addr)

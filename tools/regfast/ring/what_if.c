@@ -12,7 +12,7 @@
 #include "tools/common/table.h"
 #include "tools/regfast/ring/group.h"
 
-enum { MOVES_SHOWN_MAX = 50 /* in the table; JSON has all */ };
+enum { ROWS_SHOWN_MAX = 10 /* in each table, without -all */ };
 
 /* One -remove, -add or -weight. */
 struct change {
@@ -360,12 +360,12 @@ static const char *id_or_none(const struct rf_ring *ring, uint16_t slot)
     return id != NULL ? id : "(none)";
 }
 
-static int print_moves(const struct plan *plan)
+static int print_moves(const struct plan *plan, size_t rows_max)
 {
     static const struct rf_column columns[] = {
         {"FROM", RF_TEXT}, {"TO", RF_TEXT}, {"KEYS", RF_NUMBER}};
     struct rf_table table = {RF_TABLE(columns)};
-    size_t shown = plan->moves_count < MOVES_SHOWN_MAX ? plan->moves_count : MOVES_SHOWN_MAX;
+    size_t shown = plan->moves_count < rows_max ? plan->moves_count : rows_max;
     unsigned __int128 rest = sum_of(plan);
     for (size_t i = 0; i < shown; i++) {
         const struct rf_ring_move *move = &plan->moves[i];
@@ -377,7 +377,7 @@ static int print_moves(const struct plan *plan)
     (void)putchar('\n');
     int status = rf_cli_print_table(&table);
     if (shown < plan->moves_count) {
-        printf("%zu more, together %.1f %%; -json shows all\n", plan->moves_count - shown,
+        printf("%zu more, together %.1f %%; -all shows them\n", plan->moves_count - shown,
                100 * rf_cli_share(rest));
     }
     return status;
@@ -395,7 +395,26 @@ static void add_weight_and_share(struct rf_table *table, uint32_t weight,
     rf_table_add(table, "%.1f %%", 100 * rf_cli_share(positions));
 }
 
-static int print_rows(const struct plan *plan)
+static unsigned __int128 change_of(const struct row *row)
+{
+    return row->after > row->before ? row->after - row->before : row->before - row->after;
+}
+
+static int compare_naturally(const void *a, const void *b)
+{
+    return strverscmp(((const struct row *)a)->id, ((const struct row *)b)->id);
+}
+
+static int compare_changes(const void *a, const void *b)
+{
+    if (change_of(a) == change_of(b)) {
+        return compare_naturally(a, b);
+    }
+    return change_of(a) > change_of(b) ? -1 : 1;
+}
+
+/* Reorders the rows. */
+static int print_rows(struct plan *plan, size_t rows_max)
 {
     static const struct rf_column columns[] = {{"MEMBER", RF_TEXT},
                                                {"WEIGHT", RF_NUMBER},
@@ -403,22 +422,29 @@ static int print_rows(const struct plan *plan)
                                                {"WEIGHT AFTER", RF_NUMBER},
                                                {"SHARE AFTER", RF_NUMBER}};
     struct rf_table table = {RF_TABLE(columns)};
-    for (size_t i = 0; i < plan->rows_count; i++) {
+    const size_t shown = plan->rows_count < rows_max ? plan->rows_count : rows_max;
+    qsort(plan->rows, plan->rows_count, sizeof(plan->rows[0]), compare_changes);
+    qsort(plan->rows, shown, sizeof(plan->rows[0]), compare_naturally);
+    for (size_t i = 0; i < shown; i++) {
         const struct row *row = &plan->rows[i];
         rf_table_add(&table, "%s", row->id);
         add_weight_and_share(&table, row->weight_before, row->before);
         add_weight_and_share(&table, row->weight_after, row->after);
     }
     (void)putchar('\n');
-    return rf_cli_print_table(&table);
+    const int status = rf_cli_print_table(&table);
+    if (shown < plan->rows_count) {
+        printf("%zu more with smaller changes; -all shows them\n", plan->rows_count - shown);
+    }
+    return status;
 }
 
-static int print_text(const struct plan *plan)
+static int print_text(struct plan *plan, size_t rows_max)
 {
     rf_cli_print("%.1f %% of the keys of '%s' move.\n", 100 * rf_cli_share(sum_of(plan)),
                  plan->ring.group);
-    int status = plan->moves_count > 0 ? print_moves(plan) : CLI_OK;
-    return status == CLI_OK ? print_rows(plan) : status;
+    int status = plan->moves_count > 0 ? print_moves(plan, rows_max) : CLI_OK;
+    return status == CLI_OK ? print_rows(plan, rows_max) : status;
 }
 
 static json_t *json_id(const char *id)
@@ -486,7 +512,8 @@ int rf_cli_what_if(const struct cli_options *options)
     status = status == CLI_OK ? make_after(&plan) : status;
     status = status == CLI_OK ? make_rows(&plan) : status;
     if (status == CLI_OK) {
-        status = options->json ? print_json(&plan) : print_text(&plan);
+        status = options->json ? print_json(&plan)
+                               : print_text(&plan, options->all ? SIZE_MAX : ROWS_SHOWN_MAX);
     }
     end(&plan);
     return status;
