@@ -12,24 +12,42 @@ const COLORS_COUNT = 10;
 const SHARE_MIN = 0.004; // a thinner arc cannot be seen, so such members share one
 const ROWS_FIRST = 8; // of a list, before "Show more"
 const ROWS_MORE = 100;
+const PROBLEM_GROUPS_MAX = 20; // each takes a request when it changes
+const HISTORY_MAX = 100; // changes in one request
+const RUN_MAX = 3; // more equal changes in a row are shown as one
 const KEYS_MAX = 1000;
 const SAMPLE_KEYS = Array.from({ length: KEYS_MAX }, (_, i) => `user-${i + 1}`);
 
+// In the order in which members are listed.
 const STATES = {
-  alive: { tone: "good", change: "is alive again" },
-  leaving: { tone: "warn", change: "is leaving", hint: "still has keys" },
-  draining: { tone: "warn", change: "is draining", hint: "runs, and has no keys" },
-  panic: { tone: "bad", label: "unhealthy", change: "is unhealthy and in the ring", hint: "panic mode: too few members are healthy, so it keeps its keys" },
-  unhealthy: { tone: "bad", change: "is unhealthy", hint: "its check fails: no keys" },
-  failed: { tone: "bad", change: "failed", hint: "no keys" },
-  left: { tone: "", change: "left", hint: "no keys" },
+  panic: { tone: "bad", label: "unhealthy", hint: "panic mode: too few are healthy, so these keep their keys" },
+  unhealthy: { tone: "bad", hint: "no keys until the check passes" },
+  failed: { tone: "bad", hint: "no keys" },
+  drained: { tone: "warn", hint: "by an operator: no keys" },
+  draining: { tone: "warn", hint: "runs, and has no keys" },
+  leaving: { tone: "warn", hint: "still has keys" },
+  alive: { tone: "good" },
+  left: { tone: "", hint: "no keys" },
 };
 
 // The entry of STATES under which a member is shown.
-function sectionOf({ state, health, in_ring }) {
+function sectionOf({ state, health, in_ring, reason }) {
+  if (state === "draining" && reason === "drained") return "drained";
   if (health === "healthy" || !["alive", "leaving"].includes(state)) return state;
   return in_ring ? "panic" : "unhealthy";
 }
+
+const hasDeparted = ({ state }) => state === "failed" || state === "left";
+
+// The reasons of the history: [text, tone].
+const CHANGES = {
+  registered: ["joined"], replaced: ["was replaced"], updated: ["changed its weight or hash key"],
+  check_failed: ["is unhealthy", "bad"], check_passed: ["passed its first check"], recovered: ["is healthy"],
+  panic: ["keeps its keys in panic mode", "bad"], panic_ended: ["is out of panic mode"],
+  draining: ["is draining"], drained: ["was drained", "warn"], undrained: ["was undrained"],
+  stopped: ["stopped"], crashed: ["crashed", "bad"], expired: ["expired", "bad"], removed: ["was removed"],
+  placement_changed: ["The placement changed"], registry_restarted: ["The ring changed while this registry was down"],
+};
 
 const CLUSTER_STATES = {
   current: ["good", "current", ""],
@@ -41,7 +59,10 @@ const CLUSTER_STATES = {
 const view = {
   group: "",
   asksForToken: false,
-  without: null, // the id of the member that is taken out
+  member: "", // only this one is shown, with its history
+  wantsAll: false, // also the members that departed earlier
+  without: null, // the id of the member whose removal is simulated
+  write: null, // the subject of the dialog
   rows: new Map(), // name of a list -> number of rows to show
 };
 
@@ -49,7 +70,10 @@ const view = {
 // `status` and `survey` stay null without the grant monitor.
 const noData = () => ({
   status: null, catalog: null, changes: null, survey: null,
-  group: null, ring: null, answer: null, preview: null,
+  group: null, ring: null, answer: null, preview: null, history: null,
+  drains: [],
+  problems: new Map(), // name of a group -> its unhealthy and failed members
+  clockOffset: 0, // the registry's time minus the browser's, in ms
   colors: new Map(), // id -> number
   traffic: [],
   offlineSince: null,
@@ -77,7 +101,10 @@ const note = (...children) => html("p", { class: "note" }, ...children);
 const badge = (tone, text) => html("span", { class: `badge ${tone}` }, text);
 const row = (main, ...ends) => html("li", {}, html("div", {}, ...main), ...ends);
 const color = (id) => `color-${data.colors.get(id) ?? "none"}`;
-const dotted = (id) => [html("span", { class: `dot ${color(id)}` }), name(id)];
+const dot = (id) => html("span", { class: `dot ${color(id)}` });
+const dotted = (id) => [dot(id), name(id)];
+const link = (place, ...children) => html("a", { href: `#${new URLSearchParams(place)}` }, ...children);
+const memberLink = ({ group, id }) => link({ group, member: id }, name(id));
 
 // Nodes that have not changed stay, so that a selection or a click survives the next poll.
 function patch(parent, nodes) {
@@ -107,13 +134,6 @@ function firstRows(list, items, toRow) {
   return [...shown.map(toRow), items.length > ROWS_FIRST && html("li", {}, toggle)];
 }
 
-// Only long lists have a filter.
-function filtered(input, items, toText) {
-  input.hidden = items.length <= ROWS_FIRST && !input.value;
-  const wanted = input.value.toLowerCase();
-  return items.filter((item) => toText(item).toLowerCase().includes(wanted));
-}
-
 // ---- numbers ----
 
 const compact = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 }).format;
@@ -130,6 +150,12 @@ function duration(ms) {
   return `${Math.floor(ms / size)} ${unit}`;
 }
 
+const age = (time) => duration(Math.max(0, Date.now() + data.clockOffset - Date.parse(time)));
+const ago = (time) => html("time", { class: "note", datetime: time, title: new Date(time).toLocaleString() }, `${age(time)} ago`);
+const naturally = new Intl.Collator("en", { numeric: true }).compare; // web-2 before web-10
+const newestFirst = (a, b) => Date.parse(b.since) - Date.parse(a.since) || naturally(a.id, b.id);
+const inOrder = (a, b) => hasDeparted(a) ? newestFirst(a, b) : naturally(a.id, b.id);
+
 // `buckets` are [upper bound, count], in ascending order.
 function quantile(buckets, part) {
   let rest = part * buckets.reduce((sum, [, count]) => sum + count, 0);
@@ -140,13 +166,13 @@ function quantile(buckets, part) {
 
 // Addresses are relative, so that the page also works below a proxy's prefix.
 // Throws if the registry does not answer.
-async function ask(parts, query = "", body = undefined) {
+async function ask(parts, query = "", body = undefined, method = body ? "POST" : "GET") {
   if (parts.some((part) => part === "." || part === "..")) {
     return { message: "A browser cannot ask for “.” or “..”. Use the command regfast." };
   }
   const headers = { ...token() && { authorization: `Bearer ${token()}` }, ...body && { "content-type": "application/json" } };
   const response = await fetch(`v1/${parts.map(encodeURIComponent).join("/")}${query}`,
-    { cache: "no-store", signal: AbortSignal.timeout(TIMEOUT_MS), headers, ...body && { method: "POST", body: JSON.stringify(body) } });
+    { cache: "no-store", signal: AbortSignal.timeout(TIMEOUT_MS), method, headers, ...body && { body: JSON.stringify(body) } });
   return response.json();
 }
 
@@ -174,17 +200,35 @@ function recordTraffic(before, now) {
 
 const isRefusal = ({ code }) => code === "unauthenticated" || code === "permission_denied";
 
+const groups = () => data.catalog?.groups ?? [];
+const isDown = (group) => group.panic
+  || (!group.in_ring && (group.unhealthy + group.failed > 0 || data.drains.some((drain) => drain.group === group.name)));
+const isTroubled = (group) => isDown(group) || group.unhealthy + group.failed > 0;
+
+function sortGroups() {
+  const rankOf = (group) => [isDown(group), group.unhealthy, group.failed, group.name !== REGISTRY_GROUP, true].findIndex(Boolean);
+  const ranks = new Map(groups().map((group) => [group, rankOf(group)]));
+  groups().sort((a, b) => ranks.get(a) - ranks.get(b) || naturally(a.name, b.name));
+}
+
+async function loadProblems() {
+  const troubled = groups().filter(isTroubled).slice(0, PROBLEM_GROUPS_MAX);
+  data.problems = new Map(await Promise.all(troubled.map(async ({ name, version }) =>
+    [name, await renew(data.problems.get(name), [version], () => ask(["groups", name], "?state=unhealthy,failed"))])));
+}
+
 async function loadRegistry() {
-  const answers = await Promise.all([ask(["history"]), ask(["status"]), ask(["registries"])]);
+  const [drains, ...answers] = await Promise.all([ask(["drains"]), ask(["history"], `?limit=${HISTORY_MAX}`), ask(["status"]), ask(["registries"])]);
   const failure = answers.find((answer) => answer.message && !isRefusal(answer));
   if (failure) throw new Error(failure.message);
   if (isRefusal(answers[0])) return Object.assign(data, noData(), { refusal: answers[0] });
-  const [history, status, survey] = answers.map((answer) => isRefusal(answer) ? null : answer);
-  const changes = history.changes.filter((change) => change.id)
-    .map((change) => ({ ...change, age_ms: Math.max(0, Date.parse(history.now) - Date.parse(change.time)) }));
+  const [{ changes, now }, status, survey] = answers.map((answer) => isRefusal(answer) ? null : answer);
+  const clockOffset = Date.parse(now) - Date.now();
   const catalog = await renew(status && data.catalog, [status?.version], () => ask(["groups"]));
   if (status) recordTraffic(data.status, status);
-  Object.assign(data, { status, changes, survey, catalog, offlineSince: null, refusal: null });
+  Object.assign(data, { status, changes, survey, catalog, clockOffset, drains: drains.drains ?? [], offlineSince: null, refusal: null });
+  sortGroups();
+  await loadProblems();
 }
 
 const clusterState = () => data.status?.cluster_state ?? data.catalog?.cluster_state ?? "unavailable";
@@ -213,21 +257,23 @@ async function askMoves(group, id, ownKeys) {
   return { id, moves, source };
 }
 
-const groups = () => data.catalog?.groups ?? [];
 const owners = () => (data.group?.members ?? []).filter((member) => member.in_ring);
 
 async function loadGroup() {
   view.group ||= groups().find((group) => group.name !== REGISTRY_GROUP)?.name ?? "";
-  const { group: chosen, without } = view;
+  const { group: chosen, member, without } = view;
+  const wantsAll = view.wantsAll || Boolean(member);
   const [key, ownKeys] = [$("key").value, $("own-keys").value];
   const inputs = [chosen, clusterState(), groups().find((group) => group.name === chosen)?.version];
-  const [group, ring, answer, preview] = await Promise.all(!chosen ? [] : [
-    renew(data.group, inputs, async () => ({ ...await ask(["groups", chosen], "?shares=true"), name: chosen })),
+  const [group, history, ring, answer, preview] = await Promise.all(!chosen ? [] : [
+    renew(data.group, [inputs, wantsAll], async () => ({ ...await ask(["groups", chosen], `?shares=true&all=${wantsAll}`), name: chosen })),
+    renew(data.history, [inputs, member, data.changes[0]], // the history may follow the version by a moment
+      () => ask(["groups", chosen, "history"], `?${new URLSearchParams({ limit: HISTORY_MAX, id: member })}`)),
     renew(data.ring, inputs, () => ask(["ring", chosen])),
     key && renew(data.answer, [inputs, key], () => ask(["explain", chosen, key])),
     without && renew(data.preview, [inputs, without, ownKeys], () => askMoves(chosen, without, ownKeys)),
   ]);
-  Object.assign(data, { group, ring, answer, preview });
+  Object.assign(data, { group, history, ring, answer, preview });
   assignColors(owners().map((member) => member.id));
   if (!data.colors.has(view.without)) view.without = null;
   if (preview?.id !== view.without) data.preview = null;
@@ -340,29 +386,51 @@ function drawAnswer(out) {
 }
 
 const metaTexts = (meta) => Object.entries(meta).map(([key, value]) => `${key}=${value}`);
+const cause = ({ reason, output }) => [reason.replace("_", " "), output && ": ", output && name(output)];
 
-function memberRow({ id, addr, in_ring, weight, share, reason, since, output, source, meta }) {
-  const age = duration(Math.max(0, Date.now() - Date.parse(since)));
-  const main = [bold(dotted(id)), note(name(addr), ` weight\u00a0${weight}`),
-    note(`${reason.replace("_", " ")} ${age} ago · ${source}`, output && [" · ", name(output)]),
-    Object.keys(meta).length && note(name(metaTexts(meta).join(" ")))];
-  if (!in_ring) return row(main);
-  const [text, style] = id === view.without ? ["Put back", "chosen"] : ["Take out", ""];
-  return row(main, html("span", {}, percent(share)),
-    button("take-out", id, text, { class: style, "aria-label": `${text} ${id}` }));
+function memberRow(member) {
+  const { id, addr, in_ring, weight, share, since, source, meta } = member;
+  const target = { group: data.group.name, id };
+  const isDrained = sectionOf(member) === "drained" || data.drains.some((drain) => drain.group === target.group && drain.id === id);
+  const [text, style] = id === view.without ? ["End simulation", "chosen"] : ["Simulate removal", ""];
+  return row([
+    bold(dot(id), memberLink(target)), " ", html("span", { class: "note" }, name(addr)),
+    note(html("span", { class: STATES[sectionOf(member)].tone === "bad" ? "failed" : "" }, ...cause(member)), ` · ${age(since)} ago · weight\u00a0${weight} · ${source}`),
+    Object.keys(meta).length && html("p", { class: "meta" }, metaTexts(meta).map(name))],
+  html("p", { class: "actions" }, in_ring && [html("span", {}, percent(share)),
+    button("simulate", id, text, { class: style, "aria-label": `${text}: ${id}` })],
+  isDrained ? drainButton("undrain", target) : !hasDeparted(member) && drainButton("drain", target)));
+}
+
+// Each word must occur. One that is a whole pair of some member, such as rack=1, must equal a pair.
+function matchingMembers() {
+  const members = data.group.members ?? [];
+  if (view.member) return members.filter(({ id }) => id === view.member);
+  const state = $("members-state").value;
+  const textsOf = ({ id, addr, meta }) => [id, addr, ...metaTexts(meta)].map((text) => text.toLowerCase());
+  const hasState = (member) => !state || [member.state, ...hasDeparted(member) ? [] : [member.health, member.reason]].includes(state);
+  return $("members-filter").value.toLowerCase().split(" ").filter(Boolean).reduce((found, word) => {
+    const isPair = word.includes("=") && members.some((member) => textsOf(member).includes(word));
+    return found.filter((member) => textsOf(member).some((text) => isPair ? text === word : text.includes(word)));
+  }, members.filter(hasState));
 }
 
 function drawMembers() {
-  const members = filtered($("members-filter"), data.group.members ?? [], ({ id, addr, meta }) => [id, addr, ...metaTexts(meta)].join(" "));
+  const members = matchingMembers();
   const sections = Object.entries(STATES).map(([state, { tone, label, hint }]) => {
-    const inState = members.filter((member) => sectionOf(member) === state);
+    const inState = members.filter((member) => sectionOf(member) === state)
+      .sort(inOrder);
     return inState.length && html("div", { id: state },
       html("h3", { class: "line" }, badge(tone, `${inState.length} ${label ?? state}`), html("span", { class: "note" }, hint)),
       html("ul", { class: "rows" }, firstRows(state, inState, memberRow)));
   });
-  fill("members", members.length ? sections
-    : html("p", { class: "quiet" }, name(data.group.message ?? "No member matches.")),
-    owners().length && note("“Take out” only shows which keys would move."));
+  const omitted = Object.entries(data.group.omitted ?? {}).filter(([, count]) => count).map(([state, count]) => `${count} ${state}`);
+  $("filters").hidden = Boolean(view.member);
+  fill("members-title", view.member ? ["Member of ", name(data.group.name)] : ["Members of ", name(data.group.name)]);
+  fill("members-back", view.member && link({ group: data.group.name }, "All members"));
+  fill("members", members.length ? sections : html("p", { class: "quiet" }, name(data.group.message ?? "No member matches.")),
+    omitted.length && !view.member && html("p", { id: "omitted", class: "line note" },
+      `Not shown or searched: ${omitted.join(" and ")} earlier.`, button("all", "", "Load them")));
 }
 
 function moveLists({ moves, source }) {
@@ -387,24 +455,26 @@ function drawPreview(out) {
       : isAlone ? "No key would have an owner: this is the last member with keys."
       : [bold(percent(out.share)), " of all keys would move. ",
         recounts() ? "This placement may also move keys between the other members." : "All other keys would stay."],
-    " This is a preview: the cluster does not change.");
+    " This is a simulation: the cluster does not change.");
   fill("moves", !isAlone && (data.preview.message ? name(data.preview.message) : moveLists(data.preview)));
 }
 
 function drawGroup() {
   const out = owners().find((member) => member.id === data.preview?.id);
   $("welcome").hidden = Boolean(data.group) || clusterState() !== "current";
-  $("group").hidden = !data.group;
+  $("members-card").hidden = $("history-card").hidden = !data.group;
+  $("group").hidden = !data.group || Boolean(view.member && !out);
   $("preview").hidden = !out;
   const registries = token() || !data.status ? location.host : data.status.gossip;
   fill("first-command", ["regfast register", "-group web -id web-1", "-addr 127.0.0.1:8081", `-registries ${registries}`].join(" \\\n  "));
   if (!data.group) return;
   fill("group-name", name(data.group.name));
-  fill("group-summary", `${counted(data.group.members?.length ?? 0, "member")} · placement ${data.group.placement ?? data.status?.placement ?? "unknown"}`);
+  fill("group-summary", `${counted((data.group.members ?? []).filter((member) => !hasDeparted(member)).length, "running member")} · placement ${data.group.placement ?? data.status?.placement ?? "unknown"}`);
   drawAnswer(out);
   drawRing(out);
   drawCaption(out);
   drawMembers();
+  drawHistory();
   if (out) drawPreview(out);
 }
 
@@ -421,16 +491,18 @@ function drawContact() {
 }
 
 function groupLink(group) {
-  const href = `#${new URLSearchParams({ group: group.name })}`;
-  return html("li", {}, html("a", { id: `link:${href}`, href, "aria-current": group.name === view.group },
-    bold(name(group.name)),
-    note(counted(group.members, "member"), group.cluster_state !== "current" && ` · ${group.cluster_state}`,
-      ...["unhealthy",  "failed"].map((state) => group[state] && [" · ", html("span", { class: "failed" }, `${group[state]} ${state}`)]))));
+  const drained = data.drains.filter((drain) => drain.group === group.name).length;
+  const faults = [isDown(group) && (group.panic ? "panic" : "no owner"), group.unhealthy && `${group.unhealthy} unhealthy`, group.failed && `${group.failed} failed`];
+  const node = link({ group: group.name }, bold(name(group.name)),
+    note(`${group.in_ring} in ring`, group.cluster_state !== "current" && ` · ${group.cluster_state}`,
+      ...faults.map((text) => text && [" · ", html("span", { class: "failed" }, text)]), drained && ` · ${drained} drained`));
+  return html("li", {}, build(node, { id: `link:${node.getAttribute("href")}`, "aria-current": group.name === view.group }, []));
 }
 
 function drawGroups() {
-  const shown = filtered($("groups-filter"), groups(), (group) => group.name)
-    .sort((a, b) => (a.name === REGISTRY_GROUP) - (b.name === REGISTRY_GROUP));
+  const wanted = $("groups-filter").value.toLowerCase();
+  const shown = groups().filter((group) => group.name.toLowerCase().includes(wanted));
+  $("groups-filter").hidden = groups().length <= ROWS_FIRST && !wanted;
   fill("groups", shown.length ? firstRows("groups", shown, groupLink)
     : html("li", { class: "note" }, data.catalog.message ?? "No group matches."));
 }
@@ -478,23 +550,108 @@ function drawRegistries() {
     differing.length && row([note("This is normal for some seconds after a change. If it lasts, run “regfast verify”.")]));
 }
 
-function describe({ before, after, reason }) {
-  if (!after) return "was removed";
-  if (!before) return sectionOf(after) === "alive" ? "joined" : `appeared as ${STATES[sectionOf(after)].label ?? sectionOf(after)}`;
-  if (reason === "replaced") return "was replaced";
-  if (reason === "expired") return "expired";
-  if (before.health !== after.health && before.state === after.state && !(after.health === "unhealthy" && after.in_ring)) return `is ${after.health}`;
-  if (before.state !== after.state) return STATES[after.state].change;
-  if (sectionOf(before) !== sectionOf(after)) return STATES[sectionOf(after)].change;
-  return before.weight !== after.weight ? `changed its weight to ${after.weight}` : "changed its hash key";
+// ---- problems, drains and history ----
+
+function problemRow(member) {
+  const { tone, label } = STATES[sectionOf(member)];
+  return row([bold(memberLink(member)), " ", badge(tone, label ?? sectionOf(member)), note("in ", name(member.group), " · ", ...cause(member))],
+    ago(member.since));
 }
 
-function changeRow(change) {
-  const text = describe(change);
-  return row(
-    [bold(name(change.id)), " ", [STATES.failed.change, "expired"].includes(text) ? badge("bad", text) : text,
-      note("in ", name(change.group))],
-    html("span", { class: "note" }, `${duration(change.age_ms)} ago`));
+function outageRow(group) {
+  return row([bold(link({ group: group.name }, name(group.name))), " ", badge("bad", group.panic ? "panic mode" : "no owner"),
+    note(group.panic ? "Unhealthy members have keys." : "No member has keys, so lookups fail.")]);
+}
+
+function drawProblems() {
+  const members = [...data.problems].flatMap(([group, { members }]) => (members ?? []).map((member) => ({ ...member, group })))
+    .filter((member) => member.state !== "draining") // its check is expected to fail
+    .sort((a, b) => hasDeparted(a) - hasDeparted(b) || inOrder(a, b));
+  const items = [...groups().filter(isDown), ...members];
+  const troubled = groups().filter(isTroubled);
+  const totals = ["unhealthy", "failed"].map((state) => [troubled.reduce((sum, group) => sum + group[state], 0), state]);
+  $("problems-card").hidden = !items.length;
+  fill("problems-summary", [...totals.filter(([count]) => count).map((total) => total.join(" ")), counted(troubled.length, "group")].join(" · "),
+    troubled.length > PROBLEM_GROUPS_MAX && `, of which the worst ${PROBLEM_GROUPS_MAX} are shown`);
+  fill("problems", firstRows("problems", items, (item) => item.id ? problemRow(item) : outageRow(item)));
+}
+
+function drawDrains() {
+  $("drains-card").hidden = !data.drains.length;
+  fill("drains", firstRows("drains", [...data.drains].sort(newestFirst), (drain) => row(
+    [bold(memberLink(drain)), note("in ", name(drain.group), ` · ${age(drain.since)} ago`), drain.reason && note(name(drain.reason))],
+    drainButton("undrain", drain, `lift:${drain.group}:${drain.id}`))));
+}
+
+function changeRow(change, detail) {
+  const [text, tone] = CHANGES[change.reason] ?? [change.reason];
+  return row([change.id && bold(memberLink(change)), " ", tone ? badge(tone, text) : text,
+    detail && note(...detail), change.output && note(name(change.output))], ago(change.time));
+}
+
+// A deployment must not push all other changes out of sight, so a run of equal ones is one row.
+function drawChanges() {
+  const runs = [];
+  for (const change of data.changes) {
+    const first = runs.at(-1)?.[0];
+    if (first?.group === change.group && first.reason === change.reason) runs.at(-1).push(change);
+    else runs.push([change]);
+  }
+  const isCut = (run) => data.changes.length === HISTORY_MAX && run.at(-1) === data.changes.at(-1);
+  fill("changes", firstRows("changes", runs.flatMap((run) => run.length > RUN_MAX ? [run] : run.map((change) => [change])),
+    (run) => run.length === 1 ? changeRow(run[0], ["in ", name(run[0].group)])
+      : changeRow({ ...run[0], output: null }, ["in ", name(run[0].group), `, and ${isCut(run) ? "at least " : ""}${run.length - 1} more`])));
+}
+
+function drawHistory() {
+  const { changes = [], gaps = [], since, message } = data.history;
+  const isCut = changes.length === HISTORY_MAX;
+  const items = [...changes, ...gaps.filter(({ to }) => !isCut || to > changes.at(-1).time).map((gap) => ({ ...gap, time: gap.to }))]
+    .sort((a, b) => Date.parse(b.time) - Date.parse(a.time));
+  const gapRow = ({ from, to }) => row([note(`No record for ${duration(Date.parse(to) - Date.parse(from))}: this registry was down or stale.`)], ago(to));
+  fill("history-title", "History of ", name(view.member || data.group.name));
+  fill("history", firstRows("history", items, (item) => item.from ? gapRow(item) : changeRow(item)));
+  fill("history-span", message ? name(message) : isCut ? `The latest ${HISTORY_MAX} changes. “regfast history” shows more.`
+    : `${changes.length ? "All changes" : "No change"} since ${new Date(since).toLocaleString()}.`);
+}
+
+// ---- drain and undrain ----
+
+function drainButton(action, { group, id }, elementId = `${action}:${id}`) {
+  const text = action === "drain" ? "Drain" : "Undrain";
+  return button(action, JSON.stringify([group, id]), text, { id: elementId, "aria-label": `${text} ${id}` });
+}
+
+function openDialog(isDrain, value) {
+  const [group, id] = JSON.parse(value);
+  const isLast = isDrain && owners().length === 1 && owners()[0].id === id;
+  view.write = { isDrain, group, id };
+  fill("write-title", isDrain ? "Drain " : "Undrain ", name(id), " in ", name(group), "?");
+  fill("write-effect", !isDrain ? "It gets its keys back whenever it runs and is healthy."
+    : isLast ? "This is the last member with keys. Without it, lookups of this group may fail."
+    : "Its keys move to other members. It keeps running, and stays drained across restarts until it is undrained.");
+  fill("write-confirm", isDrain ? "Drain" : "Undrain");
+  fill("write-error");
+  $("write-reason").value = "";
+  $("write-force").checked = false;
+  $("write-reason-field").hidden = !isDrain;
+  $("write-force-field").hidden = !isLast;
+  $("write").showModal();
+}
+
+// An unconfirmed write has a message too, so the dialog stays open for it.
+async function write() {
+  const sent = view.write;
+  if (sent.isPending) return;
+  sent.isPending = true;
+  const body = sent.isDrain && { reason: $("write-reason").value, force: $("write-force").checked };
+  const { message } = await ask(["groups", sent.group, "members", sent.id, "drain"], "", body, sent.isDrain ? "PUT" : "DELETE")
+    .catch(() => ({ message: "The registry did not answer, so the outcome is unknown. It is safe to try again." }));
+  sent.isPending = false;
+  if (sent !== view.write) return;
+  fill("write-error", message && name(message));
+  if (message?.includes("-force")) $("write-force-field").hidden = !sent.isDrain;
+  if (!message) $("write").close();
 }
 
 function drawSignIn() {
@@ -527,7 +684,9 @@ function draw() {
   $("traffic-card").hidden = $("registries-card").hidden = !isMonitor;
   drawGroups();
   drawGroup();
-  fill("changes", firstRows("changes", data.changes, changeRow));
+  drawProblems();
+  drawDrains();
+  drawChanges();
   if (!focused.isConnected) $(focused.id)?.focus({ preventScroll: true });
 }
 
@@ -545,23 +704,29 @@ const ACTIONS = {
   "change-token": () => { if (token()) setToken(""); else view.asksForToken = true; },
   more: (list) => view.rows.set(list, (view.rows.get(list) ?? ROWS_FIRST) + ROWS_MORE),
   fewer: (list) => view.rows.delete(list),
-  "take-out": (id) => { view.without = view.without === id ? null : id; },
-  "put-back": () => {
-    $(`take-out:${view.without}`)?.focus();
+  all: () => { view.wantsAll = true; },
+  drain: (value) => openDialog(true, value),
+  undrain: (value) => openDialog(false, value),
+  write,
+  cancel: () => $("write").close(),
+  simulate: (id) => { view.without = view.without === id ? null : id; },
+  "end-simulation": () => {
+    $(`simulate:${view.without}`)?.focus();
     view.without = null;
   },
 };
 
 async function act(action, value) {
-  ACTIONS[action](value);
-  await load(false);
-  if (action === "take-out") $("preview-summary").scrollIntoView({ block: "nearest" });
+  await ACTIONS[action](value);
+  await load(action === "write");
+  if (action === "simulate") $("preview-summary").scrollIntoView({ block: "nearest" });
 }
 
 function chooseGroup() {
-  view.group = new URLSearchParams(location.hash.slice(1)).get("group") ?? "";
-  view.without = null;
-  $("members-filter").value = "";
+  const place = new URLSearchParams(location.hash.slice(1));
+  const group = place.get("group") ?? "";
+  if (group !== view.group) $("members-filter").value = $("members-state").value = "";
+  Object.assign(view, { group, member: place.get("member") ?? "", wantsAll: false, without: null });
 }
 
 async function poll() {
@@ -573,16 +738,22 @@ addEventListener("input", () => load(false));
 addEventListener("click", ({ target }) => {
   if (target.dataset.action) act(target.dataset.action, target.dataset.value);
 });
-addEventListener("hashchange", () => {
+addEventListener("hashchange", async () => {
   chooseGroup();
-  load(false);
+  await load(false);
+  $(view.member ? "members-card" : "group-name").scrollIntoView({ block: "nearest" });
 });
 addEventListener("keydown", (event) => {
-  if (event.key === "Escape" && view.without) {
-    act("put-back");
+  if ($("write").open) {
+    if (event.key === "Enter" && event.target.matches("input")) {
+      event.preventDefault();
+      act("write");
+    }
+  } else if (event.key === "Escape" && view.without) {
+    act("end-simulation");
   } else if (event.key === "Enter" && event.target === $("token")) {
     act("use-token");
-  } else if (event.key === "/" && !event.target.matches("input, textarea")) {
+  } else if (event.key === "/" && !event.target.matches("input, textarea, select")) {
     event.preventDefault();
     $("key").focus();
     $("key").select();

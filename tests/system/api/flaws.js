@@ -26,10 +26,10 @@
   const overlap = (a, b) => Math.min(a.right, b.right) - Math.max(a.left, b.left) > SLACK
     && Math.min(a.bottom, b.bottom) - Math.max(a.top, b.top) > SLACK;
 
-  // Each line of each text, and each field.
+  // Each line of each text, and each field. A modal dialog covers the rest.
   const pieces = [];
-  for (const element of [...document.querySelectorAll("body *")].filter((node) => node.checkVisibility())) {
-    if (element.matches("input, textarea")) pieces.push({ element, text: element.id, box: element.getBoundingClientRect() });
+  for (const element of [...(document.querySelector(":modal") ?? document.body).querySelectorAll("*")].filter((node) => node.checkVisibility())) {
+    if (element.matches("input, textarea, select")) pieces.push({ element, text: element.id, box: element.getBoundingClientRect() });
     for (const node of [...element.childNodes].filter((node) => node instanceof Text && node.data.trim())) {
       const range = new Range();
       range.selectNode(node);

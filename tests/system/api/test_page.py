@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: MIT
 """The page at / in a real browser. With RF_SCREENSHOTS=DIR it leaves pictures of all that it checks."""
+import json
 import os
 from pathlib import Path
 
 import pytest
 from browser import Browser
 from harness import need, until
+from lists import delete_all, fleet, put, write_all
 
 pytestmark = pytest.mark.full
 
@@ -79,7 +81,7 @@ class TestPage:
         self.see("#groups b", "web", "registry-group")
         self.choose("link:#group=web")
         self.see_part("#group-summary", "placement ring_hash")
-        self.choose("take-out:web-0")
+        self.choose("simulate:web-0")
         self.see_part("#preview-summary", "may also move keys between the other members")
         foretold = self.browser.texts("#moved h3")
         keys = [f"user-{i + 1}" for i in range(1000)]
@@ -115,10 +117,10 @@ class TestPage:
 
         sample = regfast(registry, "match", "web", *(f"user-{i + 1}" for i in range(1000)))
         moving = [key for key, member, _ in sample if member == owner]
-        self.choose(f"take-out:{owner}")
+        self.choose(f"simulate:{owner}")
         self.see("#moved h3", f"{len(moving)} of 1000 sample keys would move")
         self.see("#preview-summary b", f"{explained['owner']['share']:.1%}")
-        assert self.focused() == f"take-out:{owner}"
+        assert self.focused() == f"simulate:{owner}"
         foretold = self.browser.texts("#moved li:has(div)")
         self.check("preview")
         self.choose("SUMMARY")
@@ -126,14 +128,14 @@ class TestPage:
         self.see("#moved :is(h3, li)", "1 of your 1 key would move", f"alice to {heir}")
         self.browser.press("Escape")
         self.see("#preview")
-        assert self.focused() == f"take-out:{owner}"
+        assert self.focused() == f"simulate:{owner}"
         assert registry.states("web")[owner] == "alive"
 
         services.pop(owner).kill()
         self.see("#failed b", owner)
         self.see("#alive b", *services)
         self.see("#owner", heir)
-        self.see_part("#changes", f"{owner} failed in web")
+        self.see_part("#changes", f"{owner} crashed in web")
         assert foretold == [f"{key} to {member}" for key, member, _ in regfast(registry, "match", "web", *moving[:8])]
         self.check("killed")
 
@@ -149,7 +151,7 @@ class TestPage:
         self.see("#unhealthy b", "web-1")
         self.see("#ring .share", "web-2: 100.0%")
         self.see_part("#changes", "web-1 is unhealthy in web")
-        self.choose("take-out:web-2")
+        self.choose("simulate:web-2")
         self.see_part("#preview", "unhealthy members would get")
 
     def test_an_empty_registry_that_stops_and_starts_again(self):
@@ -172,7 +174,7 @@ class TestPage:
         self.see("#welcome")
         registry.service("web", "web-1", "10.0.0.1:80")
         self.see("#alive b", "web-1")
-        self.choose("take-out:web-1")
+        self.choose("simulate:web-1")
         self.see_part("#preview", "No key would have an owner")
         self.check("alone")
 
@@ -193,7 +195,7 @@ class TestPage:
         self.see_part("#answer", "A browser cannot ask")
         self.browser.press(*"/<b>?é#%")
         self.see_part("#answer", registry.get("/v1/explain/registry-group/..%2F%3Cb%3E%3F%C3%A9%23%25")["hash"])
-        self.choose(f"take-out:{names[0]}")
+        self.choose(f"simulate:{names[0]}")
         until(lambda: sorted(self.browser.texts("#heirs bdi")) == names[1:], "the others get the keys")
         assert self.browser.evaluate("document.querySelectorAll('img, script').length") == 1
         self.check("hostile")
@@ -203,19 +205,116 @@ class TestPage:
         self.see_part("#members", "no group 'wbe'")
         self.check("unknown")
 
+    def click(self, selector):
+        until(lambda: self.browser.texts(selector), f"{selector} is shown")
+        self.browser.evaluate(f"document.querySelector({json.dumps(selector)}).click()")
+
+    def fill(self, field, text):
+        self.browser.evaluate(f"""(field => {{
+            field.value = {json.dumps(text)};
+            field.dispatchEvent(new Event("input", {{ bubbles: true }}));
+        }})(document.getElementById("{field}"))""")
+
     def test_a_thousand_members(self):
-        registry = self.cluster.registry()
-        self.cluster.start(self.cluster.build.regfast, "bench", "members", "-members", "1000", "-weight", "100",
-                           "-gossip", registry.gossip)
+        registry = self.cluster.registry("-allow-leases")
+        unhealthy = fleet(registry)
         self.open(registry)
-        self.see("#alive h3", "1000 alive")
-        self.see_part("#caption", "Gray: 1000 small shares")
+        self.see("#problems b", *unhealthy)
+        self.see_part("#problems", "web-17 unhealthy in web · check failed: connection refused")
+        self.see("#groups b", "web", "auth", "cache", "db", "shard-1", "shard-2", "shard-3", "shard-4")
+        self.see("#members .badge", "7 unhealthy", "993 alive")
+        self.see("#unhealthy b", *unhealthy)
+        self.see_part("#caption", "Gray: 993 small shares")
+        self.see_part("#changes", "joined in web, and at least")
         self.check("thousand")
-        names = list(registry.states("web"))
+        self.browser.look(360, "light")
+        assert self.browser.evaluate("document.getElementById('problems').getBoundingClientRect().bottom < innerHeight")
         self.choose("more:alive")
-        self.see("#alive b", *names[:108])
-        self.browser.press("/", "Tab", *names[-1])
-        self.see("#alive b", names[-1])
+        self.see("#alive b", *(f"web-{i}" for i in range(1, 110) if i != 17))
+        self.fill("members-filter", "rack=1 zone=eu-1")
+        self.see("#members b", *(f"web-{i}" for i in range(1, 1000, 60)))
+        self.fill("members-filter", "zone=eu-0")
+        self.fill("members-state", "unhealthy")
+        self.see("#members b", "web-204", "web-333")
+        self.see("#members .meta", "rack=4 zone=eu-0", "rack=13 zone=eu-0")
+
+        write_all(registry, [put("web", "web-17", addr="10.0.0.18:8080")])
+        self.see("#problems-summary", "6 unhealthy · 1 group")
+        self.click("#history a[href$='member=web-17']")
+        self.see("#members b", "web-17")
+        self.see("#history-title", "History of web-17")
+        self.see("#history li > div", "web-17 is healthy", "web-17 is unhealthy connection refused")
+        self.check("member")
+
+    def test_earlier_departures_are_loaded_on_request(self):
+        registry = self.cluster.registry("-allow-leases")
+        pods = [f"pod-{i}" for i in range(30)]
+        write_all(registry, [put("web", pod) for pod in pods + ["web-1"]])
+        delete_all(registry, "web", pods)
+        self.open(registry)
+        self.see("#members .badge", "1 alive", "20 left")
+        self.see("#problems-card")
+        self.see_part("#omitted", "10 left")
+        self.choose("all:")
+        self.see("#members .badge", "1 alive", "30 left")
+
+    def test_drain_and_undrain(self):
+        registry = self.cluster.registry("-allow-leases")
+        write_all(registry, [put("web", "web-1"), put("web", "a%2Fb")])
+        self.open(registry)
+        self.choose("drain:a/b")
+        self.see("#write-title, #write-force-field", "Drain a/b in web?")
+        self.browser.press(*"<b>new disk", "Enter")
+        self.see("#write")
+        self.see_part("#drained", "drained: <b>new disk")
+        assert [(drain["id"], drain["reason"]) for drain in registry.get("/v1/drains")["drains"]] == [("a/b", "<b>new disk")]
+        self.see_part("#history", "a/b was drained <b>new disk")
+
+        self.choose("drain:web-1")
+        self.see_part("#write-effect", "last member")
+        self.browser.press("Enter")
+        refusal = json.loads(registry.request("PUT", "/v1/groups/web/members/web-1/drain").body)["message"]
+        self.see("#write-error", refusal)
+        self.check("last-member")
+        self.click("#write-force")
+        self.choose("write-confirm")
+        self.see("#drained b", "a/b", "web-1")
+        self.see_part("#problems", "web no owner")
+        self.check("drained")
+
+        self.choose("undrain:web-1")
+        self.browser.press("Escape")
+        self.see("#write")
+        assert registry.states("web")["web-1"] == "draining"
+        self.choose("undrain:web-1")
+        self.choose("write-confirm")
+        self.see("#alive b", "web-1")
+
+        assert registry.request("PUT", "/v1/groups/db/members/absent/drain", {"force": True}).status == 200
+        self.choose("lift:db:absent")
+        self.choose("write-confirm")
+        self.see("#drains b", "a/b")
+        self.choose("drain:web-1")
+        registry.kill()
+        self.browser.press("Enter")
+        self.see_part("#write-error", "the outcome is unknown")
+
+    def test_a_refused_drain_shows_the_reason(self):
+        registry = self.cluster.registry()
+        registry.service("web", "web-1", "10.0.0.1:80")
+        self.open(registry)
+        self.choose("drain:web-1")
+        self.browser.press("Enter")
+        self.see_part("#write-error", "-allow-leases")
+        assert registry.states("web") == {"web-1": "alive"}
+
+    def test_another_page_cannot_frame_it(self):
+        registry = self.cluster.registry()
+        self.browser.open(f"http://{self.cluster.registry().addr}/livez")
+        self.browser.evaluate(f"""new Promise((onload) => document.body.append(
+            Object.assign(document.createElement("iframe"), {{ src: "http://{registry.addr}/", onload }}))).then(() => 1)""")
+        frame = self.browser.call("Page.getFrameTree")["frameTree"]["childFrames"][0]["frame"]
+        assert frame["url"].startswith("chrome-error:")
 
     def test_the_policy_stops_foreign_scripts_and_requests(self):
         registry, elsewhere = self.cluster.registry(), self.cluster.registry()
@@ -259,6 +358,10 @@ class TestPage:
         self.see("#group-name, #traffic-title, #sign-in", "shop")
         self.see_part("#identity", "need a token with the grant monitor")
         self.check("no-monitor")
+        self.choose("drain:m")
+        self.browser.press("Enter")
+        self.see_part("#write-error", "operate")
+        self.browser.press("Escape")
         assert not any("rft_" in url for url in self.requests())
         assert self.browser.evaluate("document.cookie + localStorage.length") == "0"
         secure.run("revoke", "shop")
@@ -267,5 +370,9 @@ class TestPage:
         self.enter_token(secure.token())
         self.see("#groups b", "shop", "web", "registry-group")
         self.see("#identity b", "registry-1")
+        self.choose("drain:m")
+        self.click("#write-force")
+        self.choose("write-confirm")
+        self.see("#drained b", "m")
         self.browser.evaluate("document.getElementById('change-token').click()")
         self.see("#sign-in label", "Enter a token")
