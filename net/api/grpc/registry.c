@@ -224,6 +224,9 @@ static void fill_member(struct member_message *message, const struct rf_member *
     item->source = rf_protobuf_text(rf_member_source_name(member->source));
     item->reason = rf_protobuf_text(rf_member_reason_name(member->reason));
     item->since_ms = member->since_ms;
+    if (member->is_unhealthy) {
+        item->failure = rf_protobuf_text(rf_failure_name(member->failure));
+    }
     if (member->output != NULL) {
         item->output = rf_protobuf_name(member->output, &message->output);
     }

@@ -46,6 +46,9 @@ static void write_details(struct rf_writer *out, const struct rf_member *member)
     char since[RF_TIME_TEXT_SIZE];
     rf_write_json(out, ",\"reason\":", rf_member_reason_name(member->reason));
     rf_write_json(out, ",\"since\":", rf_clock_format(member->since_ms, since));
+    if (member->is_unhealthy) {
+        rf_write_json(out, ",\"failure\":", rf_failure_name(member->failure));
+    }
     if (member->output != NULL) {
         rf_write_json(out, ",\"output\":", member->output);
     }

@@ -194,6 +194,9 @@ def test_below_the_panic_threshold_only_members_that_time_out_keep_their_keys(cl
     keys = [f"k{i}" for i in range(50)]
     cluster.regfast("panic-threshold", "-admin", admin, 21)
     registries[0].await_state("web", "lease", "panic")
+    assert [registries[0].members("web")[name]["failure"] for name in ("lease", "broken")] == ["timeout", "error"]
+    moves = json.loads(registries[0].regfast("what-if", "web", "-remove", "lease", "-json").stdout)["moves"]
+    assert {move["from"] for move in moves} == {"lease"}
     assert {registries[0].get(f"/v1/match/web/{key}?without=broken")["id"] for key in keys} == {"good"}
 
 

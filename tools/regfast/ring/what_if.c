@@ -247,13 +247,34 @@ static int check_changes(struct plan *plan, const struct cli_options *options)
 
 /* ---- the new ring ---- */
 
-/* Adds either the unhealthy or the healthy members after the change. -add members are healthy. */
+/*
+ * Whether an unhealthy member would be in the ring. A member list has neither the panic threshold
+ * nor the kinds of failure, so this takes from the present ring what it can.
+ */
+static bool would_panic_keep(const struct regfast_member *member, bool has_healthy,
+                             bool will_have_healthy)
+{
+    if (will_have_healthy) {
+        return has_healthy && member->in_ring;
+    }
+    return member->in_ring || (has_healthy && member->reason == REGFAST_REASON_CHECK_FAILED);
+}
+
+/* Adds the healthy members after the change, or then the unhealthy ones. -add members are healthy.
+ */
 static void collect_after(struct plan *plan, bool wants_unhealthy)
 {
+    const bool will_have_healthy = plan->members_count > 0;
+    bool has_healthy = false;
+    for (size_t i = 0; i < plan->ring.list->count; i++) {
+        const struct regfast_member *member = &plan->ring.list->members[i];
+        has_healthy |= member->in_ring && member->health == REGFAST_HEALTHY;
+    }
     for (size_t i = 0; i < plan->ring.list->count; i++) {
         const struct regfast_member *member = &plan->ring.list->members[i];
         const bool is_unhealthy = member->health == REGFAST_UNHEALTHY;
         if (is_unhealthy == wants_unhealthy &&
+            (!is_unhealthy || would_panic_keep(member, has_healthy, will_have_healthy)) &&
             rf_member_state_is_active((enum rf_member_state)member->state) && member->weight > 0 &&
             find_change(plan, member->id, strlen(member->id)) == NULL) {
             plan->members[plan->members_count++] =
@@ -265,7 +286,8 @@ static void collect_after(struct plan *plan, bool wants_unhealthy)
         const struct regfast_member *member = rf_cli_ring_find(&plan->ring, change->id);
         const bool is_unhealthy =
             member != NULL && member->health == REGFAST_UNHEALTHY && member->in_ring;
-        if (is_unhealthy == wants_unhealthy && change->weight > 0) {
+        if (is_unhealthy == wants_unhealthy && change->weight > 0 &&
+            (!is_unhealthy || would_panic_keep(member, has_healthy, will_have_healthy))) {
             plan->members[plan->members_count++] =
                 (struct rf_weighted_member){change->id, change->hash_key, change->weight};
         }
@@ -280,9 +302,7 @@ static int make_after(struct plan *plan)
         return rf_cli_fail(-ENOMEM, "out of memory for %zu members", most);
     }
     collect_after(plan, false);
-    if (plan->members_count == 0) {
-        collect_after(plan, true); /* panic mode */
-    }
+    collect_after(plan, true);
     struct rf_error err;
     int code = rf_weighted_ring_init(plan->ring.spec, plan->members, plan->members_count,
                                      &plan->after, &err);
