@@ -32,7 +32,8 @@ nft add table inet filter && nft add chain inet filter input '{ type filter hook
 RENEW_WEB = """
 while sleep 5; do for n in 1 2 3; do for registry in $REGISTRIES; do
     curl -s -m 2 -o /dev/null -w %{http_code} --cacert ca.pem -H "Authorization: Bearer $(cat web.token)" -X PUT \
-        -d '{"addr": "'$ADDR'", "check": "http://'$ADDR'/"}' https://$registry:9800/v1/groups/web/members/web-$n | grep -q 200 && break
+        -d '{"addr": "'$ADDR'", "check": "http://'$ADDR'/"}' \\
+        https://$registry:9800/v1/groups/web/members/web-$n | grep -q 200 && break
 done; done; done
 """
 
@@ -75,7 +76,8 @@ class Lab:
               and not self.prometheus.alerts("pending", "firing") and not self.doctor(), "the cluster is healthy", 180)
 
     def _write_shell(self):
-        variables = {"LAB": self.cluster.dir, "PATH": f"{Path(__file__).parent}/bin:{self.cluster.build.dir}/bin:{os.environ['PATH']}",
+        variables = {"LAB": self.cluster.dir,
+                     "PATH": f"{Path(__file__).parent}/bin:{self.cluster.build.dir}/bin:{os.environ['PATH']}",
                      "REGFAST_REGISTRIES": ",".join(REGISTRIES), **self.secure.variables("operator")}
         command = [*self.hosts[OPERATOR].prefix, "env", "-C", str(self.home),
                    *(f"{name}={value}" for name, value in variables.items()), "bash", "--norc"]
@@ -84,8 +86,8 @@ class Lab:
         self.shell.chmod(0o755)
 
     def _install_registry(self, ip):
-        config = f"id = r{ip[-1]}\naddr = :9800\nbind = {ip}:7370\nadvertise = {ip}:9800\nregistries = {', '.join(REGISTRIES)}\n" \
-                 f"secure-dir = {SECURE_DIR}\nworkers = 1\nmax-connections = 200\n"
+        config = f"id = r{ip[-1]}\naddr = :9800\nbind = {ip}:7370\nadvertise = {ip}:9800\n" \
+                 f"registries = {', '.join(REGISTRIES)}\nsecure-dir = {SECURE_DIR}\nworkers = 1\nmax-connections = 200\n"
         self.on(ip, f"mkdir /etc/regfast /var/lib/regfast && printf {shlex.quote(config)} >/etc/regfast/registry.conf")
         self.on(OPERATOR, f"scp -rp cluster/registry root@{ip}:{SECURE_DIR}")
         self.cluster.defer(self._stop_registry, ip)
@@ -100,8 +102,9 @@ class Lab:
         self.service(sys.executable, "-m", "http.server", "-d", "/run/work", "-b", SERVICES, 8080)
         self.service("env", f"REGISTRIES={' '.join(REGISTRIES)}", f"ADDR={SERVICES}:8080", "sh", "-c", RENEW_WEB)
         for n in 1, 2, 3:
-            self.service(self.cluster.build.regfast, "register", "-group", "cache", "-id", f"cache-{n}", "-addr", f"{SERVICES}:8080",
-                         "-registries", ",".join(REGISTRIES), "-ca", "ca.pem", "-token-file", "/var/lib/cache.token")
+            self.service(self.cluster.build.regfast, "register", "-group", "cache", "-id", f"cache-{n}",
+                         "-addr", f"{SERVICES}:8080", "-registries", ",".join(REGISTRIES),
+                         "-ca", "ca.pem", "-token-file", "/var/lib/cache.token")
 
     def service(self, *command):
         self.cluster.start("env", "-C", "/var/lib", *command, name="service", host=self.hosts[SERVICES])
@@ -111,9 +114,11 @@ class Lab:
         return run(self.shell, "-c", command if ip == OPERATOR else f"ssh {ip} {shlex.quote(command)}", code=code).stdout
 
     def doctor(self):
-        """The findings, with the default options."""
+        """The findings without the notices, with the default options."""
         result = self.on(OPERATOR, "regfast doctor -json", code=None)
-        return json.loads(result)["findings"] if result else [{"problem": "no registry answers"}]
+        if not result:
+            return [{"problem": "no registry answers"}]
+        return [finding for finding in json.loads(result)["findings"] if finding["severity"] != "notice"]
 
     def firing(self):
         return {alert["labels"]["alertname"] for alert in self.prometheus.alerts("firing")}
@@ -139,7 +144,8 @@ def drop(ip, match):
 
 def distribute(name, *hosts, variables=""):
     return [(OPERATOR, f"{variables}HOST={ip} :: {command}") for ip in hosts
-            for command in (f"scp -p cluster/registry/{name} root@$HOST:{SECURE_DIR}/", "ssh root@$HOST systemctl reload regfast")]
+            for command in (f"scp -p cluster/registry/{name} root@$HOST:{SECURE_DIR}/",
+                            "ssh root@$HOST systemctl reload regfast")]
 
 
 def change_everywhere(command, name):
@@ -149,7 +155,8 @@ def change_everywhere(command, name):
 
 def fill_disk(lab):
     lab.on(R1, "cat /dev/zero >/var/lib/regfast/core.4711", code=1)
-    lab.on(OPERATOR, "REGFAST_TOKEN_FILE=cluster/root.token timeout 3 regfast register -group batch -id job -addr 10.77.0.4:1", code=None)
+    lab.on(OPERATOR, "REGFAST_TOKEN_FILE=cluster/root.token timeout 3 "
+                     "regfast register -group batch -id job -addr 10.77.0.4:1", code=None)
 
 
 NETWORK = "NETWORK=10.77.0.0/24 :: nft insert rule inet filter input ip saddr $NETWORK"
@@ -162,35 +169,46 @@ INCIDENTS = [
              [(R2, "journalctl -u regfast -n 20"), (R2, RESTART)]),
     Incident("a firewall cuts r3 off from r1 and r2", drop(R3, f"ip saddr {{ {R1}, {R2} }}"), "RegfastNoMajority", "majority",
              [(R3, WARNINGS), (R3, RULESET), (R3, NETWORK + " meta l4proto '{ tcp, udp }' th dport 7370 accept")]),
-    Incident("r1 and r3 refuse each other on TCP", lambda lab: (drop(R3, f"ip saddr {R1} tcp dport 7370")(lab), drop(R1, f"ip saddr {R3} tcp dport 7370")(lab)),
-             "RegfastPeerStreamMissing", "peer_streams", [(ip, command) for ip in (R1, R3) for command in (RULESET, NETWORK + " tcp dport 7370 accept")]),
+    Incident("r1 and r3 refuse each other on TCP",
+             lambda lab: (drop(R3, f"ip saddr {R1} tcp dport 7370")(lab), drop(R1, f"ip saddr {R3} tcp dport 7370")(lab)),
+             "RegfastPeerStreamMissing", "peer_streams",
+             [(ip, command) for ip in (R1, R3) for command in (RULESET, NETWORK + " tcp dport 7370 accept")]),
     Incident("r2 drops UDP", drop(R2, "meta l4proto udp"), "RegfastUdpBlocked", "udp",
              [(R2, RULESET), (R2, NETWORK + " udp dport 7370 accept")]),
     Incident("r3 restarts with another placement", on(R3, f"echo 'placement = crc32' >>/etc/regfast/registry.conf && {RESTART}"),
-             "RegfastRegistriesDisagree", "placement", [(R3, "sed -i '/^placement/d' /etc/regfast/registry.conf"), (R3, RESTART)]),
+             "RegfastRegistriesDisagree", "placement",
+             [(R3, "sed -i '/^placement/d' /etc/regfast/registry.conf"), (R3, RESTART)]),
     Incident("a core file fills the disk of r1", fill_disk, "RegfastDataDirFailing", "data_dir",
-             [(R1, "df -h /var/lib/regfast"), (R1, "du -ah /var/lib/regfast | sort -h | tail"), (R1, "FILE=/var/lib/regfast/core.4711 :: rm $FILE")]),
+             [(R1, "df -h /var/lib/regfast"), (R1, "du -ah /var/lib/regfast | sort -h | tail"),
+              (R1, "FILE=/var/lib/regfast/core.4711 :: rm $FILE")]),
     Incident("the certificate has three days left", change_everywhere("regfast secure renew cluster -days 3", "cert.pem"),
-             "RegfastCertificateExpires", "certificate", [(OPERATOR, "regfast secure renew cluster"), *distribute("cert.pem", *REGISTRIES)]),
+             "RegfastCertificateExpires", "certificate",
+             [(OPERATOR, "regfast secure renew cluster"), *distribute("cert.pem", *REGISTRIES)]),
     Incident("a client holds 180 of r2's 200 connections", lambda lab: lab.service(sys.executable, "-c", HOLD_CONNECTIONS, R2),
              "RegfastConnectionsNearLimit", "descriptors",
              [(R2, """ss -Htn sport = :9800 | awk '{sub(/:[0-9]+$/, "", $5); print $5}' | sort | uniq -c"""),
               (R2, "sed -i '/^max-connections/d' /etc/regfast/registry.conf"),
-              (R2, 'COUNT=500 :: echo "max-connections = $COUNT" >>/etc/regfast/registry.conf'), (R2, "systemctl reload regfast")]),
+              (R2, 'COUNT=500 :: echo "max-connections = $COUNT" >>/etc/regfast/registry.conf'),
+              (R2, "systemctl reload regfast")]),
     Incident("the token of the group cache is revoked", change_everywhere("regfast secure revoke cluster cache", "tokens"),
              "RegfastGroupDown", "group_down",
              [(OPERATOR, "GROUP=cache :: regfast history $GROUP"), (R1, "journalctl -u regfast -n 50"),
-              (OPERATOR, 'NAME=cache-2 GROUP=cache :: regfast secure token cluster $NAME "register:$GROUP"'), *distribute("tokens", *REGISTRIES),
-              (OPERATOR, f"NAME=cache-2 HOST={SERVICES} FILE=/var/lib/cache.token :: scp -p cluster/$NAME.token root@$HOST:$FILE")]),
+              (OPERATOR, 'NAME=cache-2 GROUP=cache :: regfast secure token cluster $NAME "register:$GROUP"'),
+              *distribute("tokens", *REGISTRIES),
+              (OPERATOR, f"NAME=cache-2 HOST={SERVICES} FILE=/var/lib/cache.token :: "
+                         "scp -p cluster/$NAME.token root@$HOST:$FILE")]),
     Incident("a firewall blocks the health checks of the group web", drop(SERVICES, f"ip saddr {R1}-{R3} tcp dport 8080"),
              "RegfastGroupPanic", "panic",
-             [(OPERATOR, "GROUP=web :: regfast members $GROUP"), (OPERATOR, f"CHECK_URL=http://{SERVICES}:8080/ :: curl -i $CHECK_URL"),
+             [(OPERATOR, "GROUP=web :: regfast members $GROUP"),
+              (OPERATOR, f"CHECK_URL=http://{SERVICES}:8080/ :: curl -i $CHECK_URL"),
               (SERVICES, RULESET), (SERVICES, "PORT=8080 " + NETWORK + " tcp dport $PORT accept")]),
     Incident("r1 restarts with the gossip key of another cluster",
              on(R1, f"regfast secure init /run/other && cp /run/other/registry/keyring.json {SECURE_DIR} && {RESTART}"),
              "RegfastNoMajority", "majority",
              [(R1, WARNINGS), (R1, f"sha256sum {SECURE_DIR}/keyring.json"),
-              (OPERATOR, f"GOOD={R2} HOST={R1} :: scp -p root@$GOOD:{SECURE_DIR}/keyring.json root@$HOST:{SECURE_DIR}/"), (R1, RESTART)]),
-    Incident("r3 gets SIGHUP with half a certificate", on(R3, f"truncate -s 300 {SECURE_DIR}/cert.pem && kill -HUP $(cat $LAB_HOST/pid)"),
+              (OPERATOR, f"GOOD={R2} HOST={R1} :: scp -p root@$GOOD:{SECURE_DIR}/keyring.json root@$HOST:{SECURE_DIR}/"),
+              (R1, RESTART)]),
+    Incident("r3 gets SIGHUP with half a certificate",
+             on(R3, f"truncate -s 300 {SECURE_DIR}/cert.pem && kill -HUP $(cat $LAB_HOST/pid)"),
              "RegfastReloadFailed", "reload", [(R3, WARNINGS), *distribute("$FILE", R3, variables="FILE=cert.pem ")]),
 ]

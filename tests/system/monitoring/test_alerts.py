@@ -33,11 +33,11 @@ def test_a_real_prometheus_runs_the_dashboard_and_the_rules(cluster):
     secure = cluster.secure()
     registry = cluster.registry(*secure.options)
     prometheus = Prometheus(cluster, [registry.addr], secure)
-    member = "/v1/groups/web/members/web-1"
-    until(lambda: registry.request("PUT", member, {"addr": "10.0.0.1:80", "ttl": 600}).status == 200)
+    member, lease = "/v1/groups/web/members/web-1", {"addr": "10.0.0.1:80", "ttl": 600}
+    until(lambda: registry.request("PUT", member, lease).status == 200)
     until(lambda: registry.request("GET", "/v1/match/web/alice").status == 200)
 
-    until(lambda: registry.request("PUT", "/v1/groups/db/members/db-1", {"addr": "10.0.0.1:80", "ttl": 600, "weight": 0}).status == 200)
+    until(lambda: registry.request("PUT", "/v1/groups/db/members/db-1", lease | {"weight": 0}).status == 200)
 
     def expand(query):
         return query.replace("$job", "regfast").replace("$group", ".*").replace("$__rate_interval", "5m")
@@ -57,8 +57,9 @@ def test_a_real_prometheus_runs_the_dashboard_and_the_rules(cluster):
 
     # The group's first event, which is also its last member's.
     until(lambda: prometheus.query('regfast_member_exits_total{group="web",reason="expired"} == 0'))
-    registry.request("PUT", member, {"addr": "10.0.0.1:80", "ttl": 1})
+    registry.request("PUT", member, lease | {"ttl": 1})
     until(lambda: {("RegfastMemberCrashed", "A member of web has expired."),
                    ("RegfastGroupDown", "No member of web owns keys, so its lookups fail.")}
-          <= {(alert["labels"]["alertname"], alert["annotations"]["summary"]) for alert in prometheus.alerts("pending", "firing")})
+          <= {(alert["labels"]["alertname"], alert["annotations"]["summary"])
+              for alert in prometheus.alerts("pending", "firing")})
     assert [rule for group in prometheus.get("rules")["groups"] for rule in group["rules"] if rule["health"] == "err"] == []

@@ -106,7 +106,8 @@ def test_a_firewall(cluster, rule, expected):
 def test_settings_that_differ(cluster):
     a, b = cluster.registries(2, *FAST, "-allow-leases")
     c = cluster.registry(*FAST, "-placement", "crc32", join=a)
-    assert expect(a, "critical placement")[0]["problem"].endswith("v1 on 'registry-1', v1 on 'registry-2', crc32 on 'registry-3'.")
+    finding, = expect(a, "critical placement")
+    assert finding["problem"].endswith("v1 on 'registry-1', v1 on 'registry-2', crc32 on 'registry-3'.")
     until(lambda: [one.info()["registries_differing"] for one in (a, b, c)] == [1, 1, 2])
     c.stop()
     c = c.again("-placement", "v1", "-max-ring-memory", "1MiB")
@@ -202,8 +203,8 @@ def test_a_forgotten_drain(cluster):
 def test_groups_worst_first(cluster):
     registry = cluster.registry("-allow-leases", "-allow-local-checks")
     odd = "it's $(odd)"
-    put(registry, "stopped", "a")
-    registry.request("DELETE", "/v1/groups/stopped/members/a")
+    registry.service("stopped", "stopped-1", "10.0.0.1:80").stop()
+    expect(registry, "notice empty_group stopped")
     put(registry, "it's%20$(odd)", "-a")
     registry.regfast("drain", "-force", "--", odd, "-a")
     for group, weights in ("light", (1, 1000)), ("heavy", (1000, 1000, 10000)), ("canary", (50, 1000, 1000, 2000)):
@@ -220,10 +221,21 @@ def test_groups_worst_first(cluster):
     flag.unlink()
     registry.service("some", "gone", "10.0.0.1:80").kill()
     findings = expect(registry, f"critical group_down {odd}", "critical panic all", "warning failed_members some",
-                      "warning unhealthy_members some", "warning shares heavy", "warning shares light", "warning shares twins")
+                      "warning unhealthy_members some", "warning shares heavy", "warning shares light", "warning shares twins",
+                      "notice empty_group stopped")
     run("sh", "-c", findings[0]["command"], env={
         "PATH": f"{cluster.build.regfast.parent}:/bin", "REGFAST_REGISTRIES": registry.addr})
     registry.await_state(odd, "-a", "alive")
+
+
+def test_a_group_is_down_although_its_members_keep_changing(cluster):
+    registry = cluster.registry("-allow-leases")
+    put(registry, "web", 0, weight=0)
+    process = cluster.start(cluster.build.regfast, "doctor", "-s", registry.addr, "-wait", "2s", "-timeout", "20s")
+    for number in itertools.takewhile(lambda _: process.running(), itertools.count()):
+        put(registry, "web", number + 1, weight=0)
+        registry.request("DELETE", f"/v1/groups/web/members/{number}")
+    assert process.wait() == 1 and "critical  Group 'web' is down" in process.output()
 
 
 def test_no_alarm_under_churn(cluster):

@@ -32,7 +32,8 @@ def play(lab, incident):
     until(lambda: not lab.doctor() and incident.alert not in lab.firing(), "the incident ends", 120)
     return (incident.cause, ", ".join(f"{name} {seconds:.0f} s" for name, seconds in fired.items()),
             "<br>".join(f"{finding['severity']}: {finding['problem']}" for finding in findings),
-            "<br>".join(f"`{'$' if ip == OPERATOR else ip + '#'} {command.replace(' :: ', '; ')}`" for ip, command in incident.remedy),
+            "<br>".join(f"`{'$' if ip == OPERATOR else ip + '#'} {command.replace(' :: ', '; ')}`"
+                        for ip, command in incident.remedy),
             f"{time.monotonic() - begin:.0f} s")
 
 

@@ -180,12 +180,15 @@ static void report_members(const struct scan *scan, const char *group,
         total += has_not_left(&list->members[i]);
     }
     const char *what = finding.problem;
-    for (size_t i = 0, reported = 0; i < list->count && reported < FINDINGS_PER_TOPIC_MAX; i++) {
+    /* An outage of the group lasts even if its members keep changing, as in a crash loop. */
+    const bool is_outage = finding.severity == CLI_CRITICAL;
+    const size_t reported_max = is_outage ? 1 : FINDINGS_PER_TOPIC_MAX;
+    for (size_t i = 0, reported = 0; i < list->count && reported < reported_max; i++) {
         const struct regfast_member *member = &list->members[i];
         char problem[CLI_TEXT_SIZE];
         char command[CLI_TEXT_SIZE];
         if (matches(member)) {
-            finding.member = member->id;
+            finding.member = is_outage ? NULL : member->id;
             finding.command =
                 member->reason != REGFAST_REASON_DRAINED
                     ? NULL
@@ -205,8 +208,18 @@ static void check_members(const struct scan *scan, const char *group,
                           const struct regfast_member_list *list)
 {
     bool has_ring = false;
+    bool have_all_left = true;
     for (size_t i = 0; i < list->count; i++) {
         has_ring |= list->members[i].in_ring != 0;
+        have_all_left &= !has_not_left(&list->members[i]);
+    }
+    if (have_all_left) {
+        report(scan, group,
+               (struct cli_finding){.severity = CLI_NOTICE,
+                                    .check = CLI_CHECK_EMPTY,
+                                    .problem = "is empty: all its members have stopped as planned",
+                                    .advice = "If clients still need it, start a member."});
+        return;
     }
     if (!has_ring) {
         report_members(
@@ -341,9 +354,9 @@ static void check_shares(const struct scan *scan, const char *group,
 
 static bool was_reported(const struct cli_findings *earlier, const char *group)
 {
-    static const enum cli_check checks[] = {CLI_CHECK_GROUP_DOWN, CLI_CHECK_PANIC,
-                                            CLI_CHECK_FAILED,     CLI_CHECK_UNHEALTHY,
-                                            CLI_CHECK_DRAINED,    CLI_CHECK_SHARES};
+    static const enum cli_check checks[] = {
+        CLI_CHECK_GROUP_DOWN, CLI_CHECK_PANIC,  CLI_CHECK_FAILED, CLI_CHECK_UNHEALTHY,
+        CLI_CHECK_DRAINED,    CLI_CHECK_SHARES, CLI_CHECK_EMPTY};
     bool is_found = false;
     for (size_t i = 0; i < sizeof(checks) / sizeof(checks[0]) && !is_found; i++) {
         is_found = rf_cli_findings_have(earlier, checks[i], group);
