@@ -51,7 +51,9 @@ def put(registry, group, name, **fields):
 
 
 def test_a_registry_that_is_paused_crashes_and_is_replaced(cluster):
-    a, b, c = cluster.registries(3, *FAST)
+    a = cluster.registry(*FAST, "-data-dir", cluster.dir / "a")
+    b, c = (cluster.registry(*FAST, join=a) for _ in range(2))
+    a.await_alive(a.id, b.id, c.id)
     expect(a)
     assert a.regfast("doctor", *LONG).stdout == "No problems found. Registries that answer: 3 of 3.\n"
     with c.paused():
@@ -65,9 +67,9 @@ def test_a_registry_that_is_paused_crashes_and_is_replaced(cluster):
           in a.regfast("doctor", "-wait", "0", code=None).stdout)
     assert "Connection refused" in c.regfast("doctor", code=4).stderr
 
-    d = cluster.registry(*FAST, "-data-dir", cluster.dir / "d", join=b)
+    d = cluster.registry(*FAST, join=b)
     command = expect(a, "warning reachable registry-3")[0]["command"]
-    cluster.regfast(*command.replace("/var/lib/regfast", str(cluster.dir / "d")).split()[1:])
+    cluster.regfast(*command.replace("/var/lib/regfast", str(cluster.dir / "a")).split()[1:])
     expect(a)
     d.stop()
     expect(a, "warning cluster_size")

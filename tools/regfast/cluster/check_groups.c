@@ -105,7 +105,7 @@ static void report_difference(const struct scan *scan, const struct cli_registry
                .advice = "Repair the other findings first, and give all registries the same "
                          "-max-ring-memory. Then restart the one that differs from the majority.",
                .command = "systemctl restart regfast",
-               .host = registry});
+               .host = registry->addr});
 }
 
 /* Digests differ whenever a change is under way, so only a difference in one member can last. */

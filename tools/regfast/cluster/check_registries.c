@@ -51,7 +51,7 @@ static void report(const struct round *round, const struct cli_registry *registr
                              .problem = CLI_TEXT("Registry '%s' %s.", registry->id, problem),
                              .advice = advice,
                              .command = command,
-                             .host = registry});
+                             .host = registry->addr});
 }
 
 /* Whether it has sent its status, and its address does not lead to another registry. */
@@ -91,7 +91,8 @@ static void check_silent(const struct round *round, const struct cli_registry *r
                 .problem =
                     CLI_TEXT("Registry '%s' has failed, and the cluster is complete without it.",
                              registry->id),
-                .advice = "If it was replaced, remove it on the host of any other registry.",
+                .advice = "If it was replaced, remove it.",
+                .host = registry->listed_by,
                 .command = CLI_TEXT("regfast force-leave " CLI_ADMIN_OPTION " -- %s",
                                     CLI_WORD(registry->id))});
     } else if (is_complete) {
@@ -238,7 +239,7 @@ static void check_size(const struct round *round, const char *stopped_id)
                          "remove them from -registries.";
         finding.command =
             rf_cli_text(command, "regfast cluster-size " CLI_ADMIN_OPTION " %zu", cluster->count);
-        finding.host = &cluster->registries[0];
+        finding.host = cluster->registries[0].addr;
     } else if (round->size == 2 || (round->size == 1 && stopped_id != NULL)) {
         finding.problem = rf_cli_text(
             problem, "The cluster size is %" PRIu64 ", so no registry may fail.%s", round->size,

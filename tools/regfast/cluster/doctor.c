@@ -90,8 +90,6 @@ static void check_seeds(const struct doctor *doctor, struct cli_findings *findin
     for (size_t i = 0; doctor->cluster.unavailable_count == 0 && i < doctor->seeds_count; i++) {
         const struct seed *seed = &doctor->seeds[i];
         if (seed->list == NULL) {
-            struct cli_registry host = {0};
-            (void)snprintf(host.addr, sizeof(host.addr), "%.*s", REGFAST_NAME_SIZE - 1, seed->addr);
             rf_cli_findings_add(
                 findings,
                 (struct cli_finding){
@@ -104,7 +102,7 @@ static void check_seeds(const struct doctor *doctor, struct cli_findings *findin
                     .advice = "Start it, or remove it from the lists of clients. If it runs, its "
                               "log tells why it has not joined.",
                     .command = "systemctl start regfast; journalctl -u regfast -p warning -n 20",
-                    .host = &host});
+                    .host = seed->addr});
         }
     }
 }
@@ -115,9 +113,10 @@ static int run_round(struct doctor *doctor)
     rf_cli_cluster_clear(cluster);
     rf_thread_each(ask_seed, doctor->seeds, doctor->seeds_count, sizeof(doctor->seeds[0]));
     for (size_t i = 0; i < doctor->seeds_count; i++) {
-        const int status = doctor->seeds[i].list != NULL
-                               ? rf_cli_cluster_add(cluster, doctor->seeds[i].list)
-                               : CLI_OK;
+        const int status =
+            doctor->seeds[i].list != NULL
+                ? rf_cli_cluster_add(cluster, doctor->seeds[i].list, doctor->seeds[i].addr)
+                : CLI_OK;
         if (status != CLI_OK) {
             return status;
         }

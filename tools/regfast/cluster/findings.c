@@ -16,8 +16,7 @@ enum {
 };
 
 struct cli_stored_finding {
-    struct cli_finding finding; /* without `host` */
-    const char *host;           /* NULL: here */
+    struct cli_finding finding; /* its `host` has no port */
     char *texts;                /* holds all the strings */
 };
 
@@ -63,15 +62,13 @@ void rf_cli_findings_add(struct cli_findings *findings, struct cli_finding findi
 {
     struct cli_stored_finding item = {.finding = finding};
     struct rf_host_port parsed;
-    if (finding.host != NULL) {
-        item.host = rf_host_port_parse(finding.host->addr, CLI_PORT_DEFAULT, &parsed, NULL) == 0
-                        ? parsed.host
-                        : finding.host->id;
+    if (finding.host != NULL &&
+        rf_host_port_parse(finding.host, CLI_PORT_DEFAULT, &parsed, NULL) == 0) {
+        item.finding.host = parsed.host;
     }
-    item.finding.host = NULL;
     item.finding.member = finding.member != NULL ? finding.member : "";
     const char **texts[] = {&item.finding.subject, &item.finding.member,  &item.finding.problem,
-                            &item.finding.advice,  &item.finding.command, &item.host};
+                            &item.finding.advice,  &item.finding.command, &item.finding.host};
     size_t size = 0;
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
         size += rf_text_size(*texts[i]);
@@ -190,8 +187,8 @@ static void print_finding(const struct cli_stored_finding *item)
     const struct cli_finding *finding = &item->finding;
     print_line(severity_names[finding->severity], finding->problem);
     print_line("", finding->advice);
-    rf_cli_print("%*s%s%s %s\n", INDENT, "", item->host != NULL ? item->host : "",
-                 item->host != NULL ? "#" : "$", finding->command);
+    rf_cli_print("%*s%s%s %s\n", INDENT, "", finding->host != NULL ? finding->host : "",
+                 finding->host != NULL ? "#" : "$", finding->command);
     if (checks[finding->check].runbook != NULL) {
         rf_cli_print("%*sRunbook: %s\n", INDENT, "", checks[finding->check].runbook);
     }
@@ -243,7 +240,7 @@ static json_t *json_finding(const struct cli_stored_finding *item)
         "check", checks[finding->check].name, "subject", rf_cli_json_name(finding->subject),
         "problem", rf_cli_json_name(finding->problem), "advice", rf_cli_json_name(finding->advice),
         "command", rf_cli_json_name(finding->command), "host",
-        item->host != NULL ? rf_cli_json_name(item->host) : json_null(), "runbook",
+        finding->host != NULL ? rf_cli_json_name(finding->host) : json_null(), "runbook",
         checks[finding->check].runbook);
 }
 

@@ -52,8 +52,8 @@ struct cli_finding {
     const char *member;  /* tells findings about one subject apart; NULL: none */
     const char *problem;
     const char *advice;
-    const char *command;             /* for a shell */
-    const struct cli_registry *host; /* where to run it; NULL: here */
+    const char *command; /* for a shell */
+    const char *host;    /* a client address of the host on which to run it; NULL: here */
 };
 
 /* Zero it, and free it with rf_cli_findings_clear. */

@@ -32,7 +32,8 @@ bool rf_cli_cluster_has(const struct cli_cluster *cluster, const char *id)
     return false;
 }
 
-int rf_cli_cluster_add(struct cli_cluster *cluster, const struct regfast_member_list *list)
+int rf_cli_cluster_add(struct cli_cluster *cluster, const struct regfast_member_list *list,
+                       const char *listed_by)
 {
     for (size_t i = 0; i < list->count; i++) {
         const struct regfast_member *member = &list->members[i];
@@ -43,7 +44,7 @@ int rf_cli_cluster_add(struct cli_cluster *cluster, const struct regfast_member_
             return rf_cli_fail(-ENOMEM, "out of memory for %zu registries", list->count);
         }
         struct cli_registry *registry = &cluster->registries[cluster->count++];
-        *registry = (struct cli_registry){.state = member->state};
+        *registry = (struct cli_registry){.state = member->state, .listed_by = listed_by};
         (void)snprintf(registry->id, sizeof(registry->id), "%s", member->id); /* names fit */
         (void)snprintf(registry->addr, sizeof(registry->addr), "%s", member->addr);
         registry->code = rf_cli_open_registry(cluster->options, member->addr, &registry->client,

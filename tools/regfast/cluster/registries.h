@@ -14,7 +14,9 @@ struct cli_registry {
     char id[REGFAST_NAME_SIZE];
     char addr[REGFAST_NAME_SIZE];
     enum regfast_member_state state; /* in registry-group */
-    struct regfast_client *client;   /* NULL if `addr` is invalid */
+    const char
+        *listed_by; /* borrowed: where that list came from; newer registries lack failed ones */
+    struct regfast_client *client; /* NULL if `addr` is invalid */
     /* NULL if it did not answer, or is not synchronized. Then `code` and `error` are set. */
     struct regfast_group_list *groups;
     /* NULL if it did not answer; with `groups`, if the token lacks the grant monitor. */
@@ -44,7 +46,8 @@ int rf_cli_open_registry(const struct cli_options *options, const char *addr,
  * Adds the registries of a list of registry-group that are not known yet. Skips those that left.
  * Failed ones should answer, or be force-left. Returns an exit code, as cli_run does.
  */
-int rf_cli_cluster_add(struct cli_cluster *cluster, const struct regfast_member_list *list);
+int rf_cli_cluster_add(struct cli_cluster *cluster, const struct regfast_member_list *list,
+                       const char *listed_by);
 
 bool rf_cli_cluster_has(const struct cli_cluster *cluster, const char *id);
 

@@ -146,7 +146,7 @@ static int check_once(struct cli_cluster *cluster)
     if (code < 0) {
         return rf_cli_fail_call(cluster->options, NULL, code, error);
     }
-    const int status = rf_cli_cluster_add(cluster, list);
+    const int status = rf_cli_cluster_add(cluster, list, cluster->options->server);
     regfast_member_list_free(list);
     if (status == CLI_OK) {
         rf_cli_cluster_query(cluster);
