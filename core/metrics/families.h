@@ -20,7 +20,8 @@
       "1 for the present state: current, alone, stale or unavailable. The scope is registry, or "  \
       "groups for the worst state of any group.")                                                  \
     X(GAUGE, regfast_workers, "", "Worker threads that serve clients.")                            \
-    X(GAUGE, regfast_time_seconds, "", "Unix time on the host of this registry.")                  \
+    X(GAUGE, regfast_time_seconds, "",                                                             \
+      "Unix time on the host of this registry, sampled every second.")                             \
     X(GAUGE, regfast_last_reload_failed, "",                                                       \
       "1 if the last SIGHUP reloaded nothing because of an error, otherwise 0.")                   \
     X(GAUGE, regfast_tokens_digest, "",                                                            \

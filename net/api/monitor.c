@@ -90,7 +90,6 @@ static void write_node(struct rf_writer *out, const struct rf_service_context *c
     write_states(out, "groups", rf_service_list(catalog).state);
     write_metric(out, RF_METRIC_regfast_workers, info->workers_count);
     write_metric(out, RF_METRIC_regfast_connections_max, info->connections_max);
-    write_metric(out, RF_METRIC_regfast_time_seconds, rf_clock_wall_ns() / RF_S);
     write_metric(out, RF_METRIC_regfast_tokens_digest, info->tokens_digest >> 16);
     const int64_t end_s = info->certificate_end_s;
     write_family(out, RF_METRIC_regfast_tls_certificate_expiry_timestamp_seconds);

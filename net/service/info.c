@@ -180,7 +180,6 @@ size_t rf_info_reply_encode(uint8_t *out, size_t out_size, uint32_t request_id,
     add_u64(&rows, "workers", source->workers_count);
     add_u64(&rows, "connections_max", source->connections_max);
     add_u64(&rows, "uptime_ms", (now_ns - source->started_ns) / 1000000);
-    add_u64(&rows, "time_ms", rf_clock_wall_ns() / RF_MS);
     const int64_t certificate_end_s = source->certificate_end_s;
     if (certificate_end_s > 0) {
         add_u64(&rows, "certificate_expiry_s", (uint64_t)certificate_end_s);

@@ -70,6 +70,7 @@ void rf_process_metrics_sample(struct rf_process_metrics *metrics)
     if (rf_counter_get(&counters->process_start_time_ms) == 0) {
         sample_clock(CLOCK_REALTIME, &counters->process_start_time_ms);
     }
+    sample_clock(CLOCK_REALTIME, &counters->time_ms);
     sample_clock(CLOCK_PROCESS_CPUTIME_ID, &counters->process_cpu_ms);
     struct rlimit limit;
     if (getrlimit(RLIMIT_NOFILE, &limit) == 0) {

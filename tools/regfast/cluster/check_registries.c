@@ -318,7 +318,7 @@ static void check_files(const struct round *round, const struct cli_registry *re
     }
 }
 
-/* How far the registry's clock is ahead of this host's. */
+/* How far the registry's clock is ahead of this host's. Its sample is up to a second old. */
 static int64_t clock_offset_ms(const struct cli_registry *registry)
 {
     return (int64_t)(rf_cli_info_number(registry, "time_ms") -
