@@ -165,6 +165,13 @@ class Registry(Process):
         assert service.running(), service.log()
         return service
 
+    def failing_service(self, group, name):
+        """As `service`, with a check that passes only once. Waits until the member is unhealthy."""
+        flag = self.cluster.dir / f"{group}-{name}.passed"
+        service = self.service(group, name, "127.0.0.1:1", "-check", f"mkdir {flag}", "-check-timeout", "1m", "-check-fall", "1")
+        until(lambda: self.members(group)[name]["health"] == "unhealthy", f"{self.id} lists {name} as unhealthy")
+        return service
+
 
 class Cluster:
     """Owns what a test starts. Files go to `dir`.

@@ -104,7 +104,7 @@ static void no_descriptor_is_an_error(void **state)
     struct rf_host_port host_port = {.host = "localhost", .port = 7370};
     struct rf_lookup *lookup = NULL;
     struct rf_error err = {0};
-    assert_int_equal(rf_lookup_start(&host_port, -1, &lookup, &err), -EBADF);
+    assert_int_equal(rf_lookup_start(&host_port, INT32_MAX, &lookup, &err), -EBADF);
     assert_null(lookup);
     assert_non_null(strstr(err.text, "localhost"));
 }

@@ -338,7 +338,7 @@ class TestLife:
                                                    "meta": {"zone": "b"}}]}
         first.stop()
         all_see({"db-2": "alive"})
-        own.service("db", "db-3", "127.0.0.1:1", "-check", "tcp")
+        own.failing_service("db", "db-3")
         all_see({"db-2": "alive", "db-3": "unhealthy"})
         for channel in channels:
             assert [member["id"] for member in channel.ask("/R/Members", {"group": "db"})["services"]] == ["db-2"]

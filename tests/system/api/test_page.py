@@ -141,7 +141,7 @@ class TestPage:
 
     def test_an_unhealthy_member_has_keys_only_without_a_healthy_one(self):
         registry = self.cluster.registry()
-        registry.service("web", "web-1", "127.0.0.1:1", "-check", "tcp")
+        registry.failing_service("web", "web-1")
         self.open(registry)
         self.see("#panic b", "web-1")
         self.see("#ring .share", "web-1: 100.0%")

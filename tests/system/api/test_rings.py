@@ -210,8 +210,9 @@ def test_without_the_last_healthy_member_the_unhealthy_ones_get_its_keys(cluster
     registry = start(cluster)
     registry.service("web", "healthy", "healthy:80")
     assert owners(registry, "web", "?without=healthy") == 404
-    registry.service("web", "failing", "127.0.0.1:1", "-check", "tcp")
-    until(lambda: registry.get("/v1/groups/web/members/failing").get("health") == "unhealthy", "its check fails")
+    registry.service("web", "never", "127.0.0.1:1", "-check", "tcp")
+    assert owners(registry, "web", "?without=healthy") == 404
+    registry.failing_service("web", "failing")
     assert set(owners(registry, "web")) == {"healthy"}
     assert set(owners(registry, "web", "?without=healthy")) == {"failing"}
 

@@ -155,6 +155,12 @@ class TestServices:
         run.pids(4)
         self.becomes("alive")
 
+    def test_a_helper_that_outlives_a_clean_exit_is_no_successor(self):
+        run = self.joined(["sh", "-c", 'sleep 600 & exec "$@"', "sh", *self.service()])
+        os.kill(run.pids()[0], signal.SIGWINCH)
+        assert run.wait() == 0
+        self.becomes("left")
+
     def test_sockets_and_notifications_of_systemd_pass_through(self):
         manager = self.cluster.enter(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
         manager.bind("")

@@ -47,7 +47,7 @@ int rf_cli_port_find(const struct rf_host_port *endpoint, const char *registries
 }
 
 /* Makes one connection attempt, using a check whose clock does not advance. */
-static bool accepts_connection(const struct rf_address *address)
+static struct rf_health try_connection(const struct rf_address *address)
 {
     const struct rf_check_target target = {.kind = RF_CHECK_TCP, .address.port = address->port};
     struct rf_check check;
@@ -59,15 +59,25 @@ static bool accepts_connection(const struct rf_address *address)
         (void)rf_check_step(&check, 0);
     }
     rf_check_fini(&check);
-    return check.health.has_passed;
+    return check.health;
 }
 
 const struct rf_address *rf_cli_port_probe(const struct cli_port *port)
 {
     for (size_t i = 0; i < port->count; i++) {
-        if (accepts_connection(&port->addresses[i])) {
+        if (try_connection(&port->addresses[i]).has_passed) {
             return &port->addresses[i];
         }
     }
     return NULL;
+}
+
+bool rf_cli_port_is_closed(const struct cli_port *port)
+{
+    for (size_t i = 0; i < port->count; i++) {
+        if (try_connection(&port->addresses[i]).failures_count == 0) {
+            return false;
+        }
+    }
+    return true;
 }

@@ -24,4 +24,7 @@ RF_NODISCARD int rf_cli_port_find(const struct rf_host_port *endpoint, const cha
 /* The first address that accepts a connection, or NULL. Waits up to 250 ms per address. */
 const struct rf_address *rf_cli_port_probe(const struct cli_port *port);
 
+/* Whether all addresses refuse. A busy server, whose accept queue is full, is silent instead. */
+bool rf_cli_port_is_closed(const struct cli_port *port);
+
 #endif

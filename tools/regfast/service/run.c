@@ -96,7 +96,7 @@ static bool carries_on(const struct run *run)
         return false;
     }
     return run->phase == RUN_STARTING ||
-           (run->phase == RUN_SERVING && rf_cli_port_probe(&run->config.port) != NULL);
+           (run->phase == RUN_SERVING && !rf_cli_port_is_closed(&run->config.port));
 }
 
 static void wait_for_event(struct run *run, uint64_t deadline_ns)
