@@ -37,8 +37,9 @@ struct run {
     struct cli_process_tree tree;
     struct cli_member member;
     enum { RUN_STARTING, RUN_SERVING, RUN_STOPPING } phase;
-    bool has_crashed; /* it failed without being asked to stop */
-    bool is_daemon;   /* a main process has exited, and the others carry on */
+    struct cli_exit end; /* of the main process; not of a helper that it has left behind */
+    bool has_crashed;    /* it failed without being asked to stop */
+    bool is_daemon;      /* a main process has exited, and the others carry on */
     char loopback_addr[RF_ADDRESS_TEXT_SIZE];
 };
 
@@ -89,6 +90,22 @@ static void handle_signal(struct run *run, int signal_number)
 
 /* ---- waiting ---- */
 
+static bool has_processes(const struct run *run)
+{
+    return run->tree.is_any_running;
+}
+
+static bool is_running(const struct run *run)
+{
+    return run->is_daemon ? has_processes(run) : run->tree.ends_count == 0;
+}
+
+/* How the program has ended. */
+static const struct cli_exit *end_of(const struct run *run)
+{
+    return run->is_daemon ? &run->tree.last : &run->end;
+}
+
 /* After a main process has exited. A server that upgrades in place keeps its port open. */
 static bool carries_on(const struct run *run)
 {
@@ -107,30 +124,16 @@ static void wait_for_event(struct run *run, uint64_t deadline_ns)
                                  {.fd = run->systemd.notify_fd, .events = POLLIN}};
     const int signal_number = rf_cli_console_wait(&run->console, fds, 3, deadline_ns);
     const unsigned ends_count = tree->ends_count;
+    const bool was_running = is_running(run);
     rf_cli_systemd_relay(&run->systemd);
     rf_cli_process_tree_update(tree);
-    if (tree->ends_count != ends_count) {
+    if (was_running && tree->ends_count != ends_count) {
+        run->end = tree->main;
         run->is_daemon = carries_on(run);
     }
     if (signal_number != 0) {
         handle_signal(run, signal_number);
     }
-}
-
-static bool has_processes(const struct run *run)
-{
-    return run->tree.is_any_running;
-}
-
-static bool is_running(const struct run *run)
-{
-    return run->is_daemon ? has_processes(run) : run->tree.ends_count == 0;
-}
-
-/* How the program has ended. */
-static const struct cli_exit *end_of(const struct run *run)
-{
-    return run->is_daemon ? &run->tree.last : &run->tree.main;
 }
 
 static bool should_run(const struct run *run)
@@ -344,6 +347,7 @@ static int run_once(struct run *run)
                                       .prints_json = options->json,
                                       .checker = run->config.checker};
     rf_cli_process_tree_start(&run->tree, options->arguments, &run->systemd);
+    run->end = run->tree.main; /* in case it could not start */
     const bool is_accepted = serve(run);
     run->has_crashed = should_run(run) && end_of(run)->exit_code != 0;
     if (!run->has_crashed) {
