@@ -492,10 +492,10 @@ function drawContact() {
 
 function groupLink(group) {
   const drained = data.drains.filter((drain) => drain.group === group.name).length;
-  const faults = [isDown(group) && (group.panic ? "panic" : "no owner"), group.unhealthy && `${group.unhealthy} unhealthy`, group.failed && `${group.failed} failed`];
+  const faults = [isDown(group) && (group.panic ? "panic" : "no owner"), group.unhealthy && `${group.unhealthy}\u00a0unhealthy`, group.failed && `${group.failed}\u00a0failed`];
   const node = link({ group: group.name }, bold(name(group.name)),
     note(`${group.in_ring} in ring`, group.cluster_state !== "current" && ` · ${group.cluster_state}`,
-      ...faults.map((text) => text && [" · ", html("span", { class: "failed" }, text)]), drained && ` · ${drained} drained`));
+      ...faults.map((text) => text && [" · ", html("span", { class: "failed" }, text)]), drained && ` · ${drained}\u00a0drained`));
   return html("li", {}, build(node, { id: `link:${node.getAttribute("href")}`, "aria-current": group.name === view.group }, []));
 }
 

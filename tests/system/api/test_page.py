@@ -146,6 +146,7 @@ class TestPage:
         self.see("#panic b", "web-1")
         self.see("#ring .share", "web-1: 100.0%")
         self.see_part("#groups", "1 unhealthy")
+        self.see_part("#problems", "web panic mode")
         self.check("panic")
         registry.service("web", "web-2", "10.0.0.2:80")
         self.see("#unhealthy b", "web-1")
@@ -187,7 +188,7 @@ class TestPage:
             self.cluster.serf(name, "-tag", f"group={group}", "-tag", f"addr=<img>{'m' * 200}",
                               "-retry-join", registry.gossip)
         self.open(registry)
-        self.see("#alive b", *names)
+        until(lambda: sorted(self.browser.texts("#alive b")) == names, "all are listed")
         self.see("#agreement", "they differ")
         self.choose("link:#group=%3Cimg")
         self.see("#group-name", group)

@@ -219,7 +219,7 @@ class TestPlacements:
 
     def test_members_that_disagree_give_one_warning(self):
         def placements():
-            return [line.split()[-1] for line in self.regfast("groups").splitlines()]
+            return [line.split("\t")[5] for line in self.regfast("groups").splitlines()]
 
         self.registry.service("web", "a", "10.0.0.1:80", "-weight", "10000")
         self.registry.service("web", "b", "10.0.0.2:80", "-placement", "nginx")  # takes replicas=10000 by itself
