@@ -150,8 +150,8 @@ function duration(ms) {
   return `${Math.floor(ms / size)} ${unit}`;
 }
 
-const age = (time) => duration(Math.max(0, Date.now() + data.clockOffset - Date.parse(time)));
-const ago = (time) => html("time", { class: "note", datetime: time, title: new Date(time).toLocaleString() }, `${age(time)} ago`);
+const age = (time) => `${duration(Math.max(0, Date.now() + data.clockOffset - Date.parse(time)))} ago`.replaceAll(" ", "\u00a0");
+const ago = (time) => html("time", { class: "note", datetime: time, title: new Date(time).toLocaleString() }, age(time));
 const naturally = new Intl.Collator("en", { numeric: true }).compare; // web-2 before web-10
 const newestFirst = (a, b) => Date.parse(b.since) - Date.parse(a.since) || naturally(a.id, b.id);
 const inOrder = (a, b) => hasDeparted(a) ? newestFirst(a, b) : naturally(a.id, b.id);
@@ -395,7 +395,7 @@ function memberRow(member) {
   const [text, style] = id === view.without ? ["End simulation", "chosen"] : ["Simulate removal", ""];
   return row([
     bold(dot(id), memberLink(target)), " ", html("span", { class: "note" }, name(addr)),
-    note(html("span", { class: STATES[sectionOf(member)].tone === "bad" ? "failed" : "" }, ...cause(member)), ` · ${age(since)} ago · weight\u00a0${weight} · ${source}`),
+    note(html("span", { class: STATES[sectionOf(member)].tone === "bad" ? "failed" : "" }, ...cause(member)), ` · ${age(since)} · weight\u00a0${weight} · ${source}`),
     Object.keys(meta).length && html("p", { class: "meta" }, metaTexts(meta).map(name))],
   html("p", { class: "actions" }, in_ring && [html("span", {}, percent(share)),
     button("simulate", id, text, { class: style, "aria-label": `${text}: ${id}` })],
@@ -579,7 +579,7 @@ function drawProblems() {
 function drawDrains() {
   $("drains-card").hidden = !data.drains.length;
   fill("drains", firstRows("drains", [...data.drains].sort(newestFirst), (drain) => row(
-    [bold(memberLink(drain)), note("in ", name(drain.group), ` · ${age(drain.since)} ago`), drain.reason && note(name(drain.reason))],
+    [bold(memberLink(drain)), note("in ", name(drain.group), ` · ${age(drain.since)}`), drain.reason && note(name(drain.reason))],
     drainButton("undrain", drain, `lift:${drain.group}:${drain.id}`))));
 }
 

@@ -232,11 +232,12 @@ static int print_groups_for_terminal(const struct cli_options *options, const st
 int rf_cli_groups(const struct cli_options *options)
 {
     char error[REGFAST_ERROR_SIZE];
-    struct survey survey = {0};
-    int code = regfast_groups(options->client, &survey.groups, error, sizeof(error));
+    struct regfast_group_list *groups;
+    int code = regfast_groups(options->client, &groups, error, sizeof(error));
     if (code < 0) {
         return rf_cli_fail_call(options, NULL, code, error);
     }
+    struct survey survey = {.groups = groups};
     int status = add_groups(&survey, options, false);
     if (status == CLI_OK && options->json) {
         status = print_groups_json(&survey);
@@ -327,8 +328,8 @@ static int print_overview(const struct cli_options *options, const struct survey
 int rf_cli_overview(const struct cli_options *options)
 {
     char error[REGFAST_ERROR_SIZE];
-    struct survey survey = {0};
-    int code = regfast_groups(options->client, &survey.groups, error, sizeof(error));
+    struct regfast_group_list *groups;
+    int code = regfast_groups(options->client, &groups, error, sizeof(error));
     if (code < 0) {
         if (!options->json) {
             rf_cli_print_help(options->program, NULL);
@@ -336,6 +337,7 @@ int rf_cli_overview(const struct cli_options *options)
         }
         return rf_cli_fail_call(options, NULL, code, error);
     }
+    struct survey survey = {.groups = groups};
     int status = add_groups(&survey, options, true);
     if (options->json) {
         status = status == CLI_OK ? print_overview_json(options, &survey) : status;
