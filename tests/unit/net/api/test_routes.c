@@ -257,7 +257,8 @@ static void one_member_is_returned_with_its_details(void **state)
     publish();
     assert_has(
         get("/v1/groups/db/members/web-1"),
-        "\"reason\":\"check_failed\",\"since\":\"2024-02-29T23:59:59.999Z\",\"output\":\"refused\","
+        "\"reason\":\"check_failed\",\"since\":\"2024-02-29T23:59:59.999Z\",\"failure\":\"error\","
+        "\"output\":\"refused\","
         "\"source\":\"lease\",\"ttl\":9,\"instance\":7,\"meta\":{\"a.b\":\"\\\"\",\"zone\":\"\"}");
     assert_has(get("/v1/groups/web/members/web-1"), "\"source\":\"gossip\",\"meta\":{}");
     assert_has(get("/v1/sd/prometheus?group=db"), "\"__meta_regfast_meta_a_b\":\"\\\"\"");
