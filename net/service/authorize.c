@@ -171,8 +171,8 @@ static int check_writable(const struct rf_service_context *context, enum rf_acce
     }
     return rf_error_set(err, -EACCES,
                         "%s start the registry with -allow-leases, or with -secure-dir and a token",
-                        is_drain ? "draining is disabled on the client port; use the admin socket "
-                                   "(regfast -admin DATA_DIR/admin.sock), or"
+                        is_drain ? "draining is disabled on the client port; add -admin "
+                                   "DATA_DIR/admin.sock to the command, or"
                                  : "registration by lease is disabled;");
 }
 

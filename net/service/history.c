@@ -325,7 +325,9 @@ static void resume_group(struct rf_hash_table_link *link, void *context)
 
 static void extend_span(struct rf_history_span *span, uint64_t now_ms)
 {
-    if (now_ms >= span->until_ms + RF_HISTORY_GAP_MS_MIN) {
+    if (span->until_ms == 0) {
+        raise_since(span, now_ms);
+    } else if (now_ms >= span->until_ms + RF_HISTORY_GAP_MS_MIN) {
         if (span->gaps_count == RF_HISTORY_GAPS_MAX) {
             raise_since(span, span->gaps[0].to_ms);
             memmove(span->gaps, span->gaps + 1, --span->gaps_count * sizeof(span->gaps[0]));
@@ -352,9 +354,6 @@ bool rf_history_add(struct rf_history *history, const struct rf_catalog *before,
                             &(struct resumption){history, after, now_ms});
     }
     lock(history);
-    if (!history->is_resumed && history->span.until_ms == 0) {
-        history->span.since_ms = history->span.until_ms = now_ms;
-    }
     history->is_resumed = true;
     if (state < RF_CLUSTER_STALE) {
         extend_span(&history->span, now_ms);

@@ -95,13 +95,18 @@ static void measure(struct rf_table *table)
     }
 }
 
+static bool may_shrink(const struct rf_table *table, size_t column)
+{
+    const enum rf_column_kind kind = table->columns[column].kind;
+    return (kind == RF_TEXT || kind == RF_MESSAGE) && table->widths[column] > TEXT_WIDTH_MIN;
+}
+
 /* The width of the widest column that can be shortened, or NULL. */
 static size_t *find_widest(struct rf_table *table)
 {
     size_t *widest = NULL;
     for (size_t i = 0; i < table->columns_count; i++) {
-        if (table->columns[i].kind == RF_TEXT && table->widths[i] > TEXT_WIDTH_MIN &&
-            (widest == NULL || table->widths[i] > *widest)) {
+        if (may_shrink(table, i) && (widest == NULL || table->widths[i] > *widest)) {
             widest = &table->widths[i];
         }
     }
@@ -120,9 +125,7 @@ static void fit(struct rf_table *table, size_t available)
     for (size_t i = 0; i <= last; i++) {
         size_t width = table->widths[i];
         total += width;
-        spare += table->columns[i].kind == RF_TEXT && width > TEXT_WIDTH_MIN
-                     ? width - TEXT_WIDTH_MIN
-                     : 0;
+        spare += may_shrink(table, i) ? width - TEXT_WIDTH_MIN : 0;
     }
     if (table->columns[last].kind == RF_PROSE) {
         size_t others = total - table->widths[last];
@@ -169,19 +172,26 @@ static void print_spaces(size_t count, FILE *stream)
 }
 
 /*
- * Elides the middle, because names often differ only at the end, and addresses have their port
- * there.
+ * `keeps_end` elides the middle, because names often differ only at the end, and addresses have
+ * their port there.
  */
-static void print_cut(const char *text, size_t width, FILE *stream)
+static void print_cut(const char *text, size_t width, bool keeps_end, FILE *stream)
 {
     size_t all = width_of(text);
     if (all <= width) {
         (void)fputs(text, stream);
         return;
     }
-    size_t tail = (width - 1) / 2;
+    size_t tail = keeps_end ? (width - 1) / 2 : 0;
     (void)fprintf(stream, "%.*s%s%s", (int)rf_terminal_bytes(text, width - 1 - tail), text,
                   ellipsis, text + rf_terminal_bytes(text, all - tail));
+}
+
+/* What a column shows of a cell, before it is cut. */
+static const char *shown_text(const struct rf_table *table, size_t column, const char *cell)
+{
+    const char *details = table->columns[column].kind == RF_MESSAGE ? strstr(cell, ": ") : NULL;
+    return details != NULL && width_of(cell) > table->widths[column] ? details + 2 : cell;
 }
 
 void rf_table_print_prose(const char *text, size_t width, size_t indent, FILE *stream)
@@ -210,7 +220,7 @@ static void print_cell(const struct rf_table *table, size_t column, const char *
     if (kind == RF_PROSE) {
         rf_table_print_prose(cell, table->widths[column], indent, stream);
     } else {
-        print_cut(cell, table->widths[column], stream);
+        print_cut(cell, table->widths[column], kind != RF_MESSAGE, stream);
     }
     (void)fputs(colour != NULL ? "\x1b[0m" : "", stream);
 }
@@ -227,12 +237,13 @@ static void print_row(const struct rf_table *table, size_t begin, size_t end, ch
     size_t owed = 0; /* pending spaces; deferred to avoid trailing whitespace */
     size_t indent = 0;
     for (size_t i = 0; i < end; i = i == 0 ? begin : i + 1) {
-        size_t width = width_of(cells[i]);
+        const char *cell = shown_text(table, i, cells[i]);
+        size_t width = width_of(cell);
         size_t gap = table->widths[i] > width ? table->widths[i] - width : 0;
         owed += is_right(table->columns[i].kind) ? gap : 0;
-        if (cells[i][0] != '\0') {
+        if (cell[0] != '\0') {
             print_spaces(owed, stream);
-            print_cell(table, i, cells[i], indent, has_colours, stream);
+            print_cell(table, i, cell, indent, has_colours, stream);
             owed = 0;
         }
         owed += is_right(table->columns[i].kind) ? (size_t)GAP : gap + GAP;

@@ -19,6 +19,7 @@ enum { RF_COLUMNS_MAX = 16 };
 
 enum rf_column_kind {
     RF_TEXT,     /* elided if the terminal is too narrow */
+    RF_MESSAGE,  /* the same, but it loses a leading "kind: " and then its end */
     RF_VERBATIM, /* text that is never elided */
     RF_PROSE,    /* wrapped at spaces; only for the last column */
     RF_STATE,    /* coloured by value: "alive", "failed" and so on */

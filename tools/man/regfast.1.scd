@@ -133,9 +133,9 @@ In a pipe, lists are tab-separated and have no header.
 	Prints the registry's version, settings and counters. registry -list-metrics describes the counters. A token needs the
 	grant monitor.
 
-*drain* [GROUP [ID]]
+*drain* [GROUP ID]
 	Moves the keys of a member to the others, until regfast undrain. The mark outlasts restarts of the member and of the
-	registries, and expires when the member has been absent for 7 days. Without ID, lists the marks.
+	registries, and expires when the member has been absent for 7 days. Without arguments, lists the marks.
 
 	Needs the admin socket, a token with the grant operate, or registries with -allow-leases and no tokens.
 

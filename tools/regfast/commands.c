@@ -291,11 +291,11 @@ static const struct cli_command commands[] = {
     },
     {
         .name = "drain",
-        .arguments = "[GROUP [ID]]",
+        .arguments = "[GROUP ID]",
         .summary = "keep a member out of the ring, or list the drained ones",
         .help = "Moves the keys of a member to the others, until regfast undrain. The mark\n"
                 "outlasts restarts of the member and of the registries, and expires when the\n"
-                "member has been absent for 7 days. Without ID, lists the marks.\n"
+                "member has been absent for 7 days. Without arguments, lists the marks.\n"
                 "\n"
                 "Needs the admin socket, a token with the grant operate, or registries with\n"
                 "-allow-leases and no tokens.",

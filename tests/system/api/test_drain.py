@@ -47,9 +47,7 @@ def test_only_the_keys_of_the_member_move_and_they_come_back(registry):
         member = registry.members("web")[name]
         assert [member[key] for key in ("state", "in_ring", "reason", "output")] == ["draining", False, "drained", "new disk"]
         assert "\tdrained: new disk\t" in registry.regfast("members", "web").stdout
-        assert registry.regfast("drain").stdout == registry.regfast("drain", "web").stdout == \
-            f"web\t{name}\t{member['since']}\tnew disk\n"
-        assert registry.regfast("drain", "db").stdout == ""
+        assert registry.regfast("drain").stdout == f"web\t{name}\t{member['since']}\tnew disk\n"
         assert registry.regfast("undrain", "web", name).stdout == f"undrained '{name}' in group 'web'\n"
         assert (owners(registry), registry.members("web"), marks(registry)) == (before, members, [])
     assert 'regfast_member_exits_total{group="web",reason="drained"} 2' in registry.request("GET", "/metrics").body.decode()
@@ -142,7 +140,8 @@ def test_bad_requests_name_the_mistake(registry):
         assert status == 400 and text in message, message
     assert drain(registry, "a", method="GET")[0] == 405
     assert "a registry cannot be drained" in registry.regfast("drain", "registry-group", registry.id, code=2).stderr
-    assert "need GROUP and ID" in registry.regfast("drain", "web", "-reason", "x", code=2).stderr
+    for arguments in ("a",), ("-reason", "x"):
+        assert "expected GROUP and ID" in registry.regfast("drain", *arguments, code=2).stderr
     assert "ID has 0 bytes" in registry.regfast("drain", "web", "", code=2).stderr
     assert marks(registry) == []
 
@@ -187,7 +186,7 @@ def test_without_leases_it_needs_the_admin_socket(cluster):
     admin = cluster.dir / "data/admin.sock"
     for name in "a", "b":
         registry.service("web", name, "10.0.0.1:80")
-    assert "use the admin socket (regfast -admin" in registry.regfast("drain", "web", "a", code=5, env={"REGFAST_ADMIN": str(admin)}).stderr
+    assert "add -admin DATA_DIR/admin.sock to the command" in registry.regfast("drain", "web", "a", code=5, env={"REGFAST_ADMIN": str(admin)}).stderr
     cluster.regfast("drain", "web", "a", "-admin", admin)
     assert registry.states("web") == {"a": "draining", "b": "alive"}
     assert registry.regfast("drain").stdout.startswith("web\ta\t")

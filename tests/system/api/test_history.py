@@ -3,11 +3,13 @@
 import datetime
 import json
 import random
+import re
 import signal
 import time
 
 import pytest
 from harness import until
+from harness.terminal import Terminal, plain
 from test_drain import drain, put
 
 KEYS = [f"key-{i}" for i in range(4)]
@@ -59,6 +61,17 @@ def test_each_change_has_its_time_and_reason(registry):
     times = [start, *(row[0] for row in rows(registry, "web")), text(instant())]
     assert times == sorted(times)
     assert len(json.loads(registry.regfast("history", "web", "-json").stdout)["changes"]) == 13
+
+
+def test_reasons_stay_readable_in_80_columns(cluster, registry):
+    def shown(command):
+        return plain(Terminal(cluster, cluster.build.regfast, "-s", registry.addr, command, "web", columns=80).finish()).splitlines()
+
+    assert put(registry, "a") == put(registry, "b", healthy=False, output="no response within 2500 ms") == 200
+    assert re.fullmatch(r"b .* unhealthy +no +no respo.*… .*", shown("members")[1])
+    lines = shown("history")
+    assert lines[0].split() == ["TIME", "MEMBER", "IN", "RING", "REASON"] and "" not in lines and max(map(len, lines)) <= 80
+    assert re.search(r" b +no +check_failed: no response within", lines[2])
 
 
 def test_mistakes_are_named(registry):

@@ -97,7 +97,9 @@ def test_revocation_ends_the_streams_and_leases_of_that_token_only(cluster, is_r
     leaked.await_end(1, "unauthenticated")
     for each in registry, peer:
         each.await_alive("base", *other.members, group="web")
-    registry.wait_for("leases_revoked count=5 ")
+    registry.wait_for(r"leases_revoked count=5 first_token=\S+ first_group='web' ")
+    for each in registry, peer:
+        each.wait_for("member_expired .* output='its token was revoked'")
     assert registry.request("GET", "/v1/groups/web", headers=old).status == 401
     assert put(registry, "root", "web", "news").status == 200
     other.await_news(b"news")

@@ -85,6 +85,12 @@ def test_verify_succeeds_if_all_agree(cluster):
     assert all(row["placement"] == "v1" and row["version"] > 0 for row in report["registries"])
 
 
+def test_verify_asks_a_named_registry_that_the_others_do_not_list(cluster):
+    a, _ = start_pair(cluster)
+    apart = cluster.registry(*LOCAL, name="c")
+    until(lambda: re.search("(?m)^c .* differs$", cluster.regfast("-s", f"{a.addr},{apart.addr}", "verify", "-wait", 0, code=1).stdout))
+
+
 def test_verify_names_a_registry_that_does_not_answer(cluster):
     def unavailable(*options):  # while updates are in flight, the exit code may be another one
         return until(lambda: (result := a.regfast("verify", "-wait", 0, *options, code=None)).returncode == 4 and result)

@@ -22,11 +22,11 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: 'Registry {{ or $labels.instance "of the cluster" }} is down or cut off.'
+          summary: '{{ or $labels.instance "A registry" }} is down or cut off; run regfast doctor.'
           runbook: docs/operations/runbook.md#regfastregistrydown
 
       - alert: RegfastNoMajority
-        expr: regfast_cluster_state{scope="registry",state="current"} == 0
+        expr: max without (scope, state) (regfast_cluster_state{scope="registry",state="current"}) == 0
         for: 1m
         labels: {severity: critical}
         annotations:

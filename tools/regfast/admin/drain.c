@@ -46,8 +46,9 @@ static int print_drains(const json_t *drains)
 
 static int list(const struct cli_options *options)
 {
-    if (options->reason != NULL || options->force) {
-        return rf_cli_fail(-EINVAL, "drain: -reason and -force need GROUP and ID");
+    if (options->arguments_count > 0 || options->reason != NULL || options->force) {
+        return rf_cli_fail(-EINVAL,
+                           "drain: expected GROUP and ID, or nothing to list the drained members");
     }
     struct exchange exchange = {.method = "GET", .path = "/v1/drains"};
     struct rf_error err = {0};
@@ -56,17 +57,10 @@ static int list(const struct cli_options *options)
         json_decref(exchange.result);
         return rf_cli_fail(code, "%s", err.text);
     }
-    json_t *drains = json_object_get(exchange.result, "drains");
-    for (size_t i = json_array_size(drains); options->arguments_count > 0 && i-- > 0;) {
-        if (strcmp(rf_cli_field(json_array_get(drains, i), "group", ""), options->arguments[0]) !=
-            0) {
-            (void)json_array_remove(drains, i);
-        }
-    }
     if (options->json) {
         return rf_cli_print_json(exchange.result);
     }
-    const int status = print_drains(drains);
+    const int status = print_drains(json_object_get(exchange.result, "drains"));
     json_decref(exchange.result);
     return status;
 }

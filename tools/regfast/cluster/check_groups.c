@@ -239,7 +239,8 @@ static void check_members(const struct scan *scan, const char *group,
                                    : "has unhealthy members",
             .advice =
                 list->panic
-                    ? "Look for a common cause: a dependency of the service, or the check itself."
+                    ? "Look for a common cause: a dependency of the service, the check itself, or "
+                      "overload if checks time out."
                     : "Repair or restart them. They get their keys back when the check passes."});
     report_members(scan, group, list, is_failed,
                    (struct cli_finding){.severity = CLI_WARNING,
@@ -404,8 +405,9 @@ static void check_lost_groups(const struct scan *scan)
                     .problem = CLI_TEXT(
                         "is down: its last leases ended in failure, and it was removed%s",
                         count > 1 ? CLI_TEXT(". So were %" PRIu64 " other groups", count - 1) : ""),
-                    .advice = "Start its members again. The history tells which they were. If the "
-                              "group is retired, this ends within an hour.",
+                    .advice = "The history tells which members they were, and whether they "
+                              "crashed, or their token was revoked. Start them again, or give them "
+                              "a new token. If the group is retired, this ends within an hour.",
                     .command =
                         CLI_TEXT("regfast history %s%s", dashes_for(group, ""), CLI_WORD(group))});
         }

@@ -170,9 +170,11 @@ static void check_majority(const struct round *round, const struct cli_registry 
                    rf_cli_info_number(registry, "gossip_streams_rejected") >
                0) {
         report(round, registry, CLI_CRITICAL, CLI_CHECK_MAJORITY, problem,
-               "The others run, and it has rejected gossip. Give it their gossip key and -label, "
-               "and restart it. If these are equal, check the firewall.",
-               RESTART);
+               "The others run, and it has rejected gossip. Compare its gossip key and -label with "
+               "theirs, copy what differs, "
+               "and restart it. If they are equal, check the firewall.",
+               "sha256sum /var/lib/regfast/secure/keyring.json; grep ^label "
+               "/etc/regfast/registry.conf");
     } else {
         report(round, registry, CLI_CRITICAL, CLI_CHECK_MAJORITY, problem,
                CLI_TEXT("The others run. Open TCP and UDP between them and %s in the firewall.",

@@ -10,10 +10,13 @@
 #include "core/base/clock.h"
 #include "core/base/grow.h"
 #include "core/base/thread.h"
+#include "core/value/entries.h"
+#include "tools/regfast/print/failure.h"
 
 /* ---- the list ---- */
 
-int rf_cli_open_registry(const struct cli_options *options, const char *addr,
+/* Opens a client for one address, with the TLS, token and timeout of the command line. */
+static int open_registry(const struct cli_options *options, const char *addr,
                          struct regfast_client **ret_client, char error[REGFAST_ERROR_SIZE])
 {
     struct regfast_options client_options = options->connection;
@@ -32,8 +35,8 @@ bool rf_cli_cluster_has(const struct cli_cluster *cluster, const char *id)
     return false;
 }
 
-int rf_cli_cluster_add(struct cli_cluster *cluster, const struct regfast_member_list *list,
-                       const char *listed_by)
+static int add_listed(struct cli_cluster *cluster, const struct regfast_member_list *list,
+                      const char *listed_by)
 {
     for (size_t i = 0; i < list->count; i++) {
         const struct regfast_member *member = &list->members[i];
@@ -47,14 +50,66 @@ int rf_cli_cluster_add(struct cli_cluster *cluster, const struct regfast_member_
         *registry = (struct cli_registry){.state = member->state, .listed_by = listed_by};
         (void)snprintf(registry->id, sizeof(registry->id), "%s", member->id); /* names fit */
         (void)snprintf(registry->addr, sizeof(registry->addr), "%s", member->addr);
-        registry->code = rf_cli_open_registry(cluster->options, member->addr, &registry->client,
-                                              registry->error);
+        registry->code =
+            open_registry(cluster->options, member->addr, &registry->client, registry->error);
     }
     return CLI_OK;
 }
 
+static int read_seeds(struct cli_cluster *cluster)
+{
+    struct rf_entries entries = rf_entries(cluster->options->server);
+    const char *entry;
+    size_t size;
+    while (rf_entries_next(&entries, &entry, &size, NULL) == 1) {
+        if (!RF_GROW(cluster->seeds, cluster->seeds_count, cluster->seeds_capacity)) {
+            return rf_cli_fail(-ENOMEM, "out of memory for -registries");
+        }
+        struct cli_seed *seed = &cluster->seeds[cluster->seeds_count++];
+        *seed = (struct cli_seed){.options = cluster->options};
+        (void)snprintf(seed->addr, sizeof(seed->addr), "%.*s", (int)size, entry);
+    }
+    return CLI_OK;
+}
+
+static void *ask_seed(void *context)
+{
+    struct cli_seed *seed = context;
+    struct regfast_client *client;
+    seed->code = open_registry(seed->options, seed->addr, &client, seed->error);
+    if (seed->code == 0) {
+        seed->code = regfast_members(client, CLI_REGISTRY_GROUP, &seed->list, seed->error,
+                                     sizeof(seed->error));
+        regfast_close(client);
+    }
+    return NULL;
+}
+
+int rf_cli_cluster_discover(struct cli_cluster *cluster)
+{
+    rf_cli_cluster_clear(cluster);
+    int status = read_seeds(cluster);
+    rf_thread_each(ask_seed, cluster->seeds, cluster->seeds_count, sizeof(cluster->seeds[0]));
+    const struct cli_seed *failed = NULL; /* a refusal says more than silence */
+    for (size_t i = 0; status == CLI_OK && i < cluster->seeds_count; i++) {
+        const struct cli_seed *seed = &cluster->seeds[i];
+        if (seed->list != NULL) {
+            status = add_listed(cluster, seed->list, seed->addr);
+        } else if (failed == NULL || (rf_is_refusal(seed->code) && !rf_is_refusal(failed->code))) {
+            failed = seed;
+        }
+    }
+    return status == CLI_OK && cluster->count == 0 && failed != NULL
+               ? rf_cli_fail_call(cluster->options, NULL, failed->code, failed->error)
+               : status;
+}
+
 void rf_cli_cluster_clear(struct cli_cluster *cluster)
 {
+    for (size_t i = 0; i < cluster->seeds_count; i++) {
+        regfast_member_list_free(cluster->seeds[i].list);
+    }
+    free(cluster->seeds);
     for (size_t i = 0; i < cluster->count; i++) {
         regfast_group_list_free(cluster->registries[i].groups);
         regfast_info_list_free(cluster->registries[i].info);

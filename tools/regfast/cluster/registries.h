@@ -27,9 +27,21 @@ struct cli_registry {
     bool differs;
 };
 
+/* An entry of -registries. */
+struct cli_seed {
+    const struct cli_options *options;
+    char addr[2 * REGFAST_NAME_SIZE];
+    struct regfast_member_list *list; /* of registry-group; NULL: see `code` and `error` */
+    char error[REGFAST_ERROR_SIZE];
+    int code;
+};
+
 /* Zero it, except for `options`. */
 struct cli_cluster {
     const struct cli_options *options;
+    struct cli_seed *seeds;
+    size_t seeds_count;
+    size_t seeds_capacity;
     struct cli_registry *registries;
     size_t count;
     size_t capacity;
@@ -38,16 +50,12 @@ struct cli_cluster {
     size_t unavailable_count; /* without `groups` */
 };
 
-/* Opens a client for one address, with the TLS, token and timeout of the command line. */
-int rf_cli_open_registry(const struct cli_options *options, const char *addr,
-                         struct regfast_client **ret_client, char error[REGFAST_ERROR_SIZE]);
-
 /*
- * Adds the registries of a list of registry-group that are not known yet. Skips those that left.
- * Failed ones should answer, or be force-left. Returns an exit code, as cli_run does.
+ * Replaces the registries by those that any entry of -registries lists, because each side of a
+ * split knows only itself. Skips those that left. Failed ones should answer, or be force-left.
+ * Returns an exit code, as cli_run does; it is an error if no entry answers.
  */
-int rf_cli_cluster_add(struct cli_cluster *cluster, const struct regfast_member_list *list,
-                       const char *listed_by);
+int rf_cli_cluster_discover(struct cli_cluster *cluster);
 
 bool rf_cli_cluster_has(const struct cli_cluster *cluster, const char *id);
 

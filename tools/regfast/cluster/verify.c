@@ -11,7 +11,6 @@
 #include "core/base/clock.h"
 #include "tools/common/table.h"
 #include "tools/regfast/cluster/registries.h"
-#include "tools/regfast/print/failure.h"
 
 enum { RETRY_MS = 200 };
 
@@ -138,16 +137,7 @@ static int print_json(const struct cli_cluster *cluster)
 /* Lists the registries and queries each of them. */
 static int check_once(struct cli_cluster *cluster)
 {
-    char error[REGFAST_ERROR_SIZE];
-    struct regfast_member_list *list;
-    rf_cli_cluster_clear(cluster);
-    int code =
-        regfast_members(cluster->options->client, CLI_REGISTRY_GROUP, &list, error, sizeof(error));
-    if (code < 0) {
-        return rf_cli_fail_call(cluster->options, NULL, code, error);
-    }
-    const int status = rf_cli_cluster_add(cluster, list, cluster->options->server);
-    regfast_member_list_free(list);
+    const int status = rf_cli_cluster_discover(cluster);
     if (status == CLI_OK) {
         rf_cli_cluster_query(cluster);
     }

@@ -110,9 +110,9 @@ static int go_back(const struct cli_api *api, struct search *search, const json_
     const char *since = rf_cli_field(history, "since", "");
     if (strcmp(search->time, since) < 0) {
         return rf_error_set(err, REGFAST_EUNAVAILABLE,
-                            "%s has the history of group %s only since %s; name the other "
-                            "registries with -registries",
-                            api->name, RF_QUOTED(search->group), since);
+                            "%s has the history of group %s only since %s, not for %s; another of "
+                            "-registries may reach back further",
+                            api->name, RF_QUOTED(search->group), since, search->time);
     }
     struct past past = {.members = json_object(),
                         .is_in_gap = is_in_gap(json_object_get(history, "gaps"), search->time)};
@@ -229,7 +229,7 @@ int rf_cli_explain_at(const struct cli_options *options)
     if (!rf_cli_parse_time(options->at, now_ms, &at_ms)) {
         return rf_cli_fail(-EINVAL,
                            "-at %s: expected a time such as 14:05, '2026-03-01 14:05:09' or "
-                           "2026-03-01T13:05:09Z, or how long ago, such as 10m",
+                           "2026-03-01T13:05:09Z, or how long ago, such as 10m or 36h",
                            RF_QUOTED(options->at));
     }
     (void)rf_clock_format(at_ms, search.time);

@@ -5,8 +5,12 @@
 #include <errno.h>
 #include <string.h>
 
+#include "tools/common/terminal.h"
 #include "tools/regfast/print/failure.h"
 #include "tools/regfast/query/api.h"
+
+/* A narrower terminal does not get ADDR and STATE. */
+enum { WIDE_WIDTH_MIN = 110, NARROW_COLUMNS_COUNT = 4 };
 
 struct fetch {
     char path[CLI_PATH_SIZE];
@@ -40,8 +44,10 @@ static void add_change(struct rf_table *table, const json_t *change)
     const json_t *member = json_is_object(after) ? after : json_object_get(change, "before");
     rf_table_add(table, "%s", rf_cli_field(change, "time", "-"));
     rf_table_add(table, "%s", rf_cli_field(change, "id", "-"));
-    rf_table_add(table, "%s", rf_cli_field(member, "addr", "-"));
-    rf_table_add(table, "%s", rf_cli_field(after, "state", "-"));
+    if (table->columns_count > NARROW_COLUMNS_COUNT) {
+        rf_table_add(table, "%s", rf_cli_field(member, "addr", "-"));
+        rf_table_add(table, "%s", rf_cli_field(after, "state", "-"));
+    }
     rf_table_add(table, "%s",
                  !json_is_object(member)                           ? "-"
                  : json_is_true(json_object_get(after, "in_ring")) ? "yes"
@@ -65,7 +71,13 @@ static int print_changes(const json_t *changes, const json_t *gaps)
     static const struct rf_column columns[] = {{"TIME", RF_VERBATIM},    {"MEMBER", RF_TEXT},
                                                {"ADDR", RF_TEXT},        {"STATE", RF_STATE},
                                                {"IN RING", RF_VERBATIM}, {"REASON", RF_PROSE}};
+    const struct rf_column narrow[NARROW_COLUMNS_COUNT] = {columns[0], columns[1], columns[4],
+                                                           columns[5]};
+    const struct rf_terminal terminal = rf_terminal(stdout);
     struct rf_table table = {RF_TABLE(columns), .is_list = true};
+    if (terminal.is_tty && terminal.columns < WIDE_WIDTH_MIN) {
+        table = (struct rf_table){RF_TABLE(narrow), .is_list = true};
+    }
     size_t next = 0;
     for (size_t i = json_array_size(changes); i-- > 0;) {
         const json_t *change = json_array_get(changes, i);

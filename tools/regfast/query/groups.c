@@ -172,7 +172,7 @@ static int print_groups_for_scripts(const struct survey *survey)
                                                {"IN RING", RF_NUMBER},   {"VERSION", RF_NUMBER},
                                                {"DIGEST", RF_VERBATIM},  {"PLACEMENT", RF_VERBATIM},
                                                {"UNHEALTHY", RF_NUMBER}, {"FAILED", RF_NUMBER},
-                                               {"REASON", RF_TEXT},      {"SINCE", RF_VERBATIM}};
+                                               {"REASON", RF_MESSAGE},   {"SINCE", RF_VERBATIM}};
     struct rf_table table = {RF_TABLE(columns), .is_list = true};
     for (size_t i = 0; i < survey->count; i++) {
         const struct entry *entry = &survey->entries[i];
@@ -194,7 +194,7 @@ static int print_groups_for_terminal(const struct cli_options *options, const st
 {
     static const struct rf_column columns[] = {{"GROUP", RF_TEXT},       {"IN RING", RF_NUMBER},
                                                {"UNHEALTHY", RF_FAULTS}, {"FAILED", RF_FAULTS},
-                                               {"PLACEMENT", RF_TEXT},   {"REASON", RF_TEXT},
+                                               {"PLACEMENT", RF_TEXT},   {"REASON", RF_MESSAGE},
                                                {"AGE", RF_NUMBER}};
     struct rf_table table = {RF_TABLE(columns)};
     const bool has_problems = survey->count > 0 && survey->entries[0].problem != NULL;
@@ -304,8 +304,8 @@ static void add_members(struct rf_table *table, const struct entry *entry, enum 
 static int print_overview(const struct cli_options *options, const struct survey *survey)
 {
     static const struct rf_column columns[] = {
-        {"GROUP", RF_TEXT},   {"MEMBER", RF_TEXT}, {"ADDR", RF_TEXT}, {"STATE", RF_STATE},
-        {"HEALTH", RF_STATE}, {"REASON", RF_TEXT}, {"AGE", RF_NUMBER}};
+        {"GROUP", RF_TEXT},   {"MEMBER", RF_TEXT},    {"ADDR", RF_TEXT}, {"STATE", RF_STATE},
+        {"HEALTH", RF_STATE}, {"REASON", RF_MESSAGE}, {"AGE", RF_NUMBER}};
     struct rf_table table = {RF_TABLE(columns), .is_list = true};
     struct cli_counts counts = {0};
     const enum cli_rank last = last_rank(options, survey);

@@ -70,8 +70,8 @@ int rf_cli_owners(const struct cli_options *options)
 static int print_members(const struct cli_listing *listing)
 {
     static const struct rf_column columns[] = {
-        {"MEMBER", RF_TEXT},     {"ADDR", RF_TEXT},    {"WEIGHT", RF_NUMBER}, {"STATE", RF_STATE},
-        {"HEALTH", RF_STATE},    {"IN RING", RF_TEXT}, {"REASON", RF_TEXT},   {"AGE", RF_NUMBER},
+        {"MEMBER", RF_TEXT},     {"ADDR", RF_TEXT},    {"WEIGHT", RF_NUMBER},  {"STATE", RF_STATE},
+        {"HEALTH", RF_STATE},    {"IN RING", RF_TEXT}, {"REASON", RF_MESSAGE}, {"AGE", RF_NUMBER},
         {"SOURCE", RF_VERBATIM}, {"META", RF_TEXT}};
     struct rf_table table = {RF_TABLE(columns), .is_list = true};
     bool has_meta = !rf_terminal(stdout).is_tty; /* a script gets every column */

@@ -22,9 +22,9 @@
 #include "tools/regfast/query/listing.h"
 
 static const struct rf_column columns[] = {
-    {"TIME", RF_VERBATIM}, {"CHANGE", RF_VERBATIM}, {"MEMBER", RF_TEXT},  {"ADDR", RF_TEXT},
-    {"WEIGHT", RF_NUMBER}, {"STATE", RF_STATE},     {"HEALTH", RF_STATE}, {"IN RING", RF_TEXT},
-    {"REASON", RF_TEXT},   {"META", RF_TEXT}};
+    {"TIME", RF_VERBATIM},  {"CHANGE", RF_VERBATIM}, {"MEMBER", RF_TEXT},  {"ADDR", RF_TEXT},
+    {"WEIGHT", RF_NUMBER},  {"STATE", RF_STATE},     {"HEALTH", RF_STATE}, {"IN RING", RF_TEXT},
+    {"REASON", RF_MESSAGE}, {"META", RF_TEXT}};
 
 /* A narrower terminal does not get the last two columns. */
 enum { WIDE_WIDTH_MIN = 100, NARROW_COLUMNS_COUNT = 8 };

@@ -207,7 +207,8 @@ static void read_health(const struct rf_source_member *reported, struct candidat
     member->failure = reported->is_unhealthy ? reported->failure : RF_FAILURE_ERROR;
     member->in_panic = member->is_unhealthy && rf_member_state_is_active(member->state) &&
                        candidate->is_listed && candidate->before.in_panic;
-    if (member->is_unhealthy && reported->output != NULL && reported->output[0] != '\0') {
+    if ((member->is_unhealthy || reported->reason == RF_REASON_EXPIRED) &&
+        reported->output != NULL && reported->output[0] != '\0') {
         const size_t size = strnlen(reported->output, RF_OUTPUT_SIZE_MAX);
         memcpy(candidate->output, reported->output, size);
         candidate->output[size] = '\0';

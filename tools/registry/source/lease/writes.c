@@ -257,28 +257,36 @@ static void log_change(const struct rf_lease_writes *writes, const struct rf_pen
 
 struct reload {
     const struct rf_tokens *before, *after;
+    char token[RF_QUOTE_SIZE], group[RF_QUOTE_SIZE]; /* of the first revoked lease, quoted */
 };
 
 /* A name that has got another hash is another token. */
 static bool is_revoked(void *context, const struct rf_lease_request *lease)
 {
-    const struct reload *reload = context;
+    struct reload *reload = context;
     const struct rf_token *before = rf_tokens_named(reload->before, lease->token);
     const struct rf_token *after = rf_tokens_named(reload->after, lease->token);
-    return !may_write(after, lease) ||
-           (before != NULL && memcmp(before->hash, after->hash, sizeof(after->hash)) != 0);
+    const bool is_so =
+        !may_write(after, lease) ||
+        (before != NULL && memcmp(before->hash, after->hash, sizeof(after->hash)) != 0);
+    if (is_so && reload->token[0] == '\0') {
+        (void)rf_text_quote(lease->token, reload->token);
+        (void)rf_text_quote(lease->group, reload->group);
+    }
+    return is_so;
 }
 
 void rf_lease_writes_set_tokens(struct rf_lease_writes *writes, const struct rf_tokens *tokens)
 {
-    struct reload reload = {writes->tokens, tokens};
+    struct reload reload = {.before = writes->tokens, .after = tokens};
     writes->tokens = tokens;
     const size_t count = rf_leases_revoke(writes->shared->leases, is_revoked, &reload);
     if (count > 0) {
         rf_log(&writes->shared->log, RF_LOG_WARN,
-               "leases_revoked count=%zu text=\"the tokens file no longer allows these leases, so "
+               "leases_revoked count=%zu first_token=%s first_group=%s text=\"the tokens file no "
+               "longer allows these leases, so "
                "they have ended\"",
-               count);
+               count, reload.token, reload.group);
     }
 }
 

@@ -228,7 +228,7 @@ struct rf_lease_view {
     uint64_t since_ms;
     bool is_unhealthy;
     enum rf_failure failure;
-    const char *output; /* of the failed check, or NULL */
+    const char *output; /* of the failed check, or why it has expired; or NULL */
     bool is_kept;       /* it has no lease, and is listed because the registry is stale */
 };
 

@@ -398,6 +398,11 @@ static struct rf_lease_view view_of(const struct rf_lease_member *member)
     view.is_kept = member->kept.is_linked;
     if (is_running(member)) {
         view_health(member, &view);
+    } else {
+        const struct rf_lease_record *tombstone =
+            rf_lease_tombstone(member, &member->listed->value);
+        view.output =
+            tombstone != NULL && is_revocation(&tombstone->value) ? "its token was revoked" : NULL;
     }
     return view;
 }
