@@ -249,7 +249,9 @@ static const char *reason_of(const struct rf_member *before, const struct rf_mem
     if ((before->reason == RF_REASON_DRAINED) != (after->reason == RF_REASON_DRAINED)) {
         return after->reason == RF_REASON_DRAINED ? "drained" : "undrained";
     }
-    if (before->instance != after->instance || strcmp(before->addr, after->addr) != 0) {
+    /* A restarted registry gives a new number to a client that has none, but keeps its time. */
+    if ((before->instance != after->instance && before->since_ms != after->since_ms) ||
+        strcmp(before->addr, after->addr) != 0) {
         return "replaced";
     }
     if (before->is_unhealthy != after->is_unhealthy) {

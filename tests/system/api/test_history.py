@@ -166,3 +166,11 @@ def test_the_history_and_its_file_are_bounded(cluster, registry):
     assert [row[1] for row in rows(registry, "quiet") if row[1] != "-"] == ["a"]
     assert "only since " + changes[-1]["time"] in explain(registry, "k", start, code=4).stderr
     until(lambda: file.stat().st_size < 1000 * 800, "the file is compacted")
+
+
+def test_a_restart_of_the_registry_replaces_no_member(registry):
+    assert put(registry, "a") == put(registry, "b") == put(registry, "c", instance=1) == drain(registry, "b")[0] == 200
+    registry.stop()
+    registry = registry.again()
+    assert put(registry, "a") == put(registry, "b") == put(registry, "c", instance=2) == 200
+    assert [row[1] for row in rows(registry, "web") if row[5] == "replaced"] == ["c"]
