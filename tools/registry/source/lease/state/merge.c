@@ -163,13 +163,15 @@ static bool is_checked(const struct verdict *verdict)
            verdict->record->value.fields.check != NULL;
 }
 
-/* Whether any record shows that the lease's instance has passed a check at its address. */
+/* Whether any record shows that the lease's instance has passed a check at its address. A client
+ * without a number gets a new one from a registry that has not heard of its lease yet. */
 static bool has_passed(const struct rf_lease_member *member, const struct rf_lease_value *lease)
 {
     for (const struct rf_lease_record *at = member->records; at != NULL; at = at->next) {
         const struct rf_lease_value *value = &at->value;
-        if (value->fields.instance == lease->fields.instance &&
-            rf_text_is_equal(value->fields.addr, lease->fields.addr) &&
+        const bool is_same = value->fields.instance == lease->fields.instance ||
+                             (value->kind == RF_RECORD_LEASE && !lease->is_numbered);
+        if (is_same && rf_text_is_equal(value->fields.addr, lease->fields.addr) &&
             (value->kind == RF_RECORD_CHECK
                  ? value->has_passed && !value->is_ended
                  : value->fields.check != NULL && !value->awaits_check && rf_lease_is_live(at))) {

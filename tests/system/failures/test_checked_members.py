@@ -1,0 +1,22 @@
+# SPDX-License-Identifier: MIT
+"""The restart of a registry changes nothing for the members that registries check."""
+import json
+
+from harness import until
+from leasing import listen, put, ring, start
+
+
+def test_a_renewal_before_the_peers_are_reached_keeps_the_keys(cluster):
+    three = start(cluster)
+    addr, server = listen(cluster, cluster.host())
+    fields = {"addr": addr, "ttl": 600, "check": "tcp", "check_interval_ms": 60000, "check_fall": 100}
+    until(lambda: put(three[1], "it", **fields) == 200)
+    until(lambda: all(ring(registry) == {"it"} for registry in three))
+    server.close()  # so that no pass hides a wait for the first one
+    three[0].kill()
+    with cluster.partition(three[0].host, verdict="reject"):
+        three[0] = three[0].again()
+        instance = json.loads(three[0].request("PUT", "/v1/groups/web/members/it", fields).body)["instance"]
+    until(lambda: all(registry.members("web").get("it", {}).get("instance") == instance for registry in three))
+    assert ring(three[2]) == {"it"}
+    until(lambda: all(ring(registry) == {"it"} for registry in three))
