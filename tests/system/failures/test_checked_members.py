@@ -6,6 +6,12 @@ from harness import until
 from leasing import listen, put, ring, start
 
 
+def changes(registry, name):
+    """Oldest first."""
+    return [(change["reason"], change["after"]["in_ring"])
+            for change in reversed(registry.get(f"/v1/groups/web/history?id={name}")["changes"])]
+
+
 def test_a_renewal_before_the_peers_are_reached_keeps_the_keys(cluster):
     three = start(cluster)
     addr, server = listen(cluster, cluster.host())
@@ -20,3 +26,25 @@ def test_a_renewal_before_the_peers_are_reached_keeps_the_keys(cluster):
     until(lambda: all(registry.members("web").get("it", {}).get("instance") == instance for registry in three))
     assert ring(three[2]) == {"it"}
     until(lambda: all(ring(registry) == {"it"} for registry in three))
+
+
+def test_a_member_that_was_unhealthy_gets_no_keys_until_it_passes(cluster):
+    registry, = start(cluster, 1, has_data=True)
+    host = cluster.host()
+    addr, server = listen(cluster, host)
+    fields = {"addr": addr, "ttl": 600, "check": "tcp", "check_fall": 2}
+    assert put(registry, "it", **fields) == put(registry, "other", ttl=600) == 200
+    registry.await_state("web", "it", "alive")
+    server.close()
+    registry.await_state("web", "it", "unhealthy")
+    before, count = registry.members("web")["it"], len(changes(registry, "it"))
+    registry.stop()
+    registry = registry.again()
+    assert put(registry, "it", **fields) == put(registry, "other", ttl=600) == 200
+    after = registry.members("web")["it"]
+    assert after == before | {"instance": after["instance"]}
+    assert put(registry, "other", ttl=600, weight=0) == 200
+    registry.await_state("web", "it", "panic")  # it has passed once
+    listen(cluster, host)
+    registry.await_state("web", "it", "alive")
+    assert changes(registry, "it")[count:][-2:] == [("panic", True), ("recovered", True)]

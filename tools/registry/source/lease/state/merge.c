@@ -207,6 +207,38 @@ static void end_own_check(struct rf_leases *leases, const struct rf_lease_member
     }
 }
 
+/* Nobody checks a kept member. If it was unhealthy, its checks resume as failing, so that it gets
+ * no keys before a pass. Returns that result, or NULL, also if out of memory. */
+static struct rf_lease_record *resume_own_check(struct rf_leases *leases,
+                                                const struct rf_lease_member *member,
+                                                const struct verdict *verdict)
+{
+    if (!member->kept.is_linked || !is_checked(verdict)) {
+        return NULL;
+    }
+    const struct rf_lease_value *lease = &verdict->record->value;
+    const struct rf_lease_request *kept = &member->listed->value.fields;
+    const struct rf_lease_request *last =
+        member->failed != NULL ? &member->failed->value.fields : kept;
+    if ((member->failed == NULL && (!kept->is_unhealthy || lease->fields.is_unhealthy)) ||
+        lease->awaits_check || strcmp(kept->addr, lease->fields.addr) != 0) {
+        return NULL;
+    }
+    const struct rf_lease_value value = {
+        .kind = RF_RECORD_CHECK,
+        .fields = {.group = kept->group,
+                   .id = kept->id,
+                   .instance = lease->fields.instance,
+                   .addr = kept->addr,
+                   .output = last->output,
+                   .failure =
+                       last->failure == RF_FAILURE_TIMEOUT ? RF_FAILURE_TIMEOUT : RF_FAILURE_ERROR},
+        .stamp = rf_lease_stamp(leases),
+        .failures = RF_LEASE_CHECK_FAILS,
+    };
+    return rf_lease_record_put(leases, leases->own, &value, leases->own->version + 1, 0);
+}
+
 static bool is_better_witness(const struct rf_lease_value *a, const struct rf_lease_value *b)
 {
     return a->fields.failure != b->fields.failure ? a->fields.failure == RF_FAILURE_ERROR
@@ -233,6 +265,7 @@ static struct rf_lease_record *vote(const struct rf_leases *leases,
 /* Returns the failed check to list, and adjusts the reason and time of a running member. */
 static struct rf_lease_record *judge_health(const struct rf_leases *leases,
                                             const struct rf_lease_member *member,
+                                            struct rf_lease_record *resumed,
                                             struct verdict *verdict)
 {
     if (verdict->is_kept) {
@@ -243,7 +276,7 @@ static struct rf_lease_record *judge_health(const struct rf_leases *leases,
     }
     const uint64_t instance = verdict->record->value.fields.instance;
     const bool is_same = is_running(member) && member->listed->value.fields.instance == instance;
-    struct rf_lease_record *before = is_same ? member->failed : NULL;
+    struct rf_lease_record *before = resumed == NULL && is_same ? member->failed : resumed;
     struct rf_lease_record *failed = NULL;
     if (is_checked(verdict)) {
         failed = leases->is_cut_off ? before : vote(leases, member, instance);
@@ -349,7 +382,8 @@ void rf_lease_merge(struct rf_leases *leases)
         note_passes(leases, member);
         struct verdict verdict = decide(leases, member);
         end_own_check(leases, member, &verdict);
-        struct rf_lease_record *failed = judge_health(leases, member, &verdict);
+        struct rf_lease_record *resumed = resume_own_check(leases, member, &verdict);
+        struct rf_lease_record *failed = judge_health(leases, member, resumed, &verdict);
         list(leases, member, &verdict, failed);
         charge(leases, member);
         rf_lease_link_set(&leases->dirty, &member->dirty, false);
