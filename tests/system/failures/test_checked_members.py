@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The restart of a registry changes nothing for the members that registries check."""
+"""Restarts of registries, and delays between them, change nothing for the members that registries check."""
 import json
 
 from harness import until
@@ -48,3 +48,21 @@ def test_a_member_that_was_unhealthy_gets_no_keys_until_it_passes(cluster):
     listen(cluster, host)
     registry.await_state("web", "it", "alive")
     assert changes(registry, "it")[count:][-2:] == [("panic", True), ("recovered", True)]
+
+
+def test_a_first_pass_holds_while_the_registry_of_the_lease_is_slow(cluster):
+    """Only the second registry reaches the service. It withdraws its result when the first has noted the pass."""
+    holder, _, late = three = start(cluster)
+    host = cluster.host()
+    with cluster.cut(lambda source, target: target is host and source is not three[1].host):
+        until(lambda: put(holder, "it", addr=f"{host.ip}:80", ttl=600, check="tcp", check_interval_ms=500,
+                          check_timeout_ms=10000, check_fall=100) == 200)
+        late.await_state("web", "it", "unhealthy")
+        late.host.filter(f"ip saddr {holder.ip} drop")
+        listen(cluster, host)
+        late.await_state("web", "it", "alive")
+        holder.await_state("web", "it", "alive")
+        assert put(holder, "marker", ttl=600) in (200, 202)
+        late.await_state("web", "marker", "alive")
+        late.host.filter()
+    assert changes(late, "it") == [("registered", False), ("check_passed", True)]

@@ -181,6 +181,16 @@ static bool has_passed(const struct rf_lease_member *member, const struct rf_lea
     return false;
 }
 
+/* The end of the check result with the pass may arrive before the lease that has noted it. */
+static bool was_seen_passing(const struct rf_lease_member *member,
+                             const struct rf_lease_value *lease)
+{
+    const struct rf_lease_value *listed = is_running(member) ? &member->listed->value : NULL;
+    return listed != NULL && listed->awaits_check && member->failure != RF_FAILURE_NEVER_PASSED &&
+           listed->fields.instance == lease->fields.instance &&
+           strcmp(listed->fields.addr, lease->fields.addr) == 0;
+}
+
 /* Notes a first pass in the own leases, where it outlasts the registry that has checked. */
 static void note_passes(struct rf_leases *leases, const struct rf_lease_member *member)
 {
@@ -282,7 +292,7 @@ static struct rf_lease_record *judge_health(const struct rf_leases *leases,
         failed = leases->is_cut_off ? before : vote(leases, member, instance);
         const struct rf_lease_value *lease = &verdict->record->value;
         verdict->failure = failed != NULL ? failed->value.fields.failure : RF_FAILURE_ERROR;
-        if (lease->awaits_check && !has_passed(member, lease)) {
+        if (lease->awaits_check && !has_passed(member, lease) && !was_seen_passing(member, lease)) {
             verdict->failure = RF_FAILURE_NEVER_PASSED;
         }
     }
