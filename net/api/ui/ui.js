@@ -448,7 +448,7 @@ function moveLists({ moves, source }) {
 
 function drawPreview(out) {
   const isAlone = owners().length === 1;
-  const hasUnhealthy = data.group.members.some((member) => sectionOf(member) === "unhealthy");
+  const hasUnhealthy = data.group.members.some((member) => sectionOf(member) === "unhealthy" && member.failure !== "never_passed");
   fill("preview-title", "Without ", name(out.id));
   fill("preview-summary",
     isAlone && hasUnhealthy ? "The unhealthy members would get all keys: this is the last healthy member."
