@@ -20,7 +20,7 @@ def pack(value):
     return struct.pack(">BH", 0xDA, len(data)) + data
 
 
-def announce(registry, members):
+def announce(registry, members, **tags):
     """Tells a registry of `members`, each (group, id, addr), in one push/pull of gossip. They need no processes."""
     def count():
         return sum(group["members"] for group in registry.get("/v1/groups").get("groups", []))
@@ -30,7 +30,7 @@ def announce(registry, members):
     sink.bind((registry.cluster.ip, 0))
     host, port = sink.getsockname()
     nodes = [{"Name": name, "Addr": socket.inet_aton(host), "Port": port,
-              "Meta": b"\xff" + pack({"group": group, "addr": addr, "replicas": "100"}),
+              "Meta": b"\xff" + pack({"group": group, "addr": addr, "replicas": "100", **tags}),
               "Incarnation": 1, "State": 0, "Vsn": bytes([1, 5, 2, 2, 5, 4])} for group, name, addr in members]
     with socket.create_connection(registry.gossip.split(":")) as stream:
         stream.sendall(b"\x06" + pack({"Nodes": len(nodes), "UserStateLen": 0}) + b"".join(map(pack, nodes)))

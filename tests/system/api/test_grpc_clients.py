@@ -57,7 +57,7 @@ def registry(module_cluster):
     registry = module_cluster.registry(*NO_PROBES, "-placement", "crc32")
     registry.service("emptied", "emptied-1", "10.0.2.1:80").stop()
     registry.await_state("emptied", "emptied-1", "left")
-    registry.service("zoned", "zoned-1", "10.0.4.1:80", "-meta", "zone=a")
+    announce(registry, [("zoned", "zoned-1", "10.0.4.1:80")], zone="a")
     announce(registry, ONE + WEB + BIG + CHURN + [("latin", b"caf\xe9", "10.0.3.1:80")])
     depart(registry, [name for _, name, _ in CHURN[1:]])
     registry.await_alive("churn-0", group="churn")

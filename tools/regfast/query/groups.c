@@ -107,6 +107,7 @@ static int add_group(struct survey *survey, const struct cli_options *options,
 /* Sorts worst first; with -json by name, as in the APIs. After an error it has some groups. */
 static int add_groups(struct survey *survey, const struct cli_options *options, bool needs_members)
 {
+    survey->count = 0;
     survey->entries = calloc(survey->groups->count + 1, sizeof(survey->entries[0]));
     if (survey->entries == NULL) {
         return rf_cli_fail(-ENOMEM, "out of memory for %zu groups", survey->groups->count);

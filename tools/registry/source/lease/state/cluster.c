@@ -294,6 +294,7 @@ void rf_leases_tick(struct rf_leases *leases, struct rf_lease_time time)
 void rf_leases_set_gossip(struct rf_leases *leases, const struct rf_leases_gossip *gossip)
 {
     leases->gossip = *gossip;
+    leases->has_gossip = true;
     const uint32_t estimate = (uint32_t)rf_earlier(
         1 + (uint64_t)greater(gossip->seeds_count, gossip->peers_count), RF_LEASES_SIZE_MAX);
     if (!leases->had_majority) {

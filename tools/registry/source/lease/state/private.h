@@ -193,6 +193,7 @@ struct rf_leases {
     uint32_t heard_count;
     uint32_t connected_count;
     bool allows_leases; /* here or at a peer */
+    bool has_gossip;    /* it has reported; until then `size_estimate` is only a guard */
     bool has_snapshot;  /* the saved ring had members */
     bool has_majority;
     bool had_majority;      /* at any time */

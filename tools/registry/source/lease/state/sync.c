@@ -242,7 +242,7 @@ static size_t send_status(struct rf_leases *leases, struct rf_lease_stream *stre
     status.incomplete_ms = (uint32_t)(leases->incomplete_ns / RF_MS);
     status.allows_leases = leases->allows_leases;
     status.size = &size;
-    status.size_estimate = leases->size_estimate;
+    status.size_estimate = leases->has_gossip ? leases->size_estimate : 0;
     status.digest = leases->digest;
     status.drains_version = stream->table->drains_version;
     status.panic_threshold = &threshold;

@@ -175,6 +175,23 @@ static void connect_pair(struct rf_leases *a, struct rf_leases *b)
     assert_int_equal(deliver(b, a), 0);
 }
 
+/* Its stream thread can accept a connection before its reconciler has read gossip. */
+static void a_peer_that_is_still_starting_costs_no_majority(void **state)
+{
+    (void)state;
+    struct rf_leases *a = registry("a", 1);
+    struct rf_leases *b = rf_leases_new(&(struct rf_leases_config){.name = "b", .run = 2}, now);
+    connect_pair(a, b);
+    for (int i = 0; i < 3; i++) {
+        assert_int_equal(deliver(a, b), 0);
+        assert_int_equal(deliver(b, a), 0);
+        assert_true(rf_leases_status(a).has_majority);
+    }
+    assert_int_equal(rf_leases_status(a).connected_count, 2);
+    rf_leases_free(a);
+    rf_leases_free(b);
+}
+
 static void a_failed_allocation_loses_nothing(void **state)
 {
     (void)state;
@@ -337,6 +354,7 @@ int main(void)
         cmocka_unit_test(each_end_of_a_lease_has_its_reason),
         cmocka_unit_test(a_renewal_voids_a_refusal_and_its_grace),
         cmocka_unit_test(a_refused_write_changes_nothing_and_names_its_limit),
+        cmocka_unit_test(a_peer_that_is_still_starting_costs_no_majority),
         cmocka_unit_test(a_failed_allocation_loses_nothing),
         cmocka_unit_test(what_a_newer_release_adds_is_skipped),
         cmocka_unit_test(the_newest_runs_are_kept_in_any_order_of_arrival),
