@@ -349,8 +349,8 @@ bool rf_history_add(struct rf_history *history, const struct rf_catalog *before,
              rf_tree_diff_next(&groups);) {
             add_group(history, groups.before, groups.after, now_ms);
         }
-    } else if (state == RF_CLUSTER_UNAVAILABLE) {
-        return false;
+    } else if (state >= (history->span.until_ms != 0 ? RF_CLUSTER_UNAVAILABLE : RF_CLUSTER_STALE)) {
+        return false; /* members that are only being loaded have not changed */
     } else {
         rf_hash_table_visit(&history->groups, resume_group,
                             &(struct resumption){history, after, now_ms});

@@ -80,8 +80,9 @@ void rf_history_free(struct rf_history *history); /* accepts NULL */
 /* ---- for the writer ---- */
 
 /*
- * Adds the differences between two catalogs, and returns whether there are any. The history begins,
- * or resumes after a restart, with the first catalog that is not unavailable. Changes that find no
+ * Adds the differences between two catalogs, and returns whether there are any. A new history
+ * begins with the first catalog that is not stale, and a restored one resumes with the first that
+ * is not unavailable. Changes that find no
  * memory are lost. Call it at least once a second, if need be with the same catalog twice.
  * Cost: O(log members) for each member that has changed.
  */

@@ -136,6 +136,7 @@ def test_a_history_with_a_hole_gives_no_owner(cluster, registry):
 
 def test_a_registry_that_was_paused_refers_to_another(cluster):
     paused, other, _ = cluster.registries(3, "-allow-leases")
+    until(lambda: all(each.request("GET", "/readyz").status == 200 for each in (paused, other)))
     until(lambda: put(other, "a") == 200 and paused.alive("web") == {"a"})
     paused.send_signal(signal.SIGSTOP)
     until(lambda: put(other, "b") == 200 and drain(other, "a")[0] == 200)

@@ -230,6 +230,23 @@ static void a_restart_notes_the_groups_that_differ(void **state)
     assert_int_equal(look("same", "")->count, 1);
 }
 
+static void a_new_history_does_not_record_what_its_registry_is_loading(void **state)
+{
+    (void)state;
+    rf_history_free(history);
+    history = rf_history_new();
+    assert_true(rf_member_table_set_freshness(table, rf_freshness_of(RF_CLUSTER_STALE)));
+    advance();
+    put("web", "old", "h:1", 1);
+    now_ms += 5000;
+    advance();
+    assert_true(rf_member_table_set_freshness(table, rf_freshness_of(RF_CLUSTER_CURRENT)));
+    advance();
+    const struct seen *seen = look("web", "");
+    assert_int_equal(seen->count + seen->span.gaps_count, 0);
+    assert_int_equal(seen->span.since_ms, now_ms);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -240,6 +257,8 @@ int main(void)
                                         tear_down),
         cmocka_unit_test_setup_teardown(all_groups_together_have_a_limit_too, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_pause_and_a_stale_time_are_gaps, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_new_history_does_not_record_what_its_registry_is_loading,
+                                        set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_restart_notes_the_groups_that_differ, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
