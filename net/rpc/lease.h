@@ -6,7 +6,7 @@
 #define RF_NET_RPC_LEASE_H
 
 #include "net/rpc/call.h"
-#include "net/service/write.h"
+#include "net/service/write/write.h"
 
 /* Writes the reply for a step other than RF_WRITE_WAITING. If the step has a code other than
  * RF_CODE_OK, the call fails afterwards, unless this has completed its reply. */

@@ -28,7 +28,7 @@
 #include "net/service/counters.h"
 #include "net/service/encode/encoder.h"
 #include "net/service/info.h"
-#include "net/service/write.h"
+#include "net/service/write/write.h"
 #include "net/transport/handshakes.h"
 
 enum {

@@ -6,7 +6,7 @@
 
 #include "core/base/clock.h"
 #include "net/base/scan.h"
-#include "net/service/write_queue.h"
+#include "net/service/write/write_queue.h"
 
 #define SEND_TOKEN                                                                        \
     "send the header Authorization: Bearer TOKEN, or set REGFAST_TOKEN_FILE for regfast " \

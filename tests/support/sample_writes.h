@@ -9,7 +9,7 @@
 
 #include "core/base/assert.h"
 #include "core/catalog/lease_request.h"
-#include "net/service/write.h"
+#include "net/service/write/write.h"
 
 /* The first letter of the id decides: x is deleted, s superseded, u unconfirmed, and r is deleted
  * at its first renewal. */

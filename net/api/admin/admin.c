@@ -5,7 +5,7 @@
 
 #include "net/base/scan.h"
 #include "net/rpc/wait.h"
-#include "net/service/write.h"
+#include "net/service/write/write.h"
 
 /* Fills in a zeroed `admin` from the body. Errors: -EINVAL. */
 typedef int parser(const struct rf_request *request, json_t *body, struct rf_admin_request *admin,

@@ -6,7 +6,7 @@
 
 #include "core/base/clock.h"
 #include "net/protocol/binary/status.h"
-#include "net/service/write.h"
+#include "net/service/write/write.h"
 
 struct call {
     struct rf_list_link link;

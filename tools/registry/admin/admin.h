@@ -11,7 +11,7 @@
 #include "core/base/error.h"
 #include "core/base/log.h"
 #include "gossip/gossip.h"
-#include "net/service/write_queue.h"
+#include "net/service/write/write_queue.h"
 #include "tools/registry/source/lease/source.h"
 
 struct rf_admin; /* private */

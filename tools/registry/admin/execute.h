@@ -6,7 +6,7 @@
 #define RF_TOOLS_REGISTRY_ADMIN_EXECUTE_H
 
 #include "gossip/gossip.h"
-#include "net/service/write_queue.h"
+#include "net/service/write/write_queue.h"
 #include "tools/registry/source/lease/source.h"
 
 /*

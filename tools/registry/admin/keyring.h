@@ -8,7 +8,7 @@
 #include <jansson.h>
 
 #include "gossip/gossip.h"
-#include "net/service/write_queue.h"
+#include "net/service/write/write_queue.h"
 
 /*
  * Runs the operation on all nodes. A change is sent only after all have confirmed that it is safe.

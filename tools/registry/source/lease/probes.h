@@ -13,7 +13,7 @@
 #include <poll.h>
 
 #include "gossip/io/resolver.h"
-#include "net/service/write_queue.h"
+#include "net/service/write/write_queue.h"
 #include "tools/registry/source/lease/shared.h"
 
 enum {

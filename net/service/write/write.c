@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "net/service/write.h"
+#include "net/service/write/write.h"
 
 #include <errno.h>
 #include <string.h>

@@ -5,8 +5,8 @@
  * A write belongs to one thread at a time. Its worker submits it to the queue. The consumer takes
  * it, executes it and completes it, which puts it into the worker's inbox and wakes the worker.
  */
-#ifndef RF_NET_SERVICE_WRITE_QUEUE_H
-#define RF_NET_SERVICE_WRITE_QUEUE_H
+#ifndef RF_NET_SERVICE_WRITE_WRITE_QUEUE_H
+#define RF_NET_SERVICE_WRITE_WRITE_QUEUE_H
 
 #include <stdatomic.h>
 

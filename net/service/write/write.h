@@ -6,14 +6,14 @@
  * that the last step has named. A write is first staged. The worker submits it only when it has
  * read all earlier input of the connection, and the client has neither closed nor cancelled.
  */
-#ifndef RF_NET_SERVICE_WRITE_H
-#define RF_NET_SERVICE_WRITE_H
+#ifndef RF_NET_SERVICE_WRITE_WRITE_H
+#define RF_NET_SERVICE_WRITE_WRITE_H
 
 #include "core/security/tokens.h"
 #include "core/value/meta.h"
 #include "net/service/code.h"
 #include "net/service/context.h"
-#include "net/service/write_queue.h"
+#include "net/service/write/write_queue.h"
 
 enum {
     RF_WRITE_TIMEOUT_MS = 10 * 1000, /* of a lease write; only an overloaded registry reaches it */

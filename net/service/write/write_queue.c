@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "net/service/write_queue.h"
+#include "net/service/write/write_queue.h"
 
 #include <pthread.h>
 #include <stdlib.h>
