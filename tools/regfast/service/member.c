@@ -52,9 +52,14 @@ static int follow_join(struct cli_member *member, uint64_t now_ns, char error[RE
     }
     if (code == 0 && !member->has_joined) {
         member->has_joined = true;
+        member->follows_crash = false;
         print_joined(member);
     } else if (!member->has_joined && rf_cli_reminder_is_due(&member->reminder, now_ns)) {
-        rf_cli_log(member->console, "%s; still trying", error);
+        rf_cli_log(member->console, "%s; still trying",
+                   code == -EEXIST && member->follows_crash
+                       ? "the cluster has not confirmed the crash yet"
+                       : error);
+        member->follows_crash = false;
     }
     return 0;
 }

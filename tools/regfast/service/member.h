@@ -11,11 +11,12 @@
 #include "tools/regfast/service/checker.h"
 #include "tools/regfast/service/console.h"
 
-/* The caller sets the first four fields, and zeroes the others. */
+/* The caller sets the first five fields, and zeroes the others. */
 struct cli_member {
     const struct cli_console *console;
     struct regfast_register_options options;
     bool prints_json;
+    bool follows_crash; /* its predecessor may hold the id until gossip has declared it failed */
     struct cli_checker checker;
 
     struct regfast_registration

@@ -345,6 +345,7 @@ static int run_once(struct run *run)
     run->member = (struct cli_member){.console = &run->console,
                                       .options = options->registration,
                                       .prints_json = options->json,
+                                      .follows_crash = run->has_crashed,
                                       .checker = run->config.checker};
     rf_cli_process_tree_start(&run->tree, options->arguments, &run->systemd);
     run->end = run->tree.main; /* in case it could not start */
