@@ -42,7 +42,7 @@ registry -registries 10.0.0.1,10.0.0.2,10.0.0.3 \\
 Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Options may also be set in the file of
 *-config* and by variables such as *REGFAST_LOG_LEVEL*; see _docs/reference/configuration.md_.
 
-; begin generated registry-options: edit tools/registry/config.c, then run tools/generate-reference
+; begin generated registry-options: edit tools/registry/config_options.c, then run tools/generate-reference
 
 ## Common options
 

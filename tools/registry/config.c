@@ -10,438 +10,18 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
-#include "core/security/secure_dir.h"
 #include "core/value/entries.h"
 #include "core/value/member.h"
 #include "gossip/base/key.h"
-#include "net/server/dns/sockets.h"
 #include "tools/common/options.h"
-#include "tools/registry/source/lease/state/leases.h"
+#include "tools/registry/config_options.h"
 
 enum {
-    CLIENT_PORT = 9800,
-    MIB_MAX = 1024 * 1024,             /* 1 TiB; more is probably a typo */
-    TIMEOUT_MS_MAX = 24 * 3600 * 1000, /* a day */
     ID_HOST_SIZE_MAX =
         RF_GOSSIP_OWN_NAME_SIZE_MAX - sizeof("-4294967295"), /* port or pid follows */
 };
 
-/* Destination of the option table. A configuration is a copy of it. */
-static struct rf_registry_config values;
-static char setting_help[RF_GOSSIP_SETTINGS_COUNT][512]; /* filled before it is printed */
-
-/* Indexed by enum value, because the parser stores the index. */
-static const char *const io_choices[] = {
-    [RF_IO_AUTO] = "auto", [RF_IO_URING] = "uring", [RF_IO_EPOLL] = "epoll", NULL};
-static const char *const log_level_choices[] = {[RF_LOG_ERROR] = "error",
-                                                [RF_LOG_WARN] = "warn",
-                                                [RF_LOG_INFO] = "info",
-                                                [RF_LOG_DEBUG] = "debug",
-                                                NULL};
-
-static const char *const plaintext_choices[] = {"refuse", "allow", NULL};
-
-/* Sections of -help-all. -help shows only the first. */
-enum {
-    HELP_FIRST = 1 << 0,
-    HELP_ENCRYPTION = 1 << 1,
-    HELP_KEYS = 1 << 2,
-    HELP_CLIENTS = 1 << 3,
-    HELP_OPERATION = 1 << 4,
-    HELP_TIMING = 1 << 5,
-    HELP_GOSSIP_OPTIONS = 1 << 6,
-    HELP_TLS = 1 << 7,
-};
-
-enum { RELOADABLE = 1 << 27 }; /* scope flag: SIGHUP applies a new value */
-
-static const struct {
-    uint32_t scope;
-    const char *title;
-} help_groups[] = {
-    {HELP_FIRST, "Common options"},
-    {HELP_TLS, "TLS and tokens"},
-    {HELP_ENCRYPTION, "Gossip security"},
-    {HELP_KEYS, "Placement"},
-    {HELP_CLIENTS, "Clients"},
-    {HELP_OPERATION, "Operation"},
-    {HELP_TIMING, "Gossip timing"},
-    {HELP_GOSSIP_OPTIONS, "Gossip options"},
-};
-
-/* Gossip settings are values of -gossip-option, except for -pause-threshold. */
-#define IS_NESTED(name) (RF_SETTING_##name != RF_SETTING_pause_threshold)
-#define SETTING_TYPE_NS "DURATION", .type = RF_OPTION_DURATION
-#define SETTING_TYPE_NUMBER "N", .type = RF_OPTION_NUMBER
-#define SETTING(kind, id, option, lan, wan, local, least, most, meaning) \
-    {.name = option,                                                     \
-     .value_name = SETTING_TYPE_##kind,                                  \
-     .help = setting_help[RF_SETTING_##id],                              \
-     .parent = IS_NESTED(id) ? "gossip-option" : NULL,                   \
-     .scope = IS_NESTED(id) ? HELP_GOSSIP_OPTIONS : HELP_TIMING,         \
-     .min = least,                                                       \
-     .max = most,                                                        \
-     .number = &values.gossip.settings.values[RF_SETTING_##id],          \
-     .is_given = &values.gossip.settings.is_set[RF_SETTING_##id]},
-
-static const struct rf_option table[] = {
-    {.name = "registries",
-     .short_name = "s",
-     .value_name = "HOST:PORT,...",
-     .help = "Join the cluster through these registries, by gossip or client address; a host "
-             "without a port means 7370. The list may include this registry. May be repeated. "
-             "Default: start a new cluster.",
-     .type = RF_OPTION_HOST_PORTS,
-     .port_default = RF_GOSSIP_PORT_DEFAULT,
-     .scope = HELP_FIRST,
-     .may_be_empty = true,
-     .text = &values.registries},
-    {.name = "data-dir",
-     .value_name = "DIR",
-     .help = "Directory for the admin socket, and for the members and the cluster size, which "
-             "are used after a restart. Each registry needs its own. Created if its parent exists.",
-     .type = RF_OPTION_TEXT,
-     .scope = HELP_FIRST,
-     .text = &values.data_dir},
-    {.name = "secure-dir",
-     .value_name = "DIR",
-     .help = "Turn on TLS, tokens and gossip encryption with the files in this directory, which "
-             "regfast secure init creates. SIGHUP reloads them.",
-     .type = RF_OPTION_TEXT,
-     .scope = HELP_FIRST | RF_CONFIG_SOURCES_SECURITY,
-     .text = &values.security_options.secure_dir},
-    {.name = "tls-cert",
-     .value_name = "FILE",
-     .help = "Serve TLS on -addr with this certificate chain, in PEM format. SIGHUP reloads it. "
-             "Default: " RF_SECURE_CERT " in -secure-dir.",
-     .type = RF_OPTION_TEXT,
-     .scope = HELP_TLS | RF_CONFIG_SOURCES_SECURITY,
-     .text = &values.security.tls.cert},
-    {.name = "tls-key",
-     .value_name = "FILE",
-     .help = "Private key of -tls-cert, in PEM format and without a passphrase. SIGHUP reloads it. "
-             "Default: " RF_SECURE_KEY " in -secure-dir.",
-     .type = RF_OPTION_TEXT,
-     .scope = HELP_TLS | RF_CONFIG_SOURCES_SECURITY,
-     .text = &values.security.tls.key},
-    {.name = "tls-groups",
-     .value_name = "GROUP:...",
-     .help = "Key exchange groups, by their names in OpenSSL. SIGHUP reloads it.",
-     .type = RF_OPTION_TEXT,
-     .scope = HELP_TLS | RELOADABLE | RF_CONFIG_SOURCES_SECURITY,
-     .default_value = RF_TLS_GROUPS_DEFAULT,
-     .text = &values.security.tls.groups},
-    {.name = "plaintext",
-     .value_name = "MODE",
-     .help = "What a registry with TLS does with plaintext clients: refuse all requests except "
-             "health checks, or allow them during a migration. SIGHUP reloads it.",
-     .type = RF_OPTION_CHOICE,
-     .scope = HELP_TLS | RELOADABLE | RF_CONFIG_SOURCES_SECURITY,
-     .choices = plaintext_choices,
-     .default_value = "refuse",
-     .text = &values.security_options.plaintext},
-    {.name = "tokens-file",
-     .value_name = "FILE",
-     .help = "Require the tokens in this file, and allow registration by lease as it grants. Needs "
-             "a gossip key. SIGHUP reloads it. Default: " RF_SECURE_TOKENS " in -secure-dir.",
-     .type = RF_OPTION_TEXT,
-     .scope = HELP_TLS | RF_CONFIG_SOURCES_SECURITY,
-     .text = &values.security.tokens},
-    {.name = "keyring-file",
-     .value_name = "FILE",
-     .help = "Encrypt gossip with the keys in this file, a JSON array of base64 keys. SIGHUP "
-             "reloads it. The first key encrypts, and all decrypt. The mode must be 0600. "
-             "Default: " RF_SECURE_KEYRING " in -secure-dir.",
-     .type = RF_OPTION_TEXT,
-     .scope = HELP_ENCRYPTION | RF_CONFIG_SOURCES_SECURITY,
-     .text = &values.gossip.keyring_file},
-    {.name = "addr",
-     .value_name = "HOST:PORT",
-     .help = "Listen address for clients: binary protocol, HTTP and gRPC.",
-     .type = RF_OPTION_BIND,
-     .port_default = CLIENT_PORT,
-     .scope = HELP_FIRST,
-     .default_value = ":9800",
-     .text = &values.server.addr},
-    {.name = "bind",
-     .value_name = "HOST:PORT",
-     .help = "Listen address for gossip, UDP and TCP.",
-     .type = RF_OPTION_BIND,
-     .port_default = RF_GOSSIP_PORT_DEFAULT,
-     .scope = HELP_FIRST,
-     .default_value = ":7370",
-     .may_be_empty = true,
-     .text = &values.gossip.bind},
-    {.name = "advertise",
-     .value_name = "HOST:PORT",
-     .help =
-         "Client address to advertise if it differs from -addr, as behind NAT or in a container.",
-     .type = RF_OPTION_BIND,
-     .port_default = CLIENT_PORT,
-     .scope = HELP_FIRST,
-     .may_be_empty = true,
-     .text = &values.advertise},
-    {.name = "bind-advertise",
-     .value_name = "HOST:PORT",
-     .help = "Gossip address to advertise if it differs from -bind.",
-     .type = RF_OPTION_BIND,
-     .port_default = RF_GOSSIP_PORT_DEFAULT,
-     .scope = HELP_FIRST,
-     .may_be_empty = true,
-     .text = &values.gossip.advertise},
-    {.name = "id",
-     .value_name = "NAME",
-     .help = "Node name, unique in the cluster. Default: the host name and the gossip port.",
-     .type = RF_OPTION_TEXT,
-     .scope = HELP_FIRST,
-     .text = &values.gossip.name},
-    {.name = "encrypt",
-     .value_name = "KEY",
-     .help = "Encrypt gossip with this key: 16, 24 or 32 bytes in base64. Other users can see it "
-             "in the process list, so prefer -keyring-file.",
-     .type = RF_OPTION_TEXT,
-     .scope = HELP_ENCRYPTION | RF_CONFIG_SOURCES_SECURITY,
-     .is_secret = true,
-     .text = &values.security_options.encrypt},
-    {.name = "gossip-encryption",
-     .value_name = "STEP",
-     .help = "Turns on encryption in a running cluster: accept sends plaintext and accepts both, "
-             "send encrypts and accepts both, require refuses plaintext. Finish each step on all "
-             "nodes before the next. SIGHUP reloads it.",
-     .type = RF_OPTION_CHOICE,
-     .scope = HELP_ENCRYPTION | RELOADABLE | RF_CONFIG_SOURCES_SECURITY,
-     .choices = rf_encryption_names,
-     .default_value = "require",
-     .number32 = &values.gossip.encryption},
-    {.name = "label",
-     .value_name = "NAME",
-     .help = "Cluster label. Gossip with a different label or with none is ignored. Serf agents "
-             "send no label.",
-     .type = RF_OPTION_TEXT,
-     .scope = HELP_ENCRYPTION,
-     .text = &values.gossip.label},
-    {.name = "insecure-gossip",
-     .help = "Do not warn that gossip is not encrypted.",
-     .type = RF_OPTION_FLAG,
-     .scope = HELP_ENCRYPTION,
-     .flag = &values.insecure_gossip},
-    {.name = "placement",
-     .value_name = "PLACEMENT",
-     .help = "Placement for members that do not specify one: v1, crc32 (the Go registry's), nginx, "
-             "ketama, ring_hash or haproxy. Must be the same on all registries.",
-     .type = RF_OPTION_TEXT,
-     .scope = HELP_KEYS,
-     .default_value = "v1",
-     .text = &values.placement},
-    {.name = "dns",
-     .value_name = "HOST:PORT",
-     .help = "Listen address for DNS, UDP and TCP; the default port is 8600. Serves GROUP.regfast "
-             "and KEY.GROUP.regfast. "
-             "Default: DNS is off.",
-     .type = RF_OPTION_BIND,
-     .port_default = RF_DNS_PORT_DEFAULT,
-     .scope = HELP_CLIENTS,
-     .text = &values.dns},
-    {.name = "dns-max-records",
-     .value_name = "N",
-     .help = "Maximum number of A, AAAA or SRV records in the answer for a group, for resolvers "
-             "that fail on large answers. 0 sends all that fit.",
-     .type = RF_OPTION_NUMBER,
-     .scope = HELP_CLIENTS,
-     .max = UINT16_MAX,
-     .default_value = "0",
-     .number32 = &values.dns_records_max},
-    {.name = "max-ring-memory",
-     .value_name = "SIZE",
-     .help =
-         "Memory for the hash rings of all groups, such as 512MiB or 2GiB. A ring is built on its "
-         "first lookup, and takes up to 13 bytes per point. When the memory is used up, the least "
-         "recently used ring is dropped. Use the same value on all registries.",
-     .type = RF_OPTION_SIZE,
-     .scope = HELP_CLIENTS,
-     .min = 1024 * 1024, /* one member of the greatest weight */
-     .max = (uint64_t)1024 * 1024 * 1024 * 1024,
-     .default_value = "256MiB",
-     .number = &values.rings_size_max},
-    {.name = "max-connections",
-     .value_name = "N",
-     .help = "Maximum number of client connections. A further one replaces an idle connection of "
-             "the address that has the most, or is refused. SIGHUP reloads it.",
-     .type = RF_OPTION_NUMBER,
-     .scope = HELP_CLIENTS | RELOADABLE,
-     .min = 1,
-     .max = RF_CONNECTIONS_MAX,
-     .default_value = "65536",
-     .number32 = &values.server.connections_max},
-    {.name = "idle-timeout",
-     .value_name = "DURATION",
-     .help = "Close a connection that sends nothing for this long. 0 disables the timeout. HTTP/2, "
-             "gRPC, long polls and event streams are exempt.",
-     .type = RF_OPTION_DURATION,
-     .scope = HELP_CLIENTS,
-     .max = TIMEOUT_MS_MAX,
-     .default_value = "0",
-     .number32 = &values.server.idle_timeout_ms},
-    {.name = "stall-timeout",
-     .value_name = "DURATION",
-     .help = "Close a connection that leaves its replies unread for this long. Also the time to "
-             "complete an HTTP or gRPC request, and a binary one while buffers are short.",
-     .type = RF_OPTION_DURATION,
-     .scope = HELP_CLIENTS,
-     .min = 1,
-     .max = TIMEOUT_MS_MAX,
-     .default_value = "10s",
-     .number32 = &values.server.stall_timeout_ms},
-    {.name = "protocol-detect-timeout",
-     .value_name = "DURATION",
-     .help = "Close a new connection that has not sent enough to identify its protocol within this "
-             "time.",
-     .type = RF_OPTION_DURATION,
-     .scope = HELP_CLIENTS,
-     .min = 1,
-     .max = TIMEOUT_MS_MAX,
-     .default_value = "30s",
-     .number32 = &values.server.detect_timeout_ms},
-    {.name = "buffers-mib",
-     .value_name = "MIB",
-     .help = "Total memory for the buffers of slow clients, in MiB. A connection that exceeds it "
-             "is closed. Each worker gets at least 8 MiB.",
-     .type = RF_OPTION_NUMBER,
-     .scope = HELP_CLIENTS,
-     .min = 1,
-     .max = MIB_MAX,
-     .default_value = "1024",
-     .number = &values.buffers_mib},
-    {.name = "allow-leases",
-     .help = "Allow registration by lease without tokens. Anyone who can reach -addr can then "
-             "add, change and remove leased members.",
-     .type = RF_OPTION_FLAG,
-     .scope = HELP_CLIENTS,
-     .flag = &values.allow_leases},
-    {.name = "allow-local-checks",
-     .help = "Let every client have loopback and link-local addresses checked, which shows it the "
-             "open ports there. Default: only clients on loopback.",
-     .type = RF_OPTION_FLAG,
-     .scope = HELP_CLIENTS,
-     .flag = &values.allow_local_checks},
-    {.name = "cluster-size",
-     .value_name = "N",
-     .help = "Number of registries from which a majority is counted. It applies to the entire "
-             "cluster at each start. 0: the saved size, or else the registries in -registries.",
-     .type = RF_OPTION_NUMBER,
-     .scope = HELP_OPERATION,
-     .max = RF_LEASES_SIZE_MAX,
-     .default_value = "0",
-     .number32 = &values.cluster_size},
-    {.name = "http-hosts",
-     .value_name = "NAME,...",
-     .help =
-         "Host names accepted in the Host header of writes, and of reads if -addr is on loopback. "
-         "IP addresses, localhost and -advertise are always accepted. Requests with TLS or a token "
-         "are not checked.",
-     .type = RF_OPTION_TEXT,
-     .scope = HELP_CLIENTS,
-     .may_be_empty = true,
-     .text = &values.server.http_hosts},
-    {.name = "workers",
-     .value_name = "N",
-     .help = "Number of worker threads. 0 means one per available CPU.",
-     .type = RF_OPTION_NUMBER,
-     .scope = HELP_CLIENTS,
-     .max = RF_WORKERS_MAX,
-     .default_value = "0",
-     .number32 = &values.server.workers},
-    {.name = "io",
-     .value_name = "ENGINE",
-     .help = "I/O engine: uring, epoll or auto, which uses io_uring where it is available and "
-             "permitted.",
-     .type = RF_OPTION_CHOICE,
-     .scope = HELP_CLIENTS,
-     .choices = io_choices,
-     .default_value = "auto",
-     .number32 = &values.server.io},
-    {.name = "busy-poll",
-     .value_name = "DURATION",
-     .help = "How long a worker polls for the next request before it sleeps: a duration such as "
-             "50us, 0 for never, or adaptive to poll only under load. Polling lowers latency but "
-             "occupies a CPU. SIGHUP reloads it.",
-     .type = RF_OPTION_TEXT,
-     .scope = HELP_CLIENTS | RELOADABLE,
-     .default_value = "adaptive",
-     .text = &values.busy_poll},
-    {.name = "config",
-     .value_name = "FILE",
-     .help =
-         "Configuration file with lines NAME = VALUE, or none. Variables such as REGFAST_LOG_LEVEL "
-         "override the file, and the command line overrides both. "
-         "Default: " RF_CONFIG_SOURCES_PATH_DEFAULT ", if it exists.",
-     .type = RF_OPTION_TEXT,
-     .scope = HELP_OPERATION | RF_CONFIG_SOURCES_COMMAND_ONLY,
-     .text = &values.path},
-    {.name = "check-config",
-     .help = "Validate the options and the files that they name, and exit.",
-     .type = RF_OPTION_FLAG,
-     .scope = HELP_OPERATION | RF_CONFIG_SOURCES_COMMAND_ONLY,
-     .flag = &values.check_config},
-    {.name = "print-config",
-     .help = "Print the effective value and the source of each option, and exit.",
-     .type = RF_OPTION_FLAG,
-     .scope = HELP_OPERATION | RF_CONFIG_SOURCES_COMMAND_ONLY,
-     .flag = &values.print_config},
-    {.name = "admin",
-     .value_name = "PATH",
-     .help = "Path of the admin socket, which only the user of the registry can open. Default: "
-             "admin.sock in -data-dir, or no socket without -data-dir.",
-     .type = RF_OPTION_TEXT,
-     .scope = HELP_OPERATION | RF_CONFIG_SOURCES_NO_VARIABLE, /* REGFAST_ADMIN is for regfast */
-     .text = &values.admin},
-    {.name = "log-level",
-     .value_name = "LEVEL",
-     .help = "Level of the log on standard error: error, warn, info or debug. SIGHUP reloads it.",
-     .type = RF_OPTION_CHOICE,
-     .scope = HELP_OPERATION | RELOADABLE,
-     .choices = log_level_choices,
-     .default_value = "info",
-     .number32 = &values.log_level},
-    {.name = "list-metrics",
-     .help = "Print all metrics with their descriptions, and exit.",
-     .type = RF_OPTION_FLAG,
-     .scope = HELP_OPERATION | RF_CONFIG_SOURCES_COMMAND_ONLY,
-     .flag = &values.list_metrics},
-    {.name = "version",
-     .help = "Print the version and exit.",
-     .type = RF_OPTION_FLAG,
-     .scope = HELP_OPERATION | RF_CONFIG_SOURCES_COMMAND_ONLY,
-     .flag = &values.version},
-    {.name = "help",
-     .short_name = "h",
-     .help = "Print the common options and examples, and exit.",
-     .type = RF_OPTION_FLAG,
-     .scope = HELP_OPERATION | RF_CONFIG_SOURCES_COMMAND_ONLY,
-     .flag = &values.help},
-    {.name = "help-all",
-     .help = "Print all options and exit.",
-     .type = RF_OPTION_FLAG,
-     .scope = HELP_OPERATION | RF_CONFIG_SOURCES_COMMAND_ONLY,
-     .flag = &values.help_all},
-    {.name = "profile",
-     .value_name = "PROFILE",
-     .help = "Timing preset: lan for one site, wan for several sites, local for one host. Use the "
-             "same timing on all members.",
-     .type = RF_OPTION_CHOICE,
-     .scope = HELP_TIMING,
-     .choices = rf_gossip_profile_names,
-     .default_value = "lan",
-     .number32 = &values.gossip.profile},
-    {.name = "gossip-option",
-     .value_name = "NAME=VALUE",
-     .help = "Override one value of the profile; the names follow. May be repeated, or hold "
-             "several pairs separated by commas.",
-     .type = RF_OPTION_NESTED,
-     .scope = HELP_TIMING},
-    RF_GOSSIP_SETTINGS(SETTING)};
-
-static const struct rf_options options = {table, sizeof(table) / sizeof(table[0])};
+static const struct rf_options *const options = &rf_registry_options;
 
 /* Uses only characters that Serf accepts when it validates node names. */
 static void default_id(const char *bind, char ret_id[RF_GOSSIP_OWN_NAME_SIZE_MAX + 1])
@@ -511,7 +91,7 @@ static int set_addr(struct rf_registry_config *config, struct rf_error *err)
     if (rf_host_port_parse_bind(config->server.addr, 0, &host_port, NULL) == 0) {
         return 0;
     }
-    if (asprintf(&config->addr_text, "%s:%d", config->server.addr, CLIENT_PORT) < 0) {
+    if (asprintf(&config->addr_text, "%s:%d", config->server.addr, RF_REGISTRY_PORT_DEFAULT) < 0) {
         config->addr_text = NULL;
         return rf_error_set(err, -ENOMEM, "option -addr: out of memory");
     }
@@ -533,14 +113,14 @@ static int check_ports(const struct rf_registry_config *config, struct rf_error 
     struct rf_host_port addr;
     int ret = rf_host_port_parse_bind(config->gossip.bind, RF_GOSSIP_PORT_DEFAULT, &bind, err);
     if (ret == 0) {
-        ret = rf_host_port_parse_bind(config->server.addr, CLIENT_PORT, &addr, err);
+        ret = rf_host_port_parse_bind(config->server.addr, RF_REGISTRY_PORT_DEFAULT, &addr, err);
     }
     if (ret == 0 && bind.port == addr.port && bind.port != 0 &&
         (covers(bind.host, addr.host) || covers(addr.host, bind.host))) {
         return rf_error_set(err, -EINVAL,
                             "-bind and -addr both have port %u: gossip and clients need a port "
                             "each, by default %d and %d",
-                            bind.port, RF_GOSSIP_PORT_DEFAULT, CLIENT_PORT);
+                            bind.port, RF_GOSSIP_PORT_DEFAULT, RF_REGISTRY_PORT_DEFAULT);
     }
     return ret;
 }
@@ -576,16 +156,16 @@ static int refuse_argument(const char *argument, struct rf_error *err)
         name++;
     }
     const size_t size = strcspn(name, "=");
-    for (size_t i = 0; i < options.count; i++) {
-        if (table[i].parent == NULL && strlen(table[i].name) == size &&
-            memcmp(table[i].name, name, size) == 0) {
+    for (size_t i = 0; i < options->count; i++) {
+        if (options->table[i].parent == NULL && strlen(options->table[i].name) == size &&
+            memcmp(options->table[i].name, name, size) == 0) {
             return rf_error_set(err, -EINVAL, "unexpected argument %s (did you mean -%s?)", quoted,
-                                table[i].name);
+                                options->table[i].name);
         }
     }
     const bool is_address = strpbrk(argument, ".:") != NULL;
     return rf_error_set(err, -EINVAL, "unexpected argument %s%s", quoted,
-                        values.registries != NULL && is_address
+                        rf_registry_values->registries != NULL && is_address
                             ? " (separate the addresses of -registries with commas)"
                             : "");
 }
@@ -593,24 +173,24 @@ static int refuse_argument(const char *argument, struct rf_error *err)
 int rf_registry_config_init(struct rf_registry_config *config, int argc, char **argv,
                             struct rf_error *err)
 {
-    values = (struct rf_registry_config){.sources.options = &options};
-    int ret = rf_options_parse(&options, argc, argv, &values.sources.arguments, err);
-    values.help |= ret == 1 && strcmp(argv[0], "help") == 0;
-    const bool only_prints =
-        values.help || values.help_all || values.version || values.list_metrics;
+    *rf_registry_values = (struct rf_registry_config){.sources.options = options};
+    int ret = rf_options_parse(options, argc, argv, &rf_registry_values->sources.arguments, err);
+    rf_registry_values->help |= ret == 1 && strcmp(argv[0], "help") == 0;
+    const bool only_prints = rf_registry_values->help || rf_registry_values->help_all ||
+                             rf_registry_values->version || rf_registry_values->list_metrics;
     if (ret > 0) {
         ret = only_prints ? 0 : refuse_argument(argv[0], err);
     }
     if (ret < 0 || only_prints) {
-        rf_config_sources_fini(&values.sources);
-        *config = (struct rf_registry_config){.help = values.help,
-                                              .help_all = values.help_all,
-                                              .version = values.version,
-                                              .list_metrics = values.list_metrics};
+        rf_config_sources_fini(&rf_registry_values->sources);
+        *config = (struct rf_registry_config){.help = rf_registry_values->help,
+                                              .help_all = rf_registry_values->help_all,
+                                              .version = rf_registry_values->version,
+                                              .list_metrics = rf_registry_values->list_metrics};
         return ret;
     }
-    ret = rf_config_sources_read(&values.sources, values.path, err);
-    *config = values;
+    ret = rf_config_sources_read(&rf_registry_values->sources, rf_registry_values->path, err);
+    *config = *rf_registry_values;
     if (ret < 0) {
         rf_registry_config_fini(config);
         return ret;
@@ -660,14 +240,14 @@ int rf_registry_config_check_start(const struct rf_registry_config *config, stru
 int rf_registry_config_check_change(const struct rf_registry_config *config,
                                     const struct rf_registry_config *next, struct rf_error *err)
 {
-    for (size_t i = 0; i < options.count; i++) {
-        if ((table[i].scope & RELOADABLE) == 0 &&
+    for (size_t i = 0; i < options->count; i++) {
+        if ((options->table[i].scope & RF_CONFIG_RELOADABLE) == 0 &&
             strcmp(rf_config_sources_value(&config->sources, i),
                    rf_config_sources_value(&next->sources, i)) != 0) {
             char name[RF_OPTION_NAME_SIZE];
             (void)rf_error_set(err, -EPERM,
                                "option %s has changed: restart the registry, or undo that change",
-                               rf_option_display_name(&table[i], name));
+                               rf_option_display_name(&options->table[i], name));
             return rf_config_sources_locate(&next->sources, -EPERM, err);
         }
     }
@@ -679,83 +259,27 @@ static const char *derived_default(const struct rf_registry_config *config,
                                    const struct rf_option *option, char text[RF_DURATION_TEXT_SIZE])
 {
     for (size_t i = 0; i < RF_GOSSIP_SETTINGS_COUNT; i++) {
-        if (option->number == &values.gossip.settings.values[i]) {
+        if (option->number == &rf_registry_values->gossip.settings.values[i]) {
             const struct rf_gossip_setting_info *info = &rf_gossip_settings_info[i];
             return rf_setting_format(info, info->defaults[config->gossip.profile], text);
         }
     }
-    if (option->text == &values.gossip.name) {
+    if (option->text == &rf_registry_values->gossip.name) {
         return config->gossip.name;
     }
-    return option->text == &values.admin ? config->admin : NULL;
+    return option->text == &rf_registry_values->admin ? config->admin : NULL;
 }
 
 void rf_registry_config_print(const struct rf_registry_config *config, FILE *stream)
 {
-    for (size_t i = 0; i < options.count; i++) {
-        if ((table[i].scope & RF_CONFIG_SOURCES_NO_FILE) == 0 &&
-            table[i].type != RF_OPTION_NESTED) {
+    for (size_t i = 0; i < options->count; i++) {
+        if ((options->table[i].scope & RF_CONFIG_SOURCES_NO_FILE) == 0 &&
+            options->table[i].type != RF_OPTION_NESTED) {
             char text[RF_DURATION_TEXT_SIZE];
-            rf_config_sources_print(&config->sources, i, derived_default(config, &table[i], text),
-                                    stream);
+            rf_config_sources_print(&config->sources, i,
+                                    derived_default(config, &options->table[i], text), stream);
         }
     }
-}
-
-static const char usage[] =
-    "usage: registry [OPTION]...\n\n"
-    "Runs a service registry. It tracks the members of each group by gossip, and maps\n"
-    "keys to members by consistent hashing.\n";
-
-void rf_registry_config_print_help(FILE *stream)
-{
-    (void)fprintf(stream, "%s\nOptions:\n", usage); /* the caller checks ferror */
-    rf_options_print(&options, HELP_FIRST, stream);
-    fputs("\nExamples:\n"
-          "  A single registry on this host:\n"
-          "    registry -addr 127.0.0.1 -bind 127.0.0.1\n\n"
-          "  A secured cluster of three, with a copy of DIR/registry from\n"
-          "  regfast secure init DIR; on each host:\n"
-          "    registry -registries 10.0.0.1,10.0.0.2,10.0.0.3 \\\n"
-          "        -data-dir /var/lib/regfast -secure-dir /var/lib/regfast/secure\n\n"
-          "  In a container whose ports are published at 10.0.0.4:\n"
-          "    registry -registries 10.0.0.1 \\\n"
-          "        -advertise 10.0.0.4:9800 -bind-advertise 10.0.0.4:7370\n\n"
-          "registry -help-all lists all options. See also registry(1).\n",
-          stream);
-}
-
-static void describe_settings(void)
-{
-    for (size_t i = 0; i < RF_GOSSIP_SETTINGS_COUNT; i++) {
-        const struct rf_gossip_setting_info *info = &rf_gossip_settings_info[i];
-        char texts[5][RF_DURATION_TEXT_SIZE];
-        (void)snprintf(setting_help[i], sizeof(setting_help[i]),
-                       "%s Range: %s to %s. Default: lan %s, wan %s, local %s.", info->help,
-                       rf_setting_format(info, info->min, texts[0]),
-                       rf_setting_format(info, info->max, texts[1]),
-                       rf_setting_format(info, info->defaults[RF_GOSSIP_LAN], texts[2]),
-                       rf_setting_format(info, info->defaults[RF_GOSSIP_WAN], texts[3]),
-                       rf_setting_format(info, info->defaults[RF_GOSSIP_LOCAL], texts[4]));
-    }
-}
-
-void rf_registry_config_print_help_all(FILE *stream)
-{
-    describe_settings();
-    (void)fputs(usage, stream);
-    for (size_t i = 0; i < sizeof(help_groups) / sizeof(help_groups[0]); i++) {
-        (void)fprintf(stream, "\n%s:\n", help_groups[i].title);
-        rf_options_print(&options, help_groups[i].scope, stream);
-    }
-    fputs("\nOptions take one dash or two. A value follows a space or '='. A DURATION needs a\n"
-          "unit: 500ms, 30s, 5m, 1h.\n\n"
-          "SIGTERM or SIGINT: leave the cluster, answer pending requests, and exit. A\n"
-          "second signal exits immediately. SIGHUP: reload -config, the certificate, the\n"
-          "tokens and the keyring.\n\n"
-          "Exit codes: 0 stopped; 1 failed to start, or lost a name conflict;\n"
-          "2 usage error.\n",
-          stream);
 }
 
 int rf_registry_config_advertised(const struct rf_registry_config *config, uint16_t port,
