@@ -33,7 +33,7 @@ struct rf_registry_config {
     bool check_config;
     bool print_config;
 
-    /* main.c completes these with run-time values. */
+    /* registry.c completes these with run-time values. */
     struct rf_server_config server; /* `addr` always has a port */
     struct rf_gossip_config gossip;
 
