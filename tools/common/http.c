@@ -1,14 +1,11 @@
 /* SPDX-License-Identifier: MIT */
 #include "tools/common/http.h"
 
-#include <dlfcn.h>
 #include <errno.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include <curl/curl.h>
 
 #include "core/base/assert.h"
 #include "tools/common/check/grpc_health.h"
@@ -18,57 +15,6 @@
  * which many servers log as an error. A longer response is truncated.
  */
 enum { RESPONSE_SIZE_MAX = 256 * 1024 };
-
-/* ---- loading libcurl ---- */
-
-/* clang-format off */
-#define FUNCTIONS(X) \
-    X(global_init) X(easy_init) X(easy_setopt) X(easy_strerror) X(easy_cleanup) \
-    X(easy_perform) X(easy_getinfo) \
-    X(multi_init) X(multi_setopt) X(multi_add_handle) X(multi_socket_action) X(multi_timeout) \
-    X(multi_info_read) X(multi_remove_handle) X(multi_cleanup)
-/* clang-format on */
-
-#define DECLARE(name) __typeof__(curl_##name) *(name);
-static struct {
-    FUNCTIONS(DECLARE)
-    bool is_loaded;
-} curl;
-
-#ifdef RF_STATIC
-#define FIND(name) curl.name = curl_##name;
-static const char *find_functions(void)
-{
-    FUNCTIONS(FIND)
-    return NULL;
-}
-#else
-#define FIND(name) &&(curl.name = dlsym(library, "curl_" #name)) != NULL
-/* Returns NULL, or the reason for a failure. */
-static const char *find_functions(void)
-{
-    void *library = dlopen("libcurl.so.4", RTLD_NOW);
-    return library != NULL FUNCTIONS(FIND) ? NULL : dlerror();
-}
-#endif
-
-int rf_http_load(struct rf_error *err)
-{
-    if (curl.is_loaded) {
-        return 0;
-    }
-    const char *reason = find_functions();
-    if (reason != NULL) {
-        return rf_error_set(err, -ELIBACC, "cannot load libcurl: %s; install libcurl", reason);
-    }
-    const CURLcode code = curl.global_init(CURL_GLOBAL_DEFAULT);
-    if (code != CURLE_OK) {
-        return rf_error_set(err, -ELIBACC, "cannot initialize libcurl: %s",
-                            curl.easy_strerror(code));
-    }
-    curl.is_loaded = true;
-    return 0;
-}
 
 /* ---- requests ---- */
 
@@ -151,7 +97,7 @@ static size_t read_header(const char *line, size_t item_size, size_t count, void
     return discard(line, item_size, count, context);
 }
 
-#define SET(option, value) (curl.easy_setopt(request->easy, CURLOPT_##option, value) == CURLE_OK)
+#define SET(option, value) (rf_curl.easy_setopt(request->easy, CURLOPT_##option, value) == CURLE_OK)
 
 /* Makes libcurl speak on the caller's socket. */
 static bool use_socket(struct rf_http_request *request)
@@ -200,20 +146,20 @@ static bool configure(struct rf_http_request *request, const struct rf_check_tar
            SET(USERAGENT, "regfast-check") && SET(SSL_VERIFYPEER, 0L) && SET(SSL_VERIFYHOST, 0L) &&
            SET(HEADERFUNCTION, read_header) && SET(HEADERDATA, request) &&
            SET(WRITEFUNCTION, read_body) && SET(WRITEDATA, request) &&
-           curl.multi_setopt(request->multi, CURLMOPT_SOCKETFUNCTION, set_events) == CURLM_OK &&
-           curl.multi_setopt(request->multi, CURLMOPT_SOCKETDATA, request) == CURLM_OK &&
-           curl.multi_add_handle(request->multi, request->easy) == CURLM_OK;
+           rf_curl.multi_setopt(request->multi, CURLMOPT_SOCKETFUNCTION, set_events) == CURLM_OK &&
+           rf_curl.multi_setopt(request->multi, CURLMOPT_SOCKETDATA, request) == CURLM_OK &&
+           rf_curl.multi_add_handle(request->multi, request->easy) == CURLM_OK;
 }
 
 struct rf_http_request *rf_http_request_new(const struct rf_check_target *target, int fd)
 {
-    RF_ASSERT(curl.is_loaded);
+    RF_ASSERT(rf_curl.easy_init != NULL);
     struct rf_http_request *request = malloc(sizeof(*request));
     if (request == NULL) {
         return NULL;
     }
-    *request = (struct rf_http_request){.multi = curl.multi_init(),
-                                        .easy = curl.easy_init(),
+    *request = (struct rf_http_request){.multi = rf_curl.multi_init(),
+                                        .easy = rf_curl.easy_init(),
                                         .fd = fd,
                                         .is_grpc = target->kind == RF_CHECK_GRPC};
     if (request->multi == NULL || request->easy == NULL || !configure(request, target)) {
@@ -238,7 +184,7 @@ static const char *describe(CURLcode code)
     case CURLE_SSL_CONNECT_ERROR:
         return "the TLS handshake failed; does the port speak HTTPS?";
     default:
-        return curl.easy_strerror(code);
+        return rf_curl.easy_strerror(code);
     }
 }
 
@@ -265,12 +211,12 @@ struct rf_http_progress rf_http_request_step(struct rf_http_request *request)
 {
     int count;
     long timeout_ms;
-    CURLMcode code = curl.multi_socket_action(request->multi, request->fd, 0, &count);
+    CURLMcode code = rf_curl.multi_socket_action(request->multi, request->fd, 0, &count);
     while (code == CURLM_OK && count > 0 &&
-           curl.multi_timeout(request->multi, &timeout_ms) == CURLM_OK && timeout_ms == 0) {
-        code = curl.multi_socket_action(request->multi, CURL_SOCKET_TIMEOUT, 0, &count);
+           rf_curl.multi_timeout(request->multi, &timeout_ms) == CURLM_OK && timeout_ms == 0) {
+        code = rf_curl.multi_socket_action(request->multi, CURL_SOCKET_TIMEOUT, 0, &count);
     }
-    const CURLMsg *end = curl.multi_info_read(request->multi, &count);
+    const CURLMsg *end = rf_curl.multi_info_read(request->multi, &count);
     if (end == NULL && code == CURLM_OK) {
         return (struct rf_http_progress){request->events != 0 ? request->events : POLLIN,
                                          judge(request, NULL)};
@@ -282,9 +228,9 @@ struct rf_http_progress rf_http_request_step(struct rf_http_request *request)
 void rf_http_request_free(struct rf_http_request *request)
 {
     if (request != NULL) { /* libcurl accepts NULL, and an easy handle that was not added */
-        (void)curl.multi_remove_handle(request->multi, request->easy);
-        curl.easy_cleanup(request->easy);
-        (void)curl.multi_cleanup(request->multi);
+        (void)rf_curl.multi_remove_handle(request->multi, request->easy);
+        rf_curl.easy_cleanup(request->easy);
+        (void)rf_curl.multi_cleanup(request->multi);
         free(request);
     }
 }
@@ -367,22 +313,22 @@ static int fail_call(const struct rf_http_call *call, CURLcode code, int error, 
 
 int rf_http_call(const struct rf_http_call *call, char **ret_body, struct rf_error *err)
 {
-    RF_ASSERT(curl.is_loaded && call->timeout_ms > 0);
+    RF_ASSERT(rf_curl.easy_init != NULL && call->timeout_ms > 0);
     char *text = NULL;
     size_t size;
     struct call_state state = {.body = open_memstream(&text, &size)};
-    struct rf_http_request request = {.easy = curl.easy_init()};
+    struct rf_http_request request = {.easy = rf_curl.easy_init()};
     CURLcode code = CURLE_OUT_OF_MEMORY;
     long status = 0;
     long error = 0;
     if (state.body != NULL && request.easy != NULL && configure_call(&request, call, &state)) {
-        code = curl.easy_perform(request.easy);
-        (void)curl.easy_getinfo(request.easy, CURLINFO_OS_ERRNO, &error); /* or it stays 0 */
+        code = rf_curl.easy_perform(request.easy);
+        (void)rf_curl.easy_getinfo(request.easy, CURLINFO_OS_ERRNO, &error); /* or it stays 0 */
     }
     if (code == CURLE_OK) {
-        code = curl.easy_getinfo(request.easy, CURLINFO_RESPONSE_CODE, &status);
+        code = rf_curl.easy_getinfo(request.easy, CURLINFO_RESPONSE_CODE, &status);
     }
-    curl.easy_cleanup(request.easy);
+    rf_curl.easy_cleanup(request.easy);
     if (state.body != NULL && fclose(state.body) != 0) {
         code = CURLE_OUT_OF_MEMORY;
     }

@@ -6,12 +6,14 @@
  * credentials, and only its status is used. So the server's certificate is not verified, as in the
  * probes of Kubernetes. No redirect is followed, and no proxy is used.
  *
- * Threads: one at a time for each request. No call blocks, except rf_http_load and rf_http_call.
+ * rf_curl_load must have succeeded.
+ * Threads: one at a time for each request. No call blocks, except rf_http_call.
  */
 #ifndef RF_TOOLS_COMMON_HTTP_H
 #define RF_TOOLS_COMMON_HTTP_H
 
 #include "core/value/check_target.h"
+#include "tools/common/curl.h"
 
 enum { RF_HTTP_FDS_MAX = 2 }; /* opened by libcurl per request, besides the caller's socket */
 
@@ -23,13 +25,6 @@ struct rf_http_progress {
      * when the request ends, and is valid until the next step. */
     const char *verdict;
 };
-
-/*
- * Loads and initializes libcurl. Call it before the first request, while no other thread uses this
- * module. Loading is deferred because it takes about 12 ms.
- * Errors: -ELIBACC if libcurl is missing or fails to initialize.
- */
-RF_NODISCARD int rf_http_load(struct rf_error *err);
 
 /*
  * `fd` is non-blocking and borrowed, and must outlive the request. Returns NULL if out of memory or

@@ -58,7 +58,7 @@ struct rf_check {
     struct rf_http_request *request; /* NULL for TCP, and until connected */
 };
 
-/* The first attempt is due at once. For a URL, rf_http_load must have succeeded. */
+/* The first attempt is due at once. For a URL, rf_curl_load must have succeeded. */
 void rf_check_init(struct rf_check *check, const struct rf_check_target *target,
                    const struct rf_check_settings *settings);
 

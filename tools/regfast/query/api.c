@@ -122,7 +122,7 @@ static int fail_response(const struct cli_api *api, int status, const json_t *re
 int rf_cli_api_call(const struct cli_api *api, const char *method, const char *path,
                     const json_t *body, json_t **ret_result, struct rf_error *err)
 {
-    int status = rf_http_load(err);
+    int status = rf_curl_load(err);
     if (status < 0) {
         return status;
     }

@@ -36,7 +36,7 @@ static int init_network(struct cli_checker *checker, const struct cli_options *o
     if (code < 0) {
         return code;
     }
-    code = target.kind == RF_CHECK_TCP ? 0 : rf_http_load(err);
+    code = target.kind == RF_CHECK_TCP ? 0 : rf_curl_load(err);
     if (code == 0) {
         code = rf_cli_port_find(&target.address, options->registration.registries, &port, err);
     }

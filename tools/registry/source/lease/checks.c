@@ -169,7 +169,7 @@ static bool can_check(struct rf_checks *checks, const struct checked *checked)
 {
     if (checked->check.target.kind != RF_CHECK_TCP && checks->http_code == 0) {
         struct rf_error err = {0};
-        checks->http_code = rf_http_load(&err) < 0 ? err.code : 1;
+        checks->http_code = rf_curl_load(&err) < 0 ? err.code : 1;
         if (checks->http_code < 0) {
             rf_log(&checks->shared->log, RF_LOG_ERROR,
                    "no_http_checks error=\"%s\" text=\"this registry cannot check leased members "

@@ -470,7 +470,7 @@ static int init(struct rf_lease_source *self, struct rf_error *err)
 int rf_lease_source_new(const struct rf_lease_source_config *config,
                         struct rf_lease_source **ret_source, struct rf_error *err)
 {
-    if (config->allows_leases && rf_http_load(err) < 0) {
+    if (config->allows_leases && rf_curl_load(err) < 0) {
         return rf_error_prefix(err, -ELIBACC, "-allow-leases");
     }
     struct rf_lease_source *self = aligned_alloc(alignof(struct rf_lease_source), sizeof(*self));

@@ -328,6 +328,6 @@ int main(void)
         cmocka_unit_test(our_lack_of_descriptors_does_not_count),
         cmocka_unit_test(targets_are_read_or_refused),
     };
-    assert_int_equal(rf_http_load(NULL), 0);
+    assert_int_equal(rf_curl_load(NULL), 0);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
