@@ -59,12 +59,15 @@ struct rf_group {
     _Atomic(uint64_t) *used_ns;    /* see rf_group_touch; NULL if rings are not cached */
     struct rf_placement_spec spec; /* hash keys with this */
     uint8_t wait_s; /* rf_freshness_wait_s of the longest TTL of its running members */
+    uint8_t source; /* the external rf_member_source that it belongs to, otherwise 0 */
     const struct rf_wire_owner_short *const *entries;
     const struct rf_member *const *const *slots; /* see rf_group_slot */
     /* While a large ring is being rebuilt: the last version of the group that has one. */
     const struct rf_group *previous;
 
     uint64_t digest; /* of the members in the ring; equal on all nodes that agree */
+    /* Stands for these members on every registry, and is greater for later ones. 0: none. */
+    uint64_t fencing_token;
     /* Items are struct rf_member, including left and failed ones, and their values are the versions
      * in which they last changed. Tags are resolved for the placement: `replicas` and `weight` both
      * hold the effective weight, `hash_key` is the hashed string or NULL for the id, and
@@ -125,10 +128,24 @@ static inline const struct rf_group *rf_catalog_group_at(const struct rf_catalog
 /* Whether a name is among those of the first RF_METRICS_GROUPS_MAX groups, or would be. */
 bool rf_catalog_has_metrics_for(const struct rf_catalog *catalog, const char *name);
 
+/* Whether this registry has left out members of a group whose owners must not depend on it. */
+static inline bool rf_group_is_partial(const struct rf_group *group)
+{
+    return group->source == RF_MEMBER_ETCD && group->omitted_count > 0;
+}
+
 /* The state of a group. NULL gives the registry's own state, which applies to unknown groups. */
 static inline enum rf_cluster_state rf_catalog_state(const struct rf_catalog *catalog,
                                                      const struct rf_group *group)
 {
+    if (group != NULL && rf_source_is_external(group->source)) {
+        if (RF_UNLIKELY(rf_group_is_partial(group))) {
+            return RF_CLUSTER_UNAVAILABLE;
+        }
+        return catalog->freshness.external[rf_external_index(group->source)] == RF_CLUSTER_CURRENT
+                   ? RF_CLUSTER_CURRENT
+                   : RF_CLUSTER_STALE;
+    }
     return rf_freshness_state(catalog->freshness, group == NULL ? RF_WAIT_S_MIN : group->wait_s);
 }
 

@@ -249,9 +249,11 @@ static bool fill_block(const struct rf_member_table *table, struct rf_member_tab
         return false;
     }
     next->digest = rf_digest_group(next->spec, block->members_sum);
-    next->wait_s = longest_wait(waits);
+    next->source = (uint8_t)group->origin.source;
+    next->wait_s = rf_source_is_external(next->source) ? RF_WAIT_S_MIN : longest_wait(waits);
     next->is_panic = block->in_panic_count > 0;
     next->omitted_count = group->totals.members_count - next->members_count;
+    next->fencing_token = next->omitted_count == 0 ? group->origin.fencing_token : 0;
     next->spec_conflicts_count = group->totals.spec_conflicts_count;
     return true;
 }

@@ -3,13 +3,17 @@
  * freshness.h - how far a registry can vouch for its catalog.
  *
  * A registry knows all leases of a group only after it has listened for the group's longest TTL,
- * so the state is per group. docs/internals/leases.md has the rules.
+ * so the state is per group. docs/internals/leases.md has the rules. A group of an external source
+ * depends on that source alone.
  */
 #ifndef RF_CORE_CATALOG_FRESHNESS_H
 #define RF_CORE_CATALOG_FRESHNESS_H
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <string.h>
+
+#include "core/value/member.h"
 
 /* From best to worst. */
 enum rf_cluster_state {
@@ -30,6 +34,9 @@ struct rf_freshness {
     bool is_unavailable;  /* the other groups are unavailable, rather than stale */
     bool may_lack_groups; /* an unknown group may have leases that were not renewed here yet */
     bool is_warming_up;   /* members of any source may not have come back since the start */
+    /* The rf_cluster_state of each external source: current (also if it is off), stale, or
+     * unavailable as long as its groups have been neither listed nor restored. */
+    uint8_t external[RF_EXTERNAL_SOURCES_COUNT];
 };
 
 /* "current", "alone", "stale" or "unavailable". */
@@ -57,7 +64,23 @@ static inline enum rf_cluster_state rf_freshness_state(struct rf_freshness fresh
     return freshness.is_unavailable ? RF_CLUSTER_UNAVAILABLE : RF_CLUSTER_STALE;
 }
 
-/* The freshness that gives every group this state. */
+/* The worst state of the external sources. */
+static inline enum rf_cluster_state rf_freshness_external(struct rf_freshness freshness)
+{
+    uint8_t worst = RF_CLUSTER_CURRENT;
+    for (int i = 0; i < RF_EXTERNAL_SOURCES_COUNT; i++) {
+        worst = freshness.external[i] > worst ? freshness.external[i] : worst;
+    }
+    return worst;
+}
+
+/* Whether a group that the catalog lacks may exist, even if the registry itself is current. */
+static inline bool rf_freshness_may_lack_groups(struct rf_freshness freshness)
+{
+    return freshness.may_lack_groups || rf_freshness_external(freshness) != RF_CLUSTER_CURRENT;
+}
+
+/* The freshness that gives this state to every group of gossip and leases. */
 static inline struct rf_freshness rf_freshness_of(enum rf_cluster_state state)
 {
     return (struct rf_freshness){.current_s = state == RF_CLUSTER_CURRENT ? RF_WAIT_S_MAX : 0,
@@ -72,18 +95,23 @@ static inline struct rf_freshness rf_freshness_worst(struct rf_freshness a, stru
     const uint8_t b_s = b.alone_s > b.current_s ? b.alone_s : b.current_s;
     const uint8_t alone_s = a_s < b_s ? a_s : b_s;
     const uint8_t current_s = a.current_s < b.current_s ? a.current_s : b.current_s;
-    return (struct rf_freshness){.current_s = current_s,
+    struct rf_freshness worst = {.current_s = current_s,
                                  .alone_s = alone_s > current_s ? alone_s : 0,
                                  .is_unavailable = a.is_unavailable || b.is_unavailable,
                                  .may_lack_groups = a.may_lack_groups || b.may_lack_groups,
                                  .is_warming_up = a.is_warming_up || b.is_warming_up};
+    for (int i = 0; i < RF_EXTERNAL_SOURCES_COUNT; i++) {
+        worst.external[i] = a.external[i] > b.external[i] ? a.external[i] : b.external[i];
+    }
+    return worst;
 }
 
 static inline bool rf_freshness_is_equal(struct rf_freshness a, struct rf_freshness b)
 {
     return a.current_s == b.current_s && a.alone_s == b.alone_s &&
            a.is_unavailable == b.is_unavailable && a.may_lack_groups == b.may_lack_groups &&
-           a.is_warming_up == b.is_warming_up;
+           a.is_warming_up == b.is_warming_up &&
+           memcmp(a.external, b.external, sizeof(a.external)) == 0;
 }
 
 #endif

@@ -474,6 +474,18 @@ int rf_member_table_remove(struct rf_member_table *table, const char *group, con
     return 1;
 }
 
+void rf_member_table_set_origin(struct rf_member_table *table, const char *group,
+                                struct rf_group_origin origin)
+{
+    struct rf_member_table_group *found = find_group(table, group);
+    if (found != NULL && (found->origin.source != origin.source ||
+                          found->origin.fencing_token != origin.fencing_token)) {
+        found->origin = origin;
+        table->is_dirty = true;
+        rf_groups_add(table, RF_GROUPS_DIRTY, found);
+    }
+}
+
 /* ---- panic mode ---- */
 
 /* Which unhealthy members of a group stay in its ring. */
@@ -535,7 +547,9 @@ bool rf_member_table_update_panic(struct rf_member_table *table,
     for (struct rf_member_table_group *group = NULL;
          (group = rf_groups_next(table, RF_GROUPS_DIRTY, group)) != NULL;) {
         const struct rf_totals *totals = &group->totals;
-        const struct panic panic = panic_of(totals, table->catalog->panic_threshold);
+        /* A new threshold reaches each registry at another time, and under the same token. */
+        const struct panic panic = panic_of(
+            totals, group->origin.source == RF_MEMBER_ETCD ? 0 : table->catalog->panic_threshold);
         bool is_panic = false;
         bool is_applied = true;
         for (int i = 0; i < RF_FAILURES_COUNT; i++) {
@@ -594,6 +608,22 @@ size_t rf_member_table_sweep_from(struct rf_member_table *table, uint8_t source,
         .table = table, .source = source, .on_sweep = on_sweep, .context = context};
     rf_hash_table_visit(&table->entries, sweep_entry, &sweep);
     return sweep.removed_count;
+}
+
+void rf_member_table_sweep_group(struct rf_member_table *table, const char *group,
+                                 rf_member_table_on_sweep *on_sweep, void *context)
+{
+    struct rf_member_table_group *found = find_group(table, group);
+    struct sweep sweep = {.table = table, .on_sweep = on_sweep, .context = context};
+    for (int i = 0; found != NULL && i < 2; i++) {
+        struct rf_member_table_entry *next = RF_LIST_FIRST(
+            i == 0 ? &found->running : &found->departed, struct rf_member_table_entry, in_group);
+        for (struct rf_member_table_entry *entry; (entry = next) != NULL;) {
+            next = RF_LIST_NEXT(entry, struct rf_member_table_entry, in_group);
+            sweep.source = entry->source;
+            sweep_entry(&entry->by_name, &sweep);
+        }
+    }
 }
 
 size_t rf_member_table_sweep(struct rf_member_table *table)

@@ -63,8 +63,8 @@ bool rf_member_table_update_panic(struct rf_member_table *table,
                                   rf_member_table_on_panic *on_change, void *context);
 
 /*
- * Sets the panic threshold of all groups, in percent: 0 (off, the initial value) to
- * RF_PANIC_THRESHOLD_MAX. The next rf_member_table_update_panic applies it. Returns whether it
+ * Sets the panic threshold of all groups but those of etcd, in percent: 0 (off, the initial value)
+ * to RF_PANIC_THRESHOLD_MAX. The next rf_member_table_update_panic applies it. Returns whether it
  * changed. Cost: O(groups) if it did.
  */
 enum { RF_PANIC_THRESHOLD_MAX = 100 };
@@ -72,6 +72,17 @@ bool rf_member_table_set_panic_threshold(struct rf_member_table *table, unsigned
 
 /* Sets the freshness of future catalogs (initially current). Returns whether it changed. */
 bool rf_member_table_set_freshness(struct rf_member_table *table, struct rf_freshness freshness);
+
+/* As in struct rf_group. A new group has zeros. */
+struct rf_group_origin {
+    enum rf_member_source source;
+    uint64_t fencing_token;
+};
+
+/* Sets the origin of a group that has members, and ignores any other. A change gives the group a
+ * new version. The token is withheld while members are left out. */
+void rf_member_table_set_origin(struct rf_member_table *table, const char *group,
+                                struct rf_group_origin origin);
 
 /* Removes a member. Returns 1 if it existed, otherwise 0. */
 int rf_member_table_remove(struct rf_member_table *table, const char *group, const char *id);
@@ -120,6 +131,10 @@ typedef void rf_member_table_on_sweep(void *context, const char *group, const ch
 size_t rf_member_table_sweep_from(struct rf_member_table *table, uint8_t source,
                                   rf_member_table_on_sweep *on_sweep, void *context);
 int rf_member_table_source(const struct rf_member_table *table, const char *group, const char *id);
+
+/* Sweeps the members of all sources in one group. Cost: O(its members). */
+void rf_member_table_sweep_group(struct rf_member_table *table, const char *group,
+                                 rf_member_table_on_sweep *on_sweep, void *context);
 
 /*
  * Creates the next catalog. *ret_catalog is NULL if nothing changed; the first commit always

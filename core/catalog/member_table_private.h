@@ -55,6 +55,7 @@ struct rf_member_table_group {
     struct rf_list running, departed, dirty; /* entries */
     bool is_panic;                           /* as of the last rf_member_table_update_panic */
     bool has_omitted;                        /* some entry may be omitted */
+    struct rf_group_origin origin;
 
     struct rf_group_block *current;   /* NULL: never committed, or without members */
     struct rf_group_block *published; /* in the table's catalog */

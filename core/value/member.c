@@ -26,7 +26,8 @@ const char *rf_member_state_name(enum rf_member_state state)
 
 const char *rf_member_source_name(enum rf_member_source source)
 {
-    static const char *const names[RF_MEMBER_SOURCES_COUNT] = {"gossip", "lease"};
+    static const char *const names[RF_MEMBER_SOURCES_COUNT] = {"gossip", "lease", "etcd",
+                                                               "kubernetes"};
     return (unsigned)source < RF_MEMBER_SOURCES_COUNT ? names[source] : "unknown";
 }
 

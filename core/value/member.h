@@ -45,13 +45,22 @@ enum rf_member_state {
 
 enum { RF_MEMBER_STATES_COUNT = RF_MEMBER_DRAINING + 1 };
 
-/* How a member has registered. The values are those of the binary protocol. */
+/* How a member has registered. The values are those of the binary protocol. The last two are
+ * external sources: a group of theirs has no other members, and the later one takes precedence. */
 enum rf_member_source {
     RF_MEMBER_GOSSIP,
     RF_MEMBER_LEASE,
+    RF_MEMBER_ETCD, /* by a lease that lives there, or by a key of its own */
+    RF_MEMBER_KUBERNETES,
 };
 
-enum { RF_MEMBER_SOURCES_COUNT = RF_MEMBER_LEASE + 1 };
+enum {
+    RF_MEMBER_SOURCES_COUNT = RF_MEMBER_KUBERNETES + 1,
+    RF_EXTERNAL_SOURCES_COUNT = RF_MEMBER_SOURCES_COUNT - RF_MEMBER_ETCD,
+};
+
+/* JSON numbers are exact up to this value. */
+#define RF_FENCING_TOKEN_MAX ((UINT64_C(1) << 53) - 1)
 
 /* Why a member has its state and health. The values are those of the binary protocol. */
 enum rf_member_reason {
@@ -110,8 +119,24 @@ struct rf_member {
 /* "alive", "leaving", "left", "failed" or "draining". */
 const char *rf_member_state_name(enum rf_member_state state);
 
-/* "gossip" or "lease". */
+/* "gossip", "lease", "etcd" or "kubernetes". */
 const char *rf_member_source_name(enum rf_member_source source);
+
+static inline bool rf_source_is_external(enum rf_member_source source)
+{
+    return source >= RF_MEMBER_ETCD;
+}
+
+/* The index of an external source in an array of RF_EXTERNAL_SOURCES_COUNT, and the inverse. */
+static inline int rf_external_index(enum rf_member_source source)
+{
+    return (int)source - RF_MEMBER_ETCD;
+}
+
+static inline enum rf_member_source rf_external_source(int index)
+{
+    return (enum rf_member_source)(RF_MEMBER_ETCD + index);
+}
 
 /* "registered", "replaced", "recovered", "draining", "stopped", "crashed", "expired",
  * "check_failed" or "drained". */

@@ -15,9 +15,40 @@ static const char *const messages[RF_FRESHNESS_STATES_COUNT] = {
                                "registry, or check -registries",
 };
 
+#define IS_AWAY "; retry on another registry, or run regfast doctor"
+
+static const char *const external_messages[RF_EXTERNAL_SOURCES_COUNT] = {
+    "this registry is not synchronized with etcd" IS_AWAY,
+    "this registry is not synchronized with the Kubernetes API server" IS_AWAY,
+};
+
+/* Why a group, NULL if unknown, has this state. NULL: it is current or alone. */
+static const char *message_of(enum rf_cluster_state state, const struct rf_group *group)
+{
+    if (RF_LIKELY(state < RF_CLUSTER_STALE) || group == NULL ||
+        !rf_source_is_external(group->source)) {
+        return messages[state];
+    }
+    return rf_group_is_partial(group)
+               ? "the group's ring is too large for this registry; use smaller weights, or raise "
+                 "-max-ring-memory"
+               : external_messages[rf_external_index(group->source)];
+}
+
+/* The message of an external source that is in `state` or a worse one, or NULL. */
+static const char *external_message(const struct rf_catalog *catalog, enum rf_cluster_state state)
+{
+    for (int i = 0; i < RF_EXTERNAL_SOURCES_COUNT; i++) {
+        if (catalog->freshness.external[i] >= state) {
+            return external_messages[i];
+        }
+    }
+    return NULL;
+}
+
 static struct rf_result answer(enum rf_cluster_state state, const struct rf_group *group)
 {
-    return (struct rf_result){.state = state, .group = group, .message = messages[state]};
+    return (struct rf_result){.state = state, .group = group, .message = message_of(state, group)};
 }
 
 static struct rf_result unavailable(enum rf_cluster_state state, const char *message)
@@ -50,7 +81,10 @@ struct rf_result rf_service_resolve(const struct rf_catalog *catalog, const stru
         return need == RF_NEED_OWNER ? answer_with_ring(state, group) : answer(state, group);
     }
     if (state >= RF_CLUSTER_STALE) { /* other registries may know the group */
-        return unavailable(state, messages[state]);
+        return unavailable(state, message_of(state, group));
+    }
+    if (group == NULL && rf_freshness_external(catalog->freshness) != RF_CLUSTER_CURRENT) {
+        return unavailable(state, external_message(catalog, RF_CLUSTER_STALE));
     }
     if (group == NULL && catalog->freshness.may_lack_groups) {
         return unavailable(state, "this registry does not know the group, but it started less than "
@@ -132,12 +166,16 @@ const char *rf_service_warm_up_reason(const struct rf_catalog *catalog)
     return catalog->freshness.is_warming_up
                ? "this registry started less than 30 s ago, and members may not have come back "
                  "yet; retry"
-               : NULL;
+               : external_message(catalog, RF_CLUSTER_UNAVAILABLE);
 }
 
 struct rf_result rf_service_list(const struct rf_catalog *catalog)
 {
     const enum rf_cluster_state state = rf_freshness_state(catalog->freshness, catalog->wait_s);
+    const char *away = external_message(catalog, RF_CLUSTER_STALE);
+    if (state < RF_CLUSTER_STALE && away != NULL) {
+        return (struct rf_result){.state = RF_CLUSTER_STALE, .message = away};
+    }
     return state == RF_CLUSTER_UNAVAILABLE ? unavailable(state, messages[state])
                                            : answer(state, NULL);
 }
@@ -185,7 +223,8 @@ const char *rf_service_unready_reason(const struct rf_service_context *context)
     if (catalog->groups_count == 0) {
         return STARTING;
     }
-    return messages[rf_catalog_state(catalog, NULL)];
+    const char *own = messages[rf_catalog_state(catalog, NULL)];
+    return own != NULL ? own : external_message(catalog, RF_CLUSTER_UNAVAILABLE);
 }
 
 bool rf_service_is_starting(const struct rf_service_context *context, uint64_t wait_ns)

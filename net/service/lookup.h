@@ -11,7 +11,8 @@
  *     unavailable   unavailable   unavailable   unavailable     unavailable
  *
  * A known group has its own state, an unknown one the registry's, and the list the worst of any
- * group. An unknown group is also unavailable while the registry may lack groups.
+ * group. An unknown group is also unavailable while the registry may lack groups, as it does
+ * while an external source is away.
  *
  * Lifetime: results are valid until the end of the epoch section. No function allocates or blocks.
  */
@@ -81,7 +82,7 @@ struct rf_result rf_service_find_member(const struct rf_catalog *catalog, struct
 static inline bool rf_service_is_awaited(const struct rf_catalog *catalog,
                                          const struct rf_group *group)
 {
-    return group == NULL && catalog->freshness.may_lack_groups &&
+    return group == NULL && rf_freshness_may_lack_groups(catalog->freshness) &&
            rf_catalog_state(catalog, NULL) < RF_CLUSTER_STALE;
 }
 

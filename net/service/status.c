@@ -12,6 +12,7 @@
 struct rf_status_snapshot {
     struct rf_publisher drains;
     struct rf_publisher survey;
+    struct rf_publisher externals;
     struct rf_history *history;
 };
 
@@ -95,16 +96,20 @@ struct rf_status_snapshot *rf_status_snapshot_new(void)
     struct rf_history *history = rf_history_new();
     struct drain_list *drains = drain_list_new(NULL, 0);
     struct blob *survey = blob_new(sizeof(struct rf_survey));
-    if (status == NULL || history == NULL || drains == NULL || survey == NULL) {
+    struct blob *externals = blob_new(sizeof(struct rf_externals));
+    if (status == NULL || history == NULL || drains == NULL || survey == NULL ||
+        externals == NULL) {
         free(status);
         rf_history_free(history);
         free(drains);
         free(survey);
+        free(externals);
         return NULL;
     }
     status->history = history;
     rf_publisher_init(&status->drains, &drains->published);
     rf_publisher_init(&status->survey, &survey->published);
+    rf_publisher_init(&status->externals, &externals->published);
     return status;
 }
 
@@ -114,6 +119,7 @@ void rf_status_snapshot_free(struct rf_status_snapshot *status)
         rf_history_free(status->history);
         rf_publisher_fini(&status->drains);
         rf_publisher_fini(&status->survey);
+        rf_publisher_fini(&status->externals);
         free(status);
     }
 }
@@ -138,6 +144,12 @@ void rf_status_snapshot_set_survey(struct rf_status_snapshot *status,
                                    const struct rf_survey *survey)
 {
     publish_blob(&status->survey, survey, sizeof(*survey));
+}
+
+void rf_status_snapshot_set_externals(struct rf_status_snapshot *status,
+                                      const struct rf_externals *externals)
+{
+    publish_blob(&status->externals, externals, sizeof(*externals));
 }
 
 int rf_status_snapshot_read_drains(struct rf_status_snapshot *status, struct rf_slice readable,
@@ -168,4 +180,12 @@ int rf_status_snapshot_read_survey(struct rf_status_snapshot *status, struct rf_
         return 0;
     }
     return read_blob(&status->survey, ret_survey, sizeof(*ret_survey));
+}
+
+int rf_status_snapshot_read_externals(struct rf_status_snapshot *status,
+                                      struct rf_externals *ret_externals)
+{
+    *ret_externals = (struct rf_externals){0};
+    return status != NULL ? read_blob(&status->externals, ret_externals, sizeof(*ret_externals))
+                          : 0;
 }

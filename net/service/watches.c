@@ -239,8 +239,8 @@ enum rf_cluster_state rf_watched_state(const struct rf_catalog *catalog,
                                        const struct rf_group *group)
 {
     const enum rf_cluster_state state = rf_catalog_state(catalog, group);
-    const bool may_exist =
-        group == NULL && (catalog->freshness.may_lack_groups || catalog->groups_count == 0);
+    const bool may_exist = group == NULL && (rf_freshness_may_lack_groups(catalog->freshness) ||
+                                             catalog->groups_count == 0);
     return may_exist && state < RF_CLUSTER_STALE ? RF_CLUSTER_STALE : state;
 }
 

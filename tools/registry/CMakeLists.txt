@@ -2,7 +2,7 @@
 set(generated ${CMAKE_CURRENT_BINARY_DIR}/generated)
 file(MAKE_DIRECTORY ${generated})
 add_library(rf_peer_generated STATIC)
-foreach(path source/etcd/etcd source/lease/peer store/history)
+foreach(path source/etcd/etcd source/lease/peer store/groups store/history)
     cmake_path(GET path PARENT_PATH directory)
     cmake_path(GET path FILENAME name)
     add_custom_command(OUTPUT ${generated}/${name}.pb-c.c ${generated}/${name}.pb-c.h DEPENDS ${path}.proto

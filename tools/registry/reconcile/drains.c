@@ -89,6 +89,30 @@ bool rf_drains_put(struct rf_drains *drains, const struct rf_drain *drain)
     return true;
 }
 
+struct lifting {
+    struct rf_drains *drains;
+    const char *group;
+};
+
+static void lift_in_group(struct rf_hash_table_link *link, void *context)
+{
+    const struct lifting *lifting = context;
+    if (strcmp(RF_CONTAINER(link, struct mark, by_name)->drain.group, lifting->group) == 0) {
+        remove_mark(link, lifting->drains);
+    }
+}
+
+bool rf_drains_put_group(struct rf_drains *drains, const char *group, const struct rf_drain *marks,
+                         size_t count)
+{
+    rf_hash_table_visit(&drains->by_name, lift_in_group, &(struct lifting){drains, group});
+    bool is_complete = true;
+    for (size_t i = 0; i < count; i++) {
+        is_complete = rf_drains_put(drains, &marks[i]) && is_complete;
+    }
+    return is_complete;
+}
+
 void rf_drains_apply(struct rf_drains *drains, struct rf_member *member)
 {
     struct mark *mark = find(drains, member->group, member->id);
@@ -141,16 +165,19 @@ static int compare(const void *left, const void *right)
     return order != 0 ? order : strcmp(a->id, b->id);
 }
 
-void rf_drains_publish(struct rf_drains *drains, struct rf_status_snapshot *status)
+void rf_drains_publish(struct rf_drains *drains, struct rf_drains *others,
+                       struct rf_status_snapshot *status)
 {
-    const size_t count = drains->by_name.count;
-    struct rf_drain *list = drains->is_changed ? calloc(count + 1, sizeof(*list)) : NULL;
+    const size_t count = drains->by_name.count + others->by_name.count;
+    struct rf_drain *list =
+        drains->is_changed || others->is_changed ? calloc(count + 1, sizeof(*list)) : NULL;
     if (list == NULL) {
         return;
     }
     struct rf_drain *at = list;
     rf_hash_table_visit(&drains->by_name, collect, &at);
+    rf_hash_table_visit(&others->by_name, collect, &at);
     qsort(list, count, sizeof(*list), compare);
-    drains->is_changed = !rf_status_snapshot_set_drains(status, list, count);
+    drains->is_changed = others->is_changed = !rf_status_snapshot_set_drains(status, list, count);
     free(list);
 }

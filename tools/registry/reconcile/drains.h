@@ -24,6 +24,10 @@ void rf_drains_fini(struct rf_drains *drains);
 /* Sets or lifts a mark. False: out of memory, and nothing has changed. */
 RF_NODISCARD bool rf_drains_put(struct rf_drains *drains, const struct rf_drain *drain);
 
+/* Replaces all marks of one group. False: out of memory, and some may be missing. */
+RF_NODISCARD bool rf_drains_put_group(struct rf_drains *drains, const char *group,
+                                      const struct rf_drain *marks, size_t count);
+
 /* Applies its mark, if any, to a member that is about to be listed. It then borrows from `drains`,
  * until the next rf_drains_put. */
 void rf_drains_apply(struct rf_drains *drains, struct rf_member *member);
@@ -32,7 +36,8 @@ void rf_drains_apply(struct rf_drains *drains, struct rf_member *member);
 void rf_drains_revert(const struct rf_drains *drains, struct rf_member *member,
                       char output[RF_OUTPUT_SIZE_MAX + 1]);
 
-/* Posts the list of marks if it has changed. Without memory, the next call does. */
-void rf_drains_publish(struct rf_drains *drains, struct rf_status_snapshot *status);
+/* Posts one list of the marks of both, if they have changed. Without memory, the next call does. */
+void rf_drains_publish(struct rf_drains *drains, struct rf_drains *others,
+                       struct rf_status_snapshot *status);
 
 #endif

@@ -256,8 +256,13 @@ static void derive_reason(const struct rf_member *before, struct rf_member *memb
     member->since_ms = rf_clock_wall_ns() / RF_MS;
 }
 
+static struct rf_drains *drains_of(struct rf_reconciler *reconciler, const struct rf_member *member)
+{
+    return member->source == RF_MEMBER_ETCD ? &reconciler->etcd_drains : &reconciler->drains;
+}
+
 /* Errors: as for rf_member_from_tags. */
-static int convert(const struct rf_reconciler *reconciler, const struct rf_source_member *reported,
+static int convert(struct rf_reconciler *reconciler, const struct rf_source_member *reported,
                    struct candidate *ret_candidate, struct rf_error *err)
 {
     struct rf_member *member = &ret_candidate->member;
@@ -270,7 +275,8 @@ static int convert(const struct rf_reconciler *reconciler, const struct rf_sourc
     ret_candidate->is_listed =
         rf_member_table_find(reconciler->table, member->group, member->id, &ret_candidate->before);
     if (ret_candidate->is_listed) {
-        rf_drains_revert(&reconciler->drains, &ret_candidate->before, ret_candidate->output_before);
+        rf_drains_revert(drains_of(reconciler, &ret_candidate->before), &ret_candidate->before,
+                         ret_candidate->output_before);
     }
     ret_candidate->spec = reconciler->default_spec;
     read_placement_tags(reported, ret_candidate);
@@ -295,7 +301,10 @@ int rf_reconciler_admit(struct rf_reconciler *reconciler, const struct rf_source
     if (code < 0) {
         return code == -ENOENT ? 0 : code;
     }
-    return rf_member_table_check_put(reconciler->table, &candidate.member, err);
+    const int conflict =
+        rf_claims_admit(&reconciler->claims, reported->group, reported->source, err);
+    return conflict < 0 ? conflict
+                        : rf_member_table_check_put(reconciler->table, &candidate.member, err);
 }
 
 /* Puts a member into the table, and logs what is noteworthy. Errors: those of the put. */
@@ -309,7 +318,7 @@ static int store(struct rf_reconciler *reconciler, uint8_t source,
     }
     log_excess_weight(reconciler, member, candidate->spec);
     struct rf_member listed = *member;
-    rf_drains_apply(&reconciler->drains, &listed);
+    rf_drains_apply(drains_of(reconciler, member), &listed);
     const int code = rf_member_table_put_from(reconciler->table, source, &listed, err);
     if (code < 0) {
         return code;
@@ -343,6 +352,9 @@ static bool can_find(const struct rf_reconciler_source *state)
 static bool hand_over(struct rf_reconciler *reconciler, uint8_t source, int rank, const char *group,
                       const char *id)
 {
+    if (rf_claims_owner(&reconciler->claims, group) != RF_CLAIM_NONE) {
+        return false;
+    }
     bool is_replaced = false;
     for (uint8_t other = 0; other < (uint8_t)RF_RECONCILER_SOURCES_MAX; other++) {
         struct rf_reconciler_source *state = &reconciler->sources[other];
@@ -368,7 +380,11 @@ static void remove_member(struct rf_reconciler *reconciler, uint8_t source,
                           const struct rf_source_member *reported)
 {
     const char *group = reported->group;
-    if (group != NULL && rf_member_table_source(reconciler->table, group, reported->id) == source &&
+    if (group == NULL) {
+        return;
+    }
+    rf_claims_forget(&reconciler->claims, source, group, reported->id);
+    if (rf_member_table_source(reconciler->table, group, reported->id) == source &&
         !hand_over(reconciler, source, RANK_NONE, group, reported->id)) {
         (void)rf_member_table_remove(reconciler->table, group, reported->id);
     }
@@ -391,6 +407,26 @@ static bool takes_precedence(struct rf_reconciler *reconciler, uint8_t source,
     return wins;
 }
 
+/* Records a member that is left out because its group belongs to another source. False: out of
+ * memory. */
+static bool displace(struct rf_reconciler *reconciler, uint8_t source,
+                     const struct rf_member *member)
+{
+    if (!rf_member_state_is_running(member->state)) {
+        rf_claims_forget(&reconciler->claims, source, member->group, member->id);
+        return true;
+    }
+    const char *owner = rf_member_source_name(rf_claims_owner(&reconciler->claims, member->group));
+    if (should_log(reconciler, member->id, member->group)) {
+        rf_log(&reconciler->log, RF_LOG_WARN,
+               "member_displaced id=%s group=%s source=%s group_source=%s text=\"a group has one "
+               "source, so the member is left out: register it there, or in another group\"",
+               RF_QUOTED(member->id), RF_QUOTED(member->group),
+               rf_member_source_name(member->source), owner);
+    }
+    return rf_claims_displace(&reconciler->claims, source, member);
+}
+
 /* ---- events ---- */
 
 /* Returns false if an allocation failed. */
@@ -400,6 +436,10 @@ static bool put(struct rf_reconciler *reconciler, uint8_t source,
     struct rf_error err = {0};
     struct candidate candidate;
     int code = convert(reconciler, reported, &candidate, &err);
+    if (code == 0 &&
+        rf_claims_admit(&reconciler->claims, reported->group, reported->source, NULL) < 0) {
+        return displace(reconciler, source, &candidate.member);
+    }
     if (code == -ENOENT || (code == 0 && !takes_precedence(reconciler, source, &candidate))) {
         return true;
     }
@@ -422,7 +462,8 @@ static bool put_drain(struct rf_reconciler *reconciler, const struct rf_drain *d
 {
     struct rf_member member;
     char output[RF_OUTPUT_SIZE_MAX + 1];
-    if (!rf_member_table_find(reconciler->table, drain->group, drain->id, &member)) {
+    if (!rf_member_table_find(reconciler->table, drain->group, drain->id, &member) ||
+        member.source == RF_MEMBER_ETCD) {
         return rf_drains_put(&reconciler->drains, drain);
     }
     const uint8_t source =
@@ -466,11 +507,80 @@ static void on_sweep(void *context, const char *group, const char *id)
     (void)hand_over(sweep->reconciler, sweep->source, RANK_NONE, group, id);
 }
 
+static enum rf_member_source external_of(const struct rf_reconciler *reconciler, uint8_t source)
+{
+    const struct rf_source *interface = reconciler->sources[source].source;
+    return interface != NULL ? interface->external : RF_CLAIM_NONE;
+}
+
+static void on_takeover(void *context, const char *group, const char *id)
+{
+    struct rf_reconciler *reconciler = context;
+    const uint8_t source = (uint8_t)rf_member_table_source(reconciler->table, group, id);
+    struct rf_member member;
+    if (rf_member_table_find(reconciler->table, group, id, &member) &&
+        rf_claims_admit(&reconciler->claims, group, member.source, NULL) < 0 &&
+        !displace(reconciler, source, &member)) {
+        reconciler->sources[source].wants_snapshot = true;
+    }
+}
+
+/* Empties a group that has passed to another source. Those that it had displaced report again. */
+static void change_owner(struct rf_reconciler *reconciler, const char *group)
+{
+    for (uint8_t i = 0; i < (uint8_t)RF_RECONCILER_SOURCES_MAX; i++) {
+        const enum rf_member_source external = external_of(reconciler, i);
+        if (rf_claims_admit(&reconciler->claims, group, external, NULL) == 0) {
+            reconciler->sources[i].wants_snapshot |=
+                rf_claims_forget(&reconciler->claims, i, group, NULL);
+        }
+    }
+    rf_member_table_mark(reconciler->table);
+    rf_member_table_sweep_group(reconciler->table, group, on_takeover, reconciler);
+    rf_member_table_set_origin(reconciler->table, group, (struct rf_group_origin){0});
+}
+
+/* Returns false if an allocation failed. The group then has no token. */
+static bool put_group(struct rf_reconciler *reconciler, uint8_t source,
+                      const struct rf_source_group *group)
+{
+    struct rf_claims *claims = &reconciler->claims;
+    const enum rf_member_source external = external_of(reconciler, source);
+    const enum rf_member_source before = rf_claims_owner(claims, group->name);
+    rf_claims_forget(claims, source, group->name, NULL);
+    if (!rf_claims_set(claims, group->name, external, group->is_claimed)) {
+        return false;
+    }
+    const enum rf_member_source owner = rf_claims_owner(claims, group->name);
+    if (owner != before) {
+        change_owner(reconciler, group->name);
+    }
+    bool complete =
+        external != RF_MEMBER_ETCD || rf_drains_put_group(&reconciler->etcd_drains, group->name,
+                                                          group->drains, group->drains_count);
+    rf_member_table_mark(reconciler->table);
+    complete =
+        put_all(reconciler, source,
+                &(struct rf_source_event){.members = group->members, .count = group->count}) &&
+        complete;
+    if (owner == external) {
+        rf_member_table_sweep_group(reconciler->table, group->name, NULL, NULL);
+        rf_member_table_set_origin(
+            reconciler->table, group->name,
+            (struct rf_group_origin){external, complete ? group->fencing_token : 0});
+    }
+    return complete;
+}
+
 static bool apply_snapshot(struct rf_reconciler *reconciler, uint8_t source,
                            const struct rf_source_event *event)
 {
     struct rf_reconciler_source *state = &reconciler->sources[source];
     *state = (struct rf_reconciler_source){.source = state->source};
+    if (external_of(reconciler, source) != RF_CLAIM_NONE) {
+        return true;
+    }
+    rf_claims_forget(&reconciler->claims, source, NULL, NULL);
     rf_member_table_mark(reconciler->table);
     bool complete = put_all(reconciler, source, event);
     /* After a failed allocation, unlisted members stay until the next snapshot. */
@@ -499,6 +609,8 @@ bool rf_reconciler_apply(struct rf_reconciler *reconciler, uint8_t source,
         return apply_snapshot(reconciler, source, event);
     case RF_SOURCE_DRAIN:
         return put_drain(reconciler, &event->drain);
+    case RF_SOURCE_GROUP:
+        return put_group(reconciler, source, event->group);
     case RF_SOURCE_REMOVE:
         for (size_t i = 0; i < event->count; i++) {
             remove_member(reconciler, source, &event->members[i]);
@@ -506,6 +618,13 @@ bool rf_reconciler_apply(struct rf_reconciler *reconciler, uint8_t source,
         break;
     }
     return true;
+}
+
+void rf_reconciler_fini(struct rf_reconciler *reconciler)
+{
+    rf_claims_fini(&reconciler->claims);
+    rf_drains_fini(&reconciler->drains);
+    rf_drains_fini(&reconciler->etcd_drains);
 }
 
 /* `before` is NULL for a new group. Exempt from may_log, since these lines are never repeated. */

@@ -5,7 +5,8 @@
  * The table depends on what the sources currently report, never on the order of their events. An
  * invalid member is left out, even if an earlier version of it was valid; it is counted, and logged
  * once per reason. If several sources report the same group and id, a running member beats one that
- * has left or failed, and then the source with the lowest index wins.
+ * has left or failed, and then the source with the lowest index wins. A group that an
+ * external source claims has only the members of that source (claims.h).
  */
 #ifndef RF_TOOLS_REGISTRY_RECONCILE_RECONCILER_H
 #define RF_TOOLS_REGISTRY_RECONCILE_RECONCILER_H
@@ -16,6 +17,7 @@
 #include "core/base/log.h"
 #include "core/catalog/member_table.h"
 #include "core/metrics/counters.h"
+#include "tools/registry/reconcile/claims.h"
 #include "tools/registry/reconcile/drains.h"
 #include "tools/registry/source/source.h"
 
@@ -67,8 +69,13 @@ struct rf_reconciler {
     uint64_t minute;      /* of the monotonic clock */
     uint32_t lines_count; /* in that minute */
     struct rf_reconciler_source sources[RF_RECONCILER_SOURCES_MAX];
-    struct rf_drains drains; /* the caller frees them */
+    struct rf_claims claims;
+    struct rf_drains drains; /* the registries' own marks, which etcd's groups ignore */
+    struct rf_drains etcd_drains;
 };
+
+/* Frees what events have allocated, but not the table. */
+void rf_reconciler_fini(struct rf_reconciler *reconciler);
 
 /*
  * Applies an event of the source with index `source`, without committing. A removal or a snapshot
@@ -81,8 +88,8 @@ struct rf_reconciler {
 bool rf_reconciler_apply(struct rf_reconciler *reconciler, uint8_t source,
                          const struct rf_source_event *event);
 
-/* Returns 0, or the RF_ELIMIT or -EINVAL with which an upsert of `reported` would be refused now.
- * Changes nothing and logs nothing. */
+/* Returns 0, or the RF_ELIMIT, -EEXIST or -EINVAL with which an upsert of `reported` would be
+ * refused now. Changes nothing and logs nothing. */
 RF_NODISCARD int rf_reconciler_admit(struct rf_reconciler *reconciler,
                                      const struct rf_source_member *reported, struct rf_error *err);
 

@@ -119,6 +119,25 @@ static void take_snapshot_if_due(struct rf_reconciler_thread *thread, uint8_t in
     }
 }
 
+static void describe_externals(struct rf_reconciler_thread *thread)
+{
+    struct rf_externals externals = {0};
+    bool has_any = false;
+    for (uint8_t i = 0; i < thread->inputs_count; i++) {
+        struct rf_source *source = thread->inputs[i].source;
+        if (source->describe != NULL) {
+            struct rf_external_status *status =
+                &externals.sources[rf_external_index(source->external)];
+            source->describe(source, status);
+            rf_claims_describe(&thread->reconciler.claims, source->external, status);
+            has_any = true;
+        }
+    }
+    if (has_any) {
+        rf_status_snapshot_set_externals(thread->status, &externals);
+    }
+}
+
 static void tick_sources(struct rf_reconciler_thread *thread)
 {
     const uint64_t now_ns = rf_clock_ns();
@@ -132,6 +151,7 @@ static void tick_sources(struct rf_reconciler_thread *thread)
             source->tick(source);
         }
     }
+    describe_externals(thread);
 }
 
 static void follow_panic_threshold(struct rf_reconciler_thread *thread)
@@ -148,6 +168,13 @@ static void follow_panic_threshold(struct rf_reconciler_thread *thread)
 static int admit(void *context, const struct rf_source_member *member, struct rf_error *err)
 {
     return rf_reconciler_admit(context, member, err);
+}
+
+static int admit_group(void *context, const char *group, enum rf_member_source source,
+                       struct rf_error *err)
+{
+    const struct rf_reconciler *reconciler = context;
+    return rf_claims_admit(&reconciler->claims, group, source, err);
 }
 
 static void add_history(struct rf_reconciler_thread *thread, const struct rf_catalog *before,
@@ -389,7 +416,8 @@ static void *run(void *context)
         for (uint8_t i = 0; i < thread->inputs_count; i++) {
             take_snapshot_if_due(thread, i);
         }
-        rf_drains_publish(&thread->reconciler.drains, thread->status);
+        rf_drains_publish(&thread->reconciler.drains, &thread->reconciler.etcd_drains,
+                          thread->status);
         follow_panic_threshold(thread);
         const struct rf_freshness freshness = least_fresh(thread);
         set_freshness(thread, rf_freshness_worst(thread->freshness, freshness));
@@ -513,6 +541,7 @@ int rf_reconciler_thread_start(struct rf_reconciler_thread *thread,
     for (size_t i = 0; i < sources_count; i++) {
         thread->reconciler.sources[i].source = sources[i];
         sources[i]->admit = admit;
+        sources[i]->admit_group = admit_group;
         sources[i]->admit_context = &thread->reconciler;
         thread->inputs[thread->inputs_count++] = (struct input){.source = sources[i]};
     }
@@ -556,7 +585,7 @@ void rf_reconciler_thread_free(struct rf_reconciler_thread *thread)
         return;
     }
     rf_publisher_fini(&thread->publisher);
-    rf_drains_fini(&thread->reconciler.drains);
+    rf_reconciler_fini(&thread->reconciler);
     rf_status_snapshot_free(thread->status);
     rf_member_table_free(thread->reconciler.table);
     rf_transitions_free(thread->transitions);

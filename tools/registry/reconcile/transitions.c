@@ -140,7 +140,7 @@ static void record_removal(struct rf_transitions *self, const struct rf_group *g
 {
     bool is_lost = false;
     RF_GROUP_EACH(member, group) {
-        is_lost |= member->state == RF_MEMBER_FAILED && member->source == RF_MEMBER_LEASE;
+        is_lost |= member->state == RF_MEMBER_FAILED && member->source != RF_MEMBER_GOSSIP;
     }
     struct rf_group_exits *entry =
         is_lost || rf_exits_find(self->exits, group->name) != NULL ? edit(self, group->name) : NULL;

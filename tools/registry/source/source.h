@@ -8,8 +8,9 @@
  * A source does its I/O on a thread of its own and queues events. The reconciler thread polls the
  * source's descriptor and calls the functions below, so an event crosses threads only once.
  *
- * To add a source, embed struct rf_source in its state and add it to the array that main.c passes
- * to rf_reconciler_thread_start. gossip.c is an example.
+ * To add a source, embed struct rf_source in its state and add it to the array that registry.c
+ * passes to rf_reconciler_thread_start. gossip.c is an example. One that reports whole groups uses
+ * mirror.h.
  */
 #ifndef RF_TOOLS_REGISTRY_SOURCE_SOURCE_H
 #define RF_TOOLS_REGISTRY_SOURCE_SOURCE_H
@@ -20,6 +21,7 @@
 
 #include "core/catalog/catalog.h"
 #include "core/value/drain.h"
+#include "net/service/status.h"
 
 /* A member as its source describes it. The strings are not validated; all but `id` may be NULL. */
 struct rf_source_member {
@@ -47,11 +49,25 @@ struct rf_source_member {
     enum rf_member_reason reason;
 };
 
+/* All that an external source, Kubernetes or etcd, has for one group. */
+struct rf_source_group {
+    const char *name;
+    /* The group belongs to this source, even without members. Those of sources with a lower
+     * precedence are left out. If false, `members` is empty. */
+    bool is_claimed;
+    const struct rf_source_member *members; /* ids are unique; `group` and `source` are not read */
+    size_t count;
+    const struct rf_drain *drains; /* etcd only: they replace the registries' own marks */
+    size_t drains_count;
+    uint64_t fencing_token; /* 0: none; at most RF_FENCING_TOKEN_MAX */
+};
+
 enum rf_source_event_kind {
     RF_SOURCE_UPSERT,   /* these members are new or have changed */
     RF_SOURCE_REMOVE,   /* these members are gone; only `group` and `id` are read */
     RF_SOURCE_SNAPSHOT, /* all members of this source; replaces its earlier events */
     RF_SOURCE_DRAIN,    /* this mark is set or lifted; after a snapshot, all are repeated */
+    RF_SOURCE_GROUP, /* replaces this group; after a snapshot, which is empty, all are repeated */
 };
 
 /* Borrows from the source until the next call of `next` or `snapshot`. */
@@ -59,13 +75,18 @@ struct rf_source_event {
     enum rf_source_event_kind kind;
     const struct rf_source_member *members;
     size_t count;
-    struct rf_drain drain; /* of RF_SOURCE_DRAIN, which has no members */
+    struct rf_drain drain;               /* of RF_SOURCE_DRAIN, which has no members */
+    const struct rf_source_group *group; /* of RF_SOURCE_GROUP */
 };
 
 /* Threads: the functions are called on the reconciler thread only. */
 struct rf_source {
     /* Polls readable when `next` may have an event, or the freshness has changed. */
     int fd;
+
+    /* Set by an external source, which reports by RF_SOURCE_GROUP alone. Otherwise 0 and NULL. */
+    enum rf_member_source external;
+    void (*describe)(struct rf_source *source, struct rf_external_status *ret_status);
 
     /* Pops the next event without blocking. Returns 1, or 0 if there is none.
      * Errors: -ENOMEM an event was lost; the reconciler then calls `snapshot`. */
@@ -93,8 +114,11 @@ struct rf_source {
      * the next call. Returns the latest time for the next round (rf_clock_ns), or UINT64_MAX. */
     uint64_t (*published)(struct rf_source *source, const struct rf_catalog *catalog);
 
-    /* Set by the reconciler, for a source that takes writes: see rf_reconciler_admit. */
+    /* Set by the reconciler, for a source that takes writes: see rf_reconciler_admit and
+     * rf_claims_admit. */
     int (*admit)(void *context, const struct rf_source_member *member, struct rf_error *err);
+    int (*admit_group)(void *context, const char *group, enum rf_member_source source,
+                       struct rf_error *err);
     void *admit_context;
 };
 

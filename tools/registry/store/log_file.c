@@ -11,7 +11,6 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-#include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/thread.h"
 #include "core/value/bytes.h"
@@ -21,7 +20,7 @@ static const char header[] = {'R', 'F', 'L', 'G', 1};
 
 enum {
     PREFIX_SIZE = 8,
-    MESSAGE_SIZE_MAX = 4096,
+    MESSAGE_SIZE_MAX = 16 * 1024,
     GROWTH_SIZE_MIN = 256 * 1024, /* so that a small file is not replaced all the time */
     IDLE_MS = 10 * 1000,
     PAUSE_MS = 50, /* between writes, so that a burst of changes takes few */
@@ -96,7 +95,9 @@ static int load(const struct rf_log_file_config *config)
 void rf_log_file_put(FILE *out, const ProtobufCMessage *message)
 {
     uint8_t bytes[PREFIX_SIZE + MESSAGE_SIZE_MAX];
-    RF_ASSERT(protobuf_c_message_get_packed_size(message) <= MESSAGE_SIZE_MAX);
+    if (protobuf_c_message_get_packed_size(message) > MESSAGE_SIZE_MAX) {
+        return;
+    }
     const size_t size = protobuf_c_message_pack(message, bytes + PREFIX_SIZE);
     rf_store_le32(bytes, (uint32_t)size);
     rf_store_le32(bytes + 4, rf_crc32(bytes + PREFIX_SIZE, size));

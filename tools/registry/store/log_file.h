@@ -46,7 +46,8 @@ struct rf_log_file;
 RF_NODISCARD int rf_log_file_open(const struct rf_log_file_config *config,
                                   struct rf_log_file **ret_file, struct rf_error *err);
 
-/* For `encode`. Errors show in the stream's error indicator. */
+/* For `encode`. A message of over 16 KiB, twice the largest valid member, is left out. Errors show
+ * in the stream's error indicator. */
 void rf_log_file_put(FILE *out, const ProtobufCMessage *message);
 
 /* Tells the thread that there are changes. Does not block. Accepts NULL. Threads: any. */

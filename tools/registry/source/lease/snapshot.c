@@ -229,8 +229,8 @@ static int encode_chunk(struct rf_ring_snapshot *snapshot, struct rf_reader *rea
     bool has_room = true;
     for (size_t i = find_group(catalog, job->group); has_room && i < catalog->groups_count; i++) {
         const struct rf_group *group = rf_catalog_group_at(catalog, i);
-        has_room =
-            strcmp(group->name, RF_REGISTRY_GROUP) == 0 || encode_group(job, chunk, catalog, group);
+        has_room = strcmp(group->name, RF_REGISTRY_GROUP) == 0 ||
+                   rf_source_is_external(group->source) || encode_group(job, chunk, catalog, group);
     }
     rf_reader_leave(reader);
     if (has_room) {

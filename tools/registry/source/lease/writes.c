@@ -334,6 +334,10 @@ static int execute(struct rf_lease_writes *writes, struct rf_pending_write *writ
 {
     struct rf_lease_request lease = write->lease;
     int code = writes->tokens != NULL ? charge(writes, write, &lease, &write->result) : 0;
+    if (code == 0 && lease.op != RF_LEASE_DELETE) {
+        code = writes->source->admit_group(writes->source->admit_context, lease.group,
+                                           RF_MEMBER_LEASE, &write->result);
+    }
     if (code == 0) {
         code = rf_leases_write(writes->shared->leases, &lease, admit, writes, &write->lease_result,
                                &write->version, &write->result);

@@ -1,0 +1,642 @@
+/* SPDX-License-Identifier: MIT */
+#include "tools/registry/source/mirror.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+#include <xxhash.h>
+
+#include "core/base/clock.h"
+#include "core/base/hash_table.h"
+#include "core/base/list.h"
+#include "core/base/random.h"
+#include "core/base/text.h"
+#include "tools/registry/source/group_copy.h"
+#include "tools/registry/store/log_file.h"
+
+enum {
+    RING_WAIT_MS = 500, /* only the ring of a very large group takes longer to build */
+    SKIPPED_SLOTS =
+        4096, /* of the direct-mapped cache of logged objects; a collision repeats one */
+    LINES_PER_MINUTE = 60,  /* the texts come from the server, so each could be new */
+    SKIPPED_SHOWN_S = 3600, /* a source does not say when a malformed object has gone */
+};
+
+/* A changed group is in these lists until its change has reached ... */
+enum queue {
+    UNREPORTED,  /* the reconciler */
+    UNPUBLISHED, /* and then lookups */
+    UNSAVED,     /* the file */
+    QUEUES_COUNT,
+};
+
+struct entry {
+    struct rf_hash_table_link by_name;
+    struct rf_list_link links[QUEUES_COUNT];
+    uint64_t sequences[QUEUES_COUNT];    /* of the oldest put that waits in each list; 0: none */
+    const struct rf_source_group *group; /* an empty one is freed when it is in no list */
+    uint64_t highest_token;
+    uint64_t list_number; /* of the last list that had the group */
+    uint64_t version;     /* while unpublished: of the first catalog with it, or 0 */
+    uint64_t wait_end_ns;
+};
+
+/* A time at which the groups were current. */
+struct confirmation {
+    bool is_set;
+    bool is_restored;
+    int64_t at_ns; /* rf_clock_ns; negative if that was before the boot */
+    uint64_t version;
+};
+
+struct rf_mirror {
+    struct rf_source source;
+    struct rf_mirror_config config;
+    uint64_t scope_hash;
+    uint64_t hash_seed;
+    uint64_t started_ns;
+    int published_fd;
+    struct rf_log_file *file; /* NULL without a data directory */
+    struct rf_counter save_failing;
+
+    pthread_mutex_t lock; /* for the following fields */
+    struct rf_hash_table entries;
+    struct rf_list queues[QUEUES_COUNT];
+    uint64_t sequence; /* of the last put */
+    uint64_t published;
+    uint64_t list_number;
+    struct confirmation confirmed;
+    struct rf_external_status status;
+    uint64_t skipped_ns;
+    uint64_t skipped[SKIPPED_SLOTS];
+    uint64_t minute; /* of the monotonic clock */
+    unsigned lines_count;
+    uint64_t removed_token; /* the highest of all entries that were freed */
+    bool is_list_saved;     /* the file has a confirmation */
+
+    /* The reconciler's. */
+    const struct rf_source_group *event;
+    struct confirmation reported; /* it has all changes up to this one */
+    enum rf_cluster_state logged_state;
+
+    /* While the file is loaded. */
+    struct rf_group_decoder decoder;
+    bool is_in_scope;
+};
+
+static void lock(struct rf_mirror *mirror)
+{
+    (void)pthread_mutex_lock(&mirror->lock); /* cannot fail: this thread does not hold it */
+}
+
+static void unlock(struct rf_mirror *mirror)
+{
+    (void)pthread_mutex_unlock(&mirror->lock);
+}
+
+static void wake(int fd)
+{
+    (void)eventfd_write(fd, 1); /* fails only if it is readable already */
+}
+
+static const char *name_of(const struct rf_mirror *mirror)
+{
+    return rf_member_source_name(mirror->config.source);
+}
+
+/* ---- with the lock ---- */
+
+static bool may_log(struct rf_mirror *mirror)
+{
+    const uint64_t minute = rf_clock_ns() / (60 * RF_S);
+    mirror->lines_count = minute == mirror->minute ? mirror->lines_count + 1 : 1;
+    mirror->minute = minute;
+    return mirror->lines_count <= LINES_PER_MINUTE;
+}
+
+static void raise_token(uint64_t *highest, uint64_t token)
+{
+    *highest = token > *highest ? token : *highest;
+}
+
+static uint64_t hash_of(const struct rf_mirror *mirror, const char *name)
+{
+    return XXH3_64bits_withSeed(name, strlen(name), mirror->hash_seed);
+}
+
+static struct entry *find(const struct rf_mirror *mirror, const char *name)
+{
+    struct rf_hash_table_link *link = rf_hash_table_find(&mirror->entries, hash_of(mirror, name));
+    for (; link != NULL; link = rf_hash_table_next(link)) {
+        struct entry *entry = RF_CONTAINER(link, struct entry, by_name);
+        if (strcmp(entry->group->name, name) == 0) {
+            return entry;
+        }
+    }
+    return NULL;
+}
+
+static bool is_empty(const struct rf_source_group *group)
+{
+    return !group->is_claimed && group->drains_count == 0;
+}
+
+static void free_entry(struct rf_hash_table_link *link, void *context)
+{
+    struct rf_mirror *mirror = context;
+    struct entry *entry = RF_CONTAINER(link, struct entry, by_name);
+    raise_token(&mirror->removed_token, entry->highest_token);
+    rf_hash_table_remove(&mirror->entries, link);
+    rf_group_copy_release(entry->group);
+    free(entry);
+}
+
+static void enqueue(struct rf_mirror *mirror, enum queue queue, struct entry *entry,
+                    uint64_t sequence)
+{
+    if (entry->sequences[queue] == 0) {
+        entry->sequences[queue] = sequence;
+        rf_list_append(&mirror->queues[queue], &entry->links[queue]);
+    }
+}
+
+static struct entry *entry_of(struct rf_list_link *link, enum queue queue)
+{
+    return link != NULL ? RF_CONTAINER(link - queue, struct entry, links) : NULL;
+}
+
+static struct entry *first_of(const struct rf_mirror *mirror, enum queue queue)
+{
+    return entry_of(mirror->queues[queue].first, queue);
+}
+
+/* May free the entry. */
+static void dequeue(struct rf_mirror *mirror, enum queue queue, struct entry *entry)
+{
+    entry->sequences[queue] = 0;
+    rf_list_remove(&mirror->queues[queue], &entry->links[queue]);
+    const uint64_t *sequences = entry->sequences;
+    if (is_empty(entry->group) &&
+        (sequences[UNREPORTED] | sequences[UNPUBLISHED] | sequences[UNSAVED]) == 0) {
+        free_entry(&entry->by_name, mirror);
+    }
+}
+
+/* Takes over the reference to `copy`. */
+static void replace(struct rf_mirror *mirror, struct entry *entry,
+                    const struct rf_source_group *copy)
+{
+    mirror->status.groups_count += copy->is_claimed;
+    mirror->status.groups_count -= entry->group != NULL && entry->group->is_claimed;
+    rf_group_copy_release(entry->group);
+    entry->group = copy;
+    raise_token(&entry->highest_token, copy->fencing_token);
+    entry->list_number = mirror->list_number;
+    enqueue(mirror, UNREPORTED, entry, ++mirror->sequence);
+    if (mirror->config.data_dir_fd >= 0) {
+        enqueue(mirror, UNSAVED, entry, mirror->sequence);
+    }
+}
+
+/* ---- the source's thread ---- */
+
+uint64_t rf_mirror_put(struct rf_mirror *mirror, const struct rf_source_group *group)
+{
+    const struct rf_source_group *copy = rf_group_copy(group, mirror->config.source);
+    if (copy == NULL) {
+        return 0;
+    }
+    lock(mirror);
+    struct entry *entry = find(mirror, group->name);
+    if (entry == NULL && rf_hash_table_reserve(&mirror->entries) &&
+        (entry = calloc(1, sizeof(*entry))) != NULL) {
+        entry->highest_token = mirror->removed_token;
+        rf_hash_table_insert(&mirror->entries, &entry->by_name, hash_of(mirror, group->name));
+    }
+    if (entry != NULL) {
+        replace(mirror, entry, copy);
+    } else {
+        rf_group_copy_release(copy);
+    }
+    const uint64_t sequence = entry != NULL ? mirror->sequence : 0;
+    unlock(mirror);
+    wake(mirror->source.fd);
+    return sequence;
+}
+
+void rf_mirror_begin_list(struct rf_mirror *mirror)
+{
+    lock(mirror);
+    mirror->list_number++;
+    unlock(mirror);
+}
+
+void rf_mirror_keep(struct rf_mirror *mirror, const char *group)
+{
+    lock(mirror);
+    struct entry *entry = find(mirror, group);
+    if (entry != NULL) {
+        entry->list_number = mirror->list_number;
+    }
+    unlock(mirror);
+}
+
+/* Without memory the group stays until the next list. */
+static void remove_unlisted(struct rf_hash_table_link *link, void *context)
+{
+    struct rf_mirror *mirror = context;
+    struct entry *entry = RF_CONTAINER(link, struct entry, by_name);
+    if (entry->list_number != mirror->list_number && !is_empty(entry->group)) {
+        const struct rf_source_group *empty = rf_group_copy(
+            &(struct rf_source_group){.name = entry->group->name}, mirror->config.source);
+        if (empty != NULL) {
+            replace(mirror, entry, empty);
+        }
+    }
+}
+
+void rf_mirror_end_list(struct rf_mirror *mirror)
+{
+    lock(mirror);
+    rf_hash_table_visit(&mirror->entries, remove_unlisted, mirror);
+    unlock(mirror);
+    wake(mirror->source.fd);
+}
+
+void rf_mirror_confirm(struct rf_mirror *mirror, uint64_t at_ns, uint64_t version)
+{
+    lock(mirror);
+    struct confirmation *confirmed = &mirror->confirmed;
+    if (!confirmed->is_set || confirmed->is_restored || (int64_t)at_ns >= confirmed->at_ns) {
+        *confirmed =
+            (struct confirmation){.is_set = true, .at_ns = (int64_t)at_ns, .version = version};
+    }
+    mirror->status.error[0] = '\0';
+    unlock(mirror);
+    wake(mirror->source.fd);
+}
+
+void rf_mirror_fail(struct rf_mirror *mirror, const char *text)
+{
+    char clean[RF_EXTERNAL_TEXT_SIZE];
+    (void)snprintf(clean, sizeof(clean), "%s", text);
+    rf_text_clean(clean);
+    lock(mirror);
+    const bool is_new = strcmp(mirror->status.error, clean) != 0;
+    strcpy(mirror->status.error, clean);
+    const bool should_log = is_new && may_log(mirror);
+    unlock(mirror);
+    if (should_log) {
+        rf_log(&mirror->config.log, RF_LOG_WARN, "source_failed source=%s error=\"%s\"",
+               name_of(mirror), clean);
+    }
+}
+
+void rf_mirror_skip(struct rf_mirror *mirror, const char *object, const char *reason)
+{
+    char text[RF_EXTERNAL_TEXT_SIZE];
+    (void)snprintf(text, sizeof(text), "%.255s: %s", object, reason);
+    rf_text_clean(text);
+    const uint64_t hash = hash_of(mirror, text);
+    lock(mirror);
+    uint64_t *slot = &mirror->skipped[hash % SKIPPED_SLOTS];
+    const bool is_new = *slot != hash;
+    if (is_new) {
+        *slot = hash;
+        mirror->status.skipped_count++;
+        mirror->skipped_ns = rf_clock_ns();
+        strcpy(mirror->status.skipped, text);
+    }
+    const bool should_log = is_new && may_log(mirror);
+    unlock(mirror);
+    if (should_log) {
+        rf_log(&mirror->config.log, RF_LOG_WARN,
+               "object_skipped source=%s error=\"%s\" text=\"it is left out until this is fixed\"",
+               name_of(mirror), text);
+    }
+}
+
+uint64_t rf_mirror_token(struct rf_mirror *mirror, const char *group)
+{
+    lock(mirror);
+    const struct entry *entry = find(mirror, group);
+    const uint64_t token = entry != NULL ? entry->highest_token : mirror->removed_token;
+    unlock(mirror);
+    return token;
+}
+
+uint64_t rf_mirror_published(struct rf_mirror *mirror)
+{
+    lock(mirror);
+    const uint64_t published = mirror->published;
+    unlock(mirror);
+    return published;
+}
+
+int rf_mirror_published_fd(const struct rf_mirror *mirror)
+{
+    return mirror->published_fd;
+}
+
+/* ---- the reconciler thread ---- */
+
+static struct rf_mirror *mirror_of(const struct rf_source *source)
+{
+    return RF_CONTAINER(source, struct rf_mirror, source);
+}
+
+static int next(struct rf_source *source, struct rf_source_event *ret_event)
+{
+    struct rf_mirror *mirror = mirror_of(source);
+    rf_group_copy_release(mirror->event);
+    mirror->event = NULL;
+    lock(mirror);
+    struct entry *entry = first_of(mirror, UNREPORTED);
+    if (entry != NULL) {
+        mirror->event = rf_group_copy_retain(entry->group);
+        entry->version = 0;
+        enqueue(mirror, UNPUBLISHED, entry, entry->sequences[UNREPORTED]);
+        dequeue(mirror, UNREPORTED, entry);
+    } else { /* a put or a confirmation wakes the reconciler after it has released the lock */
+        eventfd_t count;
+        (void)eventfd_read(source->fd, &count);
+        mirror->reported = mirror->confirmed;
+    }
+    unlock(mirror);
+    *ret_event = (struct rf_source_event){.kind = RF_SOURCE_GROUP, .group = mirror->event};
+    return mirror->event != NULL;
+}
+
+static void report_again(struct rf_hash_table_link *link, void *context)
+{
+    struct rf_mirror *mirror = context;
+    enqueue(mirror, UNREPORTED, RF_CONTAINER(link, struct entry, by_name), mirror->sequence + 1);
+}
+
+static int snapshot(struct rf_source *source, struct rf_source_event *ret_event)
+{
+    struct rf_mirror *mirror = mirror_of(source);
+    lock(mirror);
+    rf_hash_table_visit(&mirror->entries, report_again, mirror);
+    unlock(mirror);
+    wake(source->fd);
+    *ret_event = (struct rf_source_event){.kind = RF_SOURCE_SNAPSHOT};
+    return 0;
+}
+
+static uint64_t stale_at_ns(const struct rf_mirror *mirror)
+{
+    return mirror->reported.is_set && !mirror->reported.is_restored
+               ? (uint64_t)mirror->reported.at_ns + mirror->config.stale_after_ms * RF_MS
+               : 0;
+}
+
+static struct rf_freshness freshness(const struct rf_source *source)
+{
+    const struct rf_mirror *mirror = mirror_of(source);
+    struct rf_freshness result = rf_freshness_of(RF_CLUSTER_CURRENT);
+    result.external[rf_external_index(source->external)] =
+        !mirror->reported.is_set              ? RF_CLUSTER_UNAVAILABLE
+        : rf_clock_ns() < stale_at_ns(mirror) ? RF_CLUSTER_CURRENT
+                                              : RF_CLUSTER_STALE;
+    return result;
+}
+
+/* Whether lookups have a group's change, or it has waited long enough for its ring. */
+static bool is_published(struct entry *entry, const struct rf_catalog *catalog, uint64_t now_ns)
+{
+    const char *name = entry->group->name;
+    const struct rf_group *group = rf_catalog_group(catalog, name, strlen(name));
+    if (group != NULL && entry->version == 0) {
+        entry->version = group->version;
+        entry->wait_end_ns = now_ns + RING_WAIT_MS * RF_MS;
+    }
+    return group == NULL || rf_group_oldest_for_lookups(group)->version >= entry->version ||
+           now_ns >= entry->wait_end_ns;
+}
+
+static void log_state(struct rf_mirror *mirror, enum rf_cluster_state state)
+{
+    if (state == mirror->logged_state) {
+        return;
+    }
+    const bool is_current = state == RF_CLUSTER_CURRENT;
+    rf_log(
+        &mirror->config.log, mirror->logged_state == RF_CLUSTER_CURRENT ? RF_LOG_WARN : RF_LOG_INFO,
+        "source_state=%s source=%s text=\"%s\"", rf_cluster_state_name(state), name_of(mirror),
+        is_current ? "its groups are synchronized" : "serving its last members until it answers");
+    mirror->logged_state = state;
+}
+
+static uint64_t published(struct rf_source *source, const struct rf_catalog *catalog)
+{
+    struct rf_mirror *mirror = mirror_of(source);
+    const uint64_t now_ns = rf_clock_ns();
+    uint64_t next_ns = stale_at_ns(mirror) > now_ns ? stale_at_ns(mirror) : UINT64_MAX;
+    lock(mirror);
+    struct entry *entry = first_of(mirror, UNREPORTED);
+    uint64_t sequence = entry != NULL ? entry->sequences[UNREPORTED] - 1 : mirror->sequence;
+    for (struct entry *later = first_of(mirror, UNPUBLISHED); (entry = later) != NULL;) {
+        later = entry_of(entry->links[UNPUBLISHED].next, UNPUBLISHED);
+        if (is_published(entry, catalog, now_ns)) {
+            dequeue(mirror, UNPUBLISHED, entry);
+        } else {
+            sequence = rf_earlier(sequence, entry->sequences[UNPUBLISHED] - 1);
+            next_ns = rf_earlier(next_ns, entry->wait_end_ns);
+        }
+    }
+    const bool has_risen = sequence > mirror->published;
+    mirror->published = has_risen ? sequence : mirror->published;
+    unlock(mirror);
+    if (has_risen) {
+        wake(mirror->published_fd);
+    }
+    log_state(mirror, catalog->freshness.external[rf_external_index(source->external)]);
+    return next_ns;
+}
+
+/* Each write has entire groups, so there is at most one a second. */
+static void tick(struct rf_source *source)
+{
+    struct rf_mirror *mirror = mirror_of(source);
+    lock(mirror);
+    const bool is_unsaved =
+        first_of(mirror, UNSAVED) != NULL || mirror->confirmed.is_set != mirror->is_list_saved;
+    unlock(mirror);
+    if (is_unsaved) {
+        rf_log_file_wake(mirror->file);
+    }
+}
+
+static void describe(struct rf_source *source, struct rf_external_status *ret_status)
+{
+    struct rf_mirror *mirror = mirror_of(source);
+    lock(mirror);
+    const uint64_t now_ns = rf_clock_ns();
+    if (now_ns - mirror->skipped_ns > SKIPPED_SHOWN_S * RF_S) {
+        mirror->status.skipped[0] = '\0';
+    }
+    *ret_status = mirror->status;
+    unlock(mirror);
+    const int64_t since_ns =
+        mirror->reported.is_set ? mirror->reported.at_ns : (int64_t)mirror->started_ns;
+    ret_status->is_on = true;
+    ret_status->age_ms = (uint64_t)((int64_t)now_ns - since_ns) / RF_MS;
+    ret_status->version = mirror->reported.version;
+    ret_status->is_save_failing = rf_counter_get(&mirror->save_failing) != 0;
+}
+
+struct rf_source *rf_mirror_source(struct rf_mirror *mirror)
+{
+    return &mirror->source;
+}
+
+/* ---- the file ---- */
+
+static void save_again(struct rf_hash_table_link *link, void *context)
+{
+    enqueue(context, UNSAVED, RF_CONTAINER(link, struct entry, by_name), UINT64_MAX);
+}
+
+/* Encodes without the lock. Groups that change meanwhile wait for the next call. */
+static void encode(void *context, uint64_t *version, FILE *out)
+{
+    struct rf_mirror *mirror = context;
+    RfGroups__Head head = RF_GROUPS__HEAD__INIT;
+    lock(mirror);
+    if (*version == 0) {
+        rf_hash_table_visit(&mirror->entries, save_again, mirror);
+    }
+    *version = 1;
+    const struct confirmation confirmed = mirror->confirmed;
+    mirror->is_list_saved = confirmed.is_set;
+    head.scope_hash = mirror->scope_hash;
+    head.removed_token = mirror->removed_token;
+    RfGroups__Entry first = RF_GROUPS__ENTRY__INIT;
+    first.head = &head;
+    rf_log_file_put(out, &first.base);
+    const struct entry *last = entry_of(mirror->queues[UNSAVED].last, UNSAVED);
+    for (bool is_done = last == NULL; !is_done;) {
+        struct entry *entry = first_of(mirror, UNSAVED);
+        const struct rf_source_group *group = rf_group_copy_retain(entry->group);
+        const uint64_t highest_token = entry->highest_token;
+        is_done = entry == last;
+        dequeue(mirror, UNSAVED, entry);
+        unlock(mirror);
+        rf_group_encode(group, highest_token, out);
+        rf_group_copy_release(group);
+        lock(mirror);
+    }
+    unlock(mirror);
+    if (confirmed.is_set) {
+        const uint64_t age_ns = (uint64_t)((int64_t)rf_clock_ns() - confirmed.at_ns);
+        RfGroups__Confirmation saved = RF_GROUPS__CONFIRMATION__INIT;
+        saved.at_ms = (rf_clock_wall_ns() - age_ns) / RF_MS;
+        saved.version = confirmed.version;
+        RfGroups__Entry entry = RF_GROUPS__ENTRY__INIT;
+        entry.confirmation = &saved;
+        rf_log_file_put(out, &entry.base);
+    }
+}
+
+static bool load(void *context, const void *message)
+{
+    struct rf_mirror *mirror = context;
+    const RfGroups__Entry *saved = message;
+    if (saved->head != NULL) {
+        mirror->is_in_scope = saved->head->scope_hash == mirror->scope_hash;
+        raise_token(&mirror->removed_token, mirror->is_in_scope ? saved->head->removed_token : 0);
+    }
+    if (!mirror->is_in_scope) {
+        return true;
+    }
+    if (saved->confirmation != NULL) {
+        const uint64_t now_ms = rf_clock_wall_ns() / RF_MS;
+        const uint64_t age_ms = now_ms - rf_earlier(now_ms, saved->confirmation->at_ms);
+        mirror->confirmed =
+            (struct confirmation){.is_set = true,
+                                  .is_restored = true,
+                                  .at_ns = (int64_t)rf_clock_ns() - (int64_t)(age_ms * RF_MS),
+                                  .version = saved->confirmation->version};
+    }
+    const int code = rf_group_decode(&mirror->decoder, saved);
+    if (code == 1 && rf_mirror_put(mirror, &mirror->decoder.group) != 0) {
+        raise_token(&find(mirror, saved->group->name)->highest_token, saved->group->highest_token);
+        return true;
+    }
+    return code == 0;
+}
+
+static int open_file(struct rf_mirror *mirror, struct rf_error *err)
+{
+    const struct rf_log_file_config config = {
+        .dir_fd = mirror->config.data_dir_fd,
+        .name = mirror->config.source == RF_MEMBER_ETCD ? "etcd.log" : "kubernetes.log",
+        .type = &rf_groups__entry__descriptor,
+        .log = mirror->config.log,
+        .failing = &mirror->save_failing,
+        .load = load,
+        .encode = encode,
+        .context = mirror};
+    const int code = rf_log_file_open(&config, &mirror->file, err);
+    rf_group_decoder_fini(&mirror->decoder);
+    return code;
+}
+
+/* ---- start and end ---- */
+
+int rf_mirror_new(const struct rf_mirror_config *config, struct rf_mirror **ret_mirror,
+                  struct rf_error *err)
+{
+    struct rf_mirror *mirror = calloc(1, sizeof(*mirror));
+    if (mirror == NULL) {
+        return rf_error_set(err, -ENOMEM, "%s: out of memory",
+                            rf_member_source_name(config->source));
+    }
+    mirror->source = (struct rf_source){.fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK),
+                                        .external = config->source,
+                                        .describe = describe,
+                                        .next = next,
+                                        .snapshot = snapshot,
+                                        .freshness = freshness,
+                                        .tick = tick,
+                                        .published = published};
+    mirror->published_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    mirror->config = *config;
+    mirror->config.scope = NULL;
+    mirror->scope_hash = XXH3_64bits(config->scope, strlen(config->scope));
+    mirror->hash_seed = rf_random_seed(); /* no output depends on it */
+    mirror->started_ns = rf_clock_ns();
+    mirror->logged_state = RF_CLUSTER_UNAVAILABLE;
+    (void)pthread_mutex_init(&mirror->lock, NULL); /* cannot fail without attributes */
+    int code = 0;
+    if (mirror->source.fd < 0 || mirror->published_fd < 0) {
+        code = rf_error_set(err, -EMFILE, "%s: eventfd: %s", name_of(mirror), strerror(errno));
+    } else if (config->data_dir_fd >= 0) {
+        code = open_file(mirror, err);
+    }
+    if (code < 0) {
+        rf_mirror_free(mirror);
+        return code;
+    }
+    *ret_mirror = mirror;
+    return 0;
+}
+
+void rf_mirror_free(struct rf_mirror *mirror)
+{
+    if (mirror == NULL) {
+        return;
+    }
+    rf_log_file_close(mirror->file);
+    rf_group_copy_release(mirror->event);
+    rf_hash_table_visit(&mirror->entries, free_entry, mirror);
+    rf_hash_table_fini(&mirror->entries);
+    (void)close(mirror->source.fd); /* either may be -1 */
+    (void)close(mirror->published_fd);
+    (void)pthread_mutex_destroy(&mirror->lock);
+    free(mirror);
+}
