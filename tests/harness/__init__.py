@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Real processes for system tests. The fixture `cluster` (conftest.py) is the entry point."""
 from .cluster import TOP, Build, Cluster, Registry, override
+from .etcd import Etcd
 from .gossip import NO_PROBES, announce
 from .network import Host
 from .process import TIMEOUT_S, Process, Stalls, need, refuses, run, until

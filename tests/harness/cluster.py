@@ -16,6 +16,7 @@ from urllib.parse import quote
 
 import pytest
 
+from .etcd import Etcd
 from .network import Network
 from .process import TIMEOUT_S, Process, need, run, until
 from .secure import Secure
@@ -271,6 +272,10 @@ class Cluster:
         need("serf")
         return self.start("serf", "agent", "-node", name, "-bind", self._gossip_port(host),
                           "-rpc-addr", "127.0.0.1:0", *options, host=host, stderr=subprocess.STDOUT)
+
+    def etcd(self, count=1, *options, **settings):
+        """Starts a real etcd cluster, waits until it serves, and returns an Etcd."""
+        return Etcd(self, count, options, **settings)
 
     def reserve_port(self, ip="127.0.0.1", reuse=socket.SO_REUSEADDR):
         """A TCP port for a server that starts later, or twice. The kernel gives it to no other test."""

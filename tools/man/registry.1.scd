@@ -173,6 +173,30 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 	How long a worker polls for the next request before it sleeps: a duration such as 50us, 0 for never, or adaptive to poll
 	only under load. Polling lowers latency but occupies a CPU. SIGHUP reloads it. Default: adaptive.
 
+## etcd
+
+*-etcd* URL,...
+	Keep members in this etcd cluster, which gives their groups a fencing token. Each URL is http://HOST:PORT or
+	https://HOST:PORT; the default port is 2379. Default: etcd is not used.
+
+*-etcd-prefix* PREFIX
+	Use the keys under PREFIX/. Must be the same on all registries. Default: regfast.
+
+*-etcd-ca-file* FILE
+	Certificates that verify etcd, in PEM format. Default: the system's.
+
+*-etcd-cert-file* FILE
+	Client certificate for etcd, in PEM format. It is read for each connection.
+
+*-etcd-key-file* FILE
+	Private key of -etcd-cert-file, in PEM format and without a passphrase.
+
+*-etcd-user* NAME
+	Authenticate to etcd as this user, who needs readwrite on the keys under the prefix.
+
+*-etcd-password-file* FILE
+	Password of -etcd-user. It is read for each authentication.
+
 ## Operation
 
 *-cluster-size* N

@@ -199,6 +199,7 @@ int rf_registry_config_init(struct rf_registry_config *config, int argc, char **
     if ((ret = set_addr(config, err)) < 0 || (ret = check_ports(config, err)) < 0 ||
         (ret = rf_placement_spec_parse(config->placement, &config->spec, err)) < 0 ||
         (ret = set_limits(config, err)) < 0 ||
+        (ret = rf_etcd_options_parse(&config->etcd, err)) < 0 ||
         (ret = rf_gossip_settings_check(&gossip->settings, gossip->profile, err)) < 0 ||
         (ret = set_admin(config, err)) < 0 || (ret = set_id(config, err)) < 0 ||
         (ret = rf_security_options_apply(&config->security_options, &config->security,
@@ -221,6 +222,7 @@ void rf_registry_config_fini(struct rf_registry_config *config)
     free(config->seeds_text);
     config->seeds_text = NULL;
     rf_security_options_fini(&config->security_options);
+    rf_etcd_options_fini(&config->etcd);
 }
 
 int rf_registry_config_check_start(const struct rf_registry_config *config, struct rf_error *err)
@@ -229,6 +231,7 @@ int rf_registry_config_check_start(const struct rf_registry_config *config, stru
     int ret =
         rf_security_options_load(&config->security_options, &config->security, &security, err);
     rf_security_release(security);
+    ret = ret < 0 ? ret : rf_etcd_options_check_files(&config->etcd, err);
     if (ret == 0 && config->gossip.keyring_file != NULL) {
         ret = rf_gossip_keyring_check(config->gossip.keyring_file, err);
         ret = ret < 0 ? rf_error_prefix(err, ret, "option -keyring-file") : 0;

@@ -17,6 +17,7 @@
 #include "net/server/server.h"
 #include "tools/registry/config_security.h"
 #include "tools/registry/config_sources.h"
+#include "tools/registry/source/etcd/options.h"
 
 enum {
     RF_REGISTRY_ADDRESS_SIZE = RF_HOST_SIZE_MAX + sizeof("[]:65535"),
@@ -52,6 +53,7 @@ struct rf_registry_config {
     bool allow_leases;
     bool allow_local_checks;
     uint32_t cluster_size; /* 0: not given */
+    struct rf_etcd_options etcd;
 
     /* Raw values; the parsed forms are in `server` and `gossip`. */
     const char *path;

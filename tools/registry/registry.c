@@ -45,7 +45,8 @@ uint32_t rf_registry_limit_connections(const struct rf_registry_config *config)
         return config->server.connections_max;
     }
     const uint64_t left = limit.rlim_cur > always_open ? limit.rlim_cur - always_open : 2;
-    const uint64_t wanted = FDS_KEPT + (config->allow_leases ? RF_LEASE_SOURCE_FDS_MAX : 0);
+    const uint64_t wanted = FDS_KEPT + (config->allow_leases ? RF_LEASE_SOURCE_FDS_MAX : 0) +
+                            (config->etcd.urls != NULL ? RF_ETCD_SOURCE_FDS_MAX : 0);
     const uint64_t kept = left / 2 < wanted ? left / 2 : wanted;
     return left - kept < config->server.connections_max ? (uint32_t)(left - kept)
                                                         : config->server.connections_max;
@@ -179,15 +180,18 @@ static int start_gossip(struct rf_registry *registry, struct rf_error *err)
     }
     rf_registry_follow_address(registry, &status);
     rf_reconciler_thread_set_notify(registry->reconciler, notify_server, registry->server);
-    struct rf_source *sources[2] = {
+    struct rf_source *sources[4] = {
         rf_gossip_source_attach(&registry->gossip_source, registry->gossip),
     };
     ret = rf_lease_source_start(registry->leases, &registry->gossip_source, &sources[1], err);
     if (ret < 0) {
         return ret;
     }
-    return rf_reconciler_thread_start(registry->reconciler, sources,
-                                      sizeof(sources) / sizeof(sources[0]), err);
+    size_t count = 2;
+    if (registry->etcd != NULL) {
+        sources[count++] = rf_etcd_source_interface(registry->etcd);
+    }
+    return rf_reconciler_thread_start(registry->reconciler, sources, count, err);
 }
 
 static int open_data_dir(struct rf_registry *registry, struct rf_error *err)
@@ -212,6 +216,17 @@ static int open_leases(struct rf_registry *registry, struct rf_error *err)
         .log = registry->log,
     };
     return rf_lease_source_new(&leases, &registry->leases, err);
+}
+
+static int open_etcd(struct rf_registry *registry, struct rf_error *err)
+{
+    const struct rf_etcd_source_config etcd = {
+        .options = &registry->config.etcd,
+        .placement = registry->config.spec,
+        .data_dir_fd = registry->data_dir.fd,
+        .log = registry->log,
+    };
+    return rf_etcd_source_new(&etcd, &registry->etcd, err);
 }
 
 /* Failing to open the socket is fatal only if -admin was given explicitly. */
@@ -244,7 +259,9 @@ static void wait_for_members(const struct rf_registry *registry)
         return;
     }
     const uint64_t end_ns = rf_clock_ns() + MEMBERS_WAIT_MS * RF_MS;
-    while (!rf_lease_source_is_settled(registry->leases) && rf_clock_ns() < end_ns) {
+    while (!(rf_lease_source_is_settled(registry->leases) &&
+             rf_etcd_source_is_settled(registry->etcd)) &&
+           rf_clock_ns() < end_ns) {
         (void)poll(NULL, 0, 1);
     }
 }
@@ -279,6 +296,9 @@ int rf_registry_start(struct rf_registry *registry, struct rf_error *err)
     if (ret == 0) {
         ret = open_admin(registry, err);
     }
+    if (ret == 0 && registry->config.etcd.urls != NULL) {
+        ret = open_etcd(registry, err);
+    }
     if (ret == 0) {
         ret = start_server(registry, err);
     }
@@ -287,6 +307,9 @@ int rf_registry_start(struct rf_registry *registry, struct rf_error *err)
     }
     if (ret == 0) {
         ret = start_gossip(registry, err);
+    }
+    if (ret == 0 && registry->etcd != NULL) {
+        ret = rf_etcd_source_start(registry->etcd, NULL, err);
     }
     if (ret == 0 && registry->admin != NULL) {
         ret = rf_admin_start(registry->admin, registry->gossip, registry->leases, err);
@@ -299,6 +322,7 @@ void rf_registry_fini(struct rf_registry *registry)
     if (registry->reconciler != NULL) {
         rf_reconciler_thread_set_notify(registry->reconciler, NULL, NULL);
     }
+    rf_etcd_source_stop(registry->etcd);
     rf_server_free(registry->server);
     rf_admin_free(registry->admin);
     rf_dns_server_free(registry->dns);
@@ -309,6 +333,7 @@ void rf_registry_fini(struct rf_registry *registry)
     rf_gossip_source_fini(&registry->gossip_source);
     rf_gossip_free(registry->gossip);
     rf_lease_source_free(registry->leases);
+    rf_etcd_source_free(registry->etcd);
     rf_reconciler_thread_free(registry->reconciler);
     rf_security_release(registry->security);
     rf_data_dir_close(&registry->data_dir);

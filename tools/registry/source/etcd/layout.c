@@ -1,0 +1,479 @@
+/* SPDX-License-Identifier: MIT */
+#include "tools/registry/source/etcd/layout.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <jansson.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <strings.h>
+
+#include "core/base/text.h"
+#include "core/catalog/lease_request.h"
+#include "core/value/meta.h"
+
+/* The field of a member's Metadata that holds our fields. */
+#define OURS "regfast"
+/* Among those, the value of a metadata pair that is itself named "regfast". */
+#define SHADOWED "meta_regfast"
+
+enum { DIGEST_TEXT_SIZE = 33 };
+
+/* ---- keys ---- */
+
+static const char *const directories[RF_ETCD_KINDS_COUNT] = {
+    [RF_ETCD_MEMBER] = "members", [RF_ETCD_DRAIN] = "drains", [RF_ETCD_CHECK] = "checks",
+    [RF_ETCD_ENDED] = "ended",    [RF_ETCD_SEAL] = "seals",
+};
+
+struct rf_slice rf_etcd_key_format(const char *prefix, enum rf_etcd_kind kind, const char *group,
+                                   const char *id, char buffer[RF_ETCD_KEY_SIZE])
+{
+    char *at = buffer + sprintf(buffer, "%s/%s/", prefix, directories[kind]);
+    for (; *group != '\0'; group++) {
+        at += sprintf(at, *group == '/' || *group == '%' ? "%%%02X" : "%c", *group);
+    }
+    if (kind != RF_ETCD_SEAL) {
+        at += sprintf(at, "/%s", id);
+    }
+    return rf_slice(buffer, (size_t)(at - buffer));
+}
+
+/* Removes `text` from the beginning of *rest, if it is there. */
+static bool take(struct rf_slice *rest, const char *text)
+{
+    const size_t size = strlen(text);
+    if (rest->size < size || memcmp(rest->data, text, size) != 0) {
+        return false;
+    }
+    *rest = rf_slice_after(*rest, size);
+    return true;
+}
+
+static bool take_kind(struct rf_slice *rest, enum rf_etcd_kind *ret_kind)
+{
+    for (int kind = 0; kind < RF_ETCD_KINDS_COUNT; kind++) {
+        struct rf_slice after = *rest;
+        if (take(&after, directories[kind]) && take(&after, "/")) {
+            *rest = after;
+            *ret_kind = (enum rf_etcd_kind)kind;
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_name(const char *name, size_t size)
+{
+    return size > 0 && strlen(name) == size && rf_text_is_printable(name);
+}
+
+/* Accepts only what rf_etcd_key_format writes, so that two keys never name the same thing. */
+static bool take_group(struct rf_slice *rest, char ret_group[RF_NAME_SIZE_MAX + 1])
+{
+    size_t size = 0;
+    while (rest->size > 0 && rest->data[0] != '/') {
+        if (size == RF_NAME_SIZE_MAX) {
+            return false;
+        }
+        if (rest->data[0] != '%') {
+            ret_group[size++] = (char)rest->data[0];
+            *rest = rf_slice_after(*rest, 1);
+        } else if (take(rest, "%2F")) {
+            ret_group[size++] = '/';
+        } else if (take(rest, "%25")) {
+            ret_group[size++] = '%';
+        } else {
+            return false;
+        }
+    }
+    ret_group[size] = '\0';
+    return is_name(ret_group, size);
+}
+
+int rf_etcd_key_parse(const char *prefix, struct rf_slice key, struct rf_etcd_name *ret_name,
+                      struct rf_error *err)
+{
+    if (!take(&key, prefix) || !take(&key, "/") || !take_kind(&key, &ret_name->kind)) {
+        return rf_error_set(err, -ENOENT, "expected %s/members/GROUP/ID", prefix);
+    }
+    if (!take_group(&key, ret_name->group)) {
+        return rf_error_set(
+            err, -EINVAL, "a group has 1..%d printable bytes, with %%2F for '/' and %%25 for '%%'",
+            RF_NAME_SIZE_MAX);
+    }
+    if (strcmp(ret_name->group, RF_REGISTRY_GROUP) == 0) {
+        return rf_error_set(err, -EINVAL,
+                            "the group '" RF_REGISTRY_GROUP "' is for registries; choose another");
+    }
+    ret_name->id[0] = '\0';
+    if (ret_name->kind == RF_ETCD_SEAL) {
+        return key.size == 0 ? 0 : rf_error_set(err, -EINVAL, "expected %s/seals/GROUP", prefix);
+    }
+    if (take(&key, "/") && key.size <= RF_NAME_SIZE_MAX) {
+        memcpy(ret_name->id, key.data, key.size);
+        ret_name->id[key.size] = '\0';
+        if (is_name(ret_name->id, key.size)) {
+            return 0;
+        }
+    }
+    return rf_error_set(err, -EINVAL, "expected GROUP/ID, with an id of 1..%d printable bytes",
+                        RF_NAME_SIZE_MAX);
+}
+
+/* ---- our fields ---- */
+
+enum type { TEXT, FLAG, NUMBER32, NUMBER64, FAILURE, REASON };
+
+enum {
+    MEMBER = 1 << RF_ETCD_MEMBER,
+    DRAIN = 1 << RF_ETCD_DRAIN,
+    CHECK = 1 << RF_ETCD_CHECK,
+    ENDED = 1 << RF_ETCD_ENDED,
+    SEAL = 1 << RF_ETCD_SEAL,
+};
+
+#define AT(field) offsetof(struct rf_etcd_value, field)
+
+/* A field that is 0, false or NULL is left out. Unknown fields are ignored. */
+static const struct field {
+    const char *name;
+    unsigned kinds;
+    enum type type;
+    size_t offset;
+} fields[] = {
+    {"instance", MEMBER | CHECK | ENDED, NUMBER64, AT(fields.instance)},
+    {"ttl", MEMBER, NUMBER32, AT(fields.ttl_s)},
+    {"close_grace", MEMBER, NUMBER32, AT(fields.close_grace_s)},
+    {"placement", MEMBER, TEXT, AT(fields.placement)},
+    {"hash_key", MEMBER, TEXT, AT(fields.hash_key)},
+    {"check", MEMBER, TEXT, AT(fields.check)},
+    {"check_interval_ms", MEMBER, NUMBER32, AT(fields.check_settings.interval_ms)},
+    {"check_timeout_ms", MEMBER, NUMBER32, AT(fields.check_settings.timeout_ms)},
+    {"check_fall", MEMBER, NUMBER32, AT(fields.check_settings.fall)},
+    {"check_rise", MEMBER, NUMBER32, AT(fields.check_settings.rise)},
+    {"allows_local", MEMBER, FLAG, AT(fields.allows_local)},
+    {"token_name", MEMBER, TEXT, AT(fields.token)},
+    {"points", MEMBER, NUMBER32, AT(fields.points)},
+    {"unhealthy", MEMBER | CHECK, FLAG, AT(fields.is_unhealthy)},
+    {"failure", MEMBER | CHECK, FAILURE, AT(fields.failure)},
+    {"output", MEMBER | CHECK, TEXT, AT(fields.output)},
+    {"reason", MEMBER | CHECK, REASON, AT(reason)},
+    {"reason", DRAIN, TEXT, AT(fields.output)},
+    {"crashed", ENDED, FLAG, AT(fields.has_crashed)},
+    {"since_ms", MEMBER | DRAIN | CHECK | ENDED, NUMBER64, AT(since_ms)},
+    {"token", SEAL, NUMBER64, AT(token)},
+};
+
+#define EACH_FIELD(field, kind)                                                                   \
+    for (const struct field *field = fields; (field) < fields + sizeof(fields) / sizeof(*fields); \
+         (field)++)                                                                               \
+        if (((field)->kinds & (1U << (kind))) != 0)
+
+static bool set_text(json_t *object, const char *name, const char *text)
+{
+    return text == NULL || json_object_set_new(object, name, json_string(text)) == 0;
+}
+
+static bool set_number(json_t *object, const char *name, uint64_t number)
+{
+    return json_object_set_new(object, name, json_integer((json_int_t)number)) == 0;
+}
+
+static bool format_field(json_t *object, const struct field *field, const void *at)
+{
+    switch (field->type) {
+    case TEXT:
+        return set_text(object, field->name, *(const char *const *)at);
+    case FLAG:
+        return !*(const bool *)at || json_object_set_new(object, field->name, json_true()) == 0;
+    case NUMBER32:
+        return *(const uint32_t *)at == 0 || set_number(object, field->name, *(const uint32_t *)at);
+    case NUMBER64:
+        return *(const uint64_t *)at == 0 || set_number(object, field->name, *(const uint64_t *)at);
+    case FAILURE: {
+        const enum rf_failure failure = *(const enum rf_failure *)at;
+        return failure == 0 || set_text(object, field->name, rf_failure_name(failure));
+    }
+    case REASON: {
+        const enum rf_member_reason reason = *(const enum rf_member_reason *)at;
+        return reason == 0 || set_text(object, field->name, rf_member_reason_name(reason));
+    }
+    }
+    return false;
+}
+
+/* NULL unless it is a string without a NUL. */
+static const char *text_of(const json_t *json)
+{
+    const char *text = json_string_value(json);
+    return text != NULL && strlen(text) == json_string_length(json) ? text : NULL;
+}
+
+static bool parse_number(const json_t *json, uint64_t max, uint64_t *ret_number)
+{
+    const double number = json_number_value(json);
+    if (!json_is_number(json) || number < 0 || number > (double)max) {
+        return false;
+    }
+    *ret_number = (uint64_t)number;
+    return (double)*ret_number >= number; /* no fraction */
+}
+
+/* A failure or reason that a later version has added is read as the default. */
+static bool parse_field(const json_t *json, enum type type, void *at)
+{
+    const char *text = text_of(json);
+    uint64_t number = 0;
+    switch (type) {
+    case TEXT:
+        *(const char **)at = text;
+        return text != NULL && strlen(text) <= RF_NAME_SIZE_MAX && is_name(text, strlen(text));
+    case FLAG:
+        *(bool *)at = json_is_true(json);
+        return json_is_boolean(json);
+    case NUMBER32: {
+        const bool is_valid = parse_number(json, UINT32_MAX, &number);
+        *(uint32_t *)at = (uint32_t)number;
+        return is_valid;
+    }
+    case NUMBER64:
+        return parse_number(json, RF_LEASE_INSTANCE_MAX, at);
+    case FAILURE:
+        (void)rf_failure_parse(rf_slice_text(text), at);
+        return text != NULL;
+    case REASON:
+        for (int reason = 0; reason < RF_MEMBER_REASONS_COUNT; reason++) {
+            if (rf_text_is_equal(text, rf_member_reason_name((enum rf_member_reason)reason))) {
+                *(enum rf_member_reason *)at = (enum rf_member_reason)reason;
+            }
+        }
+        return text != NULL;
+    }
+    return false;
+}
+
+static int parse_fields(const json_t *object, enum rf_etcd_kind kind, struct rf_etcd_value *value,
+                        struct rf_error *err)
+{
+    static const char *const expected[] = {
+        [TEXT] = "1..255 printable bytes",
+        [FLAG] = "true or false",
+        [NUMBER32] = "an integer below 2^32",
+        [NUMBER64] = "an integer below 2^53",
+        [FAILURE] = "a string",
+        [REASON] = "a string",
+    };
+    EACH_FIELD(field, kind)
+    {
+        const json_t *json = json_object_get(object, field->name);
+        if (json != NULL && !parse_field(json, field->type, (char *)value + field->offset)) {
+            return rf_error_set(err, -EINVAL, "field %s: expected %s", field->name,
+                                expected[field->type]);
+        }
+    }
+    return 0;
+}
+
+/* ---- members, in the format of etcd's naming/endpoints package ---- */
+
+/* Returns NULL if out of memory. */
+static json_t *format_member(const struct rf_lease_request *member, json_t *ours)
+{
+    json_t *metadata = json_object();
+    bool is_complete = !member->has_weight || set_number(ours, "weight", member->weight);
+    struct rf_meta_pair pair;
+    for (const char *at = member->meta; rf_meta_next(&at, &pair);) {
+        char key[RF_META_BYTES_MAX + 1];
+        (void)snprintf(key, sizeof(key), "%.*s", (int)pair.key.size, pair.key.data);
+        json_t *text = json_stringn((const char *)pair.value.data, pair.value.size);
+        is_complete &= (strcmp(key, OURS) == 0 ? json_object_set_new(ours, SHADOWED, text)
+                                               : json_object_set_new(metadata, key, text)) == 0;
+    }
+    json_t *root =
+        is_complete && json_object_set(metadata, OURS, ours) == 0
+            ? json_pack("{s:i,s:s,s:O}", "Op", 0, "Addr", member->addr, "Metadata", metadata)
+            : NULL;
+    json_decref(metadata);
+    return root;
+}
+
+/* As Go's decoder, with which the naming package reads the value: any case, and the last wins. */
+static json_t *get_any_case(json_t *object, const char *name)
+{
+    json_t *found = NULL;
+    for (void *at = json_object_iter(object); at != NULL; at = json_object_iter_next(object, at)) {
+        found =
+            strcasecmp(json_object_iter_key(at), name) == 0 ? json_object_iter_value(at) : found;
+    }
+    return found;
+}
+
+/* Metadata is free-form, so what does not fit ours is left out, and the member stays. */
+static const char *parse_meta(json_t *metadata, char buffer[RF_META_TEXT_SIZE])
+{
+    struct rf_meta_pair pairs[RF_META_PAIRS_MAX];
+    char numbers[RF_META_PAIRS_MAX][32];
+    size_t count = 0;
+    size_t size = 0;
+    for (void *at = json_object_iter(metadata); at != NULL && count < RF_META_PAIRS_MAX;
+         at = json_object_iter_next(metadata, at)) {
+        const char *key = json_object_iter_key(at);
+        const json_t *json = json_object_iter_value(at);
+        const char *text =
+            text_of(strcmp(key, OURS) == 0 && json_is_object(json) ? json_object_get(json, SHADOWED)
+                                                                   : json);
+        if (json_is_boolean(json)) {
+            text = json_is_true(json) ? "true" : "false";
+        } else if (json_is_number(json)) {
+            (void)snprintf(numbers[count], sizeof(numbers[0]), "%.16g", json_number_value(json));
+            text = numbers[count];
+        }
+        const struct rf_meta_pair pair = {rf_slice_text(key), rf_slice_text(text)};
+        if (text != NULL && size + pair.key.size + pair.value.size <= RF_META_BYTES_MAX &&
+            rf_meta_pair_check(pair, NULL) == 0) {
+            size += pair.key.size + pair.value.size;
+            pairs[count++] = pair;
+        }
+    }
+    const char *meta = NULL;
+    return rf_meta_build(pairs, count, buffer, &meta, NULL) == 0 ? meta : NULL;
+}
+
+/* "Op" is ignored, as the naming package ignores it. */
+static int parse_member(json_t *root, struct rf_etcd_value *value, char meta[RF_META_TEXT_SIZE],
+                        struct rf_error *err)
+{
+    struct rf_lease_request *member = &value->fields;
+    json_t *metadata = get_any_case(root, "Metadata");
+    const json_t *ours = json_object_get(metadata, OURS);
+    member->addr = text_of(get_any_case(root, "Addr"));
+    if (member->addr == NULL) {
+        return rf_error_set(err, -EINVAL, "expected a value such as {\"Addr\":\"10.0.0.5:8081\"}");
+    }
+    if (parse_fields(ours, RF_ETCD_MEMBER, value, err) < 0) {
+        return -EINVAL;
+    }
+    const json_t *weight = json_object_get(ours, "weight");
+    uint64_t number = RF_REPLICAS_DEFAULT;
+    if (weight != NULL && !parse_number(weight, RF_REPLICAS_MAX, &number)) {
+        return rf_error_set(err, -EINVAL, "field weight: expected 0..%d", RF_REPLICAS_MAX);
+    }
+    if (member->check != NULL && member->instance == 0) {
+        return rf_error_set(err, -EINVAL, "field check: register through a registry to get checks");
+    }
+    member->has_weight = weight != NULL;
+    member->weight = (uint32_t)number;
+    member->meta = parse_meta(metadata, meta);
+
+    struct rf_lease_request put = *member;
+    put.group = put.id = "-";
+    put.ttl_s = put.ttl_s != 0 ? put.ttl_s : RF_LEASE_TTL_S_DEFAULT;
+    return rf_lease_request_check(&put, err);
+}
+
+/* ---- seals ---- */
+
+static bool format_seal(json_t *object, const struct rf_etcd_value *seal)
+{
+    char digest[DIGEST_TEXT_SIZE];
+    (void)snprintf(digest, sizeof(digest), "%016" PRIx64 "%016" PRIx64,
+                   (uint64_t)(seal->digest >> 64), (uint64_t)seal->digest);
+    return set_text(object, "digest", digest) &&
+           set_text(object, "placement", RF_PLACEMENT_SPEC_TEXT(seal->placement));
+}
+
+static int parse_seal(const json_t *root, struct rf_etcd_value *seal, struct rf_error *err)
+{
+    static const char digits[] = "0123456789abcdef";
+    const char *digest = text_of(json_object_get(root, "digest"));
+    const char *placement = text_of(json_object_get(root, "placement"));
+    if (seal->token == 0 || placement == NULL || digest == NULL ||
+        strlen(digest) != DIGEST_TEXT_SIZE - 1 || digest[strspn(digest, digits)] != '\0') {
+        return rf_error_set(err, -EINVAL, "not a seal; only registries may write this key");
+    }
+    for (; *digest != '\0'; digest++) {
+        seal->digest = seal->digest << 4 | (unsigned)(strchr(digits, *digest) - digits);
+    }
+    return rf_placement_spec_parse(placement, &seal->placement, err);
+}
+
+/* ---- values ---- */
+
+char *rf_etcd_value_format(enum rf_etcd_kind kind, const struct rf_etcd_value *value)
+{
+    json_t *ours = json_object();
+    bool is_complete = ours != NULL;
+    EACH_FIELD(field, kind)
+    {
+        is_complete = is_complete && format_field(ours, field, (const char *)value + field->offset);
+    }
+    json_t *root = NULL;
+    if (is_complete && (kind != RF_ETCD_SEAL || format_seal(ours, value))) {
+        root = kind == RF_ETCD_MEMBER ? format_member(&value->fields, ours) : json_incref(ours);
+    }
+    char *text = root != NULL ? json_dumps(root, JSON_COMPACT) : NULL;
+    json_decref(root);
+    json_decref(ours);
+    return text;
+}
+
+static struct rf_etcd_value *copy_value(struct rf_etcd_value value, size_t *ret_size)
+{
+    struct rf_lease_request *lease = &value.fields;
+    const char **texts[] = {&lease->addr, &lease->check,  &lease->placement, &lease->hash_key,
+                            &lease->meta, &lease->output, &lease->token};
+    *ret_size = sizeof(value);
+    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+        *ret_size += rf_text_size(*texts[i]);
+    }
+    struct rf_etcd_value *copy = malloc(*ret_size);
+    if (copy != NULL) {
+        char *at = (char *)(copy + 1);
+        for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+            *texts[i] = rf_text_put(&at, *texts[i]);
+        }
+        *copy = value;
+    }
+    return copy;
+}
+
+/* Never takes a lack of memory for a malformed value: this registry alone would omit the member. */
+static int load(struct rf_slice text, json_t **ret_root, struct rf_error *err)
+{
+    if (text.size > RF_ETCD_VALUE_SIZE_MAX) {
+        return rf_error_set(err, -EINVAL, "the value has %zu bytes, allowed %d", text.size,
+                            RF_ETCD_VALUE_SIZE_MAX);
+    }
+    errno = 0;
+    /* Without the first flag, an integer beyond 64 bits in any field would be an error. */
+    *ret_root = json_loadb(text.size > 0 ? (const char *)text.data : "", text.size,
+                           JSON_DECODE_INT_AS_REAL | JSON_ALLOW_NUL, NULL);
+    if (*ret_root == NULL && errno == ENOMEM) {
+        return rf_error_set(err, -ENOMEM, "out of memory");
+    }
+    return json_is_object(*ret_root) ? 0
+                                     : rf_error_set(err, -EINVAL, "the value is not a JSON object");
+}
+
+int rf_etcd_value_parse(enum rf_etcd_kind kind, struct rf_slice text,
+                        struct rf_etcd_value **ret_value, size_t *ret_size, struct rf_error *err)
+{
+    json_t *root = NULL;
+    struct rf_etcd_value value = {0};
+    char meta[RF_META_TEXT_SIZE];
+    int code = load(text, &root, err);
+    if (code == 0) {
+        code = kind == RF_ETCD_MEMBER ? parse_member(root, &value, meta, err)
+                                      : parse_fields(root, kind, &value, err);
+    }
+    if (code == 0 && kind == RF_ETCD_SEAL) {
+        code = parse_seal(root, &value, err);
+    }
+    if (code == 0) {
+        *ret_value = copy_value(value, ret_size);
+        code = *ret_value != NULL ? 0 : rf_error_set(err, -ENOMEM, "out of memory");
+    }
+    json_decref(root);
+    return code;
+}
