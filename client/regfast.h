@@ -192,6 +192,10 @@ struct regfast_owner {
     /* The group's version on the registry that answered. It is reset when that registry
      * restarts. To compare two registries, use digests instead */
     uint64_t version;
+    /* For a group in etcd: stands for one membership on every registry, and is greater for later
+     * ones. A store that refuses lower tokens keeps former owners from writing. `version` then has
+     * the same value. 0: the group has none, or has none at the moment */
+    uint64_t fencing_token;
     char id[REGFAST_NAME_SIZE];   /* the member's name, for example "web-1" */
     char addr[REGFAST_NAME_SIZE]; /* the address that the member registered, usually HOST:PORT */
 };
@@ -344,11 +348,13 @@ REGFAST_API const char *regfast_health_name(enum regfast_health health);
 
 /* How a member has registered. */
 enum regfast_source {
-    REGFAST_SOURCE_GOSSIP = 0, /* it gossips */
-    REGFAST_SOURCE_LEASE = 1,  /* it renews a lease */
+    REGFAST_SOURCE_GOSSIP = 0,     /* it gossips */
+    REGFAST_SOURCE_LEASE = 1,      /* it renews a lease */
+    REGFAST_SOURCE_ETCD = 2,       /* it has a key in etcd, perhaps through a lease */
+    REGFAST_SOURCE_KUBERNETES = 3, /* it is an endpoint of a Service */
 };
 
-/* The name of a source: "gossip", "lease", or "unknown". */
+/* The name of a source: "gossip", "lease", "etcd", "kubernetes", or "unknown". */
 REGFAST_API const char *regfast_source_name(enum regfast_source source);
 
 /* Why a member has its state and health. */
@@ -396,8 +402,9 @@ struct regfast_member_list {
     uint64_t digest;  /* of the group: equal on all registries that agree */
     size_t count;
     const struct regfast_member *members; /* sorted by id */
-    const char *placement; /* the algorithm that maps keys to members, such as "v1" or "nginx" */
-    int panic;             /* 1: panic mode: the ring has unhealthy members */
+    const char *placement;  /* the algorithm that maps keys to members, such as "v1" or "nginx" */
+    int panic;              /* 1: panic mode: the ring has unhealthy members */
+    uint64_t fencing_token; /* as in struct regfast_owner */
 };
 
 /*
@@ -422,6 +429,7 @@ struct regfast_group {
     const char *placement;                    /* as in struct regfast_member_list */
     int panic;                                /* as in struct regfast_member_list */
     enum regfast_cluster_state cluster_state; /* of this group, on the registry that answered */
+    uint64_t fencing_token;                   /* as in struct regfast_owner */
 };
 
 struct regfast_group_list {
@@ -540,6 +548,7 @@ struct regfast_watch_status {
     /* 0, or REGFAST_EUNAUTHENTICATED, REGFAST_EDENIED or REGFAST_ETLS while no registry accepts the
      * watch, as after a revocation. regfast_watch_wait has the message */
     int error;
+    uint64_t fencing_token; /* of the copy, as in struct regfast_owner */
 };
 
 /*

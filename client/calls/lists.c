@@ -279,7 +279,8 @@ static struct regfast_group_list *make_groups(const struct pages *pages)
         groups[i].in_ring_count = group.in_ring_count;
         groups[i].cluster_state = (enum regfast_cluster_state)group.state;
         groups[i].panic = group.is_panic;
-        groups[i].version = group.version;
+        groups[i].version = rf_wire_version_number(group.version);
+        groups[i].fencing_token = rf_wire_fencing_token(group.version);
         groups[i].digest = group.digest;
         groups[i].placement = put_string(&strings, group.placement);
     }

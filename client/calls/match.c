@@ -18,7 +18,8 @@ static void copy_name(char name[REGFAST_NAME_SIZE], struct rf_slice bytes)
 static void copy_owner(struct regfast_owner *owner, uint64_t version,
                        const struct rf_wire_owner *from)
 {
-    owner->version = version;
+    owner->version = rf_wire_version_number(version);
+    owner->fencing_token = rf_wire_fencing_token(version);
     copy_name(owner->id, from->id);
     copy_name(owner->addr, from->addr);
 }

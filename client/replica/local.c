@@ -79,6 +79,7 @@ static inline void copy_short(const struct rf_view *view, uint16_t slot,
 {
     const struct rf_view_owner *owner = &view->owners[slot];
     ret_owner->version = view->version;
+    ret_owner->fencing_token = view->fencing_token;
     memcpy(ret_owner->id, owner->id, sizeof(owner->id));
     memcpy(ret_owner->addr, owner->addr, sizeof(owner->addr));
 }

@@ -5,6 +5,7 @@
 
 #include "core/base/text.h"
 #include "core/value/meta.h"
+#include "core/wire/wire.h"
 
 void rf_member_list_measure(struct rf_member_list_builder *builder, const struct rf_member *member)
 {
@@ -33,8 +34,10 @@ struct regfast_member_list *rf_member_list_allocate(struct rf_member_list_builde
     builder->next_member = (struct regfast_member *)(list + 1);
     builder->next_pair = (struct regfast_meta *)(builder->next_member + builder->members_count);
     builder->next_string = (char *)(builder->next_pair + builder->pairs_count);
-    *list = (struct regfast_member_list){
-        .version = version, .digest = digest, .members = builder->next_member};
+    *list = (struct regfast_member_list){.version = rf_wire_version_number(version),
+                                         .fencing_token = rf_wire_fencing_token(version),
+                                         .digest = digest,
+                                         .members = builder->next_member};
     list->placement = rf_text_put(&builder->next_string, placement);
     return list;
 }

@@ -142,7 +142,7 @@ static int begin_update(struct rf_replica *replica, const struct rf_wire_watch_h
         return rf_error_set(err, RF_EMALFORMED, "delta from instance %llx, expected instance %llx",
                             (unsigned long long)head->instance,
                             (unsigned long long)replica->instance);
-    } else if (head->version < replica->version) {
+    } else if (head->version < replica->version && replica->version < RF_WIRE_VERSION_IS_TOKEN) {
         return rf_error_set(err, RF_EMALFORMED, "version %llu follows version %llu",
                             (unsigned long long)head->version,
                             (unsigned long long)replica->version);
@@ -243,6 +243,7 @@ static int swap_view(struct rf_replica *replica, uint64_t instance, uint64_t ver
     (void)pthread_mutex_lock(&replica->mutex);
     rf_hazard_publish(&replica->hazard, &view->hazard);
     replica->status.version = view->version;
+    replica->status.fencing_token = view->fencing_token;
     replica->status.digest = view->group == NULL ? 0 : view->group->digest;
     replica->status.members_count = view->group == NULL ? 0 : view->group->members_count;
     replica->status.in_ring_count = view->group == NULL ? 0 : view->group->in_ring_count;
@@ -270,7 +271,8 @@ static void tidy(struct rf_replica *replica, uint64_t now_ns)
         !rf_member_table_has_changes(replica->table) &&
         rf_member_table_update_rings(replica->table, now_ns).is_changed &&
         commit(replica, NULL) == 0) {
-        (void)swap_view(replica, view->instance, view->version, NULL); /* or with the next update */
+        (void)swap_view(replica, view->instance, rf_view_wire_version(view),
+                        NULL); /* or with the next update */
     }
 }
 
@@ -282,7 +284,7 @@ static int publish(struct rf_replica *replica, uint64_t now_ns, struct rf_error 
         return code;
     }
     if ((replica->committed != NULL || before->instance != replica->instance ||
-         before->version != replica->version) &&
+         rf_view_wire_version(before) != replica->version) &&
         swap_view(replica, replica->instance, replica->version, &now_ns) < 0) {
         return rf_error_set(err, -ENOMEM, "no memory for a view of group '%s'", replica->group);
     }
@@ -330,13 +332,14 @@ static int publish_if_plausible(struct rf_replica *replica, uint64_t now_ns, str
 {
     RF_ASSERT(!replica->is_disconnected && !replica->is_updating);
     const struct rf_view *view = rf_replica_view(replica);
-    if (view->ring != NULL &&
-        rf_member_table_sums(replica->table, replica->group).in_ring_count == 0 &&
+    /* A token that has not fallen vouches for the members. */
+    const uint64_t token = rf_wire_fencing_token(replica->version);
+    const bool is_doubtful = view->ring != NULL && (token == 0 || token < view->fencing_token);
+    if (is_doubtful && rf_member_table_sums(replica->table, replica->group).in_ring_count == 0 &&
         !are_all_gone(replica, view)) {
         return refuse(replica, "has an empty ring there, and its members are unaccounted for", err);
     }
-    if (view->ring != NULL && replica->instance != view->instance &&
-        is_missing_members(replica, view)) {
+    if (is_doubtful && replica->instance != view->instance && is_missing_members(replica, view)) {
         replica->refuse_until_ns =
             replica->refuse_until_ns == 0 ? now_ns + startup_grace_ns : replica->refuse_until_ns;
         if (now_ns < replica->refuse_until_ns) {
@@ -551,9 +554,9 @@ static struct regfast_member_list *make_list(const struct rf_view *view)
     RF_TREE_EACH(struct rf_member, member, members) {
         rf_member_list_measure(&builder, member);
     }
-    struct regfast_member_list *list =
-        rf_member_list_allocate(&builder, view->version, group == NULL ? 0 : group->digest,
-                                RF_PLACEMENT_SPEC_TEXT(view->spec));
+    struct regfast_member_list *list = rf_member_list_allocate(&builder, rf_view_wire_version(view),
+                                                               group == NULL ? 0 : group->digest,
+                                                               RF_PLACEMENT_SPEC_TEXT(view->spec));
     RF_TREE_EACH(struct rf_member, member, list != NULL ? members : NULL) {
         rf_member_list_add(&builder, member);
     }

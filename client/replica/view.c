@@ -140,7 +140,8 @@ int rf_view_new(const struct rf_view_source *source, struct rf_loads *loads,
     }
     view->ring = ring;
     view->spec = catalog->default_spec; /* the placement of the only group */
-    view->version = source->version;
+    view->version = rf_wire_version_number(source->version);
+    view->fencing_token = rf_wire_fencing_token(source->version);
     view->kind = ring == NULL                                 ? RF_VIEW_EMPTY
                  : rf_ring_placement(ring) == RF_PLACEMENT_V1 ? RF_VIEW_V1
                                                               : RF_VIEW_OTHER;

@@ -34,12 +34,13 @@ enum rf_view_kind {
 
 struct rf_shared_catalog; /* private to view.c */
 
-/* A lookup reads only the first cache line. The fast path requires a v1 ring and short names. */
+/* The fast path reads only the first cache line. It requires a v1 ring and short names. */
 struct rf_view {
     alignas(64) struct rf_hazard_value hazard;
     const struct rf_ring *ring;         /* NULL: empty */
     const struct rf_view_owner *owners; /* by slot */
     uint64_t version;                   /* of the group, on the registry that sent it */
+    uint64_t fencing_token;
     enum rf_view_kind kind;
     struct rf_placement_spec spec;
 
@@ -57,6 +58,11 @@ static inline struct rf_view *rf_view_of(struct rf_hazard_value *value)
     return (void *)value;
 }
 
+static inline uint64_t rf_view_wire_version(const struct rf_view *view)
+{
+    return rf_wire_version(view->version, view->fencing_token);
+}
+
 /* The initial view, before any update. Returns NULL if out of memory. */
 struct rf_view *rf_view_new_unknown(void);
 
@@ -64,7 +70,7 @@ struct rf_view *rf_view_new_unknown(void);
 struct rf_view_source {
     const char *group;
     uint64_t instance;
-    uint64_t version;
+    uint64_t version; /* as on the wire */
     /* A newly committed catalog, or NULL to share that of `before`. */
     struct rf_catalog *catalog;
     const struct rf_view *before;

@@ -149,6 +149,12 @@ static inline enum rf_cluster_state rf_catalog_state(const struct rf_catalog *ca
     return rf_freshness_state(catalog->freshness, group == NULL ? RF_WAIT_S_MIN : group->wait_s);
 }
 
+/* The group's version in the binary protocol. */
+static inline uint64_t rf_group_wire_version(const struct rf_group *group)
+{
+    return rf_wire_version(group->version, group->fencing_token);
+}
+
 /* Whether no member owns keys, although not all of them have stopped as planned. */
 static inline bool rf_group_is_down(const struct rf_group *group)
 {

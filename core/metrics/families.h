@@ -17,8 +17,12 @@
       "Version and configuration of this registry. Always 1.")                                     \
     X(GAUGE, regfast_ready, "", "1 if the registry is ready (/readyz returns 200), otherwise 0.")  \
     X(GAUGE, regfast_cluster_state, "scope,state",                                                 \
-      "1 for the present state: current, alone, stale or unavailable. The scope is registry, or "  \
-      "groups for the worst state of any group.")                                                  \
+      "1 for the present state: current, alone, stale or unavailable. The scope is registry, "     \
+      "groups for the worst state of any group, or a source that is on: etcd or kubernetes.")      \
+    X(GAUGE, regfast_source_age_seconds, "source",                                                 \
+      "Time since the groups from etcd or kubernetes were last known to be current, sampled "      \
+      "every "                                                                                     \
+      "second. Absent if the source is off.")                                                      \
     X(GAUGE, regfast_workers, "", "Worker threads that serve clients.")                            \
     X(GAUGE, regfast_time_seconds, "",                                                             \
       "Unix time on the host of this registry, sampled every second.")                             \
@@ -59,7 +63,8 @@
       "failures; the others are planned. Groups beyond the first 1000 count as (other).")          \
     X(COUNTER, regfast_members_limited_total, "action",                                            \
       "Member announcements that were refused, because of invalid tags or a ring that would be "   \
-      "too large, or whose weight was capped at the maximum.")                                     \
+      "too large; whose weight was capped at the maximum; or that were displaced, because their "  \
+      "group belongs to another source. Malformed counts objects of etcd and Kubernetes.")         \
     X(GAUGE, regfast_registries, "count",                                                          \
       "The cluster size, the registries that are heard, and those with a direct peer stream. "     \
       "Each includes this registry. Differing are the connected ones whose catalog has not "       \
@@ -105,10 +110,8 @@
     X(COUNTER, regfast_io_errors_total, "operation",                                               \
       "Failed operations on client and DNS sockets, excluding connection resets.")                 \
     X(COUNTER, regfast_worker_events_total, "event",                                               \
-      "Batches of requests processed by the workers, and receives retried because no shared "      \
-      "io_uring buffer was free.")                                                                 \
-    X(COUNTER, regfast_worker_waits_total, "mode",                                                 \
-      "Times a worker waited for I/O, by blocking or by busy polling.")                            \
+      "Batches of requests processed by the workers, their waits for I/O by blocking or by busy "  \
+      "polling, and receives retried because no shared io_uring buffer was free.")                 \
     X(COUNTER, regfast_dns_replies_truncated_total, "",                                            \
       "DNS replies that were too small to list all members.")                                      \
     X(GAUGE, regfast_dns_connections_open, "", "DNS TCP connections currently open.")              \

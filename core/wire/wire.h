@@ -111,6 +111,28 @@ struct rf_wire_cursor {
     uint32_t left; /* entries */
 };
 
+/* ---- group versions ---- */
+
+/* A group that has a fencing token sends it as its version, with this bit set. */
+#define RF_WIRE_VERSION_IS_TOKEN (UINT64_C(1) << 63)
+
+static inline uint64_t rf_wire_version(uint64_t version, uint64_t fencing_token)
+{
+    return fencing_token != 0 ? fencing_token | RF_WIRE_VERSION_IS_TOKEN : version;
+}
+
+/* The version without that bit, as users see it. */
+static inline uint64_t rf_wire_version_number(uint64_t wire_version)
+{
+    return wire_version & ~RF_WIRE_VERSION_IS_TOKEN;
+}
+
+/* 0: none. */
+static inline uint64_t rf_wire_fencing_token(uint64_t wire_version)
+{
+    return wire_version >= RF_WIRE_VERSION_IS_TOKEN ? rf_wire_version_number(wire_version) : 0;
+}
+
 /* ---- codes ---- */
 
 /* "ok", "not found", ...; "unknown status". */

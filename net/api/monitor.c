@@ -12,6 +12,7 @@
 #include "net/api/find.h"
 #include "net/rpc/access.h"
 #include "net/rpc/wait.h"
+#include "net/service/status.h"
 #include "net/service/work.h"
 
 void rf_monitor_live(const struct rf_request *request)
@@ -73,6 +74,27 @@ static void write_states(struct rf_writer *out, const char *scope, enum rf_clust
     }
 }
 
+/* Continues the family regfast_cluster_state. */
+static void write_sources(struct rf_writer *out, const struct rf_service_context *context)
+{
+    struct rf_externals externals;
+    out->has_failed |= rf_status_snapshot_read_externals(context->info->status, &externals) < 0;
+    for (int i = 0; i < RF_EXTERNAL_SOURCES_COUNT; i++) {
+        if (externals.sources[i].is_on) {
+            write_states(out, rf_member_source_name(rf_external_source(i)),
+                         context->catalog->freshness.external[i]);
+        }
+    }
+    write_family(out, RF_METRIC_regfast_source_age_seconds);
+    for (int i = 0; i < RF_EXTERNAL_SOURCES_COUNT; i++) {
+        if (externals.sources[i].is_on) {
+            rf_write_format(out, "regfast_source_age_seconds{source=\"%s\"} %.3f\n",
+                            rf_member_source_name(rf_external_source(i)),
+                            (double)externals.sources[i].age_ms / 1000);
+        }
+    }
+}
+
 static void write_node(struct rf_writer *out, const struct rf_service_context *context)
 {
     const struct rf_info_source *info = context->info;
@@ -88,6 +110,7 @@ static void write_node(struct rf_writer *out, const struct rf_service_context *c
     write_family(out, RF_METRIC_regfast_cluster_state);
     write_states(out, "registry", rf_catalog_state(catalog, NULL));
     write_states(out, "groups", rf_service_list(catalog).state);
+    write_sources(out, context);
     write_metric(out, RF_METRIC_regfast_workers, info->workers_count);
     write_metric(out, RF_METRIC_regfast_connections_max, info->connections_max);
     write_metric(out, RF_METRIC_regfast_tokens_digest, info->tokens_digest >> 16);

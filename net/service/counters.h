@@ -41,8 +41,8 @@
     X(ring_misses, regfast_reply_cache_total, "ring,miss")                              \
     X(watch_bytes, regfast_watch_bytes_total, "")                                       \
     X(batches, regfast_worker_events_total, "batch")                                    \
-    X(waits_blocked, regfast_worker_waits_total, "blocking")                            \
-    X(waits_spun, regfast_worker_waits_total, "busy_poll")
+    X(waits_blocked, regfast_worker_events_total, "blocking_wait")                      \
+    X(waits_spun, regfast_worker_events_total, "busy_wait")
 
 struct rf_server_counters {
     _Alignas(64) RF_SERVER_COUNTERS(RF_COUNTER_FIELD) /* first: read as an array */

@@ -7,10 +7,11 @@
 
 #include "core/base/assert.h"
 #include "core/ring/ring.h"
+#include "net/service/status.h"
 
-/* 14 texts and 24 numbers, with names of at most 32 bytes, besides the counters. */
-static_assert(RF_WIRE_HEADER_SIZE + 2 + 14 * (36 + RF_INFO_TEXT_SIZE_MAX) +
-                      (24 + RF_METHODS_COUNT + RF_CODES_COUNT + RF_SERVER_COUNTERS_COUNT +
+/* 20 texts and 30 numbers, with names of at most 32 bytes, besides the counters. */
+static_assert(RF_WIRE_HEADER_SIZE + 2 + 20 * (36 + RF_INFO_TEXT_SIZE_MAX) +
+                      (30 + RF_METHODS_COUNT + RF_CODES_COUNT + RF_SERVER_COUNTERS_COUNT +
                        RF_INFO_OTHERS_MAX) *
                           (36 + 8) <=
                   RF_INFO_REPLY_SIZE_MAX,
@@ -144,6 +145,50 @@ static void add_lost_groups(struct rows *rows, const struct rf_exits *exits, uin
     add_u64(rows, "lost_groups", count);
 }
 
+enum { ROW_NAME_SIZE = 33 };
+
+#define SOURCE_ROW(source, field) source_row((char[ROW_NAME_SIZE]){""}, source, field)
+
+static const char *source_row(char name[ROW_NAME_SIZE], const char *source, const char *field)
+{
+    (void)snprintf(name, ROW_NAME_SIZE, "%s_%s", source, field);
+    return name;
+}
+
+static void add_externals(struct rows *rows, const struct rf_info_source *info,
+                          const struct rf_catalog *catalog)
+{
+    struct rf_externals externals;
+    if (rf_status_snapshot_read_externals(info->status, &externals) < 0) {
+        return;
+    }
+    char names[ROW_NAME_SIZE] = "gossip,lease";
+    for (int i = 0; i < RF_EXTERNAL_SOURCES_COUNT; i++) {
+        const struct rf_external_status *status = &externals.sources[i];
+        const char *name = rf_member_source_name(rf_external_source(i));
+        if (!status->is_on) {
+            continue;
+        }
+        const size_t size = strlen(names);
+        (void)snprintf(names + size, sizeof(names) - size, ",%s", name);
+        add_text(rows, SOURCE_ROW(name, "state"),
+                 rf_cluster_state_name(catalog->freshness.external[i]));
+        add_u64(rows, SOURCE_ROW(name, "age_ms"), status->age_ms);
+        add_u64(rows, SOURCE_ROW(name, "version"), status->version);
+        add_u64(rows, SOURCE_ROW(name, "groups"), status->groups_count);
+        add_u64(rows, SOURCE_ROW(name, "displaced"), status->displaced_count);
+        const char *const texts[][2] = {{"error", status->error},
+                                        {"last_malformed", status->skipped},
+                                        {"first_displaced", status->displaced}};
+        for (size_t k = 0; k < sizeof(texts) / sizeof(texts[0]); k++) {
+            if (texts[k][1][0] != '\0') {
+                add_text(rows, SOURCE_ROW(name, texts[k][0]), texts[k][1]);
+            }
+        }
+    }
+    add_text(rows, "sources", names);
+}
+
 size_t rf_info_reply_encode(uint8_t *out, size_t out_size, uint32_t request_id,
                             const struct rf_info_source *source, const struct rf_catalog *catalog,
                             uint64_t now_ns)
@@ -184,6 +229,7 @@ size_t rf_info_reply_encode(uint8_t *out, size_t out_size, uint32_t request_id,
     if (certificate_end_s > 0) {
         add_u64(&rows, "certificate_expiry_s", (uint64_t)certificate_end_s);
     }
+    add_externals(&rows, source, catalog);
     add_requests(&rows, source);
     add_counters(&rows, source);
     add_latency(&rows, source);

@@ -134,6 +134,9 @@ json_t *rf_cli_json_text(const void *text, size_t size);
 /* 16 hexadecimal digits, because a JSON number may be a double and lose the low bits. */
 json_t *rf_cli_json_digest(uint64_t digest);
 
+/* Adds the field fencing_token, unless `token` is 0. Returns `object`, which may be NULL. */
+json_t *rf_cli_json_with_token(json_t *object, uint64_t token);
+
 json_t *rf_cli_json_name(const char *name);
 json_t *rf_cli_json_member(const struct regfast_member *member);
 

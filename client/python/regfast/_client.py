@@ -167,6 +167,7 @@ class Client:
                     text_of(g.placement),
                     bool(g.panic),
                     ClusterState(g.cluster_state),
+                    g.fencing_token or None,
                 )
                 for g in read.groups[: read.count]
             )

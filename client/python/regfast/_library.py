@@ -49,7 +49,12 @@ class CKey(Structure):
 
 
 class COwner(Structure):
-    _fields_ = [("version", c_uint64), ("id", c_char * NAME_SIZE), ("addr", c_char * NAME_SIZE)]
+    _fields_ = [
+        ("version", c_uint64),
+        ("fencing_token", c_uint64),
+        ("id", c_char * NAME_SIZE),
+        ("addr", c_char * NAME_SIZE),
+    ]
 
 
 class CReplicaSet(Structure):
@@ -88,6 +93,7 @@ class CMemberList(Structure):
         ("members", POINTER(CMember)),
         ("placement", c_char_p),
         ("panic", c_int),
+        ("fencing_token", c_uint64),
     ]
 
 
@@ -101,6 +107,7 @@ class CGroup(Structure):
         ("placement", c_char_p),
         ("panic", c_int),
         ("cluster_state", c_int),
+        ("fencing_token", c_uint64),
     ]
 
 
@@ -135,6 +142,7 @@ class CWatchStatus(Structure):
         ("in_ring_count", c_uint64),
         ("server", c_char * (NAME_SIZE + 16)),
         ("error", c_int),
+        ("fencing_token", c_uint64),
     ]
 
 

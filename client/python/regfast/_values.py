@@ -37,6 +37,8 @@ class Source(enum.IntEnum):
 
     GOSSIP = 0
     LEASE = 1
+    ETCD = 2
+    KUBERNETES = 3
     UNKNOWN = -1  # a source of a newer registry
 
     @classmethod
@@ -79,6 +81,8 @@ class Owner:
     id: str
     addr: str  # the address that the member registered, usually HOST:PORT
     version: int  # of the group, counted by the registry that answered
+    # For a group in etcd: stands for one membership on every registry, and is greater for later ones.
+    fencing_token: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,6 +128,7 @@ class MemberList:
     members: tuple[Member, ...]
     placement: str = "v1"  # the algorithm that maps keys to members
     panic: bool = False  # panic mode: the ring has unhealthy members
+    fencing_token: int | None = None  # as in Owner
 
     def __len__(self) -> int:
         return len(self.members)
@@ -142,6 +147,7 @@ class Group:
     placement: str
     panic: bool  # as in MemberList
     cluster_state: ClusterState = ClusterState.CURRENT
+    fencing_token: int | None = None  # as in Owner
 
 
 @dataclass(frozen=True, slots=True)
@@ -160,20 +166,20 @@ class GroupList:
 
 
 def owner_of(owner: _library.COwner) -> Owner:
-    return Owner(text_of(owner.id), text_of(owner.addr), owner.version)
+    return Owner(text_of(owner.id), text_of(owner.addr), owner.version, owner.fencing_token or None)
 
 
-class Owners(dict[tuple[bytes, bytes, int], Owner]):
-    """The owners of one version of a group, by (id, addr, version). Two registries may count the
-    same version for different contents, so the version alone identifies nothing."""
+class Owners(dict[tuple[bytes, bytes, int, int], Owner]):
+    """The owners of one version of a group, by (id, addr, version, token). Two registries may
+    count the same version for different contents, so the version alone identifies nothing."""
 
     version = 0
 
-    def __missing__(self, key: tuple[bytes, bytes, int]) -> Owner:
+    def __missing__(self, key: tuple[bytes, bytes, int, int]) -> Owner:
         if key[2] != self.version:
             self.clear()
             self.version = key[2]
-        owner = self[key] = Owner(text_of(key[0]), text_of(key[1]), key[2])
+        owner = self[key] = Owner(text_of(key[0]), text_of(key[1]), key[2], key[3] or None)
         return owner
 
 
@@ -199,7 +205,14 @@ def member_of(m: _library.CMember) -> Member:
 def member_list_of(c_list: "ctypes._Pointer[_library.CMemberList]") -> MemberList:
     read = c_list.contents
     members = tuple(map(member_of, read.members[: read.count]))
-    return MemberList(read.version, read.digest, members, text_of(read.placement), bool(read.panic))
+    return MemberList(
+        read.version,
+        read.digest,
+        members,
+        text_of(read.placement),
+        bool(read.panic),
+        read.fencing_token or None,
+    )
 
 
 def owners_of_count(count: int) -> "ctypes.Array[_library.COwner]":

@@ -45,6 +45,7 @@ class WatchStatus:
     in_ring_count: int  # members in the ring
     server: str  # the registry that sent the copy; "" if there is none
     is_refused: bool = False  # no registry accepts the watch; Watch.wait raises the reason
+    fencing_token: int | None = None  # of the copy, as in Owner
 
 
 class WatchOwner(Protocol):
@@ -148,6 +149,7 @@ class Watch:
             in_ring_count=read.in_ring_count,
             server=text_of(read.server),
             is_refused=read.error != 0,
+            fencing_token=read.fencing_token or None,
         )
 
     def wait(self, updates_seen: int = 0, timeout: float = 10.0) -> WatchStatus:
@@ -211,7 +213,7 @@ class Watch:
                 raise self._error_of(code)
         else:
             self._lookup("regfast_local_match", data, len(data), owner)
-        found = self._owners[owner.id, owner.addr, owner.version]
+        found = self._owners[owner.id, owner.addr, owner.version, owner.fencing_token]
         self._results.append(result)
         return found
 
@@ -220,7 +222,7 @@ class Watch:
         c_keys = c_keys_of(keys)
         owners = (_library.COwner * len(c_keys))()
         self._lookup("regfast_local_match_many", c_keys, len(c_keys), owners)
-        return [self._owners[owner.id, owner.addr, owner.version] for owner in owners]
+        return [self._owners[o.id, o.addr, o.version, o.fencing_token] for o in owners]
 
     def owners(self, key: bytes | str, count: int) -> list[Owner]:
         """Finds the owner of a key and its successors on the ring, like Client.owners."""

@@ -98,6 +98,7 @@ void rf_grpc_match(struct rf_rpc *call, const struct rf_service_context *context
         Regfast__V1__MatchResponse response = REGFAST__V1__MATCH_RESPONSE__INIT;
         response.id = rf_protobuf_name(owner->id, &names.id);
         response.addr = rf_protobuf_name(owner->addr, &names.addr);
+        response.fencing_token = group->fencing_token;
         rf_protobuf_add(call, &response.base);
     }
 }
@@ -106,7 +107,9 @@ static void reply_owners(struct rf_rpc *call, const struct rf_group *group, cons
                          size_t count)
 {
     Regfast__V1__OwnersResponse part = REGFAST__V1__OWNERS_RESPONSE__INIT;
+    part.fencing_token = group->fencing_token;
     rf_protobuf_add(call, &part.base); /* the list may stay empty */
+    part.fencing_token = 0;
     call->work_size += count * OWNER_WORK_SIZE;
     for (size_t i = 0; i < count; i++) {
         struct names names;
@@ -175,6 +178,7 @@ static void write_version(struct rf_writer *out, const struct rf_body_view *view
     part.digest = rf_protobuf_text(digest);
     part.cluster_state = rf_protobuf_text(rf_cluster_state_name(view->state));
     part.panic = group->is_panic;
+    part.fencing_token = group->fencing_token;
     part.placement = rf_protobuf_text(group->spec_text);
     rf_protobuf_write(out, &part.base);
 }
@@ -258,6 +262,7 @@ void rf_grpc_get_member(struct rf_rpc *call, const struct rf_service_context *co
     if (member != NULL) {
         struct member_message response;
         fill_member(&response, member, group);
+        response.item.fencing_token = group->fencing_token;
         rf_protobuf_add(call, &response.item.base);
     }
 }

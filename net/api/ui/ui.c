@@ -54,6 +54,26 @@ static void write_traffic(struct rf_writer *out, const struct rf_info_source *in
     rf_write(out, "]");
 }
 
+static void write_sources(struct rf_writer *out, const struct rf_service_context *context)
+{
+    struct rf_externals externals;
+    out->has_failed |= rf_status_snapshot_read_externals(context->info->status, &externals) < 0;
+    rf_write(out, ",\"sources\":[");
+    for (int i = 0; i < RF_EXTERNAL_SOURCES_COUNT; i++) {
+        const struct rf_external_status *status = &externals.sources[i];
+        if (status->is_on) {
+            rf_write_comma(out);
+            rf_write_json(out, "{\"name\":", rf_member_source_name(rf_external_source(i)));
+            rf_write_json(
+                out, ",\"state\":", rf_cluster_state_name(context->catalog->freshness.external[i]));
+            rf_write_json(out, ",\"error\":", status->error);
+            rf_write_format(out, ",\"age_ms\":%" PRIu64 ",\"version\":\"%" PRIu64 "\"}",
+                            status->age_ms, status->version);
+        }
+    }
+    rf_write(out, "]");
+}
+
 void rf_ui_status(const struct rf_request *request)
 {
     const struct rf_info_source *info = request->context->info;
@@ -71,6 +91,7 @@ void rf_ui_status(const struct rf_request *request)
     rf_write_json(out, ",\"version\":", rf_version_format(version, text));
     rf_write_format(out, ",\"instance\":\"%016" PRIx64 "\",\"uptime_ms\":%" PRIu64, info->instance,
                     age_ms(request, info->started_ns));
+    write_sources(out, request->context);
     write_traffic(out, info);
     request->call->work_size += rf_work_of_statistics(request->context);
     rf_write(out, "}\n");

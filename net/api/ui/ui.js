@@ -469,7 +469,7 @@ function drawGroup() {
   fill("first-command", ["regfast register", "-group web -id web-1", "-addr 127.0.0.1:8081", `-registries ${registries}`].join(" \\\n  "));
   if (!data.group) return;
   fill("group-name", name(data.group.name));
-  fill("group-summary", `${counted((data.group.members ?? []).filter((member) => !hasDeparted(member)).length, "running member")} · placement ${data.group.placement ?? data.status?.placement ?? "unknown"}`);
+  fill("group-summary", `${counted((data.group.members ?? []).filter((member) => !hasDeparted(member)).length, "running member")} · placement ${data.group.placement ?? data.status?.placement ?? "unknown"}${data.group.fencing_token ? ` · fencing token ${data.group.fencing_token}` : ""}`);
   drawAnswer(out);
   drawRing(out);
   drawCaption(out);
@@ -486,9 +486,16 @@ function drawContact() {
     : ["bad", "no answer", `The registry has not answered since ${since}. You see its last state. The page keeps trying.`];
   document.body.classList.toggle("offline", Boolean(since));
   const isKnown = since || data.catalog;
-  fill("cluster_state", isKnown && badge(tone, text));
-  fill("warning", isKnown && warning);
+  const sources = since ? [] : data.status?.sources ?? [];
+  const isAway = (source) => source.state !== "current";
+  fill("cluster_state", isKnown && badge(tone, text), sources.map((source) =>
+    [" ", badge(isAway(source) ? "warn" : "good", `${SOURCES[source.name]}: ${source.state}, ${duration(source.age_ms)}`)]));
+  fill("warning", isKnown && [warning, ...sources.filter(isAway).map(sourceWarning)].filter(Boolean).join(" "));
 }
+
+const SOURCES = { etcd: "etcd", kubernetes: "Kubernetes" };
+const sourceWarning = ({ name, state, age_ms, error }) =>
+  `No contact with ${SOURCES[name]} for ${duration(age_ms)}${error && ` (${error})`}. ${state === "stale" ? "You see its last members." : "Its groups may be missing."}`;
 
 function groupLink(group) {
   const drained = data.drains.filter((drain) => drain.group === group.name).length;

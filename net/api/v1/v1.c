@@ -53,7 +53,7 @@ static void write_details(struct rf_writer *out, const struct rf_member *member)
         rf_write_json(out, ",\"output\":", member->output);
     }
     rf_write_json(out, ",\"source\":", rf_member_source_name(member->source));
-    if (member->source == RF_MEMBER_LEASE) {
+    if (member->ttl_s != 0) {
         rf_write_format(out, ",\"ttl\":%u,\"instance\":%" PRIu64, member->ttl_s, member->instance);
     }
     write_meta(out, member->meta);
@@ -76,14 +76,20 @@ static void begin_member(struct rf_writer *out, const struct rf_member *member)
     write_details(out, member);
 }
 
-static void write_member(struct rf_writer *out, const struct rf_group *group,
-                         const struct rf_member *member)
+static void write_share(struct rf_writer *out, const struct rf_group *group,
+                        const struct rf_member *member)
 {
-    begin_member(out, member);
     if (rf_api_has_shares(group)) {
         const unsigned ppm = (unsigned)((double)rf_group_share(group, member) * 1e6 + 0.5);
         rf_write_format(out, ",\"share\":%u.%06u", ppm / 1000000, ppm % 1000000);
     }
+}
+
+static void write_member(struct rf_writer *out, const struct rf_group *group,
+                         const struct rf_member *member)
+{
+    begin_member(out, member);
+    write_share(out, group, member);
     rf_write(out, "}");
 }
 
@@ -96,10 +102,37 @@ static void write_version(struct rf_writer *out, const struct rf_body_view *view
                     rf_version_format(version, text), digest);
 }
 
+static void write_token(struct rf_writer *out, const struct rf_group *group)
+{
+    if (group->fencing_token != 0) {
+        char token[RF_DECIMAL_SIZE];
+        (void)rf_decimal(token, group->fencing_token);
+        rf_write(out, ",\"fencing_token\":");
+        rf_write(out, token);
+    }
+}
+
+static void end_reply(struct rf_writer *out, const struct rf_group *group)
+{
+    write_token(out, group);
+    rf_write(out, "}\n");
+}
+
+/* Owners that a group would have without some member are covered by no token. */
+static void end_owners(const struct rf_request *request, struct rf_writer *out,
+                       const struct rf_group *group)
+{
+    if (group->fencing_token != 0 && rf_request_query(request, "without").size == 0) {
+        write_token(out, group);
+    }
+    rf_write(out, "}\n");
+}
+
 static void write_group_head(struct rf_writer *out, const struct rf_body_view *view,
                              const struct rf_group *group)
 {
     write_version(out, view, group->version, group->digest);
+    write_token(out, group);
     rf_write_json(out, ",\"placement\":", group->spec_text);
     rf_write(out, group->is_panic ? ",\"panic\":true" : ",\"panic\":false");
 }
@@ -149,7 +182,7 @@ void rf_v1_match(const struct rf_request *request)
     if (exclude(request, rf_api_get_group(request, need_of(request)), &without)) {
         struct rf_writer *out = rf_request_reply_json(request);
         begin_owner(out, owner_of(request, &without, rf_request_param(request, "key")));
-        rf_write(out, "}\n");
+        end_owners(request, out, without.group);
     }
 }
 
@@ -189,7 +222,8 @@ void rf_v1_match_many(const struct rf_request *request)
             write_owner(out, owner_of(request, &without,
                                       rf_slice(json_string_value(key), json_string_length(key))));
         }
-        rf_write(out, "]}\n");
+        rf_write(out, "]");
+        end_owners(request, out, without.group);
     }
     json_decref(body);
 }
@@ -221,7 +255,8 @@ void rf_v1_owners(const struct rf_request *request)
     for (size_t i = 0; i < count; i++) {
         write_owner(out, rf_group_slot(group, slots[i]));
     }
-    rf_write(out, "]}\n");
+    rf_write(out, "]");
+    end_reply(out, group);
 }
 
 void rf_v1_explain(const struct rf_request *request)
@@ -248,7 +283,7 @@ void rf_v1_explain(const struct rf_request *request)
     } else {
         rf_write(out, "null");
     }
-    rf_write(out, "}\n");
+    end_reply(out, group);
 }
 
 /* ---- lists ---- */
@@ -421,8 +456,9 @@ void rf_v1_member(const struct rf_request *request)
     member = rf_api_member_with_share(call, request->context, member, wants_shares, &group);
     if (member != NULL) {
         struct rf_writer *out = rf_request_reply_json(request);
-        write_member(out, group, member);
-        rf_write(out, "\n");
+        begin_member(out, member);
+        write_share(out, group, member);
+        end_reply(out, group);
     }
 }
 

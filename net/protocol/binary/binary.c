@@ -155,7 +155,7 @@ __attribute__((noinline)) static size_t reply_short_owners(struct run *run,
 {
     const struct rf_ring *ring = run->found.group->ring;
     const struct rf_wire_owner_short *const *owners = run->found.group->owners;
-    const uint64_t version = run->found.group->version;
+    const uint64_t version = rf_group_wire_version(run->found.group);
     const size_t fitting = out_space(run) / RF_WIRE_MATCH_REPLY_SHORT_CAPACITY;
     const size_t end = matches->count - i < fitting ? matches->count : i + fitting;
     uint8_t *restrict out = out_at(run);
@@ -175,8 +175,8 @@ static enum answer reply_owner(struct run *run, uint32_t request_id, uint64_t ha
 {
     const struct rf_group *group = run->found.group;
     struct rf_wire_owner owner = owner_of(rf_group_slot(group, rf_ring_owner(group->ring, hash)));
-    size_t size =
-        rf_wire_match_reply_encode(out_at(run), out_space(run), request_id, group->version, &owner);
+    size_t size = rf_wire_match_reply_encode(out_at(run), out_space(run), request_id,
+                                             rf_group_wire_version(group), &owner);
     return wrote(run, size, RF_WIRE_MATCH_REPLY_SIZE_MAX);
 }
 
@@ -313,7 +313,7 @@ static enum answer answer_match_many(struct run *run, const struct request *requ
     struct rf_wire_list list;
     bool has_space =
         rf_wire_owners_reply_begin(&list, out_at(run), out_space(run), RF_WIRE_MATCH_MANY,
-                                   request->header.request_id, group->version) == 0;
+                                   request->header.request_id, rf_group_wire_version(group)) == 0;
     while (many.keys.left > 0) {
         uint64_t hashes[KEYS_AT_ONCE];
         uint16_t slots[KEYS_AT_ONCE];
@@ -360,7 +360,7 @@ static enum answer answer_owners(struct run *run, const struct request *request)
     size_t need = RF_WIRE_OWNERS_REPLY_SIZE_MAX(count);
     struct rf_wire_list list;
     code = rf_wire_owners_reply_begin(&list, out_at(run), out_space(run), RF_WIRE_OWNERS,
-                                      request->header.request_id, group->version);
+                                      request->header.request_id, rf_group_wire_version(group));
     if (code < 0 || !add_owners(&list, group, slots, count)) {
         return no_space(run, need);
     }

@@ -46,7 +46,7 @@ enum answer rf_binary_answer_members(struct run *run, const struct request *requ
     }
     struct rf_wire_list list;
     if (rf_wire_members_reply_begin(&list, out_at(run), page_space(run), request->header.request_id,
-                                    group->version, group->digest,
+                                    rf_group_wire_version(group), group->digest,
                                     rf_slice_text(group->spec_text)) < 0) {
         return no_space(run, RF_WIRE_PAGE_SIZE_MAX);
     }
@@ -87,7 +87,7 @@ enum answer rf_binary_answer_groups(struct run *run, const struct request *reque
                                             .in_ring_count = (uint32_t)group->in_ring_count,
                                             .is_panic = group->is_panic,
                                             .state = (uint8_t)rf_catalog_state(catalog, group),
-                                            .version = group->version,
+                                            .version = rf_group_wire_version(group),
                                             .digest = group->digest,
                                             .placement = rf_slice_text(group->spec_text)};
         code = rf_wire_groups_reply_add(&list, &entry);

@@ -118,7 +118,7 @@ size_t rf_watch_page_encode(struct rf_watch_cursor *cursor, const struct rf_grou
     }
     const struct rf_watch_cursor before = *cursor;
     const struct rf_wire_watch_head head = {.instance = instance,
-                                            .version = group->version,
+                                            .version = rf_group_wire_version(group),
                                             .digest = group->digest,
                                             .is_snapshot = choose_list(cursor, group),
                                             .placement = rf_slice_text(group->spec_text)};

@@ -33,6 +33,14 @@ groups:
           summary: '{{ $labels.instance }} hears no majority of the registries, so its answers may be wrong.'
           runbook: docs/operations/runbook.md#regfastnomajority
 
+      - alert: RegfastSourceAway
+        expr: regfast_source_age_seconds > 60
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} has had no contact with {{ $labels.source }} for {{ $value | humanizeDuration }}.'
+          runbook: docs/operations/runbook.md#regfastsourceaway
+
       # The registries compare their digests twice a second. Scraped digests would differ after every change.
       # The second line finds registries that have formed separate clusters.
       - alert: RegfastRegistriesDisagree
@@ -228,7 +236,7 @@ groups:
           runbook: docs/operations/runbook.md#regfastmembersflapping
 
       - alert: RegfastMembersRefused
-        expr: max by (job) (increase(regfast_members_limited_total{action="refused"}[15m])) > 0
+        expr: max by (job) (increase(regfast_members_limited_total{action!="capped"}[15m])) > 0
         labels: {severity: warning}
         annotations:
           summary: 'A member is left out of the catalog.'

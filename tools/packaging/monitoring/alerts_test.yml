@@ -271,6 +271,19 @@ tests:
         exp_samples:
           - {labels: '{alertname="RegfastDataDirFailing",instance="a"}', value: 1}
 
+  - name: a source is away
+    interval: 1m
+    input_series:
+      - *up
+      - {series: 'regfast_source_age_seconds{job="regfast",instance="a",source="etcd"}', values: 1+60x5}
+      - {series: 'regfast_source_age_seconds{job="regfast",instance="b",source="etcd"}', values: 1 61 1x3}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 1m, exp_samples: []}
+      - expr: *firing
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="RegfastSourceAway",instance="a"}', value: 1}
+
   - name: clocks
     interval: 1m
     input_series:

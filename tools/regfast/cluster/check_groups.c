@@ -351,13 +351,31 @@ static void check_shares(const struct scan *scan, const char *group,
     free(members);
 }
 
+static void check_token(const struct scan *scan, const char *group,
+                        const struct regfast_member_list *list)
+{
+    bool is_in_etcd = false;
+    for (size_t i = 0; i < list->count; i++) {
+        is_in_etcd |= list->members[i].in_ring && list->members[i].source == REGFAST_SOURCE_ETCD;
+    }
+    if (is_in_etcd && list->fencing_token == 0) {
+        report(scan, group,
+               (struct cli_finding){.severity = CLI_WARNING,
+                                    .check = CLI_CHECK_FENCING_TOKEN,
+                                    .problem = "has no fencing token",
+                                    .advice = "The registries cannot write its seal. Check that "
+                                              "they may write to etcd, and that it is not full.",
+                                    .command = "etcdctl alarm list"});
+    }
+}
+
 /* ---- all groups ---- */
 
 static bool was_reported(const struct cli_findings *earlier, const char *group)
 {
     static const enum cli_check checks[] = {
         CLI_CHECK_GROUP_DOWN, CLI_CHECK_PANIC,  CLI_CHECK_FAILED, CLI_CHECK_UNHEALTHY,
-        CLI_CHECK_DRAINED,    CLI_CHECK_SHARES, CLI_CHECK_EMPTY};
+        CLI_CHECK_DRAINED,    CLI_CHECK_SHARES, CLI_CHECK_EMPTY,  CLI_CHECK_FENCING_TOKEN};
     bool is_found = false;
     for (size_t i = 0; i < sizeof(checks) / sizeof(checks[0]) && !is_found; i++) {
         is_found = rf_cli_findings_have(earlier, checks[i], group);
@@ -384,6 +402,7 @@ static void check_each_group(struct scan *scan)
         if (list != NULL) {
             check_members(scan, group->name, list);
             check_shares(scan, group->name, list);
+            check_token(scan, group->name, list);
         }
         regfast_member_list_free(list);
     }

@@ -254,6 +254,57 @@ static void check_size(const struct round *round, const char *stopped_id)
     rf_cli_findings_add(round->findings, finding);
 }
 
+/* ---- external sources ---- */
+
+/* Every registry reports the same objects, so these findings are about the source. */
+static void check_ignored(const struct round *round, const struct cli_registry *registry,
+                          const char *source)
+{
+    const char *displaced = rf_cli_info_text(registry, CLI_TEXT("%s_first_displaced", source));
+    const char *malformed = rf_cli_info_text(registry, CLI_TEXT("%s_last_malformed", source));
+    struct cli_finding finding = {
+        .severity = CLI_WARNING, .subject = source, .command = WARNINGS, .host = registry->addr};
+    char problem[CLI_TEXT_SIZE];
+    if (displaced != NULL) {
+        finding.check = CLI_CHECK_DISPLACED;
+        finding.problem = rf_cli_text(
+            problem,
+            "Members get no keys because their group belongs to %s: %" PRIu64 ", such as %s.",
+            source, rf_cli_info_number(registry, CLI_TEXT("%s_displaced", source)), displaced);
+        finding.advice = "A group has one source. Register them there, or in another group.";
+        rf_cli_findings_add(round->findings, finding);
+    }
+    if (malformed != NULL) {
+        finding.check = CLI_CHECK_MALFORMED;
+        finding.problem =
+            rf_cli_text(problem, "An object from %s was skipped: %s.", source, malformed);
+        finding.advice = "Correct or delete it. This ends an hour after the last one was found.";
+        rf_cli_findings_add(round->findings, finding);
+    }
+}
+
+static void check_sources(const struct round *round, const struct cli_registry *registry)
+{
+    for (enum regfast_source i = REGFAST_SOURCE_ETCD; i <= REGFAST_SOURCE_KUBERNETES; i++) {
+        const char *source = regfast_source_name(i);
+        const char *state = rf_cli_info_text(registry, CLI_TEXT("%s_state", source));
+        const char *error = rf_cli_info_text(registry, CLI_TEXT("%s_error", source));
+        if (state != NULL && strcmp(state, "current") != 0) {
+            const uint64_t age_ms = rf_cli_info_number(registry, CLI_TEXT("%s_age_ms", source));
+            report(round, registry, CLI_CRITICAL, CLI_CHECK_SOURCE,
+                   CLI_TEXT("has had no contact with %s for %" PRIu64 " s: %s", source,
+                            age_ms / 1000, error != NULL ? error : "it does not answer"),
+                   strcmp(state, "stale") == 0
+                       ? "It serves the last members, marked stale. Repair the server, the network "
+                         "or the credentials; the registry needs no restart."
+                       : "It is not ready until it has listed the members. Check the server, and "
+                         "the registry's URL and credentials.",
+                   WARNINGS);
+        }
+        check_ignored(round, registry, source);
+    }
+}
+
 /* ---- the host of a registry ---- */
 
 static void check_descriptors(const struct round *round, const struct cli_registry *registry)
@@ -312,6 +363,8 @@ static void check_files(const struct round *round, const struct cli_registry *re
     if (rf_cli_info_number(registry, "gossip_snapshot_failing") +
             rf_cli_info_number(registry, "ring_snapshot_failing") +
             rf_cli_info_number(registry, "drains_failing") +
+            rf_cli_info_number(registry, "etcd_file_failing") +
+            rf_cli_info_number(registry, "kubernetes_file_failing") +
             rf_cli_info_number(registry, "history_failing") >
         0) {
         report(round, registry, CLI_WARNING, CLI_CHECK_DATA_DIR, "cannot write to its -data-dir",
@@ -392,6 +445,8 @@ static void check_settings(const struct round *round)
          RESTART},
         {"tokens_digest", "tokens files; their SHA-256 begins with", CLI_WARNING, CLI_CHECK_TOKENS,
          "Copy the current file to every registry. On each host:", RELOAD},
+        {"sources", "sources of members", CLI_CRITICAL, CLI_CHECK_SOURCES,
+         "Give all the same -etcd and -kubernetes, and restart those that you change.", RESTART},
         {"program_version", "versions", CLI_WARNING, CLI_CHECK_VERSIONS,
          "Finish the upgrade, one registry at a time. On each host that is behind:",
          "apt-get install --only-upgrade regfast-registry"},
@@ -448,6 +503,7 @@ void rf_cli_check_registries(const struct cli_cluster *cluster, const char *stop
             continue;
         }
         check_network(&round, registry);
+        check_sources(&round, registry);
         check_descriptors(&round, registry);
         check_certificate(&round, registry);
         check_files(&round, registry);

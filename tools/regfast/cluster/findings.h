@@ -19,6 +19,8 @@ enum cli_severity { CLI_CRITICAL, CLI_WARNING, CLI_NOTICE };
     X(REACHABLE, "reachable", "RegfastRegistryDown", false)             \
     X(CERTIFICATE, "certificate", "RegfastCertificateExpires", false)   \
     X(MAJORITY, "majority", "RegfastNoMajority", false)                 \
+    X(SOURCE, "source", "RegfastSourceAway", false)                     \
+    X(SOURCES, "sources", "RegfastRegistriesDisagree", false)           \
     X(PLACEMENT, "placement", "RegfastRegistriesDisagree", false)       \
     X(AGREEMENT, "agreement", "RegfastRegistriesDisagree", true)        \
     X(GROUP_DOWN, "group_down", "RegfastGroupDown", true)               \
@@ -32,6 +34,9 @@ enum cli_severity { CLI_CRITICAL, CLI_WARNING, CLI_NOTICE };
     X(DATA_DIR, "data_dir", "RegfastDataDirFailing", false)             \
     X(DESCRIPTORS, "descriptors", "RegfastConnectionsNearLimit", false) \
     X(CLOCK, "clock", "RegfastClockSkew", false)                        \
+    X(DISPLACED, "displaced_members", "RegfastMembersRefused", false)   \
+    X(MALFORMED, "malformed_objects", "RegfastMembersRefused", false)   \
+    X(FENCING_TOKEN, "fencing_token", "RegfastSourceAway", true)        \
     X(FAILED, "failed_members", "RegfastMembersFailed", true)           \
     X(UNHEALTHY, "unhealthy_members", "RegfastMembersUnhealthy", true)  \
     X(DRAINED, "drained_members", "RegfastDrainForgotten", true)        \

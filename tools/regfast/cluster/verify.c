@@ -10,6 +10,7 @@
 #include "client/connection/credentials.h"
 #include "core/base/clock.h"
 #include "tools/common/table.h"
+#include "tools/regfast/cluster/findings.h"
 #include "tools/regfast/cluster/registries.h"
 
 enum { RETRY_MS = 200 };
@@ -63,6 +64,50 @@ static int print_differences(const struct cli_cluster *cluster)
     return rf_cli_print_table(&table);
 }
 
+/* What a registry knows of an external source. */
+struct source {
+    const char *name;
+    const char *state; /* NULL: it is off */
+    uint64_t version;
+    uint64_t age_ms;
+};
+
+static struct source source_of(const struct cli_registry *registry, enum regfast_source source)
+{
+    const char *name = regfast_source_name(source);
+    return (struct source){name, rf_cli_info_text(registry, CLI_TEXT("%s_state", name)),
+                           rf_cli_info_number(registry, CLI_TEXT("%s_version", name)),
+                           rf_cli_info_number(registry, CLI_TEXT("%s_age_ms", name))};
+}
+
+/* Registries that follow one server differ only by their lag, which this shows. */
+static int print_sources(const struct cli_cluster *cluster)
+{
+    static const struct rf_column columns[] = {{"REGISTRY", RF_TEXT},
+                                               {"SOURCE", RF_VERBATIM},
+                                               {"STATE", RF_STATE},
+                                               {"VERSION", RF_NUMBER},
+                                               {"AGE", RF_NUMBER}};
+    struct rf_table table = {RF_TABLE(columns)};
+    for (enum regfast_source k = REGFAST_SOURCE_ETCD; k <= REGFAST_SOURCE_KUBERNETES; k++) {
+        for (size_t i = 0; i < cluster->count; i++) {
+            const struct source source = source_of(&cluster->registries[i], k);
+            if (source.state != NULL) {
+                rf_table_add(&table, "%s", cluster->registries[i].id);
+                rf_table_add(&table, "%s", source.name);
+                rf_table_add(&table, "%s", source.state);
+                rf_table_add(&table, "%" PRIu64, source.version);
+                rf_table_add(&table, "%" PRIu64 "s", source.age_ms / 1000);
+            }
+        }
+    }
+    if (table.count == 0) {
+        return CLI_OK;
+    }
+    (void)putchar('\n');
+    return rf_cli_print_table(&table);
+}
+
 static int print_text(const struct cli_cluster *cluster)
 {
     static const struct rf_column columns[] = {{"REGISTRY", RF_TEXT},      {"ADDR", RF_VERBATIM},
@@ -87,6 +132,7 @@ static int print_text(const struct cli_cluster *cluster)
         rf_table_add(&table, "%s", verdict_of(registry));
     }
     int status = rf_cli_print_table(&table);
+    status = status == CLI_OK ? print_sources(cluster) : status;
     return status == CLI_OK ? print_differences(cluster) : status;
 }
 
@@ -111,6 +157,15 @@ static json_t *json_registry(const struct cli_registry *registry)
                                   json_integer((json_int_t)registry->groups->version));
         (void)json_object_set_new(object, "placement", rf_cli_json_name(placement_of(registry)));
         (void)json_object_set_new(object, "digest", rf_cli_json_digest(registry->groups->digest));
+        for (enum regfast_source k = REGFAST_SOURCE_ETCD; k <= REGFAST_SOURCE_KUBERNETES; k++) {
+            const struct source source = source_of(registry, k);
+            if (source.state != NULL) {
+                (void)json_object_set_new(
+                    object, source.name,
+                    json_pack("{s:o, s:I, s:I}", "state", rf_cli_json_name(source.state), "version",
+                              (json_int_t)source.version, "age_ms", (json_int_t)source.age_ms));
+            }
+        }
     } else if (object != NULL) {
         (void)json_object_set_new(object, "error", rf_cli_json_name(registry->error));
     }

@@ -88,6 +88,16 @@ json_t *rf_cli_json_digest(uint64_t digest)
     return json_sprintf("%016" PRIx64, digest);
 }
 
+json_t *rf_cli_json_with_token(json_t *object, uint64_t token)
+{
+    if (token != 0 &&
+        json_object_set_new(object, "fencing_token", json_integer((json_int_t)token)) < 0) {
+        json_decref(object);
+        return NULL;
+    }
+    return object;
+}
+
 json_t *rf_cli_json_name(const char *name)
 {
     return rf_cli_json_text(name, strlen(name));
@@ -109,7 +119,7 @@ static json_t *json_meta(const struct regfast_member *member)
 json_t *rf_cli_json_member(const struct regfast_member *member)
 {
     char since[RF_TIME_TEXT_SIZE];
-    const bool is_leased = member->source == REGFAST_SOURCE_LEASE;
+    const bool is_leased = member->ttl_s != 0;
     json_t *hash_key = member->hash_key != NULL ? rf_cli_json_name(member->hash_key) : NULL;
     json_t *output = member->output != NULL ? rf_cli_json_name(member->output) : NULL;
     return json_pack(

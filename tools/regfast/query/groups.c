@@ -141,14 +141,17 @@ static int print_groups_json(const struct survey *survey)
         const struct regfast_group *group = entry->group;
         (void)json_array_append_new(
             groups,
-            json_pack("{s:o, s:I, s:I, s:I, s:I, s:I, s:o, s:o, s:b, s:s}", "name",
-                      rf_cli_json_name(group->name), "members", (json_int_t)group->members_count,
-                      "in_ring", (json_int_t)group->in_ring_count, "failed",
-                      (json_int_t)entry->failed_count, "unhealthy",
-                      (json_int_t)entry->unhealthy_count, "version", (json_int_t)group->version,
-                      "digest", rf_cli_json_digest(group->digest), "placement",
-                      rf_cli_json_name(group->placement), "panic", group->panic, "cluster_state",
-                      regfast_cluster_state_name(group->cluster_state)));
+            rf_cli_json_with_token(
+                json_pack("{s:o, s:I, s:I, s:I, s:I, s:I, s:o, s:o, s:b, s:s}", "name",
+                          rf_cli_json_name(group->name), "members",
+                          (json_int_t)group->members_count, "in_ring",
+                          (json_int_t)group->in_ring_count, "failed",
+                          (json_int_t)entry->failed_count, "unhealthy",
+                          (json_int_t)entry->unhealthy_count, "version", (json_int_t)group->version,
+                          "digest", rf_cli_json_digest(group->digest), "placement",
+                          rf_cli_json_name(group->placement), "panic", group->panic,
+                          "cluster_state", regfast_cluster_state_name(group->cluster_state)),
+                group->fencing_token));
     }
     return rf_cli_print_json(
         json_pack("{s:I, s:o, s:o}", "version", (json_int_t)survey->groups->version, "digest",

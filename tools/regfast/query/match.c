@@ -50,11 +50,13 @@ static void print_match(struct batch *batch, size_t index)
         rf_cli_print("\t%s\t%s\n", owner->id, owner->addr);
         return;
     }
-    (void)json_array_append_new(batch->matches, json_pack("{s:o, s:o, s:o, s:I}", "key",
-                                                          rf_cli_json_text(key->data, key->size),
-                                                          "id", rf_cli_json_name(owner->id), "addr",
-                                                          rf_cli_json_name(owner->addr), "version",
-                                                          (json_int_t)owner->version));
+    (void)json_array_append_new(
+        batch->matches,
+        rf_cli_json_with_token(
+            json_pack("{s:o, s:o, s:o, s:I}", "key", rf_cli_json_text(key->data, key->size), "id",
+                      rf_cli_json_name(owner->id), "addr", rf_cli_json_name(owner->addr), "version",
+                      (json_int_t)owner->version),
+            owner->fencing_token));
 }
 
 static void print_server(struct batch *batch, const struct regfast_key *key)

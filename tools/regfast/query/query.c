@@ -35,9 +35,11 @@ static int print_owners_json(char **arguments, const struct regfast_owner *owner
                                     json_pack("{s:o, s:o}", "id", rf_cli_json_name(owners[i].id),
                                               "addr", rf_cli_json_name(owners[i].addr)));
     }
-    return rf_cli_print_json(json_pack(
-        "{s:o, s:o, s:I, s:o}", "group", rf_cli_json_name(arguments[0]), "key",
-        rf_cli_json_name(arguments[1]), "version", (json_int_t)owners[0].version, "owners", list));
+    return rf_cli_print_json(rf_cli_json_with_token(
+        json_pack("{s:o, s:o, s:I, s:o}", "group", rf_cli_json_name(arguments[0]), "key",
+                  rf_cli_json_name(arguments[1]), "version", (json_int_t)owners[0].version,
+                  "owners", list),
+        owners[0].fencing_token));
 }
 
 int rf_cli_owners(const struct cli_options *options)
@@ -107,11 +109,12 @@ static int print_members(const struct cli_listing *listing)
 static int print_members_json(const char *group, const struct regfast_member_list *list,
                               const struct cli_listing *listing)
 {
-    return rf_cli_print_json(
+    return rf_cli_print_json(rf_cli_json_with_token(
         json_pack("{s:o, s:I, s:o, s:o, s:b, s:o, s:o}", "group", rf_cli_json_name(group),
                   "version", (json_int_t)list->version, "digest", rf_cli_json_digest(list->digest),
                   "placement", rf_cli_json_name(list->placement), "panic", list->panic, "omitted",
-                  rf_cli_json_omitted(listing), "members", rf_cli_json_listing(listing)));
+                  rf_cli_json_omitted(listing), "members", rf_cli_json_listing(listing)),
+        list->fencing_token));
 }
 
 int rf_cli_members(const struct cli_options *options)

@@ -92,11 +92,12 @@ static int print_change(struct watcher *watcher, const struct regfast_watch_stat
         return add_change(watcher, change, member);
     }
     format_time(text);
-    return rf_cli_print_json(
+    return rf_cli_print_json(rf_cli_json_with_token(
         json_pack("{s:s, s:s, s:o, s:s, s:I, s:o, s:o}", "time", text, "change", change, "group",
                   rf_cli_json_name(watcher->group), "server", status->server, "version",
                   (json_int_t)status->version, "member", rf_cli_json_member(member), "was",
-                  was != NULL ? rf_cli_json_member(was) : json_null()));
+                  was != NULL ? rf_cli_json_member(was) : json_null()),
+        status->fencing_token));
 }
 
 /* Reports that the replica became stale, alone or live, or refused an update. */

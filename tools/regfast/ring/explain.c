@@ -268,18 +268,20 @@ static int print_json(const struct explanation *explanation)
     json_t *successor = explanation->successor != NULL
                             ? json_owner(explanation->successor->id, explanation->successor->addr)
                             : json_null();
-    return rf_cli_print_json(json_pack(
-        "{s:o, s:o, s:s, s:I, s:s, s:I, s:I, s:s, s:{s:I, s:I, s:I}, s:{s:s, s:I}, s:o, s:o, s:o, "
-        "s:{s:b, s:o}}",
-        "group", rf_cli_json_name(ring->group), "key", rf_cli_json_name(explanation->key), "server",
-        ring->server, "version", (json_int_t)ring->list->version, "placement",
-        ring->list->placement, "members", (json_int_t)ring->members_count, "points",
-        (json_int_t)rf_ring_points_count(ring->placed.ring), "hash", hash, "line", "index",
-        (json_int_t)location->line, "count", (json_int_t)location->lines_count, "points",
-        (json_int_t)location->line_points, "point", "hash", point, "number",
-        (json_int_t)location->number, "owners", owners, "takes_over", successor, "shares",
-        json_shares(explanation), "registry", "agrees", registry_agrees(explanation), "owner",
-        json_owner(explanation->match.id, explanation->match.addr)));
+    return rf_cli_print_json(rf_cli_json_with_token(
+        json_pack("{s:o, s:o, s:s, s:I, s:s, s:I, s:I, s:s, s:{s:I, s:I, s:I}, s:{s:s, s:I}, s:o, "
+                  "s:o, s:o, "
+                  "s:{s:b, s:o}}",
+                  "group", rf_cli_json_name(ring->group), "key", rf_cli_json_name(explanation->key),
+                  "server", ring->server, "version", (json_int_t)ring->list->version, "placement",
+                  ring->list->placement, "members", (json_int_t)ring->members_count, "points",
+                  (json_int_t)rf_ring_points_count(ring->placed.ring), "hash", hash, "line",
+                  "index", (json_int_t)location->line, "count", (json_int_t)location->lines_count,
+                  "points", (json_int_t)location->line_points, "point", "hash", point, "number",
+                  (json_int_t)location->number, "owners", owners, "takes_over", successor, "shares",
+                  json_shares(explanation), "registry", "agrees", registry_agrees(explanation),
+                  "owner", json_owner(explanation->match.id, explanation->match.addr)),
+        ring->list->fencing_token));
 }
 
 static int fail_differs(const struct explanation *explanation)

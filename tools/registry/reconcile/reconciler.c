@@ -417,6 +417,7 @@ static bool displace(struct rf_reconciler *reconciler, uint8_t source,
         return true;
     }
     const char *owner = rf_member_source_name(rf_claims_owner(&reconciler->claims, member->group));
+    rf_counter_add(&reconciler->counters.members_displaced, 1);
     if (should_log(reconciler, member->id, member->group)) {
         rf_log(&reconciler->log, RF_LOG_WARN,
                "member_displaced id=%s group=%s source=%s group_source=%s text=\"a group has one "

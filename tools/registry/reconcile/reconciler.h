@@ -34,9 +34,13 @@ enum {
 
 /* X(field, metric family, label values): see core/metrics/counters.h. Its file's thread writes the
  * last. */
-#define RF_RECONCILER_COUNTERS(X)                                \
-    X(members_refused, regfast_members_limited_total, "refused") \
-    X(members_capped, regfast_members_limited_total, "capped")   \
+#define RF_RECONCILER_COUNTERS(X)                                      \
+    X(members_refused, regfast_members_limited_total, "refused")       \
+    X(members_capped, regfast_members_limited_total, "capped")         \
+    X(members_displaced, regfast_members_limited_total, "displaced")   \
+    X(objects_malformed, regfast_members_limited_total, "malformed")   \
+    X(etcd_file_failing, regfast_data_dir_failing, "etcd")             \
+    X(kubernetes_file_failing, regfast_data_dir_failing, "kubernetes") \
     X(history_failing, regfast_data_dir_failing, "history")
 
 RF_COUNTERS_STRUCT(rf_reconciler_counters, RF_RECONCILER_COUNTERS);

@@ -122,6 +122,8 @@ static void take_snapshot_if_due(struct rf_reconciler_thread *thread, uint8_t in
 static void describe_externals(struct rf_reconciler_thread *thread)
 {
     struct rf_externals externals = {0};
+    struct rf_reconciler_counters *counters = &thread->reconciler.counters;
+    uint64_t skipped_count = 0;
     bool has_any = false;
     for (uint8_t i = 0; i < thread->inputs_count; i++) {
         struct rf_source *source = thread->inputs[i].source;
@@ -130,10 +132,15 @@ static void describe_externals(struct rf_reconciler_thread *thread)
                 &externals.sources[rf_external_index(source->external)];
             source->describe(source, status);
             rf_claims_describe(&thread->reconciler.claims, source->external, status);
+            rf_counter_set(source->external == RF_MEMBER_ETCD ? &counters->etcd_file_failing
+                                                              : &counters->kubernetes_file_failing,
+                           status->is_save_failing);
+            skipped_count += status->skipped_count;
             has_any = true;
         }
     }
     if (has_any) {
+        rf_counter_set(&counters->objects_malformed, skipped_count);
         rf_status_snapshot_set_externals(thread->status, &externals);
     }
 }
