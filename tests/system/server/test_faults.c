@@ -389,10 +389,12 @@ static int lose_the_engine(void)
     server.config.workers = 1;
     test_server_start(&server);
     int fd = test_connect(&server);
-    if (test_match(fd, "web", "alice") != RF_WIRE_OK) {
+    int idle_fd = test_connect(&server);
+    /* Only a reply shows that the worker has a connection, and not just the kernel. */
+    if (test_match(idle_fd, "web", "alice") != RF_WIRE_OK ||
+        test_match(fd, "web", "alice") != RF_WIRE_OK) {
         return 1;
     }
-    int idle_fd = test_connect(&server);
     faults_choose(FAULT_WAIT, EBADF, 1000);
     (void)test_match(fd, "web", "alice"); /* wakes it up */
     uint8_t byte;
