@@ -204,6 +204,7 @@ int rf_registry_config_init(struct rf_registry_config *config, int argc, char **
         (ret = set_admin(config, err)) < 0 || (ret = set_id(config, err)) < 0 ||
         (ret = rf_security_options_apply(&config->security_options, &config->security,
                                          &config->gossip, err)) < 0 ||
+        (ret = rf_kubernetes_options_apply(&config->kubernetes, err)) < 0 ||
         (ret = set_seeds(config, err)) < 0) {
         (void)rf_config_sources_locate(&config->sources, ret, err);
         rf_registry_config_fini(config);
@@ -236,6 +237,7 @@ int rf_registry_config_check_start(const struct rf_registry_config *config, stru
         ret = rf_gossip_keyring_check(config->gossip.keyring_file, err);
         ret = ret < 0 ? rf_error_prefix(err, ret, "option -keyring-file") : 0;
     }
+    ret = ret < 0 ? ret : rf_kubernetes_options_check(&config->kubernetes, err);
     ret = ret < 0 ? ret : check_label(config->gossip.label, err);
     return ret < 0 ? rf_config_sources_locate(&config->sources, ret, err) : 0;
 }

@@ -18,6 +18,7 @@
 #include "tools/registry/config_security.h"
 #include "tools/registry/config_sources.h"
 #include "tools/registry/source/etcd/options.h"
+#include "tools/registry/source/kubernetes/options.h"
 
 enum {
     RF_REGISTRY_ADDRESS_SIZE = RF_HOST_SIZE_MAX + sizeof("[]:65535"),
@@ -39,6 +40,7 @@ struct rf_registry_config {
     struct rf_gossip_config gossip;
 
     struct rf_security_config security;
+    struct rf_kubernetes_options kubernetes;
 
     const char *advertise;    /* advertised client address; NULL: server.addr */
     const char *dns;          /* listen address; NULL: DNS is off */

@@ -23,6 +23,7 @@ static const char *const log_level_choices[] = {[RF_LOG_ERROR] = "error",
                                                 NULL};
 
 static const char *const plaintext_choices[] = {"refuse", "allow", NULL};
+static const char *const family_choices[] = {"ipv4", "ipv6", NULL};
 
 /* Sections of -help-all. -help shows only the first. */
 enum {
@@ -35,6 +36,7 @@ enum {
     HELP_GOSSIP_OPTIONS = 1 << 6,
     HELP_TLS = 1 << 7,
     HELP_ETCD = 1 << 8,
+    HELP_KUBERNETES = 1 << 9,
 };
 
 static const struct {
@@ -47,6 +49,7 @@ static const struct {
     {HELP_KEYS, "Placement"},
     {HELP_CLIENTS, "Clients"},
     {HELP_ETCD, "etcd"},
+    {HELP_KUBERNETES, "Kubernetes"},
     {HELP_OPERATION, "Operation"},
     {HELP_TIMING, "Gossip timing"},
     {HELP_GOSSIP_OPTIONS, "Gossip options"},
@@ -397,6 +400,43 @@ static const struct rf_option table[] = {
      .scope = HELP_CLIENTS | RF_CONFIG_RELOADABLE,
      .default_value = "adaptive",
      .text = &values.busy_poll},
+    {.name = "kubernetes",
+     .value_name = "URL",
+     .help = "Make a group of each Kubernetes Service with the label regfast/group. Give the API "
+             "server's URL, or in-cluster in a pod. Plain HTTP is allowed only on loopback, for "
+             "kubectl proxy. Default: Kubernetes is not read.",
+     .type = RF_OPTION_TEXT,
+     .scope = HELP_KUBERNETES,
+     .text = &values.kubernetes.server},
+    {.name = "kubernetes-namespaces",
+     .value_name = "NAME,...",
+     .help = "Read only these namespaces, at most 64. A Role in each is then enough. Default: all "
+             "namespaces, which needs a ClusterRole.",
+     .type = RF_OPTION_TEXT,
+     .scope = HELP_KUBERNETES,
+     .text = &values.kubernetes.namespaces_text},
+    {.name = "kubernetes-token-file",
+     .value_name = "FILE",
+     .help = "Bearer token for the API server. It is read before each request. Default: the "
+             "service account's with in-cluster, otherwise none.",
+     .type = RF_OPTION_TEXT,
+     .scope = HELP_KUBERNETES,
+     .text = &values.kubernetes.token_file},
+    {.name = "kubernetes-ca-file",
+     .value_name = "FILE",
+     .help = "Certificates that verify the API server, in PEM format. Default: the cluster's with "
+             "in-cluster, otherwise the system's.",
+     .type = RF_OPTION_TEXT,
+     .scope = HELP_KUBERNETES,
+     .text = &values.kubernetes.ca_file},
+    {.name = "kubernetes-family",
+     .value_name = "FAMILY",
+     .help = "Which addresses of the pods to use: ipv4 or ipv6. Must be the same on all "
+             "registries. Default: the cluster's primary family with in-cluster, otherwise ipv4.",
+     .type = RF_OPTION_CHOICE,
+     .scope = HELP_KUBERNETES,
+     .choices = family_choices,
+     .text = &values.kubernetes.family},
     {.name = "config",
      .value_name = "FILE",
      .help =

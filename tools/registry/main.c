@@ -254,6 +254,7 @@ static void poll_threads(struct rf_registry *registry)
             {"peers", rf_lease_source_moved_ns(registry->leases, RF_THREAD_STREAMS)},
             {"checks", rf_lease_source_moved_ns(registry->leases, RF_THREAD_CHECKS)},
             {"etcd", rf_etcd_source_moved_ns(registry->etcd)},
+            {"kubernetes", rf_kubernetes_source_moved_ns(registry->kubernetes)},
             {"worker", rf_server_heartbeat(registry->server)},
         };
         rf_watchdog_tick(&registry->watchdog, threads, sizeof(threads) / sizeof(threads[0]));
@@ -427,7 +428,8 @@ int main(int argc, char **argv)
     }
     if (rf_security_options_load(&registry.config.security_options, &registry.config.security,
                                  &registry.security, &err) < 0 ||
-        rf_etcd_options_check_files(&registry.config.etcd, &err) < 0) {
+        rf_etcd_options_check_files(&registry.config.etcd, &err) < 0 ||
+        rf_kubernetes_options_check(&registry.config.kubernetes, &err) < 0) {
         return refuse_config(&err);
     }
     registry.argc = argc;

@@ -39,7 +39,8 @@ uint32_t rf_registry_limit_connections(const struct rf_registry_config *config)
     const uint64_t workers = config->server.workers != 0 ? config->server.workers
                                                          : (uint64_t)sysconf(_SC_NPROCESSORS_ONLN);
     const uint64_t of_dns = config->dns != NULL ? RF_DNS_FDS + limit_dns_connections() : 0;
-    const uint64_t always_open = FDS_ALWAYS_OPEN + workers * FDS_OF_WORKER + of_dns;
+    const uint64_t always_open = FDS_ALWAYS_OPEN + workers * FDS_OF_WORKER + of_dns +
+                                 rf_kubernetes_source_fds(&config->kubernetes);
     struct rlimit limit;
     if (getrlimit(RLIMIT_NOFILE, &limit) < 0 || limit.rlim_cur == RLIM_INFINITY) {
         return config->server.connections_max;
@@ -191,6 +192,9 @@ static int start_gossip(struct rf_registry *registry, struct rf_error *err)
     if (registry->etcd != NULL) {
         sources[count++] = rf_etcd_source_interface(registry->etcd);
     }
+    if (registry->kubernetes != NULL) {
+        sources[count++] = rf_kubernetes_source_interface(registry->kubernetes);
+    }
     return rf_reconciler_thread_start(registry->reconciler, sources, count, err);
 }
 
@@ -293,6 +297,10 @@ int rf_registry_start(struct rf_registry *registry, struct rf_error *err)
     if (ret == 0) {
         ret = open_leases(registry, err);
     }
+    if (ret == 0 && registry->config.kubernetes.server != NULL) {
+        ret = rf_kubernetes_source_start(&registry->config.kubernetes, registry->data_dir.fd,
+                                         &registry->log, &registry->kubernetes, err);
+    }
     if (ret == 0) {
         ret = open_admin(registry, err);
     }
@@ -329,6 +337,7 @@ void rf_registry_fini(struct rf_registry *registry)
     if (registry->reconciler != NULL) {
         rf_reconciler_thread_stop(registry->reconciler);
     }
+    rf_kubernetes_source_free(registry->kubernetes);
     rf_lease_source_stop(registry->leases);
     rf_gossip_source_fini(&registry->gossip_source);
     rf_gossip_free(registry->gossip);

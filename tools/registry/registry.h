@@ -16,6 +16,7 @@
 #include "tools/registry/reconcile/thread.h"
 #include "tools/registry/source/etcd/source.h"
 #include "tools/registry/source/gossip.h"
+#include "tools/registry/source/kubernetes/source.h"
 #include "tools/registry/source/lease/source.h"
 #include "tools/registry/systemd/store.h"
 #include "tools/registry/systemd/watchdog.h"
@@ -44,6 +45,7 @@ struct rf_registry {
     struct rf_gossip *gossip;
     struct rf_gossip_source gossip_source;
     struct rf_lease_source *leases;
+    struct rf_kubernetes_source *kubernetes;   /* NULL without -kubernetes */
     struct rf_data_dir data_dir;               /* open only with -data-dir */
     struct rf_admin *admin;                    /* NULL without an admin socket */
     char advertised[RF_REGISTRY_ADDRESS_SIZE]; /* the client address */

@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * fuzz_kubernetes.c - the input as the responses of an API server to a reflector. A form feed ends
+ * a response, a vertical tab breaks its connection, a tab lets a second pass, and a backspace makes
+ * the following response that of a probe. Every member is valid, and all memory is accounted for.
+ */
+#include "core/base/assert.h"
+#include "core/base/clock.h"
+#include "tools/registry/source/kubernetes/reflector.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static bool put(struct rf_kubernetes_context *context, const struct rf_source_group *group)
+{
+    RF_ASSERT(context->size <= context->size_max && (group->is_claimed || group->count == 0));
+    for (size_t i = 0; i < group->count; i++) {
+        const struct rf_source_member *reported = &group->members[i];
+        RF_ASSERT(i == 0 || strcmp(reported[-1].id, reported->id) < 0);
+        struct rf_member member;
+        RF_ASSERT(rf_member_from_tags(reported->id, group->name, reported->addr, reported->replicas,
+                                      reported->state, &member, NULL, NULL) == 0);
+        member.meta = reported->meta;
+        RF_ASSERT(rf_member_check(&member, NULL) == 0);
+    }
+    return true;
+}
+
+static void skip(struct rf_kubernetes_context *context, const char *object, const char *reason)
+{
+    (void)context;
+    RF_ASSERT(strlen(object) > 0 && strlen(reason) > 0);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct rf_kubernetes_context context = {.size_max = 64 << 10, .put = put, .skip = skip};
+    struct rf_reflector *reflector = rf_reflector_new(&context, NULL);
+    RF_ASSERT(reflector != NULL);
+    bool is_running[RF_REFLECTOR_CHANNELS_COUNT] = {false};
+    enum rf_reflector_channel channel = RF_REFLECTOR_DATA;
+    uint64_t now_ns = RF_S;
+    for (size_t start = 0, i = 0; i <= size; i++) {
+        const uint8_t mark = i < size ? data[i] : '\f';
+        if (mark != '\f' && mark != '\v' && mark != '\t' && mark != '\b') {
+            continue;
+        }
+        if (!is_running[channel]) {
+            struct rf_reflector_request request;
+            now_ns += RF_REFLECTOR_PROBE_INTERVAL_MS * RF_MS;
+            is_running[channel] = rf_reflector_begin(reflector, channel, now_ns, &request);
+            RF_ASSERT(is_running[channel] ? strpbrk(request.path, " \r\n#") == NULL
+                                          : channel == RF_REFLECTOR_PROBE);
+        }
+        if (is_running[channel] && i > start) {
+            rf_reflector_receive(reflector, channel, rf_slice(data + start, i - start), now_ns);
+        }
+        start = i + 1;
+        if (mark == '\f' || mark == '\v') {
+            if (is_running[channel]) {
+                rf_reflector_end(reflector, channel, 200, mark == '\v' ? "reset" : NULL, now_ns);
+            }
+            is_running[channel] = false;
+            channel = RF_REFLECTOR_DATA;
+        }
+        channel = mark == '\b' ? RF_REFLECTOR_PROBE : channel;
+        now_ns += mark == '\t' ? RF_S : 0;
+        (void)rf_reflector_tick(reflector, now_ns);
+    }
+    rf_reflector_free(reflector);
+    RF_ASSERT(context.size == 0);
+    return 0;
+}

@@ -1,0 +1,222 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * From slices to members. The slices have the shapes that Kubernetes 1.34.3 writes.
+ */
+#include "rig.h"
+
+#define BOTH HTTP "," PORT("metrics", 9100)
+#define TERMINATING "'serving':true,'terminating':true"
+
+static int set_up(void **state)
+{
+    (void)state;
+    rig_init("ns");
+    list_and_watch(PAGE(1, "", ""));
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    assert_false(rf_reflector_is_cancelled(rig.reflector, DATA));
+    rig_fini();
+    return 0;
+}
+
+#define PUT(slice, expected)                 \
+    receive(DATA, EVENT("MODIFIED", slice)); \
+    assert_string_equal(rig.web, expected)
+#define DELETE(slice, expected)             \
+    receive(DATA, EVENT("DELETED", slice)); \
+    assert_string_equal(rig.web, expected)
+#define LABELLED(labels, endpoints) SLICE_OF("s", 2, WEB "," labels, "IPv4", HTTP, endpoints)
+
+static void test_a_group_is_all_its_slices_and_is_claimed_without_pods(void **state)
+{
+    (void)state;
+    PUT(SLICE_OF("s", 2, WEB, "IPv4", "", ""), "");
+    PUT(SLICE("s", 3, POD("b")), "b");
+    PUT(SLICE("t", 4, POD("c") "," POD("a")), "a b c");
+    assert_int_equal(rig.skips_count, 0);
+}
+
+static void test_conditions(void **state)
+{
+    (void)state;
+    PUT(SLICE("s", 2, POD_WITH("a", "'ready':true,'serving':false")), "a:unready");
+    PUT(SLICE("s", 3, POD_WITH("a", "'ready':false,'serving':true")), "a");
+    PUT(SLICE("s", 4, POD_WITH("a", "'ready':false")), "a:unready");
+    PUT(SLICE("s", 5, POD_WITH("a", "'ready':null")), "a");
+    PUT(SLICE("s", 6, POD_WITH("a", "'ready':true," TERMINATING)), "a:draining");
+    PUT(SLICE("s", 7, POD_WITH("a", "'serving':false,'terminating':true")), "a:draining");
+    PUT(SLICE("s", 8, ""), "");
+}
+
+static void test_unready_pods_can_keep_their_keys(void **state)
+{
+    (void)state;
+    PUT(LABELLED("'regfast/keep-unready':'true'",
+                 POD_WITH("a", "'serving':false") "," POD_WITH("b", TERMINATING)),
+        "a b:draining");
+    PUT(LABELLED("'regfast/keep-unready':'yes'", POD_WITH("a", "'serving':false")), "a:unready");
+    assert_has(rig.skipped, "ns/s: the label regfast/keep-unready is ignored");
+}
+
+static void test_weight_placement_and_metadata(void **state)
+{
+    (void)state;
+    PUT(LABELLED("'regfast/weight':'2','regfast/placement':'haproxy_3.0-sdbm-avalanche'",
+                 "{'addresses':['10.0.0.7'],'zone':'z','nodeName':'n'}"),
+        "10.0.0.7*2");
+    assert_string_equal(rig.first, "10.0.0.7:80 haproxy_3.0:sdbm:avalanche node=n\nzone=z\n");
+    PUT(LABELLED("'regfast/weight':'0'", POD("a")), "a:draining");
+    PUT(LABELLED("'regfast/weight':'heavy'", POD("a")), "a");
+    assert_has(rig.skipped, "regfast/weight");
+}
+
+static void test_the_port(void **state)
+{
+    (void)state;
+    PUT(SLICE_OF("s", 2, WEB, "IPv4", PORT("", 81), POD("a")), "a");
+    assert_has(rig.first, ":81 ");
+    PUT(SLICE_OF("s", 3, WEB, "IPv4", PORT("grpc", 82) "," HTTP, POD("a")), "a");
+    assert_has(rig.first, ":80 ");
+    PUT(SLICE_OF("s", 4, WEB ",'regfast/port':'metrics'", "IPv4", BOTH, POD("a")), "a");
+    assert_has(rig.first, ":9100 ");
+    assert_int_equal(rig.skips_count, 0);
+    PUT(SLICE_OF("t", 5, WEB ",'regfast/port':'grpc'", "IPv4", HTTP, POD("b")), "a");
+    PUT(SLICE_OF("u", 6, WEB, "IPv4", PORT("x", 1) "," PORT("y", 2), POD("b")), "a");
+    PUT(SLICE_OF("v", 7, WEB, "IPv4", "", POD("b")), "a");
+    PUT(SLICE_OF("w", 8, WEB, "IPv4", PORT("http", 65536), POD("b")), "a");
+    assert_int_equal(rig.skips_count, 4);
+    assert_has(rig.skipped, "regfast/port");
+}
+
+static void test_one_family(void **state)
+{
+    (void)state;
+    rig.context.is_ipv6 = true;
+    PUT(SLICE("four", 2, POD("a")), "");
+    assert_int_equal(rig.skips_count, 0);
+    pass_ms(RF_KUBERNETES_HOLD_MS);
+    assert_has(rig.skipped, "web.ns: its Service has no IPv6 addresses");
+    PUT(SLICE_OF("six", 3, WEB, "IPv6", HTTP, "{'addresses':['fd00::1'],'targetRef':{'name':'b'}}"),
+        "b");
+    assert_string_equal(rig.first, "[fd00::1]:80 - -");
+}
+
+static void test_of_duplicates_the_newest_wins(void **state)
+{
+    (void)state;
+    PUT(SLICE("s", 9, POD("a")), "a");
+    PUT(SLICE("t", 10, POD_WITH("a", TERMINATING)), "a:draining");
+    PUT(SLICE("s", 11, POD("a")), "a");
+}
+
+static void test_a_pod_of_two_services_keeps_one_weight(void **state)
+{
+    (void)state;
+#define OF(service, version, weight)                                                           \
+    SLICE_OF(service, version,                                                                 \
+             WEB ",'kubernetes.io/service-name':'" service "','regfast/weight':'" #weight "'", \
+             "IPv4", HTTP, POD("a") "," POD(service))
+    PUT(OF("large", 2, 20), "a*20 large*20");
+    PUT(OF("small", 3, 10), "a*20 large*20 small*10");
+    PUT(OF("large", 4, 20), "a*20 large*20 small*10");
+}
+
+static void test_the_hold_lasts_from_the_last_change_of_ports(void **state)
+{
+    (void)state;
+    PUT(SLICE("s", 2, POD("a") "," POD("b")), "a b");
+    PUT(SLICE("t", 3, POD("c")), "a b c");
+    PUT(SLICE_OF("s", 4, WEB, "IPv4", BOTH, POD("c")), "a b c");
+    pass_ms(RF_KUBERNETES_HOLD_MS - 1);
+    PUT(SLICE_OF("t", 5, WEB, "IPv4", BOTH, POD("a")), "a b c");
+    pass_ms(RF_KUBERNETES_HOLD_MS - 1);
+    assert_string_equal(rig.web, "a b c");
+    assert_int_equal(rf_reflector_tick(rig.reflector, rig.now_ns), rig.now_ns + RF_MS);
+    pass_ms(1);
+    assert_string_equal(rig.web, "a c");
+}
+
+static void test_the_order_of_ports_is_no_change(void **state)
+{
+    (void)state;
+    PUT(SLICE_OF("s", 2, WEB, "IPv4", BOTH, POD("a") "," POD("b")), "a b");
+    PUT(SLICE_OF("s", 3, WEB, "IPv4", PORT("metrics", 9100) "," HTTP, POD("a")), "a");
+}
+
+static void test_a_pod_that_ends_during_a_hold_does_not_return(void **state)
+{
+    (void)state;
+    PUT(SLICE("s", 2, POD("a") "," POD("b")), "a b");
+    DELETE(SLICE("s", 3, ""), "a b");
+    PUT(SLICE("t", 4, POD_WITH("a", TERMINATING)), "a:draining b");
+    PUT(SLICE("t", 5, ""), "b");
+}
+
+static void test_a_changed_label_ends_the_claim_after_the_hold(void **state)
+{
+    (void)state;
+    PUT(SLICE("s", 2, POD("a")), "a");
+    PUT(SLICE_OF("s", 3, "'regfast/group':'api'", "IPv4", HTTP, POD("a")), "a");
+    pass_ms(RF_KUBERNETES_HOLD_MS);
+    assert_string_equal(rig.web, "-");
+}
+
+static void test_a_malformed_slice_leaves_its_last_version(void **state)
+{
+    (void)state;
+    PUT(SLICE("s", 2, POD("a")), "a");
+    PUT(SLICE("s", x, ""), "a");
+    PUT(SLICE_OF("s", 3, "'regfast/group':''", "IPv4", HTTP, ""), "a");
+    PUT("{'metadata':{'namespace':'ns','name':'s','resourceVersion':'4','labels':{" WEB "}},"
+        "'addressType':'IPv4','endpoints':7}",
+        "a");
+    PUT("{'metadata':{'namespace':'other','name':'s'}}", "a");
+    PUT("7", "a");
+    assert_int_equal(rig.skips_count, 5);
+    end(DATA, 0, "reset");
+    list_and_watch(PAGE(9, "", SLICE("s", x, "")));
+    pass_ms(RF_KUBERNETES_HOLD_MS);
+    assert_string_equal(rig.web, "a");
+}
+
+static void test_a_malformed_endpoint_is_left_out(void **state)
+{
+    (void)state;
+    PUT(SLICE("s", 2, "7,{'addresses':[]},{'addresses':['fd00::1']},{'addresses':['x']}," POD("a")),
+        "a");
+    assert_int_equal(rig.skips_count, 1);
+}
+
+static void test_an_annotation_may_contain_any_character(void **state)
+{
+    (void)state;
+    PUT(LABELLED("'x':'y'},'annotations':{'note':'\\u0000'", POD("a")), "a");
+    PUT(SLICE("s", 3, POD("a\\u0000b")), "10.0.0.1");
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+    const struct CMUnitTest tests[] = {
+        TEST(test_a_group_is_all_its_slices_and_is_claimed_without_pods),
+        TEST(test_conditions),
+        TEST(test_unready_pods_can_keep_their_keys),
+        TEST(test_weight_placement_and_metadata),
+        TEST(test_the_port),
+        TEST(test_one_family),
+        TEST(test_of_duplicates_the_newest_wins),
+        TEST(test_a_pod_of_two_services_keeps_one_weight),
+        TEST(test_the_hold_lasts_from_the_last_change_of_ports),
+        TEST(test_the_order_of_ports_is_no_change),
+        TEST(test_a_pod_that_ends_during_a_hold_does_not_return),
+        TEST(test_a_changed_label_ends_the_claim_after_the_hold),
+        TEST(test_a_malformed_slice_leaves_its_last_version),
+        TEST(test_a_malformed_endpoint_is_left_out),
+        TEST(test_an_annotation_may_contain_any_character),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
