@@ -14,7 +14,6 @@
 #include "core/value/member.h"
 #include "gossip/base/key.h"
 #include "tools/common/options.h"
-#include "tools/registry/config_options.h"
 
 enum {
     ID_HOST_SIZE_MAX =
