@@ -197,6 +197,27 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 *-etcd-password-file* FILE
 	Password of -etcd-user. It is read for each authentication.
 
+## Kubernetes
+
+*-kubernetes* URL
+	Make a group of each Kubernetes Service with the label regfast/group. Give the API server's URL, or in-cluster in a pod.
+	Plain HTTP is allowed only on loopback, for kubectl proxy. Default: Kubernetes is not read.
+
+*-kubernetes-namespaces* NAME,...
+	Read only these namespaces, at most 64. A Role in each is then enough. Default: all namespaces, which needs a
+	ClusterRole.
+
+*-kubernetes-token-file* FILE
+	Bearer token for the API server. It is read before each request. Default: the service account's with in-cluster,
+	otherwise none.
+
+*-kubernetes-ca-file* FILE
+	Certificates that verify the API server, in PEM format. Default: the cluster's with in-cluster, otherwise the system's.
+
+*-kubernetes-family* FAMILY
+	Which addresses of the pods to use: ipv4 or ipv6. Must be the same on all registries. Default: the cluster's primary
+	family with in-cluster, otherwise ipv4.
+
 ## Operation
 
 *-cluster-size* N
