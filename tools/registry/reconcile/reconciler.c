@@ -522,7 +522,7 @@ static void on_takeover(void *context, const char *group, const char *id)
     if (rf_member_table_find(reconciler->table, group, id, &member) &&
         rf_claims_admit(&reconciler->claims, group, member.source, NULL) < 0 &&
         !displace(reconciler, source, &member)) {
-        reconciler->sources[source].wants_snapshot = true;
+        reconciler->sources[source].needs_snapshot = true;
     }
 }
 
@@ -532,7 +532,7 @@ static void change_owner(struct rf_reconciler *reconciler, const char *group)
     for (uint8_t i = 0; i < (uint8_t)RF_RECONCILER_SOURCES_MAX; i++) {
         const enum rf_member_source external = external_of(reconciler, i);
         if (rf_claims_admit(&reconciler->claims, group, external, NULL) == 0) {
-            reconciler->sources[i].wants_snapshot |=
+            reconciler->sources[i].needs_snapshot |=
                 rf_claims_forget(&reconciler->claims, i, group, NULL);
         }
     }

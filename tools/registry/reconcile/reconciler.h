@@ -56,6 +56,8 @@ struct rf_reconciler_source {
     bool has_omissions;
     /* The table has changed since, so a snapshot might admit that member. */
     bool wants_snapshot;
+    /* Another source has released a group in which it had members. They are missing until then. */
+    bool needs_snapshot;
 };
 
 /*
@@ -87,7 +89,7 @@ void rf_reconciler_fini(struct rf_reconciler *reconciler);
  *
  * Returns false if an allocation failed. The table may then lack a change until a snapshot of the
  * source is applied. The caller should also fetch one from each source that has `wants_snapshot`
- * set, since sources do not repeat the members that were left out.
+ * or `needs_snapshot` set, since sources do not repeat the members that were left out.
  */
 bool rf_reconciler_apply(struct rf_reconciler *reconciler, uint8_t source,
                          const struct rf_source_event *event);

@@ -104,6 +104,7 @@ static void take_events(struct rf_reconciler_thread *thread, uint8_t index)
 static void take_snapshot_if_due(struct rf_reconciler_thread *thread, uint8_t index)
 {
     struct input *input = &thread->inputs[index];
+    input->is_incomplete |= thread->reconciler.sources[index].needs_snapshot;
     if (!input->is_incomplete && !thread->reconciler.sources[index].wants_snapshot) {
         return;
     }
