@@ -519,8 +519,8 @@ static void encode(void *context, uint64_t *version, FILE *out)
     first.head = &head;
     rf_log_file_put(out, &first.base);
     const struct entry *last = entry_of(mirror->queues[UNSAVED].last, UNSAVED);
-    for (bool is_done = last == NULL; !is_done;) {
-        struct entry *entry = first_of(mirror, UNSAVED);
+    struct entry *entry;
+    for (bool is_done = false; !is_done && (entry = first_of(mirror, UNSAVED)) != NULL;) {
         const struct rf_source_group *group = rf_group_copy_retain(entry->group);
         const uint64_t highest_token = entry->highest_token;
         is_done = entry == last;
@@ -536,9 +536,9 @@ static void encode(void *context, uint64_t *version, FILE *out)
         RfGroups__Confirmation saved = RF_GROUPS__CONFIRMATION__INIT;
         saved.at_ms = (rf_clock_wall_ns() - age_ns) / RF_MS;
         saved.version = confirmed.version;
-        RfGroups__Entry entry = RF_GROUPS__ENTRY__INIT;
-        entry.confirmation = &saved;
-        rf_log_file_put(out, &entry.base);
+        RfGroups__Entry end = RF_GROUPS__ENTRY__INIT;
+        end.confirmation = &saved;
+        rf_log_file_put(out, &end.base);
     }
 }
 
