@@ -488,14 +488,16 @@ function drawContact() {
   const isKnown = since || data.catalog;
   const sources = since ? [] : data.status?.sources ?? [];
   const isAway = (source) => source.state !== "current";
-  fill("cluster_state", isKnown && badge(tone, text), sources.map((source) =>
-    [" ", badge(isAway(source) ? "warn" : "good", `${SOURCES[source.name]}: ${source.state}, ${duration(source.age_ms)}`)]));
+  fill("cluster_state", isKnown && badge(tone, text));
+  $("sources").hidden = !sources.length;
+  fill("sources", ...sources.map((source) =>
+    [badge(isAway(source) ? "warn" : "good", `${SOURCES[source.name]}: ${source.state}, ${duration(source.age_ms)} old`), " "]));
   fill("warning", isKnown && [warning, ...sources.filter(isAway).map(sourceWarning)].filter(Boolean).join(" "));
 }
 
 const SOURCES = { etcd: "etcd", kubernetes: "Kubernetes" };
-const sourceWarning = ({ name, state, age_ms, error }) =>
-  `No contact with ${SOURCES[name]} for ${duration(age_ms)}${error && ` (${error})`}. ${state === "stale" ? "You see its last members." : "Its groups may be missing."}`;
+const sourceWarning = ({ name, state, error }) =>
+  `No contact with ${SOURCES[name]}${error && ` (${error})`}. ${state === "stale" ? "You see its last members." : "Its groups may be missing."}`;
 
 function groupLink(group) {
   const drained = data.drains.filter((drain) => drain.group === group.name).length;

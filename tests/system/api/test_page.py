@@ -74,6 +74,21 @@ class TestPage:
         assert f"{self.url}v1/status" in self.requests()
         assert [url for url in self.requests() if not url.startswith((self.url, "data:"))] == []
 
+    def test_a_source_shows_its_age_and_why_it_is_away(self):
+        etcd = self.cluster.etcd()
+        etcd.put("regfast/members/web/a", {"Addr": "10.0.0.1:80"})
+        registry = self.cluster.registry("-etcd", etcd.urls)
+        token = until(lambda: registry.get("/v1/groups/web").get("fencing_token"))
+        self.open(registry)
+        self.see("#groups b", "web", "registry-group")
+        self.see_part("#sources", "etcd: current")
+        self.choose("link:#group=web")
+        self.see_part("#group-summary", f"fencing token {token}")
+        etcd.kill()
+        self.see_part("#sources", "etcd: stale")
+        self.see_part("#warning", "No contact with etcd (")
+        self.check("source")
+
     def test_the_preview_counts_keys_that_move_between_other_members(self):
         registry = self.cluster.registry()
         services = [registry.service("web", f"web-{i}", f"10.0.0.{i}:80", "-placement", "ring_hash") for i in range(3)]
