@@ -79,16 +79,16 @@ class Etcd:
     """Cluster.etcd makes one. Pass `urls` to a registry's -etcd. `options` are for each node's next start.
 
     With `hosts`, each of the `nodes` has a network namespace. `tls` is (CA, certificate, key), as paths; only `ctl`
-    works then, and after authentication is enabled. Set `ctl_options` to what etcdctl needs in addition.
+    works then, and after authentication is enabled. `ctl_options` are what etcdctl needs in addition.
     """
 
-    def __init__(self, cluster, count, options, hosts=False, tls=None, fsync=False):
+    def __init__(self, cluster, count, options, hosts=False, tls=None, ctl_options=(), fsync=False):
         need("etcd")
         self.cluster, self.tls = cluster, tls
         self.dir = Path(tempfile.mkdtemp(prefix="etcd-", dir=cluster.dir))
         cluster.defer(shutil.rmtree, self.dir)  # each node reserves 128 MB
         self.options = [*options, *(() if fsync else ("--unsafe-no-fsync",))]
-        self.ctl_options = []
+        self.ctl_options = list(ctl_options)
         if tls:
             self.options += ["--cert-file", tls[1], "--key-file", tls[2]]
             self.ctl_options += ["--cacert", tls[0]]

@@ -48,6 +48,17 @@ static void give_up(struct rf_etcd_follower *follower, struct rf_error *err)
     rf_etcd_client_rotate(client, "the watch of the registry has failed");
 }
 
+static void on_failure(struct rf_etcd_follower *follower, const struct rf_error *failure)
+{
+    restart(follower, failure);
+    const int code = failure->code;
+    const bool has_rotated =
+        code == RF_EUNAVAILABLE || code == RF_ETLS || code == RF_EMALFORMED || code == -ETIMEDOUT;
+    if (!has_rotated) { /* such as after a status from a server that is not etcd */
+        rf_etcd_client_rotate(follower->config.client, "the watch of the registry has failed");
+    }
+}
+
 static void fail_memory(struct rf_etcd_follower *follower)
 {
     restart(follower, &(struct rf_error){-ENOMEM, "out of memory"});
@@ -120,7 +131,7 @@ static void on_watch(void *context, const void *message, const struct rf_error *
     struct rf_error err = {0};
     if (failure != NULL) {
         follower->watch = NULL;
-        restart(follower, failure);
+        on_failure(follower, failure);
     } else if ((response->canceled
                     ? describe_cancel(response, &err)
                     : rf_etcd_apply_events(follower->config.store, follower->list_revision,
@@ -168,7 +179,7 @@ static void on_proof(void *context, const void *message, const struct rf_error *
     const Etcd__RangeResponse *response = message;
     follower->read = NULL;
     if (failure != NULL) {
-        restart(follower, failure);
+        on_failure(follower, failure);
         return;
     }
     const int64_t revision = response->header != NULL ? response->header->revision : 0;
@@ -266,7 +277,7 @@ static void on_page(void *context, const void *message, const struct rf_error *f
     follower->read = NULL;
     if (failure != NULL) {
         follower->page_size -= failure->code == RF_ELIMIT ? follower->page_size / 2 : 0;
-        restart(follower, failure);
+        on_failure(follower, failure);
     } else if (apply_page(follower, page, &err) < 0) {
         give_up(follower, &err);
     } else if (page->more) {

@@ -1,0 +1,275 @@
+# SPDX-License-Identifier: MIT
+"""Registries during the failures of a real etcd."""
+import re
+
+import pytest
+from fencing import Audit, Gate, await_agreement, await_token, endpoint, is_stale, key
+from harness import need, run, until
+
+
+def starting_at(etcd, node):
+    """A value for -etcd with which a registry uses this node first."""
+    return ",".join(each.url for each in sorted(etcd.nodes, key=lambda each: each is not node))
+
+
+def others(etcd, node):
+    return [each for each in etcd.nodes if each is not node]
+
+
+def one_registry_per_node(cluster, etcd, *names):
+    """Returns the registries, their Audit, and the token of a group with these members."""
+    etcd.put_all({key(name): endpoint() for name in names})
+    registries = [cluster.registry("-etcd", starting_at(etcd, node)) for node in etcd.nodes]
+    return registries, Audit(cluster, registries), await_agreement(registries, *names)
+
+
+@pytest.mark.threads
+def test_the_loss_of_the_leader(cluster):
+    etcd = cluster.etcd(3)
+    registries, audit, token = one_registry_per_node(cluster, etcd, "a")
+    etcd.leader().kill()
+    etcd.put(key("b"), endpoint())
+    last = await_agreement(registries, "a", "b")
+    assert last > token
+    audit.check(last)
+    until(lambda: not any(map(is_stale, registries)))
+
+
+def test_a_member_that_is_cut_off(cluster):
+    """etcd 3.4.23: it keeps its watches open for a while, and still answers their progress requests."""
+    etcd = cluster.etcd(3, hosts=True)
+    etcd.put(key("a"), endpoint())
+    node, host = others(etcd, etcd.leader())[0], cluster.host()
+    moving, bound = (cluster.registry("-etcd", urls, host=host) for urls in (starting_at(etcd, node), node.url))
+    audit = Audit(cluster, [moving, bound])
+    token = await_agreement([moving, bound], "a")
+    with cluster.cut(lambda source, target: host not in (source, target) and node.host in (source, target)):
+        etcd.put(key("b"), endpoint(), nodes=others(etcd, node))
+        assert await_token(moving, "a", "b") > token
+        until(lambda: is_stale(bound) and not is_stale(moving))
+        assert await_token(bound, "a") == token
+    audit.check(await_agreement([moving, bound], "a", "b"))
+
+
+def test_a_frozen_member(cluster):
+    """Its connections stay open, and TCP sees nothing wrong."""
+    etcd = cluster.etcd(3)
+    etcd.put(key("a"), endpoint())
+    node = others(etcd, etcd.leader())[0]
+    registry = cluster.registry("-etcd", starting_at(etcd, node))
+    token = await_token(registry, "a")
+    with node.process.paused():
+        etcd.put(key("b"), endpoint(), nodes=others(etcd, node))
+        assert await_token(registry, "a", "b") > token
+        registry.wait_for(f"source_failed source=etcd error=\"{node.url}: no response within")
+
+
+def test_a_full_outage(cluster):
+    etcd = cluster.etcd(3)
+    etcd.put(key("a"), endpoint())
+    running, saving = cluster.registry("-etcd", etcd.urls), cluster.registry("-etcd", etcd.urls, "-data-dir", cluster.dir / "data")
+    token = await_agreement([running, saving], "a")
+    until(lambda: not is_stale(running) and not is_stale(saving))
+    audit = Audit(cluster, [running])
+    etcd.kill()
+    saving.stop()
+    restarted, new = saving.again(), cluster.registry("-etcd", etcd.urls)
+    for registry in (running, restarted):
+        until(lambda registry=registry: is_stale(registry))
+        assert await_token(registry, "a") == token == registry.get("/v1/match/web/alice")["fencing_token"]
+        assert registry.request("GET", "/readyz").status == 200
+    assert new.request("GET", "/v1/groups/web").status == new.request("GET", "/readyz").status == 503
+    etcd.start()
+    until(lambda: not any(map(is_stale, (running, restarted, new))))
+    assert await_agreement([running, restarted, new], "a") == token
+    assert len(audit.check(token)) == 1
+
+
+def test_a_restore(cluster):
+    """etcd 3.4.23: the revision falls, the cluster id stays, and an old seal matches the keys again."""
+    etcd = cluster.etcd(3)
+    registries, audit, _ = one_registry_per_node(cluster, etcd, "a")
+    snapshot = etcd.save()
+    etcd.put_all({key("b"): endpoint(), key("a", "later"): endpoint()})
+    token = await_agreement(registries, "a", "b")
+    await_agreement(registries, "a", group="later")
+    etcd.restore(snapshot)
+    last = await_agreement(registries, "a")
+    assert last > token
+    audit.check(last)
+    await_agreement(registries, group="later")
+
+
+@pytest.mark.parametrize("is_emptied", [False, True])
+def test_a_restore_while_the_registry_is_down(cluster, is_emptied):
+    etcd = cluster.etcd()
+    etcd.put(key("a"), endpoint())
+    registry = cluster.registry("-etcd", etcd.urls, "-data-dir", cluster.dir / "data")
+    await_token(registry, "a")
+    snapshot = etcd.save()
+    etcd.put(key("b"), endpoint())
+    token = await_token(registry, "a", "b")
+    if is_emptied:
+        etcd.delete("regfast/members/", prefix=True)
+        token = await_token(registry)
+        registry.stop()
+        registry = registry.again()
+        until(lambda: registry.request("GET", "/v1/groups/web").status == 404)
+    registry.stop()
+    etcd.restore(snapshot)
+    assert await_token(registry.again(), "a") > token
+
+
+def test_restarts_of_registries(cluster):
+    etcd = cluster.etcd(3)
+    registries, audit, token = one_registry_per_node(cluster, etcd, "0")
+    for number, registry in enumerate(registries):
+        etcd.put_all({key(number): None, key(number + 1): endpoint()})
+        registry.kill()
+        registries[number] = registry.again()
+        audit.watch(registries[number])
+        token, before = await_agreement(registries, str(number + 1)), token
+        assert token > before
+    audit.check(token)
+
+
+def held_before_its_watch(cluster, etcd, *options):
+    """Returns a registry that has listed the members a and b, and the Gate that holds its watch."""
+    gate = Gate(cluster, etcd.nodes[0], Gate.WATCH)
+    registry = cluster.registry("-etcd", gate.url, *options)
+    gate.await_call()
+    await_token(registry, "a", "b")
+    return registry, gate
+
+
+def sealed(cluster, etcd):
+    etcd.put_all({key("a"): endpoint(), key("b"): endpoint()})
+    registry = cluster.registry("-etcd", etcd.urls)
+    await_token(registry, "a", "b")
+    registry.stop()
+    return etcd
+
+
+def test_a_deletion_at_the_compacted_revision(cluster):
+    """etcd 3.4.23: a watch that starts exactly there succeeds, and omits the deletion."""
+    etcd = sealed(cluster, cluster.etcd(3))
+    registry, gate = held_before_its_watch(cluster, etcd)
+    etcd.compact(etcd.delete(key("b")))
+    gate.release()
+    await_token(registry, "a")
+
+
+def test_a_watch_that_catches_up(cluster):
+    """etcd 3.4.23: it gets 1000 revisions at a time, and the header has the newest revision from the start."""
+    etcd = sealed(cluster, cluster.etcd())
+    registry, gate = held_before_its_watch(cluster, etcd)
+    for number in range(1050):
+        etcd.put(key("b"), endpoint(number + 1))
+    etcd.put(key("c"), endpoint())
+    gate.release()
+    await_token(registry, "a", "b", "c")
+    assert registry.members("web")["b"]["addr"] == "10.0.0.1:1050"
+
+
+def test_a_watch_from_the_future(cluster):
+    """etcd 3.4.23: after a restore it is created, and stays silent."""
+    etcd = cluster.etcd()
+    etcd.put(key("a"), endpoint())
+    snapshot = etcd.save()
+    registry, gate = held_before_its_watch(cluster, sealed(cluster, etcd))
+    etcd.restore(snapshot)
+    gate.release()
+    await_token(registry, "a")
+
+
+def test_a_full_quota(cluster):
+    """etcd 3.4.23: puts fail, and so do seals, while deletions work."""
+    etcd = sealed(cluster, cluster.etcd(1, "--quota-backend-bytes", 1 << 20))
+    registry = cluster.registry("-etcd", etcd.urls)
+    token = await_token(registry, "a", "b")
+    until(lambda: etcd.ctl("put", "ballast", input="x" * 400_000, code=None).returncode != 0)
+    etcd.delete(key("b"))
+    registry.await_alive("a", group="web")
+    assert "fencing_token" not in registry.get("/v1/match/web/alice")
+    registry.wait_for("seal_failed .*database space exceeded.*disarm")
+    etcd.compact(etcd.delete("ballast"))
+    etcd.ctl("defrag")
+    etcd.ctl("alarm", "disarm")
+    assert await_token(registry, "a") > token
+
+
+def enable_auth(cluster, etcd):
+    """Adds the user "registry", with the least permissions. Returns the registry's options for its password."""
+    for command in ("user add root:root-secret", "user grant-role root root", "user add registry:our-secret", "role add registry",
+                    "role grant-permission --prefix registry readwrite regfast/", "user grant-role registry registry", "auth enable"):
+        etcd.ctl(*command.split())
+    etcd.ctl_options += ["--user", "root:root-secret"]
+    (cluster.dir / "password").write_text("our-secret\n")
+    return "-etcd-user", "registry", "-etcd-password-file", cluster.dir / "password"
+
+
+def test_an_auth_token_that_expires(cluster):
+    """etcd 3.4.23: with an expired token a new watch is created and then canceled, while an open one continues."""
+    etcd = sealed(cluster, cluster.etcd(1, "--bcrypt-cost", 4, "--auth-token-ttl", 1, "--log-level", "info"))
+    options = enable_auth(cluster, etcd)
+    registry, gate = held_before_its_watch(cluster, etcd, *options)
+
+    def await_expiry():
+        def count():
+            return len(re.findall(r'deleted a simple token.*"registry"', etcd.nodes[0].process.log()))
+        before = count()
+        until(lambda: count() > before, "the token expires")
+    until(lambda: re.search(r'deleted a simple token.*"registry"', etcd.nodes[0].process.log()))
+    gate.release()
+    etcd.ctl("del", key("b"))
+    await_token(registry, "a")
+    await_expiry()
+    etcd.ctl("put", key("c"), '{"Addr":"10.0.0.1:80"}')
+    await_token(registry, "a", "c")
+
+
+def test_a_wrong_password_is_named_and_can_be_replaced(cluster):
+    etcd = sealed(cluster, cluster.etcd(1, "--bcrypt-cost", 4))
+    options = enable_auth(cluster, etcd)
+    options[-1].write_text("wrong-secret\n")
+    registry = cluster.registry("-etcd", etcd.urls, *options, "-log-level", "debug")
+    denied = cluster.registry("-etcd", etcd.urls, *options, "-etcd-prefix", "other")
+    registry.wait_for("source_failed .*authentication failed.*check -etcd-user and -etcd-password-file")
+    options[-1].write_text("our-secret\n")
+    await_token(registry, "a", "b")
+    denied.wait_for("source_failed .*permission denied.*grant the user readwrite")
+    assert "-secret" not in registry.log() + run(*cluster.registry_command("-etcd", etcd.urls, *options, "-print-config")).stdout
+
+
+def certificate(cluster, name, ca=None):
+    """Returns the paths of a certificate for the cluster's address, and of its key. Without `ca` it is a CA."""
+    need("openssl")
+    cert, private = cluster.dir / f"{name}.pem", cluster.dir / f"{name}.key"
+    signed = ca and ("-CA", ca[0], "-CAkey", ca[1], "-addext", "basicConstraints=CA:FALSE", "-addext", f"subjectAltName=IP:{cluster.ip}")
+    run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", f"/CN={name}",
+        "-out", cert, "-keyout", private, *signed or ())
+    return cert, private
+
+
+def test_tls_with_a_client_certificate(cluster):
+    """etcd 3.4.23: the certificate's CN is the user, which its JSON gateway would refuse."""
+    ca = certificate(cluster, "ca")
+    server, client, root = (certificate(cluster, name, ca) for name in ("server", "registry", "root"))
+    etcd = cluster.etcd(1, "--bcrypt-cost", 4, "--client-cert-auth", "--trusted-ca-file", ca[0], tls=(ca[0], *server),
+                        ctl_options=("--cert", root[0], "--key", root[1]))
+    enable_auth(cluster, etcd)
+    identity = ("-etcd", etcd.urls, "-etcd-cert-file", client[0], "-etcd-key-file", client[1])
+    registry = cluster.registry(*identity, "-etcd-ca-file", ca[0], env={"https_proxy": "http://127.0.0.1:1"})
+    distrustful = cluster.registry(*identity, "-etcd-ca-file", certificate(cluster, "other")[0])
+    anonymous = cluster.registry("-etcd", etcd.urls, "-etcd-ca-file", ca[0])
+    etcd.ctl("put", key("a"), '{"Addr":"10.0.0.1:80"}')
+    await_token(registry, "a")
+    distrustful.wait_for("source_failed .*check -etcd-ca-file")
+    anonymous.wait_for("source_failed")
+    assert distrustful.request("GET", "/v1/groups/web").status == anonymous.request("GET", "/v1/groups/web").status == 503
+
+
+def test_an_endpoint_that_is_not_etcd_is_passed_over(cluster):
+    etcd = sealed(cluster, cluster.etcd())
+    other = cluster.registry()
+    await_token(cluster.registry("-etcd", f"http://{other.addr},{etcd.urls}"), "a", "b")
