@@ -7,7 +7,6 @@
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
-#include "tools/registry/source/etcd/follower.h"
 #include "tools/registry/source/etcd/frames.h"
 #include "tools/registry/source/etcd/seals.h"
 
@@ -88,7 +87,7 @@ static void watch(struct rf_slice bytes)
         for (code = 0;
              code == 0 && (code = rf_etcd_frames_next(&frames, &etcd__watch_response__descriptor,
                                                       4096, &message)) == 0;) {
-            code = rf_etcd_apply_events(store, 1, (Etcd__WatchResponse *)message, NULL);
+            code = rf_etcd_store_apply_events(store, 1, (Etcd__WatchResponse *)message, NULL);
             protobuf_c_message_free_unpacked(message, NULL);
             for (int turn = 0; turn < 2; turn++) {
                 struct rf_etcd_proposal proposal;

@@ -564,7 +564,8 @@ static bool load(void *context, const void *message)
     }
     const int code = rf_group_decode(&mirror->decoder, saved);
     if (code == 1 && rf_mirror_put(mirror, &mirror->decoder.group) != 0) {
-        raise_token(&find(mirror, saved->group->name)->highest_token, saved->group->highest_token);
+        /* Not the removed groups' token, or each restart would have the group sealed again. */
+        find(mirror, saved->group->name)->highest_token = saved->group->highest_token;
         return true;
     }
     return code == 0;

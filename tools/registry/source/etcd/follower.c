@@ -64,52 +64,7 @@ static void fail_memory(struct rf_etcd_follower *follower)
     restart(follower, &(struct rf_error){-ENOMEM, "out of memory"});
 }
 
-static struct rf_etcd_pair pair_of(const Etcd__KeyValue *kv, bool is_deleted)
-{
-    return (struct rf_etcd_pair){
-        .key = rf_etcd_slice(kv->key),
-        .value = rf_etcd_slice(kv->value),
-        .lease = kv->lease,
-        .create_revision = kv->create_revision,
-        .mod_revision = kv->mod_revision,
-        .is_deleted = is_deleted,
-    };
-}
-
 /* ---- the watch ---- */
-
-/* The revision in the header is not used: it runs ahead while a watch catches up. */
-int rf_etcd_apply_events(struct rf_etcd_store *store, int64_t list_revision,
-                         const Etcd__WatchResponse *response, struct rf_error *err)
-{
-    for (size_t i = 0; i < response->n_events; i++) {
-        if (response->events[i]->kv == NULL || response->fragment) {
-            return rf_error_set(err, RF_EMALFORMED, "an event of the watch is incomplete");
-        }
-    }
-    for (size_t i = 0; i < response->n_events; i++) {
-        const Etcd__Event *event = response->events[i];
-        const int64_t revision = event->kv->mod_revision;
-        if (revision <= list_revision) {
-            continue;
-        }
-        if (revision <= rf_etcd_store_revision(store)) {
-            return rf_error_set(err, RF_EMALFORMED, "the watch went back to revision %" PRId64,
-                                revision);
-        }
-        const struct rf_etcd_pair pair =
-            pair_of(event->kv, event->type == ETCD__EVENT__TYPE__DELETE);
-        int code = rf_etcd_store_apply(store, &pair, err);
-        if (code == 0 && (i + 1 == response->n_events ||
-                          response->events[i + 1]->kv->mod_revision != revision)) {
-            code = rf_etcd_store_commit(store, revision, err);
-        }
-        if (code < 0) {
-            return code;
-        }
-    }
-    return 0;
-}
 
 static int describe_cancel(const Etcd__WatchResponse *response, struct rf_error *err)
 {
@@ -134,8 +89,8 @@ static void on_watch(void *context, const void *message, const struct rf_error *
         on_failure(follower, failure);
     } else if ((response->canceled
                     ? describe_cancel(response, &err)
-                    : rf_etcd_apply_events(follower->config.store, follower->list_revision,
-                                           response, &err)) < 0) {
+                    : rf_etcd_store_apply_events(follower->config.store, follower->list_revision,
+                                                 response, &err)) < 0) {
         give_up(follower, &err);
     } else if (response->created) {
         follower->next_ns = 0;
@@ -259,8 +214,7 @@ static int apply_page(struct rf_etcd_follower *follower, const Etcd__RangeRespon
     }
     int code = 0;
     for (size_t i = 0; code == 0 && i < page->n_kvs; i++) {
-        const struct rf_etcd_pair pair = pair_of(page->kvs[i], false);
-        code = rf_etcd_store_apply(follower->config.store, &pair, err);
+        code = rf_etcd_store_apply(follower->config.store, page->kvs[i], false, err);
     }
     if (code == 0 && !page->more) {
         follower->config.begin_commit(follower->config.context);

@@ -58,11 +58,4 @@ static inline bool rf_etcd_follower_is_watching(const struct rf_etcd_follower *f
     return follower->watch != NULL;
 }
 
-/*
- * Applies the events of a watch response, one revision at a time.
- * Errors: those of the store; RF_EMALFORMED the events are incomplete or out of order.
- */
-RF_NODISCARD int rf_etcd_apply_events(struct rf_etcd_store *store, int64_t list_revision,
-                                      const Etcd__WatchResponse *response, struct rf_error *err);
-
 #endif

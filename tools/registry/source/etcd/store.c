@@ -2,6 +2,7 @@
 #include "tools/registry/source/etcd/store.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <xxhash.h>
 
@@ -124,6 +125,11 @@ void rf_etcd_store_begin_list(struct rf_etcd_store *store)
     store->is_listing = true;
 }
 
+static struct rf_slice slice_of(ProtobufCBinaryData bytes)
+{
+    return rf_slice(bytes.data, bytes.len);
+}
+
 static size_t group_size(const char *name)
 {
     return sizeof(struct group) + rf_text_size(name) + 8 * (size_t)OVERHEAD_SIZE;
@@ -154,17 +160,17 @@ static struct group *touch_group(struct table *table, const char *name)
 
 /* Part of the format of seals. The create revision tells a member that has returned from one that
  * has stayed. */
-static rf_etcd_digest hash_pair(const struct rf_etcd_pair *pair)
+static rf_etcd_digest hash_pair(const Etcd__KeyValue *pair)
 {
     const uint64_t seed =
-        XXH3_64bits_withSeed(pair->key.data, pair->key.size, (uint64_t)pair->create_revision);
-    const XXH128_hash_t hash = XXH3_128bits_withSeed(pair->value.data, pair->value.size, seed);
+        XXH3_64bits_withSeed(pair->key.data, pair->key.len, (uint64_t)pair->create_revision);
+    const XXH128_hash_t hash = XXH3_128bits_withSeed(pair->value.data, pair->value.len, seed);
     return (rf_etcd_digest)hash.high64 << 64 | hash.low64;
 }
 
 /* Returns a reference, or NULL if out of memory. A key that a list finds unchanged is shared. */
 static const struct entry *make_entry(struct rf_etcd_store *store, const struct rf_etcd_name *name,
-                                      const struct rf_etcd_pair *pair)
+                                      const Etcd__KeyValue *pair)
 {
     const rf_etcd_digest hash = hash_pair(pair);
     const struct entry *known =
@@ -177,7 +183,8 @@ static const struct entry *make_entry(struct rf_etcd_store *store, const struct 
     struct rf_etcd_value *value = NULL;
     size_t value_size = 0;
     struct rf_error err = {0};
-    const int code = rf_etcd_value_parse(name->kind, pair->value, &value, &value_size, &err);
+    const int code =
+        rf_etcd_value_parse(name->kind, slice_of(pair->value), &value, &value_size, &err);
     const size_t size = sizeof(struct entry) + rf_text_size(name->group) + rf_text_size(name->id);
     struct entry *entry = code != -ENOMEM ? malloc(size) : NULL;
     if (entry == NULL) {
@@ -202,7 +209,7 @@ static const struct entry *make_entry(struct rf_etcd_store *store, const struct 
         value->fields.group = entry->public.group;
         value->fields.id = entry->public.id;
     } else {
-        store->config.skipped(store->config.context, pair->key, err.text);
+        store->config.skipped(store->config.context, slice_of(pair->key), err.text);
     }
     return entry;
 }
@@ -242,21 +249,20 @@ static int fail_memory(struct rf_error *err)
     return rf_error_set(err, -ENOMEM, "out of memory for the keys of etcd");
 }
 
-int rf_etcd_store_apply(struct rf_etcd_store *store, const struct rf_etcd_pair *pair,
+int rf_etcd_store_apply(struct rf_etcd_store *store, const Etcd__KeyValue *pair, bool is_deleted,
                         struct rf_error *err)
 {
     struct rf_etcd_name name;
     struct rf_error why = {0};
-    if (rf_etcd_key_parse(store->config.prefix, pair->key, &name, &why) < 0) {
-        if (!pair->is_deleted) {
-            store->config.skipped(store->config.context, pair->key, why.text);
+    if (rf_etcd_key_parse(store->config.prefix, slice_of(pair->key), &name, &why) < 0) {
+        if (!is_deleted) {
+            store->config.skipped(store->config.context, slice_of(pair->key), why.text);
         }
         return 0;
     }
     struct table *table = store->is_listing ? &store->listed : &store->current;
-    const struct entry *entry = pair->is_deleted ? NULL : make_entry(store, &name, pair);
-    const int code =
-        entry == NULL && !pair->is_deleted ? -ENOMEM : replace(store, table, &name, entry);
+    const struct entry *entry = is_deleted ? NULL : make_entry(store, &name, pair);
+    const int code = entry == NULL && !is_deleted ? -ENOMEM : replace(store, table, &name, entry);
     release_entry(entry);
     if (code < 0) {
         return fail_memory(err);
@@ -333,6 +339,38 @@ int rf_etcd_store_commit(struct rf_etcd_store *store, int64_t revision, struct r
         rf_list_remove(&table->touched, &group->link);
         group->is_touched = false;
         drop_if_empty(table, group);
+    }
+    return 0;
+}
+
+/* The revision in the header is not used: it runs ahead while a watch catches up. */
+int rf_etcd_store_apply_events(struct rf_etcd_store *store, int64_t list_revision,
+                               const Etcd__WatchResponse *response, struct rf_error *err)
+{
+    for (size_t i = 0; i < response->n_events; i++) {
+        if (response->events[i]->kv == NULL || response->fragment) {
+            return rf_error_set(err, RF_EMALFORMED, "an event of the watch is incomplete");
+        }
+    }
+    for (size_t i = 0; i < response->n_events; i++) {
+        const Etcd__Event *event = response->events[i];
+        const int64_t revision = event->kv->mod_revision;
+        if (revision <= list_revision) {
+            continue;
+        }
+        if (revision <= store->revision) {
+            return rf_error_set(err, RF_EMALFORMED, "the watch went back to revision %" PRId64,
+                                revision);
+        }
+        int code =
+            rf_etcd_store_apply(store, event->kv, event->type == ETCD__EVENT__TYPE__DELETE, err);
+        if (code == 0 && (i + 1 == response->n_events ||
+                          response->events[i + 1]->kv->mod_revision != revision)) {
+            code = rf_etcd_store_commit(store, revision, err);
+        }
+        if (code < 0) {
+            return code;
+        }
     }
     return 0;
 }

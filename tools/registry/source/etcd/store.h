@@ -7,6 +7,8 @@
 #ifndef RF_TOOLS_REGISTRY_SOURCE_ETCD_STORE_H
 #define RF_TOOLS_REGISTRY_SOURCE_ETCD_STORE_H
 
+#include <etcd.pb-c.h>
+
 #include "core/catalog/tree.h"
 #include "tools/registry/source/etcd/layout.h"
 
@@ -60,16 +62,6 @@ struct rf_etcd_store_config {
     void (*skipped)(void *context, struct rf_slice key, const char *reason);
 };
 
-/* A key as etcd sends it. */
-struct rf_etcd_pair {
-    struct rf_slice key;
-    struct rf_slice value;
-    int64_t lease;
-    int64_t create_revision;
-    int64_t mod_revision;
-    bool is_deleted;
-};
-
 struct rf_etcd_store;
 
 /* Returns NULL if out of memory. */
@@ -81,10 +73,18 @@ void rf_etcd_store_begin_list(struct rf_etcd_store *store);
 
 /* Apply the pairs of a list or of one revision, and then commit them.
  * Errors: -ENOMEM, RF_ELIMIT; the store must then be listed again. */
-RF_NODISCARD int rf_etcd_store_apply(struct rf_etcd_store *store, const struct rf_etcd_pair *pair,
-                                     struct rf_error *err);
+RF_NODISCARD int rf_etcd_store_apply(struct rf_etcd_store *store, const Etcd__KeyValue *pair,
+                                     bool is_deleted, struct rf_error *err);
 RF_NODISCARD int rf_etcd_store_commit(struct rf_etcd_store *store, int64_t revision,
                                       struct rf_error *err);
+
+/*
+ * Applies the events of a watch response, one revision at a time, except those up to
+ * `list_revision`. Errors: as above; RF_EMALFORMED the events are incomplete or out of order.
+ */
+RF_NODISCARD int rf_etcd_store_apply_events(struct rf_etcd_store *store, int64_t list_revision,
+                                            const Etcd__WatchResponse *response,
+                                            struct rf_error *err);
 
 /* The results of these three are valid until the store changes. */
 

@@ -162,15 +162,16 @@ static int apply(struct registry *registry, const struct revision *revision, int
 {
     char key[RF_ETCD_KEY_SIZE];
     const int64_t written = index == SEAL ? revision->sealed : revision->created[index];
-    const struct rf_etcd_pair pair = {
-        .key = rf_etcd_key_format("p", index == SEAL ? RF_ETCD_SEAL : RF_ETCD_MEMBER, "web",
-                                  (char[]){(char)('a' + index), '\0'}, key),
-        .value = rf_slice_text(index == SEAL ? revision->seal : "{\"Addr\":\"10.0.0.1:80\"}"),
+    const char *value = index == SEAL ? revision->seal : "{\"Addr\":\"10.0.0.1:80\"}";
+    (void)rf_etcd_key_format("p", index == SEAL ? RF_ETCD_SEAL : RF_ETCD_MEMBER, "web",
+                             (char[]){(char)('a' + index), '\0'}, key);
+    const Etcd__KeyValue pair = {
+        .key = {strlen(key), (uint8_t *)key},
+        .value = {strlen(value), (uint8_t *)value},
         .create_revision = written,
         .mod_revision = written,
-        .is_deleted = written == 0,
     };
-    return rf_etcd_store_apply(registry->store, &pair, NULL);
+    return rf_etcd_store_apply(registry->store, &pair, written == 0, NULL);
 }
 
 static int list(struct registry *registry)
@@ -276,7 +277,7 @@ static void test_no_seal_is_starved_by_changes_that_overtake_each(void **state)
         assert_true(registries[1].token > before);
         assert_int_equal(registries[1].running, proposed);
         assert_true(rf_etcd_seals_is_published(registries[1].seals, "web", revision));
-        assert_false(rf_etcd_seals_is_published(registries[1].seals, "web", revision + 1));
+        assert_false(rf_etcd_seals_is_published(registries[1].seals, "web", head - 1));
     }
 }
 

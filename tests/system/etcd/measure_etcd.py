@@ -1,0 +1,80 @@
+# SPDX-License-Identifier: MIT
+"""Measures the time from a put in etcd to a watcher, and lookups in an etcd group. Needs a release build.
+
+    /usr/bin/python3 -m pytest tests/system/etcd/measure_etcd.py -s
+"""
+import select
+import socket
+import statistics
+import time
+
+import pytest
+from fencing import await_agreement, endpoint, key
+
+PUTS = 500
+
+
+def field(number, value):
+    """A protobuf field of up to 127 bytes."""
+    return bytes([number << 3 | 2, len(value)]) + value
+
+
+class Grpc:
+    """A connection that only sends, so that a response costs this process as little as the registry's event does."""
+
+    def __init__(self, node):
+        self.sock = socket.create_connection((node.ip, node.port))
+        self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        window = (1 << 30).to_bytes(4, "big")
+        self.sock.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + self.frame(4, 0, 0, b"\0\4" + window) + self.frame(8, 0, 0, window))
+        self.sock.recv(65536)
+        self.sock.sendall(self.frame(4, 1, 0, b""))
+        self.stream = -1
+
+    @staticmethod
+    def frame(kind, flags, stream, payload):
+        return len(payload).to_bytes(3, "big") + bytes([kind, flags]) + stream.to_bytes(4, "big") + payload
+
+    def call(self, method, message, is_last):
+        self.stream += 2
+        headers = {":method": "POST", ":scheme": "http", ":path": "/etcdserverpb." + method, ":authority": "etcd",
+                   "content-type": "application/grpc", "te": "trailers"}
+        block = b"".join(bytes([0, len(name)]) + name.encode() + bytes([len(value)]) + value.encode() for name, value in headers.items())
+        self.sock.sendall(self.frame(1, 4, self.stream, block)
+                          + self.frame(0, int(is_last), self.stream, len(message).to_bytes(5, "big") + message))
+
+
+@pytest.mark.parametrize("fsync", [True, False], ids=["fsync", "no-fsync"])
+@pytest.mark.parametrize(("nodes", "count", "members"), [(1, 1, 10), (3, 1, 10), (3, 3, 10), (3, 3, 1000)])
+def test_from_a_put_to_a_watcher(cluster, fsync, nodes, count, members):
+    etcd = cluster.etcd(nodes, fsync=fsync)
+    names = [f"m{number}" for number in range(members)]
+    for start in range(0, members, 100):
+        etcd.put_all({key(name): endpoint() for name in names[start:start + 100]})
+    node = etcd.leader()
+    registries = [cluster.registry("-etcd", each.url) for each in sorted(etcd.nodes, key=lambda each: each is not node)[:count]]
+    await_agreement(registries, *names)
+    writer, direct, ours = Grpc(node), Grpc(node), cluster.enter(registries[0].connect())
+    direct.call("Watch/Watch", field(1, field(1, key("m0").encode())), False)
+    ours.sendall(b"GET /v1/groups/web HTTP/1.1\r\nHost: localhost\r\nAccept: text/event-stream\r\n\r\n")
+    times = {direct.sock: [], ours: []}
+    for number in range(PUTS):
+        time.sleep(0.02)
+        addr = f"10.0.0.2:{10000 + number}".encode()
+        received = dict.fromkeys(times, b"")
+        begin = time.perf_counter()
+        writer.call("KV/Put", field(1, key("m0").encode()) + field(2, b'{"Addr":"%s"}' % addr), True)
+        while received:
+            ready = select.select(list(received), [], [], 10)[0]
+            now = time.perf_counter()
+            assert ready
+            for sock in ready:
+                received[sock] += sock.recv(1 << 20)
+                if addr in received[sock]:
+                    assert sock is not ours or b"fencing_token" in received[sock]
+                    times[sock].append(now - begin)
+                    del received[sock]
+        writer.sock.recv(65536)
+    theirs, mine = (1000 * statistics.median(each) for each in times.values())
+    print(f"\n{nodes} etcd nodes, {count} registries, {members} members, fsync {fsync}: medians of {PUTS}: "
+          f"direct watch {theirs:.2f} ms, registry {mine:.2f} ms, ratio {mine / theirs:.1f}")
