@@ -188,9 +188,10 @@ struct rf_member_table_sums rf_member_table_sums(const struct rf_member_table *t
 {
     const struct rf_member_table_group *found = find_group(table, group);
     return found == NULL ? (struct rf_member_table_sums){0}
-                         : (struct rf_member_table_sums){rf_totals_digest(&found->totals),
-                                                         found->totals.members_count,
-                                                         found->totals.in_ring_count};
+                         : (struct rf_member_table_sums){
+                               rf_totals_digest(&found->totals), found->totals.members_count,
+                               found->totals.in_ring_count,
+                               found->running.first == NULL && found->departed.first != NULL};
 }
 
 /* If it gets no member, the next commit frees it. Returns NULL if out of memory. */

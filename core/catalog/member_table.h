@@ -105,6 +105,7 @@ struct rf_member_table_sums {
     uint64_t digest;
     size_t members_count;
     size_t in_ring_count;
+    bool is_departed; /* it has members, and all have left or failed */
 };
 
 struct rf_member_table_sums rf_member_table_sums(const struct rf_member_table *table,

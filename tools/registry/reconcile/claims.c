@@ -132,6 +132,20 @@ bool rf_claims_displace(struct rf_claims *claims, uint8_t index, const struct rf
     return add(claims, &claims->displaced, index, member);
 }
 
+static void clear_if_equal(struct rf_hash_table_link *link, void *context)
+{
+    const char **group = context;
+    if (*group != NULL && strcmp(RF_CONTAINER(link, struct entry, by_name)->group, *group) == 0) {
+        *group = NULL;
+    }
+}
+
+bool rf_claims_displaces(struct rf_claims *claims, const char *group)
+{
+    rf_hash_table_visit(&claims->displaced, clear_if_equal, (void *)&group);
+    return group == NULL;
+}
+
 struct selection {
     struct rf_hash_table *table;
     uint8_t key;

@@ -38,6 +38,9 @@ RF_NODISCARD int rf_claims_admit(const struct rf_claims *claims, const char *gro
 RF_NODISCARD bool rf_claims_displace(struct rf_claims *claims, uint8_t index,
                                      const struct rf_member *member);
 
+/* Whether a group has any. Cost: O(displaced members). */
+bool rf_claims_displaces(struct rf_claims *claims, const char *group);
+
 /* Forgets one such member; with `id` NULL all of a group, and with `group` NULL too all of the
  * source. Returns whether there was any. */
 bool rf_claims_forget(struct rf_claims *claims, uint8_t index, const char *group, const char *id);

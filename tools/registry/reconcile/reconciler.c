@@ -407,6 +407,12 @@ static bool takes_precedence(struct rf_reconciler *reconciler, uint8_t source,
     return wins;
 }
 
+static enum rf_member_source external_of(const struct rf_reconciler *reconciler, uint8_t source)
+{
+    const struct rf_source *interface = reconciler->sources[source].source;
+    return interface != NULL ? interface->external : RF_CLAIM_NONE;
+}
+
 /* Records a member that is left out because its group belongs to another source. False: out of
  * memory. */
 static bool displace(struct rf_reconciler *reconciler, uint8_t source,
@@ -416,14 +422,19 @@ static bool displace(struct rf_reconciler *reconciler, uint8_t source,
         rf_claims_forget(&reconciler->claims, source, member->group, member->id);
         return true;
     }
-    const char *owner = rf_member_source_name(rf_claims_owner(&reconciler->claims, member->group));
+    const enum rf_member_source owner = rf_claims_owner(&reconciler->claims, member->group);
+    const struct rf_member_table_sums sums = rf_member_table_sums(reconciler->table, member->group);
+    for (uint8_t i = 0; i < (uint8_t)RF_RECONCILER_SOURCES_MAX; i++) { /* see is_claimed */
+        reconciler->sources[i].needs_snapshot |=
+            external_of(reconciler, i) == owner && sums.is_departed;
+    }
     rf_counter_add(&reconciler->counters.members_displaced, 1);
     if (should_log(reconciler, member->id, member->group)) {
         rf_log(&reconciler->log, RF_LOG_WARN,
                "member_displaced id=%s group=%s source=%s group_source=%s text=\"a group has one "
                "source, so the member is left out: register it there, or in another group\"",
                RF_QUOTED(member->id), RF_QUOTED(member->group),
-               rf_member_source_name(member->source), owner);
+               rf_member_source_name(member->source), rf_member_source_name(owner));
     }
     return rf_claims_displace(&reconciler->claims, source, member);
 }
@@ -508,12 +519,6 @@ static void on_sweep(void *context, const char *group, const char *id)
     (void)hand_over(sweep->reconciler, sweep->source, RANK_NONE, group, id);
 }
 
-static enum rf_member_source external_of(const struct rf_reconciler *reconciler, uint8_t source)
-{
-    const struct rf_source *interface = reconciler->sources[source].source;
-    return interface != NULL ? interface->external : RF_CLAIM_NONE;
-}
-
 static void on_takeover(void *context, const char *group, const char *id)
 {
     struct rf_reconciler *reconciler = context;
@@ -541,6 +546,22 @@ static void change_owner(struct rf_reconciler *reconciler, const char *group)
     rf_member_table_set_origin(reconciler->table, group, (struct rf_group_origin){0});
 }
 
+/* Members that have left or failed do not keep those of another source out of their group. */
+static bool is_claimed(struct rf_reconciler *reconciler, enum rf_member_source external,
+                       const struct rf_source_group *group)
+{
+    bool has_only_departed = group->count > 0;
+    for (size_t i = 0; has_only_departed && i < group->count; i++) {
+        has_only_departed = !rf_member_state_is_running(group->members[i].state);
+    }
+    if (!has_only_departed) {
+        return group->is_claimed;
+    }
+    return rf_claims_owner(&reconciler->claims, group->name) == external
+               ? !rf_claims_displaces(&reconciler->claims, group->name)
+               : rf_member_table_sums(reconciler->table, group->name).members_count == 0;
+}
+
 /* Returns false if an allocation failed. The group then has no token. */
 static bool put_group(struct rf_reconciler *reconciler, uint8_t source,
                       const struct rf_source_group *group)
@@ -549,7 +570,8 @@ static bool put_group(struct rf_reconciler *reconciler, uint8_t source,
     const enum rf_member_source external = external_of(reconciler, source);
     const enum rf_member_source before = rf_claims_owner(claims, group->name);
     rf_claims_forget(claims, source, group->name, NULL);
-    if (!rf_claims_set(claims, group->name, external, group->is_claimed)) {
+    const bool claims_group = is_claimed(reconciler, external, group);
+    if (!rf_claims_set(claims, group->name, external, claims_group)) {
         return false;
     }
     const enum rf_member_source owner = rf_claims_owner(claims, group->name);
@@ -560,10 +582,9 @@ static bool put_group(struct rf_reconciler *reconciler, uint8_t source,
         external != RF_MEMBER_ETCD || rf_drains_put_group(&reconciler->etcd_drains, group->name,
                                                           group->drains, group->drains_count);
     rf_member_table_mark(reconciler->table);
-    complete =
-        put_all(reconciler, source,
-                &(struct rf_source_event){.members = group->members, .count = group->count}) &&
-        complete;
+    const struct rf_source_event event = {.members = group->members,
+                                          .count = claims_group ? group->count : 0};
+    complete = put_all(reconciler, source, &event) && complete;
     if (owner == external) {
         rf_member_table_sweep_group(reconciler->table, group->name, NULL, NULL);
         rf_member_table_set_origin(

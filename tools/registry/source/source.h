@@ -53,7 +53,8 @@ struct rf_source_member {
 struct rf_source_group {
     const char *name;
     /* The group belongs to this source, even without members. Those of sources with a lower
-     * precedence are left out. If false, `members` is empty. */
+     * precedence are left out. If false, `members` is empty. If all have left or failed, the claim
+     * yields to the members of another source. */
     bool is_claimed;
     const struct rf_source_member *members; /* ids are unique; `group` and `source` are not read */
     size_t count;

@@ -227,6 +227,29 @@ static void a_group_has_the_members_of_its_best_source_after_any_history(void **
     }
 }
 
+static void departed_members_keep_nobody_out(void **state)
+{
+    (void)state;
+    struct rf_source_member members[MEMBERS_COUNT];
+    const struct rf_source_group departed = {
+        .name = "web", .is_claimed = true, .members = members, .count = fill(members, 1)};
+    members[0].state = RF_MEMBER_LEFT;
+    for (int is_gossip_first = 0; is_gossip_first < 2; is_gossip_first++) {
+        gossip(is_gossip_first ? RF_SOURCE_UPSERT : RF_SOURCE_REMOVE, 6);
+        assert_true(put(ETCD, true, 1, 5) > 0);
+        assert_group(publish(), RF_MEMBER_ETCD, 1, 5);
+        assert_true(rf_mirror_put(mirrors[ETCD], &departed) > 0);
+        if (!is_gossip_first) {
+            assert_group(publish(), RF_MEMBER_ETCD, 1, 0);
+            gossip(RF_SOURCE_UPSERT, 6);
+            (void)publish();
+        }
+        assert_group(publish(), RF_MEMBER_GOSSIP, 6, 0);
+        assert_true(rf_mirror_put(mirrors[ETCD], &departed) > 0);
+        assert_group(publish(), RF_MEMBER_GOSSIP, 6, 0);
+    }
+}
+
 static void a_token_never_comes_with_part_of_its_members(void **state)
 {
     (void)state;
@@ -414,6 +437,7 @@ int main(void)
 #define TEST(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(a_group_has_the_members_of_its_best_source_after_any_history),
+        TEST(departed_members_keep_nobody_out),
         TEST(a_token_never_comes_with_part_of_its_members),
         TEST(a_new_token_alone_is_a_new_version),
         TEST(settings_of_the_registries_change_no_owner_in_etcd),
