@@ -25,6 +25,7 @@ struct checked {
     struct rf_lease_request lease;         /* only what names the member's instance and address */
     struct rf_lease_check_result reported; /* what the state machine knows */
     uint64_t generation;
+    struct rf_lease_backend *backend; /* that has its lease; NULL: that is embedded */
     bool is_open;
     bool is_open_failing;
     char texts[];
@@ -93,6 +94,7 @@ static struct checked *add_member(struct rf_checks *checks, const struct rf_leas
     checked->lease.addr = rf_text_put(&at, lease->addr);
     checked->lease.check = rf_text_put(&at, lease->check);
     checked->lease.instance = lease->instance;
+    checked->backend = checks->visited;
     rf_check_init(&checked->check, target, &lease->check_settings);
     checked->check.skips_local = !lease->allows_local;
     rf_hash_table_insert(&checks->by_name, &checked->by_name, hash);
@@ -104,10 +106,13 @@ static struct checked *find_member(const struct rf_checks *checks,
                                    const struct rf_lease_request *lease, uint64_t hash)
 {
     struct rf_hash_table_link *link = rf_hash_table_find(&checks->by_name, hash);
-    while (link != NULL && !is_same(RF_CONTAINER(link, struct checked, by_name), lease)) {
-        link = rf_hash_table_next(link);
+    for (; link != NULL; link = rf_hash_table_next(link)) {
+        struct checked *checked = RF_CONTAINER(link, struct checked, by_name);
+        if (checked->backend == checks->visited && is_same(checked, lease)) {
+            return checked;
+        }
     }
-    return link != NULL ? RF_CONTAINER(link, struct checked, by_name) : NULL;
+    return NULL;
 }
 
 static void take_member(void *context, const struct rf_lease_request *lease,
@@ -146,13 +151,20 @@ static uint64_t take_list(struct rf_checks *checks, uint64_t now_ns)
         return checks->list_ns;
     }
     const struct rf_leases *leases = rf_lease_lock(checks->shared);
-    const bool is_changed =
-        checks->version != rf_leases_checks_version(leases) || checks->is_incomplete;
+    struct rf_lease_backend *backend = checks->shared->backend;
+    const uint64_t version =
+        rf_leases_checks_version(leases) + (backend != NULL ? backend->checks_version : 0);
+    const bool is_changed = checks->version != version || checks->is_incomplete;
     if (is_changed) {
-        checks->version = rf_leases_checks_version(leases);
+        checks->version = version;
         checks->generation++;
         checks->is_incomplete = false;
+        checks->visited = NULL;
         rf_leases_visit_checks(leases, take_member, checks);
+        checks->visited = backend;
+        if (backend != NULL) {
+            backend->visit_checks(backend, take_member, checks);
+        }
     }
     rf_lease_unlock(checks->shared);
     if (is_changed) {
@@ -199,7 +211,10 @@ static void report(struct rf_checks *checks, struct checked *checked)
         result.has_passed == reported->has_passed) {
         return;
     }
-    if (rf_leases_report_check(rf_lease_lock(checks->shared), &checked->lease, &result) == 0) {
+    struct rf_leases *leases = rf_lease_lock(checks->shared);
+    struct rf_lease_backend *backend = checked->backend;
+    if ((backend != NULL ? backend->report_check(backend, &checked->lease, &result)
+                         : rf_leases_report_check(leases, &checked->lease, &result)) == 0) {
         *reported = result;
         reported->output = NULL;
     }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * checks.h - the check thread: runs the health checks that the lease state machine assigns to this
- * registry, and the probes after closed connections.
+ * checks.h - the check thread: runs the health checks that the lease state machine or the backend
+ * assigns to this registry, and the probes after closed connections.
  */
 #ifndef RF_TOOLS_REGISTRY_SOURCE_LEASE_CHECKS_H
 #define RF_TOOLS_REGISTRY_SOURCE_LEASE_CHECKS_H
@@ -29,11 +29,12 @@ struct rf_checks {
     struct rf_list idle; /* checks without a connection, in the order of their turns */
     struct rf_list open;
     size_t open_count;
-    size_t failing_count; /* of the open ones */
-    uint64_t version;     /* of the state machine's list, when it was last read */
-    uint64_t generation;  /* counts those reads */
-    uint64_t list_ns;     /* the earliest next read */
-    uint64_t scan_ns;     /* when `idle` is scanned next */
+    size_t failing_count;             /* of the open ones */
+    uint64_t version;                 /* of the state machine's list, when it was last read */
+    uint64_t generation;              /* counts those reads */
+    struct rf_lease_backend *visited; /* whose list is being read; NULL: the embedded one */
+    uint64_t list_ns;                 /* the earliest next read */
+    uint64_t scan_ns;                 /* when `idle` is scanned next */
     uint64_t log_minute;
     unsigned lines_count; /* logged in that minute */
     bool is_incomplete;   /* memory ran out during the last read */

@@ -23,24 +23,26 @@ static const struct rf_member *find_member(const struct rf_group *group, const c
     return group != NULL ? rf_group_member(group, rf_slice_text(id)) : NULL;
 }
 
-/* The catalog may not show the latest marks yet. */
-static bool keeps_keys(const struct rf_leases *leases, const struct rf_member *member)
+static bool is_marked_here(const void *leases, const char *group, const char *id)
 {
-    if (!rf_member_is_in_ring(member)) {
-        return false;
-    }
-    const struct rf_drain *drain = rf_leases_find_drain(leases, member->group, member->id);
-    return drain == NULL || drain->is_lifted;
+    const struct rf_drain *drain = rf_leases_find_drain(leases, group, id);
+    return drain != NULL && !drain->is_lifted;
 }
 
-static bool is_last(const struct rf_leases *leases, const struct rf_group *group,
+/* The catalog may not show the latest marks yet. */
+static bool keeps_keys(const struct rf_drain_marks *marks, const struct rf_member *member)
+{
+    return rf_member_is_in_ring(member) && !marks->has(marks->context, member->group, member->id);
+}
+
+static bool is_last(const struct rf_drain_marks *marks, const struct rf_group *group,
                     const struct rf_member *member)
 {
-    if (!keeps_keys(leases, member)) {
+    if (!keeps_keys(marks, member)) {
         return false;
     }
     RF_GROUP_EACH(other, group) {
-        if (other != member && keeps_keys(leases, other)) {
+        if (other != member && keeps_keys(marks, other)) {
             return false;
         }
     }
@@ -56,7 +58,24 @@ static int fail_unknown(const struct rf_lease_request *request, struct rf_error 
                             : "regfast drain lists the drained members");
 }
 
-static int check_drain(const struct rf_lease_drains *drains, const struct rf_group *group,
+int rf_lease_drains_check(const struct rf_catalog *catalog, const struct rf_drain_marks *marks,
+                          const struct rf_lease_request *request, struct rf_error *err)
+{
+    const struct rf_group *group = find_group(catalog, request->group);
+    const struct rf_member *member = find_member(group, request->id);
+    if (member == NULL) {
+        return marks->has(marks->context, request->group, request->id) ? 0
+                                                                       : fail_unknown(request, err);
+    }
+    return request->op == RF_LEASE_UNDRAIN || !is_last(marks, group, member)
+               ? 0
+               : rf_error_set(err, -EISCONN,
+                              "%s is the last member in the ring of group %s; add or undrain "
+                              "another one, or use -force",
+                              RF_QUOTED(request->id), RF_QUOTED(request->group));
+}
+
+static int check_drain(const struct rf_lease_drains *drains, const struct rf_catalog *catalog,
                        const struct rf_lease_request *request, struct rf_error *err)
 {
     const struct rf_leases *leases = drains->shared->leases;
@@ -76,17 +95,8 @@ static int check_drain(const struct rf_lease_drains *drains, const struct rf_gro
                             "this registry hears no majority, so it cannot tell which members "
                             "would be left; retry on another registry, or use -force");
     }
-    const struct rf_member *member = find_member(group, request->id);
-    if (member == NULL) {
-        const struct rf_drain *drain = rf_leases_find_drain(leases, request->group, request->id);
-        return drain != NULL && !drain->is_lifted ? 0 : fail_unknown(request, err);
-    }
-    return !is_last(leases, group, member)
-               ? 0
-               : rf_error_set(err, -EISCONN,
-                              "%s is the last member in the ring of group %s; add or undrain "
-                              "another one, or use -force",
-                              RF_QUOTED(request->id), RF_QUOTED(request->group));
+    return rf_lease_drains_check(catalog, &(struct rf_drain_marks){is_marked_here, leases}, request,
+                                 err);
 }
 
 /* A registry that is cut off may have missed the mark, so it lifts even one that it does not know.
@@ -111,7 +121,7 @@ int rf_lease_drains_execute(struct rf_lease_drains *drains, const struct rf_cata
                                    .reason = request->output,
                                    .is_lifted = request->op == RF_LEASE_UNDRAIN};
     const int code = drain.is_lifted ? check_undrain(leases, group, request, err)
-                                     : check_drain(drains, group, request, err);
+                                     : check_drain(drains, catalog, request, err);
     return code < 0 ? code : rf_leases_drain(leases, &drain, ret_version, err);
 }
 

@@ -36,6 +36,17 @@ RF_NODISCARD int rf_lease_drains_execute(struct rf_lease_drains *drains,
                                          const struct rf_lease_request *request,
                                          uint64_t *ret_version, struct rf_error *err);
 
+struct rf_drain_marks {
+    bool (*has)(const void *context, const char *group, const char *id);
+    const void *context;
+};
+
+/* Judges a drain or undrain that is not forced. Errors: RF_ENOTFOUND, -EISCONN. Threads: any. */
+RF_NODISCARD int rf_lease_drains_check(const struct rf_catalog *catalog,
+                                       const struct rf_drain_marks *marks,
+                                       const struct rf_lease_request *request,
+                                       struct rf_error *err);
+
 /* Whether the file has all marks, or there is none. */
 bool rf_lease_drains_are_saved(const struct rf_lease_drains *drains);
 

@@ -88,6 +88,20 @@ static uint64_t attempt_ns(const struct rf_probe *probe)
     return probe->started_ns + attempts_ms[probe->attempt] * RF_MS;
 }
 
+static void report_refusal(struct rf_lease_shared *shared, const struct rf_pending_write *write)
+{
+    struct rf_leases *leases = rf_lease_lock(shared);
+    if (shared->backend != NULL) {
+        shared->backend->submit(
+            shared->backend,
+            &(struct rf_lease_order){.lease = write->lease, .closed_ns = write->deadline_ns});
+    } else {
+        rf_leases_refused(leases, &write->lease, write->deadline_ns);
+    }
+    rf_lease_unlock(shared);
+    rf_lease_wake(shared, RF_THREAD_STREAMS); /* it wakes the reconciler */
+}
+
 /* Returns false when the probe is over. */
 static bool step(struct rf_lease_shared *shared, struct rf_probe *probe, uint64_t now_ns)
 {
@@ -113,10 +127,7 @@ static bool step(struct rf_lease_shared *shared, struct rf_probe *probe, uint64_
             probe->refusals_count = 0;
             probe->attempt++;
         } else if (++probe->refusals_count == probe->addresses_count) {
-            rf_leases_refused(rf_lease_lock(shared), &probe->write->lease,
-                              probe->write->deadline_ns);
-            rf_lease_unlock(shared);
-            rf_lease_wake(shared, RF_THREAD_STREAMS); /* it wakes the reconciler */
+            report_refusal(shared, probe->write);
             return false;
         }
     }

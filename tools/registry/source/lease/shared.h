@@ -15,7 +15,7 @@
 #include "core/base/log.h"
 #include "core/metrics/counters.h"
 #include "core/sync/publish.h"
-#include "tools/registry/source/lease/state/leases.h"
+#include "tools/registry/source/lease/backend.h"
 
 /* X(field, metric family, label values). The stream thread writes all but the last two. */
 #define RF_LEASE_COUNTERS(X)                                                      \
@@ -45,7 +45,8 @@ struct rf_lease_shared {
     struct rf_lease_counters counters;
     pthread_mutex_t mutex;
     struct rf_leases *leases;
-    struct rf_publisher *catalogs; /* borrowed */
+    struct rf_lease_backend *backend; /* borrowed; NULL: leases are embedded */
+    struct rf_publisher *catalogs;    /* borrowed */
     struct rf_log log;
     int wake_fds[RF_LEASE_THREADS_COUNT]; /* non-blocking eventfds */
     atomic_bool has_waiting_writes;       /* an acknowledgement must wake the reconciler */

@@ -493,6 +493,13 @@ int rf_lease_source_new(const struct rf_lease_source_config *config,
     return 0;
 }
 
+void rf_lease_source_set_backend(struct rf_lease_source *source, struct rf_lease_backend *backend)
+{
+    source->shared.backend = backend;
+    backend->shared = &source->shared;
+    backend->writes = &source->writes;
+}
+
 struct rf_write_queue *rf_lease_source_queue(struct rf_lease_source *source)
 {
     return &source->writes.queue;

@@ -38,6 +38,9 @@ struct rf_lease_source;
 RF_NODISCARD int rf_lease_source_new(const struct rf_lease_source_config *config,
                                      struct rf_lease_source **ret_source, struct rf_error *err);
 
+/* Sends all leases to `backend`, which must outlive the source. Call it before the start. */
+void rf_lease_source_set_backend(struct rf_lease_source *source, struct rf_lease_backend *backend);
+
 /* Where the server submits writes. */
 struct rf_write_queue *rf_lease_source_queue(struct rf_lease_source *source);
 

@@ -8,13 +8,14 @@
 
 #include "core/base/clock.h"
 #include "core/base/text.h"
+#include "tools/registry/source/lease/state/drains.h"
+#include "tools/registry/source/lease/state/quota.h"
 
 enum {
     PEERS_WAIT_MS = 100,
     CATALOG_WAIT_MS = 500, /* only the ring of a very large group takes longer to build */
     DRAIN_WAIT_MS = 1000,  /* replaces both: an operator can wait, and wants to be sure */
     WARNING_INTERVAL_S = 10,
-    DEPARTED_ALLOWANCE = 1000, /* members of a token that have just left, besides twice its quota */
 };
 
 struct rf_source_member rf_lease_source_member(const struct rf_lease_request *lease,
@@ -91,11 +92,14 @@ static int admit(void *context, struct rf_lease_request *lease, bool is_new, str
                             "member %s; register by gossip until the last one is replaced",
                             RF_QUOTED(lease->id));
     }
-    if (!lease->has_weight && has_go_weights(find_group(writes, lease->group), lease->id)) {
+    const bool is_embedded = writes->shared->backend == NULL;
+    if (is_embedded && !lease->has_weight &&
+        has_go_weights(find_group(writes, lease->group), lease->id)) {
         lease->weight = RF_REPLICAS_GO;
     }
     char weight_text[RF_WEIGHT_TEXT_SIZE];
-    const struct rf_source_member member = rf_lease_source_member(lease, weight_text);
+    struct rf_source_member member = rf_lease_source_member(lease, weight_text);
+    member.source = is_embedded ? RF_MEMBER_LEASE : RF_MEMBER_ETCD;
     return writes->source->admit(writes->source->admit_context, &member, err);
 }
 
@@ -159,6 +163,11 @@ static struct rf_pending_write *pop(struct rf_list *list)
 
 /* ---- tokens ---- */
 
+static bool stores_lease(const struct rf_lease_request *lease)
+{
+    return lease->op == RF_LEASE_PUT || lease->op == RF_LEASE_RENEW;
+}
+
 static bool may_write(const struct rf_token *token, const struct rf_lease_request *lease)
 {
     const enum rf_grant grant =
@@ -195,64 +204,53 @@ static uint32_t count_points(const struct rf_lease_writes *writes,
     return voted > present ? voted : present;
 }
 
-static int check_quota(const struct rf_lease_writes *writes, const struct rf_token *token,
-                       const struct rf_lease_request *lease, struct rf_error *err)
+/* The worker has authorized the write, but a reload may have come in between. */
+static int authorize(const struct rf_lease_writes *writes, struct rf_lease_order *order)
 {
-    const struct rf_lease_usage usage = rf_leases_usage(writes->shared->leases, lease);
-    if (usage.is_growing && usage.members_count >= token->quota.members) {
-        return rf_error_set(err, RF_ELIMIT,
-                            "the token '%s' has reached its quota of %u members; deregister one, "
-                            "or raise members= in its line of the tokens file",
-                            token->name, token->quota.members);
+    struct rf_pending_write *write = order->write;
+    const bool is_admin = write->client.ip_size == 0;
+    if (writes->tokens == NULL || (is_admin && rf_lease_op_is_drain(order->lease.op))) {
+        return 0;
     }
-    /* A member that has left keeps its place in the catalog, and its group's, for a minute. */
-    if (usage.departed_count >= 2 * (uint64_t)token->quota.members + DEPARTED_ALLOWANCE) {
-        return rf_error_set(err, RF_ELIMIT,
-                            "%llu members of the token '%s' have left within a minute; retry "
-                            "later, reuse their ids, or raise members= in its line of the tokens "
-                            "file",
-                            (unsigned long long)usage.departed_count, token->name);
-    }
-    if (usage.is_growing && token->quota.points != UINT32_MAX &&
-        usage.points + usage.requested_points > token->quota.points) {
-        return rf_error_set(err, RF_ELIMIT,
-                            "%u more points exceed the quota of the token '%s', which uses %llu of "
-                            "%u; lower the weight, or raise points= in its line of the tokens file",
-                            usage.requested_points, token->name, (unsigned long long)usage.points,
-                            token->quota.points);
-    }
-    return 0;
-}
-
-/* Sets the token and points of `lease`. The worker has authorized the write, but a reload may have
- * come in between. */
-static int charge(const struct rf_lease_writes *writes, const struct rf_pending_write *write,
-                  struct rf_lease_request *lease, struct rf_error *err)
-{
     const struct rf_token *token = write->has_token
                                        ? rf_tokens_find(writes->tokens, write->token_hash)
                                        : rf_tokens_anonymous(writes->tokens);
-    if (!may_write(token, lease)) {
-        return rf_error_set(err, token == NULL ? RF_EAUTH : -EACCES,
+    if (!may_write(token, &order->lease)) {
+        return rf_error_set(&write->result, token == NULL ? RF_EAUTH : -EACCES,
                             "the token or its grant has just been revoked; ask for a new one");
     }
-    lease->token = token->name;
-    if (lease->op == RF_LEASE_DELETE || rf_lease_op_is_drain(lease->op)) {
-        return 0;
-    }
-    lease->points = count_points(writes, lease);
-    return check_quota(writes, token, lease, err);
+    order->lease.token = token->name;
+    order->quota = token->quota;
+    return 0;
 }
 
-static void log_change(const struct rf_lease_writes *writes, const struct rf_pending_write *write,
-                       const char *token)
+/* Logs a drain that has succeeded, or a change that was made with a token. */
+static void log_write(const struct rf_lease_writes *writes, const struct rf_lease_order *order)
 {
+    const struct rf_pending_write *write = order->write;
     const struct rf_lease_request *lease = &write->lease;
+    const char *token = order->lease.token;
     char from[RF_ADDRESS_TEXT_SIZE];
-    rf_log(&writes->shared->log, RF_LOG_INFO, "%s token=%s from=%s group=%s id=%s addr=%s",
-           lease->op == RF_LEASE_DELETE ? "lease_deleted" : "lease_written", token,
-           rf_address_format(&write->client, from), RF_QUOTED(lease->group), RF_QUOTED(lease->id),
-           lease->addr != NULL ? RF_QUOTED(lease->addr) : "-");
+    if (rf_lease_op_is_drain(lease->op) && write->result.code == 0) {
+        rf_log(&writes->shared->log, RF_LOG_INFO, "%s token=%s from=%s group=%s id=%s",
+               lease->op == RF_LEASE_DRAIN ? "drain_set" : "drain_lifted",
+               token != NULL ? token : "-",
+               write->client.ip_size == 0 ? "admin" : rf_address_format(&write->client, from),
+               RF_QUOTED(lease->group), RF_QUOTED(lease->id));
+    } else if (write->lease_result.is_changed && token != NULL) {
+        rf_log(&writes->shared->log, RF_LOG_INFO, "%s token=%s from=%s group=%s id=%s addr=%s",
+               lease->op == RF_LEASE_DELETE ? "lease_deleted" : "lease_written", token,
+               rf_address_format(&write->client, from), RF_QUOTED(lease->group),
+               RF_QUOTED(lease->id), lease->addr != NULL ? RF_QUOTED(lease->addr) : "-");
+    }
+}
+
+bool rf_lease_writes_conclude(const struct rf_lease_writes *writes,
+                              const struct rf_lease_order *order)
+{
+    log_write(writes, order);
+    struct rf_lease_order again = *order;
+    return !stores_lease(&order->lease) || authorize(writes, &again) == 0;
 }
 
 struct reload {
@@ -280,7 +278,9 @@ void rf_lease_writes_set_tokens(struct rf_lease_writes *writes, const struct rf_
 {
     struct reload reload = {.before = writes->tokens, .after = tokens};
     writes->tokens = tokens;
-    const size_t count = rf_leases_revoke(writes->shared->leases, is_revoked, &reload);
+    struct rf_lease_backend *backend = writes->shared->backend;
+    const size_t count = rf_leases_revoke(writes->shared->leases, is_revoked, &reload) +
+                         (backend != NULL ? backend->revoke(backend, is_revoked, &reload) : 0);
     if (count > 0) {
         rf_log(&writes->shared->log, RF_LOG_WARN,
                "leases_revoked count=%zu first_token=%s first_group=%s text=\"the tokens file no "
@@ -292,23 +292,39 @@ void rf_lease_writes_set_tokens(struct rf_lease_writes *writes, const struct rf_
 
 /* ---- the queue ---- */
 
-static int execute_drain(struct rf_lease_writes *writes, struct rf_pending_write *write)
+/* What the execute functions return if the backend has taken over the write. */
+enum { HANDED_OVER = 1 };
+
+/*
+ * A mark is kept where its group is. A group that does not exist yet may turn out to be of either
+ * kind, and an undrain also lifts a mark from the time when the group was of the other kind.
+ */
+static int execute_drain(struct rf_lease_writes *writes, struct rf_lease_order *order)
 {
-    struct rf_lease_request request = write->lease;
-    const bool is_admin = write->client.ip_size == 0;
-    int code =
-        writes->tokens != NULL && !is_admin ? charge(writes, write, &request, &write->result) : 0;
-    if (code == 0) {
-        code = rf_lease_drains_execute(writes->drains, writes->catalog, &request, &write->version,
+    struct rf_lease_request *request = &order->lease;
+    struct rf_pending_write *write = order->write;
+    struct rf_lease_backend *backend = writes->shared->backend;
+    const struct rf_group *group = find_group(writes, request->group);
+    const bool is_in_backend = group != NULL && group->source == RF_MEMBER_ETCD;
+    const bool is_undrain = request->op == RF_LEASE_UNDRAIN;
+    const struct rf_drain *mark =
+        rf_leases_find_drain(writes->shared->leases, request->group, request->id);
+    int code = RF_ENOTFOUND;
+    if (!is_in_backend || (is_undrain && mark != NULL && !mark->is_lifted)) {
+        code = rf_lease_drains_execute(writes->drains, writes->catalog, request, &write->version,
                                        &write->result);
+        writes->wakes_streams = true;
     }
-    if (code == 0) {
-        char from[RF_ADDRESS_TEXT_SIZE];
-        rf_log(&writes->shared->log, RF_LOG_INFO, "%s token=%s from=%s group=%s id=%s",
-               request.op == RF_LEASE_DRAIN ? "drain_set" : "drain_lifted",
-               request.token != NULL ? request.token : "-",
-               is_admin ? "admin" : rf_address_format(&write->client, from),
-               RF_QUOTED(request.group), RF_QUOTED(request.id));
+    if (backend == NULL || (code != 0 && code != RF_ENOTFOUND)) {
+        return code;
+    }
+    request->is_forced |= code == 0;
+    if (group == NULL || is_in_backend) {
+        backend->submit(backend, order);
+        return HANDED_OVER;
+    }
+    if (is_undrain) {
+        backend->submit(backend, &(struct rf_lease_order){.lease = *request});
     }
     return code;
 }
@@ -330,23 +346,55 @@ static void warn_of_new_address(struct rf_lease_writes *writes,
     }
 }
 
+static int execute_lease(struct rf_lease_writes *writes, struct rf_lease_order *order)
+{
+    struct rf_lease_request *lease = &order->lease;
+    struct rf_pending_write *write = order->write;
+    struct rf_lease_backend *backend = writes->shared->backend;
+    if (stores_lease(lease) &&
+        writes->source->admit_group(writes->source->admit_context, lease->group,
+                                    backend != NULL ? RF_MEMBER_ETCD : RF_MEMBER_LEASE,
+                                    &write->result) < 0) {
+        return write->result.code;
+    }
+    const bool is_charged = stores_lease(lease) && lease->token != NULL;
+    lease->points = is_charged ? count_points(writes, lease) : 0;
+    if (backend != NULL) {
+        if (stores_lease(lease)) {
+            const struct rf_member *member = find_running(writes, lease);
+            lease->weight = lease->has_weight ? lease->weight : RF_REPLICAS_DEFAULT;
+            order->refusal.code = admit(
+                writes, lease, member == NULL || member->source != RF_MEMBER_ETCD, &order->refusal);
+        }
+        warn_of_new_address(writes, lease);
+        backend->submit(backend, order);
+        return HANDED_OVER;
+    }
+    if (is_charged) {
+        const struct rf_lease_usage usage = rf_leases_usage(writes->shared->leases, lease);
+        if (rf_lease_check_quota(&usage, lease->token, order->quota, &write->result) < 0) {
+            return RF_ELIMIT;
+        }
+    }
+    const int code = rf_leases_write(writes->shared->leases, lease, admit, writes,
+                                     &write->lease_result, &write->version, &write->result);
+    if (write->lease_result.is_changed) {
+        warn_of_new_address(writes, lease);
+    }
+    return code;
+}
+
 static int execute(struct rf_lease_writes *writes, struct rf_pending_write *write)
 {
-    struct rf_lease_request lease = write->lease;
-    int code = writes->tokens != NULL ? charge(writes, write, &lease, &write->result) : 0;
-    if (code == 0 && lease.op != RF_LEASE_DELETE) {
-        code = writes->source->admit_group(writes->source->admit_context, lease.group,
-                                           RF_MEMBER_LEASE, &write->result);
-    }
+    struct rf_lease_order order = {.write = write, .lease = write->lease};
+    int code = authorize(writes, &order);
     if (code == 0) {
-        code = rf_leases_write(writes->shared->leases, &lease, admit, writes, &write->lease_result,
-                               &write->version, &write->result);
+        code = rf_lease_op_is_drain(write->lease.op) ? execute_drain(writes, &order)
+                                                     : execute_lease(writes, &order);
     }
-    if (write->lease_result.is_changed) {
-        warn_of_new_address(writes, &lease);
-    }
-    if (write->lease_result.is_changed && lease.token != NULL) {
-        log_change(writes, write, lease.token);
+    if (code != HANDED_OVER) {
+        write->result.code = code;
+        log_write(writes, &order);
     }
     return code;
 }
@@ -368,8 +416,8 @@ bool rf_lease_writes_execute(struct rf_lease_writes *writes)
     struct rf_leases *leases = writes->shared->leases;
     write->version = 0;
     const bool is_drain = rf_lease_op_is_drain(write->lease.op);
-    if (!rf_pending_write_is_abandoned(write)) {
-        write->result.code = is_drain ? execute_drain(writes, write) : execute(writes, write);
+    if (!rf_pending_write_is_abandoned(write) && execute(writes, write) == HANDED_OVER) {
+        return true;
     }
     struct rf_lease_view view;
     if (write->version == 0 ||

@@ -12,6 +12,7 @@
 #define RF_TOOLS_REGISTRY_SOURCE_LEASE_WRITES_H
 
 #include "core/catalog/catalog.h"
+#include "tools/registry/source/lease/backend.h"
 #include "tools/registry/source/lease/drains.h"
 #include "tools/registry/source/lease/probes.h"
 #include "tools/registry/source/source.h"
@@ -49,6 +50,11 @@ bool rf_lease_writes_execute(struct rf_lease_writes *writes);
 /* Applies new tokens, and ends the own leases that they no longer allow. The previous ones must
  * still exist. Threads: any that holds the lock. */
 void rf_lease_writes_set_tokens(struct rf_lease_writes *writes, const struct rf_tokens *tokens);
+
+/* Logs a write for which the backend has set the result. Returns false if it may have stored a
+ * lease whose token has been revoked meanwhile. Threads: any that holds the lock. */
+bool rf_lease_writes_conclude(const struct rf_lease_writes *writes,
+                              const struct rf_lease_order *order);
 
 /* Moves the waiting writes on, after a publication, an acknowledgement or a timeout. Returns when
  * it must be called again (rf_clock_ns), or UINT64_MAX. */

@@ -405,6 +405,7 @@ struct rf_leases *rf_leases_new(const struct rf_leases_config *config, struct rf
     own->is_complete = own->is_heard = true;
     leases->timers_step = time.now_ns / (RF_LEASES_TICK_MS * RF_MS);
     leases->hash_seed = rf_random_seed(); /* no output depends on it */
+    leases->accounts.hash_seed = leases->hash_seed;
     leases->settings = config->settings;
     leases->stamp = config->settings.size.stamp > config->settings.panic_threshold.stamp
                         ? config->settings.size.stamp
@@ -442,7 +443,7 @@ static void free_member(struct rf_hash_table_link *link, void *context)
     rf_lease_record_unref(member->listed);
     rf_lease_record_unref(member->failed);
     member->listed = NULL;
-    rf_lease_charge(context, member, NULL, 0, false);
+    rf_lease_charge_set(&((struct rf_leases *)context)->accounts, &member->charge, NULL, 0, false);
     member->dirty.is_linked = member->changed.is_linked = false;
     rf_lease_member_free_if_unused(context, member);
 }
@@ -459,7 +460,7 @@ void rf_leases_free(struct rf_leases *leases)
     rf_hash_table_visit(&leases->members, free_member, leases);
     rf_hash_table_fini(&leases->members);
     rf_hash_table_fini(&leases->groups);
-    rf_hash_table_fini(&leases->accounts);
+    rf_hash_table_fini(&leases->accounts.by_token);
     rf_drain_map_fini(&leases->drains);
     free(leases);
 }

@@ -9,6 +9,7 @@
 #include "core/base/text.h"
 #include "tools/registry/source/lease/state/codec.h"
 #include "tools/registry/source/lease/state/private.h"
+#include "tools/registry/source/lease/state/rules.h"
 
 #define HOUR_NS (3600 * RF_S)
 #define ABSENT_NS (24 * HOUR_NS * RF_DRAIN_ABSENT_DAYS_MAX)
@@ -124,10 +125,7 @@ int rf_leases_drain(struct rf_leases *leases, const struct rf_drain *drain, uint
     const struct rf_drain *old = rf_leases_find_drain(leases, drain->group, drain->id);
     const bool was_drained = old != NULL && !old->is_lifted;
     if (!drain->is_lifted && !was_drained && leases->drains.marks_count >= RF_DRAINS_MAX) {
-        return rf_error_set(err, RF_ELIMIT,
-                            "the cluster has reached the limit of %d drained members; list them "
-                            "with regfast drain, and undrain some",
-                            RF_DRAINS_MAX);
+        return rf_lease_fail_drains(err);
     }
     struct rf_drain next = *drain;
     next.since_ms = was_drained ? old->since_ms : leases->time.wall_us / 1000;

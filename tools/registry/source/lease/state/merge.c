@@ -339,7 +339,8 @@ static void charge(struct rf_leases *leases, struct rf_lease_member *member)
     }
     const bool is_departed = last == NULL && member->listed != NULL;
     last = is_departed ? &member->listed->value : last;
-    rf_lease_charge(leases, member, last != NULL ? last->fields.token : NULL, points, is_departed);
+    rf_lease_charge_set(&leases->accounts, &member->charge,
+                        last != NULL ? last->fields.token : NULL, points, is_departed);
 }
 
 /* ---- the view ---- */

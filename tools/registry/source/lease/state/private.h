@@ -9,6 +9,7 @@
 #include "core/base/hash_table.h"
 #include "core/base/list.h"
 #include "tools/registry/source/lease/state/leases.h"
+#include "tools/registry/source/lease/state/quota.h"
 
 #define RF_LEASES_SILENCE_NS (RF_LEASES_SILENCE_MS * RF_MS)
 
@@ -134,9 +135,7 @@ struct rf_lease_member {
     enum rf_member_reason reason;
     uint64_t since_ms;
 
-    struct rf_lease_account *account; /* of the token that it counts against, or NULL */
-    uint32_t points;
-    bool is_departed; /* it counts only as a member that has left */
+    struct rf_lease_charge charge;
 
     struct rf_lease_link dirty, changed, kept, checked;
     char id[];
@@ -174,11 +173,11 @@ struct rf_leases {
 
     struct rf_hash_table groups;
     struct rf_hash_table members;
-    struct rf_hash_table accounts; /* by token */
-    struct rf_list dirty;          /* members to merge */
-    struct rf_list changed;        /* members whose view has changed */
-    struct rf_list kept;           /* members that are listed without a lease */
-    struct rf_list checked;        /* running members with a health check */
+    struct rf_lease_accounts accounts;
+    struct rf_list dirty;   /* members to merge */
+    struct rf_list changed; /* members whose view has changed */
+    struct rf_list kept;    /* members that are listed without a lease */
+    struct rf_list checked; /* running members with a health check */
     uint64_t checks_version;
     size_t running_count;
     size_t waits[RF_WAIT_S_MAX + 1]; /* running members by rf_freshness_wait_s */
@@ -278,19 +277,6 @@ void rf_lease_merge(struct rf_leases *leases);
 
 /* Lists `record` as running, until the merge decides otherwise. Takes over the reference. */
 void rf_lease_keep(struct rf_leases *leases, struct rf_lease_record *record);
-
-/* ---- quota.c ---- */
-
-/* Counts a member against this token instead of any earlier one; NULL: against none. If memory is
- * short, it does not count. */
-void rf_lease_charge(struct rf_leases *leases, struct rf_lease_member *member, const char *token,
-                     uint32_t points, bool is_departed);
-
-/* rf_leases_usage, given the request's member and its instance's newest lease; each may be NULL. */
-struct rf_lease_usage rf_lease_usage_of(const struct rf_leases *leases,
-                                        const struct rf_lease_member *member,
-                                        const struct rf_lease_record *known,
-                                        const struct rf_lease_request *request);
 
 /* ---- drains.c ---- */
 

@@ -1,12 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 #include <errno.h>
 #include <string.h>
-#include <xxhash.h>
 
 #include "core/base/text.h"
 #include "tools/registry/source/lease/state/private.h"
-
-enum { TOMBSTONE_MARGIN_S = 60 }; /* for a PUT that is still on its way */
+#include "tools/registry/source/lease/state/rules.h"
 
 static int out_of_memory(struct rf_error *err)
 {
@@ -61,7 +59,9 @@ struct rf_lease_usage rf_leases_usage(const struct rf_leases *leases,
 {
     const struct rf_lease_member *member =
         rf_lease_member_find(leases, request->group, request->id);
-    return rf_lease_usage_of(leases, member, find_known(member, request), request);
+    const struct rf_lease_record *known = find_known(member, request);
+    return rf_lease_usage_of(&leases->accounts, member != NULL ? &member->charge : NULL,
+                             known != NULL ? &known->value.fields : NULL, request);
 }
 
 /* The clock, but later than the numbers that any registry chose before. */
@@ -96,46 +96,16 @@ static bool is_deleted(const struct rf_leases *leases, const struct rf_lease_mem
            own->value.reason == RF_REASON_STOPPED;
 }
 
-static bool has_same_points(const struct rf_lease_request *a, const struct rf_lease_request *b)
-{
-    return a->has_weight == b->has_weight && a->weight == b->weight &&
-           rf_text_is_equal(a->placement, b->placement);
-}
-
-static bool has_same_fields(const struct rf_lease_request *a, const struct rf_lease_request *b)
-{
-    return has_same_points(a, b) && a->ttl_s == b->ttl_s && a->is_unhealthy == b->is_unhealthy &&
-           a->failure == b->failure &&
-           memcmp(&a->check_settings, &b->check_settings, sizeof(a->check_settings)) == 0 &&
-           strcmp(a->addr, b->addr) == 0 && rf_text_is_equal(a->check, b->check) &&
-           rf_text_is_equal(a->hash_key, b->hash_key) && rf_text_is_equal(a->meta, b->meta) &&
-           rf_text_is_equal(a->output, b->output) && rf_text_is_equal(a->token, b->token) &&
-           (a->check == NULL || a->allows_local == b->allows_local);
-}
-
 /* `before` is the previous lease of the same instance, or NULL. `listed` is the running one. */
 static void set_reason(const struct rf_leases *leases, const struct rf_lease_value *before,
                        const struct rf_lease_value *listed, struct rf_lease_value *value)
 {
-    const struct rf_lease_request *fields = &value->fields;
-    const bool is_draining = fields->weight == 0;
-    if (before != NULL && (before->fields.weight == 0) == is_draining &&
-        before->fields.is_unhealthy == fields->is_unhealthy) {
+    if (rf_lease_new_reason(&value->fields, before != NULL ? &before->fields : NULL,
+                            listed != NULL ? &listed->fields : NULL, &value->reason)) {
+        value->since_ms = leases->time.wall_us / 1000;
+    } else if (before != NULL) {
         value->reason = before->reason;
         value->since_ms = before->since_ms;
-        return;
-    }
-    value->since_ms = leases->time.wall_us / 1000;
-    if (is_draining) {
-        value->reason = RF_REASON_DRAINING;
-    } else if (fields->is_unhealthy) {
-        value->reason = RF_REASON_CHECK_FAILED;
-    } else if (before != NULL) {
-        value->reason = before->fields.is_unhealthy ? RF_REASON_RECOVERED : RF_REASON_REGISTERED;
-    } else {
-        value->reason = listed != NULL && listed->fields.instance < fields->instance
-                            ? RF_REASON_REPLACED
-                            : RF_REASON_REGISTERED;
     }
 }
 
@@ -194,7 +164,7 @@ static int store_lease(struct rf_leases *leases, const struct rf_lease_member *m
     const bool is_renewal = listed != NULL && listed->fields.instance == value->fields.instance;
     int code = is_renewal ? 0 : check_limits(leases, member, err);
     if (code == 0 && admit != NULL &&
-        (listed == NULL || !has_same_points(&listed->fields, &value->fields))) {
+        (listed == NULL || !rf_lease_has_same_points(&listed->fields, &value->fields))) {
         code = admit(context, &value->fields, listed == NULL, err);
     }
     if (code < 0) {
@@ -212,18 +182,14 @@ static int put(struct rf_leases *leases, const struct rf_lease_request *request,
     const struct rf_lease_member *member =
         rf_lease_member_find(leases, request->group, request->id);
     if (is_deleted(leases, member, request)) {
-        return rf_error_set(err, -EIDRM,
-                            "instance %llu of member %s was deleted; register with a new instance",
-                            (unsigned long long)(request->instance != 0 ? request->instance
-                                                                        : request->held_instance),
-                            RF_QUOTED(request->id));
+        return rf_lease_fail_deleted(request, err);
     }
     const struct rf_lease_record *known = find_known(member, request);
     struct rf_lease_value value = wanted_lease(leases, member, known, request);
     struct rf_lease_record *own = rf_lease_record_find(member, leases->own, &value);
     if (own == NULL || known == NULL || !rf_lease_is_live(own) ||
-        !has_same_fields(&own->value.fields, &value.fields) ||
-        !has_same_fields(&known->value.fields, &value.fields) ||
+        !rf_lease_has_same_fields(&own->value.fields, &value.fields) ||
+        !rf_lease_has_same_fields(&known->value.fields, &value.fields) ||
         (value.is_numbered && !own->value.is_numbered)) {
         const int code = store_lease(leases, member, &value, admit, context, &own, err);
         if (code < 0) {
@@ -245,9 +211,8 @@ static int put(struct rf_leases *leases, const struct rf_lease_request *request,
 static bool put_tombstone(struct rf_leases *leases, const struct rf_lease_member *member,
                           const struct rf_lease_value *value)
 {
-    const uint32_t ttl_s =
-        member->group->ttl_s != 0 ? member->group->ttl_s : RF_LEASE_TTL_S_DEFAULT;
-    const uint64_t deadline_ns = leases->time.now_ns + (2 * ttl_s + TOMBSTONE_MARGIN_S) * RF_S;
+    const uint64_t deadline_ns =
+        leases->time.now_ns + rf_lease_tombstone_s(member->group->ttl_s) * RF_S;
     return rf_lease_record_put(leases, leases->own, value, leases->own->version + 1, deadline_ns) !=
            NULL;
 }
@@ -273,10 +238,7 @@ static int deregister(struct rf_leases *leases, const struct rf_lease_request *r
                               : find_known(member, request) != NULL;
     if (!is_known && rf_lease_record_find(member, leases->own, &value) == NULL) {
         if (leases->own_tombstones_count >= RF_LEASES_TOMBSTONES_MAX) {
-            return rf_error_set(err, RF_ELIMIT,
-                                "member %s is not registered, and this registry has reached the "
-                                "limit of %d recent deletions; retry later",
-                                RF_QUOTED(request->id), RF_LEASES_TOMBSTONES_MAX);
+            return rf_lease_fail_tombstones(request, err);
         }
         const int code = check_limits(leases, member, err);
         if (code < 0) {
@@ -318,11 +280,7 @@ int rf_leases_write(struct rf_leases *leases, const struct rf_lease_request *req
     if (listed == NULL || listed->fields.instance <= ret_result->instance) {
         return 0;
     }
-    return rf_error_set(err, -EEXIST,
-                        "member %s is listed as the newer instance %llu at %s; keep renewing to "
-                        "take over when it ends",
-                        RF_QUOTED(request->id), (unsigned long long)listed->fields.instance,
-                        RF_QUOTED(listed->fields.addr));
+    return rf_lease_fail_superseded(&listed->fields, err);
 }
 
 void rf_leases_refused(struct rf_leases *leases, const struct rf_lease_request *request,
@@ -403,18 +361,15 @@ size_t rf_leases_revoke(struct rf_leases *leases,
 
 /* ---- health checks ---- */
 
-/* Rendezvous hashing (Thaler and Ravishankar, 1998) among the registries that are prompt. Waiting
- * until one is no longer heard would leave too little time to find a hang. */
+/* Among the registries that are prompt. Waiting until one is no longer heard would leave too little
+ * time to find a hang. */
 static bool is_first_checker(const struct rf_leases *leases, const struct rf_lease_member *member)
 {
     const char *group = member->group->name;
-    const uint64_t seed =
-        XXH3_64bits_withSeed(member->id, strlen(member->id), XXH3_64bits(group, strlen(group)));
-    const uint64_t own = XXH3_64bits_withSeed(leases->own->name, strlen(leases->own->name), seed);
+    const uint64_t own = rf_lease_checker_score(group, member->id, leases->own->name);
     for (size_t i = 0; i < leases->tables_count; i++) {
         const struct rf_lease_table *table = leases->tables[i];
-        if (table->is_prompt &&
-            XXH3_64bits_withSeed(table->name, strlen(table->name), seed) > own) {
+        if (table->is_prompt && rf_lease_checker_score(group, member->id, table->name) > own) {
             return false;
         }
     }
