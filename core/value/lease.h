@@ -23,6 +23,10 @@ enum {
 /* JSON numbers are exact up to this value. */
 #define RF_LEASE_INSTANCE_MAX ((UINT64_C(1) << 53) - 1)
 
+/* The `output` of a member that has no check result yet, and of one whose lease was revoked. */
+#define RF_LEASE_UNCHECKED_TEXT "waiting for the first check"
+#define RF_LEASE_REVOKED_TEXT "its token was revoked"
+
 enum rf_lease_op {
     RF_LEASE_PUT,    /* register, update or renew */
     RF_LEASE_DELETE, /* deregister */
@@ -73,11 +77,12 @@ struct rf_lease_request {
 /*
  * A request ends with 0 or one of these errors:
  *   -EEXIST    a greater instance or a gossiping successor is listed, and this lease is stored as
- *              its standby; or nothing is stored, because a gossiping member had the name first or
- *              a Go registry is alive
+ *              its standby; or nothing is stored, because the name or the group belongs to
+ *              another source, or a Go registry is alive
  *   -EIDRM     the instance was deleted
  *   RF_EAUTH, -EACCES  a reload has revoked the token or its grant
  *   RF_ELIMIT  a limit or quota, which the text names; nothing is stored
+ *   RF_EUNAVAILABLE  etcd has not taken the write, or has not said so
  *   -ENOMEM, -ESHUTDOWN
  * A drain or undrain can also end with:
  *   RF_ENOTFOUND  the member is unknown

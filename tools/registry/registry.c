@@ -230,7 +230,10 @@ static int open_etcd(struct rf_registry *registry, struct rf_error *err)
         .data_dir_fd = registry->data_dir.fd,
         .log = registry->log,
     };
-    return rf_etcd_source_new(&etcd, &registry->etcd, err);
+    const int ret = rf_etcd_source_new(&etcd, &registry->etcd, err);
+    return ret < 0 ? ret
+                   : rf_etcd_leases_new(registry->leases, registry->config.gossip.name,
+                                        &registry->etcd_leases, err);
 }
 
 /* Failing to open the socket is fatal only if -admin was given explicitly. */
@@ -317,7 +320,8 @@ int rf_registry_start(struct rf_registry *registry, struct rf_error *err)
         ret = start_gossip(registry, err);
     }
     if (ret == 0 && registry->etcd != NULL) {
-        ret = rf_etcd_source_start(registry->etcd, NULL, err);
+        ret =
+            rf_etcd_source_start(registry->etcd, rf_etcd_leases_writer(registry->etcd_leases), err);
     }
     if (ret == 0 && registry->admin != NULL) {
         ret = rf_admin_start(registry->admin, registry->gossip, registry->leases, err);
@@ -342,6 +346,7 @@ void rf_registry_fini(struct rf_registry *registry)
     rf_gossip_source_fini(&registry->gossip_source);
     rf_gossip_free(registry->gossip);
     rf_lease_source_free(registry->leases);
+    rf_etcd_leases_free(registry->etcd_leases);
     rf_etcd_source_free(registry->etcd);
     rf_reconciler_thread_free(registry->reconciler);
     rf_security_release(registry->security);

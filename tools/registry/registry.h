@@ -14,6 +14,7 @@
 #include "tools/registry/config.h"
 #include "tools/registry/process_metrics.h"
 #include "tools/registry/reconcile/thread.h"
+#include "tools/registry/source/etcd/lease/leases.h"
 #include "tools/registry/source/etcd/source.h"
 #include "tools/registry/source/gossip.h"
 #include "tools/registry/source/kubernetes/source.h"
@@ -42,6 +43,7 @@ struct rf_registry {
     struct rf_dns_sockets dns_sockets; /* with -dns: open until the process ends */
     struct rf_dns_server *dns;
     struct rf_etcd_source *etcd; /* NULL without -etcd */
+    struct rf_etcd_leases *etcd_leases;
     struct rf_gossip *gossip;
     struct rf_gossip_source gossip_source;
     struct rf_lease_source *leases;

@@ -22,8 +22,9 @@ enum { DIGEST_TEXT_SIZE = 33 };
 /* ---- keys ---- */
 
 static const char *const directories[RF_ETCD_KINDS_COUNT] = {
-    [RF_ETCD_MEMBER] = "members", [RF_ETCD_DRAIN] = "drains", [RF_ETCD_CHECK] = "checks",
-    [RF_ETCD_ENDED] = "ended",    [RF_ETCD_SEAL] = "seals",
+    [RF_ETCD_MEMBER] = "members", [RF_ETCD_DRAIN] = "drains",        [RF_ETCD_CHECK] = "checks",
+    [RF_ETCD_ENDED] = "ended",    [RF_ETCD_SEAL] = "seals",          [RF_ETCD_STANDBY] = "standbys",
+    [RF_ETCD_VOTES] = "votes",    [RF_ETCD_REGISTRY] = "registries",
 };
 
 struct rf_slice rf_etcd_key_format(const char *prefix, enum rf_etcd_kind kind, const char *group,
@@ -126,10 +127,11 @@ int rf_etcd_key_parse(const char *prefix, struct rf_slice key, struct rf_etcd_na
 enum type { TEXT, FLAG, NUMBER32, NUMBER64, FAILURE, REASON };
 
 enum {
-    MEMBER = 1 << RF_ETCD_MEMBER,
+    MEMBER = 1 << RF_ETCD_MEMBER | 1 << RF_ETCD_STANDBY,
     DRAIN = 1 << RF_ETCD_DRAIN,
     CHECK = 1 << RF_ETCD_CHECK,
     ENDED = 1 << RF_ETCD_ENDED,
+    VOTES = 1 << RF_ETCD_VOTES,
     SEAL = 1 << RF_ETCD_SEAL,
 };
 
@@ -142,8 +144,9 @@ static const struct field {
     enum type type;
     size_t offset;
 } fields[] = {
-    {"instance", MEMBER | CHECK | ENDED, NUMBER64, AT(fields.instance)},
-    {"ttl", MEMBER, NUMBER32, AT(fields.ttl_s)},
+    {"instance", MEMBER | CHECK | ENDED | VOTES, NUMBER64, AT(fields.instance)},
+    {"numbered", MEMBER, FLAG, AT(is_numbered)},
+    {"ttl", MEMBER | ENDED, NUMBER32, AT(fields.ttl_s)},
     {"close_grace", MEMBER, NUMBER32, AT(fields.close_grace_s)},
     {"placement", MEMBER, TEXT, AT(fields.placement)},
     {"hash_key", MEMBER, TEXT, AT(fields.hash_key)},
@@ -158,10 +161,9 @@ static const struct field {
     {"unhealthy", MEMBER | CHECK, FLAG, AT(fields.is_unhealthy)},
     {"failure", MEMBER | CHECK, FAILURE, AT(fields.failure)},
     {"output", MEMBER | CHECK, TEXT, AT(fields.output)},
-    {"reason", MEMBER | CHECK, REASON, AT(reason)},
+    {"reason", MEMBER | CHECK | ENDED, REASON, AT(reason)},
     {"reason", DRAIN, TEXT, AT(fields.output)},
-    {"crashed", ENDED, FLAG, AT(fields.has_crashed)},
-    {"since_ms", MEMBER | DRAIN | CHECK | ENDED, NUMBER64, AT(since_ms)},
+    {"since_ms", MEMBER | DRAIN | CHECK, NUMBER64, AT(since_ms)},
     {"token", SEAL, NUMBER64, AT(token)},
 };
 
@@ -398,7 +400,46 @@ static int parse_seal(const json_t *root, struct rf_etcd_value *seal, struct rf_
     return rf_placement_spec_parse(placement, &seal->placement, err);
 }
 
+/* ---- lists of numbers ---- */
+
+static const char *const list_names[RF_ETCD_KINDS_COUNT] = {
+    [RF_ETCD_ENDED] = "deleted",
+    [RF_ETCD_VOTES] = "votes",
+};
+
+static bool format_list(json_t *object, const char *name, const struct rf_etcd_value *value)
+{
+    json_t *list = json_array();
+    bool is_complete = json_object_set_new(object, name, list) == 0;
+    for (size_t i = 0; is_complete && i < value->numbers_count; i++) {
+        is_complete = json_array_append_new(list, json_integer((json_int_t)value->numbers[i])) == 0;
+    }
+    return is_complete;
+}
+
+static int parse_list(const json_t *object, const char *name, struct rf_etcd_value *value,
+                      uint64_t numbers[RF_ETCD_NUMBERS_MAX], struct rf_error *err)
+{
+    const json_t *list = json_object_get(object, name);
+    value->numbers = numbers;
+    value->numbers_count = json_array_size(list);
+    for (size_t i = 0; i < value->numbers_count; i++) {
+        if (i == RF_ETCD_NUMBERS_MAX ||
+            !parse_number(json_array_get(list, i), RF_LEASE_INSTANCE_MAX, &numbers[i]) ||
+            numbers[i] == 0) {
+            return rf_error_set(err, -EINVAL, "field %s: expected up to %d integers in 1..2^53-1",
+                                name, RF_ETCD_NUMBERS_MAX);
+        }
+    }
+    return 0;
+}
+
 /* ---- values ---- */
+
+static bool is_endpoint(enum rf_etcd_kind kind)
+{
+    return (MEMBER & (1U << kind)) != 0;
+}
 
 char *rf_etcd_value_format(enum rf_etcd_kind kind, const struct rf_etcd_value *value)
 {
@@ -408,9 +449,12 @@ char *rf_etcd_value_format(enum rf_etcd_kind kind, const struct rf_etcd_value *v
     {
         is_complete = is_complete && format_field(ours, field, (const char *)value + field->offset);
     }
+    if (list_names[kind] != NULL) {
+        is_complete = is_complete && format_list(ours, list_names[kind], value);
+    }
     json_t *root = NULL;
     if (is_complete && (kind != RF_ETCD_SEAL || format_seal(ours, value))) {
-        root = kind == RF_ETCD_MEMBER ? format_member(&value->fields, ours) : json_incref(ours);
+        root = is_endpoint(kind) ? format_member(&value->fields, ours) : json_incref(ours);
     }
     char *text = root != NULL ? json_dumps(root, JSON_COMPACT) : NULL;
     json_decref(root);
@@ -423,13 +467,15 @@ static struct rf_etcd_value *copy_value(struct rf_etcd_value value, size_t *ret_
     struct rf_lease_request *lease = &value.fields;
     const char **texts[] = {&lease->addr, &lease->check,  &lease->placement, &lease->hash_key,
                             &lease->meta, &lease->output, &lease->token};
-    *ret_size = sizeof(value);
+    const size_t list_size = value.numbers_count * sizeof(value.numbers[0]);
+    *ret_size = sizeof(value) + list_size;
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
         *ret_size += rf_text_size(*texts[i]);
     }
     struct rf_etcd_value *copy = malloc(*ret_size);
     if (copy != NULL) {
-        char *at = (char *)(copy + 1);
+        value.numbers = list_size > 0 ? memcpy(copy + 1, value.numbers, list_size) : NULL;
+        char *at = (char *)(copy + 1) + list_size;
         for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
             *texts[i] = rf_text_put(&at, *texts[i]);
         }
@@ -462,10 +508,14 @@ int rf_etcd_value_parse(enum rf_etcd_kind kind, struct rf_slice text,
     json_t *root = NULL;
     struct rf_etcd_value value = {0};
     char meta[RF_META_TEXT_SIZE];
+    uint64_t numbers[RF_ETCD_NUMBERS_MAX];
     int code = load(text, &root, err);
     if (code == 0) {
-        code = kind == RF_ETCD_MEMBER ? parse_member(root, &value, meta, err)
-                                      : parse_fields(root, kind, &value, err);
+        code = is_endpoint(kind) ? parse_member(root, &value, meta, err)
+                                 : parse_fields(root, kind, &value, err);
+    }
+    if (code == 0 && list_names[kind] != NULL) {
+        code = parse_list(root, list_names[kind], &value, numbers, err);
     }
     if (code == 0 && kind == RF_ETCD_SEAL) {
         code = parse_seal(root, &value, err);

@@ -15,6 +15,7 @@ enum {
     RF_ETCD_PREFIX_SIZE_MAX = 255,
     RF_ETCD_KEY_SIZE = RF_ETCD_PREFIX_SIZE_MAX + 16 + 4 * RF_NAME_SIZE_MAX, /* with the NUL */
     RF_ETCD_VALUE_SIZE_MAX = 32 * 1024,
+    RF_ETCD_NUMBERS_MAX = 32,
 };
 
 enum rf_etcd_kind {
@@ -23,8 +24,11 @@ enum rf_etcd_kind {
     RF_ETCD_DRAIN,  /* "drains" */
     RF_ETCD_CHECK,  /* "checks": the result of the registries' check of a member */
     /* These have no effect on owners. */
-    RF_ETCD_ENDED, /* "ended": an instance was deregistered */
-    RF_ETCD_SEAL,  /* "seals"; its id is "" */
+    RF_ETCD_STANDBY,  /* "standbys": the instance that takes over when the member ends */
+    RF_ETCD_ENDED,    /* "ended": how the member has ended, and which instances were deleted */
+    RF_ETCD_VOTES,    /* "votes": each registry's result of a check */
+    RF_ETCD_REGISTRY, /* "registries": those that run checks */
+    RF_ETCD_SEAL,     /* "seals"; its id is "" */
 };
 
 enum { RF_ETCD_KINDS_COUNT = RF_ETCD_SEAL + 1 };
@@ -50,11 +54,18 @@ struct rf_etcd_value {
      *   registered itself has `instance` and `ttl_s` 0, and no `check`.
      * RF_ETCD_DRAIN: `output`, the reason.
      * RF_ETCD_CHECK: `is_unhealthy`, `failure`, `output`; `instance`, which must be the member's.
-     * RF_ETCD_ENDED: `instance`, `has_crashed`.
+     * RF_ETCD_STANDBY: as RF_ETCD_MEMBER.
+     * RF_ETCD_ENDED: `instance`, or 0 if `reason` is void; `ttl_s`, the longest of those deleted.
+     * RF_ETCD_VOTES: `instance`.
      */
     struct rf_lease_request fields;
-    uint64_t since_ms;            /* all but RF_ETCD_SEAL: Unix time; 0: unknown */
-    enum rf_member_reason reason; /* RF_ETCD_MEMBER and RF_ETCD_CHECK, with since_ms */
+    uint64_t since_ms;            /* members, standbys, drains and checks: Unix time; 0: unknown */
+    enum rf_member_reason reason; /* members, standbys and checks, with since_ms; RF_ETCD_ENDED */
+    bool is_numbered;             /* members and standbys: the client has chosen `instance` */
+
+    /* RF_ETCD_ENDED: the deleted instances, oldest first. RF_ETCD_VOTES: see lease/votes.c. */
+    const uint64_t *numbers;
+    size_t numbers_count; /* at most RF_ETCD_NUMBERS_MAX */
 
     /* RF_ETCD_SEAL */
     uint64_t token; /* 1..RF_FENCING_TOKEN_MAX */

@@ -25,8 +25,9 @@ struct version {
 struct departed {
     const char *id;
     const struct rf_etcd_entry *entry; /* its last */
-    enum rf_member_reason reason;
     struct rf_etcd_time since;
+    enum rf_member_reason reason;
+    bool is_revoked;
 };
 
 struct group {
@@ -306,15 +307,19 @@ static void forget_departed(struct rf_etcd_seals *seals, struct group *group, co
 }
 
 /* etcd reports an expiry as it reports a deletion, so only a registry's record tells them apart. */
-static enum rf_member_reason why_gone(const struct group *group, const struct rf_etcd_entry *member)
+static void find_reason(const struct group *group, struct departed *departed)
 {
-    const uint64_t instance = member->value->fields.instance;
+    const uint64_t instance = departed->entry->value->fields.instance;
     const struct rf_etcd_entry *ended =
-        rf_etcd_keys_find(&group->latest.keys, RF_ETCD_ENDED, member->id);
-    if (ended != NULL && ended->value != NULL && ended->value->fields.instance == instance) {
-        return ended->value->fields.has_crashed ? RF_REASON_CRASHED : RF_REASON_STOPPED;
+        rf_etcd_keys_find(&group->latest.keys, RF_ETCD_ENDED, departed->id);
+    departed->reason = instance != 0 ? RF_REASON_EXPIRED : RF_REASON_STOPPED;
+    if (instance != 0 && ended != NULL && ended->value != NULL &&
+        ended->value->fields.instance == instance) {
+        const enum rf_member_reason reason = ended->value->reason;
+        departed->is_revoked = reason == RF_REASON_EXPIRED;
+        departed->reason =
+            departed->is_revoked || reason == RF_REASON_CRASHED ? reason : RF_REASON_STOPPED;
     }
-    return instance != 0 ? RF_REASON_EXPIRED : RF_REASON_STOPPED;
 }
 
 static void add_departed(struct rf_etcd_seals *seals, struct group *group,
@@ -326,7 +331,8 @@ static void add_departed(struct rf_etcd_seals *seals, struct group *group,
         return;
     }
     *departed =
-        (struct departed){member->id, rf_etcd_entry_retain(member), why_gone(group, member), now};
+        (struct departed){.id = member->id, .entry = rf_etcd_entry_retain(member), .since = now};
+    find_reason(group, departed);
     if (rf_tree_put(&group->departed, NULL, departed, 1) < 0) {
         free_departed(departed);
         return;
@@ -412,6 +418,7 @@ static void describe_health(const struct rf_etcd_keys *keys, const struct rf_etc
         if (!is_valid(check) || check->value->fields.instance != member->instance) {
             member->is_unhealthy = true;
             member->failure = RF_FAILURE_NEVER_PASSED;
+            member->output = RF_LEASE_UNCHECKED_TEXT;
             return;
         }
         value = check->value;
@@ -440,6 +447,7 @@ static void describe_members(const struct group *group, struct report *report)
             member->state =
                 departed->reason == RF_REASON_STOPPED ? RF_MEMBER_LEFT : RF_MEMBER_FAILED;
             member->reason = departed->reason;
+            member->output = departed->is_revoked ? RF_LEASE_REVOKED_TEXT : NULL;
             member->since_ms = departed->since.unix_ms;
         }
     }

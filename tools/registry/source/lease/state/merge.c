@@ -420,7 +420,7 @@ static void view_health(const struct rf_lease_member *member, struct rf_lease_vi
         view->failure = lease->failure;
         view->output = lease->output;
     } else if (is_waiting) {
-        view->output = "waiting for the first check";
+        view->output = RF_LEASE_UNCHECKED_TEXT;
     }
     if (member->failed != NULL) {
         view->output = member->failed->value.fields.output;
@@ -449,7 +449,7 @@ static struct rf_lease_view view_of(const struct rf_lease_member *member)
         const struct rf_lease_record *tombstone =
             rf_lease_tombstone(member, &member->listed->value);
         view.output =
-            tombstone != NULL && is_revocation(&tombstone->value) ? "its token was revoked" : NULL;
+            tombstone != NULL && is_revocation(&tombstone->value) ? RF_LEASE_REVOKED_TEXT : NULL;
     }
     return view;
 }
