@@ -56,7 +56,7 @@ def test_a_frozen_member(cluster):
     etcd = cluster.etcd(3)
     etcd.put(key("a"), endpoint())
     node = others(etcd, etcd.leader())[0]
-    registry = cluster.registry("-etcd", starting_at(etcd, node))
+    registry = cluster.registry("-etcd", starting_at(etcd, node), env={"http_proxy": "http://127.0.0.1:1"})
     token = await_token(registry, "a")
     with node.process.paused():
         etcd.put(key("b"), endpoint(), nodes=others(etcd, node))
