@@ -3,13 +3,15 @@
 
     /usr/bin/python3 -m pytest tests/system/etcd/measure_etcd.py -s
 """
+import json
 import select
 import socket
 import statistics
 import time
 
 import pytest
-from fencing import await_agreement, endpoint, key
+from fencing import await_agreement, await_token, endpoint, key
+from harness import until
 
 PUTS = 500
 
@@ -78,3 +80,20 @@ def test_from_a_put_to_a_watcher(cluster, fsync, nodes, count, members):
     theirs, mine = (1000 * statistics.median(each) for each in times.values())
     print(f"\n{nodes} etcd nodes, {count} registries, {members} members, fsync {fsync}: medians of {PUTS}: "
           f"direct watch {theirs:.2f} ms, registry {mine:.2f} ms, ratio {mine / theirs:.1f}")
+
+
+def test_lookups(cluster):
+    etcd = cluster.etcd()
+    names = [f"member-{number}" for number in range(100)]
+    etcd.put_all({key(name, "sealed"): endpoint() for name in names})
+    registry = cluster.registry("-etcd", etcd.urls, "-workers", 1)
+    cluster.start(cluster.build.regfast, "bench", "members", "-group", "gossip", "-members", 100, "-gossip", registry.gossip)
+    await_token(registry, *names, group="sealed")
+    until(lambda: len(registry.alive("gossip")) == 100)
+    rates = {"sealed": [], "gossip": []}
+    for _ in range(15):
+        for group, found in rates.items():
+            report = cluster.regfast("bench", "load", "-s", registry.addr, "-group", group, "-duration", "1s", "-json").stdout
+            found.append(json.loads(report)["results"][0]["lookups_per_s"])
+    sealed, gossip = map(statistics.median, rates.values())
+    print(f"\nlookups per second, medians of 15: etcd group {sealed:.0f}, gossip group {gossip:.0f}, ratio {sealed / gossip:.2f}")

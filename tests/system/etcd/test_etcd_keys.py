@@ -77,6 +77,21 @@ def test_names_and_values(cluster, etcd):
     registry.await_alive("a", group="100%/web")
 
 
+def test_a_change_of_any_field_is_published(cluster, etcd):
+    etcd.put_all({key(name): endpoint() for name in "abc"})
+    registry = cluster.registry("-etcd", etcd.urls)
+    token, fields = await_token(registry, *"abc"), {}
+    for name, value in {"weight": 2000, "placement": "crc32", "hash_key": "k", "instance": 7, "ttl": 9, "unhealthy": True,
+                        "output": "full", "since_ms": 5}.items():
+        before, fields[name] = registry.members("web"), value
+        etcd.put(key("b"), endpoint(regfast=fields))
+        token = until(lambda token=token: (new := await_token(registry, *"abc")) > token and new)
+        after = registry.members("web")
+        assert after["b"] != before["b"] and (after["a"], after["c"]) == (before["a"], before["c"]), name
+    etcd.put(key("b"), endpoint(regfast=fields, zone="a"))
+    until(lambda: registry.members("web")["b"].get("meta") == {"zone": "a"})
+
+
 def test_a_malformed_key_is_skipped_and_logged_once(cluster, etcd):
     bad = {key("text"): "10.0.0.1:80", key("no-port"): {"Addr": "10.0.0.1"}, key("large"): endpoint(text="x" * 40000),
            key("placement"): endpoint(regfast={"placement": "unknown"}), key("tab\t"): endpoint(),

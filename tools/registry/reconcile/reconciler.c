@@ -9,6 +9,7 @@
 #include "core/base/clock.h"
 #include "core/base/text.h"
 #include "core/ring/arcs.h"
+#include "tools/registry/reconcile/group_change.h"
 
 RF_COUNTERS_INFO(rf_reconciler_counters_info, RF_RECONCILER_COUNTERS);
 
@@ -564,7 +565,7 @@ static bool is_claimed(struct rf_reconciler *reconciler, enum rf_member_source e
 
 /* Returns false if an allocation failed. The group then has no token. */
 static bool put_group(struct rf_reconciler *reconciler, uint8_t source,
-                      const struct rf_source_group *group)
+                      const struct rf_source_group *previous, const struct rf_source_group *group)
 {
     struct rf_claims *claims = &reconciler->claims;
     const enum rf_member_source external = external_of(reconciler, source);
@@ -578,15 +579,24 @@ static bool put_group(struct rf_reconciler *reconciler, uint8_t source,
     if (owner != before) {
         change_owner(reconciler, group->name);
     }
-    bool complete =
-        external != RF_MEMBER_ETCD || rf_drains_put_group(&reconciler->etcd_drains, group->name,
-                                                          group->drains, group->drains_count);
+    struct rf_group_change change = {
+        .put = {.members = group->members, .count = claims_group ? group->count : 0}};
+    const bool is_small =
+        previous != NULL && before == external && owner == external &&
+        rf_member_table_sums(reconciler->table, group->name).members_count == previous->count &&
+        rf_group_change_find(previous, group, &change);
+    bool complete = is_small || external != RF_MEMBER_ETCD ||
+                    rf_drains_put_group(&reconciler->etcd_drains, group->name, group->drains,
+                                        group->drains_count);
     rf_member_table_mark(reconciler->table);
-    const struct rf_source_event event = {.members = group->members,
-                                          .count = claims_group ? group->count : 0};
-    complete = put_all(reconciler, source, &event) && complete;
+    complete = put_all(reconciler, source, &change.put) && complete;
+    for (size_t i = 0; i < change.removed_count; i++) {
+        (void)rf_member_table_remove(reconciler->table, group->name, change.removed[i]);
+    }
     if (owner == external) {
-        rf_member_table_sweep_group(reconciler->table, group->name, NULL, NULL);
+        if (!is_small) {
+            rf_member_table_sweep_group(reconciler->table, group->name, NULL, NULL);
+        }
         rf_member_table_set_origin(
             reconciler->table, group->name,
             (struct rf_group_origin){external, complete ? group->fencing_token : 0});
@@ -632,7 +642,7 @@ bool rf_reconciler_apply(struct rf_reconciler *reconciler, uint8_t source,
     case RF_SOURCE_DRAIN:
         return put_drain(reconciler, &event->drain);
     case RF_SOURCE_GROUP:
-        return put_group(reconciler, source, event->group);
+        return put_group(reconciler, source, event->before, event->group);
     case RF_SOURCE_REMOVE:
         for (size_t i = 0; i < event->count; i++) {
             remove_member(reconciler, source, &event->members[i]);

@@ -76,7 +76,11 @@ struct rf_reconciler_thread {
 static void apply_event(struct rf_reconciler_thread *thread, uint8_t index,
                         const struct rf_source_event *event)
 {
-    if (!rf_reconciler_apply(&thread->reconciler, index, event)) {
+    struct rf_source_event applied = *event;
+    if (thread->inputs[index].is_incomplete) {
+        applied.before = NULL; /* the table may not have it */
+    }
+    if (!rf_reconciler_apply(&thread->reconciler, index, &applied)) {
         thread->inputs[index].is_incomplete = true;
     } else if (event->kind == RF_SOURCE_SNAPSHOT) {
         thread->inputs[index].is_incomplete = false;

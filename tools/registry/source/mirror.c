@@ -36,8 +36,9 @@ enum queue {
 struct entry {
     struct rf_hash_table_link by_name;
     struct rf_list_link links[QUEUES_COUNT];
-    uint64_t sequences[QUEUES_COUNT];    /* of the oldest put that waits in each list; 0: none */
-    const struct rf_source_group *group; /* an empty one is freed when it is in no list */
+    uint64_t sequences[QUEUES_COUNT];       /* of the oldest put that waits in each list; 0: none */
+    const struct rf_source_group *group;    /* an empty one is freed when it is in no list */
+    const struct rf_source_group *reported; /* its last event since a snapshot, or NULL */
     uint64_t highest_token;
     uint64_t list_number; /* of the last list that had the group */
     uint64_t version;     /* while unpublished: of the first catalog with it, or 0 */
@@ -79,6 +80,7 @@ struct rf_mirror {
 
     /* The reconciler's. */
     const struct rf_source_group *event;
+    const struct rf_source_group *before_event;
     struct confirmation reported; /* it has all changes up to this one */
     enum rf_cluster_state logged_state;
 
@@ -151,6 +153,7 @@ static void free_entry(struct rf_hash_table_link *link, void *context)
     raise_token(&mirror->removed_token, entry->highest_token);
     rf_hash_table_remove(&mirror->entries, link);
     rf_group_copy_release(entry->group);
+    rf_group_copy_release(entry->reported);
     free(entry);
 }
 
@@ -352,11 +355,14 @@ static int next(struct rf_source *source, struct rf_source_event *ret_event)
 {
     struct rf_mirror *mirror = mirror_of(source);
     rf_group_copy_release(mirror->event);
-    mirror->event = NULL;
+    rf_group_copy_release(mirror->before_event);
+    mirror->event = mirror->before_event = NULL;
     lock(mirror);
     struct entry *entry = first_of(mirror, UNREPORTED);
     if (entry != NULL) {
         mirror->event = rf_group_copy_retain(entry->group);
+        mirror->before_event = entry->reported;
+        entry->reported = rf_group_copy_retain(entry->group);
         entry->version = 0;
         enqueue(mirror, UNPUBLISHED, entry, entry->sequences[UNREPORTED]);
         dequeue(mirror, UNREPORTED, entry);
@@ -366,14 +372,18 @@ static int next(struct rf_source *source, struct rf_source_event *ret_event)
         mirror->reported = mirror->confirmed;
     }
     unlock(mirror);
-    *ret_event = (struct rf_source_event){.kind = RF_SOURCE_GROUP, .group = mirror->event};
+    *ret_event = (struct rf_source_event){
+        .kind = RF_SOURCE_GROUP, .group = mirror->event, .before = mirror->before_event};
     return mirror->event != NULL;
 }
 
 static void report_again(struct rf_hash_table_link *link, void *context)
 {
     struct rf_mirror *mirror = context;
-    enqueue(mirror, UNREPORTED, RF_CONTAINER(link, struct entry, by_name), mirror->sequence + 1);
+    struct entry *entry = RF_CONTAINER(link, struct entry, by_name);
+    rf_group_copy_release(entry->reported);
+    entry->reported = NULL;
+    enqueue(mirror, UNREPORTED, entry, mirror->sequence + 1);
 }
 
 static int snapshot(struct rf_source *source, struct rf_source_event *ret_event)
@@ -634,6 +644,7 @@ void rf_mirror_free(struct rf_mirror *mirror)
     }
     rf_log_file_close(mirror->file);
     rf_group_copy_release(mirror->event);
+    rf_group_copy_release(mirror->before_event);
     rf_hash_table_visit(&mirror->entries, free_entry, mirror);
     rf_hash_table_fini(&mirror->entries);
     (void)close(mirror->source.fd); /* either may be -1 */

@@ -78,6 +78,8 @@ struct rf_source_event {
     size_t count;
     struct rf_drain drain;               /* of RF_SOURCE_DRAIN, which has no members */
     const struct rf_source_group *group; /* of RF_SOURCE_GROUP */
+    /* Optional: the `group` of the previous such event for this name, if no snapshot came since. */
+    const struct rf_source_group *before;
 };
 
 /* Threads: the functions are called on the reconciler thread only. */

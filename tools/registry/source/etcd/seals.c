@@ -392,7 +392,11 @@ static struct rf_source_member *add_member(struct report *report, const struct r
 {
     const struct rf_lease_request *fields = &value->fields;
     char *weight = report->weights[report->count];
-    (void)snprintf(weight, sizeof(report->weights[0]), "%u", (uint16_t)fields->weight);
+    if (fields->weight == RF_REPLICAS_DEFAULT) { /* snprintf would take most of the time */
+        strcpy(weight, RF_REPLICAS_DEFAULT_TEXT);
+    } else {
+        (void)snprintf(weight, sizeof(report->weights[0]), "%u", (uint16_t)fields->weight);
+    }
     report->members[report->count] = (struct rf_source_member){
         .id = fields->id,
         .addr = fields->addr,
@@ -432,23 +436,27 @@ static void describe_health(const struct rf_etcd_keys *keys, const struct rf_etc
     member->output = value->fields.output;
 }
 
+static void describe_departed(const struct departed *departed, struct rf_source_member *member)
+{
+    member->state = departed->reason == RF_REASON_STOPPED ? RF_MEMBER_LEFT : RF_MEMBER_FAILED;
+    member->reason = departed->reason;
+    member->output = departed->is_revoked ? RF_LEASE_REVOKED_TEXT : NULL;
+    member->since_ms = departed->since.unix_ms;
+}
+
+/* In the order of ids, so that the reconciler finds a change quickly. */
 static void describe_members(const struct group *group, struct report *report)
 {
     const struct rf_etcd_keys *keys = &group->chosen.keys;
     (void)rf_placement_spec_format(group->placement, report->placement);
-    RF_TREE_EACH(struct rf_etcd_entry, entry, keys->trees[RF_ETCD_MEMBER]) {
+    struct rf_tree_diff both = rf_tree_compare(keys->trees[RF_ETCD_MEMBER], group->departed);
+    while (rf_tree_diff_next(&both)) {
+        const struct rf_etcd_entry *entry = both.before;
+        const struct departed *departed = both.after;
         if (is_valid(entry)) {
             describe_health(keys, entry->value, add_member(report, entry->value));
-        }
-    }
-    RF_TREE_EACH(struct departed, departed, group->departed) {
-        if (!is_valid(rf_etcd_keys_find(keys, RF_ETCD_MEMBER, departed->id))) {
-            struct rf_source_member *member = add_member(report, departed->entry->value);
-            member->state =
-                departed->reason == RF_REASON_STOPPED ? RF_MEMBER_LEFT : RF_MEMBER_FAILED;
-            member->reason = departed->reason;
-            member->output = departed->is_revoked ? RF_LEASE_REVOKED_TEXT : NULL;
-            member->since_ms = departed->since.unix_ms;
+        } else if (departed != NULL) {
+            describe_departed(departed, add_member(report, departed->entry->value));
         }
     }
 }
