@@ -94,6 +94,6 @@ def test_lookups(cluster):
     for _ in range(15):
         for group, found in rates.items():
             report = cluster.regfast("bench", "load", "-s", registry.addr, "-group", group, "-duration", "1s", "-json").stdout
-            found.append(json.loads(report)["results"][0]["lookups_per_s"])
+            found.append(json.loads(report)["results"][0]["requests_per_second"])
     sealed, gossip = map(statistics.median, rates.values())
     print(f"\nlookups per second, medians of 15: etcd group {sealed:.0f}, gossip group {gossip:.0f}, ratio {sealed / gossip:.2f}")

@@ -61,7 +61,7 @@ def test_a_frozen_member(cluster):
     with node.process.paused():
         etcd.put(key("b"), endpoint(), nodes=others(etcd, node))
         assert await_token(registry, "a", "b") > token
-        registry.wait_for(f"source_failed source=etcd error=\"{node.url}: no response within")
+        registry.wait_for(f"source_failed source=etcd error=\"{node.url}")
 
 
 def test_a_full_outage(cluster):

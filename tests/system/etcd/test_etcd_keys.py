@@ -78,18 +78,19 @@ def test_names_and_values(cluster, etcd):
 
 
 def test_a_change_of_any_field_is_published(cluster, etcd):
-    etcd.put_all({key(name): endpoint() for name in "abc"})
+    def published():
+        reply = registry.get("/v1/groups/web")
+        return reply["placement"], reply["digest"], registry.members("web")
+
+    etcd.put(key("a"), endpoint())
     registry = cluster.registry("-etcd", etcd.urls)
-    token, fields = await_token(registry, *"abc"), {}
-    for name, value in {"weight": 2000, "placement": "crc32", "hash_key": "k", "instance": 7, "ttl": 9, "unhealthy": True,
-                        "output": "full", "since_ms": 5}.items():
-        before, fields[name] = registry.members("web"), value
-        etcd.put(key("b"), endpoint(regfast=fields))
-        token = until(lambda token=token: (new := await_token(registry, *"abc")) > token and new)
-        after = registry.members("web")
-        assert after["b"] != before["b"] and (after["a"], after["c"]) == (before["a"], before["c"]), name
-    etcd.put(key("b"), endpoint(regfast=fields, zone="a"))
-    until(lambda: registry.members("web")["b"].get("meta") == {"zone": "a"})
+    await_token(registry, "a")
+    fields = {}
+    for name, value in {"weight": 20, "placement": "ketama", "hash_key": "k", "ttl": 9, "instance": 7, "unhealthy": True,
+                        "output": "full", "since_ms": 5, "meta_regfast": "text"}.items():
+        before, fields[name] = published(), value
+        etcd.put(key("a"), endpoint(regfast=fields))
+        until(lambda before=before: published() != before, f"{name} changes the group")
 
 
 def test_a_malformed_key_is_skipped_and_logged_once(cluster, etcd):

@@ -72,8 +72,7 @@ def test_a_source_that_is_away_shows_its_age_everywhere(cluster):
     etcd = cluster.etcd()
     registry = cluster.registry("-etcd", etcd.urls)
     registry.service("db", "gossiping", "10.0.0.8:80")
-    etcd.put("regfast/members/web/a", {"Addr": "10.0.0.7:80"})
-    etcd.put("regfast/members/web/bad", "no JSON")
+    etcd.put_all({"regfast/members/web/a": {"Addr": "10.0.0.7:80"}, "regfast/members/web/bad": "no JSON"})  # one seal
     registry.await_alive("gossiping", group="db")
     token = until(lambda: registry.get("/v1/match/web/k").get("fencing_token"))
     until(lambda: "regfast/members/web/bad" in findings(registry).get("malformed_objects", ""))

@@ -38,7 +38,8 @@ struct rf_etcd_source {
     uint64_t confirmed_ns; /* as last told to the mirror */
     size_t seal_calls_count;
     uint64_t seal_pause_ns;   /* after a failure, no seal is sent until then */
-    uint64_t seal_warning_ns; /* nor is another failure logged */
+    uint64_t seal_warning_ns; /* nor is a failure with this code logged */
+    int seal_warning_code;
 
     pthread_t thread;
     bool is_started;
@@ -149,7 +150,8 @@ static void on_sealed(void *context, const void *response, const struct rf_error
     }
     const uint64_t now_ns = rf_clock_ns();
     source->seal_pause_ns = now_ns + RF_ETCD_SEAL_RETRY_MS * RF_MS;
-    if (now_ns >= source->seal_warning_ns) {
+    if (now_ns >= source->seal_warning_ns || failure->code != source->seal_warning_code) {
+        source->seal_warning_code = failure->code;
         source->seal_warning_ns = now_ns + SEAL_WARNING_INTERVAL_S * RF_S;
         rf_log(&source->config.log, RF_LOG_WARN,
                "seal_failed error=\"%s\" text=\"changed groups have no fencing token until a "
