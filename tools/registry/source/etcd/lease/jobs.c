@@ -13,7 +13,9 @@
 #include "tools/registry/source/etcd/lease/commit.h"
 
 enum {
-    JOB_TIMEOUT_MS = 5000, /* no call starts later; below RF_WRITE_TIMEOUT_MS with the next two */
+    /* The first four add up to less than RF_WRITE_TIMEOUT_MS. */
+    JOB_TIMEOUT_MS = 4000, /* no call starts later */
+    EXTENSION_MS = 1000,   /* so that under overload the jobs that begin do not fail halfway */
     CALL_TIMEOUT_MS = 3000,
     SHOW_WAIT_MS = 1500, /* longer than a group waits for its seal */
     AWAY_WAIT_MS = 1000, /* enough to change to another endpoint */
@@ -277,6 +279,8 @@ static bool grant_next(struct rf_etcd_job *job, const struct rf_etcd_plan *plan)
             request.id = job->granted[grant] = RF_ETCD_LEASE_ID(rf_random_next(&jobs->random));
             request.ttl = job->granted_s[grant] = plan->grants_s[grant];
             job->granting = grant;
+            job->deadline_ns += job->is_extended ? 0 : EXTENSION_MS * RF_MS;
+            job->is_extended = true;
             await(job, rf_etcd_call_start(jobs->view->client, RF_ETCD_GRANT, &request.base,
                                           CALL_TIMEOUT_MS, on_granted, job) != NULL);
             return true;
@@ -395,6 +399,7 @@ uint64_t rf_etcd_jobs_run(struct rf_etcd_jobs *jobs, const struct rf_etcd_view *
         if (job->order.write != NULL && !job->is_active && !job->is_renewed &&
             rf_pending_write_is_abandoned(job->order.write)) {
             job->result = (struct rf_lease_result){0};
+            job->outcome.code = -ECANCELED;
             finish(job);
         } else if (!view->is_current) {
             fail(job, "this registry has no connection to it", "retry on another registry");

@@ -51,17 +51,27 @@ struct rf_etcd_job {
     struct rf_list_link link;
     struct rf_hash_table_link by_name; /* if it is the last of its member */
     struct rf_etcd_job *successor;
-    struct rf_etcd_renewal renewal;
     uint64_t deadline_ns;
     unsigned failures_count;
-    bool is_in_order, is_active, is_renewed, is_verified, is_committed, is_etcd_full, writes;
+    bool is_in_order; /* the next job of its member waits for it */
+    bool is_active;
+    bool is_extended; /* its deadline */
+    bool writes;      /* its last plan does */
+
+    /* What it has learned from etcd. */
+    struct rf_etcd_renewal renewal;
+    bool is_renewed;  /* that lease */
+    bool is_verified; /* the store was recent enough to decide that nothing is to be written */
+    bool is_committed;
+    bool is_etcd_full;
     int64_t dead_lease;
-    int64_t granted[RF_ETCD_GRANTS_COUNT];
+    int64_t granted[RF_ETCD_GRANTS_COUNT]; /* leases that no key has yet; or 0 */
     uint32_t granted_s[RF_ETCD_GRANTS_COUNT];
-    int granting;
+    int granting; /* the index of the last one */
+
     int64_t unused[RF_ETCD_KINDS_COUNT]; /* leases to revoke after the commit */
     size_t unused_count;
-    int64_t revision;
+    int64_t revision; /* of the store at its last plan, or to wait for */
     struct rf_etcd_wait wait;
     char texts[];
 };

@@ -18,7 +18,6 @@ enum {
     RECORD_RETRY_MS = 1000,
     PRESENCE_TTL_S = 5, /* then the other registries take over this one's checks */
     PRESENCE_INTERVAL_MS = 1250,
-    MARKS_DELAY_S = 60,
     MARKS_INTERVAL_S = 3600,
     RENEWED_SLOTS_COUNT = 4096,
 };
@@ -117,25 +116,34 @@ static int report_check(struct rf_lease_backend *backend, const struct rf_lease_
 
 /* ---- plans, with the limits that apply to them ---- */
 
-/* The active jobs count too, because the store does not show them yet. */
+/* The caller holds the lock. */
+static const struct rf_lease_charge *charge_of(const struct rf_etcd_leases *self,
+                                               const struct rf_lease_request *lease)
+{
+    static const struct rf_lease_charge none;
+    const struct rf_etcd_record *record =
+        rf_etcd_roster_find(&self->roster, lease->group, lease->id);
+    return record != NULL ? &record->charge : &none;
+}
+
+/* The active jobs count too, as far as the store does not show them yet. */
 static int check_quota(struct rf_etcd_leases *self, struct rf_etcd_job *job,
                        const struct rf_etcd_plan *plan)
 {
     const struct rf_lease_request *lease = &job->order.lease;
     lock(self);
-    const struct rf_etcd_record *record =
-        rf_etcd_roster_find(&self->roster, lease->group, lease->id);
-    struct rf_lease_usage usage = rf_lease_usage_of(
-        &self->roster.accounts, record != NULL ? &record->charge : NULL, plan->known, lease);
-    unlock(self);
+    struct rf_lease_usage usage =
+        rf_lease_usage_of(&self->roster.accounts, charge_of(self, lease), plan->known, lease);
     for (size_t i = 0; i < self->jobs.active_count; i++) {
         const struct rf_etcd_job *other = self->jobs.active[i];
         if (other != job && other->is_growing &&
             strcmp(other->order.lease.token, lease->token) == 0) {
-            usage.members_count++;
-            usage.points += other->points;
+            const struct rf_lease_charge *shown = charge_of(self, &other->order.lease);
+            usage.members_count += shown->account == NULL || shown->is_departed;
+            usage.points += other->points > shown->points ? other->points - shown->points : 0;
         }
     }
+    unlock(self);
     job->is_growing = usage.is_growing;
     job->points = usage.requested_points;
     return rf_lease_check_quota(&usage, lease->token, job->order.quota, &job->outcome);
@@ -395,7 +403,6 @@ int rf_etcd_leases_new(struct rf_lease_source *source, const char *registry,
     self->jobs.plan = plan_job;
     self->jobs.finish = finish_job;
     self->jobs.log = self->backend.shared->log;
-    self->marks_ns = rf_clock_ns() + MARKS_DELAY_S * RF_S;
     self->is_running = true;
     return rf_reader_init(&self->reader, self->backend.shared->catalogs) < 0
                ? rf_error_set(err, -ENOMEM, "leases in etcd: out of memory")
