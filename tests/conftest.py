@@ -15,6 +15,7 @@ pytest.register_assert_rewrite("harness")
 from harness import TOP, Build, Cluster, Stalls  # noqa: E402
 
 ENGINES = ("uring", "epoll")
+BACKENDS = ("embedded", "etcd")
 
 # Registries must not read the options of an installed one, nor talk to systemd.
 os.environ["REGFAST_CONFIG"] = "none"
@@ -40,16 +41,23 @@ def build_of(config):
     return Build(directory)
 
 
+def backend_of(item):
+    return item.callspec.params.get("backend") if hasattr(item, "callspec") else None
+
+
 def pytest_generate_tests(metafunc):
     if metafunc.definition.get_closest_marker("both_engines"):
         metafunc.parametrize("engine", ENGINES, indirect=True, scope="module")
+    if metafunc.definition.get_closest_marker("both_backends") and "backend" in metafunc.fixturenames:
+        metafunc.parametrize("backend", BACKENDS, indirect=True, scope="module")
 
 
 @pytest.hookimpl(tryfirst=True)  # before -m selects
 def pytest_collection_modifyitems(config, items):
     sanitizers = build_of(config).sanitizers
     left_out = {item for item in items if item.get_closest_marker("unsanitized") and sanitizers
-                or item.get_closest_marker("asan") and "address" not in sanitizers}
+                or item.get_closest_marker("asan") and "address" not in sanitizers
+                or item.get_closest_marker("embedded_only") and backend_of(item) == "etcd"}
     config.hook.pytest_deselected(items=list(left_out))
     items[:] = [item for item in items if item not in left_out]
     for item in items:
@@ -69,17 +77,34 @@ def engine(request):
     return getattr(request, "param", request.config.getoption("--engine"))
 
 
+@pytest.fixture(scope="module")
+def backend(request):
+    return getattr(request, "param", BACKENDS[0])
+
+
+@pytest.fixture(scope="session")
+def shared_etcd(build, tmp_path_factory):
+    """One etcd for all tests of this worker that neither stop it nor fill it. Each uses a prefix of its own."""
+    with Cluster(build, "auto", tmp_path_factory.mktemp("etcd")) as cluster:
+        yield cluster.etcd()
+
+
+@pytest.fixture(scope="module")
+def lease_store(request, backend):
+    return request.getfixturevalue("shared_etcd") if backend == "etcd" else None
+
+
 @pytest.fixture
-def cluster(build, engine, tmp_path):
+def cluster(build, engine, lease_store, tmp_path):
     """Starts programs, and stops them after the test."""
-    with Cluster(build, engine, tmp_path) as cluster:
+    with Cluster(build, engine, tmp_path, lease_store) as cluster:
         yield cluster
 
 
 @pytest.fixture(scope="module")
-def module_cluster(build, engine, tmp_path_factory):
+def module_cluster(build, engine, lease_store, tmp_path_factory):
     """As `cluster`, for programs that the tests of a file share."""
-    with Cluster(build, engine, tmp_path_factory.mktemp("module")) as cluster:
+    with Cluster(build, engine, tmp_path_factory.mktemp("module"), lease_store) as cluster:
         yield cluster
 
 

@@ -180,12 +180,14 @@ class Cluster:
     `ip` is a loopback address of this cluster alone. Its members gossip there, so that they cannot reach another test's
     member that has got the port of a dead one. Fixed ports are free there too.
 
+    With `lease_store`, an Etcd, all registries keep their leases there. Those that join one another share a prefix.
+
     At the end, running registries must stop gracefully, and everything else is killed. A crash or a sanitizer's
     report of any program fails the test.
     """
 
-    def __init__(self, build, engine, directory):
-        self.build, self.engine, self.dir = build, engine, directory
+    def __init__(self, build, engine, directory, lease_store=None):
+        self.build, self.engine, self.dir, self.lease_store = build, engine, directory, lease_store
         self.ip = "127." + ".".join(str(1 + byte % 254) for byte in os.urandom(3))
         self._cleanup = contextlib.ExitStack()
         self._numbers = itertools.count(1)
@@ -241,10 +243,17 @@ class Cluster:
         """
         name = name or f"registry-{len(self._registries) + 1}"
         options = override(("-registries", join.gossip) if join else (), options)
+        if self.lease_store:
+            prefix = join.etcd_prefix if join else f"{self.ip}-{name}"
+            store = self._lease_store_of_hosts if host else self.lease_store
+            options = override(("-etcd", store.urls, "-etcd-prefix", prefix), options)
         registry = self.start(*wrapper, *self.registry_command(*options, name=name, host=host, free_ports=free_ports),
                               name="registry", host=host, kind=Registry, **process_options)
         self._registries.append(registry)
         registry.await_start(self, name, host, options)
+        if self.lease_store:
+            registry.etcd_prefix = options[options.index("-etcd-prefix") + 1]
+            registry.wait_for("source_state=current source=etcd")
         return registry
 
     def registries(self, count, *options, hosts=False):
@@ -298,6 +307,10 @@ class Cluster:
         if run(wrapper, "/bin/true", code=None).returncode != 0:
             pytest.skip("the kernel has no seccomp listeners")
         return [wrapper]
+
+    @functools.cached_property
+    def _lease_store_of_hosts(self):
+        return self.etcd(hosts=True)
 
     @functools.cached_property
     def _network(self):

@@ -12,6 +12,12 @@ import time
 import pytest
 from harness import need, run, until
 
+pytestmark = pytest.mark.both_backends
+
+
+def without_lease(checker):
+    return pytest.param(checker, marks=pytest.mark.embedded_only("no lease is involved"))
+
 
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
@@ -54,18 +60,19 @@ def web_server(cluster, scheme):
 
 
 @pytest.mark.parametrize("scheme", ["http", "https"])
-@pytest.mark.parametrize("checker", ["register", "registry"])
+@pytest.mark.parametrize("checker", [without_lease("register"), "registry"])
 def test_health_follows_the_status_and_ignores_redirects_and_proxies(cluster, monkeypatch, scheme, checker):
     server = web_server(cluster, scheme)
     for variable in ("http_proxy", "https_proxy", "all_proxy"):
         monkeypatch.setenv(variable, "http://127.0.0.1:1")
     url = f"{scheme}://{server.addr}/a/../health?deep=1"
     registry = cluster.registry("-allow-leases")
-    registry.service("web", "other", "127.0.0.1:1")
     if checker == "register":
+        registry.service("web", "other", "127.0.0.1:1")
         checking = registry.service("web", "it", server.addr, "-check", url)
     else:
         checking = registry
+        assert put(registry, "other", "127.0.0.1:1").status == 200
         assert registry.request("PUT", "/v1/groups/web/members/it", {"addr": server.addr, "check": url, "ttl": 600}).status == 200
     registry.await_state("web", "it", "alive")
     server.status = 503
@@ -84,8 +91,8 @@ def start_check(registry, checker, name, addr, check, **settings):
         return
     options = [word for key, value in settings.items()
                for word in (f"-check-{key.removesuffix('_ms')}", f"{value}{'ms' * key.endswith('_ms')}")]
-    registry.cluster.service(registry.addr, "web", name, addr, "-check", check, *options, *["-lease"] * (checker == "lease"),
-                             host=registry.host)
+    is_leased = checker == "lease" or bool(registry.cluster.lease_store)  # a group in etcd has no gossiping members
+    registry.cluster.service(registry.addr, "web", name, addr, "-check", check, *options, *["-lease"] * is_leased, host=registry.host)
 
 
 def await_output(registry, name, text):
@@ -93,7 +100,7 @@ def await_output(registry, name, text):
 
 
 @pytest.mark.parametrize("scheme", ["grpc", "grpcs"])
-@pytest.mark.parametrize("checker", ["gossip", "registry"])
+@pytest.mark.parametrize("checker", [without_lease("gossip"), "registry"])
 def test_grpc_health_of_the_server_and_of_one_service(cluster, scheme, checker):
     grpc = pytest.importorskip("grpc")
     long_name = "a" * 200
@@ -126,7 +133,7 @@ def test_grpc_health_of_the_server_and_of_one_service(cluster, scheme, checker):
     second.await_alive("all", "long", group="web")
 
 
-@pytest.mark.parametrize("checker", ["gossip", "lease", "registry"])
+@pytest.mark.parametrize("checker", [without_lease("gossip"), "lease", "registry"])
 def test_no_keys_before_the_first_pass_even_in_panic_mode(cluster, checker):
     registries = cluster.registries(2, "-allow-leases")
     port = cluster.reserve_port(reuse=socket.SO_REUSEPORT)
@@ -176,6 +183,7 @@ def test_slow_answers_keep_their_keys_unless_the_timeout_is_shorter(cluster):
 
 
 @pytest.mark.realtime
+@pytest.mark.embedded_only("the threshold does not apply to a group in etcd")
 def test_below_the_panic_threshold_only_members_that_time_out_keep_their_keys(cluster):
     admin, server = cluster.dir / "admin.sock", web_server(cluster, "http")
     registries = [cluster.registry("-allow-leases", "-admin", admin)]
@@ -217,7 +225,7 @@ def test_invalid_settings_name_the_field_and_its_range(cluster):
     assert registry.members("web")["it"].items() >= {"state": "failed", "reason": "crashed"}.items()
 
 
-@pytest.mark.parametrize("checker", ["gossip", "registry"])
+@pytest.mark.parametrize("checker", [without_lease("gossip"), "registry"])
 def test_a_name_that_moves_is_resolved_again(cluster, checker):
     host, hosts = cluster.host(), cluster.dir / "hosts"
     hosts.write_text("127.0.0.5 db.test\n")
@@ -236,12 +244,14 @@ def test_a_name_that_moves_is_resolved_again(cluster, checker):
 
 
 @pytest.mark.realtime
+@pytest.mark.embedded_only("no lease is involved")
 def test_https_to_a_plain_port_names_the_mistake(cluster):
     server = web_server(cluster, "http")
     service = cluster.registry().service("web", "it", server.addr, "-check", f"https://{server.addr}/")
     service.wait_for("unhealthy after 3 failed checks: the TLS handshake failed; does the port speak HTTPS")
 
 
+@pytest.mark.embedded_only("no lease is involved")
 def test_only_http_checks_load_libcurl(cluster, build):
     for program in build.regfast, build.registry, build.dir / "client/libregfast.so":
         assert "libcurl" not in run("ldd", program).stdout
@@ -252,6 +262,7 @@ def test_only_http_checks_load_libcurl(cluster, build):
             assert ("libcurl" in maps.read()) == is_loaded
 
 
+@pytest.mark.embedded_only("no lease is involved")
 def test_a_missing_libcurl_is_named_at_the_start(cluster, build):
     (cluster.dir / "libcurl.so.4").touch()
     for command in ([build.regfast, "run", "-group", "web", "-port", "1", "-check", "http://:1/", "--", "true"],

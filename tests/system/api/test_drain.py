@@ -11,6 +11,8 @@ import time
 import pytest
 from harness import TOP, until
 
+pytestmark = pytest.mark.both_backends
+
 KEYS = [f"key-{i}" for i in range(100)]
 
 
@@ -31,6 +33,16 @@ def marks(registry):
     return [(mark["id"], mark.get("reason")) for mark in registry.get("/v1/drains")["drains"]]
 
 
+def service(registry, addr, *options):
+    """The member "service". It gossips, unless the group is in etcd."""
+    if not registry.cluster.lease_store:
+        return registry.service("web", "service", addr, *options)
+    process = registry.cluster.start(registry.cluster.build.regfast, "register", "-lease", "-registries", registry.addr,
+                                     "-group", "web", "-id", "service", "-addr", addr, *options)
+    process.wait_for("joined group")
+    return process
+
+
 @pytest.fixture
 def registry(cluster):
     registry = cluster.registry("-allow-leases", "-data-dir", cluster.dir / "data")
@@ -39,9 +51,9 @@ def registry(cluster):
 
 
 def test_only_the_keys_of_the_member_move_and_they_come_back(registry):
-    registry.service("web", "gossips", "10.0.0.3:80", "-weight", "2000")
+    service(registry, "10.0.0.3:80", "-weight", "2000")
     before, members = owners(registry), registry.members("web")
-    for name in "a", "gossips":
+    for name in "a", "service":
         assert registry.regfast("drain", "web", name, "-reason", "new disk").stdout == f"drained '{name}' in group 'web'\n"
         assert all(new != name and (old == name or old == new) for old, new in zip(before, owners(registry)))
         member = registry.members("web")[name]
@@ -51,22 +63,22 @@ def test_only_the_keys_of_the_member_move_and_they_come_back(registry):
         assert registry.regfast("undrain", "web", name).stdout == f"undrained '{name}' in group 'web'\n"
         assert (owners(registry), registry.members("web"), marks(registry)) == (before, members, [])
     assert 'regfast_member_exits_total{group="web",reason="drained"} 2' in registry.request("GET", "/metrics").body.decode()
-    registry.wait_for(r"drain_lifted token=- from=127\S+ group='web' id='gossips'")
+    registry.wait_for(r"drain_lifted token=- from=127\S+ group='web' id='service'")
 
 
 def test_it_outlasts_renewals_and_restarts_of_the_member(registry):
-    service = registry.service("web", "gossips", "10.0.0.3:80")
-    assert drain(registry, "a") == drain(registry, "gossips") == (200, None)
+    process = service(registry, "10.0.0.3:80")
+    assert drain(registry, "a") == drain(registry, "service") == (200, None)
     assert put(registry, "a") == put(registry, "a", weight=7) == 200
     assert registry.request("DELETE", "/v1/groups/web/members/a").status == 200
-    service.stop()
-    registry.await_state("web", "gossips", "left")
+    process.stop()
+    registry.await_state("web", "service", "left")
     assert registry.states("web")["a"] == "left"
     assert put(registry, "a", addr="10.0.0.9:80", weight=9) == 200
-    registry.service("web", "gossips", "10.0.0.4:80")
-    assert registry.states("web") == {"a": "draining", "b": "alive", "gossips": "draining"}
+    service(registry, "10.0.0.4:80")
+    assert registry.states("web") == {"a": "draining", "b": "alive", "service": "draining"}
     changes = registry.get("/v1/groups/web/history")["changes"]
-    assert [change["id"] for change in changes if change["after"]["in_ring"]] == ["gossips", "b", "a"]  # only at first
+    assert [change["id"] for change in changes if change["after"]["in_ring"]] == ["service", "b", "a"]  # only at first
     assert drain(registry, "a", method="DELETE") == (200, None)
     assert (registry.members("web")["a"]["weight"], registry.states("web")["a"]) == (9, "alive")
 
@@ -221,6 +233,7 @@ def test_the_command_goes_on_to_the_next_registry(cluster, registry):
 
 
 @pytest.mark.parametrize("tags, text", [((), "a Go registry"), (("-tag=peer-version=1",), "a registry of an older release")])
+@pytest.mark.embedded_only("those registries do not list a group in etcd")
 def test_it_is_refused_beside_a_registry_that_could_not_see_it(cluster, registry, tags, text):
     assert put(registry, "c") == drain(registry, "c")[0] == 200
     other = cluster.serf("old", "-tag=group=registry-group", "-tag=addr=127.0.0.1:1", "-tag=replicas=10000", *tags,
@@ -232,11 +245,12 @@ def test_it_is_refused_beside_a_registry_that_could_not_see_it(cluster, registry
     until(lambda: drain(registry, "a")[0] == 200, "the other has left")
 
 
-def test_an_answered_drain_survives_a_crash_of_the_only_registry(registry):
+def test_an_answered_drain_survives_a_crash_of_the_only_registry(registry, backend):
     for method, expected in ("PUT", [("a", "kept")]), ("DELETE", []):
         until(lambda: put(registry, "a") == put(registry, "b") == 200)
         assert drain(registry, "a", {"reason": "kept"} if method == "PUT" else None, method)[0] == 200
-        until(lambda: b"kept" in (registry.cluster.dir / "data/drains.log").read_bytes())  # unless the disk takes over a second
+        if backend == "embedded":
+            until(lambda: b"kept" in (registry.cluster.dir / "data/drains.log").read_bytes())  # unless the disk takes over a second
         registry.kill()
         registry = registry.again()
         until(lambda: put(registry, "a") == 200)
@@ -244,6 +258,7 @@ def test_an_answered_drain_survives_a_crash_of_the_only_registry(registry):
         assert registry.states("web")["a"] == ("draining" if expected else "alive")
 
 
+@pytest.mark.embedded_only("etcd has the marks")
 def test_a_failing_disk_is_reported_and_the_files_recover(cluster, registry):
     def failing():
         return {name for name in ("drains", "history")

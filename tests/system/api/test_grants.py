@@ -72,6 +72,7 @@ def test_a_refusal_does_not_tell_whether_a_group_exists(registry):
 
 
 @pytest.mark.parametrize("name", [*TOKENS, "root"])
+@pytest.mark.both_backends
 def test_a_token_writes_only_its_groups(registry, name):
     client = client_of(registry, name)
     before = registry.members("shop")
@@ -83,6 +84,7 @@ def test_a_token_writes_only_its_groups(registry, name):
 
 
 @pytest.mark.parametrize("name", [*TOKENS, "root"])
+@pytest.mark.both_backends
 def test_a_token_drains_only_its_groups(registry, name):
     client = client_of(registry, name)
     check(client, protocols.operations("shop-a", "m2"), "ok" if name in ("operator", "root") else "denied")

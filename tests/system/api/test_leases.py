@@ -14,7 +14,9 @@ from pathlib import Path
 import pytest
 import raw
 from channels import V1, Status
-from harness import TOP, need, refuses, run, until
+from harness import TOP, Cluster, need, refuses, run, until
+
+pytestmark = pytest.mark.both_backends
 
 CURL = ["curl", "-qsSgN", "--noproxy", "*"]
 VERSIONS = ["--http1.1", "--http2-prior-knowledge"]
@@ -81,8 +83,10 @@ def registry(module_cluster):
 
 
 @pytest.fixture(scope="module")
-def minority(module_cluster):
-    return module_cluster.registry(*WRITE, "-cluster-size", "3")
+def minority(build, engine, tmp_path_factory):
+    """Only embedded leases can be unconfirmed."""
+    with Cluster(build, engine, tmp_path_factory.mktemp("minority")) as cluster:
+        yield cluster.registry(*WRITE, "-cluster-size", "3")
 
 
 @pytest.fixture(scope="module")
@@ -120,6 +124,7 @@ def test_the_host_of_addr_is_an_ip_address_or_a_name(registry):
             "-registries", registry.addr, "-group", "web", "-id", "host", "-addr", "a;b:80")
 
 
+@pytest.mark.embedded_only("a group in etcd has no gossiping members")
 def test_leased_and_drained_members_do_not_outvote_the_others(registry):
     def placement(group):
         return registry.get(f"/v1/groups/{group}")["placement"]
@@ -157,6 +162,7 @@ def test_a_gossiping_member_keeps_its_name(registry):
     assert registry.members("gossips")["taken"]["source"] == "gossip"
 
 
+@pytest.mark.embedded_only("a group in etcd has no gossiping members")
 def test_a_lease_is_told_that_a_gossiping_member_took_its_name(registry):
     assert put(registry, "moved", group="moves")[0] == 200
     service = registry.service("moves", "moved", "10.0.0.1:80")
@@ -200,11 +206,12 @@ def test_the_older_instance_is_a_standby(registry):
 
 
 def test_a_minority_stores_a_write_and_sends_the_client_to_the_others(minority):
+    before = count(minority, "http", "register", "unconfirmed")
     refused(curl(minority, "DELETE", "elsewhere"), 202, "next registry")
     refused(put(minority, "here"), 202, "next registry")
     refused(put(minority, "here", "-H", "Accept: text/event-stream"), 202, "next registry")
     await_member([minority], "here", state="alive")
-    assert count(minority, "http", "register", "unconfirmed") == 2
+    assert count(minority, "http", "register", "unconfirmed") == before + 2
 
 
 @pytest.mark.realtime
@@ -237,7 +244,7 @@ def test_a_connection_to_a_silent_host_stops_renewing(cluster):
     connection = cluster.enter(host.socket())
     connection.connect((registry.ip, registry.port))
     connection.sendall(PREFACE + register("silent", is_held=True, ttl=2))
-    await_member([registry], "silent", source="lease")
+    await_member([registry], "silent", addr=NOBODY)
     host.filter("ip protocol tcp drop")
     await_member([registry], "silent", state="failed", reason="expired")
 
@@ -316,12 +323,12 @@ def script(index, *addrs):
 
 @pytest.mark.realtime
 @pytest.mark.parametrize("index", [0, 1], ids=["renewing", "holding"])
-def test_the_scripts_of_the_page_pass_a_minority_and_a_paused_registry(cluster, minority, index):
+def test_the_scripts_of_the_page_pass_a_minority_and_a_paused_registry(cluster, minority, backend, index):
     paused, good = cluster.registry(*WRITE), cluster.registry(*WRITE)
-    name = f"script-{index}"
+    name = f"script-{index}-{backend}"
     text = script(index, NOBODY, minority.addr, paused.addr, good.addr).replace("web-1", name)
     shell = cluster.start("bash" if index else "sh", "-c", text.replace("sleep 10", "sleep 1"))
-    await_member([minority, paused], name, source="lease")
+    await_member([minority, paused], name, addr=NOBODY)
     pause(paused)
     await_member([good], name, state="alive")
     if index == 0:
@@ -475,13 +482,14 @@ def test_register_names_the_missing_option(build, reader):
     refuses(2, "whole seconds", *command, "-lease", "-ttl", "1500ms")
 
 
-def test_register_passes_registries_that_do_not_confirm(cluster, registry, minority, reader):
+def test_register_passes_registries_that_do_not_confirm(cluster, registry, minority, reader, backend):
+    name = f"passing-{backend}"
     silent = cluster.enter(socket.create_server(("127.0.0.1", 0)))
     registries = [NOBODY, reader, f"127.0.0.1:{silent.getsockname()[1]}", registry.gossip, minority, registry]
-    service = leased(cluster, registries, "passing", "-meta", "a=b", "-weight", "7", "-ttl", "600s", addr=":1")
-    await_member([minority, registry], "passing", state="alive", addr=NOBODY, meta={"a": "b"}, weight=7, ttl=600)
+    service = leased(cluster, registries, name, "-meta", "a=b", "-weight", "7", "-ttl", "600s", addr=":1")
+    await_member([minority, registry], name, state="alive", addr=NOBODY, meta={"a": "b"}, weight=7, ttl=600)
     service.stop()
-    await_member([registry], "passing", state="left", reason="stopped")
+    await_member([registry], name, state="left", reason="stopped")
 
 
 def test_register_waits_as_a_standby_and_ends_when_it_is_deleted(cluster, registry):

@@ -10,7 +10,7 @@ import pytest
 from harness import until
 from protocols import EVENTS, PUT_BODY, V1, Client, proto
 
-pytestmark = pytest.mark.threads
+pytestmark = [pytest.mark.threads, pytest.mark.both_backends]
 
 
 def put(registry, token, group, member, **fields):
@@ -132,6 +132,7 @@ def test_revocation_ends_the_leases_of_a_registry_that_is_gone(cluster, event):
         registry.await_alive("base", "moved", "kept", "plain", "numbered", group="web")
 
 
+@pytest.mark.embedded_only("with etcd, a restarted registry is current at once")
 def test_revocation_ends_leases_at_a_registry_that_is_stale(cluster):
     registry = start(cluster, "-data-dir", cluster.dir / "data", leaked="register:web")
     registry.stop()
@@ -190,6 +191,7 @@ def test_a_quota_of_members_holds_across_groups_and_registries(cluster):
     a, b = start(cluster, count=2, app="register:* members=2", other="register:* members=2")
     assert put(a, "app", "x", "1", instance=1).status == put(b, "app", "y", "2").status == 200
     for registry in a, b:
+        until(lambda: registry.alive("x") and registry.alive("y"), "it lists both")
         assert refused(put(registry, "app", "x", "3"), "'app' has reached its quota of 2 members")
         assert put(registry, "app", "y", "2").status == 200  # a renewal
     assert put(b, "app", "x", "1", instance=2).status == 200  # a deployment
@@ -198,7 +200,9 @@ def test_a_quota_of_members_holds_across_groups_and_registries(cluster):
     assert client.grpc(V1 + "Register", proto("x", "4", "10.0.0.1:80")).code == "grpc 8"
     assert b"quota" in client.binary(protocols.REGISTER, protocols.binary_put("x", "4")).data
     assert a.request("DELETE", "/v1/groups/y/members/2", headers=a.secure.header("app")).status == 200
+    b.await_state("y", "2", "left")
     assert put(b, "app", "x", "4", ttl=1).status == 200
+    until(lambda: "4" in a.members("x"))
     until(lambda: put(a, "app", "x", "5").status == 200, "an expired member makes room")
     a.stop()
     a = a.again("-registries", b.gossip)

@@ -19,6 +19,21 @@ def endpoint(port=80, **metadata):
     return {"Op": 0, "Addr": f"10.0.0.1:{port}", "Metadata": metadata or None}
 
 
+def starting_at(etcd, node):
+    """A value for -etcd with which a registry uses this node first."""
+    return ",".join(each.url for each in sorted(etcd.nodes, key=lambda each: each is not node))
+
+
+def enable_auth(cluster, etcd):
+    """Adds the user "registry", with the least permissions. Returns the registry's options for its password."""
+    for command in ("user add root:root-secret", "user grant-role root root", "user add registry:our-secret", "role add registry",
+                    "role grant-permission --prefix registry readwrite regfast/", "user grant-role registry registry", "auth enable"):
+        etcd.ctl(*command.split())
+    etcd.ctl_options += ["--user", "root:root-secret"]
+    (cluster.dir / "password").write_text("our-secret\n")
+    return "-etcd-user", "registry", "-etcd-password-file", cluster.dir / "password"
+
+
 def running(members):
     return [member for member in members if member["state"] not in ("left", "failed")]
 
@@ -120,6 +135,7 @@ class Gate:
     def __init__(self, cluster, node, pattern):
         self._node, self._pattern = node, pattern
         self._held, self._released = threading.Event(), threading.Event()
+        self.is_frozen = False  # then that call's connection carries nothing more
         self._listener = socket.create_server((cluster.ip, 0))
         self.url = f"http://{cluster.ip}:{self._listener.getsockname()[1]}"
         threading.Thread(target=self._accept, daemon=True).start()
@@ -159,7 +175,8 @@ class Gate:
     def _forward(self, client):
         with client, contextlib.suppress(OSError):
             start, request = self._read_request(client)
-            if re.search(self._pattern, request, re.DOTALL) and not self._held.is_set():
+            is_held = re.search(self._pattern, request, re.DOTALL) and not self._held.is_set()
+            if is_held:
                 self._held.set()
                 self._released.wait()
             with socket.create_connection((self._node.ip, self._node.port)) as server, selectors.DefaultSelector() as selector:
@@ -170,4 +187,5 @@ class Gate:
                     for ready, _ in selector.select():
                         if not (data := ready.fileobj.recv(65536)):
                             return
-                        ready.data.sendall(data)
+                        if not (is_held and self.is_frozen):
+                            ready.data.sendall(data)

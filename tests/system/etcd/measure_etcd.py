@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Measures the time from a put in etcd to a watcher, and lookups in an etcd group. Needs a release build.
+"""Measures the time from a put in etcd to a watcher, and writes through a registry. Needs a release build.
 
     /usr/bin/python3 -m pytest tests/system/etcd/measure_etcd.py -s
 """
@@ -7,6 +7,7 @@ import json
 import select
 import socket
 import statistics
+import struct
 import time
 
 import pytest
@@ -97,3 +98,36 @@ def test_lookups(cluster):
             found.append(json.loads(report)["results"][0]["requests_per_second"])
     sealed, gossip = map(statistics.median, rates.values())
     print(f"\nlookups per second, medians of 15: etcd group {sealed:.0f}, gossip group {gossip:.0f}, ratio {sealed / gossip:.2f}")
+
+
+def register(group, name):
+    """A frame of the binary protocol."""
+    def sized(text):
+        return bytes([len(text)]) + text.encode()
+    payload = sized(group) + sized(name) + struct.pack("<Q", 1) + sized("10.0.0.1:80") + struct.pack("<BHHH", 0, 0, 600, 0) + bytes(4)
+    return struct.pack("<IBBHI", len(payload), 9, 0, 0, 1) + payload
+
+
+@pytest.mark.parametrize("nodes", [0, 1, 3], ids=["embedded", "1-node", "3-nodes"])
+def test_writes(cluster, nodes):
+    """The registry's first endpoint is a follower, if there is one."""
+    etcd = nodes and cluster.etcd(nodes, fsync=True)
+    urls = etcd and ",".join(node.url for node in sorted(etcd.nodes, key=lambda node: node is etcd.leader()))
+    connection = cluster.enter(cluster.registry("-allow-leases", *(("-etcd", urls) if etcd else ())).connect())
+    replies = cluster.enter(connection.makefile("rb"))
+    connection.sendall(b"\xabRFB\x01\0\0\0")
+
+    def seconds(frames):
+        begin = time.perf_counter()
+        connection.sendall(b"".join(frames))
+        for _ in frames:
+            size, _, status, _, _ = struct.unpack("<IBBHI", replies.read(12))
+            payload = replies.read(size)
+            assert (status, payload[0]) == (0, 0), payload
+        return time.perf_counter() - begin
+
+    single = [register("single", f"m{number}") for number in range(200)]
+    batches = [[register(f"g{group}", f"m{number}") for number in range(100)] for group in range(100)]
+    for what in "registration", "renewal":
+        median = 1000 * statistics.median(seconds([frame]) for frame in single)
+        print(f"\n{nodes} etcd nodes: {what}: median {median:.2f} ms; 100 at a time: {10000 / sum(map(seconds, batches)):.0f} per second")

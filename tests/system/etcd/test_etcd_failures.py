@@ -3,13 +3,8 @@
 import re
 
 import pytest
-from fencing import Audit, Gate, await_agreement, await_token, endpoint, is_stale, key
+from fencing import Audit, Gate, await_agreement, await_token, enable_auth, endpoint, is_stale, key, starting_at
 from harness import need, run, until
-
-
-def starting_at(etcd, node):
-    """A value for -etcd with which a registry uses this node first."""
-    return ",".join(each.url for each in sorted(etcd.nodes, key=lambda each: each is not node))
 
 
 def others(etcd, node):
@@ -196,16 +191,6 @@ def test_a_full_quota(cluster):
     etcd.ctl("defrag")
     etcd.ctl("alarm", "disarm")
     assert await_token(registry, "a") > token
-
-
-def enable_auth(cluster, etcd):
-    """Adds the user "registry", with the least permissions. Returns the registry's options for its password."""
-    for command in ("user add root:root-secret", "user grant-role root root", "user add registry:our-secret", "role add registry",
-                    "role grant-permission --prefix registry readwrite regfast/", "user grant-role registry registry", "auth enable"):
-        etcd.ctl(*command.split())
-    etcd.ctl_options += ["--user", "root:root-secret"]
-    (cluster.dir / "password").write_text("our-secret\n")
-    return "-etcd-user", "registry", "-etcd-password-file", cluster.dir / "password"
 
 
 def test_an_auth_token_that_expires(cluster):

@@ -249,7 +249,8 @@ def test_empty_and_invalid_secrets(build, secure, tmp_path):
     assert not started.exists()
 
 
-def test_run_with_a_token_registers_by_lease(cluster, secure, registry):
+@pytest.mark.both_backends
+def test_run_with_a_token_registers_by_lease(cluster, secure, registry, backend):
     """The program inherits the variables, which name files, and no option."""
     program = "import os, time; print(*sorted(v for v in os.environ if v.startswith('REGFAST_'))); time.sleep(600)"
     listen = "import socket; s = socket.create_server(('127.0.0.1', {})); "
@@ -258,7 +259,7 @@ def test_run_with_a_token_registers_by_lease(cluster, secure, registry):
                             "-group", "shop-run", "-id", "r", "-port", port, "-ttl", "60s", "-drain", "0", "--",
                             sys.executable, "-uc", listen.format(port) + program, env={"REGFAST_CA": secure.ca})
     registry.await_state("shop-run", "r", "alive")
-    assert registry.members("shop-run")["r"]["source"] == "lease"
+    assert registry.members("shop-run")["r"]["source"] == {"embedded": "lease", "etcd": "etcd"}[backend]
     service.wait_for("REGFAST_CA")
     assert "TOKEN" not in service.output()
     service.terminate()
@@ -315,6 +316,7 @@ def test_a_watch_and_a_lease_report_a_revocation_and_recover(cluster, own, loss)
     assert secure.token("shop") not in watch.log() + service.log() + registry.log()
 
 
+@pytest.mark.both_backends
 def test_a_watch_and_a_lease_follow_new_files(cluster, own):
     """A renewed certificate, a new token without a gap in the lease, and then a restart with another CA."""
     secure, registry = own

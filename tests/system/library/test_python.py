@@ -343,6 +343,7 @@ def test_a_lease_needs_a_registry_that_allows_it(regfast, registry):
 
 
 @quick
+@pytest.mark.both_backends
 def test_a_lease_follows_its_registration_and_ends_with_its_process(regfast, cluster):
     registry = cluster.registry("-allow-leases")
     options = {"id": "a", "addr": "127.0.0.1:1", "registries": f"{NOBODY},{registry.addr}", "lease": True, "ttl": 600}
