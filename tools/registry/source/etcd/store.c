@@ -174,7 +174,7 @@ static const struct entry *make_entry(struct rf_etcd_store *store, const struct 
 {
     const rf_etcd_digest hash = hash_pair(pair);
     const struct entry *known =
-        (const struct entry *)rf_etcd_store_find(store, name->kind, name->group, name->id);
+        (const void *)rf_etcd_store_find(store, name->kind, name->group, name->id);
     if (known != NULL && known->hash == hash && known->public.lease == pair->lease &&
         known->public.mod_revision == pair->mod_revision) {
         retain_entry(known);
@@ -223,8 +223,7 @@ static int replace(struct rf_etcd_store *store, struct table *table,
         return -ENOMEM;
     }
     struct rf_etcd_keys *keys = &group->public.keys;
-    const struct entry *before =
-        (const struct entry *)rf_etcd_keys_find(keys, name->kind, name->id);
+    const struct entry *before = (const void *)rf_etcd_keys_find(keys, name->kind, name->id);
     if (before != NULL) {
         retain_entry(before);
     }
