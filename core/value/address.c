@@ -171,12 +171,13 @@ static int parse_port(const char *text, const char *port, unsigned port_min, uin
     return 0;
 }
 
-static int check_host(const char *text, const struct parts *parts, const char *host,
+static int check_host(const char *text, const struct parts *parts, const char *host, bool is_bind,
                       struct rf_error *err)
 {
     char quoted[RF_QUOTE_SIZE];
     struct in6_addr in6;
-    if (parts->is_bracketed && inet_pton(AF_INET6, host, &in6) != 1) {
+    if (parts->is_bracketed && inet_pton(AF_INET6, host, &in6) != 1 &&
+        !(is_bind && rf_host_is_ip(host))) {
         return rf_error_set(err, -EINVAL, "address %s: the brackets must contain an IPv6 address",
                             rf_text_quote(text, quoted));
     }
@@ -187,8 +188,8 @@ static int check_host(const char *text, const struct parts *parts, const char *h
     return 0;
 }
 
-static int parse(const char *text, uint16_t default_port, unsigned port_min,
-                 struct rf_host_port *ret, struct rf_error *err)
+static int parse(const char *text, uint16_t default_port, bool is_bind, struct rf_host_port *ret,
+                 struct rf_error *err)
 {
     char quoted[RF_QUOTE_SIZE];
     struct parts parts = {0}; /* gcc -O2 cannot see that rf_error_set returns its code */
@@ -206,9 +207,9 @@ static int parse(const char *text, uint16_t default_port, unsigned port_min,
                             rf_text_quote(text, quoted), parts.host_size, RF_HOST_SIZE_MAX);
     }
     memcpy(host_port.host, parts.host, parts.host_size);
-    code = check_host(text, &parts, host_port.host, err);
+    code = check_host(text, &parts, host_port.host, is_bind, err);
     if (code == 0 && parts.port != NULL) {
-        code = parse_port(text, parts.port, port_min, &host_port.port, err);
+        code = parse_port(text, parts.port, is_bind ? 0 : 1, &host_port.port, err);
     }
     if (code == 0) {
         *ret = host_port;
@@ -219,13 +220,13 @@ static int parse(const char *text, uint16_t default_port, unsigned port_min,
 int rf_host_port_parse(const char *text, uint16_t default_port, struct rf_host_port *ret,
                        struct rf_error *err)
 {
-    return parse(text, default_port, 1, ret, err);
+    return parse(text, default_port, false, ret, err);
 }
 
 int rf_host_port_parse_bind(const char *text, uint16_t default_port, struct rf_host_port *ret,
                             struct rf_error *err)
 {
-    return parse(text, default_port, 0, ret, err);
+    return parse(text, default_port, true, ret, err);
 }
 
 const char *rf_host_port_format(const struct rf_host_port *host_port,

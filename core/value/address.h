@@ -66,7 +66,8 @@ struct rf_host_port {
 RF_NODISCARD int rf_host_port_parse(const char *text, uint16_t default_port,
                                     struct rf_host_port *ret, struct rf_error *err);
 
-/* The same for a bind address, which may also have port 0 (any free port). */
+/* The same for a bind address, which may also have port 0 (any free port). It may have an IPv4
+ * address in brackets, so that a template such as "[$IP]:PORT" serves both families. */
 RF_NODISCARD int rf_host_port_parse_bind(const char *text, uint16_t default_port,
                                          struct rf_host_port *ret, struct rf_error *err);
 

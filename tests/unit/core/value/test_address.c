@@ -152,6 +152,10 @@ static void a_port_to_bind_may_be_zero_but_not_absent(void **state)
     assert_int_equal(rf_host_port_parse_bind("127.0.0.1:0", 0, &host_port, NULL), 0);
     assert_string_equal(host_port.host, "127.0.0.1");
     assert_int_equal(host_port.port, 0);
+    assert_int_equal(rf_host_port_parse_bind("[10.0.0.1]:80", 0, &host_port, NULL), 0);
+    assert_string_equal(host_port.host, "10.0.0.1");
+    assert_int_equal(rf_host_port_parse_bind("[h]:80", 0, &host_port, NULL), -EINVAL);
+    assert_int_equal(rf_host_port_parse("[10.0.0.1]:80", 0, &host_port, NULL), -EINVAL);
     struct rf_error err = {0};
     assert_int_equal(rf_host_port_parse_bind("h:", 0, &host_port, &err), -EINVAL);
     assert_string_equal(err.text, "address 'h:': port '': allowed 0..65535");
