@@ -37,6 +37,15 @@ registry -registries 10.0.0.1,10.0.0.2,10.0.0.3 \\
     -data-dir /var/lib/regfast -secure-dir /var/lib/regfast/secure
 ```
 
+Make the pods of the Kubernetes Service _web_ a group, through a local proxy:
+
+```
+kubectl proxy &
+registry -addr 127.0.0.1 -bind 127.0.0.1 -kubernetes http://127.0.0.1:8001 &
+kubectl label service web regfast/group=web
+regfast match web.default alice
+```
+
 # OPTIONS
 
 Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Options may also be set in the file of
