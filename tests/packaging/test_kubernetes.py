@@ -1,9 +1,13 @@
 # SPDX-License-Identifier: MIT
-"""The manifests, in a real Kubernetes of one node.
+"""The guide, the chart and the image, in a real Kubernetes of one node.
 
-There is no kube-proxy, so the address of a service leads nowhere. dnsmasq stands in for CoreDNS.
+There is no kube-proxy, so the address of a Service leads nowhere, except that of the API server, which the node has.
+dnsmasq stands in for CoreDNS, and the image web for that of the guide's example.
 """
 import json
+import os
+import re
+import textwrap
 import time
 from pathlib import Path
 
@@ -12,8 +16,7 @@ from harness import need, until
 
 pytestmark = pytest.mark.packages
 
-KEY = "MDEyMzQ1Njc4OWFiY2RlZg=="
-NODE_IP = "10.200.0.1"
+NODE_IP, API_IP = "10.200.0.1", "10.202.0.1"
 SEEDS = "regfast-gossip.default.svc.cluster.local"
 CNI = {"cniVersion": "0.4.0", "name": "pods", "plugins": [
     {"type": "ptp", "ipam": {"type": "host-local", "subnet": "10.201.0.0/24", "routes": [{"dst": "0.0.0.0/0"}]}}]}
@@ -28,7 +31,9 @@ cni = {bin_dir = "/usr/lib/cni", conf_dir = "/run/cni"}
 """
 KUBELET = {"apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration", "clusterDNS": [NODE_IP],
            "clusterDomain": "cluster.local", "resolvConf": "/dev/null", "volumePluginDir": "/run/volumes", "failSwapOn": False,
-           "cgroupsPerQOS": False, "enforceNodeAllocatable": [], "makeIPTablesUtilChains": False}
+           "cgroupsPerQOS": False, "enforceNodeAllocatable": [], "makeIPTablesUtilChains": False,
+           # For kubectl exec and port-forward: the API server has no client certificate.
+           "authentication": {"anonymous": {"enabled": True}}, "authorization": {"mode": "AlwaysAllow"}}
 KERNEL_SETTINGS = ("vm/overcommit_memory", "vm/panic_on_oom", "kernel/panic", "kernel/panic_on_oops",
                    "kernel/keys/root_maxkeys", "kernel/keys/root_maxbytes")
 KUBECTL = "kubectl --kubeconfig=kubeconfig --cache-dir=cache"
@@ -41,6 +46,20 @@ while sleep 2; do
 done"""
 READY_ENDPOINTS = ("{range .items[*].endpoints[?(@.conditions.ready==true)]}"
                    "{.addresses[0]} " + SEEDS + " {.hostname}." + SEEDS + "{'\\n'}{end}")
+# The guide has the rest of the container.
+LEASED_POD = """apiVersion: v1
+kind: Pod
+metadata: {name: web}
+spec:
+  securityContext: {runAsNonRoot: true, runAsUser: 65532, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
+  volumes: [{name: secret, secret: {secretName: web, defaultMode: 0440}}]
+  containers:
+    - name: web
+      image: localhost/web
+      imagePullPolicy: Never
+      securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+      volumeMounts: [{name: secret, mountPath: /secret}]
+"""
 
 
 def eventually(condition):
@@ -50,7 +69,8 @@ def eventually(condition):
 class Node:
     def __init__(self, cluster, sandbox):
         self.cluster, self.sandbox = cluster, sandbox
-        sandbox.run("ip", "address", "add", f"{NODE_IP}/32", "dev", "lo")
+        for ip in (NODE_IP, API_IP):
+            sandbox.run("ip", "address", "add", f"{ip}/32", "dev", "lo")
         self.start_control_plane()
         self.start_containerd()
         self.start_kubelet()
@@ -70,11 +90,12 @@ class Node:
     def start_control_plane(self):
         self.sandbox.run("openssl", "genrsa", "-out", "accounts.key", 2048)
         self.write("tokens", "test-token,admin,admin,system:masters\n")
-        for words in ("set-cluster test --server=https://127.0.0.1:6443 --insecure-skip-tls-verify",
+        for words in ("set-cluster test --server=https://127.0.0.1:443 --insecure-skip-tls-verify",
                       "set-credentials admin --token=test-token", "set-context test --cluster=test --user=admin", "use-context test"):
             self.kubectl(f"config {words}")
         self.start("etcd --data-dir /run/etcd")
         self.start("kube-apiserver --etcd-servers=http://127.0.0.1:2379 --cert-dir=certificates --token-auth-file=tokens "
+                   "--secure-port=443 --authorization-mode=RBAC --kubelet-preferred-address-types=InternalIP "
                    f"--advertise-address={NODE_IP} --service-cluster-ip-range=10.202.0.0/24 --service-account-issuer=test "
                    "--service-account-key-file=accounts.key --service-account-signing-key-file=accounts.key")
         eventually(lambda: self.kubectl("get --raw /readyz", code=None) == "ok")
@@ -88,9 +109,11 @@ class Node:
         self.start("containerd --config containerd.toml")
         self.sandbox.podman("build", "-t", "pause", "-f", "-", "web", input='FROM web\nENTRYPOINT ["/busybox", "sleep", "1000000"]\n')
         eventually(lambda: self.sandbox.run("ctr", "version", code=None).returncode == 0)
-        for image in ("regfast", "web", "pause"):
-            self.sandbox.podman("save", "-o", f"{image}.tar", image)
-            self.sandbox.run("ctr", "-n", "k8s.io", "images", "import", "--snapshotter", "native", f"{image}.tar")
+        tagged = f"regfast:{self.cluster.build.cache['CMAKE_PROJECT_VERSION']}"
+        self.sandbox.podman("tag", "regfast", tagged)
+        for number, image in enumerate((tagged, "web", "pause")):
+            self.sandbox.podman("save", "-o", f"{number}.tar", image)
+            self.sandbox.run("ctr", "-n", "k8s.io", "images", "import", "--snapshotter", "native", f"{number}.tar")
 
     def start_kubelet(self):
         for setting in KERNEL_SETTINGS:  # kubelet would change them for the whole machine: it gets ordinary files
@@ -104,43 +127,69 @@ class Node:
 
 @pytest.fixture(autouse=True)
 def programs():
-    need("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet", "kubectl", "containerd", "dnsmasq")
+    need("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet", "kubectl", "helm", "containerd", "dnsmasq")
     if not Path("/usr/lib/cni/ptp").exists():
         pytest.skip("containernetworking-plugins is not installed")
 
 
-def test_start_rolling_update_and_loss_of_all_registries(cluster, sandbox, archive):
+def test_the_guide_a_rolling_update_and_loss_of_all_registries(cluster, sandbox, archive):
+    def shell(script):
+        return sandbox.run("bash", "-ec", f"trap 'kill $(jobs -p) 2>/dev/null || true' EXIT\n{script}", env=variables).stdout
+
+    def guide_command(text):
+        [command] = [line for line in guide.splitlines() if text in line]
+        return shell(command)
+
     def ask(*arguments, code=None):
         ip = node.kubectl("get pod regfast-0 -o jsonpath={.status.podIP}", code=code)
-        return sandbox.run(archive / "bin/regfast", "-s", ip, *arguments, code=code)
+        return sandbox.run(archive / "bin/regfast", "-s", ip, *arguments, code=code,
+                           env={"REGFAST_CA": "cluster/ca.pem", "REGFAST_TOKEN_FILE": "cluster/shop.token"})
 
     def await_all_healthy():
-        node.kubectl("rollout status --timeout=5m statefulset/regfast deployment/web")
-        eventually(lambda: ask("members", "registry-group").stdout.count("\talive\thealthy\tyes\t") == 3)
-        eventually(lambda: ask("members", "web").stdout.count("\talive\thealthy\tyes\t") == 2)
+        node.kubectl("rollout status --timeout=5m statefulset/regfast statefulset/cache")
+        for group in ("registry-group", "cache.default"):
+            eventually(lambda: ask("members", group).stdout.count("\talive\thealthy\tyes\t") == 3)
         eventually(lambda: ask("verify").returncode == 0)
-        assert node.kubectl("get pods -o jsonpath={..restartCount}") == "0 0 0 0 0"
+        assert set(node.kubectl("get pods -o jsonpath={..restartCount}").split()) == {"0"}
 
     def owners():
-        return ask("match", "web", *(f"key-{number}" for number in range(1000)), code=0).stdout
+        return ask("match", "cache.default", *(f"key-{number}" for number in range(1000)), code=0).stdout
 
     node = Node(cluster, sandbox)
     node.kubectl("label namespace default pod-security.kubernetes.io/enforce=restricted pod-security.kubernetes.io/warn=restricted")
-    node.kubectl(f"create secret generic regfast-gossip --from-literal=key={KEY}")
-    node.kubectl(f"apply --validate=strict --warnings-as-errors -f {archive.name}/kubernetes")
+    guide = (archive / "docs/operations/kubernetes.md").read_text()
+    example, member = re.findall(r"(?s)```yaml\n(.*?)```", guide)
+    variables = {"PATH": f"{archive}/bin:{os.environ['PATH']}", "KUBECONFIG": cluster.dir / "kubeconfig", "HOME": cluster.dir,
+                 "IMAGE": "localhost/regfast"}
+    (cluster.dir / "chart").symlink_to(archive / "chart")
+    node.write("cache.yaml", re.sub(r"( +)image: .*", r"\1image: localhost/web\n\1imagePullPolicy: Never\n"
+                                    r"\1command: [/busybox, httpd, -f, -p, '11211']", example)
+               .replace("      containers:", "      terminationGracePeriodSeconds: 1\n      containers:"))
+    assert re.search(r"alice\tcache-0\t10\.201\.0\.\d+:11211\n$", shell("".join(re.findall(r"(?s)```sh\n(.*?)```", guide))))
     await_all_healthy()
 
     before = owners()
     node.write("/var/lib/kubelet/seccomp/regfast.json", (archive / "seccomp.json").read_text())
-    node.kubectl("apply -f -", input=(archive / "kubernetes/registry.yaml").read_text().replace(
-        "{type: RuntimeDefault}", "{type: Localhost, localhostProfile: regfast.json}"))
+    shell("regfast secure token cluster web register:web")
+    guide_command("kubectl replace")
+    guide_command("seccompProfile.type")
     await_all_healthy()
     assert json.loads(ask("info", "-json").stdout)["engine"] == "uring"
     assert any("member_left name='regfast-0'" in log.read_text()
                for log in cluster.dir.glob("logs/pods/default_regfast-2_*/registry/0.log"))
     assert owners() == before
+    guide_command("kubectl exec")
+
+    node.kubectl("create secret generic web --from-file=cluster/ca.pem --from-file=cluster/web.token")
+    node.kubectl("apply -f -", input=LEASED_POD + textwrap.indent(member.replace("regfast.default", SEEDS), " " * 6)
+                 + "        - {name: REGFAST_CA, value: /secret/ca.pem}\n        - {name: REGFAST_TOKEN_FILE, value: /secret/web.token}\n")
+    eventually(lambda: "\talive\t" in ask("members", "web").stdout)
 
     node.kubectl("delete pod regfast-0 regfast-1 regfast-2")
     await_all_healthy()
-    node.kubectl("scale deployment/web --replicas=1")
+    assert owners() == before
+    eventually(lambda: "\talive\t" in ask("members", "web").stdout)
+    node.kubectl("delete pod web cache-1")
     eventually(lambda: "left" in ask("members", "web").stdout)
+    await_all_healthy()
+    assert re.findall(r"\tcache-\d", owners()) == re.findall(r"\tcache-\d", before)

@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: MIT
 """The recipes in tools/packaging still fit the programs."""
-import base64
 import json
 import re
 
@@ -33,16 +32,23 @@ def test_no_program_calls_what_a_static_glibc_cannot_do(build):
     assert re.findall(r" (getpw\w+|getgr[nge]\w+|getservby\w+|initgroups|iconv_open)", symbols) == []
     # That file loads libcurl, which the static programs link instead.
     assert run("grep", "-rlw", "--include=*.[ch]", "dlopen", "core", "gossip", "net", "client", "bench", "tools",
-               cwd=TOP).stdout == "tools/common/http.c\n"
+               cwd=TOP).stdout == "tools/common/curl.c\n"
 
 
-def test_the_registry_takes_the_options_of_the_manifest_and_the_image(build):
-    text = recipe("kubernetes/registry.yaml").replace("$(POD_NAME)", "pod").replace("$(POD_IP)", "10.0.0.9")
+@pytest.mark.parametrize("ip", ["10.0.0.9", "fd00::9"])
+def test_the_registry_takes_the_options_of_the_chart_and_the_image(build, ip):
+    """Without Helm, which tests/system/kubernetes/test_chart.py needs."""
+    text = re.sub(r"{{.*?}}", "7", recipe("chart/templates/statefulset.yaml")).replace("$(POD_NAME)", "pod").replace("$(POD_IP)", ip)
     variables = dict(re.findall(r"(REGFAST_\w+)=(\S+)", recipe("container/Containerfile")))
-    variables[re.search(r"name: (REGFAST_\w+)", text)[1]] = base64.b64encode(bytes(32)).decode()
-    printed = run(build.registry, "-print-config", *re.findall(r" - (-\S+)", text), env=variables).stdout
-    for word in ["10.0.0.9:7370", *variables]:
+    variables |= dict(re.findall(r'name: (REGFAST_\w+), value: "(.*)"', text))
+    printed = run(build.registry, "-print-config", *re.findall(r" - (-\S+)", text.replace("-registries=7", "-registries=a")),
+                  env=variables | {"KUBERNETES_SERVICE_HOST": ip, "KUBERNETES_SERVICE_PORT": 443}).stdout
+    for word in [f"[{ip}]:7370", "in-cluster", *variables]:
         assert word in printed
+
+
+def test_the_chart_has_the_version_of_the_programs(build):
+    assert re.findall(r"(?m)^(?:version|appVersion): (.*)", recipe("chart/Chart.yaml")) == [build.cache["CMAKE_PROJECT_VERSION"]] * 2
 
 
 def test_the_seccomp_profile_adds_only_io_uring():

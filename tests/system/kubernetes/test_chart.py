@@ -1,0 +1,136 @@
+# SPDX-License-Identifier: MIT
+"""The Helm chart, installed in a real API server. Written with Kubernetes 1.34.3 and Helm 4.2.
+
+The pods run as processes on hosts of the test. tests/packaging/test_kubernetes.py runs the image under a kubelet.
+"""
+import base64
+import re
+
+import pytest
+from control_plane import ControlPlane
+from harness import TOP, need, until
+
+pytestmark = pytest.mark.full
+
+CHART = TOP / "tools/packaging/chart"
+IMAGE_VARIABLES = dict(re.findall(r"(REGFAST_\w+)=(\S+)", (TOP / "tools/packaging/container/Containerfile").read_text()))
+ACCOUNT_DIR = "/var/run/secrets/kubernetes.io/serviceaccount"
+VARIANTS = ["replicas=1,kubernetes.enabled=false,networkPolicy.enabled=false",
+            "kubernetes.allNamespaces=true,networkPolicy.clients=null,networkPolicy.gossipPeers[0].ipBlock.cidr=10.0.0.0/8",
+            "kubernetes.namespaces={default,kube-public},extraArgs={-log-level=debug},podAnnotations.a=b,nodeSelector.a=b,"
+            "tolerations[0].operator=Exists,priorityClassName=high,image.pullSecrets[0].name=a,image.tag=a,"
+            "seccompProfile.type=Localhost,seccompProfile.localhostProfile=regfast.json"]
+
+
+@pytest.fixture(scope="module")
+def plane(module_cluster):
+    need("helm")
+    return ControlPlane(module_cluster)
+
+
+def helm(plane, *arguments, **options):
+    __tracebackhide__ = True
+    return plane.host.run("helm", *arguments, env=plane.variables, **options)
+
+
+def restricted_namespace(plane, name):
+    plane.kubectl(f"create namespace {name}")
+    plane.kubectl(f"label namespace {name} pod-security.kubernetes.io/enforce=restricted pod-security.kubernetes.io/warn=restricted")
+    return name
+
+
+def install(plane, namespace, *options):
+    """Returns the three pods that the StatefulSet's controller creates."""
+    helm(plane, "install", "regfast", CHART, "-n", restricted_namespace(plane, namespace), *options)
+    path = f"/api/v1/namespaces/{namespace}/pods"
+    until(lambda: len(plane.call("GET", path)["items"]) == 3, "the pods are admitted")
+    return plane.call("GET", path)["items"]
+
+
+def test_lint_and_validation(plane):
+    namespace = restricted_namespace(plane, "validation")
+    for values in ("replicas=3", "podMonitor.enabled=true,podMonitor.labels.a=b", *VARIANTS):
+        helm(plane, "lint", "--strict", CHART, "--set", values)
+    for name, values in (("regfast", "replicas=3"), *zip(("a", "b" * 53, "my-regfast"), VARIANTS)):
+        plane.kubectl("apply --dry-run=server --validate=strict --warnings-as-errors -f -",
+                      input=helm(plane, "template", name, CHART, "-n", namespace, "--set", values).stdout)
+    for values, text in (("replica=5", "replica"), ("kubernetes.allNamespaces=true,kubernetes.namespaces={a}", "exclude each other")):
+        assert text in helm(plane, "template", CHART, "--set", values, code=1).stderr
+
+
+def test_the_account_can_only_list_and_watch_slices(plane):
+    def rules(account, namespace):
+        return set(re.sub(" +", " ", plane.kubectl(f"auth can-i --list -n {namespace} --as=system:serviceaccount:{account}")).splitlines())
+
+    install(plane, "least", "--set", "kubernetes.namespaces={kube-public}")
+    for namespace, expected in (("kube-public", {"endpointslices.discovery.k8s.io [] [] [list watch]"}), ("least", set())):
+        assert rules("least:regfast", namespace) - rules("least:default", namespace) == expected
+
+
+def test_registries_that_are_not_ready_can_be_evicted(plane):
+    """By default, a disruption budget answers 429 while all its pods are unready."""
+    for pod in install(plane, "eviction"):
+        path = f"/api/v1/namespaces/eviction/pods/{pod['metadata']['name']}"
+        plane.call("PATCH", f"{path}/status", {"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "False"}]}})
+    until(lambda: plane.kubectl("-n eviction get pdb regfast -o jsonpath={.status.expectedPods}") == "3")
+    plane.call("POST", f"{path}/eviction", {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod["metadata"]["name"]}})
+
+
+def run_pod(cluster, plane, pod, host, ips):
+    """Does what a kubelet would: mounts the volumes, expands the variables, and starts the command."""
+    def write(path, text, mode):
+        host.run("install", "-D", "-m", mode, "/dev/stdin", path, input=text)
+
+    name, namespace, spec = pod["metadata"]["name"], pod["metadata"]["namespace"], pod["spec"]
+    [container], volumes = spec["containers"], {volume["name"]: volume for volume in spec["volumes"]}
+    for directory in ("/run", "/var/lib"):
+        host.run("mount", "-t", "tmpfs", "none", directory)
+    for mount in container["volumeMounts"]:
+        volume, path = volumes[mount["name"]], mount["mountPath"]
+        host.run("mkdir", "-p", path)
+        if "secret" in volume:
+            for key, value in plane.call("GET", f"/api/v1/namespaces/{namespace}/secrets/{volume['secret']['secretName']}")["data"].items():
+                write(f"{path}/{key}", base64.b64decode(value).decode(), "400")
+        elif path == ACCOUNT_DIR:
+            write(f"{path}/token", plane.token(spec["serviceAccountName"], namespace), "400")
+            write(f"{path}/ca.crt", plane.ca.read_text(), "444")
+    write("/run/hosts", "".join(f"{ip} {other}.{spec['subdomain']}\n" for other, ip in ips.items()), "444")
+    host.run("mount", "--bind", "/run/hosts", "/etc/hosts")
+    fields = {"metadata.name": name, "status.podIP": ips[name]}
+    variables = {item["name"]: item.get("value") or fields[item["valueFrom"]["fieldRef"]["fieldPath"]] for item in container["env"]}
+    variables |= {"KUBERNETES_SERVICE_HOST": plane.ip6 if ":" in ips[name] else plane.host.ip, "KUBERNETES_SERVICE_PORT": 6443}
+    arguments = [re.sub(r"\$\((\w+)\)", lambda found: variables[found[1]], argument) for argument in container["args"]]
+    return cluster.start(cluster.build.registry, *arguments, host=host, env=IMAGE_VARIABLES | variables)
+
+
+@pytest.mark.parametrize(("family", "address", "values"), [("IPv4", "10.201.0.7", "replicas=3"),
+                                                           ("IPv6", "fd00::7", "kubernetes.allNamespaces=true")])
+def test_its_pods_form_a_cluster_and_read_their_groups(cluster, plane, family, address, values):
+    namespace, secure = family.lower(), cluster.secure()
+    pods = install(plane, namespace, "--set", values)
+    plane.kubectl(f"-n {namespace} create secret generic regfast-secure --from-file={secure.registry_dir}")
+    plane.call("POST", f"/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices", {
+        "metadata": {"name": "web", "labels": {"regfast/group": "web"}}, "addressType": family, "ports": [{"port": 80}],
+        "endpoints": [{"addresses": [address]}]})
+    hosts = {pod["metadata"]["name"]: plane.cluster.host() for pod in pods}
+    ips = {name: host.ip if family == "IPv4" else "fd77::" + host.ip.rpartition(".")[2] for name, host in hosts.items()}
+    for name, host in hosts.items() if family == "IPv6" else ():
+        host.run("ip", "-batch", "-", input=f"address flush dev eth0\naddress add {ips[name]}/64 dev eth0 nodad\n")
+    registries = [run_pod(cluster, plane, pod, hosts[pod["metadata"]["name"]], ips) for pod in pods]
+
+    def with_port(ip, port):
+        return f"[{ip}]:{port}" if family == "IPv6" else f"{ip}:{port}"
+
+    def ask(name, *arguments, code=None):
+        return cluster.regfast("-s", with_port(ips[name], 9800), *arguments, host=plane.host, env=secure.variables(), code=code)
+
+    for name in ips:
+        for probe in ("readinessProbe", "livenessProbe"):
+            url = f"http://{with_port(ips[name], 9800)}{pods[0]['spec']['containers'][0][probe]['httpGet']['path']}"
+            until(lambda: plane.host.run("curl", "-fsg", "--noproxy", "*", url, code=None).returncode == 0, url)
+        until(lambda: all(with_port(ip, 9800) in ask(name, "members", "registry-group").stdout for ip in ips.values()))
+        assert ask(name, "match", f"web.{namespace}", "key", code=0).stdout == f"key\t{address}\t{with_port(address, 80)}\n"
+    until(lambda: ask("regfast-0", "verify").returncode == 0)
+    for registry in registries:
+        assert "source_failed" not in registry.log()
+        registry.stop()

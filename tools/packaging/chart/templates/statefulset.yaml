@@ -1,0 +1,118 @@
+# SPDX-License-Identifier: MIT
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  {{- include "regfast.metadata" . | nindent 2 }}
+spec:
+  replicas: {{ .Values.replicas }}
+  serviceName: {{ include "regfast.name" . }}-gossip
+  # The first pod needs a second one to become ready.
+  podManagementPolicy: Parallel
+  # In an update, clients get time to connect again before the next registry stops.
+  minReadySeconds: 5
+  selector:
+    matchLabels:
+      {{- include "regfast.selector" . | nindent 6 }}
+  template:
+    metadata:
+      labels:
+        {{- include "regfast.labels" . | nindent 8 }}
+      {{- with .Values.podAnnotations }}
+      annotations: {{ toJson . }}
+      {{- end }}
+    spec:
+      serviceAccountName: {{ include "regfast.name" . }}
+      automountServiceAccountToken: {{ .Values.kubernetes.enabled }}
+      # A Service named regfast would add variables that look like options: REGFAST_PORT and others.
+      enableServiceLinks: false
+      # On SIGTERM a registry reports "not ready", leaves the cluster, and only then stops answering.
+      terminationGracePeriodSeconds: 35
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        # Lets the registry read the Secret, which belongs to root.
+        fsGroup: 65532
+        seccompProfile: {{ toJson .Values.seccompProfile }}
+      {{- with .Values.image.pullSecrets }}
+      imagePullSecrets: {{ toJson . }}
+      {{- end }}
+      {{- with .Values.nodeSelector }}
+      nodeSelector: {{ toJson . }}
+      {{- end }}
+      {{- with .Values.tolerations }}
+      tolerations: {{ toJson . }}
+      {{- end }}
+      {{- with .Values.priorityClassName }}
+      priorityClassName: {{ quote . }}
+      {{- end }}
+      # Nodes are spread by affinity, because the scheduler ignores all constraints if nodes have no zone.
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              {{- include "regfast.selector" . | nindent 14 }}
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels:
+                    {{- include "regfast.selector" . | nindent 20 }}
+      containers:
+        - name: registry
+          image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          args:
+            - -id=$(POD_NAME)
+            - -registries={{ include "regfast.registries" . }}
+            - -advertise=[$(POD_IP)]:9800
+            - -bind-advertise=[$(POD_IP)]:7370
+            - -secure-dir=/run/secrets/regfast
+            - -workers={{ .Values.workers }}
+            {{- if .Values.kubernetes.enabled }}
+            - -kubernetes=in-cluster
+            {{- if not .Values.kubernetes.allNamespaces }}
+            - -kubernetes-namespaces={{ include "regfast.namespaces" . }}
+            {{- end }}
+            {{- end }}
+            {{- range .Values.extraArgs }}
+            - {{ quote . }}
+            {{- end }}
+          env:
+            - name: POD_NAME
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - name: POD_IP
+              valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            # A variable, so that extraArgs can override it.
+            - {name: REGFAST_BUFFERS_MIB, value: "128"}
+          ports:
+            - {name: clients, containerPort: 9800}
+            - {name: gossip-tcp, containerPort: 7370}
+            - {name: gossip-udp, containerPort: 7370, protocol: UDP}
+          readinessProbe:
+            httpGet: {path: /readyz, port: clients}
+            periodSeconds: 2
+          livenessProbe:
+            httpGet: {path: /livez, port: clients}
+            timeoutSeconds: 5
+          lifecycle:
+            # The Service stops sending new clients here meanwhile.
+            preStop: {sleep: {seconds: 3}}
+          resources: {{ toJson .Values.resources }}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/regfast}
+            - {name: secure, mountPath: /run/secrets/regfast, readOnly: true}
+      volumes:
+        # It outlasts a restart of the container. A new pod learns all members from the API server and its peers.
+        - {name: data, emptyDir: {}}
+        - name: secure
+          secret: {secretName: {{ .Values.secureSecret | quote }}, defaultMode: 288} # 0440

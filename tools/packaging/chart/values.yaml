@@ -1,0 +1,56 @@
+# SPDX-License-Identifier: MIT
+# See docs/operations/kubernetes.md.
+
+image:
+  repository: localhost/regfast
+  # Default: the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+replicas: 3
+
+# An existing Secret with the files of DIR/registry from `regfast secure init DIR`.
+secureSecret: regfast-secure
+
+kubernetes:
+  # Without it the registries get no permissions and no token, and have only members that register themselves.
+  enabled: true
+  # The namespaces whose labelled Services become groups. Each must exist, and gets a Role. Default: that of the release.
+  namespaces: []
+  # Read all namespaces instead, with a ClusterRole.
+  allNamespaces: false
+
+# More options of the registry, such as -log-level=debug.
+extraArgs: []
+
+# Worker threads. The registry cannot derive them from a CPU request.
+workers: 2
+
+# No CPU limit: the other registries would declare a throttled one failed.
+resources:
+  requests: {cpu: 250m, memory: 128Mi}
+  limits: {memory: 1Gi}
+
+# For io_uring: {type: Localhost, localhostProfile: regfast.json}
+seccompProfile: {type: RuntimeDefault}
+
+networkPolicy:
+  enabled: true
+  # Who may connect to the client port, as NetworkPolicy peers. Default: every pod of the cluster.
+  clients:
+    - namespaceSelector: {}
+  # Who may gossip, besides the registries.
+  gossipPeers: []
+
+# For the Prometheus Operator.
+podMonitor:
+  enabled: false
+  # An existing Secret with ca.pem, and with prometheus.token, which has the grant monitor.
+  secret: regfast-prometheus
+  labels: {}
+
+podAnnotations: {}
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
