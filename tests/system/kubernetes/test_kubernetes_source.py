@@ -4,7 +4,7 @@ import json
 import socket
 
 import pytest
-from harness import TOP, refuses, run, until
+from harness import TIMEOUT_S, TOP, refuses, run, until
 from replay_server import ReplayServer, endpoint_slice
 
 VECTORS = TOP / "tests/vectors/kubernetes"
@@ -148,6 +148,18 @@ def test_without_a_list_it_is_unavailable_and_stops_during_a_request(cluster, se
         assert match(registry)[0] == 503 and not is_ready(registry)
         registry.stop()
     assert "timed out" not in registry.log()
+
+
+def test_it_stops_during_a_dns_lookup(cluster):
+    host, configuration = cluster.host(), cluster.dir / "resolv.conf"
+    configuration.write_text("nameserver 127.0.0.1\noptions timeout:30 attempts:5\n")
+    host.run("mount", "--bind", configuration, "/etc/resolv.conf")
+    name_server = cluster.enter(host.socket(kind=socket.SOCK_DGRAM))
+    name_server.bind(("127.0.0.1", 53))
+    name_server.settimeout(TIMEOUT_S)
+    registry = cluster.registry("-kubernetes", "https://api.example", host=host)
+    name_server.recv(512)
+    registry.stop()
 
 
 def test_a_failing_namespace_empties_nothing_and_delays_no_other(cluster, server):
