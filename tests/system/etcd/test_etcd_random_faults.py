@@ -11,7 +11,7 @@ NAMES = [f"m{number}" for number in range(12)]
 
 
 class Faults:
-    """Each method causes a fault, and calls `change(count, nodes)` while it lasts."""
+    """Each method causes a fault, and changes the group while it lasts. `changes` counts the puts, not the deletions."""
 
     def __init__(self, cluster, choices):
         self.cluster, self.random = cluster, choices

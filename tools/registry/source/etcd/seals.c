@@ -365,7 +365,7 @@ static void follow_departures(struct rf_etcd_seals *seals, struct group *group,
 
 static void sweep_departed(struct rf_etcd_seals *seals, uint64_t now_ns)
 {
-    RF_TREE_EACH(struct group, item, seals->groups) {
+    RF_TREE_EACH(struct group, item, seals->departed_count > 0 ? seals->groups : NULL) {
         struct group *group = (struct group *)item;
         for (size_t i = rf_tree_count(group->departed); i-- > 0;) {
             const struct departed *departed = rf_tree_at(group->departed, i);
@@ -539,7 +539,7 @@ static uint64_t run_group(struct rf_etcd_seals *seals, struct group *group, stru
 
 uint64_t rf_etcd_seals_run(struct rf_etcd_seals *seals, struct rf_etcd_time now)
 {
-    if (seals->departed_count > 0 && now.ns >= seals->sweep_ns) {
+    if (now.ns >= seals->sweep_ns) {
         seals->sweep_ns = now.ns + SWEEP_MS * RF_MS;
         sweep_departed(seals, now.ns);
     }
