@@ -175,7 +175,7 @@ def test_kubectl_proxy(cluster, plane, registries):
     registry = cluster.registry("-kubernetes", "http://" + proxy.wait_for(r"serve on (\S+)\n")[1], host=plane.host)
     until(lambda: registry.states(GROUP) == registries[0].states(GROUP))
     assert owners(registry) == owners(registries[0])
-    replace_a_pod(plane, [registry])
+    replace_a_pod(plane, [registry, registries[0]])
 
 
 def replace_a_pod(plane, registries):
