@@ -5,7 +5,7 @@ import shutil
 import sys
 
 import pytest
-from harness import need, run, until
+from harness import Registry, need, run, until
 
 pytestmark = pytest.mark.packages
 
@@ -75,6 +75,21 @@ def test_one_processor_issues_and_serves_a_certificate_and_the_other_verifies_it
     cluster.start(*regfast, "register", "-group", "web", "-id", "web-1", "-addr", "127.0.0.1:80", name="service", host=host)
     until(lambda: "web-1" in host.run(*regfast, "match", "web", "alice", code=None).stdout, seconds=180)
     assert "requires TLS" in host.run(*in_client, "/bin/regfast", "groups", code=5).stderr
+    registry.stop()
+
+
+@pytest.mark.parametrize("has_tls", [False, True])
+def test_leases_in_etcd(cluster, unpack, has_tls):
+    """The static libcurl has other options than the system's."""
+    secure = cluster.secure()
+    etcd = cluster.etcd(tls=(secure.ca, secure.registry_dir / "cert.pem", secure.registry_dir / "key.pem") if has_tls else None)
+    command = cluster.registry_command("-allow-leases", "-etcd", etcd.urls, *("-etcd-ca-file", secure.ca) * has_tls)
+    registry = cluster.start(unpack(platform.machine()) / "bin/registry", *command[1:], kind=Registry)
+    registry.await_start(cluster, "a", None, ())
+    for _ in range(3):
+        until(lambda: registry.request("PUT", "/v1/groups/web/members/it", {"addr": "10.0.0.1:80"}).status == 200)
+    until(lambda: "fencing_token" in registry.get("/v1/match/web/alice"))
+    assert "source_failed" not in registry.log()
     registry.stop()
 
 

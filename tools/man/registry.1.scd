@@ -185,7 +185,7 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 ## etcd
 
 *-etcd* URL,...
-	Keep members in this etcd cluster, which gives their groups a fencing token. Each URL is http://HOST:PORT or
+	Keep members and leases in this etcd cluster, which gives their groups a fencing token. Each URL is http://HOST:PORT or
 	https://HOST:PORT; the default port is 2379. Default: etcd is not used.
 
 *-etcd-prefix* PREFIX

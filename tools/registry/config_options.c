@@ -312,7 +312,8 @@ static const struct rf_option table[] = {
      .flag = &values.allow_local_checks},
     {.name = "etcd",
      .value_name = "URL,...",
-     .help = "Keep members in this etcd cluster, which gives their groups a fencing token. Each "
+     .help = "Keep members and leases in this etcd cluster, which gives their groups a fencing "
+             "token. Each "
              "URL is http://HOST:PORT or https://HOST:PORT; the default port is 2379. Default: "
              "etcd is not used.",
      .type = RF_OPTION_TEXT,

@@ -19,11 +19,6 @@ def endpoint(port=80, **metadata):
     return {"Op": 0, "Addr": f"10.0.0.1:{port}", "Metadata": metadata or None}
 
 
-def starting_at(etcd, node):
-    """A value for -etcd with which a registry uses this node first."""
-    return ",".join(each.url for each in sorted(etcd.nodes, key=lambda each: each is not node))
-
-
 def enable_auth(cluster, etcd):
     """Adds the user "registry", with the least permissions. Returns the registry's options for its password."""
     for command in ("user add root:root-secret", "user grant-role root root", "user add registry:our-secret", "role add registry",

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Measures the time from a put in etcd to a watcher, and writes through a registry. Needs a release build.
+"""Measures the time from a put in etcd to a watcher, lookups, and writes through a registry. Needs a release build.
 
     /usr/bin/python3 -m pytest tests/system/etcd/measure_etcd.py -s
 """

@@ -3,8 +3,13 @@
 import re
 
 import pytest
-from fencing import Audit, Gate, await_agreement, await_token, enable_auth, endpoint, is_stale, key, starting_at
+from fencing import Audit, Gate, await_agreement, await_token, enable_auth, endpoint, is_stale, key
 from harness import need, run, until
+
+
+def starting_at(etcd, node):
+    """A value for -etcd with which a registry uses this node first."""
+    return ",".join(each.url for each in sorted(etcd.nodes, key=lambda each: each is not node))
 
 
 def others(etcd, node):

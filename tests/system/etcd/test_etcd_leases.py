@@ -6,7 +6,7 @@ import re
 import socket
 
 import pytest
-from fencing import Gate, await_agreement, await_token, enable_auth, endpoint, is_stale, key, starting_at
+from fencing import Gate, await_agreement, await_token, enable_auth, endpoint, is_stale, key
 from harness import until
 
 NOBODY = "127.0.0.1:1"
@@ -95,6 +95,7 @@ def test_a_renewal_at_any_registry_puts_nothing(store):
         before = store.pair(name)
         assert put(b, name, **own) == put(a, name, **own) == 200
         assert store.pair(name) == before and store.ttl(before["lease"]) == 600
+    assert "\nregfast_leases_held 2\n" in b.request("GET", "/metrics").body.decode()
     value = json.loads(store.etcd.get(store.key("full"))[store.key("full")])
     assert (value["Op"], value["Addr"], value["Metadata"]["zone"]) == (0, NOBODY, "a")
 
@@ -344,7 +345,7 @@ def test_a_leader_that_is_paused_beyond_the_ttl(cluster):
     """etcd 3.4.23: on waking it sometimes revokes leases that were renewed meanwhile. Renewals at a follower are slow."""
     etcd = cluster.etcd(3)
     leader = etcd.leader()
-    registry = current(cluster, starting_at(etcd, next(node for node in etcd.nodes if node is not leader)))
+    registry = current(cluster, ",".join(node.url for node in sorted(etcd.nodes, key=lambda node: node is leader)))
     register(cluster, [registry], "held", "3s")
     until(lambda: renewals_at(etcd.leader()) > 0, "renewals go to the leader")
     with leader.process.paused():
@@ -409,6 +410,9 @@ def test_a_cluster_in_which_only_some_registries_have_etcd(cluster, store):
         until(lambda name=name: put(old, name, instance=1) == 200)
     new.await_alive("a", "b", group="web")
     assert "fencing_token" not in new.get("/v1/match/web/alice")
+    for registry in new, old:
+        until(lambda registry=registry: put(registry, "x", "both") == put(registry, "y", "both", weight=300) == 200)
+    assert len({each.regfast("match", "both", *range(100)).stdout for each in (old, new)}) == 1
     assert put(new, "a", instance=1) == put(new, "c") == 200
     await_token(new, "a", "c")
     assert put(old, "b", instance=1) == 200

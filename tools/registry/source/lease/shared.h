@@ -17,7 +17,8 @@
 #include "core/sync/publish.h"
 #include "tools/registry/source/lease/backend.h"
 
-/* X(field, metric family, label values). The stream thread writes all but the last two. */
+/* X(field, metric family, label values). The stream thread writes all but the last two, and a
+ * backend writes `leases_held`. */
 #define RF_LEASE_COUNTERS(X)                                                      \
     X(cluster_size, regfast_registries, "size")                                   \
     X(registries_heard, regfast_registries, "heard")                              \

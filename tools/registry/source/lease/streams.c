@@ -606,7 +606,9 @@ static void report_status(struct rf_peer_streams *streams)
     rf_counter_set(&shared->counters.registries_heard, status.heard_count);
     rf_counter_set(&shared->counters.registries_connected, status.connected_count);
     rf_counter_set(&shared->counters.registries_differing, status.differing_count);
-    rf_counter_set(&shared->counters.leases_held, status.own_count);
+    if (shared->backend == NULL) {
+        rf_counter_set(&shared->counters.leases_held, status.own_count);
+    }
     streams->status = status;
     streams->checks_version = checks_version;
     streams->has_received = false;

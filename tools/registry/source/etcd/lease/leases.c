@@ -347,6 +347,7 @@ static uint64_t run(struct rf_etcd_writer *writer, const struct rf_etcd_view *vi
     }
     const bool has_new_checks = self->backend.checks_version != self->roster.checks_version;
     self->backend.checks_version = self->roster.checks_version;
+    rf_counter_set(&self->backend.shared->counters.leases_held, self->roster.leases_count);
     take_submitted(self);
     const uint64_t next_ns = view->is_current ? add_own_jobs(self, now_ns) : UINT64_MAX;
     unlock(self);

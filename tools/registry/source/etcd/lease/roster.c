@@ -108,11 +108,16 @@ static struct rf_etcd_record *add_record(struct rf_etcd_roster *roster, const ch
     return record;
 }
 
+static bool is_lease(const struct rf_etcd_entry *entry)
+{
+    return rf_etcd_entry_is_ours(entry) &&
+           (entry->kind == RF_ETCD_MEMBER || entry->kind == RF_ETCD_STANDBY);
+}
+
 static void mark_dirty(struct rf_etcd_roster *roster, const struct rf_etcd_entry *entry)
 {
     struct rf_etcd_record *record = rf_etcd_roster_find(roster, entry->group, entry->id);
-    if (record == NULL && (entry->kind == RF_ETCD_MEMBER || entry->kind == RF_ETCD_STANDBY) &&
-        rf_etcd_entry_is_ours(entry)) {
+    if (record == NULL && is_lease(entry)) {
         record = add_record(roster, entry->group, entry->id);
     }
     if (record != NULL) {
@@ -125,6 +130,7 @@ void rf_etcd_roster_note(struct rf_etcd_roster *roster, const struct rf_etcd_ent
 {
     const struct rf_etcd_entry *entry = after != NULL ? after : before;
     roster->keys_counts[entry->kind] += (size_t)(after != NULL) - (size_t)(before != NULL);
+    roster->leases_count += (size_t)is_lease(after) - (size_t)is_lease(before);
     roster->has_new_checkers |= entry->kind == RF_ETCD_REGISTRY;
     mark_dirty(roster, entry);
 }

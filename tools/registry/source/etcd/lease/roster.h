@@ -45,6 +45,7 @@ struct rf_etcd_roster {
     struct rf_hash_table records;
     struct rf_list queues[RF_ETCD_QUEUES_COUNT];
     size_t keys_counts[RF_ETCD_KINDS_COUNT];
+    size_t leases_count;     /* members and standbys that are ours */
     uint64_t checks_version; /* rises when rf_etcd_roster_visit_checks may have changed */
     bool has_new_checkers;
     bool is_incomplete; /* memory was short */
