@@ -9,7 +9,7 @@
 #include "core/base/clock.h"
 #include "core/base/text.h"
 #include "tools/registry/source/etcd/lease/jobs.h"
-#include "tools/registry/source/etcd/lease/roster.h"
+#include "tools/registry/source/etcd/lease/ledger.h"
 #include "tools/registry/source/lease/state/rules.h"
 #include "tools/registry/source/lease/writes.h"
 
@@ -27,7 +27,7 @@ struct rf_etcd_leases {
     struct rf_etcd_writer writer;
 
     /* Guarded by the shared lock. */
-    struct rf_etcd_roster roster;
+    struct rf_etcd_ledger ledger;
     struct rf_list submitted; /* jobs */
     bool is_running;
     /* The latest renewals, by their member's hash. One voids the probe of an earlier close. */
@@ -70,7 +70,7 @@ static void submit(struct rf_lease_backend *backend, const struct rf_lease_order
 {
     struct rf_etcd_leases *self = of_backend(backend);
     const enum rf_lease_op op = order->lease.op;
-    const uint64_t hash = rf_etcd_roster_hash(&self->roster, order->lease.group, order->lease.id);
+    const uint64_t hash = rf_etcd_ledger_hash(&self->ledger, order->lease.group, order->lease.id);
     __typeof__(self->renewed[0]) *renewed = &self->renewed[hash % RENEWED_SLOTS_COUNT];
     if (op == RF_LEASE_PUT || op == RF_LEASE_RENEW) {
         renewed->hash = hash;
@@ -97,20 +97,20 @@ static size_t revoke_leases(struct rf_lease_backend *backend,
                             void *context)
 {
     wake(of_backend(backend));
-    return rf_etcd_roster_revoke(&of_backend(backend)->roster, NULL, is_revoked, context);
+    return rf_etcd_ledger_revoke(&of_backend(backend)->ledger, NULL, is_revoked, context);
 }
 
 static void visit_checks(struct rf_lease_backend *backend, rf_leases_visit_check *visit,
                          void *context)
 {
-    rf_etcd_roster_visit_checks(&of_backend(backend)->roster, visit, context);
+    rf_etcd_ledger_visit_checks(&of_backend(backend)->ledger, visit, context);
 }
 
 static int report_check(struct rf_lease_backend *backend, const struct rf_lease_request *lease,
                         const struct rf_lease_check_result *result)
 {
     wake(of_backend(backend));
-    rf_etcd_roster_report(&of_backend(backend)->roster, lease, result);
+    rf_etcd_ledger_report(&of_backend(backend)->ledger, lease, result);
     return 0;
 }
 
@@ -122,7 +122,7 @@ static const struct rf_lease_charge *charge_of(const struct rf_etcd_leases *self
 {
     static const struct rf_lease_charge none;
     const struct rf_etcd_record *record =
-        rf_etcd_roster_find(&self->roster, lease->group, lease->id);
+        rf_etcd_ledger_find(&self->ledger, lease->group, lease->id);
     return record != NULL ? &record->charge : &none;
 }
 
@@ -133,7 +133,7 @@ static int check_quota(struct rf_etcd_leases *self, struct rf_etcd_job *job,
     const struct rf_lease_request *lease = &job->order.lease;
     lock(self);
     struct rf_lease_usage usage =
-        rf_lease_usage_of(&self->roster.accounts, charge_of(self, lease), plan->known, lease);
+        rf_lease_usage_of(&self->ledger.accounts, charge_of(self, lease), plan->known, lease);
     for (size_t i = 0; i < self->jobs.active_count; i++) {
         const struct rf_etcd_job *other = self->jobs.active[i];
         if (other != job && other->is_growing &&
@@ -169,7 +169,7 @@ static bool exceeds(const struct rf_etcd_leases *self, const struct rf_etcd_plan
                     enum rf_etcd_kind kind, size_t count_max)
 {
     return plan->steps[kind].action == RF_ETCD_PUT && plan->steps[kind].before == NULL &&
-           self->roster.keys_counts[kind] >= count_max;
+           self->ledger.keys_counts[kind] >= count_max;
 }
 
 static bool is_marked(const void *store, const char *group, const char *id)
@@ -229,9 +229,9 @@ static int plan_job(struct rf_etcd_jobs *jobs, struct rf_etcd_job *job, struct r
     } else {
         lock(self);
         const struct rf_etcd_record *record =
-            rf_etcd_roster_find(&self->roster, plan->group, plan->id);
+            rf_etcd_ledger_find(&self->ledger, plan->group, plan->id);
         if (record != NULL) {
-            rf_etcd_record_plan(&self->roster, record, plan, self->output);
+            rf_etcd_record_plan(&self->ledger, record, plan, self->output);
         }
         unlock(self);
     }
@@ -251,20 +251,20 @@ static void finish_job(struct rf_etcd_jobs *jobs, struct rf_etcd_job *job)
     const struct rf_lease_request *lease = &job->order.lease;
     struct rf_pending_write *write = job->order.write;
     lock(self);
-    struct rf_etcd_record *record = rf_etcd_roster_find(&self->roster, lease->group, lease->id);
+    struct rf_etcd_record *record = rf_etcd_ledger_find(&self->ledger, lease->group, lease->id);
     if (write != NULL) {
         write->result = job->outcome;
         write->lease_result = job->result;
         write->lease_result.is_confirmed = true;
         if (!rf_lease_writes_conclude(self->backend.writes, &job->order) && record != NULL) {
-            (void)rf_etcd_roster_revoke(&self->roster, record, has_token, (char *)lease->token);
+            (void)rf_etcd_ledger_revoke(&self->ledger, record, has_token, (char *)lease->token);
             wake(self);
         }
     } else if (job->task == RF_ETCD_TASK_RECORD) {
         self->record_jobs_count--;
         if (job->outcome.code < 0 && record != NULL) {
             self->records_ns = rf_clock_ns() + RECORD_RETRY_MS * RF_MS;
-            rf_etcd_roster_queue(&self->roster, record, RF_ETCD_DUE, true);
+            rf_etcd_ledger_queue(&self->ledger, record, RF_ETCD_DUE, true);
         }
         wake(self);
     }
@@ -284,7 +284,7 @@ static bool add_job(struct rf_etcd_leases *self, enum rf_etcd_task task, const c
     struct rf_etcd_job *job =
         rf_etcd_job_new(task, &(struct rf_lease_order){.lease = {.group = group, .id = id}});
     if (job != NULL) {
-        rf_etcd_jobs_add(&self->jobs, job, rf_etcd_roster_hash(&self->roster, group, id));
+        rf_etcd_jobs_add(&self->jobs, job, rf_etcd_ledger_hash(&self->ledger, group, id));
     }
     return job != NULL;
 }
@@ -297,7 +297,7 @@ static void take_submitted(struct rf_etcd_leases *self)
         const struct rf_lease_request *lease = &job->order.lease;
         rf_list_remove(&self->submitted, &job->link);
         rf_etcd_jobs_add(&self->jobs, job,
-                         rf_etcd_roster_hash(&self->roster, lease->group,
+                         rf_etcd_ledger_hash(&self->ledger, lease->group,
                                              rf_lease_op_is_drain(lease->op) ? "" : lease->id));
     }
 }
@@ -305,17 +305,17 @@ static void take_submitted(struct rf_etcd_leases *self)
 /* The caller holds the lock. Returns the latest time for the next call. */
 static uint64_t add_own_jobs(struct rf_etcd_leases *self, uint64_t now_ns)
 {
-    struct rf_etcd_roster *roster = &self->roster;
-    const bool has_checks = rf_etcd_roster_first(roster, RF_ETCD_CHECKED) != NULL;
+    struct rf_etcd_ledger *ledger = &self->ledger;
+    const bool has_checks = rf_etcd_ledger_first(ledger, RF_ETCD_CHECKED) != NULL;
     if (has_checks && now_ns >= self->presence_ns) {
         self->presence_ns = now_ns + PRESENCE_INTERVAL_MS * RF_MS;
-        (void)add_job(self, RF_ETCD_TASK_PRESENCE, RF_ETCD_CHECKERS, roster->registry);
+        (void)add_job(self, RF_ETCD_TASK_PRESENCE, RF_ETCD_CHECKERS, ledger->registry);
     }
     struct rf_etcd_record *record;
     while (now_ns >= self->records_ns && self->record_jobs_count < RECORD_JOBS_MAX &&
-           (record = rf_etcd_roster_first(roster, RF_ETCD_DUE)) != NULL &&
+           (record = rf_etcd_ledger_first(ledger, RF_ETCD_DUE)) != NULL &&
            add_job(self, RF_ETCD_TASK_RECORD, record->group, record->id)) {
-        rf_etcd_roster_queue(roster, record, RF_ETCD_DUE, false);
+        rf_etcd_ledger_queue(ledger, record, RF_ETCD_DUE, false);
         self->record_jobs_count++;
     }
     return rf_earlier(has_checks ? self->presence_ns : UINT64_MAX,
@@ -341,13 +341,13 @@ static uint64_t run(struct rf_etcd_writer *writer, const struct rf_etcd_view *vi
     eventfd_t count;
     (void)eventfd_read(writer->fd, &count); /* it need not be readable */
     lock(self);
-    while (rf_etcd_roster_update(&self->roster, view->store, now_ns)) {
+    while (rf_etcd_ledger_update(&self->ledger, view->store, now_ns)) {
         unlock(self);
         lock(self);
     }
-    const bool has_new_checks = self->backend.checks_version != self->roster.checks_version;
-    self->backend.checks_version = self->roster.checks_version;
-    rf_counter_set(&self->backend.shared->counters.leases_held, self->roster.leases_count);
+    const bool has_new_checks = self->backend.checks_version != self->ledger.checks_version;
+    self->backend.checks_version = self->ledger.checks_version;
+    rf_counter_set(&self->backend.shared->counters.leases_held, self->ledger.leases_count);
     take_submitted(self);
     const uint64_t next_ns = view->is_current ? add_own_jobs(self, now_ns) : UINT64_MAX;
     unlock(self);
@@ -366,7 +366,7 @@ static void changed(struct rf_etcd_writer *writer, const struct rf_etcd_entry *b
 {
     struct rf_etcd_leases *self = RF_CONTAINER(writer, struct rf_etcd_leases, writer);
     lock(self);
-    rf_etcd_roster_note(&self->roster, before, after);
+    rf_etcd_ledger_note(&self->ledger, before, after);
     unlock(self);
 }
 
@@ -399,8 +399,8 @@ int rf_etcd_leases_new(struct rf_lease_source *source, const char *registry,
     if (self->writer.fd < 0) {
         return rf_error_set(err, -errno, "leases in etcd: eventfd: %s", strerror(errno));
     }
-    self->roster.registry = registry;
-    self->roster.accounts.hash_seed = rf_random_seed();
+    self->ledger.registry = registry;
+    self->ledger.accounts.hash_seed = rf_random_seed();
     self->jobs.plan = plan_job;
     self->jobs.finish = finish_job;
     self->jobs.log = self->backend.shared->log;
@@ -419,7 +419,7 @@ void rf_etcd_leases_free(struct rf_etcd_leases *leases)
 {
     if (leases != NULL) {
         rf_reader_fini(&leases->reader);
-        rf_etcd_roster_fini(&leases->roster);
+        rf_etcd_ledger_fini(&leases->ledger);
         if (leases->writer.fd >= 0) {
             (void)close(leases->writer.fd);
         }
