@@ -62,6 +62,7 @@ struct rf_registry {
  */
 int rf_registry_start(struct rf_registry *registry, struct rf_error *err);
 
+/* Answers clients, after a short wait for the members. */
 int rf_registry_begin_serving(struct rf_registry *registry, struct rf_error *err);
 
 /*
@@ -74,7 +75,7 @@ uint32_t rf_registry_limit_connections(const struct rf_registry_config *config);
 void rf_registry_follow_address(struct rf_registry *registry,
                                 const struct rf_gossip_status *status);
 
-/* Frees the components in reverse dependency order. Each function accepts NULL. */
+/* Frees the components in reverse dependency order, also after a failed start. */
 void rf_registry_fini(struct rf_registry *registry);
 
 #endif
