@@ -105,6 +105,18 @@ def test_revocation_ends_the_streams_and_leases_of_that_token_only(cluster, is_r
     other.await_news(b"news")
 
 
+def test_the_reload_of_a_registry_without_tokens_revokes_nothing(cluster):
+    secure = cluster.secure()
+    guarded = cluster.registry(*secure.options)
+    plain = cluster.registry("-tls-cert", secure.registry_dir / "cert.pem", "-tls-key", secure.registry_dir / "key.pem",
+                             "-keyring-file", secure.keyring, join=guarded)
+    until(lambda: put(guarded, "root", "web", "it").status == 200)
+    plain.await_alive("it", group="web")
+    guarded.stop()
+    plain.reload()
+    assert plain.alive("web") == {"it"}
+
+
 def reason_of(registry, member):
     return registry.members("web")[member]["reason"]
 

@@ -276,8 +276,12 @@ static bool is_revoked(void *context, const struct rf_lease_request *lease)
 
 void rf_lease_writes_set_tokens(struct rf_lease_writes *writes, const struct rf_tokens *tokens)
 {
-    struct reload reload = {.before = writes->tokens, .after = tokens};
+    struct reload reload = {.before = writes->tokens != NULL ? writes->tokens : tokens,
+                            .after = tokens};
     writes->tokens = tokens;
+    if (tokens == NULL) {
+        return; /* other registries may have tokens, and this one cannot judge their leases */
+    }
     struct rf_lease_backend *backend = writes->shared->backend;
     const size_t count = rf_leases_revoke(writes->shared->leases, is_revoked, &reload) +
                          (backend != NULL ? backend->revoke(backend, is_revoked, &reload) : 0);

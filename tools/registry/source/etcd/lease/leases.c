@@ -242,7 +242,7 @@ static int plan_job(struct rf_etcd_jobs *jobs, struct rf_etcd_job *job, struct r
 
 static bool has_token(void *token, const struct rf_lease_request *lease)
 {
-    return strcmp(token, lease->token) == 0;
+    return rf_text_is_equal(token, lease->token);
 }
 
 static void finish_job(struct rf_etcd_jobs *jobs, struct rf_etcd_job *job)

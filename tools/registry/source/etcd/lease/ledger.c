@@ -290,13 +290,21 @@ bool rf_etcd_ledger_update(struct rf_etcd_ledger *ledger, const struct rf_etcd_s
     return true;
 }
 
+/* The check thread does not report a first pass that another registry has already seen. */
+static struct rf_lease_check_result own_result(const struct rf_etcd_check *check)
+{
+    struct rf_lease_check_result own = check->own;
+    own.has_passed |= check->duty.verdict.has_passed;
+    return own;
+}
+
 void rf_etcd_record_plan(const struct rf_etcd_ledger *ledger, const struct rf_etcd_record *record,
                          struct rf_etcd_plan *plan, char output[RF_OUTPUT_SIZE_MAX + 1])
 {
     const struct rf_etcd_check *check = record->check;
     rf_etcd_plan_tidy(plan, record->holders[0].is_revoked, record->holders[1].is_revoked);
     if (check != NULL && !rf_etcd_plan_writes(plan)) {
-        struct rf_lease_check_result own = check->own;
+        struct rf_lease_check_result own = own_result(check);
         own.output = check->output[0] != '\0' ? strcpy(output, check->output) : NULL;
         rf_etcd_plan_vote(plan, &check->lease, ledger->registry, &own);
     }
@@ -347,8 +355,7 @@ void rf_etcd_ledger_visit_checks(const struct rf_etcd_ledger *ledger, rf_leases_
     for (const struct rf_etcd_record *record = rf_etcd_ledger_first(ledger, RF_ETCD_CHECKED);
          record != NULL; record = next_checked(record)) {
         const struct rf_etcd_check *check = record->check;
-        struct rf_lease_check_result own = check->own;
-        own.has_passed |= check->duty.verdict.has_passed;
+        const struct rf_lease_check_result own = own_result(check);
         if (check->duty.is_assigned || own.state != RF_LEASE_CHECK_PASSES) {
             visit(context, &check->lease, &own, check->duty.is_suspect);
         }
