@@ -180,16 +180,18 @@ static int apply_change(struct rf_replica *replica, const struct rf_wire_change 
 /*
  * Called while the received ring is empty. Returns whether each member of the published ring was
  * reported out of the ring since. A member that was later removed keeps its last reported status.
+ * A registry that has listed a member of an external source removes it only if that source does.
  */
 static bool are_all_gone(struct rf_replica *replica, const struct rf_view *view)
 {
     bool are_all = true;
     for (size_t slot = 0; slot < rf_ring_slots_count(view->ring); slot++) {
         struct rf_member received;
-        if (rf_group_slot(view->group, (uint16_t)slot) != NULL) {
+        const struct rf_member *member = rf_group_slot(view->group, (uint16_t)slot);
+        if (member != NULL) {
             view->is_gone[slot] |=
-                rf_member_table_find(replica->table, replica->group,
-                                     rf_group_slot(view->group, (uint16_t)slot)->id, &received);
+                (rf_source_is_external(member->source) && replica->instance == view->instance) ||
+                rf_member_table_find(replica->table, replica->group, member->id, &received);
             are_all &= view->is_gone[slot] != 0;
         }
     }

@@ -57,6 +57,20 @@ def test_a_labelled_service_is_a_group(cluster, server):
     until(lambda: not registry.members(WEB) and match(registry)[0] == 404)
 
 
+@pytest.mark.parametrize("kind", ["MODIFIED", "DELETED"])
+def test_a_watch_of_the_library_drops_pods_that_vanish_without_terminating(cluster, server, kind):
+    """As after a forced deletion, a changed selector, or the deletion of the Service."""
+    registry = start(cluster, server)
+    watch = cluster.start(cluster.build.regfast, "-s", registry.addr, "watch", WEB, "-json")
+
+    def changes():
+        return [json.loads(line)["change"] for line in watch.output().split("\n")[:-1]]
+    until(lambda: "present" in changes())
+    server.put(endpoint_slice("web"), kind)
+    until(lambda: {"removed", "refused"} & set(changes()))
+    assert "refused" not in changes()
+
+
 @pytest.mark.parametrize("name", ["lifecycle", "deployment", "statefulset", "dual-stack", "all-nodes-lost"])
 def test_a_recording_gives_its_rings(cluster, name):
     """The unit test replays all recordings with their timing. These do not depend on it, and pass the reconciler here."""
