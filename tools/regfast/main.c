@@ -213,7 +213,8 @@ static void warn_unless_current(int status)
         stderr, "regfast: warning: %s\n",
         state == REGFAST_CLUSTER_ALONE
             ? "the registry is alone: it hears no majority of the registries, and may miss members"
-            : "the answer is stale: no registry is synchronized with the cluster");
+            : "the answer is stale: no registry is synchronized with the cluster or the group's "
+              "source");
 }
 
 static int run_command(const struct cli_command *command, int arguments_count, char **arguments)

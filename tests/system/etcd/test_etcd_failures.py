@@ -255,7 +255,8 @@ def test_tls_with_a_client_certificate(cluster):
     etcd.ctl("put", key("a"), '{"Addr":"10.0.0.1:80"}')
     await_token(registry, "a")
     distrustful.wait_for("source_failed .*check -etcd-ca-file")
-    anonymous.wait_for("source_failed")
+    anonymous.wait_for("source_failed .*-etcd-cert-file")
+    cluster.registry("-etcd", etcd.urls.replace("https", "http")).wait_for("source_failed .*whether etcd expects https")
     assert distrustful.request("GET", "/v1/groups/web").status == anonymous.request("GET", "/v1/groups/web").status == 503
 
 
@@ -263,3 +264,24 @@ def test_an_endpoint_that_is_not_etcd_is_passed_over(cluster):
     etcd = sealed(cluster, cluster.etcd())
     other = cluster.registry()
     await_token(cluster.registry("-etcd", f"http://{other.addr},{etcd.urls}"), "a", "b")
+
+
+def test_https_to_an_etcd_without_tls_is_named(cluster):
+    cluster.registry("-etcd", cluster.etcd().urls.replace("http", "https")).wait_for("source_failed .*whether etcd expects http ")
+
+
+def test_each_endpoint_is_logged_once_in_an_outage(cluster):
+    etcd = cluster.etcd()
+    etcd.kill()
+    urls = [etcd.urls, f"http://{cluster.ip}:1"]
+    registry = cluster.registry("-etcd", ",".join(urls))
+    for url in 2 * urls:
+        until(lambda url=url: registry.get("/v1/status")["sources"][0].get("error", "").startswith(url + ":"), f"{url} fails")
+    etcd.start()
+    registry.wait_for("source_state=current")
+
+    def refusals():
+        return re.findall(r'source_failed source=etcd error="(\S+): [^"]*connect to server', registry.log())
+    assert refusals() == urls
+    etcd.kill()
+    until(lambda: len(refusals()) == 4, "the next outage is logged too")

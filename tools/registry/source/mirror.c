@@ -20,7 +20,8 @@
 enum {
     RING_WAIT_MS = 500, /* only the ring of a very large group takes longer to build */
     SKIPPED_SLOTS =
-        4096, /* of the direct-mapped cache of logged objects; a collision repeats one */
+        4096,          /* of the direct-mapped cache of logged objects; a collision repeats one */
+    FAILURES_MAX = 64, /* further texts of one outage are logged whenever they recur */
     LINES_PER_MINUTE = 60,  /* the texts come from the server, so each could be new */
     SKIPPED_SHOWN_S = 3600, /* a source does not say when a malformed object has gone */
 };
@@ -73,6 +74,8 @@ struct rf_mirror {
     struct rf_external_status status;
     uint64_t skipped_ns;
     uint64_t skipped[SKIPPED_SLOTS];
+    uint64_t failures[FAILURES_MAX]; /* hashes of the texts logged since the last confirmation */
+    size_t failures_count;
     uint64_t minute; /* of the monotonic clock */
     unsigned lines_count;
     uint64_t removed_token; /* the highest of all entries that were freed */
@@ -278,6 +281,7 @@ void rf_mirror_confirm(struct rf_mirror *mirror, uint64_t at_ns, uint64_t versio
             (struct confirmation){.is_set = true, .at_ns = (int64_t)at_ns, .version = version};
     }
     mirror->status.error[0] = '\0';
+    mirror->failures_count = 0;
     unlock(mirror);
     wake(mirror->source.fd);
 }
@@ -287,10 +291,17 @@ void rf_mirror_fail(struct rf_mirror *mirror, const char *text)
     char clean[RF_EXTERNAL_TEXT_SIZE];
     (void)snprintf(clean, sizeof(clean), "%s", text);
     rf_text_clean(clean);
+    const uint64_t hash = hash_of(mirror, clean);
     lock(mirror);
-    const bool is_new = strcmp(mirror->status.error, clean) != 0;
+    bool is_new = strcmp(mirror->status.error, clean) != 0;
+    for (size_t i = 0; i < mirror->failures_count; i++) { /* several endpoints fail in turn */
+        is_new &= mirror->failures[i] != hash;
+    }
     strcpy(mirror->status.error, clean);
     const bool should_log = is_new && may_log(mirror);
+    if (should_log && mirror->failures_count < FAILURES_MAX) {
+        mirror->failures[mirror->failures_count++] = hash;
+    }
     unlock(mirror);
     if (should_log) {
         rf_log(&mirror->config.log, RF_LOG_WARN, "source_failed source=%s error=\"%s\"",

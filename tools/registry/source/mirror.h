@@ -63,7 +63,7 @@ void rf_mirror_confirm(struct rf_mirror *mirror, uint64_t at_ns, uint64_t versio
 
 /*
  * Records why the server cannot be used, with the remedy, for the log and for `regfast doctor`.
- * The same text is logged once. The groups turn stale only by the lack of confirmations.
+ * Each text is logged once between two confirmations. Only the lack of those makes groups stale.
  */
 void rf_mirror_fail(struct rf_mirror *mirror, const char *text);
 

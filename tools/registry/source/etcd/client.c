@@ -463,8 +463,11 @@ static void fail_by_result(struct rf_etcd_call *call)
     case CURLE_OK:
         fail_endpoint(call, RF_EUNAVAILABLE, "the response has no gRPC status; is this etcd?");
         break;
+    case CURLE_COULDNT_CONNECT:
+    case CURLE_OPERATION_TIMEDOUT: /* the detailed text has a time, so it would be logged again */
+        fail_endpoint(call, RF_EUNAVAILABLE, rf_curl.easy_strerror(call->result));
+        break;
     case CURLE_PEER_FAILED_VERIFICATION:
-    case CURLE_SSL_CONNECT_ERROR:
     case CURLE_SSL_CACERT_BADFILE:
     case CURLE_SSL_CERTPROBLEM:
         fail_endpoint(call, RF_ETLS, text);

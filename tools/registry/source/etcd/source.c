@@ -48,8 +48,9 @@ struct rf_etcd_source {
     _Atomic(uint64_t) moved_ns;
 };
 
-static const char *remedy_of(int code)
+static const char *remedy_of(const struct rf_etcd_source *source, int code)
 {
+    const struct rf_etcd_options *options = source->config.options;
     switch (code) {
     case RF_ETLS:
         return "check -etcd-ca-file, -etcd-cert-file and the names in etcd's certificate";
@@ -62,8 +63,12 @@ static const char *remedy_of(int code)
     case RF_ELIMIT:
     case -ENOMEM:
         return "look for large or unused keys under -etcd-prefix";
-    default:
-        return "check -etcd, and etcdctl endpoint health";
+    default: /* a refused handshake may look like any lost connection */
+        return strncmp(options->endpoints[0], "https:", strlen("https:")) == 0
+                   ? "check etcdctl endpoint health, and whether etcd expects http or a client "
+                     "certificate (-etcd-cert-file)"
+                   : "check etcdctl endpoint health, the port in -etcd, and whether etcd expects "
+                     "https";
     }
 }
 
@@ -118,7 +123,7 @@ static void on_failed(void *context, const struct rf_error *failure)
 {
     struct rf_etcd_source *source = context;
     char text[2 * RF_ERROR_TEXT_SIZE];
-    (void)snprintf(text, sizeof(text), "%s; %s", failure->text, remedy_of(failure->code));
+    (void)snprintf(text, sizeof(text), "%s; %s", failure->text, remedy_of(source, failure->code));
     rf_mirror_fail(source->mirror, text);
     atomic_store(&source->is_settled, true);
 }
@@ -156,7 +161,7 @@ static void on_sealed(void *context, const void *response, const struct rf_error
         rf_log(&source->config.log, RF_LOG_WARN,
                "seal_failed error=\"%s\" text=\"changed groups have no fencing token until a "
                "registry can write to etcd: %s\"",
-               failure->text, remedy_of(failure->code));
+               failure->text, remedy_of(source, failure->code));
     }
 }
 
