@@ -138,6 +138,13 @@ def test_the_placement_option_of_one_registry_changes_no_owner(cluster, etcd):
         assert first.get(f"/v1/match/web/{number}")["id"] == second.get(f"/v1/match/web/{number}")["id"]
 
 
+def test_a_ring_that_is_too_large_is_unavailable(cluster, etcd):
+    etcd.put_all({key(f"m{number}"): endpoint(regfast={"weight": 20000}) for number in range(10)})
+    registry = cluster.registry("-etcd", etcd.urls, "-max-ring-memory", "1MiB")
+    registry.wait_for("group_too_large group='web' .*it is unavailable here")
+    until(lambda: b"raise -max-ring-memory" in registry.request("GET", "/v1/match/web/key").body)
+
+
 def test_a_revision_is_published_whole(cluster, etcd):
     etcd.put(key("0"), endpoint())
     registries = [cluster.registry("-etcd", etcd.urls) for _ in range(2)]
@@ -156,6 +163,15 @@ def test_a_lost_seal_is_written_again(cluster, etcd, value):
     token = await_token(registry, "a")
     etcd.put_all({"regfast/seals/web": value})
     until(lambda: await_token(registry, "a") > token)
+
+
+def test_a_seal_whose_placement_is_edited_gets_a_new_token(cluster, etcd):
+    etcd.put(key("a"), endpoint())
+    registry = cluster.registry("-etcd", etcd.urls)
+    token = await_token(registry, "a")
+    etcd.put("regfast/seals/web", json.loads(etcd.get("regfast/seals/web")["regfast/seals/web"]) | {"placement": "ketama"})
+    until(lambda: await_token(registry, "a") > token)
+    assert registry.get("/v1/groups/web")["placement"] == "ketama"
 
 
 def test_a_list_has_pages(cluster, etcd):

@@ -752,12 +752,13 @@ static void log_omitted(struct rf_reconciler *reconciler, const struct rf_group 
         rf_counter_add(&reconciler->counters.members_refused, group->omitted_count - old_count);
     }
     if (group->omitted_count > 0 && old_count == 0) {
-        rf_log(
-            &reconciler->log, RF_LOG_WARN,
-            "group_too_large group=%s omitted_count=%zu text=\"its heaviest members are left out "
-            "until the ring fits: use smaller weights, or raise -max-ring-memory on all "
-            "registries\"",
-            RF_QUOTED(group->name), group->omitted_count);
+        rf_log(&reconciler->log, RF_LOG_WARN,
+               "group_too_large group=%s omitted_count=%zu text=\"%s "
+               "until the ring fits: use smaller weights, or raise -max-ring-memory on all "
+               "registries\"",
+               RF_QUOTED(group->name), group->omitted_count,
+               rf_group_is_partial(group) ? "it is unavailable here"
+                                          : "its heaviest members are left out");
     } else if (group->omitted_count == 0 && old_count > 0) {
         rf_log(&reconciler->log, RF_LOG_INFO, "group_fits group=%s", RF_QUOTED(group->name));
     }

@@ -50,6 +50,7 @@ struct group {
 
     uint64_t highest_token;
     rf_etcd_digest highest_digest; /* what that token stands for, if known */
+    struct rf_placement_spec highest_placement;
     bool is_highest_known;
 
     struct rf_etcd_keys published;
@@ -118,9 +119,12 @@ static const struct rf_etcd_value *seal_of(const struct group *group)
 /* A restore of etcd brings back seals that are not acceptable. */
 static bool is_acceptable(const struct group *group, const struct rf_etcd_value *seal)
 {
-    return seal != NULL && (seal->token > group->highest_token ||
-                            (seal->token == group->highest_token &&
-                             (!group->is_highest_known || seal->digest == group->highest_digest)));
+    if (seal == NULL || seal->token != group->highest_token) {
+        return seal != NULL && seal->token > group->highest_token;
+    }
+    return !group->is_highest_known ||
+           (seal->digest == group->highest_digest &&
+            rf_placement_spec_compare(seal->placement, group->highest_placement) == 0);
 }
 
 static void choose(struct group *group, const struct version *version, uint64_t token,
@@ -150,6 +154,7 @@ static void follow_seal(struct group *group, bool is_new)
         choose(group, sealed, seal->token, seal->placement);
         group->highest_token = seal->token;
         group->highest_digest = seal->digest;
+        group->highest_placement = seal->placement;
         group->is_highest_known = true;
     }
 }
