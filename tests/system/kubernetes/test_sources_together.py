@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Kubernetes, etcd, leases and gossip at one registry: who gets a group, and what operators see."""
+import http.client
 import json
 import re
 
@@ -66,6 +67,22 @@ def test_an_embedded_lease_is_refused_while_kubernetes_has_its_group(cluster):
     server.put(endpoint_slice("web"), "DELETED")
     registry.await_alive("leased", group=WEB)
     assert put(registry, "leased").status == 200
+
+
+def test_a_stream_ends_if_its_group_vanishes_while_another_source_is_away(cluster):
+    """Heartbeats would tell the client that its members are still current."""
+    server = ReplayServer(cluster)
+    server.put(endpoint_slice("web", "pod"))
+    registry = cluster.registry(*server.options, "-etcd", f"http://{cluster.ip}:1")
+    registry.await_alive("pod", group=WEB)
+    server.await_watches()
+    connection = http.client.HTTPConnection(registry.addr)
+    connection.sock = cluster.enter(registry.connect())
+    connection.request("GET", f"/v1/groups/{WEB}", headers={"Accept": "text/event-stream"})
+    stream = cluster.enter(connection.getresponse())
+    until(lambda: b'"id":"pod"' in stream.readline())
+    server.put(endpoint_slice("web"))
+    until(lambda: not stream.readline(), "the stream ends")
 
 
 def test_a_source_that_is_away_shows_its_age_everywhere(cluster):
