@@ -74,27 +74,27 @@ def test_the_command_line_prints_it(web):
 
 @pytest.mark.unsanitized
 def test_the_libraries_return_it_with_each_owner(regfast, web):
-    with regfast.Client(web.registry.addr, call_timeout=20) as client, client.watch("web") as watch:
+    with regfast.Client(web.registry.addr, call_timeout=20, background=True) as client, client.watch("web") as watch:
         for name in "abc":
             web.add(name)
-            until(lambda: watch.wait(timeout=TIMEOUT_S).fencing_token == web.token, "the copy has the token")
+            until(lambda: watch.status.fencing_token == web.token, "the copy has the token")
             replicas = watch.replica_set("k")
             answers = [client.match("web", "k"), *client.match_many("web", ["k", "l"]), *client.owners("web", "k", 2),
                        client.members("web"), next(group for group in client.groups() if group.name == "web"),
                        watch.match("k"), *watch.match_many(["k"]), *watch.owners("k", 2), replicas.primary, replicas.backup,
-                       watch.members(), watch.status()]
+                       watch.members(), watch.status]
             assert {(answer.fencing_token, answer.version) for answer in answers} == {(web.token, web.token)}
-        assert watch.status().resyncs == 0
+        assert watch.status.resyncs == 0
         assert client.match("registry-group", "k").fencing_token is None
 
 
 @pytest.mark.unsanitized
 def test_a_watch_follows_a_token_at_a_new_registry_although_most_members_are_new(regfast, web):
-    with regfast.Client(web.registry.addr, call_timeout=20) as client, client.watch("web") as watch:
+    with regfast.Client(web.registry.addr, call_timeout=20, background=True) as client, client.watch("web") as watch:
         watch.wait(timeout=TIMEOUT_S)
         web.registry.kill()
         web.etcd.delete("regfast/members/web/", prefix=True)
         web.registry, web.ids = web.registry.again(), set()
         web.add("new")
-        until(lambda: watch.status().fencing_token == web.token, "the copy has the token")
+        until(lambda: watch.status.fencing_token == web.token, "the copy has the token")
         assert watch.match("k").id == "new"
