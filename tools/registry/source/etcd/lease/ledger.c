@@ -76,8 +76,8 @@ static void free_record(struct rf_hash_table_link *link, void *context)
     }
     rf_lease_charge_set(&ledger->accounts, &record->charge, NULL, 0, false);
     rf_hash_table_remove(&ledger->records, link);
-    free(record->holders[0].token);
-    free(record->holders[1].token);
+    free(record->instances[0].token);
+    free(record->instances[1].token);
     free(record->check);
     free(record);
 }
@@ -156,33 +156,34 @@ static void update_charge(struct rf_etcd_ledger *ledger, struct rf_etcd_record *
         rf_lease_charge_set(&ledger->accounts, &record->charge,
                             last != NULL ? last->value->fields.token : NULL, points, false);
     } else if (!record->is_queued[RF_ETCD_DEPARTED]) {
-        rf_lease_charge_set(&ledger->accounts, &record->charge, record->holders[0].token, 0, true);
+        rf_lease_charge_set(&ledger->accounts, &record->charge, record->instances[0].token, 0,
+                            true);
         record->departed_ns = now_ns;
     }
     rf_etcd_ledger_queue(ledger, record, RF_ETCD_DEPARTED, is_departed);
 }
 
 /* A revocation follows a lease between the member's key and the standby's. */
-static void update_holders(struct rf_etcd_ledger *ledger, struct rf_etcd_record *record,
-                           const struct rf_etcd_entry *const entries[2])
+static void update_instances(struct rf_etcd_ledger *ledger, struct rf_etcd_record *record,
+                             const struct rf_etcd_entry *const entries[2])
 {
-    struct rf_etcd_holder holders[2] = {0};
+    struct rf_etcd_instance instances[2] = {0};
     for (size_t i = 0; i < 2; i++) {
         const char *token = entries[i] != NULL ? entries[i]->value->fields.token : NULL;
         if (token == NULL) {
             continue;
         }
-        holders[i] = (struct rf_etcd_holder){strdup(token), entries[i]->lease, false};
-        ledger->is_incomplete |= holders[i].token == NULL;
+        instances[i] = (struct rf_etcd_instance){strdup(token), entries[i]->lease, false};
+        ledger->is_incomplete |= instances[i].token == NULL;
         for (size_t old = 0; old < 2; old++) {
-            holders[i].is_revoked |= record->holders[old].is_revoked &&
-                                     record->holders[old].lease == holders[i].lease &&
-                                     strcmp(record->holders[old].token, token) == 0;
+            instances[i].is_revoked |= record->instances[old].is_revoked &&
+                                       record->instances[old].lease == instances[i].lease &&
+                                       strcmp(record->instances[old].token, token) == 0;
         }
     }
     for (size_t i = 0; i < 2; i++) {
-        free(record->holders[i].token);
-        record->holders[i] = holders[i];
+        free(record->instances[i].token);
+        record->instances[i] = instances[i];
     }
 }
 
@@ -242,12 +243,12 @@ static void update_record(struct rf_etcd_ledger *ledger, struct rf_etcd_record *
         entries[i] = rf_etcd_entry_is_ours(entries[i]) ? entries[i] : NULL;
     }
     update_charge(ledger, record, entries, now_ns);
-    update_holders(ledger, record, entries);
+    update_instances(ledger, record, entries);
     update_check(ledger, record, store, entries[0]);
     rf_etcd_ledger_queue(ledger, record, RF_ETCD_DIRTY, false);
     rf_etcd_ledger_queue(ledger, record, RF_ETCD_DUE,
                          record->check != NULL || entries[1] != NULL ||
-                             record->holders[0].is_revoked);
+                             record->instances[0].is_revoked);
     if (record->is_queued[RF_ETCD_DEPARTED] && record->charge.account == NULL) {
         free_record(&record->by_name, ledger);
     }
@@ -302,7 +303,7 @@ void rf_etcd_record_plan(const struct rf_etcd_ledger *ledger, const struct rf_et
                          struct rf_etcd_plan *plan, char output[RF_OUTPUT_SIZE_MAX + 1])
 {
     const struct rf_etcd_check *check = record->check;
-    rf_etcd_plan_tidy(plan, record->holders[0].is_revoked, record->holders[1].is_revoked);
+    rf_etcd_plan_tidy(plan, record->instances[0].is_revoked, record->instances[1].is_revoked);
     if (check != NULL && !rf_etcd_plan_writes(plan)) {
         struct rf_lease_check_result own = own_result(check);
         own.output = check->output[0] != '\0' ? strcpy(output, check->output) : NULL;
@@ -325,10 +326,10 @@ static void revoke_record(struct rf_hash_table_link *link, void *context)
     struct rf_etcd_record *record = RF_CONTAINER(link, struct rf_etcd_record, by_name);
     bool is_affected = false;
     for (size_t i = 0; i < 2; i++) {
-        struct rf_etcd_holder *holder = &record->holders[i];
-        const struct rf_lease_request lease = {.group = record->group, .token = holder->token};
-        if (holder->token != NULL && revocation->is_revoked(revocation->context, &lease)) {
-            holder->is_revoked = is_affected = true;
+        struct rf_etcd_instance *instance = &record->instances[i];
+        const struct rf_lease_request lease = {.group = record->group, .token = instance->token};
+        if (instance->token != NULL && revocation->is_revoked(revocation->context, &lease)) {
+            instance->is_revoked = is_affected = true;
             rf_etcd_ledger_queue(revocation->ledger, record, RF_ETCD_DUE, true);
         }
     }

@@ -27,11 +27,11 @@ struct rf_etcd_record {
     struct rf_hash_table_link by_name;
     struct rf_lease_charge charge;
     uint64_t departed_ns;
-    struct rf_etcd_holder {
+    struct rf_etcd_instance {
         char *token; /* NULL: none */
         int64_t lease;
         bool is_revoked;
-    } holders[2];                /* the member, and its standby */
+    } instances[2];              /* the member, and its standby */
     struct rf_etcd_check *check; /* NULL: none */
     const char *id;
     char group[];
