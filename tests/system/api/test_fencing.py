@@ -21,6 +21,7 @@ class Group:
         self.ids = set()
         self.add("m")
         self.add("m2")
+        until(lambda: self.registry.get("/v1/groups")["cluster_state"] == "current")
 
     def add(self, name):
         """Sets `token` to the one that is published with the new member."""

@@ -200,7 +200,7 @@ def test_a_full_quota(cluster):
 
 def test_an_auth_token_that_expires(cluster):
     """etcd 3.4.23: with an expired token a new watch is created and then canceled, while an open one continues."""
-    etcd = sealed(cluster, cluster.etcd(1, "--bcrypt-cost", 4, "--auth-token-ttl", 1, "--log-level", "info"))
+    etcd = sealed(cluster, cluster.etcd(1, "--bcrypt-cost", 4, "--auth-token-ttl", 1, "--log-level", "debug"))
     options = enable_auth(cluster, etcd)
     registry, gate = held_before_its_watch(cluster, etcd, *options)
 

@@ -31,7 +31,7 @@ def test_each_alert_has_one_screen_in_the_runbook():
 
 def test_a_real_prometheus_runs_the_dashboard_and_the_rules(cluster):
     secure = cluster.secure()
-    registry = cluster.registry(*secure.options)
+    registry = cluster.registry(*secure.options, "-etcd", cluster.etcd().urls)
     prometheus = Prometheus(cluster, [registry.addr], secure)
     member, lease = "/v1/groups/web/members/web-1", {"addr": "10.0.0.1:80", "ttl": 600}
     until(lambda: registry.request("PUT", member, lease).status == 200)

@@ -13,6 +13,9 @@ enum {
     PAGE_SIZE_MAX = 2000, /* keys; a page that is too large for the client is halved */
     PAGE_TIMEOUT_MS = 5000,
     PROOF_INTERVAL_MS = 2000,
+    /* etcd 3.5.16 and 3.5.30 drop a progress request while the watch catches up, as each new one
+     * does for up to 100 ms. */
+    PROGRESS_RETRY_MS = 100,
     BACKOFF_MS_MIN = 50,
     BACKOFF_MS_MAX = 2000,
     BOUND_SIZE = RF_ETCD_PREFIX_SIZE_MAX + 2,
@@ -32,6 +35,7 @@ static void restart(struct rf_etcd_follower *follower, const struct rf_error *fa
     rf_etcd_call_cancel(follower->watch);
     follower->read = follower->watch = NULL;
     follower->proven_ns = 0;
+    follower->progress_ns = UINT64_MAX;
     const uint64_t half_ns = follower->backoff_ms * RF_MS / 2;
     follower->next_ns = rf_clock_ns() + half_ns + rf_random_below(&follower->random, half_ns);
     follower->backoff_ms =
@@ -98,6 +102,7 @@ static void on_watch(void *context, const void *message, const struct rf_error *
                response->header != NULL &&
                response->header->revision >= follower->answered.revision) {
         follower->proven_ns = follower->answered.sent_ns;
+        follower->progress_ns = UINT64_MAX;
         follower->deadline_ns = rf_clock_ns() + RF_ETCD_STALE_MS * RF_MS;
         follower->backoff_ms = BACKOFF_MS_MIN;
     }
@@ -146,11 +151,17 @@ static void on_proof(void *context, const void *message, const struct rf_error *
         return;
     }
     follower->answered = (struct rf_etcd_read){follower->pending.sent_ns, revision};
+    follower->progress_ns = 0;
+}
+
+static void request_progress(struct rf_etcd_follower *follower, uint64_t now_ns)
+{
     Etcd__WatchProgress progress = ETCD__WATCH_PROGRESS__INIT;
     Etcd__WatchRequest request = ETCD__WATCH_REQUEST__INIT;
     request.kind_case = ETCD__WATCH_REQUEST__KIND_PROGRESS;
     request.progress = &progress;
     rf_etcd_call_send(follower->watch, &request.base);
+    follower->progress_ns = now_ns + PROGRESS_RETRY_MS * RF_MS;
 }
 
 static void start_proof(struct rf_etcd_follower *follower, uint64_t now_ns)
@@ -248,6 +259,7 @@ void rf_etcd_follower_init(struct rf_etcd_follower *follower,
     *follower = (struct rf_etcd_follower){
         .config = *config,
         .page_size = PAGE_SIZE_MAX,
+        .progress_ns = UINT64_MAX,
         .backoff_ms = BACKOFF_MS_MIN,
         .random = {rf_random_seed()},
     };
@@ -260,6 +272,9 @@ uint64_t rf_etcd_follower_run(struct rf_etcd_follower *follower, uint64_t now_ns
         (void)rf_error_set(&err, -ETIMEDOUT, "no response within %d ms", RF_ETCD_STALE_MS);
         give_up(follower, &err);
     }
+    if (now_ns >= follower->progress_ns) {
+        request_progress(follower, now_ns);
+    }
     if (follower->read == NULL && now_ns >= follower->next_ns) {
         if (follower->watch != NULL) {
             start_proof(follower, now_ns);
@@ -269,6 +284,8 @@ uint64_t rf_etcd_follower_run(struct rf_etcd_follower *follower, uint64_t now_ns
             start_page(follower, bound(follower, '/', first));
         }
     }
-    return rf_earlier(follower->watch != NULL ? follower->deadline_ns : UINT64_MAX,
+    return rf_earlier(follower->watch != NULL
+                          ? rf_earlier(follower->deadline_ns, follower->progress_ns)
+                          : UINT64_MAX,
                       follower->read == NULL ? follower->next_ns : UINT64_MAX);
 }

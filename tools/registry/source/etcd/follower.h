@@ -39,7 +39,8 @@ struct rf_etcd_follower {
         uint64_t sent_ns;
         int64_t revision;
     } pending, answered;
-    uint64_t next_ns; /* of the next list or read */
+    uint64_t next_ns;     /* of the next list or read */
+    uint64_t progress_ns; /* of the next progress request; UINT64_MAX: none is unanswered */
     uint64_t deadline_ns;
     uint32_t backoff_ms;
     struct rf_random random;
