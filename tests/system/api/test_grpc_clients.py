@@ -194,7 +194,9 @@ class TestOwnService:
         calls = [channel.start(path, {"group": "big"}) for path in ("/R/Members", "/R/Members", V1 + "Members")]
         assert channel.ask("/R/Match", ALICE) == SERVICE
         for call, field in zip(calls, ("services", "services", "members")):
-            assert sorted(("big", each["id"], each["addr"]) for each in call.result()[field]) == BIG
+            result = call.result()
+            assert not isinstance(result, Status), (field, result)
+            assert sorted(("big", each["id"], each["addr"]) for each in result[field]) == BIG
 
     def test_health_check(self, channel):
         for service in "", "R", "regfast.v1.Registry":

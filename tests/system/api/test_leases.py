@@ -563,3 +563,10 @@ def test_run_tells_a_crash_from_a_stop(cluster, registry, ending, reason):
         process.terminate()
     await_member([registry], ending, reason=reason)
     process.wait()
+
+
+def test_a_delete_after_the_end_of_the_held_connection_is_a_planned_stop(cluster, registry):
+    hold(cluster, registry, "late", instance=7).kill()
+    await_member([registry], "late", reason="crashed")
+    assert curl(registry, "DELETE", "late?instance=7")[0] == 200
+    await_member([registry], "late", state="left", reason="stopped")

@@ -271,6 +271,26 @@ void rf_etcd_seals_begin_list(struct rf_etcd_seals *seals)
     seals->is_settled = false;
 }
 
+/* A DELETE can follow what was taken for a crash. */
+static void revise_departed(struct group *group, const struct rf_etcd_keys *next)
+{
+    struct rf_tree_diff diff =
+        rf_tree_compare(group->latest.keys.trees[RF_ETCD_ENDED], next->trees[RF_ETCD_ENDED]);
+    while (group->departed != NULL && rf_tree_diff_next(&diff)) {
+        const struct rf_etcd_entry *ended = diff.after;
+        if (ended == NULL || ended->value == NULL || ended->value->reason != RF_REASON_STOPPED) {
+            continue;
+        }
+        struct departed *departed =
+            (struct departed *)rf_tree_find(group->departed, rf_slice_text(ended->id), NULL);
+        if (departed != NULL && departed->reason != RF_REASON_STOPPED &&
+            departed->entry->value->fields.instance == ended->value->fields.instance) {
+            departed->reason = RF_REASON_STOPPED;
+            group->is_due = true;
+        }
+    }
+}
+
 int rf_etcd_seals_update(struct rf_etcd_seals *seals, const struct rf_etcd_group *update,
                          int64_t revision)
 {
@@ -282,6 +302,7 @@ int rf_etcd_seals_update(struct rf_etcd_seals *seals, const struct rf_etcd_group
     if (group == NULL) {
         return -ENOMEM;
     }
+    revise_departed(group, &update->keys);
     set_version(&group->latest, &update->keys, revision);
     const struct rf_etcd_entry *seal = rf_etcd_keys_find(&update->keys, RF_ETCD_SEAL, "");
     const int64_t seal_revision = seal != NULL ? seal->mod_revision : 0;

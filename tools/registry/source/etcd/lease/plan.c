@@ -356,6 +356,12 @@ void rf_etcd_plan_delete(struct rf_etcd_plan *plan, const struct rf_lease_reques
         }
     }
     if (request->instance != 0 && plan->revocable == 0) {
+        /* A client that stops may close its held connection before its DELETE arrives. */
+        const struct rf_etcd_value *ended = read_value(plan, RF_ETCD_ENDED);
+        if (!request->has_crashed && ended != NULL && ended->fields.instance == request->instance &&
+            !is_deleted(ended, request->instance)) {
+            edit_ended(plan, 0)->reason = RF_REASON_STOPPED;
+        }
         note_deleted(plan, request->instance, 0);
     }
     if (is_ours) {
