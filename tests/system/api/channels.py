@@ -8,6 +8,7 @@ Each channel is a process that runs a program in clients/. Its only argument is 
     tls            true to connect with TLS
     ca_file, name  the CA and the name to verify, instead of `tls`; not for connect-node
     token_file     its token goes with each call; not for connect-node
+    window         makes grpc-go keep this flow-control window of a stream, in bytes
     connect, http  makes connect-node use the Connect protocol: "json" or "proto", over HTTP "1.1" or "2"
 
 Each line of input starts a call, and calls run concurrently. Messages are protobuf in base64.

@@ -190,7 +190,10 @@ class TestOwnService:
         assert len(channel.ask("/R/Members", {"group": "latin"})["services"]) == 1
         assert len(channel.ask(V1 + "Members", {"group": "latin"})["members"]) == 1
 
-    def test_replies_far_above_the_window(self, channel):
+    def test_replies_far_above_the_window(self, channel, shared_channel):
+        if channel.client == "grpc-go":
+            # Version 1.33 may reset a stream that it opens while it enlarges its windows: it keeps the old limit for it.
+            channel = shared_channel("grpc-go", window=65535)
         calls = [channel.start(path, {"group": "big"}) for path in ("/R/Members", "/R/Members", V1 + "Members")]
         assert channel.ask("/R/Match", ALICE) == SERVICE
         for call, field in zip(calls, ("services", "services", "members")):

@@ -29,6 +29,7 @@ type settings struct {
 	CA        string `json:"ca_file"`
 	Name      string
 	TokenFile string `json:"token_file"`
+	Window    int32
 }
 
 type call struct {
@@ -85,7 +86,7 @@ func dial(s settings) *grpc.ClientConn {
 		check(err)
 		security = grpc.WithTransportCredentials(verified)
 	}
-	channel, err := grpc.Dial("list:///registry", security, grpc.WithResolvers(list),
+	channel, err := grpc.Dial("list:///registry", security, grpc.WithResolvers(list), grpc.WithInitialWindowSize(s.Window),
 		grpc.WithDefaultServiceConfig(`{"loadBalancingPolicy":"`+s.Policy+`"}`))
 	check(err)
 	return channel
