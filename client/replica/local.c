@@ -217,27 +217,6 @@ int regfast_local_owners(struct regfast_reader *reader, const void *key, size_t 
     return code;
 }
 
-int regfast_local_replica_set(struct regfast_reader *reader, const void *key, size_t key_size,
-                              struct regfast_replica_set *ret_set)
-{
-    if (reader == NULL || ret_set == NULL || is_bad_key(key, key_size)) {
-        return -EINVAL;
-    }
-    const struct rf_view *view = enter(reader);
-    const int code = code_of(view);
-    if (code == 0) {
-        uint16_t slots[2];
-        const size_t count = rf_ring_owners(view->ring, hash_any(view, key, key_size), 2, slots);
-        *ret_set = (struct regfast_replica_set){.digest = view->group->digest};
-        copy_owner(view, slots[0], &ret_set->primary);
-        if (count == 2) {
-            copy_owner(view, slots[1], &ret_set->backup);
-        }
-    }
-    rf_hazard_leave(reader->record);
-    return code;
-}
-
 /* ---- bounded loads ---- */
 
 static const double factor_default = 1.25;

@@ -31,7 +31,7 @@ from ._library import UnauthenticatedError, UnavailableError, version
 from ._membership import Membership, register
 from ._register import Registration, RegistrationState
 from ._values import ClusterState, Group, GroupList, Health, Member, MemberList, MemberState
-from ._values import Owner, Reason, ReplicaSet, Source
+from ._values import Owner, Reason, Source
 from ._watch import Watch, WatchState, WatchStatus
 
 __all__ = [
@@ -54,7 +54,6 @@ __all__ = [
     "RefusedError",
     "Registration",
     "RegistrationState",
-    "ReplicaSet",
     "Source",
     "TLSError",
     "UnauthenticatedError",

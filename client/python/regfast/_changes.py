@@ -121,7 +121,7 @@ class Follower(threading.Thread):
 class Changes:
     """The result of regfast.watch: an asynchronous iterator of Change, for one consumer.
 
-    It also has the lookups of Watch: match, match_many, owners, replica_set and members. They
+    It also has the lookups of Watch: match, match_many, owners and members. They
     never block, and use the latest copy of the group, which may be ahead of the last Change.
     """
 
@@ -132,7 +132,6 @@ class Changes:
         self.match = follower.copy.match
         self.match_many = follower.copy.match_many
         self.owners = follower.copy.owners
-        self.replica_set = follower.copy.replica_set
         self.members = follower.copy.members
         follower.start()
 

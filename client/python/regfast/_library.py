@@ -57,10 +57,6 @@ class COwner(Structure):
     ]
 
 
-class CReplicaSet(Structure):
-    _fields_ = [("digest", c_uint64), ("primary", COwner), ("backup", COwner)]
-
-
 class CMeta(Structure):
     _fields_ = [("key", c_char_p), ("value", c_char_p)]
 
@@ -183,7 +179,6 @@ STRUCTS: dict[str, type[Structure]] = {
     "regfast_options": Options,
     "regfast_key": CKey,
     "regfast_owner": COwner,
-    "regfast_replica_set": CReplicaSet,
     "regfast_meta": CMeta,
     "regfast_member": CMember,
     "regfast_member_list": CMemberList,
@@ -231,7 +226,6 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "regfast_local_match": (c_int, [c_void_p, c_char_p, c_size_t, POINTER(COwner)]),
     "regfast_local_match_many": (c_int, [c_void_p, POINTER(CKey), c_size_t, POINTER(COwner)]),
     "regfast_local_owners": (c_int, [c_void_p, c_char_p, c_size_t, c_size_t, POINTER(COwner)]),
-    "regfast_local_replica_set": (c_int, [c_void_p, c_char_p, c_size_t, POINTER(CReplicaSet)]),
     "regfast_register": (c_int, [POINTER(RegisterOptions), POINTER(c_void_p), *ERRBUF]),
     "regfast_registration_addr": (c_char_p, [c_void_p]),
     "regfast_registration_state": (c_int, [c_void_p]),

@@ -86,15 +86,6 @@ class Owner:
 
 
 @dataclass(frozen=True, slots=True)
-class ReplicaSet:
-    """The members that store the state of a key: see regfast_local_replica_set(3)."""
-
-    digest: int  # of the group: processes with equal digests find the same replica set
-    primary: Owner
-    backup: Owner | None  # the next member on the ring; None if the ring has only one
-
-
-@dataclass(frozen=True, slots=True)
 class Member:
     """Comparisons ignore `reason` and `since`, which may differ between registries."""
 

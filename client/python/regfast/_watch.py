@@ -15,7 +15,7 @@ from typing import Protocol, Self
 from . import _library
 from ._guard import Guard, T, renew_in_children
 from ._library import bytes_of, call, error_of, key_of, lib, local, text_of, unchecked_local_match
-from ._values import ReplicaSet, MemberList, Owner, Owners
+from ._values import MemberList, Owner, Owners
 from ._values import c_keys_of, member_list_of, owner_of, owners_of_count
 
 SLICE_S = 0.5  # maximum time in one blocking call, so that Python can handle signals
@@ -230,11 +230,3 @@ class Watch:
         data = key_of(key)
         found = self._lookup("regfast_local_owners", data, len(data), max(count, 0), owners)
         return [owner_of(owner) for owner in owners[:found]]
-
-    def replica_set(self, key: bytes | str) -> ReplicaSet:
-        """Finds the key's primary and backup, with the digest of the same version of the group."""
-        found = _library.CReplicaSet()
-        data = key_of(key)
-        self._lookup("regfast_local_replica_set", data, len(data), found)
-        backup = owner_of(found.backup) if found.backup.id else None
-        return ReplicaSet(found.digest, owner_of(found.primary), backup)

@@ -79,11 +79,9 @@ def test_the_libraries_return_it_with_each_owner(regfast, web):
         for name in "abc":
             web.add(name)
             until(lambda: watch.status.fencing_token == web.token, "the copy has the token")
-            replicas = watch.replica_set("k")
             answers = [client.match("web", "k"), *client.match_many("web", ["k", "l"]), *client.owners("web", "k", 2),
                        client.members("web"), next(group for group in client.groups() if group.name == "web"),
-                       watch.match("k"), *watch.match_many(["k"]), *watch.owners("k", 2), replicas.primary, replicas.backup,
-                       watch.members(), watch.status]
+                       watch.match("k"), *watch.match_many(["k"]), *watch.owners("k", 2), watch.members(), watch.status]
             assert {(answer.fencing_token, answer.version) for answer in answers} == {(web.token, web.token)}
         assert watch.status.resyncs == 0
         assert client.match("registry-group", "k").fencing_token is None

@@ -303,7 +303,6 @@ async def test_a_cancelled_member_drains_while_the_loop_runs(regfast, register, 
     async with watch_web() as web:
         has_joined, task = asyncio.Event(), asyncio.create_task(serve())
         assert (await next_change(web)).joined == (regfast.Member("a", "a:80", 7, regfast.MemberState.ALIVE, regfast.Health.HEALTHY, True),)
-        assert web.replica_set("k") == regfast.ReplicaSet(web.members().digest, web.match("k"), None)
         await has_joined.wait()
         task.cancel()
         assert (await next_change(web)).changed[0].state is regfast.MemberState.DRAINING

@@ -148,27 +148,6 @@ static void all_forms_answer_as_the_ring_does_for_keys_and_names_of_any_size(voi
     }
 }
 
-static void replica_set_is_the_first_two_owners_with_the_digest(void **state)
-{
-    (void)state;
-    struct regfast_replica_set replicas;
-    assert_int_equal(regfast_local_replica_set(reader, "k", 1, &replicas), -EAGAIN);
-    assert_int_equal(regfast_local_replica_set(NULL, "k", 1, &replicas), -EINVAL);
-    assert_int_equal(regfast_local_replica_set(reader, NULL, 1, &replicas), -EINVAL);
-    assert_int_equal(regfast_local_replica_set(reader, "k", 1, NULL), -EINVAL);
-    for (uint16_t count = 1; count <= 5; count++) {
-        struct regfast_owner line[2] = {0};
-        put_number(count, 20, RF_MEMBER_ALIVE);
-        assert_int_equal(transmit(), 1);
-        memset(&replicas, 'x', sizeof(replicas));
-        assert_int_equal(regfast_local_replica_set(reader, "k", 1, &replicas), 0);
-        assert_int_equal(regfast_local_owners(reader, "k", 1, 2, line), count == 1 ? 1 : 2);
-        assert_string_equal(replicas.primary.id, line[0].id);
-        assert_string_equal(replicas.backup.id, line[1].id);
-        assert_int_equal(replicas.digest, group_now()->digest);
-    }
-}
-
 static void arguments_that_are_none_are_refused(void **state)
 {
     (void)state;
@@ -600,8 +579,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(
             all_forms_answer_as_the_ring_does_for_keys_and_names_of_any_size, start, tear_down),
-        cmocka_unit_test_setup_teardown(replica_set_is_the_first_two_owners_with_the_digest, start,
-                                        tear_down),
         cmocka_unit_test_setup_teardown(arguments_that_are_none_are_refused, start, tear_down),
         cmocka_unit_test_setup_teardown(
             bounded_match_is_the_first_with_capacity_whoever_comes_and_goes, start, tear_down),
