@@ -151,7 +151,7 @@ REGFAST_API int regfast_open(const char *registries, const struct regfast_option
  * Frees the client and its watches. NULL is allowed.
  * Threads: Other threads may still be blocked in calls on a `background` client. Those calls fail
  * with -ESHUTDOWN before the client is freed. No thread may start a call afterwards, so stop your
- * threads first if they call in a loop. Free the readers of the client's watches first.
+ * threads first if they call in a loop. Free the readers and trackers of its watches first.
  */
 REGFAST_API void regfast_close(struct regfast_client *client);
 
@@ -508,7 +508,7 @@ enum {
 REGFAST_API int regfast_watch(struct regfast_client *client, const char *group,
                               struct regfast_watch **ret_watch, char *errbuf, size_t errbuf_size);
 
-/* Closes the watch. Free its readers first. NULL is allowed. */
+/* Closes the watch. Free its readers and trackers first. NULL is allowed. */
 REGFAST_API void regfast_watch_close(struct regfast_watch *watch);
 
 /*
@@ -626,6 +626,114 @@ REGFAST_API int regfast_local_match_many(struct regfast_reader *reader,
 REGFAST_API int regfast_local_owners(struct regfast_reader *reader, const void *key,
                                      size_t key_size, size_t count,
                                      struct regfast_owner *ret_owners);
+
+/*
+ * ---- regfast_local_ownership: know which keys a member owns, loses and gains ----
+ *
+ * A member watches its own group. It checks each request with regfast_local_ownership, and uses a
+ * tracker to learn when to drop state or close connections.
+ *
+ * Members learn of a change at different times, so two may briefly both believe that they own a
+ * key. To have a single writer, let a store check the `fencing_token`.
+ */
+
+struct regfast_ownership {
+    int is_mine; /* 1: the owner has the given id */
+    /* 1: a current registry has answered a heartbeat that was sent less than twice the client's
+     * `heartbeat_ms` ago. 0: this process is cut off or was paused, or its registry is alone or
+     * stale, so others may have taken over its keys */
+    int is_current;
+    /* From the same version of the copy as `is_mine`. All zero if there is no copy yet, or the ring
+     * is empty */
+    struct regfast_owner owner;
+};
+
+/*
+ * Finds whether the member `id` owns a key, in the local copy. It reads the clock, and uses no
+ * lock. A registry that is alone may be on the smaller side of a partition; to keep working with
+ * one, also accept REGFAST_WATCH_ALONE from regfast_watch_status.
+ * Errors: -EINVAL an argument is NULL, or the key is longer than REGFAST_KEY_SIZE_MAX.
+ */
+REGFAST_API int regfast_local_ownership(struct regfast_reader *reader, const char *id,
+                                        const void *key, size_t key_size,
+                                        struct regfast_ownership *ret_ownership);
+
+/*
+ * Collects the keys that one member loses and gains.
+ * Threads: any. A forked child must create its own.
+ */
+struct regfast_tracker;
+
+/* Keys that have moved to or from one other member. */
+struct regfast_move {
+    /* The other member. "": there is none or it is unknown, as with the first copy, an empty ring
+     * or a new placement */
+    const char *id;
+    const char *addr; /* of the other member, or "" */
+    double share;     /* of all the group's keys: 0..1 */
+};
+
+/* What has happened since the previous result. A key that went away and came back, or the other way
+ * round, is both lost and gained; regfast_local_ownership says where it is now. */
+struct regfast_moves {
+    int is_current; /* as in struct regfast_ownership */
+    /* 1: the copy has become current again. Keys may have gone and come back unseen in between, so
+     * drop all state that another owner may have made obsolete */
+    int was_stale;
+    uint64_t fencing_token; /* of the copy after these moves, as in struct regfast_owner */
+    size_t lost_count;
+    const struct regfast_move *lost; /* by receiver, sorted by id */
+    size_t gained_count;
+    const struct regfast_move *gained; /* by previous owner, sorted by id */
+};
+
+/*
+ * Starts tracking the keys of the member `id`. Those that it already has count as gained.
+ *
+ * Moves are merged until you collect them. Beyond 4096 other members or 262144 ranges of keys in
+ * one direction, or if memory runs out, all keys count as moved, with the id "".
+ *
+ * A registry sends a busy group's changes in batches, and another member that joins and leaves
+ * within one batch is not seen.
+ * Ownership: Free *ret_tracker with regfast_tracker_free, before you close its watch.
+ * Errors: -EINVAL an argument is NULL, or `id` is empty or too long; -ENOMEM; -EMFILE too many
+ * open files.
+ */
+REGFAST_API int regfast_tracker_new(struct regfast_watch *watch, const char *id,
+                                    struct regfast_tracker **ret_tracker);
+
+/* Frees the tracker. NULL is allowed. */
+REGFAST_API void regfast_tracker_free(struct regfast_tracker *tracker);
+
+/*
+ * A descriptor that is readable while regfast_tracker_next has a result. Poll it, but do not read
+ * it. Without the option `background`, also poll regfast_fd and call regfast_process.
+ * Lifetime: as long as the tracker.
+ * Errors: -EINVAL the tracker is NULL.
+ */
+REGFAST_API int regfast_tracker_fd(const struct regfast_tracker *tracker);
+
+/*
+ * Collects what has happened, without waiting. A move can be collected as soon as a lookup shows
+ * it.
+ * Returns 1, or 0 if no key has moved and `is_current` has not changed.
+ * Ownership: Free *ret_moves with regfast_moves_free. It may outlive the tracker.
+ * Errors: -EINVAL an argument is NULL, or this is a forked child; -ENOMEM: nothing is lost, retry.
+ */
+REGFAST_API int regfast_tracker_next(struct regfast_tracker *tracker,
+                                     struct regfast_moves **ret_moves);
+
+/*
+ * Find whether a key is among those lost, or gained.
+ * Returns the entry of `lost` or `gained` for the key's latest such move, or NULL.
+ */
+REGFAST_API const struct regfast_move *regfast_moves_lost(const struct regfast_moves *moves,
+                                                          const void *key, size_t key_size);
+REGFAST_API const struct regfast_move *regfast_moves_gained(const struct regfast_moves *moves,
+                                                            const void *key, size_t key_size);
+
+/* Frees the result, with its strings. NULL is allowed. */
+REGFAST_API void regfast_moves_free(struct regfast_moves *moves);
 
 /*
  * ---- regfast_match_bounded: consistent hashing with bounded loads ----

@@ -5,13 +5,9 @@
 
 #include "client/calls/request.h"
 #include "client/connection/watches.h"
+#include "client/replica/tracker.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
-
-enum {
-    /* The copy becomes stale after this many heartbeat intervals, which allows for a late reply. */
-    STALE_HEARTBEATS = 2,
-};
 
 int regfast_watch(struct regfast_client *client, const char *group,
                   struct regfast_watch **ret_watch, char *errbuf, size_t errbuf_size)
@@ -46,7 +42,7 @@ void regfast_watch_close(struct regfast_watch *watch)
 static void get_status(struct regfast_watch *watch, struct regfast_watch_status *ret_status)
 {
     rf_replica_status(watch->replica, rf_clock_ns(),
-                      STALE_HEARTBEATS * watch->client->session.heartbeat_ns, ret_status);
+                      RF_STALE_HEARTBEATS * watch->client->session.heartbeat_ns, ret_status);
 }
 
 int regfast_watch_status(struct regfast_watch *watch, struct regfast_watch_status *ret_status)
@@ -81,6 +77,16 @@ int regfast_reader_new(struct regfast_watch *watch, struct regfast_reader **ret_
 {
     return watch == NULL || ret_reader == NULL ? -EINVAL
                                                : rf_replica_reader_new(watch->replica, ret_reader);
+}
+
+int regfast_tracker_new(struct regfast_watch *watch, const char *id,
+                        struct regfast_tracker **ret_tracker)
+{
+    if (watch == NULL || id == NULL || id[0] == '\0' || strlen(id) >= REGFAST_NAME_SIZE ||
+        ret_tracker == NULL) {
+        return -EINVAL;
+    }
+    return rf_tracker_new(watch->replica, id, ret_tracker);
 }
 
 static uint64_t count_updates(struct regfast_watch *watch)

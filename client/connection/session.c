@@ -369,6 +369,7 @@ static void note_answer(struct rf_session *session, uint64_t now_ns)
 {
     RF_ASSERT(session->is_heartbeat_pending);
     session->is_heartbeat_pending = false;
+    session->confirmed_ns = session->heartbeat_sent_ns;
     session->heartbeat_sent_ns = now_ns;
 }
 

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/replica/tracker.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
@@ -22,6 +23,17 @@ static struct regfast_watch *next(const struct regfast_watch *watch)
     return RF_LIST_NEXT(watch, struct regfast_watch, link);
 }
 
+/*
+ * Counts from the sending of a heartbeat, not from its reply: after a pause of this process, the
+ * socket may contain old replies and pages.
+ */
+static void renew(struct regfast_watch *watch)
+{
+    const struct rf_session *session = &watch->client->session;
+    const uint64_t until_ns = session->confirmed_ns + RF_STALE_HEARTBEATS * session->heartbeat_ns;
+    rf_replica_renew(watch->replica, watch->state == RF_CLUSTER_CURRENT ? until_ns : 0);
+}
+
 /* ---- coalescing ---- */
 
 static int flush(struct regfast_watch *watch, uint64_t now_ns, struct rf_error *err)
@@ -29,6 +41,7 @@ static int flush(struct regfast_watch *watch, uint64_t now_ns, struct rf_error *
     const int code = rf_replica_flush(watch->replica, now_ns, err);
     watch->is_deferred = false;
     watch->client->is_changed |= code != 0;
+    renew(watch);
     return code < 0 ? code : 0;
 }
 
@@ -98,6 +111,7 @@ static void miss(struct regfast_watch *watch, const struct rf_error *why, uint64
         return;
     }
     rf_replica_set_error(watch->replica, watch->refusal.code);
+    renew(watch);
     if (!watch->is_refused) {
         watch->is_refused = watch->is_refusal_new = true;
         if (client->lock != NULL) {
@@ -233,7 +247,8 @@ static int apply_page(struct regfast_watch *watch, const struct rf_wire_watch_re
         return rf_replica_stale_page(watch->replica, page, now_ns, err);
     }
     int code;
-    if (watch != watch->client->watches.discovery && rf_replica_can_defer(watch->replica, page)) {
+    if (watch != watch->client->watches.discovery && rf_replica_can_defer(watch->replica, page) &&
+        !rf_trackers_would_miss(watch->replica, page)) {
         code = defer(watch, page, now_ns, err);
     } else {
         code = flush(watch, now_ns, err);
@@ -258,6 +273,9 @@ static int on_page(struct regfast_watch *watch, const struct rf_session_event *e
     }
     int code = 0;
     watch->state = rf_session_state_of(event->header.status);
+    if (watch->state != RF_CLUSTER_CURRENT) {
+        renew(watch); /* before readers can see the page */
+    }
     if (watch->state == RF_CLUSTER_STALE) {
         code = flush(watch, now_ns, err);
         rf_replica_mark_stale(watch->replica);
@@ -298,6 +316,7 @@ static int on_heartbeat(struct regfast_client *client, uint64_t now_ns, struct r
         if (rf_replica_heartbeat(watch->replica, now_ns)) {
             on_changed(watch);
         }
+        renew(watch);
         const int code = watch->is_denied ? begin(watch, now_ns, err) : 0;
         if (code < 0) {
             return code;
@@ -322,6 +341,7 @@ int rf_client_watches_event(struct regfast_client *client, const struct rf_sessi
         break;
     case RF_SESSION_UPDATE:
         code = on_page(watch, event, now_ns, err);
+        renew(watch);
         if (code < 0) {
             (void)rf_error_prefix(err, code, "watch of group %s",
                                   rf_text_quote(watch->group, quoted));

@@ -16,6 +16,11 @@
 #include "client/connection/client.h"
 #include "client/replica/replica.h"
 
+enum {
+    /* The copy becomes stale after this many heartbeat intervals, which allows for a late reply. */
+    RF_STALE_HEARTBEATS = 2,
+};
+
 struct regfast_watch {
     struct rf_list_link link;
     struct regfast_client *client;

@@ -12,6 +12,8 @@
 #include <string.h>
 
 #include "client/replica/private.h"
+#include "client/replica/replica.h"
+#include "core/base/clock.h"
 #include "core/ring/inline.h"
 
 enum {
@@ -299,4 +301,25 @@ void regfast_load_done(struct regfast_reader *reader, struct regfast_load *load)
         rf_load_subtract(&reader->replica->loads, load->opaque[1]);
         *load = (struct regfast_load){0};
     }
+}
+
+/* ---- ownership ---- */
+
+int regfast_local_ownership(struct regfast_reader *reader, const char *id, const void *key,
+                            size_t key_size, struct regfast_ownership *ret_ownership)
+{
+    if (reader == NULL || id == NULL || ret_ownership == NULL || is_bad_key(key, key_size)) {
+        return -EINVAL;
+    }
+    /* The writer extends the time after it has published, and ends it before. Reading it on both
+     * sides of the lookup keeps it from being applied to another view. */
+    const uint64_t before_ns = atomic_load(&reader->replica->current_until_ns);
+    const bool has_owner = regfast_local_match(reader, key, key_size, &ret_ownership->owner) == 0;
+    const uint64_t after_ns = atomic_load(&reader->replica->current_until_ns);
+    if (!has_owner) {
+        ret_ownership->owner = (struct regfast_owner){0};
+    }
+    ret_ownership->is_mine = has_owner && strcmp(ret_ownership->owner.id, id) == 0;
+    ret_ownership->is_current = rf_clock_ns() < rf_earlier(before_ns, after_ns);
+    return 0;
 }

@@ -7,15 +7,17 @@
 
 #include <pthread.h>
 
+#include "client/regfast.h"
 #include "client/replica/loads.h"
-#include "client/replica/replica.h"
 #include "client/replica/view.h"
+#include "core/base/list.h"
 #include "core/catalog/member_table.h"
 #include "core/sync/hazard.h"
 
 struct rf_replica {
     struct rf_hazard hazard; /* publishes views; first, for the readers */
     struct rf_loads loads;
+    _Atomic(uint64_t) current_until_ns; /* see rf_replica_renew; written under the mutex */
 
     /* Writer only. */
     char group[RF_NAME_SIZE_MAX + 1];
@@ -40,6 +42,8 @@ struct rf_replica {
     bool is_alone;                      /* the registry of the last update is alone */
     uint64_t confirmed_ns;              /* when a registry last confirmed the copy */
     char refusal[RF_ERROR_TEXT_SIZE];   /* why the last update was refused, or "" */
+    struct rf_list trackers;
+    uint64_t period; /* how often the copy has become current */
 };
 
 /* The published view. */

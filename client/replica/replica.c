@@ -6,6 +6,8 @@
 
 #include "client/replica/member_list.h"
 #include "client/replica/private.h"
+#include "client/replica/replica.h"
+#include "client/replica/tracker.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
@@ -243,6 +245,7 @@ static int swap_view(struct rf_replica *replica, uint64_t instance, uint64_t ver
     replica->committed = NULL;
     rf_loads_enter(&replica->loads, view->group, view->cells, &next);
     (void)pthread_mutex_lock(&replica->mutex);
+    rf_trackers_record(replica, view);
     rf_hazard_publish(&replica->hazard, &view->hazard);
     replica->status.version = view->version;
     replica->status.fencing_token = view->fencing_token;

@@ -234,6 +234,52 @@ int rf_ring_diff(const struct rf_ring *before, const struct rf_ring *after,
     return 0;
 }
 
+/* Reports the parts of first..last that `id` does not own in `after`. */
+static bool report_lost(const struct rf_ring *after, const char *id, uint64_t first, uint64_t last,
+                        rf_ring_arc_fn *report, void *user)
+{
+    if (after == NULL) {
+        return report(user, first, last, RF_RING_NO_SLOT);
+    }
+    for (;;) {
+        const struct rf_ring_cursor at = rf_ring_cursor_find(after, first);
+        const uint64_t point = rf_ring_cursor_hash(after, at);
+        const uint64_t end = point < first || point > last ? last : point; /* below: wrapped */
+        const uint16_t to = rf_ring_cursor_slot(after, at);
+        if (strcmp(rf_ring_member(after, to)->id, id) != 0 && !report(user, first, end, to)) {
+            return false;
+        }
+        if (end == last) {
+            return true;
+        }
+        first = end + 1;
+    }
+}
+
+bool rf_ring_each_lost(const struct rf_ring *before, uint16_t slot, const struct rf_ring *after,
+                       rf_ring_arc_fn *report, void *user)
+{
+    RF_ASSERT(after == NULL || before->placement == after->placement);
+    const char *id = rf_ring_member(before, slot)->id;
+    struct rf_ring_cursor at = rf_ring_cursor_find(before, 0);
+    struct rf_ring_cursor previous = at;
+    /* The first point is visited twice: it also owns the arc after the last point. */
+    for (size_t i = 0; i <= before->points_count; i++) {
+        if (rf_ring_cursor_slot(before, at) == slot) {
+            const uint64_t from = rf_ring_cursor_hash(before, previous);
+            const uint64_t last =
+                i < before->points_count ? rf_ring_cursor_hash(before, at) : UINT64_MAX;
+            if ((i == 0 || from < last) &&
+                !report_lost(after, id, i == 0 ? 0 : from + 1, last, report, user)) {
+                return false;
+            }
+        }
+        previous = at;
+        at = rf_ring_cursor_next(before, at);
+    }
+    return true;
+}
+
 /*
  * Finds the owner's point that is stored at `stored`: the point at that position, or the last one
  * before it (see rf_ring_takes_nearest).

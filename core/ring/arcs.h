@@ -41,6 +41,18 @@ RF_NODISCARD int rf_ring_diff(const struct rf_ring *before, const struct rf_ring
                               struct rf_ring_move **ret_moves, size_t *ret_moves_count,
                               struct rf_error *err);
 
+/* Receives the positions first..last, and their new owner. Returns false to stop. */
+typedef bool rf_ring_arc_fn(void *user, uint64_t first, uint64_t last, uint16_t to);
+
+/*
+ * Reports, in ascending order, the arcs that `slot` owns in `before` and another member owns in
+ * `after`. If `after` is NULL, all its arcs go to RF_RING_NO_SLOT. With the rings swapped it
+ * reports what a member gains. Returns false if `report` has stopped it. Cost: reads the slots of
+ * all points of `before`, but hashes only the points around those arcs.
+ */
+bool rf_ring_each_lost(const struct rf_ring *before, uint16_t slot, const struct rf_ring *after,
+                       rf_ring_arc_fn *report, void *user);
+
 /* The location of a hash in a ring. */
 struct rf_ring_location {
     uint64_t line; /* 0..lines_count - 1; depends on the ring's update history */

@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "client/replica/private.h"
+#include "client/replica/replica.h"
 #include "core/base/assert.h"
 #include "core/catalog/digest.h"
 

@@ -30,8 +30,9 @@ from ._library import DeniedError, Error, NotFoundError, RefusedError, TLSError
 from ._library import UnauthenticatedError, UnavailableError, version
 from ._membership import Membership, register
 from ._register import Registration, RegistrationState
+from ._tracker import Move, Moves, Tracker
 from ._values import ClusterState, Group, GroupList, Health, Member, MemberList, MemberState
-from ._values import Owner, Reason, Source
+from ._values import Owner, Ownership, Reason, Source
 from ._watch import Watch, WatchState, WatchStatus
 
 __all__ = [
@@ -48,14 +49,18 @@ __all__ = [
     "MemberList",
     "MemberState",
     "Membership",
+    "Move",
+    "Moves",
     "NotFoundError",
     "Owner",
+    "Ownership",
     "Reason",
     "RefusedError",
     "Registration",
     "RegistrationState",
     "Source",
     "TLSError",
+    "Tracker",
     "UnauthenticatedError",
     "UnavailableError",
     "Watch",

@@ -121,7 +121,7 @@ class Follower(threading.Thread):
 class Changes:
     """The result of regfast.watch: an asynchronous iterator of Change, for one consumer.
 
-    It also has the lookups of Watch: match, match_many, owners and members. They
+    It also has the lookups of Watch: match, match_many, owners, ownership, track and members. They
     never block, and use the latest copy of the group, which may be ahead of the last Change.
     """
 
@@ -132,6 +132,8 @@ class Changes:
         self.match = follower.copy.match
         self.match_many = follower.copy.match_many
         self.owners = follower.copy.owners
+        self.ownership = follower.copy.ownership
+        self.track = follower.copy.track
         self.members = follower.copy.members
         follower.start()
 

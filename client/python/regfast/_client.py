@@ -61,6 +61,7 @@ class Client:
     ) -> None:
         self._handle = ctypes.c_void_p()
         self._guard = Guard("the client", is_exclusive=not background)
+        self._is_background = background
         self._watches: set[Watch] = set()
         options = _library.Options(
             size=ctypes.sizeof(_library.Options),

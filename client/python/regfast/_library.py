@@ -57,6 +57,26 @@ class COwner(Structure):
     ]
 
 
+class COwnership(Structure):
+    _fields_ = [("is_mine", c_int), ("is_current", c_int), ("owner", COwner)]
+
+
+class CMove(Structure):
+    _fields_ = [("id", c_char_p), ("addr", c_char_p), ("share", ctypes.c_double)]
+
+
+class CMoves(Structure):
+    _fields_ = [
+        ("is_current", c_int),
+        ("was_stale", c_int),
+        ("fencing_token", c_uint64),
+        ("lost_count", c_size_t),
+        ("lost", POINTER(CMove)),
+        ("gained_count", c_size_t),
+        ("gained", POINTER(CMove)),
+    ]
+
+
 class CMeta(Structure):
     _fields_ = [("key", c_char_p), ("value", c_char_p)]
 
@@ -179,6 +199,9 @@ STRUCTS: dict[str, type[Structure]] = {
     "regfast_options": Options,
     "regfast_key": CKey,
     "regfast_owner": COwner,
+    "regfast_ownership": COwnership,
+    "regfast_move": CMove,
+    "regfast_moves": CMoves,
     "regfast_meta": CMeta,
     "regfast_member": CMember,
     "regfast_member_list": CMemberList,
@@ -226,6 +249,14 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "regfast_local_match": (c_int, [c_void_p, c_char_p, c_size_t, POINTER(COwner)]),
     "regfast_local_match_many": (c_int, [c_void_p, POINTER(CKey), c_size_t, POINTER(COwner)]),
     "regfast_local_owners": (c_int, [c_void_p, c_char_p, c_size_t, c_size_t, POINTER(COwner)]),
+    "regfast_local_ownership": (c_int, [c_void_p, c_char_p, c_char_p, c_size_t, POINTER(COwnership)]),
+    "regfast_tracker_new": (c_int, [c_void_p, c_char_p, POINTER(c_void_p)]),
+    "regfast_tracker_free": (None, [c_void_p]),
+    "regfast_tracker_fd": (c_int, [c_void_p]),
+    "regfast_tracker_next": (c_int, [c_void_p, POINTER(POINTER(CMoves))]),
+    "regfast_moves_lost": (POINTER(CMove), [POINTER(CMoves), c_char_p, c_size_t]),
+    "regfast_moves_gained": (POINTER(CMove), [POINTER(CMoves), c_char_p, c_size_t]),
+    "regfast_moves_free": (None, [POINTER(CMoves)]),
     "regfast_register": (c_int, [POINTER(RegisterOptions), POINTER(c_void_p), *ERRBUF]),
     "regfast_registration_addr": (c_char_p, [c_void_p]),
     "regfast_registration_state": (c_int, [c_void_p]),
@@ -265,6 +296,7 @@ declare(lib, "regfast_")
 # Non-blocking calls keep the GIL: releasing it would cost more than the call.
 local = ctypes.PyDLL(None, handle=lib._handle)
 declare(local, "regfast_local_")
+declare(local, "regfast_moves_")
 # Without `argtypes`, whose conversions cost more than the lookup. The caller passes exact types.
 unchecked_local_match = local["regfast_local_match"]
 ErrorBuffer = c_char * ERROR_SIZE

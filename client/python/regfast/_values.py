@@ -86,6 +86,15 @@ class Owner:
 
 
 @dataclass(frozen=True, slots=True)
+class Ownership:
+    """Whether a member owns a key: see regfast_local_ownership(3)."""
+
+    is_mine: bool
+    is_current: bool  # False: this process is cut off or was paused, or its registry is alone or stale
+    owner: Owner | None  # with the fencing token; None: there is no copy yet, or the ring is empty
+
+
+@dataclass(frozen=True, slots=True)
 class Member:
     """Comparisons ignore `reason` and `since`, which may differ between registries."""
 

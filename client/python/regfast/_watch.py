@@ -15,7 +15,8 @@ from typing import Protocol, Self
 from . import _library
 from ._guard import Guard, T, renew_in_children
 from ._library import bytes_of, call, error_of, key_of, lib, local, text_of, unchecked_local_match
-from ._values import MemberList, Owner, Owners
+from ._tracker import Tracker
+from ._values import MemberList, Owner, Owners, Ownership
 from ._values import c_keys_of, member_list_of, owner_of, owners_of_count
 
 SLICE_S = 0.5  # maximum time in one blocking call, so that Python can handle signals
@@ -52,6 +53,7 @@ class WatchOwner(Protocol):
     """The part of a Client that a Watch uses."""
 
     _guard: Guard
+    _is_background: bool
     _watches: set["Watch"]
 
     def _run(self, function: Callable[..., T], *arguments: object) -> T: ...
@@ -69,9 +71,10 @@ class Watch:
     def __init__(self, client: WatchOwner, group: str) -> None:
         self._client = client
         self._guard = Guard("the watch", is_exclusive=False)
-        self._lock = threading.RLock()  # guards the reader; reentrant for signal handlers
+        self._lock = threading.RLock()  # guards reader and trackers; reentrant for signal handlers
         self._handle = ctypes.c_void_p()
         self._reader = ctypes.c_void_p()
+        self._trackers: set[Tracker] = set()
         self._owners = Owners()
         self._results: list[tuple[_library.COwner, object]] = []  # unused buffers, with their addresses
         self.group = group
@@ -124,6 +127,8 @@ class Watch:
         with self._lock:
             reader, self._reader.value = self._reader.value, None  # also for a match that has begun
             lib.regfast_reader_free(reader)
+            for tracker in self._trackers.copy():
+                tracker.close()
 
     def _run(self, function: Callable[..., T], *arguments: object) -> T:
         return self._guard.run(self._client._guard.run, function, self._handle, *arguments)
@@ -230,3 +235,19 @@ class Watch:
         data = key_of(key)
         found = self._lookup("regfast_local_owners", data, len(data), max(count, 0), owners)
         return [owner_of(owner) for owner in owners[:found]]
+
+    def ownership(self, id: str, key: bytes | str) -> Ownership:
+        """Finds whether the member `id` owns a key, and whether the copy is current."""
+        found = _library.COwnership()
+        data = key_of(key)
+        self._lookup("regfast_local_ownership", bytes_of(id, "id"), data, len(data), found)
+        o = found.owner
+        owner = self._owners[o.id, o.addr, o.version, o.fencing_token] if o.id else None
+        return Ownership(bool(found.is_mine), bool(found.is_current), owner)
+
+    def track(self, id: str) -> Tracker:
+        """Starts collecting the keys that the member `id` loses and gains. Those that it already
+        has count as gained."""
+        if not self._client._is_background:
+            raise ValueError("a tracker needs a client with background=True")
+        return Tracker(self, id)

@@ -41,7 +41,12 @@ def test_the_examples_find_a_service_that_answers_http(build, cluster):
     info = example("info")
     assert "placement: v1" in info.splitlines() and f"\n{registry.addr} answers within " in "\n" + info
 
+    ownership = cluster.start(build.dir / "examples/ownership", registry.addr, "web", "web-2", *KEYS)
+    for key, name, _, addr in map(str.split, matches):
+        ownership.wait_for(f"(?m)^{key} serve$" if name == "web-2" else f"(?m)^{key} redirect to '{addr}'$")
+
     services["web-1"].stop()
+    ownership.wait_for(r"gained from 'web-1': \d\d\.\d%\n(\w+: serve\n){4}")
     registry.await_state("web", "web-1", "left")
     assert len(re.findall("web-1.* left", example("list"))) == 1
     watch.wait_for("(?m)^127.*: web-1 left web-2 alive$")
@@ -60,7 +65,8 @@ def registry(module_cluster):
     ("watch 127.0.0.1:1 web 1", 1, "cannot connect"),
     ("service web web-1 nowhere {gossip}", 1, "HOST:PORT"),
     *((command, 2, "usage") for command in ("match {addr} web", "owners {addr} web", "list", "event_loop {addr} web",
-                                            "watch {addr} web", "local {addr}", "bounded {addr} web", "info", "service web")),
+                                            "watch {addr} web", "local {addr}", "ownership {addr} web",
+                                            "bounded {addr} web", "info", "service web")),
 ])
 def test_an_example_says_what_is_wrong(build, registry, command, code, text):
     name, *arguments = command.format(addr=registry.addr, gossip=registry.gossip).split()

@@ -418,7 +418,7 @@ def test_the_programs_of_the_readme(regfast, cluster, registry):
     def start(program):
         return cluster.start(sys.executable, "-Buc", program.replace("127.0.0.1:9800", registry.addr), env={"PYTHONPATH": MODULE})
 
-    serve, ask, ask_copy, follow, ask_async = re.findall(r"(?s)```python\n(.*?)```", (TOP / "docs/guides/python.md").read_text())
+    serve, ask, ask_copy, follow, ask_async, own, *_ = re.findall(r"(?s)```python\n(.*?)```", (TOP / "docs/guides/python.md").read_text())
     member, follower = start(serve), start(follow)
     member.wait_for("serving at")
     follower.wait_for(r"joined web-1 \S+ 2000")
@@ -426,6 +426,7 @@ def test_the_programs_of_the_readme(regfast, cluster, registry):
         process = start(program)
         process.wait_for("(?m)^web-1")
         assert process.wait() == 0
+    start(own).wait_for("True True")
     member.stop()
     follower.wait_for("gone web-1")
 

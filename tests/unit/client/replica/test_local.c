@@ -18,6 +18,7 @@
 #include <cmocka.h>
 
 #include "client/replica/private.h"
+#include "client/replica/replica.h"
 #include "core/base/random.h"
 #include "net/protocol/binary/watch_page.h"
 
