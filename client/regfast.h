@@ -391,10 +391,11 @@ struct regfast_member {
     size_t meta_count;
     enum regfast_source source;
     enum regfast_reason reason;
-    uint64_t since_ms;  /* Unix time at which it got its state and health */
-    const char *output; /* of its failed check; NULL: none */
-    uint64_t instance;  /* of its lease; otherwise 0 */
-    uint32_t ttl_s;     /* of its lease; otherwise 0 */
+    uint64_t since_ms;   /* Unix time at which it got its state and health */
+    const char *output;  /* of its failed check; NULL: none */
+    uint64_t instance;   /* of its lease; otherwise 0 */
+    uint32_t ttl_s;      /* of its lease; otherwise 0 */
+    int32_t next_weight; /* the weight that it has announced, 0..65535; -1: none */
 };
 
 struct regfast_member_list {
@@ -777,6 +778,7 @@ REGFAST_API void regfast_load_done(struct regfast_reader *reader, struct regfast
 /* ---- regfast_register: make this process a member of a group ---- */
 
 struct regfast_registration;
+struct regfast_transfer;
 
 /* The state of a registration. */
 enum regfast_registration_state {
@@ -830,7 +832,7 @@ struct regfast_register_options {
     /* Metadata that clients see in struct regfast_member: up to 256 pairs with unique keys, and
      * 4096 bytes of keys and values. A gossiping member has about 400 bytes, and cannot use the
      * keys group, addr, replicas, weight, hash-key, placement, check, check-failure, check-output,
-     * default-placement and peer-version */
+     * default-placement and peer-version. No member can use the key next-weight */
     const struct regfast_meta *meta;
     size_t meta_count; /* number of pairs in `meta` */
     /* Non-zero: register by lease instead of gossip. `registries` are then 1 to 16 client addresses
@@ -849,6 +851,14 @@ struct regfast_register_options {
      * plaintext and accepts both, "send" encrypts and accepts both. NULL or "require": only
      * encrypted gossip is accepted */
     const char *gossip_encryption;
+    /* Turns on handover: see regfast_hand_over. It sends one transfer, and returns 0 once the
+     * receiver has it. NULL: no handover */
+    int (*handover_send)(void *context, const struct regfast_transfer *transfer);
+    void *handover_context; /* the `context` of `handover_send` */
+    /* For handover: a watch of `group` on a `background` client. Close it after the registration
+     * is freed */
+    struct regfast_watch *handover_watch;
+    uint32_t handover_timeout_ms; /* time limit of one handover; 0: 10000 */
 };
 
 /*
@@ -975,7 +985,8 @@ REGFAST_API int regfast_set_unhealthy(struct regfast_registration *registration,
 REGFAST_API int regfast_leave(struct regfast_registration *registration, uint32_t timeout_ms);
 
 /*
- * Leaves without losing requests. It sets the weight to 0, waits for `drain_ms`, and then leaves.
+ * Leaves without losing requests. It hands over if handover is on, sets the weight to 0, waits for
+ * `drain_ms`, and then leaves.
  * Keep serving requests on other threads until this function returns.
  *
  * Clients see the new weight within about a second. If they cache lookups for longer, increase
@@ -994,6 +1005,82 @@ REGFAST_API int regfast_drain(struct regfast_registration *registration, uint32_
  * it as a crash, which takes some seconds to detect. NULL is allowed.
  */
 REGFAST_API void regfast_registration_free(struct regfast_registration *registration);
+
+/*
+ * ---- regfast_hand_over: move a member's entries along with its keys ----
+ *
+ * Before a planned change, a member announces its next weight. The ring still answers all lookups,
+ * and the next ring, made from the announced weights, shows which keys will move. Their owners send
+ * the entries ahead, so a cache stays warm through a rolling restart.
+ *
+ * With the option `handover_send`, the library takes all steps. regfast_register joins with weight
+ * 0 and announces the weight. The member takes it when all transfers have arrived, when the time is
+ * up, or at once if the group has no other owner. Listen before you register, and accept
+ * afterwards. regfast_drain announces 0, and drains when its transfers are sent or the time is up.
+ *
+ * The library calls `handover_send` on its own thread, once for each member that will get keys from
+ * this one. The callback sends the entries that regfast_transfer_includes selects, and then an end
+ * mark, even if there were none. The receiver then calls regfast_handover_received. A transfer is
+ * repeated if it fails, or if other changes alter its keys.
+ *
+ * Handover is an optimization: entries that change after they were sent, or that are not sent in
+ * time, are not moved. It is skipped while the cluster has a Go registry.
+ */
+
+/* The keys that move from this member to one other. Valid until `handover_send` returns. */
+struct regfast_transfer {
+    const char *id;      /* of the receiver */
+    const char *addr;    /* of the receiver */
+    uint32_t timeout_ms; /* the callback should return within this time */
+};
+
+/*
+ * Tests whether a key belongs to the transfer.
+ * Returns 1 if it does, otherwise 0.
+ * Threads: one at a time.
+ * Errors: -ECANCELED the time is up, or this member or the receiver has ended: return from the
+ * callback; -EINVAL an argument is invalid.
+ */
+REGFAST_API int regfast_transfer_includes(const struct regfast_transfer *transfer, const void *key,
+                                          size_t key_size);
+
+/*
+ * Reports that a whole transfer from the member `id` has arrived. It is ignored unless this member
+ * is waiting for transfers.
+ * Threads: any, until regfast_registration_free.
+ */
+REGFAST_API void regfast_handover_received(struct regfast_registration *registration,
+                                           const char *id);
+
+/*
+ * Changes the weight with a handover: announces `weight`, waits for the transfers in both
+ * directions, and then sets it. It blocks for at most `handover_timeout_ms`.
+ * Returns the number of transfers that were incomplete when the time was up, normally 0.
+ * Errors: -EINVAL handover is off; and those of regfast_set_weight.
+ */
+REGFAST_API int regfast_hand_over(struct regfast_registration *registration, uint32_t weight,
+                                  char *errbuf, size_t errbuf_size);
+
+/*
+ * Only announces a weight, 0..65535, for a program that takes the steps itself. -1 withdraws the
+ * announcement, and so does regfast_set_weight. Both functions end a join that is still waiting for
+ * transfers.
+ * Errors: -EINVAL the weight is out of range, or the metadata has no room for it; REGFAST_ELIMIT
+ * the gossip tags have no room; -EPERM a Go registry is in the cluster; -ESHUTDOWN it has left;
+ * -ETIMEDOUT the gossip thread did not respond.
+ */
+REGFAST_API int regfast_set_next_weight(struct regfast_registration *registration,
+                                        int32_t next_weight, char *errbuf, size_t errbuf_size);
+
+/*
+ * Finds the owner of a key in the next ring. While no member announces a weight, that is the
+ * present owner. Otherwise the first call after each change builds the next ring, which allocates
+ * and takes about 50 microseconds per member. `fencing_token` is always 0. Errors:
+ * REGFAST_ENOTFOUND the next ring is empty; REGFAST_ELIMIT it is too large; -EAGAIN there is no
+ * copy yet; -EINVAL an argument is invalid; -ENOMEM.
+ */
+REGFAST_API int regfast_local_next_owner(struct regfast_reader *reader, const void *key,
+                                         size_t key_size, struct regfast_owner *ret_owner);
 
 /* ---- regfast_strerror: error codes, and the version of the library ---- */
 

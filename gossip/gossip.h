@@ -108,6 +108,8 @@ struct rf_gossip_config {
     /* With `checks_weight`: `replicas` is a default that the member list may change to 10000. A
      * weight set by rf_gossip_set_tags is never changed. */
     bool chooses_weight;
+    /* With `checks_weight`: join with replicas=0, unless the cluster has a Go registry. */
+    bool starts_draining;
     bool starts_unhealthy; /* with RF_FAILURE_NEVER_PASSED; see rf_gossip_set_health */
     /* Optional. Called on the gossip thread on each state change. It must not block or call this
      * API. */
@@ -175,6 +177,14 @@ void rf_gossip_free(struct rf_gossip *gossip);
  */
 RF_NODISCARD int rf_gossip_set_tags(struct rf_gossip *gossip, const struct rf_gossip_tag *tags,
                                     size_t tags_count, struct rf_error *err);
+
+/*
+ * Sets the tag next-weight, or removes it if `next_weight` is negative. rf_gossip_set_tags removes
+ * it too. Errors: -EPERM the cluster has a Go registry; RF_ELIMIT it does not fit; -ESHUTDOWN the
+ * node has left; -ETIMEDOUT. Threads: any.
+ */
+RF_NODISCARD int rf_gossip_set_next_weight(struct rf_gossip *gossip, int32_t next_weight,
+                                           struct rf_error *err);
 
 /* What a service's tags say about it. Zeroed: healthy. */
 struct rf_gossip_health {

@@ -35,6 +35,7 @@ foreach(name r regfast health reflection)
            "message Pair { string key = 1; string value = 2; } repeated Pair meta = \\1;" text "${text}")
     # protobuf-c has no optional fields in proto3. A oneof is the same on the wire.
     string(REPLACE "optional double share = 5;" "oneof known { double share = 5; }" text "${text}")
+    string(REGEX REPLACE "optional (uint32 next_weight = [0-9]+;)" "oneof announced { \\1 }" text "${text}")
     string(REPLACE " string " " bytes " text "${text}")
     string(REPLACE "rpc Register(" "rpc Put(" text "${text}") # a keyword of C; the stubs are unused
     file(CONFIGURE OUTPUT ${generated}/${name}.proto CONTENT "${text}" @ONLY)

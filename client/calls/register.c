@@ -12,6 +12,7 @@
 #include "client/calls/find_gossip.h"
 #include "client/calls/register.h"
 #include "client/calls/request.h"
+#include "client/handover/handover.h"
 #include "client/lease/renewer.h"
 #include "client/regfast.h"
 #include "core/base/clock.h"
@@ -42,6 +43,8 @@ enum {
 struct regfast_registration {
     struct rf_gossip *gossip; /* one of these two; both are NULL once it has left */
     struct rf_lease_renewer *lease;
+    struct rf_handover *handover; /* NULL: off */
+    atomic_bool is_healthy;
     atomic_int state; /* enum regfast_registration_state */
     int state_fd;     /* eventfd, signaled when the state changes */
     void (*on_state)(void *context, int state);
@@ -53,6 +56,8 @@ struct regfast_registration {
     char placement[NAME_SIZE]; /* "": unset, also in the next two */
     char hash_key[NAME_SIZE];
     char weight[WEIGHT_SIZE];
+    const char *default_replicas; /* the tag `replicas` while `weight` is unset */
+    bool has_weight;              /* in the options */
     struct rf_meta_strings meta;
     struct rf_gossip_tag tags[TAGS_MAX + RF_META_PAIRS_MAX]; /* see tags_list */
 };
@@ -175,7 +180,7 @@ static size_t tags_list(struct regfast_registration *registration)
         {"group", registration->group},
         {"placement", registration->placement},
         {"hash-key", registration->hash_key},
-        {"replicas", weight[0] != '\0' ? weight : RF_REPLICAS_DEFAULT_TEXT},
+        {"replicas", weight[0] != '\0' ? weight : registration->default_replicas},
         {"weight", weight},
     };
     size_t count = 0;
@@ -208,7 +213,9 @@ static int read_meta(const struct regfast_register_options *options, char buffer
         pairs[i] = (struct rf_meta_pair){rf_slice_text(options->meta[i].key),
                                          rf_slice_text(options->meta[i].value)};
     }
-    return rf_meta_build(pairs, options->meta_count, buffer, ret_meta, err);
+    const int code = rf_meta_build(pairs, options->meta_count, buffer, ret_meta, err);
+    return code < 0 ? code
+                    : rf_meta_add_next_weight(*ret_meta, RF_NO_NEXT_WEIGHT, buffer, ret_meta, err);
 }
 
 /* An upper bound on the encoded size of tags. */
@@ -227,7 +234,13 @@ static size_t tags_size(const struct rf_gossip_tag *tags, size_t count)
 static int meta_tags_set(struct regfast_registration *registration,
                          const struct regfast_register_options *options, struct rf_error *err)
 {
-    enum { HEAD_SIZE = 4, CHECK_SIZE = 13, WEIGHT_TAGS_SIZE = 14, HOST_SIZE = 49 };
+    enum {
+        HEAD_SIZE = 4,
+        CHECK_SIZE = 13,
+        WEIGHT_TAGS_SIZE = 14,
+        NEXT_WEIGHT_SIZE = 18,
+        HOST_SIZE = 49
+    };
     char buffer[RF_META_TEXT_SIZE];
     const char *meta = NULL;
     const int code = read_meta(options, buffer, &meta, err);
@@ -236,7 +249,8 @@ static int meta_tags_set(struct regfast_registration *registration,
     }
     const size_t own_count = tags_list(registration);
     const size_t used = tags_size(registration->tags, own_count) + HEAD_SIZE + CHECK_SIZE +
-                        WEIGHT_TAGS_SIZE + (registration->addr[0] == ':' ? HOST_SIZE : 0);
+                        WEIGHT_TAGS_SIZE + (registration->handover != NULL ? NEXT_WEIGHT_SIZE : 0) +
+                        (registration->addr[0] == ':' ? HOST_SIZE : 0);
     rf_meta_split(meta, &registration->meta);
     for (size_t i = 0; i < registration->meta.count; i++) {
         if (rf_member_tag_is_reserved(rf_slice_text(registration->meta.keys[i]))) {
@@ -298,6 +312,7 @@ static int configure(struct regfast_registration *registration,
         .waits_for_name = true,
         .checks_weight = true,
         .chooses_weight = options->weight == 0,
+        .starts_draining = registration->handover != NULL,
         .starts_unhealthy = options->starts_unhealthy != 0,
         .on_state = state_set,
         .on_state_context = registration,
@@ -377,8 +392,8 @@ static int start_lease(struct regfast_registration *registration,
         .hash_key = options->hash_key,
         .is_unhealthy = options->starts_unhealthy != 0,
         .failure = options->starts_unhealthy != 0 ? RF_FAILURE_NEVER_PASSED : RF_FAILURE_ERROR,
-        .has_weight = options->weight > 0,
-        .weight = options->weight,
+        .has_weight = options->weight > 0 || registration->handover != NULL,
+        .weight = registration->handover != NULL ? 0 : options->weight,
         .ttl_s = options->ttl_s == 0 ? RF_LEASE_TTL_S_DEFAULT : options->ttl_s,
         .close_grace_s = options->close_grace_s,
     };
@@ -395,7 +410,92 @@ static int start_lease(struct regfast_registration *registration,
                                   registration, &registration->lease, err);
 }
 
-static int registration_new(struct regfast_registration **ret_registration, struct rf_error *err)
+/* ---- weights ---- */
+
+static int check_open(const struct regfast_registration *registration, struct rf_error *err)
+{
+    if (registration == NULL) {
+        return rf_error_set(err, -EINVAL, "the registration is NULL");
+    }
+    if (registration->gossip == NULL && registration->lease == NULL) {
+        return rf_error_set(err, -ESHUTDOWN, "the registration has left");
+    }
+    return 0;
+}
+
+/*
+ * Advertises a new weight, and withdraws the next one. A failure changes nothing, except that after
+ * a timeout the gossip thread may still apply the change.
+ */
+static int announce(struct regfast_registration *registration, uint32_t weight,
+                    struct rf_error *err)
+{
+    int code = check_open(registration, err);
+    if (code < 0) {
+        return code;
+    }
+    if (registration->lease != NULL) {
+        rf_lease_renewer_set_weight(registration->lease, true, weight);
+        return 0;
+    }
+    char before[WEIGHT_SIZE];
+    strcpy(before, registration->weight);
+    snprintf(registration->weight, sizeof(registration->weight), "%u", weight);
+    code =
+        rf_gossip_set_tags(registration->gossip, registration->tags, tags_list(registration), err);
+    if (code < 0) {
+        strcpy(registration->weight, before);
+    }
+    return code;
+}
+
+static int announce_next(void *context, int32_t next_weight, struct rf_error *err)
+{
+    struct regfast_registration *registration = context;
+    const int code = check_open(registration, err);
+    if (code < 0) {
+        return code;
+    }
+    return registration->lease != NULL
+               ? rf_lease_renewer_set_next_weight(registration->lease, next_weight, err)
+               : rf_gossip_set_next_weight(registration->gossip, next_weight, err);
+}
+
+static bool is_ready(void *context)
+{
+    struct regfast_registration *registration = context;
+    return atomic_load(&registration->state) == REGFAST_REGISTRATION_JOINED &&
+           atomic_load(&registration->is_healthy);
+}
+
+static int set_default_replicas(struct regfast_registration *registration, const char *replicas)
+{
+    registration->default_replicas = replicas;
+    return rf_gossip_set_tags(registration->gossip, registration->tags, tags_list(registration),
+                              NULL);
+}
+
+/* A default weight stays a default, which follows the group's placement. */
+static int take_weight(void *context, uint32_t weight)
+{
+    struct regfast_registration *registration = context;
+    if (registration->has_weight) {
+        return announce(registration, weight, NULL);
+    }
+    if (registration->lease != NULL) {
+        rf_lease_renewer_set_weight(registration->lease, false, 0);
+        return 0;
+    }
+    const int code = weight == RF_REPLICAS_GO
+                         ? -EPERM
+                         : set_default_replicas(registration, RF_REPLICAS_DEFAULT_TEXT);
+    return code == -EPERM ? set_default_replicas(registration, RF_REPLICAS_GO_TEXT) : code;
+}
+
+/* ---- registrations ---- */
+
+static int registration_new(const struct regfast_register_options *options,
+                            struct regfast_registration **ret_registration, struct rf_error *err)
 {
     struct regfast_registration *registration = calloc(1, sizeof(*registration));
     if (registration == NULL) {
@@ -407,13 +507,19 @@ static int registration_new(struct regfast_registration **ret_registration, stru
         free(registration);
         return rf_error_set(err, code, "no descriptor for a registration: %s", rf_strerror(code));
     }
+    registration->default_replicas = RF_REPLICAS_DEFAULT_TEXT;
+    registration->has_weight = options->weight > 0;
+    registration->was_healthy = options->starts_unhealthy == 0;
+    atomic_init(&registration->is_healthy, registration->was_healthy);
     *ret_registration = registration;
-    return 0;
+    const struct rf_handover_member member = {registration, is_ready, announce_next, take_weight};
+    return rf_handover_new(options, member, &registration->handover, err);
 }
 
 void regfast_registration_free(struct regfast_registration *registration)
 {
     if (registration != NULL) {
+        rf_handover_free(registration->handover);
         rf_gossip_free(registration->gossip);
         rf_lease_renewer_free(registration->lease);
         (void)close(registration->state_fd);
@@ -457,7 +563,7 @@ int regfast_register(const struct regfast_register_options *options,
     int code = ret_registration == NULL ? rf_error_set(&err, -EINVAL, "ret_registration is NULL")
                                         : read_options(options, &known, &err);
     if (code == 0) {
-        code = registration_new(&registration, &err);
+        code = registration_new(&known, &registration, &err);
     }
     if (code == 0 && rf_registration_is_lease(&known)) {
         code = start_lease(registration, &known, &err);
@@ -467,11 +573,13 @@ int regfast_register(const struct regfast_register_options *options,
                                   : start(registration, &known, registries, &err);
         free(registries);
     }
+    if (code == 0 && registration->handover != NULL) {
+        code = rf_handover_start(registration->handover, &err);
+    }
     if (code < 0) {
         regfast_registration_free(registration);
         return rf_client_report(code, &err, errbuf, errbuf_size);
     }
-    registration->was_healthy = known.starts_unhealthy == 0;
     *ret_registration = registration;
     return 0;
 }
@@ -479,17 +587,6 @@ int regfast_register(const struct regfast_register_options *options,
 const char *regfast_registration_addr(const struct regfast_registration *registration)
 {
     return registration != NULL ? registration->advertised_addr : "";
-}
-
-static int check_open(const struct regfast_registration *registration, struct rf_error *err)
-{
-    if (registration == NULL) {
-        return rf_error_set(err, -EINVAL, "the registration is NULL");
-    }
-    if (registration->gossip == NULL && registration->lease == NULL) {
-        return rf_error_set(err, -ESHUTDOWN, "the registration has left");
-    }
-    return 0;
 }
 
 /* Returns 0 if joined, otherwise a negative code with the reason in `err`. */
@@ -536,41 +633,52 @@ int regfast_registration_wait(struct regfast_registration *registration, uint32_
     return code < 0 ? rf_client_report(code, &err, errbuf, errbuf_size) : 0;
 }
 
-/*
- * Advertises a new weight. A failure changes nothing, except that after a timeout the gossip thread
- * may still apply the change.
- */
-static int announce(struct regfast_registration *registration, uint32_t weight,
-                    struct rf_error *err)
-{
-    int code = check_open(registration, err);
-    if (code < 0) {
-        return code;
-    }
-    if (registration->lease != NULL) {
-        rf_lease_renewer_set_weight(registration->lease, weight);
-        return 0;
-    }
-    char before[WEIGHT_SIZE];
-    strcpy(before, registration->weight);
-    snprintf(registration->weight, sizeof(registration->weight), "%u", weight);
-    code =
-        rf_gossip_set_tags(registration->gossip, registration->tags, tags_list(registration), err);
-    if (code < 0) {
-        strcpy(registration->weight, before);
-    }
-    return code;
-}
-
 int regfast_set_weight(struct regfast_registration *registration, uint32_t weight, char *errbuf,
                        size_t errbuf_size)
 {
     struct rf_error err = {0};
     int code = check_weight(weight, 0, &err);
+    code = code < 0 ? code : check_open(registration, &err);
     if (code == 0) {
+        rf_handover_end_join(registration->handover);
         code = announce(registration, weight, &err);
     }
     return rf_client_report(code, &err, errbuf, errbuf_size);
+}
+
+int regfast_set_next_weight(struct regfast_registration *registration, int32_t next_weight,
+                            char *errbuf, size_t errbuf_size)
+{
+    struct rf_error err = {0};
+    int code = next_weight < RF_NO_NEXT_WEIGHT || next_weight > RF_REPLICAS_MAX
+                   ? rf_error_set(&err, -EINVAL, "next weight %d, allowed 0..%d, or -1 for none",
+                                  next_weight, RF_REPLICAS_MAX)
+                   : check_open(registration, &err);
+    if (code == 0) {
+        rf_handover_end_join(registration->handover);
+        code = announce_next(registration, next_weight, &err);
+    }
+    return rf_client_report(code, &err, errbuf, errbuf_size);
+}
+
+int regfast_hand_over(struct regfast_registration *registration, uint32_t weight, char *errbuf,
+                      size_t errbuf_size)
+{
+    struct rf_error err = {0};
+    int code = check_weight(weight, 0, &err);
+    code = code < 0 ? code : check_open(registration, &err);
+    if (code == 0 && registration->handover == NULL) {
+        code = rf_error_set(&err, -EINVAL,
+                            "handover is off: register with handover_send and handover_watch");
+    }
+    const int incomplete_count = code < 0 ? 0 : rf_handover_run(registration->handover, weight);
+    code = code < 0 ? code : announce(registration, weight, &err);
+    return code < 0 ? rf_client_report(code, &err, errbuf, errbuf_size) : incomplete_count;
+}
+
+void regfast_handover_received(struct regfast_registration *registration, const char *id)
+{
+    rf_handover_received(registration != NULL ? registration->handover : NULL, id);
 }
 
 static int set_health(struct regfast_registration *registration, struct rf_gossip_health health,
@@ -581,6 +689,7 @@ static int set_health(struct regfast_registration *registration, struct rf_gossi
     if (code < 0) {
         return rf_client_report(code, &err, errbuf, errbuf_size);
     }
+    atomic_store(&registration->is_healthy, !health.is_unhealthy);
     registration->was_healthy |= !health.is_unhealthy;
     health.failure = registration->was_healthy ? health.failure : RF_FAILURE_NEVER_PASSED;
     if (registration->lease != NULL) {
@@ -618,6 +727,7 @@ int regfast_leave(struct regfast_registration *registration, uint32_t timeout_ms
     if (registration == NULL) {
         return -EINVAL;
     }
+    rf_handover_stop(registration->handover);
     if (registration->lease != NULL) {
         const int code = rf_lease_renewer_leave(registration->lease, false, timeout_ms);
         rf_lease_renewer_free(registration->lease);
@@ -628,6 +738,7 @@ int regfast_leave(struct regfast_registration *registration, uint32_t timeout_ms
     if (registration->gossip == NULL) {
         return 0;
     }
+    (void)announce_next(registration, RF_NO_NEXT_WEIGHT, NULL); /* the leave ends it anyway */
     struct rf_gossip_status status;
     bool is_alone =
         rf_gossip_get_status(registration->gossip, &status) == 0 && status.members_count == 1;
@@ -648,6 +759,7 @@ static void wait_ms(uint32_t time_ms)
 
 int rf_registration_report_crash(struct regfast_registration *registration, uint32_t timeout_ms)
 {
+    rf_handover_stop(registration->handover);
     if (registration->lease != NULL) {
         return rf_lease_renewer_leave(registration->lease, true, timeout_ms);
     }
@@ -673,6 +785,7 @@ int regfast_drain(struct regfast_registration *registration, uint32_t drain_ms,
         rf_is_refusal(status)) {
         return regfast_leave(registration, leave_timeout_ms); /* it has no keys */
     }
+    (void)rf_handover_run(registration->handover, 0); /* what is not sent in time is lost */
     int code = announce(registration, 0, NULL);
     if (code == -EPERM) {
         /* The Go registry does not support weight 0, so only leaving moves the keys. */

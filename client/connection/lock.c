@@ -8,6 +8,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/base/thread.h"
 
 /*
  * Extra time to reacquire the lock after a wait has timed out. Other threads hold it for less,
@@ -185,15 +186,6 @@ void rf_lock_drain(struct rf_lock *lock)
     pthread_mutex_unlock(&lock->mutex);
 }
 
-void rf_lock_condition_init(pthread_cond_t *condition)
-{
-    pthread_condattr_t attributes;
-    pthread_condattr_init(&attributes);
-    pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
-    pthread_cond_init(condition, &attributes);
-    pthread_condattr_destroy(&attributes);
-}
-
 int rf_lock_new(struct rf_lock **ret_lock, struct rf_error *err)
 {
     struct rf_lock *lock = calloc(1, sizeof(*lock));
@@ -201,8 +193,8 @@ int rf_lock_new(struct rf_lock **ret_lock, struct rf_error *err)
         return rf_error_set(err, -ENOMEM, "no memory for a client's thread");
     }
     pthread_mutex_init(&lock->mutex, NULL);
-    rf_lock_condition_init(&lock->is_free);
-    rf_lock_condition_init(&lock->is_changed);
+    rf_cond_init(&lock->is_free);
+    rf_cond_init(&lock->is_changed);
     *ret_lock = lock;
     return 0;
 }

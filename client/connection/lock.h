@@ -40,9 +40,6 @@ void rf_lock_unref(struct rf_lock *lock);
  */
 RF_NODISCARD int rf_lock_check(const struct rf_lock *lock, struct rf_error *err);
 
-/* Initializes a condition variable for rf_lock_wait. */
-void rf_lock_condition_init(pthread_cond_t *condition);
-
 /*
  * Releases the lock, waits for `condition` or until `deadline_ns`, and reacquires the lock without
  * a timeout. May wake up spuriously.

@@ -19,6 +19,7 @@
 #include "client/connection/watches.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/base/thread.h"
 
 enum {
     RECEIVES_MAX = 16,      /* consecutive reads before deadlines are checked */
@@ -555,7 +556,7 @@ static int run_shared_call(struct regfast_client *client, struct rf_call *call,
         return rf_error_set(err, -ENOMEM, "no memory for a request of %zu bytes", call->frame_size);
     }
     memcpy(frame, call->frame, call->frame_size);
-    rf_lock_condition_init(&waiter);
+    rf_cond_init(&waiter);
     call->frame = frame;
     call->waiter = &waiter;
     run_call(client, call);

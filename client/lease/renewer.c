@@ -16,6 +16,7 @@
 #include "core/base/text.h"
 #include "core/base/thread.h"
 #include "core/catalog/lease_request.h"
+#include "core/value/meta.h"
 
 enum {
     RENEWALS_PER_TTL = 3,
@@ -42,6 +43,9 @@ struct rf_lease_renewer {
     struct rf_lease_request request;
     char addr[NAME_SIZE];
     char output[NAME_SIZE];
+    const char
+        *meta; /* the user's; while a next weight is announced, the request has `next_meta` */
+    char next_meta[RF_META_TEXT_SIZE];
     uint16_t own_port;     /* not 0: the host of `addr` is that of `own` */
     struct rf_address own; /* empty before the first connection */
 
@@ -475,7 +479,7 @@ static int set_request(struct rf_lease_renewer *renewer, const struct rf_lease_r
     own->id = rf_text_put(&at, request->id);
     own->placement = rf_text_put(&at, request->placement);
     own->hash_key = rf_text_put(&at, request->hash_key);
-    own->meta = rf_text_put(&at, request->meta);
+    own->meta = renewer->meta = rf_text_put(&at, request->meta);
     struct rf_host_port service;
     if (rf_host_port_parse(request->addr, 0, &service, NULL) == 0 && service.host[0] == '\0') {
         renewer->own_port = service.port;
@@ -547,11 +551,7 @@ int rf_lease_renewer_start(const struct rf_lease_request *request, const char *r
     if (renewer == NULL) {
         return rf_error_set(err, -ENOMEM, "no memory for a registration");
     }
-    pthread_condattr_t attributes; /* none of these calls can fail on Linux */
-    (void)pthread_condattr_init(&attributes);
-    (void)pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
-    (void)pthread_cond_init(&renewer->has_stepped, &attributes);
-    (void)pthread_condattr_destroy(&attributes);
+    rf_cond_init(&renewer->has_stepped);
     renewer->wake_fd = -1;
     renewer->on_state = on_state;
     renewer->context = context;
@@ -626,16 +626,33 @@ int rf_lease_renewer_status(struct rf_lease_renewer *renewer, char addr[RF_NAME_
     return status.code == 0 ? 0 : rf_error_set(err, status.code, "%s", status.text);
 }
 
-void rf_lease_renewer_set_weight(struct rf_lease_renewer *renewer, uint32_t weight)
+void rf_lease_renewer_set_weight(struct rf_lease_renewer *renewer, bool has_weight, uint32_t weight)
 {
     struct rf_lease_request *request = &renewer->request;
     (void)pthread_mutex_lock(&lock);
-    if (!request->has_weight || request->weight != weight) {
-        request->has_weight = true;
+    if (request->has_weight != has_weight || request->weight != weight ||
+        request->meta != renewer->meta) {
+        request->has_weight = has_weight;
         request->weight = weight;
+        request->meta = renewer->meta;
         request_changed(renewer);
     }
     (void)pthread_mutex_unlock(&lock);
+}
+
+int rf_lease_renewer_set_next_weight(struct rf_lease_renewer *renewer, int32_t next_weight,
+                                     struct rf_error *err)
+{
+    struct rf_lease_request *request = &renewer->request;
+    int code = 0;
+    (void)pthread_mutex_lock(&lock);
+    if (rf_meta_next_weight(request->meta) != next_weight) {
+        code = rf_meta_add_next_weight(renewer->meta, next_weight, renewer->next_meta,
+                                       &request->meta, err);
+        request_changed(renewer);
+    }
+    (void)pthread_mutex_unlock(&lock);
+    return code;
 }
 
 void rf_lease_renewer_set_health(struct rf_lease_renewer *renewer, bool is_unhealthy,

@@ -47,9 +47,14 @@ int rf_lease_renewer_status(struct rf_lease_renewer *renewer, char addr[RF_NAME_
                             struct rf_error *err);
 
 /* These return at once. `output` may be NULL, and is truncated. */
-void rf_lease_renewer_set_weight(struct rf_lease_renewer *renewer, uint32_t weight);
+void rf_lease_renewer_set_weight(struct rf_lease_renewer *renewer, bool has_weight,
+                                 uint32_t weight);
 void rf_lease_renewer_set_health(struct rf_lease_renewer *renewer, bool is_unhealthy,
                                  enum rf_failure failure, const char *output);
+
+/* A new weight also withdraws this. Errors: -EINVAL the metadata has no room for it. */
+RF_NODISCARD int rf_lease_renewer_set_next_weight(struct rf_lease_renewer *renewer,
+                                                  int32_t next_weight, struct rf_error *err);
 
 /* Deletes the instance, as crashed or as stopped. Only rf_lease_renewer_free may follow.
  * Errors: no registry has stored the DELETE: -ETIMEDOUT, -EHOSTUNREACH, a refusal. */

@@ -219,6 +219,40 @@ int regfast_local_owners(struct regfast_reader *reader, const void *key, size_t 
     return code;
 }
 
+static int match_next(const struct rf_view *view, const void *key, size_t key_size,
+                      struct regfast_owner *ret_owner)
+{
+    const struct rf_ring *ring = NULL;
+    const int code = rf_view_next_ring(view, &ring);
+    if (code < 0 || ring == NULL) {
+        return code == -ERANGE ? REGFAST_ELIMIT : code < 0 ? code : REGFAST_ENOTFOUND;
+    }
+    const char *id = rf_ring_member(ring, rf_ring_owner(ring, hash_any(view, key, key_size)))->id;
+    ret_owner->version = view->version;
+    ret_owner->fencing_token = 0; /* it covers only the present owners */
+    strcpy(ret_owner->id, id);
+    strcpy(ret_owner->addr, rf_group_member(view->group, rf_slice_text(id))->addr);
+    return 0;
+}
+
+int regfast_local_next_owner(struct regfast_reader *reader, const void *key, size_t key_size,
+                             struct regfast_owner *ret_owner)
+{
+    if (reader == NULL || ret_owner == NULL || is_bad_key(key, key_size)) {
+        return -EINVAL;
+    }
+    const struct rf_view *view = enter(reader);
+    int code = code_of(view);
+    if (rf_view_has_next_weights(view)) {
+        code = match_next(view, key, key_size, ret_owner);
+    } else if (code == 0) {
+        copy_owner(view, rf_ring_owner(view->ring, hash_any(view, key, key_size)), ret_owner);
+        ret_owner->fencing_token = 0;
+    }
+    rf_hazard_leave(reader->record);
+    return code;
+}
+
 /* ---- bounded loads ---- */
 
 static const double factor_default = 1.25;

@@ -59,6 +59,7 @@ void rf_member_list_add(struct rf_member_list_builder *builder, const struct rf_
         .since_ms = member->since_ms,
         .instance = member->instance,
         .ttl_s = member->ttl_s,
+        .next_weight = rf_member_next_weight(member),
     };
     char **strings = &builder->next_string;
     out->id = rf_text_put(strings, member->id);

@@ -29,9 +29,43 @@ static void shared_unref(struct rf_shared_catalog *shared)
     }
 }
 
+static void free_next(struct rf_weighted_ring *next)
+{
+    if (next != NULL) {
+        rf_weighted_ring_fini(next);
+        free(next);
+    }
+}
+
+/* Threads that race each build a ring, and one is kept. A lock would not survive a fork. */
+int rf_view_next_ring(const struct rf_view *view, const struct rf_ring **ret_ring)
+{
+    _Atomic(struct rf_weighted_ring *) *shared = &((struct rf_view *)view)->next;
+    struct rf_weighted_ring *next = atomic_load(shared);
+    if (next == NULL) {
+        struct rf_weighted_member *members = NULL;
+        size_t count = 0;
+        struct rf_weighted_ring *built = calloc(1, sizeof(*built));
+        int code = built == NULL ? -ENOMEM : rf_group_next_members(view->group, &members, &count);
+        code = code < 0 ? code : rf_weighted_ring_init(view->spec, members, count, built, NULL);
+        free(members);
+        if (code == 0 && atomic_compare_exchange_strong(shared, &next, built)) {
+            next = built;
+        } else {
+            free_next(built);
+        }
+        if (code < 0) {
+            return code;
+        }
+    }
+    *ret_ring = next->ring;
+    return 0;
+}
+
 static void free_view(struct rf_hazard_value *value)
 {
     struct rf_view *view = rf_view_of(value);
+    free_next(atomic_load(&view->next));
     shared_unref(view->shared);
     rf_poison(view, view->size);
     free(view);

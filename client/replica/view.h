@@ -11,7 +11,7 @@
 #include <stdint.h>
 
 #include "client/replica/loads.h"
-#include "core/catalog/catalog.h"
+#include "core/catalog/weighted.h"
 #include "core/sync/hazard.h"
 
 enum { RF_VIEW_TEXT_SIZE = 32 };
@@ -48,6 +48,7 @@ struct rf_view {
     struct rf_load_cell *const *cells; /* by slot */
     uint64_t instance;
     struct rf_shared_catalog *shared;
+    _Atomic(struct rf_weighted_ring *) next; /* see rf_view_next_ring */
     uint8_t *is_gone; /* by slot; writer only: reported out of the ring since */
     size_t size;      /* of the allocation */
 };
@@ -62,6 +63,18 @@ static inline uint64_t rf_view_wire_version(const struct rf_view *view)
 {
     return rf_wire_version(view->version, view->fencing_token);
 }
+
+static inline bool rf_view_has_next_weights(const struct rf_view *view)
+{
+    return view->group != NULL && view->group->next_weights_count > 0;
+}
+
+/*
+ * The next ring of a view that has next weights; NULL if it is empty. The first call builds it, so
+ * a client that never asks pays nothing.
+ * Lifetime: the view's. Threads: any. Errors: -ENOMEM; -ERANGE it is too large.
+ */
+RF_NODISCARD int rf_view_next_ring(const struct rf_view *view, const struct rf_ring **ret_ring);
 
 /* The initial view, before any update. Returns NULL if out of memory. */
 struct rf_view *rf_view_new_unknown(void);

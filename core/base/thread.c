@@ -35,3 +35,12 @@ void rf_thread_each(void *(*run)(void *item), void *items, size_t count, size_t 
         }
     }
 }
+
+void rf_cond_init(pthread_cond_t *cond)
+{
+    pthread_condattr_t attributes; /* none of these calls can fail on Linux */
+    (void)pthread_condattr_init(&attributes);
+    (void)pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
+    (void)pthread_cond_init(cond, &attributes);
+    (void)pthread_condattr_destroy(&attributes);
+}

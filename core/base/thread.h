@@ -23,4 +23,7 @@ RF_NODISCARD int rf_thread_start(pthread_t *ret_thread, void *(*run)(void *), vo
  */
 void rf_thread_each(void *(*run)(void *item), void *items, size_t count, size_t size);
 
+/* Initializes a condition variable whose timed waits use the monotonic clock. */
+void rf_cond_init(pthread_cond_t *cond);
+
 #endif

@@ -83,8 +83,9 @@ struct rf_group {
     size_t tombstones_count;
     uint32_t state_counts[RF_MEMBER_STATES_COUNT]; /* members in each state */
     size_t unhealthy_count;                        /* running members whose health check fails */
-    size_t go_weight_count; /* active members with the weight RF_REPLICAS_GO */
-    bool is_panic;          /* the ring has unhealthy members; see rf_member_table_update_panic */
+    size_t go_weight_count;    /* active members with the weight RF_REPLICAS_GO */
+    size_t next_weights_count; /* members that have announced a next weight */
+    bool is_panic; /* the ring has unhealthy members; see rf_member_table_update_panic */
     char spec_text[RF_PLACEMENT_SPEC_TEXT_SIZE];
     size_t spec_conflicts_count; /* running members that request another placement */
 };
@@ -207,6 +208,16 @@ static inline bool rf_group_has_delta_since(const struct rf_group *group, uint64
     return version >= group->since && version <= group->version;
 }
 
+/*
+ * The weight of a member that gives none: 1 in the placements of other programs; RF_REPLICAS_GO if
+ * most active members other than `id` have that, or it would get a tenth of their keys; otherwise
+ * RF_REPLICAS_DEFAULT. `group` may be NULL.
+ */
+uint32_t rf_group_default_weight(const struct rf_group *group, const char *id);
+
+/* Whether most active members other than `id` have the weight RF_REPLICAS_GO. NULL is allowed. */
+bool rf_group_has_go_weights(const struct rf_group *group, const char *id);
+
 /* ---- rings ---- */
 
 /* The version of the group that answers lookups now. It may have no ring. */
@@ -263,6 +274,8 @@ static inline void rf_group_touch(const struct rf_catalog *catalog, const struct
  * The group as it would be after the member `id` had left, or NULL if that is not cached. It has
  * only running members, a ring unless none of them is in it, and the version of `group` from which
  * it was made, which may be an earlier one. The last RF_GROUP_WITHOUT_MAX are kept.
+ *
+ * An empty `id` gives the group as it will be with the next weights: see rf_group_next_members.
  */
 const struct rf_group *rf_group_without(const struct rf_group *group, struct rf_slice id);
 

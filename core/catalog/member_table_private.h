@@ -149,9 +149,12 @@ bool rf_ring_cache_make_room(struct rf_member_table *table,
 void rf_ring_cache_mark_built(struct rf_member_table *table, struct rf_ring_use *use,
                               uint64_t now_ns);
 
-/* The running member that a request for rf_group_without names, or NULL if it needs no job. */
-const struct rf_record *rf_ring_cache_find_excluded(const struct rf_member_table *table,
-                                                    const struct rf_member_table_group *group,
-                                                    uint64_t hash);
+/*
+ * Whether a request for rf_group_without needs a job. If so, *ret_excluded is the running member
+ * that it names, or NULL for the next weights.
+ */
+bool rf_ring_cache_needs_without(const struct rf_member_table *table,
+                                 const struct rf_member_table_group *group, uint64_t hash,
+                                 const struct rf_record **ret_excluded);
 
 #endif

@@ -26,6 +26,12 @@ extern const struct rf_tree_owner rf_record_owner;
 /* Copies a member, and resolves it for `spec`. Returns NULL if out of memory. */
 struct rf_record *rf_record_new(const struct rf_member *member, struct rf_placement_spec spec);
 
+/* The member's id, or "" for NULL. */
+static inline const char *rf_record_id(const struct rf_record *record)
+{
+    return record != NULL ? record->member.id : "";
+}
+
 /* The member as it was put. Borrows the strings. */
 struct rf_member rf_record_unresolved(const struct rf_record *record);
 
@@ -46,7 +52,7 @@ struct rf_ring_requests {
 /* What readers tell the writer about a group's ring. All versions of the group share it. */
 struct rf_ring_use {
     _Atomic(uint64_t) used_ns;
-    _Atomic(uint64_t) wanted_without;  /* rf_member_hash of a member; 0: none */
+    _Atomic(uint64_t) wanted_without;  /* rf_member_hash of the id; 0: none */
     _Atomic(uint64_t) wanted_since_ns; /* of that request */
     atomic_bool is_wanted;
     atomic_bool is_queued;    /* in `requests`, which then also keeps it allocated */
@@ -68,9 +74,9 @@ struct rf_group_block {
     struct rf_group_ring *ring;
     struct rf_ring_use *use;
     struct rf_group_block *without[RF_GROUP_WITHOUT_MAX]; /* NULL: free */
-    const struct rf_record *excluded;                     /* in such a block: the missing member */
-    size_t without_size;                                  /* in such a block: its bytes */
-    uint64_t members_sum;                                 /* of the digests of those in the ring */
+    const struct rf_record *excluded; /* in such a block: the missing member, if any */
+    size_t without_size;              /* in such a block: its bytes */
+    uint64_t members_sum;             /* of the digests of those in the ring */
     size_t in_panic_count;
     size_t refs;
 };

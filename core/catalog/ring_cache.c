@@ -303,20 +303,28 @@ void rf_ring_cache_mark_built(struct rf_member_table *table, struct rf_ring_use 
 
 /* ---- requests ---- */
 
-const struct rf_record *rf_ring_cache_find_excluded(const struct rf_member_table *table,
-                                                    const struct rf_member_table_group *group,
-                                                    uint64_t hash)
+bool rf_ring_cache_needs_without(const struct rf_member_table *table,
+                                 const struct rf_member_table_group *group, uint64_t hash,
+                                 const struct rf_record **ret_excluded)
 {
-    const struct rf_hash_table_link *link = rf_hash_table_find(&table->entries, hash);
-    const struct rf_member_table_entry *entry =
-        link == NULL ? NULL : RF_CONTAINER(link, struct rf_member_table_entry, by_name);
-    if (entry == NULL || entry->group != group || group->current == NULL ||
-        !rf_member_state_is_running(entry->record->member.state)) {
-        return NULL;
+    if (hash == 0 || group->current == NULL) {
+        return false;
     }
+    const struct rf_record *excluded = NULL;
+    if (hash != rf_member_hash(table->catalog->hash_seed, group->name, rf_slice_text(""))) {
+        const struct rf_hash_table_link *link = rf_hash_table_find(&table->entries, hash);
+        const struct rf_member_table_entry *entry =
+            link == NULL ? NULL : RF_CONTAINER(link, struct rf_member_table_entry, by_name);
+        if (entry == NULL || entry->group != group ||
+            !rf_member_state_is_running(entry->record->member.state)) {
+            return false;
+        }
+        excluded = entry->record;
+    }
+    *ret_excluded = excluded;
     const struct rf_group *cached =
-        rf_group_without(&group->current->group, rf_slice_text(entry->record->member.id));
-    return cached == NULL || cached->version < group->current->group.version ? entry->record : NULL;
+        rf_group_without(&group->current->group, rf_slice_text(rf_record_id(excluded)));
+    return cached == NULL || cached->version < group->current->group.version;
 }
 
 /* Returns whether a request needs no work. */
@@ -332,7 +340,8 @@ static bool take_request(struct rf_member_table *table, struct rf_member_table_g
         }
     }
     const uint64_t hash = atomic_load(&group->use->wanted_without);
-    if (hash != 0 && rf_ring_cache_find_excluded(table, group, hash) == NULL) {
+    const struct rf_record *excluded;
+    if (hash != 0 && !rf_ring_cache_needs_without(table, group, hash, &excluded)) {
         atomic_store(&group->use->wanted_without, 0);
         is_answered = true;
     } else if (hash != 0) {

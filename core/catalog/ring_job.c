@@ -9,6 +9,7 @@
 
 #include "core/base/assert.h"
 #include "core/catalog/member_table_private.h"
+#include "core/catalog/weighted.h"
 
 struct rf_ring_job {
     struct rf_group_block *source; /* the group when the job was taken */
@@ -16,7 +17,8 @@ struct rf_ring_job {
     struct rf_group_ring *ring; /* the result of a build */
 
     /* For rf_group_without. The result shares nothing with the table until the job has ended. */
-    const struct rf_record *excluded; /* NULL: a build */
+    bool is_without;                  /* false: a build */
+    const struct rf_record *excluded; /* NULL: with the next weights */
     struct rf_placement_spec default_spec;
     size_t size_max;
     uint8_t panic_threshold;
@@ -26,7 +28,7 @@ struct rf_ring_job {
 };
 
 static struct rf_ring_job *job_new(const struct rf_member_table *table,
-                                   const struct rf_member_table_group *group,
+                                   const struct rf_member_table_group *group, bool is_without,
                                    const struct rf_record *excluded)
 {
     const size_t count = excluded != NULL ? group->totals.members_count : 0;
@@ -39,12 +41,14 @@ static struct rf_ring_job *job_new(const struct rf_member_table *table,
     }
     rf_group_block_set_ring(source, NULL, NULL); /* an old ring would block patches */
     *job = (struct rf_ring_job){.source = source,
+                                .is_without = is_without,
                                 .excluded = excluded,
-                                .default_spec = table->catalog->default_spec,
+                                .default_spec = excluded != NULL ? table->catalog->default_spec
+                                                                 : source->group.spec,
                                 .size_max = table->catalog->rings_size_max,
                                 .panic_threshold = table->catalog->panic_threshold};
     if (excluded == NULL) {
-        group->use->building = &source->group;
+        group->use->building = is_without ? NULL : &source->group;
         return job;
     }
     RF_LIST_EACH(entry, &group->running, struct rf_member_table_entry, in_group) {
@@ -62,38 +66,67 @@ struct rf_ring_job *rf_ring_job_take(struct rf_member_table *table, uint64_t now
     table->job_awaits_room = false;
     while (table->job == NULL && (group = rf_groups_next(table, RF_GROUPS_JOB_DUE, NULL)) != NULL) {
         const uint64_t hash = atomic_load(&group->use->wanted_without);
-        const struct rf_record *excluded =
-            hash != 0 ? rf_ring_cache_find_excluded(table, group, hash) : NULL;
-        if (excluded == NULL && !group->needs_build) {
+        const struct rf_record *excluded = NULL;
+        bool is_without = rf_ring_cache_needs_without(table, group, hash, &excluded);
+        if (!is_without && !group->needs_build) {
             rf_groups_remove(table, RF_GROUPS_JOB_DUE, group);
             continue;
         }
         /* A group that always needs a build must not starve its other requests. */
-        excluded = group->needs_build && !group->was_built_last ? NULL : excluded;
-        const bool adds_ring = excluded != NULL || rf_ring_cache_ring_block(group->current) == NULL;
+        is_without &= !group->needs_build || group->was_built_last;
+        const bool adds_ring = is_without || rf_ring_cache_ring_block(group->current) == NULL;
         if (adds_ring && (!rf_ring_cache_make_room(table, group, now_ns) || table->has_built)) {
             table->job_awaits_room = true;
             return NULL; /* evicted rings are freed first */
         }
-        table->job = job_new(table, group, excluded);
-        group->was_built_last = excluded == NULL;
+        table->job = job_new(table, group, is_without, is_without ? excluded : NULL);
+        group->was_built_last = !is_without;
         return table->job;
     }
     return NULL;
 }
 
-/* Applies the catalog's own rules to the remaining members, in a table of their own. */
+/* These two fill a table, and add the bytes of its members to *size. Errors: -ENOMEM. */
+static int put_remaining(const struct rf_ring_job *job, struct rf_member_table *table, size_t *size)
+{
+    int code = 0;
+    for (size_t i = 0; code >= 0 && i < job->records_count; i++) {
+        const struct rf_member member = rf_record_unresolved(job->records[i]);
+        *size += job->records[i]->size;
+        code = rf_member_table_put(table, &member, NULL);
+    }
+    return code;
+}
+
+static int put_next(const struct rf_ring_job *job, struct rf_member_table *table, size_t *size)
+{
+    const struct rf_group *group = &job->source->group;
+    struct rf_weighted_member *next = NULL;
+    size_t count = 0;
+    int code = rf_group_next_members(group, &next, &count);
+    for (size_t i = 0; code >= 0 && i < count; i++) {
+        const struct rf_member *listed = rf_group_member(group, rf_slice_text(next[i].id));
+        const struct rf_member member = {.id = listed->id,
+                                         .group = listed->group,
+                                         .addr = listed->addr,
+                                         .hash_key = listed->hash_key,
+                                         .replicas = next[i].weight,
+                                         .weight = next[i].weight};
+        *size += ((const struct rf_record *)listed)->size;
+        code = rf_member_table_put(table, &member, NULL);
+    }
+    free(next);
+    return code;
+}
+
+/* Applies the catalog's own rules to the changed members, in a table of their own. */
 static int make_without(struct rf_ring_job *job, struct rf_member_table *table)
 {
     table->catalog->rings_size_max = job->size_max;
     table->catalog->panic_threshold = job->panic_threshold;
     size_t size = sizeof(struct rf_group_block);
-    for (size_t i = 0; i < job->records_count; i++) {
-        const struct rf_member member = rf_record_unresolved(job->records[i]);
-        size += job->records[i]->size;
-        if (rf_member_table_put(table, &member, NULL) < 0) {
-            return -ENOMEM;
-        }
+    if ((job->excluded != NULL ? put_remaining : put_next)(job, table, &size) < 0) {
+        return -ENOMEM;
     }
     struct rf_catalog *catalog = NULL;
     if (!rf_member_table_update_panic(table, NULL, NULL) ||
@@ -119,7 +152,7 @@ static int make_without(struct rf_ring_job *job, struct rf_member_table *table)
 
 void rf_ring_job_run(struct rf_ring_job *job)
 {
-    if (job->excluded == NULL) {
+    if (!job->is_without) {
         job->code = rf_group_ring_build(NULL, &job->source->group, &job->ring);
         return;
     }
@@ -136,7 +169,7 @@ static size_t place_without(const struct rf_group_block *block, const char *id)
     uint64_t best_ns = UINT64_MAX;
     for (size_t i = 0; i < RF_GROUP_WITHOUT_MAX; i++) {
         const struct rf_group_block *without = block->without[i];
-        if (without != NULL && strcmp(without->excluded->member.id, id) == 0) {
+        if (without != NULL && strcmp(rf_record_id(without->excluded), id) == 0) {
             return i;
         }
         const uint64_t used_ns = without != NULL ? atomic_load(&without->use->used_ns) : 0;
@@ -151,14 +184,14 @@ static size_t place_without(const struct rf_group_block *block, const char *id)
 static void use_without(struct rf_member_table *table, struct rf_ring_job *job,
                         struct rf_group_block *next, uint64_t now_ns)
 {
-    const size_t index = place_without(next, job->excluded->member.id);
+    const size_t index = place_without(next, rf_record_id(job->excluded));
     rf_group_block_release(next->without[index]);
     next->without[index] = rf_group_block_retain(job->without);
     rf_record_owner.retain(job->excluded);
     job->without->excluded = job->excluded;
     rf_ring_cache_mark_built(table, job->without->use, now_ns);
     uint64_t hash = rf_member_hash(table->catalog->hash_seed, next->group.name,
-                                   rf_slice_text(job->excluded->member.id));
+                                   rf_slice_text(rf_record_id(job->excluded)));
     (void)atomic_compare_exchange_strong(&next->use->wanted_without, &hash,
                                          0); /* or an older one is next */
 }
@@ -191,14 +224,14 @@ int rf_ring_job_end(struct rf_member_table *table, struct rf_ring_job *job, uint
     job->source->use->building = NULL;
     struct rf_member_table_group *group = job->source->use->group;
     int code = 0;
-    if (group != NULL && group->current != NULL && (job->excluded != NULL || group->needs_build)) {
+    if (group != NULL && group->current != NULL && (job->is_without || group->needs_build)) {
         rf_groups_remove(table, RF_GROUPS_JOB_DUE, group);
         rf_groups_add(table, RF_GROUPS_JOB_DUE, group); /* its next job, if any, is last */
         struct rf_group_block *next = job->code == 0 ? rf_group_block_copy(group->current) : NULL;
         if (next == NULL) {
             code = rf_error_set(err, -ENOMEM, "ring of group '%s': out of memory", group->name);
         } else {
-            if (job->excluded != NULL) {
+            if (job->is_without) {
                 use_without(table, job, next, now_ns);
             } else {
                 use_ring(table, group, job, next, now_ns);

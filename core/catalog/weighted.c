@@ -60,3 +60,54 @@ unsigned __int128 rf_weighted_ring_share(const struct rf_weighted_ring *weighted
                                   sizeof(index), compare_indexes);
     return found == NULL ? 0 : rf_ring_share(weighted->ring, (uint16_t)(found - weighted->indexes));
 }
+
+size_t rf_ring_candidates_select(const struct rf_ring_candidate *candidates, size_t count,
+                                 struct rf_weighted_member *ret_members)
+{
+    bool has_healthy = false;
+    bool will_have_healthy = false;
+    for (size_t i = 0; i < count; i++) {
+        has_healthy |= !candidates[i].is_unhealthy && candidates[i].is_in_ring;
+        will_have_healthy |= !candidates[i].is_unhealthy && candidates[i].member.weight > 0;
+    }
+    size_t selected_count = 0;
+    for (size_t i = 0; i < count; i++) {
+        const struct rf_ring_candidate *candidate = &candidates[i];
+        const bool panic_keeps =
+            will_have_healthy
+                ? has_healthy && candidate->is_in_ring
+                : candidate->is_in_ring || (has_healthy && candidate->has_failed_check);
+        if (candidate->member.weight > 0 && (!candidate->is_unhealthy || panic_keeps)) {
+            ret_members[selected_count++] = candidate->member;
+        }
+    }
+    return selected_count;
+}
+
+int rf_group_next_members(const struct rf_group *group, struct rf_weighted_member **ret_members,
+                          size_t *ret_count)
+{
+    struct rf_ring_candidate *candidates = calloc(group->members_count, sizeof(candidates[0]));
+    struct rf_weighted_member *members = calloc(group->members_count, sizeof(members[0]));
+    if (candidates == NULL || members == NULL) {
+        free(candidates);
+        free(members);
+        return -ENOMEM;
+    }
+    size_t count = 0;
+    RF_GROUP_EACH(member, group) {
+        const int32_t next_weight = rf_member_next_weight(member);
+        if (next_weight >= 0 || rf_member_state_is_active(member->state)) {
+            candidates[count++] = (struct rf_ring_candidate){
+                .member = {member->id, member->hash_key,
+                           next_weight >= 0 ? (uint32_t)next_weight : member->weight},
+                .is_in_ring = rf_member_is_in_ring(member),
+                .is_unhealthy = member->is_unhealthy,
+                .has_failed_check = member->reason == RF_REASON_CHECK_FAILED};
+        }
+    }
+    *ret_count = rf_ring_candidates_select(candidates, count, members);
+    *ret_members = members;
+    free(candidates);
+    return 0;
+}

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: MIT
  *
- * weighted.h - builds the ring for a list of weighted members, without a member table.
+ * weighted.h - builds the ring for a list of weighted members, without a member table, and selects
+ * the members that a ring would have with other weights.
  */
 #ifndef RF_CORE_CATALOG_WEIGHTED_H
 #define RF_CORE_CATALOG_WEIGHTED_H
 
-#include "core/ring/ring.h"
+#include "core/catalog/catalog.h"
 
 struct rf_weighted_ring {
     struct rf_ring *ring; /* NULL: no member has a weight */
@@ -30,6 +31,31 @@ void rf_weighted_ring_fini(struct rf_weighted_ring *weighted);
 
 /* The positions (core/ring/arcs.h) that members[index] owns. */
 unsigned __int128 rf_weighted_ring_share(const struct rf_weighted_ring *weighted, size_t index);
+
+/* A running member, with the weight that it would have. */
+struct rf_ring_candidate {
+    struct rf_weighted_member member; /* weight 0: it would not be in the ring */
+    bool is_in_ring;                  /* now */
+    bool is_unhealthy;
+    bool has_failed_check; /* its reason is RF_REASON_CHECK_FAILED */
+};
+
+/*
+ * Selects the members of the ring that the candidates would form, and returns their number.
+ * `ret_members` has room for `count`. Registries, clients and `regfast what-if` share this
+ * calculation, so it uses only what a member list shows. That has neither the panic threshold nor
+ * the kinds of failure, so panic mode follows the present ring as far as possible.
+ */
+size_t rf_ring_candidates_select(const struct rf_ring_candidate *candidates, size_t count,
+                                 struct rf_weighted_member *ret_members);
+
+/*
+ * The members of the group's next ring: the ring once all have taken their next weights.
+ * Ownership: free *ret_members with free(). Its strings are the group's.
+ * Errors: -ENOMEM.
+ */
+RF_NODISCARD int rf_group_next_members(const struct rf_group *group,
+                                       struct rf_weighted_member **ret_members, size_t *ret_count);
 
 /*
  * Whether removing a member moves its keys to the next member on the ring, and no other keys. If

@@ -78,6 +78,13 @@ bool rf_member_tag_is_reserved(struct rf_slice name)
     return false;
 }
 
+int32_t rf_member_next_weight(const struct rf_member *member)
+{
+    return rf_member_state_is_running(member->state) && member->reason != RF_REASON_DRAINED
+               ? rf_meta_next_weight(member->meta)
+               : RF_NO_NEXT_WEIGHT;
+}
+
 bool rf_member_is_equal(const struct rf_member *a, const struct rf_member *b)
 {
     return a->state == b->state && a->is_unhealthy == b->is_unhealthy && a->failure == b->failure &&

@@ -184,6 +184,13 @@ static inline bool rf_member_is_in_ring(const struct rf_member *member)
 }
 
 /*
+ * The weight that a member has announced it will take, 0..RF_REPLICAS_MAX, or RF_NO_NEXT_WEIGHT
+ * (meta.h). An announcement does not count once the member has ended, or while an operator drains
+ * it.
+ */
+int32_t rf_member_next_weight(const struct rf_member *member);
+
+/*
  * Creates a member from gossip tags. `group`, `addr` and `replicas` are tag values, or NULL if
  * absent. `replicas` defaults to RF_REPLICAS_DEFAULT and is capped at RF_REPLICAS_MAX, which sets
  * *ret_capped (may be NULL). An alive or leaving member with `replicas` 0 becomes

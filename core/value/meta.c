@@ -2,10 +2,12 @@
 #include "core/value/meta.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "core/base/text.h"
+#include "core/value/member.h"
 
 static const char *quote(struct rf_slice text, char quoted[RF_QUOTE_SIZE])
 {
@@ -55,6 +57,15 @@ int rf_meta_pair_check(struct rf_meta_pair pair, struct rf_error *err)
     return 0;
 }
 
+static int check_unreserved(struct rf_meta_pair pair, struct rf_error *err)
+{
+    return rf_slice_equal_text(pair.key, RF_NEXT_WEIGHT_KEY)
+               ? rf_error_set(err, -EINVAL,
+                              "meta: key '" RF_NEXT_WEIGHT_KEY
+                              "' is reserved for the next weight; choose another key")
+               : 0;
+}
+
 int rf_meta_pair_parse(const char *text, struct rf_meta_pair *ret_pair, struct rf_error *err)
 {
     const char *equals = strchr(text, '=');
@@ -63,7 +74,7 @@ int rf_meta_pair_parse(const char *text, struct rf_meta_pair *ret_pair, struct r
     }
     *ret_pair = (struct rf_meta_pair){.key = rf_slice(text, (size_t)(equals - text)),
                                       .value = rf_slice_text(equals + 1)};
-    return rf_meta_pair_check(*ret_pair, err);
+    return rf_meta_pair_check(*ret_pair, err) < 0 ? -EINVAL : check_unreserved(*ret_pair, err);
 }
 
 static int compare_keys(const void *a, const void *b)
@@ -135,16 +146,65 @@ bool rf_meta_next(const char **at, struct rf_meta_pair *ret_pair)
     return true;
 }
 
+static int32_t next_weight_of(struct rf_meta_pair pair)
+{
+    if (!rf_slice_equal_text(pair.key, RF_NEXT_WEIGHT_KEY) || pair.value.size == 0) {
+        return RF_NO_NEXT_WEIGHT;
+    }
+    int32_t weight = 0;
+    for (size_t i = 0; i < pair.value.size; i++) {
+        const int digit = pair.value.data[i] - '0';
+        weight = weight * 10 + digit;
+        if (digit < 0 || digit > 9 || weight > RF_REPLICAS_MAX) {
+            return RF_NO_NEXT_WEIGHT;
+        }
+    }
+    return weight;
+}
+
 void rf_meta_split(const char *meta, struct rf_meta_strings *ret_strings)
 {
     char *at = ret_strings->text;
     size_t count = 0;
-    for (struct rf_meta_pair pair; rf_meta_next(&meta, &pair); count++) {
-        ret_strings->keys[count] = at;
-        ret_strings->values[count] = append(at, pair.key, '\0');
-        at = append(ret_strings->values[count], pair.value, '\0');
+    for (struct rf_meta_pair pair; rf_meta_next(&meta, &pair);) {
+        if (next_weight_of(pair) == RF_NO_NEXT_WEIGHT) {
+            ret_strings->keys[count] = at;
+            ret_strings->values[count] = append(at, pair.key, '\0');
+            at = append(ret_strings->values[count++], pair.value, '\0');
+        }
     }
     ret_strings->count = count;
+}
+
+int32_t rf_meta_next_weight(const char *meta)
+{
+    int32_t weight = RF_NO_NEXT_WEIGHT;
+    for (struct rf_meta_pair pair; weight < 0 && rf_meta_next(&meta, &pair);) {
+        weight = next_weight_of(pair);
+    }
+    return weight;
+}
+
+int rf_meta_add_next_weight(const char *meta, int32_t next_weight, char buffer[RF_META_TEXT_SIZE],
+                            const char **ret_meta, struct rf_error *err)
+{
+    char copy[RF_META_TEXT_SIZE];
+    char number[sizeof("-2147483648")];
+    struct rf_meta_pair pairs[RF_META_PAIRS_MAX + 1]; /* rf_meta_build refuses the last */
+    size_t count = 0;
+    (void)snprintf(copy, sizeof(copy), "%s", meta != NULL ? meta : "");
+    for (const char *at = copy; rf_meta_next(&at, &pairs[count]); count++) {
+        if (check_unreserved(pairs[count], err) < 0) {
+            return -EINVAL;
+        }
+    }
+    if (next_weight != RF_NO_NEXT_WEIGHT) {
+        (void)snprintf(number, sizeof(number), "%d", next_weight);
+        pairs[count++] =
+            (struct rf_meta_pair){rf_slice_text(RF_NEXT_WEIGHT_KEY), rf_slice_text(number)};
+    }
+    const int code = rf_meta_build(pairs, count, buffer, ret_meta, err);
+    return code < 0 ? rf_error_prefix(err, code, "with the next weight") : 0;
 }
 
 int rf_meta_check(const char *meta, struct rf_error *err)

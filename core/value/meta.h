@@ -5,6 +5,9 @@
  * The string is "key=value\n" for each pair, sorted bytewise by key, or NULL if there is no pair.
  * Equal metadata therefore has equal strings. Keys and values are UTF-8 without control characters.
  * Keys are unique, not empty, and contain no "=".
+ *
+ * A member's next weight travels as one such pair. So every source carries it, and registries and
+ * clients that do not know it pass it on. The APIs show it as a field of its own.
  */
 #ifndef RF_CORE_VALUE_META_H
 #define RF_CORE_VALUE_META_H
@@ -12,7 +15,10 @@
 #include "core/base/error.h"
 #include "core/base/slice.h"
 
+#define RF_NEXT_WEIGHT_KEY "next-weight"
+
 enum {
+    RF_NO_NEXT_WEIGHT = -1,
     RF_META_BYTES_MAX = 4096, /* bytes of all keys and values */
     RF_META_PAIRS_MAX = 256,
     RF_META_TEXT_SIZE = RF_META_BYTES_MAX + 2 * RF_META_PAIRS_MAX + 1, /* of the string and NUL */
@@ -26,7 +32,7 @@ struct rf_meta_pair {
 /* Validates one pair, apart from its size. Errors: -EINVAL. */
 RF_NODISCARD int rf_meta_pair_check(struct rf_meta_pair pair, struct rf_error *err);
 
-/* Splits "KEY=VALUE" at the first "=". *ret_pair borrows from `text`. Errors: -EINVAL. */
+/* Splits a user's "KEY=VALUE" at the first "=". *ret_pair borrows from `text`. Errors: -EINVAL. */
 RF_NODISCARD int rf_meta_pair_parse(const char *text, struct rf_meta_pair *ret_pair,
                                     struct rf_error *err);
 
@@ -58,7 +64,19 @@ struct rf_meta_strings {
     char text[RF_META_TEXT_SIZE];
 };
 
-/* `meta` must be valid. */
+/* `meta` must be valid. Leaves out a valid next weight. */
 void rf_meta_split(const char *meta, struct rf_meta_strings *ret_strings);
+
+/* The next weight, 0..65535, or RF_NO_NEXT_WEIGHT if its pair is absent or has another value. */
+int32_t rf_meta_next_weight(const char *meta);
+
+/*
+ * Adds a next weight, which may be RF_NO_NEXT_WEIGHT, to a user's valid metadata. `meta` may be in
+ * `buffer`; the result is as for rf_meta_build.
+ * Errors: -EINVAL `meta` has that key itself, or no room for it.
+ */
+RF_NODISCARD int rf_meta_add_next_weight(const char *meta, int32_t next_weight,
+                                         char buffer[RF_META_TEXT_SIZE], const char **ret_meta,
+                                         struct rf_error *err);
 
 #endif

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 #include <errno.h>
+#include <stdio.h>
 #include <string.h>
 #include <time.h>
 
+#include "core/value/meta.h"
 #include "gossip/codec/tags.h"
 #include "gossip/node/config.h"
 #include "gossip/node/member_list.h"
@@ -152,7 +154,7 @@ static int announce_health(struct rf_gossip *gossip, uint64_t now_ns, struct rf_
     return code;
 }
 
-static int check_weight(const struct rf_serf *serf, struct rf_slice tags, struct rf_error *err)
+static struct rf_weight_stats count_members(const struct rf_serf *serf, struct rf_slice tags)
 {
     struct rf_weight_stats weights = rf_weight_stats(tags);
     struct rf_serf_member_view member;
@@ -163,6 +165,12 @@ static int check_weight(const struct rf_serf *serf, struct rf_slice tags, struct
                                 rf_slice(member.meta, member.meta_size));
         }
     }
+    return weights;
+}
+
+static int check_weight(const struct rf_serf *serf, struct rf_slice tags, struct rf_error *err)
+{
+    const struct rf_weight_stats weights = count_members(serf, tags);
     return rf_weight_stats_check(&weights, err);
 }
 
@@ -210,7 +218,7 @@ static int set_tags(struct rf_gossip *gossip, uint64_t now_ns, void *argument, s
                    : announce(gossip, now_ns, tags, err);
     }
     if (code == 0) {
-        gossip->chooses_weight = false;
+        gossip->chooses_weight = gossip->starts_draining = false;
     }
     return code;
 }
@@ -225,6 +233,35 @@ int rf_gossip_set_tags(struct rf_gossip *gossip, const struct rf_gossip_tag *tag
     }
     argument.size = (size_t)size;
     return rf_driver_call(gossip, set_tags, &argument, sizeof(argument), err);
+}
+
+static int set_next_weight(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
+                           struct rf_error *err)
+{
+    const int32_t next_weight = *(const int32_t *)argument;
+    const struct rf_slice tags = rf_slice(gossip->advertise.meta, gossip->advertise.meta_size);
+    if (!gossip->is_open || gossip->is_leaving) {
+        return fail_gone(gossip, err);
+    }
+    char text[sizeof("2147483647")] = "";
+    if (next_weight >= 0 && count_members(gossip->serf, tags).go_registry.size > 0) {
+        return rf_error_set(err, -EPERM,
+                            "next weight %d: weights cannot change while a Go registry is in the "
+                            "cluster; replace it first",
+                            next_weight);
+    }
+    if (next_weight >= 0) {
+        (void)snprintf(text, sizeof(text), "%d", next_weight);
+    }
+    return rf_slice_equal_text(rf_tags_value(tags, RF_NEXT_WEIGHT_KEY), text)
+               ? 0
+               : announce_with(gossip, now_ns, tags,
+                               (struct rf_gossip_tag){RF_NEXT_WEIGHT_KEY, text}, err);
+}
+
+int rf_gossip_set_next_weight(struct rf_gossip *gossip, int32_t next_weight, struct rf_error *err)
+{
+    return rf_driver_call(gossip, set_next_weight, &next_weight, sizeof(next_weight), err);
 }
 
 static int set_health(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
@@ -298,6 +335,11 @@ int rf_driver_settle_weight(struct rf_gossip *gossip, uint64_t now_ns,
     int code = gossip->chooses_weight && rf_weight_stats_wants_go_weight(&weights)
                    ? take_go_weight(gossip, now_ns, tags, err)
                    : rf_weight_stats_check(&weights, err);
+    if (code == 0 && gossip->starts_draining && weights.go_registry.size == 0) {
+        code = announce_with(gossip, now_ns,
+                             rf_slice(gossip->advertise.meta, gossip->advertise.meta_size),
+                             (struct rf_gossip_tag){"replicas", "0"}, err);
+    }
     if (code == 0) {
         rf_serf_show(gossip->serf);
     }

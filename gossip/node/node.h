@@ -158,6 +158,7 @@ struct rf_gossip {
     struct rf_error refusal; /* why the weight was rejected before joining; code 0: it was not */
     struct rf_gossip_health health;
     bool chooses_weight;
+    bool starts_draining;
     bool widens_bind; /* cleared once it has rebound */
     bool is_open;     /* the sockets are open */
     bool is_leaving;

@@ -243,6 +243,7 @@ static struct rf_gossip *gossip_new(const struct rf_gossip_config *config)
     gossip->locks_keys = config->locks_keys;
     atomic_init(&gossip->encryption_wanted, config->encryption);
     gossip->chooses_weight = config->chooses_weight;
+    gossip->starts_draining = config->starts_draining;
     gossip->widens_bind = config->widens_bind;
     gossip->on_state = config->on_state;
     gossip->on_state_context = config->on_state_context;

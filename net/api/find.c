@@ -6,6 +6,7 @@
 #include "net/base/scan.h"
 #include "net/rpc/access.h"
 #include "net/rpc/wait.h"
+#include "net/service/without.h"
 
 const struct rf_group *rf_api_find(struct rf_rpc *call, const struct rf_service_context *context,
                                    struct rf_slice name, enum rf_need need)
@@ -28,6 +29,23 @@ const struct rf_group *rf_api_find(struct rf_rpc *call, const struct rf_service_
         rf_api_set_version(call, result.group);
     }
     return result.group;
+}
+
+bool rf_api_find_next(struct rf_rpc *call, const struct rf_service_context *context,
+                      const struct rf_group *group, const struct rf_group **ret_next)
+{
+    if (group == NULL) {
+        return false;
+    }
+    if (rf_service_next_group(context, group, call->request.started_ns, &call->ring.version_min,
+                              ret_next) < 0) {
+        rf_rpc_await_ring(call, context);
+        return false;
+    }
+    if (*ret_next != NULL) {
+        rf_api_set_version(call, *ret_next);
+    }
+    return true;
 }
 
 const struct rf_group *rf_api_with_shares(struct rf_rpc *call,

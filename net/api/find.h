@@ -17,6 +17,10 @@
 const struct rf_group *rf_api_find(struct rf_rpc *call, const struct rf_service_context *context,
                                    struct rf_slice name, enum rf_need need);
 
+/* rf_service_next_group for a `group` that may be NULL. May suspend the call. */
+bool rf_api_find_next(struct rf_rpc *call, const struct rf_service_context *context,
+                      const struct rf_group *group, const struct rf_group **ret_next);
+
 /* Corrects the ETag of a reply that comes from an earlier version of its group. */
 void rf_api_set_version(struct rf_rpc *call, const struct rf_group *group);
 

@@ -70,6 +70,23 @@ int rf_without_init(struct rf_without *without, const struct rf_service_context 
     return 0;
 }
 
+int rf_service_next_group(const struct rf_service_context *context, const struct rf_group *group,
+                          uint64_t since_ns, uint64_t *version_min,
+                          const struct rf_group **ret_next)
+{
+    struct rf_without next = {.group = group};
+    if (group->next_weights_count > 0) {
+        const struct rf_group *latest =
+            rf_catalog_group(context->catalog, group->name, group->name_size);
+        if (use_other(&next, context, latest, rf_slice_text(""), since_ns, version_min) < 0) {
+            return -EAGAIN;
+        }
+        rf_group_touch(context->catalog, next.group, context->now_ns);
+    }
+    *ret_next = next.group->ring != NULL ? next.group : NULL;
+    return 0;
+}
+
 const struct rf_member *rf_without_owner(const struct rf_without *without, uint64_t hash)
 {
     const struct rf_group *group = without->group;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * without.h - looks up keys as if one member had left the group.
+ * without.h - looks up keys as if one member had left the group, or all had their next weights.
  *
  * Usually that member's keys pass to the next member on the ring, and no other key moves. But
  * ketama and ring_hash recompute the points of all members, haproxy picks the nearest point, and a
@@ -29,6 +29,15 @@ RF_NODISCARD int rf_without_init(struct rf_without *without,
                                  const struct rf_service_context *context, struct rf_slice name,
                                  struct rf_slice id, uint64_t since_ns, uint64_t *version_min,
                                  struct rf_error *err);
+
+/*
+ * Finds the group with its next weights, or NULL if its next ring is empty. `group` was found with
+ * RF_NEED_OWNER. The other arguments are as above.
+ * Errors: -EAGAIN the next ring has been requested.
+ */
+RF_NODISCARD int rf_service_next_group(const struct rf_service_context *context,
+                                       const struct rf_group *group, uint64_t since_ns,
+                                       uint64_t *version_min, const struct rf_group **ret_next);
 
 /* `hash` is from rf_service_hash for `without->group`. */
 const struct rf_member *rf_without_owner(const struct rf_without *without, uint64_t hash);

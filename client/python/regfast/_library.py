@@ -98,6 +98,7 @@ class CMember(Structure):
         ("output", c_char_p),
         ("instance", c_uint64),
         ("ttl_s", c_uint32),
+        ("next_weight", ctypes.c_int32),
     ]
 
 
@@ -191,6 +192,10 @@ class RegisterOptions(Structure):
         ("token_file", c_char_p),
         ("token", c_char_p),
         ("gossip_encryption", c_char_p),
+        ("handover_send", c_void_p),
+        ("handover_context", c_void_p),
+        ("handover_watch", c_void_p),
+        ("handover_timeout_ms", c_uint32),
     ]
 
 

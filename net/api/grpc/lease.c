@@ -59,7 +59,16 @@ static int read_register(const Regfast__V1__RegisterRequest *message, struct rf_
         read_text("output", message->output, &draft->output, &lease->output, err) < 0) {
         return -EINVAL;
     }
-    return read_meta(message, draft, err);
+    const bool has_next_weight =
+        message->announced_case == REGFAST__V1__REGISTER_REQUEST__ANNOUNCED_NEXT_WEIGHT;
+    if (has_next_weight && message->next_weight > RF_REPLICAS_MAX) {
+        return rf_error_set(err, -EINVAL, "next_weight %u: expected an integer in 0..%d",
+                            message->next_weight, RF_REPLICAS_MAX);
+    }
+    const int32_t next_weight = has_next_weight ? (int32_t)message->next_weight : RF_NO_NEXT_WEIGHT;
+    return read_meta(message, draft, err) < 0
+               ? -EINVAL
+               : rf_meta_add_next_weight(lease->meta, next_weight, draft->meta, &lease->meta, err);
 }
 
 /* A unary call reports "unconfirmed" in its reply. A stream ends with UNAVAILABLE instead. */

@@ -85,20 +85,41 @@ void rf_grpc_legacy_members(struct rf_rpc *call, const struct rf_service_context
 
 /* ---- regfast.proto ---- */
 
+static Regfast__V1__Owner owner_of(const struct rf_member *member, struct names *names)
+{
+    Regfast__V1__Owner owner = REGFAST__V1__OWNER__INIT;
+    owner.id = rf_protobuf_name(member->id, &names->id);
+    owner.addr = rf_protobuf_name(member->addr, &names->addr);
+    return owner;
+}
+
+static Regfast__V1__Owner next_owner_of(const struct rf_group *next, ProtobufCBinaryData key,
+                                        struct names *names)
+{
+    return owner_of(rf_group_owner(next, rf_placement_spec_hash(next->spec, key.data, key.len)),
+                    names);
+}
+
 void rf_grpc_match(struct rf_rpc *call, const struct rf_service_context *context,
                    const void *message)
 {
     const Regfast__V1__MatchRequest *request = message;
     const struct rf_group *group =
         rf_api_find(call, context, rf_protobuf_bytes(request->group), RF_NEED_OWNER);
-    if (group != NULL) {
+    const struct rf_group *next = NULL;
+    if (group != NULL && (!request->next_owner || rf_api_find_next(call, context, group, &next))) {
         const struct rf_member *owner =
             rf_service_owner(context, group, rf_protobuf_bytes(request->key));
-        struct names names;
+        struct names names, next_names;
+        Regfast__V1__Owner next_owner;
         Regfast__V1__MatchResponse response = REGFAST__V1__MATCH_RESPONSE__INIT;
         response.id = rf_protobuf_name(owner->id, &names.id);
         response.addr = rf_protobuf_name(owner->addr, &names.addr);
         response.fencing_token = group->fencing_token;
+        if (next != NULL) {
+            next_owner = next_owner_of(next, request->key, &next_names);
+            response.next_owner = &next_owner;
+        }
         rf_protobuf_add(call, &response.base);
     }
 }
@@ -113,9 +134,7 @@ static void reply_owners(struct rf_rpc *call, const struct rf_group *group, cons
     call->work_size += count * OWNER_WORK_SIZE;
     for (size_t i = 0; i < count; i++) {
         struct names names;
-        Regfast__V1__Owner owner = REGFAST__V1__OWNER__INIT;
-        owner.id = rf_protobuf_name(rf_group_slot(group, slots[i])->id, &names.id);
-        owner.addr = rf_protobuf_name(rf_group_slot(group, slots[i])->addr, &names.addr);
+        Regfast__V1__Owner owner = owner_of(rf_group_slot(group, slots[i]), &names);
         part.n_owners = 1;
         part.owners = (Regfast__V1__Owner *[]){&owner};
         rf_protobuf_add(call, &part.base);
@@ -131,7 +150,8 @@ void rf_grpc_match_many(struct rf_rpc *call, const struct rf_service_context *co
     }
     const struct rf_group *group =
         rf_api_find(call, context, rf_protobuf_bytes(request->group), RF_NEED_OWNER);
-    if (group != NULL) {
+    const struct rf_group *next = NULL;
+    if (group != NULL && (!request->next_owner || rf_api_find_next(call, context, group, &next))) {
         uint16_t slots[RF_WIRE_KEYS_MAX];
         for (size_t i = 0; i < request->n_keys; i++) {
             slots[i] = rf_ring_owner(
@@ -139,6 +159,15 @@ void rf_grpc_match_many(struct rf_rpc *call, const struct rf_service_context *co
         }
         call->work_size += rf_work_of_keys(group, request->n_keys, 0);
         reply_owners(call, group, slots, request->n_keys);
+    }
+    for (size_t i = 0; next != NULL && i < request->n_keys; i++) {
+        struct names names;
+        Regfast__V1__Owner owner = next_owner_of(next, request->keys[i], &names);
+        Regfast__V1__OwnersResponse part = REGFAST__V1__OWNERS_RESPONSE__INIT;
+        part.n_next_owners = 1;
+        part.next_owners = (Regfast__V1__Owner *[]){&owner};
+        rf_protobuf_add(call, &part.base);
+        call->work_size += OWNER_WORK_SIZE;
     }
 }
 
@@ -218,6 +247,11 @@ static void fill_member(struct member_message *message, const struct rf_member *
     item->health = rf_protobuf_text(rf_member_health_name(member->is_unhealthy));
     item->in_ring = rf_member_is_in_ring(member);
     item->weight = member->replicas;
+    const int32_t next_weight = rf_member_next_weight(member);
+    if (next_weight != RF_NO_NEXT_WEIGHT) {
+        item->announced_case = REGFAST__V1__MEMBER__ANNOUNCED_NEXT_WEIGHT;
+        item->next_weight = (uint32_t)next_weight;
+    }
     if (group != NULL && rf_api_has_shares(group)) {
         item->known_case = REGFAST__V1__MEMBER__KNOWN_SHARE;
         item->share = (double)rf_group_share(group, member);

@@ -94,11 +94,12 @@ static int read_text_field(const char *name, const json_t *value, struct rf_leas
             return read_text(name, value, fields[i].space, fields[i].text, err);
         }
     }
-    return rf_error_set(err, -EINVAL,
-                        "unknown field %s; allowed are addr, weight, ttl, instance, close_grace, "
-                        "meta, check, check_interval_ms, check_timeout_ms, check_fall, check_rise, "
-                        "healthy, failure, output, placement and hash_key",
-                        RF_QUOTED(name));
+    return rf_error_set(
+        err, -EINVAL,
+        "unknown field %s; allowed are addr, weight, next_weight, ttl, instance, "
+        "close_grace, meta, check, check_interval_ms, check_timeout_ms, check_fall, check_rise, "
+        "healthy, failure, output, placement and hash_key",
+        RF_QUOTED(name));
 }
 
 static int read_field(const char *name, json_t *value, struct rf_lease_draft *draft,
@@ -145,14 +146,21 @@ static int read_field(const char *name, json_t *value, struct rf_lease_draft *dr
 
 static int read_body(json_t *body, struct rf_lease_draft *draft, struct rf_error *err)
 {
-    draft->lease.ttl_s = RF_LEASE_TTL_S_DEFAULT;
+    struct rf_lease_request *lease = &draft->lease;
+    lease->ttl_s = RF_LEASE_TTL_S_DEFAULT;
+    uint32_t next_weight = (uint32_t)RF_NO_NEXT_WEIGHT;
     for (void *at = json_object_iter(body); at != NULL; at = json_object_iter_next(body, at)) {
+        const char *name = json_object_iter_key(at);
         json_t *value = json_object_iter_value(at);
-        if (!json_is_null(value) && read_field(json_object_iter_key(at), value, draft, err) < 0) {
+        if (!json_is_null(value) &&
+            (strcmp(name, "next_weight") == 0
+                 ? read_u32(name, value, 0, RF_REPLICAS_MAX, &next_weight, err)
+                 : read_field(name, value, draft, err)) < 0) {
             return -EINVAL;
         }
     }
-    return 0;
+    return rf_meta_add_next_weight(lease->meta, (int32_t)next_weight, draft->meta, &lease->meta,
+                                   err);
 }
 
 /* An empty value is an error: it is an unset shell variable, and would delete other instances. */

@@ -70,6 +70,10 @@ static void begin_member(struct rf_writer *out, const struct rf_member *member)
     rf_write(out, rf_member_is_in_ring(member) ? ",\"in_ring\":true" : ",\"in_ring\":false");
     rf_write(out, ",\"weight\":");
     rf_write(out, weight);
+    const int32_t next_weight = rf_member_next_weight(member);
+    if (next_weight != RF_NO_NEXT_WEIGHT) {
+        rf_write_format(out, ",\"next_weight\":%d", next_weight);
+    }
     if (member->hash_key != NULL) {
         rf_write_json(out, ",\"hash_key\":", member->hash_key);
     }
@@ -176,12 +180,47 @@ static const struct rf_member *owner_of(const struct rf_request *request,
     return rf_without_owner(without, rf_service_hash(request->context, without->group, key));
 }
 
+/* Reads the parameter `next_owner`. False: the call has failed. */
+static bool read_next_owner(const struct rf_request *request, bool *ret_is_wanted)
+{
+    if (!rf_api_get_flag(request, "next_owner", ret_is_wanted)) {
+        return false;
+    }
+    if (*ret_is_wanted && rf_request_query(request, "without").size > 0) {
+        rf_rpc_fail(request->call, RF_CODE_INVALID_ARGUMENT,
+                    "next_owner and without cannot be combined; send two requests");
+        return false;
+    }
+    return true;
+}
+
+/* `next` is NULL if the next ring is empty. */
+static void write_next_owner(struct rf_writer *out, const struct rf_group *next,
+                             struct rf_slice key)
+{
+    if (next == NULL) {
+        rf_write(out, "null");
+        return;
+    }
+    begin_owner(out, rf_group_owner(next, rf_placement_spec_hash(next->spec, key.data, key.size)));
+    rf_write(out, "}");
+}
+
 void rf_v1_match(const struct rf_request *request)
 {
     struct rf_without without;
-    if (exclude(request, rf_api_get_group(request, need_of(request)), &without)) {
+    const struct rf_group *next = NULL;
+    bool wants_next;
+    if (read_next_owner(request, &wants_next) &&
+        exclude(request, rf_api_get_group(request, need_of(request)), &without) &&
+        (!wants_next || rf_api_find_next(request->call, request->context, without.group, &next))) {
+        const struct rf_slice key = rf_request_param(request, "key");
         struct rf_writer *out = rf_request_reply_json(request);
-        begin_owner(out, owner_of(request, &without, rf_request_param(request, "key")));
+        begin_owner(out, owner_of(request, &without, key));
+        if (wants_next) {
+            rf_write(out, ",\"next_owner\":");
+            write_next_owner(out, next, key);
+        }
         end_owners(request, out, without.group);
     }
 }
@@ -202,25 +241,39 @@ static bool admit_keys(struct rf_rpc *call, const json_t *keys)
     return rf_api_admit_keys(call, json_array_size(keys));
 }
 
+static struct rf_slice key_at(const json_t *keys, size_t index)
+{
+    const json_t *key = json_array_get(keys, index);
+    return rf_slice(json_string_value(key), json_string_length(key));
+}
+
 void rf_v1_match_many(const struct rf_request *request)
 {
+    struct rf_rpc *call = request->call;
     json_t *body = rf_request_json(request, JSON_ALLOW_NUL, "{\"keys\":[\"alice\",\"bob\"]}");
     const json_t *keys = json_object_get(body, "keys");
     const struct rf_group *group = NULL;
-    if (body != NULL && admit_keys(request->call, keys)) {
-        group = rf_api_find(request->call, request->context, rf_request_param(request, "group"),
+    const struct rf_group *next = NULL;
+    bool wants_next = false;
+    if (body != NULL && admit_keys(call, keys) && read_next_owner(request, &wants_next)) {
+        group = rf_api_find(call, request->context, rf_request_param(request, "group"),
                             need_of(request));
     }
     struct rf_without without;
-    if (exclude(request, group, &without)) {
-        request->call->reply.version =
+    if (exclude(request, group, &without) &&
+        (!wants_next || rf_api_find_next(call, request->context, group, &next))) {
+        call->reply.version =
             (struct rf_version){request->context->info->instance, without.group->version};
+        rf_api_set_version(call, next != NULL ? next : without.group);
         struct rf_writer *out = rf_request_reply_json(request);
         rf_write(out, "{\"owners\":[");
         for (size_t i = 0; i < json_array_size(keys); i++) {
-            const json_t *key = json_array_get(keys, i);
-            write_owner(out, owner_of(request, &without,
-                                      rf_slice(json_string_value(key), json_string_length(key))));
+            write_owner(out, owner_of(request, &without, key_at(keys, i)));
+        }
+        rf_write(out, wants_next ? "],\"next_owners\":[" : "");
+        for (size_t i = 0; wants_next && i < json_array_size(keys); i++) {
+            rf_write_comma(out);
+            write_next_owner(out, next, key_at(keys, i));
         }
         rf_write(out, "]");
         end_owners(request, out, without.group);

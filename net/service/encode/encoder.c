@@ -308,11 +308,7 @@ int rf_encoder_start(struct rf_publisher *publisher, uint64_t instance, uint64_t
     encoder->hash_seed = rf_random_seed();
     encoder->size_max = size_max;
     encoder->pool.size_max = UINT64_MAX;
-    pthread_condattr_t attributes; /* none of these calls can fail on Linux */
-    (void)pthread_condattr_init(&attributes);
-    (void)pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
-    (void)pthread_cond_init(&encoder->has_work, &attributes);
-    (void)pthread_condattr_destroy(&attributes);
+    rf_cond_init(&encoder->has_work);
     (void)pthread_mutex_init(&encoder->lock, NULL);
     (void)pthread_mutex_init(&encoder->clients_lock, NULL);
     int code = rf_reader_init(&encoder->reader, publisher);

@@ -61,23 +61,6 @@ static bool belongs_to_gossip(const struct rf_lease_writes *writes,
     return member != NULL && member->source == RF_MEMBER_GOSSIP;
 }
 
-/* Like a service that gossips, a member without a weight follows a group that the Go registry's
- * services have filled. Otherwise it would get a tenth of their keys. */
-static bool has_go_weights(const struct rf_group *group, const char *except_id)
-{
-    if (group == NULL || group->go_weight_count == 0) {
-        return false;
-    }
-    size_t count = group->state_counts[RF_MEMBER_ALIVE] + group->state_counts[RF_MEMBER_LEAVING];
-    size_t go_count = group->go_weight_count;
-    const struct rf_member *own = rf_group_member(group, rf_slice_text(except_id));
-    if (own != NULL && rf_member_state_is_active(own->state)) {
-        count--;
-        go_count -= own->replicas == RF_REPLICAS_GO;
-    }
-    return 2 * go_count > count;
-}
-
 static int admit(void *context, struct rf_lease_request *lease, bool is_new, struct rf_error *err)
 {
     const struct rf_lease_writes *writes = context;
@@ -94,7 +77,7 @@ static int admit(void *context, struct rf_lease_request *lease, bool is_new, str
     }
     const bool is_embedded = writes->shared->backend == NULL;
     if (is_embedded && !lease->has_weight &&
-        has_go_weights(find_group(writes, lease->group), lease->id)) {
+        rf_group_has_go_weights(find_group(writes, lease->group), lease->id)) {
         lease->weight = RF_REPLICAS_GO;
     }
     char weight_text[RF_WEIGHT_TEXT_SIZE];
@@ -180,10 +163,13 @@ static uint32_t count_points_in(struct rf_placement_spec spec, const struct rf_g
 {
     struct rf_weighted_member member = {.id = lease->id, .weight = lease->weight};
     if (!lease->has_weight) {
-        member.weight = !rf_placement_is_by_id(spec.placement) ? 1
-                        : has_go_weights(group, lease->id)     ? RF_REPLICAS_GO
-                                                               : RF_REPLICAS_DEFAULT;
+        member.weight = !rf_placement_is_by_id(spec.placement)      ? 1
+                        : rf_group_has_go_weights(group, lease->id) ? RF_REPLICAS_GO
+                                                                    : RF_REPLICAS_DEFAULT;
     }
+    const int32_t next_weight =
+        rf_meta_next_weight(lease->meta); /* the next ring takes memory too */
+    member.weight = next_weight > (int32_t)member.weight ? (uint32_t)next_weight : member.weight;
     uint32_t points;
     return rf_placement_spec_count_points(spec, &member, 1, &points, NULL) == 0 ? points
                                                                                 : RF_REPLICAS_MAX;

@@ -6,6 +6,7 @@
 #include <xxhash.h>
 
 #include "core/base/text.h"
+#include "core/value/meta.h"
 
 enum {
     DEPARTED_ALLOWANCE = 1000
@@ -82,6 +83,7 @@ void rf_lease_charge_set(struct rf_lease_accounts *accounts, struct rf_lease_cha
 static bool asks_for_same_points(const struct rf_lease_request *a, const struct rf_lease_request *b)
 {
     return a->has_weight == b->has_weight && (!a->has_weight || a->weight == b->weight) &&
+           rf_meta_next_weight(a->meta) == rf_meta_next_weight(b->meta) &&
            rf_text_is_equal(a->placement, b->placement);
 }
 
