@@ -204,6 +204,37 @@ struct rf_body_view rf_api_list_view(const struct rf_request *request)
     return view;
 }
 
+void rf_api_reply_discovery(const struct rf_request *request, const struct rf_body_format *format,
+                            const char *empty)
+{
+    const struct rf_catalog *catalog = request->context->catalog;
+    const struct rf_slice name = rf_request_query(request, "group");
+    if (name.size > 0 && !rf_rpc_authorize(request->call, request->context, RF_ACCESS_READ, name)) {
+        return;
+    }
+    const struct rf_result result =
+        name.size == 0 ? rf_service_list(catalog) : rf_service_find(catalog, name, RF_NEED_MEMBERS);
+    if (result.code == RF_CODE_UNAVAILABLE ||
+        (name.size == 0 && rf_mark_of(result.state) == RF_MARK_STALE)) {
+        rf_rpc_fail(request->call, RF_CODE_UNAVAILABLE, "%s", result.message);
+        return;
+    }
+    const char *reason = rf_service_warm_up_reason(catalog);
+    if (reason != NULL && result.group == NULL) { /* the list of all groups may lack some too */
+        rf_rpc_fail(request->call, RF_CODE_UNAVAILABLE, "%s", reason);
+        return;
+    }
+    request->call->reply.state = result.state;
+    if (name.size > 0 && result.group == NULL) {
+        rf_write(rf_request_reply_json(request), empty);
+        return;
+    }
+    const struct rf_body_view view =
+        name.size == 0 ? rf_api_list_view(request)
+                       : rf_rpc_view(request->call, request->context, result.group);
+    rf_rpc_reply_body(request->call, request->context, "application/json", format, &view);
+}
+
 bool rf_api_admit_keys(struct rf_rpc *call, size_t count)
 {
     if (count > RF_WIRE_KEYS_MAX) {

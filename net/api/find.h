@@ -69,6 +69,12 @@ bool rf_api_get_list(const struct rf_request *request);
  * can change without a new version. */
 struct rf_body_view rf_api_list_view(const struct rf_request *request);
 
+/* Replies with the group of the parameter `group`, or with all readable groups, as JSON. After an
+ * error, service discovery keeps its old targets. So an unknown group gets the text `empty`, and a
+ * list of groups that may be incomplete is an error. */
+void rf_api_reply_discovery(const struct rf_request *request, const struct rf_body_format *format,
+                            const char *empty);
+
 /* Whether one request may contain `count` keys. */
 bool rf_api_admit_keys(struct rf_rpc *call, size_t count);
 

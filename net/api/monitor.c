@@ -487,35 +487,8 @@ static void encode_targets(struct rf_writer *out, const struct rf_body_view *vie
     rf_write(out, "]\n");
 }
 
-/* After an error Prometheus keeps its old targets. So an unknown group is an empty list, and a list
- * of groups that may be incomplete is an error. */
 void rf_monitor_targets(const struct rf_request *request)
 {
-    const struct rf_catalog *catalog = request->context->catalog;
-    const struct rf_slice name = rf_request_query(request, "group");
-    if (name.size > 0 && !rf_rpc_authorize(request->call, request->context, RF_ACCESS_READ, name)) {
-        return;
-    }
-    const struct rf_result result =
-        name.size == 0 ? rf_service_list(catalog) : rf_service_find(catalog, name, RF_NEED_MEMBERS);
-    if (result.code == RF_CODE_UNAVAILABLE ||
-        (name.size == 0 && rf_mark_of(result.state) == RF_MARK_STALE)) {
-        rf_rpc_fail(request->call, RF_CODE_UNAVAILABLE, "%s", result.message);
-        return;
-    }
-    const char *reason = rf_service_warm_up_reason(catalog);
-    if (reason != NULL && result.group == NULL) { /* the list of all groups may lack some too */
-        rf_rpc_fail(request->call, RF_CODE_UNAVAILABLE, "%s", reason);
-        return;
-    }
-    request->call->reply.state = result.state;
-    if (name.size > 0 && result.group == NULL) {
-        rf_write(rf_request_reply_json(request), "[]\n");
-        return;
-    }
     static const struct rf_body_format format = {.encode = encode_targets};
-    const struct rf_body_view view =
-        name.size == 0 ? rf_api_list_view(request)
-                       : rf_rpc_view(request->call, request->context, result.group);
-    rf_rpc_reply_body(request->call, request->context, "application/json", &format, &view);
+    rf_api_reply_discovery(request, &format, "[]\n");
 }

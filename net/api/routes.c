@@ -6,6 +6,7 @@
 #include "net/api/monitor.h"
 #include "net/api/ui/ui.h"
 #include "net/api/v1/operations.h"
+#include "net/api/v1/proxy.h"
 #include "net/api/v1/registration.h"
 #include "net/api/v1/v1.h"
 #include "net/base/scan.h"
@@ -33,6 +34,7 @@ const struct rf_route rf_routes[] = {
     {"/match", ALLOW_ONLY_GET, RF_METHOD_MATCH, RF_ACCESS_READ, rf_legacy_match, LEGACY},
     {"/v1/match/{group}", ALLOW_ONLY_POST, RF_METHOD_MATCH_MANY, RF_ACCESS_READ, rf_v1_match_many,
      0},
+    {"/v1/route/{group}", RF_ALLOW_GET, RF_METHOD_ROUTE, RF_ACCESS_READ, rf_v1_route, 0},
     {"/v1/owners/{group}/{key...}", RF_ALLOW_GET, RF_METHOD_OWNERS, RF_ACCESS_READ, rf_v1_owners,
      0},
     {"/v1/explain/{group}/{key...}", RF_ALLOW_GET, RF_METHOD_EXPLAIN, RF_ACCESS_READ, rf_v1_explain,
@@ -67,6 +69,7 @@ const struct rf_route rf_routes[] = {
     {"/readyz", ALLOW_PROBES, RF_METHOD_HEALTH, RF_ACCESS_HEALTH, rf_monitor_ready, 0},
     {"/metrics", RF_ALLOW_GET, RF_METHOD_METRICS, RF_ACCESS_MONITOR, rf_monitor_metrics, 0},
     {"/v1/sd/prometheus", RF_ALLOW_GET, RF_METHOD_MEMBERS, RF_ACCESS_LIST, rf_monitor_targets, 0},
+    {"/v1/sd/traefik", RF_ALLOW_GET, RF_METHOD_MEMBERS, RF_ACCESS_LIST, rf_v1_traefik, 0},
 
     {"/", RF_ALLOW_GET, RF_METHOD_UI, RF_ACCESS_PUBLIC, rf_ui_html, 0},
     {"/v1/status", RF_ALLOW_GET, RF_METHOD_INFO, RF_ACCESS_MONITOR, rf_ui_status, 0},

@@ -93,3 +93,21 @@ const char *rf_scan_quote(struct rf_slice text, char quoted[RF_QUOTE_SIZE])
     }
     return rf_text_quote(cut, quoted);
 }
+
+bool rf_scan_unescape(struct rf_slice text, char plus, uint8_t *out, struct rf_slice *ret_decoded)
+{
+    size_t size = 0;
+    for (size_t i = 0; i < text.size; i++) {
+        uint64_t byte = text.data[i] == '+' ? (uint8_t)plus : text.data[i];
+        if (byte == '%') {
+            struct rf_slice digits = rf_slice(text.data + i + 1, 2);
+            i += 2;
+            if (i >= text.size || !rf_scan_number(&digits, 16, &byte) || digits.size > 0) {
+                return false;
+            }
+        }
+        out[size++] = (uint8_t)byte;
+    }
+    *ret_decoded = rf_slice(out, size);
+    return true;
+}

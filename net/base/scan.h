@@ -52,6 +52,10 @@ bool rf_scan_has_item(struct rf_slice list, const char *word);
  * number exceeds 64 bits. */
 bool rf_scan_number(struct rf_slice *text, unsigned base, uint64_t *ret_number);
 
+/* Percent-decodes into `out`, which has `text.size` bytes, and replaces '+' by `plus`. False: a '%'
+ * is not followed by two hexadecimal digits. */
+bool rf_scan_unescape(struct rf_slice text, char plus, uint8_t *out, struct rf_slice *ret_decoded);
+
 /* RF_QUOTED for a slice, up to its first NUL. */
 #define RF_SCAN_QUOTED(text) rf_scan_quote((text), (char[RF_QUOTE_SIZE]){""})
 const char *rf_scan_quote(struct rf_slice text, char quoted[RF_QUOTE_SIZE]);

@@ -255,6 +255,7 @@ bool rf_rpc_defer_method(struct rf_rpc *call, const struct rf_service_context *c
 {
     switch (call->method) {
     case RF_METHOD_MATCH:
+    case RF_METHOD_ROUTE:
     case RF_METHOD_OWNERS: /* the handler checks their number */
     case RF_METHOD_HEALTH:
     case RF_METHOD_REGISTER:
@@ -348,7 +349,7 @@ void rf_rpc_fields(const struct rf_rpc *call, struct rf_rpc_fields *ret_fields)
         extra_size += strlen(reply->extra[i].name) + strlen(reply->extra[i].value);
         *next++ = reply->extra[i];
     }
-    RF_ASSERT(extra_size <= RF_RPC_FIELDS_SIZE_MAX / 2);
+    RF_ASSERT(extra_size <= RF_RPC_EXTRA_SIZE_MAX);
     ret_fields->count = (size_t)(next - ret_fields->list);
 }
 

@@ -30,9 +30,10 @@ enum {
      * its other connections. Work is counted in bytes of formatted output, about 5 ns each. */
     RF_RPC_TURN_SIZE = 8 * 1024,
     RF_RPC_COPIED_PER_WORK = 8,                      /* bytes that are only copied and sent */
-    RF_RPC_EXTRA_FIELDS_MAX = 3,                     /* from rf_rpc_set_reply_header */
+    RF_RPC_EXTRA_FIELDS_MAX = 4,                     /* from rf_rpc_set_reply_header */
+    RF_RPC_EXTRA_SIZE_MAX = 1536,                    /* their names and values, in bytes */
     RF_RPC_FIELDS_MAX = 5 + RF_RPC_EXTRA_FIELDS_MAX, /* all headers of a reply */
-    RF_RPC_FIELDS_SIZE_MAX = 1024,                   /* their names and values, in bytes */
+    RF_RPC_FIELDS_SIZE_MAX = 256 + RF_RPC_EXTRA_SIZE_MAX,
 };
 
 enum rf_http_method {
@@ -234,7 +235,8 @@ struct rf_writer *rf_rpc_reply(struct rf_rpc *call, unsigned status, const char 
 /* Begins or continues a stream of server-sent events. */
 struct rf_writer *rf_rpc_reply_events(struct rf_rpc *call);
 
-/* Adds or replaces a header, before the reply is sent. Both strings are static. */
+/* Adds or replaces a header, before the reply is sent. Both strings must last as long as the call.
+ */
 void rf_rpc_set_reply_header(struct rf_rpc *call, const char *name, const char *value);
 
 /* Ends the call with an error, as JSON or as a gRPC status. An event stream that has begun just

@@ -41,21 +41,8 @@ static bool decode(const struct rf_request *request, struct rf_slice part, char 
         *ret_decoded = part;
         return true;
     }
-    uint8_t *out = request->decoded + (part.data - request->path.data);
-    size_t size = 0;
-    for (size_t i = 0; i < part.size; i++) {
-        uint64_t byte = part.data[i] == '+' ? (uint8_t)plus : part.data[i];
-        if (byte == '%') {
-            struct rf_slice digits = rf_slice(part.data + i + 1, 2);
-            i += 2;
-            if (i >= part.size || !rf_scan_number(&digits, 16, &byte) || digits.size > 0) {
-                return false;
-            }
-        }
-        out[size++] = (uint8_t)byte;
-    }
-    *ret_decoded = rf_slice(out, size);
-    return true;
+    return rf_scan_unescape(part, plus, request->decoded + (part.data - request->path.data),
+                            ret_decoded);
 }
 
 /* Like Go's net/url, this rejects a pair that contains a semicolon. */

@@ -36,6 +36,7 @@
     X(MATCH_MANY, "match_many")                                                    \
     X(OWNERS, "owners")                                                            \
     X(EXPLAIN, "explain")                                                          \
+    X(ROUTE, "route")                                                              \
     X(MEMBERS, "members")                                                          \
     X(GROUPS, "groups")                                                            \
     X(WATCH, "watch")                                                              \

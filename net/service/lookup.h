@@ -92,6 +92,17 @@ static inline bool rf_service_is_awaited(const struct rf_catalog *catalog,
  */
 const char *rf_service_warm_up_reason(const struct rf_catalog *catalog);
 
+/*
+ * Whether a result in this state is stale because the registry itself is, so that another registry
+ * probably knows better. A client that cannot read the mark, such as a proxy, is then refused. It
+ * is false while only the group's source is away, which all registries have in common.
+ */
+static inline bool rf_service_is_cut_off(const struct rf_catalog *catalog,
+                                         enum rf_cluster_state state)
+{
+    return state == RF_CLUSTER_STALE && rf_catalog_state(catalog, NULL) == RF_CLUSTER_STALE;
+}
+
 /* Decides whether `catalog->groups` may be served. */
 struct rf_result rf_service_list(const struct rf_catalog *catalog);
 

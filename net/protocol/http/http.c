@@ -12,7 +12,7 @@
 
 enum {
     /* Output space that is enough for any step: the reply's head and part of its body. */
-    STEP_SPACE = 2 * RF_RPC_FIELDS_SIZE_MAX,
+    STEP_SPACE = RF_RPC_FIELDS_SIZE_MAX + 256,
     CHUNK_FRAME_SIZE = 32, /* the framing of a chunk, plus the last chunk */
     WORK_PER_BYTE = 2,     /* parsing a byte costs more than writing one */
 };

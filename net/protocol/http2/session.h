@@ -20,7 +20,7 @@ enum {
     RF_HTTP2_HEAD_SIZE = 9,            /* of a frame */
     RF_HTTP2_PAYLOAD_SIZE_MAX = 16384, /* the default of SETTINGS_MAX_FRAME_SIZE */
     /* Output space that holds any frame except DATA, which is split to fit. */
-    RF_HTTP2_STEP_SPACE = 4 * RF_RPC_FIELDS_SIZE_MAX,
+    RF_HTTP2_STEP_SPACE = 2 * RF_RPC_FIELDS_SIZE_MAX + 512,
     /* About 60 lookups: one connection carries the calls of many threads. */
     RF_HTTP2_TURN_SIZE = 2 * RF_RPC_TURN_SIZE,
 };

@@ -144,11 +144,12 @@ def reads(group, member="m"):
         f"/v1/match/{group}/k", f"/v1/match/{escaped}/k", f"/v1/match/{group}/k?without={member}2", f"/v1/owners/{group}/k",
         f"/v1/explain/{group}/k", f"/v1/groups/{group}", f"/v1/groups/{group}?delta=true",
         f"/v1/groups/{group}/members/{member}", f"/v1/ring/{group}", f"/v1/groups/{group}/history",
-        f"/v1/sd/prometheus?group={group}",
+        f"/v1/sd/prometheus?group={group}", f"/v1/sd/traefik?group={group}",
         f"/v1/groups/{group}?group=registry-group", f"/match?group={group}&group=registry-group&key=k",
         f"/match/?group={escaped}&key=k", f"/members?group={group}", f"/members/?group={group}")))
     yield from over_http(("HEAD", f"/v1/groups/{group}"), ("POST", f"/v1/match/{group}", body),
                          ("POST", "/R/Match", body), ("POST", "/R/Members?group=registry-group", body))
+    yield from over_http(("GET", f"/v1/route/{group}?header=accept", b"", EVENTS))
     yield from over_http(("GET", f"/v1/groups/{group}?", b"", EVENTS), is_stream=True)
     twice = proto("registry-group") + proto(group)  # the last value of a field counts
     yield from over_grpc({"/R/Match": proto(group, "k"), "/R/Members": twice, V1 + "Match": proto(group, "k"),
@@ -181,7 +182,7 @@ def operations(group, member):
 
 def lists():
     yield from over_http(("GET", "/v1/groups"), ("GET", "/v1/sd/prometheus"), ("GET", "/v1/sd/prometheus?group="),
-                         ("GET", "/v1/history"), ("GET", "/v1/drains"))
+                         ("GET", "/v1/sd/traefik"), ("GET", "/v1/history"), ("GET", "/v1/drains"))
     yield from over_grpc({V1 + "Drains": b""})
     yield from over_binary((GROUPS, b"\0"))
 

@@ -180,7 +180,8 @@ def test_a_large_list_is_filtered_too(cluster):
     for name, count in ("root", 600 + len(GROUPS)), ("prefix", 302), ("reader", 2), ("prefix", 302):
         client = client_of(registry, name)
         assert len(json.loads(client.http1("GET", "/v1/groups").data)["groups"]) == count + 1
-        assert (b"hidden" in client.http2("GET", "/v1/sd/prometheus").data) == (name == "root")
+        for path in "/v1/sd/prometheus", "/v1/sd/traefik":
+            assert (b"hidden" in client.http2("GET", path).data) == (name == "root")
 
 
 @pytest.mark.parametrize("name, path, code", [("none", "/v1/match/shop", "401"), ("reader", "/v1/match/sho", "403"),

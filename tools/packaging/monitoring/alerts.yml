@@ -122,7 +122,7 @@ groups:
 
       - alert: RegfastRequestsFailing
         expr: |
-          sum by (job, code) (rate(regfast_requests_total{protocol!="dns",method=~"match.*|owners|register|auth",
+          sum by (job, code) (rate(regfast_requests_total{protocol!="dns",method=~"match.*|owners|route|register|auth",
             code=~"not_found|unavailable|unauthenticated|permission_denied|resource_exhausted"}[5m]))
           / on (job) group_left sum by (job) (rate(regfast_requests_total{protocol!="dns"}[5m])) > 0.05
         for: 5m

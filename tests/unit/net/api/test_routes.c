@@ -184,6 +184,7 @@ static void each_route_says_how_far_the_registry_can_be_trusted(void **state)
         {"/match?group=web", "/match?group=new"},
         {"/members?group=web", "/members?group=new"},
         {"/v1/sd/prometheus?group=web", "/v1/sd/prometheus?group=new"},
+        {"/v1/sd/traefik?group=web", "/v1/sd/traefik?group=new"},
     };
     for (int cluster_state = RF_CLUSTER_ALONE; cluster_state <= RF_CLUSTER_UNAVAILABLE;
          cluster_state++) {
@@ -212,6 +213,32 @@ static void each_route_says_how_far_the_registry_can_be_trusted(void **state)
                  "regfast_cluster_state{scope=\"registry\",state=\"%s\"} 1\n",
                  rf_cluster_state_name(cluster_state));
         assert_has(get("/metrics"), series);
+    }
+}
+
+static void a_proxy_is_refused_only_where_another_registry_may_know_better(void **state)
+{
+    (void)state;
+    static const struct {
+        struct rf_freshness freshness;
+        const char *web, *etcd; /* in the replies about these groups */
+    } cases[] = {
+        {{.alone_s = RF_WAIT_S_MAX}, "regfast-stale: alone\r\nRegfast-Id: web-", "Regfast-Id: a"},
+        {{.current_s = 0}, "this registry is stale", "Regfast-Id: a"},
+        {{.is_unavailable = true}, " 503 ", "Regfast-Id: a"},
+        {{.current_s = RF_WAIT_S_MAX, .external = {RF_CLUSTER_STALE}},
+         "no-store",
+         "regfast-stale: 1\r\nRegfast-Id: a"},
+        {{.external = {RF_CLUSTER_STALE}}, " 503 ", " 503 "},
+    };
+    join("etcd", "a");
+    rf_member_table_set_origin(table, "etcd", (struct rf_group_origin){.source = RF_MEMBER_ETCD});
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        assert_true(rf_member_table_set_freshness(table, cases[i].freshness));
+        publish();
+        assert_has(get("/v1/route/web?header=host"), cases[i].web);
+        assert_has(get("/v1/route/etcd?header=host"), cases[i].etcd);
+        assert_has(get("/v1/route/new?header=host"), " 503 ");
     }
 }
 
@@ -464,6 +491,7 @@ int main(void)
         TEST(first_bytes_tell_the_version_of_http),
         TEST(a_control_character_is_found_beside_any_byte_at_any_place),
         TEST(each_route_says_how_far_the_registry_can_be_trusted),
+        TEST(a_proxy_is_refused_only_where_another_registry_may_know_better),
         TEST(a_registry_is_ready_from_its_first_catalog_until_it_leaves),
         TEST(one_member_is_returned_with_its_details),
         TEST(a_group_that_may_exist_is_awaited),

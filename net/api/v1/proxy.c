@@ -1,0 +1,323 @@
+/* SPDX-License-Identifier: MIT */
+#include "net/api/v1/proxy.h"
+
+#include <errno.h>
+#include <stdio.h>
+
+#include "core/value/address.h"
+#include "net/api/find.h"
+#include "net/api/v1/forwarded.h"
+#include "net/base/scan.h"
+#include "net/service/member_list.h"
+
+enum {
+    ESCAPED_NAME_SIZE = 3 * RF_NAME_SIZE_MAX + 1,
+    HEADER_NAME_SIZE_MAX = 255,
+    TRAEFIK_NAME_SIZE_MAX = 200, /* Traefik reads the reply as YAML, which limits a key's size */
+};
+
+/* Percent-encodes all but the unreserved characters of RFC 3986. Returns a pointer to the NUL. */
+static char *escape(const char *name, char *out)
+{
+    for (const unsigned char *c = (const unsigned char *)name; *c != '\0'; c++) {
+        if (((*c | 0x20) >= 'a' && (*c | 0x20) <= 'z') || strchr("-0123456789._~", *c) != NULL) {
+            *out++ = (char)*c;
+        } else {
+            *out++ = '%';
+            *out++ = "0123456789ABCDEF"[*c >> 4];
+            *out++ = "0123456789ABCDEF"[*c & 15];
+        }
+    }
+    *out = '\0';
+    return out;
+}
+
+/* A member that gossips may have any text as its address. Proxies get only HOST:PORT, which needs
+ * no escaping in a header, a URL or a rule. */
+static bool is_routable(const struct rf_member *member)
+{
+    struct rf_host_port parsed;
+    return rf_host_port_parse(member->addr, 0, &parsed, NULL) == 0 &&
+           (rf_host_is_ip(parsed.host) || rf_host_is_name(parsed.host));
+}
+
+/* ---- the key ---- */
+
+enum place { QUERY, HEADER, COOKIE, SEGMENT, PLACES_COUNT };
+
+static const char *const place_names[PLACES_COUNT] = {"query", "header", "cookie", "segment"};
+
+/* Where the key is, as the lookup's own query says. */
+struct selector {
+    enum place place;
+    struct rf_slice name;
+    uint64_t number; /* of the segment */
+};
+
+static int read_selector(const struct rf_request *request, struct selector *ret,
+                         struct rf_error *err)
+{
+    size_t count = 0;
+    struct rf_slice name;
+    for (enum place place = 0; place < PLACES_COUNT; place++) {
+        for (size_t at = 0; rf_request_next_query(request, place_names[place], &at, &name);) {
+            *ret = (struct selector){.place = place, .name = name};
+            count++;
+        }
+    }
+    if (count != 1 || ret->name.size == 0) {
+        return rf_error_set(err, -EINVAL,
+                            "say where the key is, with exactly one of query=NAME, header=NAME, "
+                            "cookie=NAME and segment=NUMBER");
+    }
+    name = ret->name;
+    if (ret->place == SEGMENT &&
+        (!rf_scan_number(&name, 10, &ret->number) || name.size > 0 || ret->number == 0)) {
+        return rf_error_set(err, -EINVAL, "segment %s: expected a number; the first segment is 1",
+                            RF_SCAN_QUOTED(ret->name));
+    }
+    if (ret->place == HEADER && rf_scan_is_nocase(name, "authorization")) {
+        return rf_error_set(err, -EINVAL,
+                            "header %s: it has the proxy's token; copy the key to another header",
+                            RF_SCAN_QUOTED(name));
+    }
+    return 0;
+}
+
+/* The value is empty if the header is absent. */
+static int read_header(const struct rf_rpc *call, struct rf_slice name, struct rf_slice *ret_value,
+                       struct rf_error *err)
+{
+    char text[HEADER_NAME_SIZE_MAX + 1];
+    if (name.size > HEADER_NAME_SIZE_MAX || rf_scan_has_control(name)) {
+        return rf_error_set(err, -EINVAL,
+                            "header %s: expected a header's name, of at most %d bytes",
+                            RF_SCAN_QUOTED(name), HEADER_NAME_SIZE_MAX);
+    }
+    *(char *)mempcpy(text, name.data, name.size) = '\0';
+    size_t offset = 0;
+    const struct rf_slice value = rf_rpc_next_header(call, text, &offset);
+    *ret_value = value.size > 0 ? rf_scan_trim(value) : value; /* HTTP/2 has not done that */
+    if (rf_rpc_next_header(call, text, &offset).data != NULL) {
+        return rf_error_set(err, -EINVAL, "the header %s is repeated; send it once",
+                            RF_SCAN_QUOTED(name));
+    }
+    return 0;
+}
+
+/* HTTP/2 may send each cookie in a header of its own. */
+static struct rf_slice read_cookie(const struct rf_rpc *call, struct rf_slice name)
+{
+    size_t offset = 0;
+    struct rf_slice cookies;
+    struct rf_slice value = {0};
+    while (value.data == NULL &&
+           (cookies = rf_rpc_next_header(call, "cookie", &offset)).data != NULL) {
+        value = rf_forwarded_cookie(cookies, name);
+    }
+    return value;
+}
+
+static int read_uri(const struct rf_rpc *call, const struct selector *selector,
+                    struct rf_writer *memory, struct rf_slice *ret_key, struct rf_error *err)
+{
+    struct rf_slice uri = {0};
+    if (read_header(call, rf_slice_text("X-Forwarded-Uri"), &uri, err) < 0) {
+        return -EINVAL;
+    }
+    if (uri.size == 0 || uri.data[0] != '/') {
+        return rf_error_set(err, -EINVAL,
+                            "the header X-Forwarded-Uri is missing or does not begin with /; set "
+                            "it to the path and query of the client's request");
+    }
+    uint8_t *buffer = rf_writer_extend(memory, uri.size);
+    if (buffer == NULL) {
+        return rf_error_set(err, -ENOMEM, RF_LOW_BUFFERS_TEXT);
+    }
+    return selector->place == QUERY
+               ? rf_forwarded_query(uri, selector->name, buffer, ret_key, err)
+               : rf_forwarded_segment(uri, selector->number, buffer, ret_key, err);
+}
+
+/* The key is not empty, and may be in `memory`. */
+static int read_key(const struct rf_request *request, struct rf_writer *memory,
+                    struct rf_slice *ret_key, struct rf_error *err)
+{
+    struct selector selector = {0};
+    int code = read_selector(request, &selector, err);
+    if (code < 0) {
+        return code;
+    }
+    if (selector.place == COOKIE) {
+        *ret_key = read_cookie(request->call, selector.name);
+    } else if (selector.place == HEADER) {
+        code = read_header(request->call, selector.name, ret_key, err);
+    } else {
+        code = read_uri(request->call, &selector, memory, ret_key, err);
+    }
+    if (code == 0 && ret_key->size == 0) {
+        return rf_error_set(err, -EINVAL, "the request has no key: the %s %s is missing or empty",
+                            selector.place == QUERY ? "query parameter"
+                                                    : place_names[selector.place],
+                            RF_SCAN_QUOTED(selector.name));
+    }
+    return code;
+}
+
+/* ---- the owner ---- */
+
+/* Proxies pass the status on to their clients, for whom 404 would mean that the page is gone. There
+ * is no ETag: the request's conditions are meant for the member. */
+static const struct rf_group *find_group(const struct rf_request *request)
+{
+    struct rf_rpc *call = request->call;
+    const struct rf_slice name = rf_request_param(request, "group");
+    const struct rf_result result = rf_service_find(request->context->catalog, name, RF_NEED_OWNER);
+    const bool is_cut_off = rf_service_is_cut_off(request->context->catalog, result.state);
+    if (result.code != RF_CODE_NOT_FOUND && !is_cut_off) {
+        return rf_api_find(call, request->context, name, RF_NEED_OWNER);
+    }
+    call->reply.state = result.state;
+    if (is_cut_off) {
+        rf_rpc_fail(
+            call, RF_CODE_UNAVAILABLE,
+            "this registry is stale, and may name a former owner; retry on another registry");
+    } else {
+        rf_rpc_fail(call, RF_CODE_UNAVAILABLE,
+                    "the group %s has no member in its ring; start one, or check the group's name",
+                    RF_SCAN_QUOTED(name));
+    }
+    return NULL;
+}
+
+/* The reply may be sent after the catalog has been freed. */
+struct route_headers {
+    char id[ESCAPED_NAME_SIZE];
+    char addr[RF_NAME_SIZE_MAX + 1];
+    char next[RF_NAME_SIZE_MAX + 1];
+};
+
+static_assert(sizeof(struct route_headers) + 64 <= RF_RPC_EXTRA_SIZE_MAX, "with their names");
+
+static void reply_route(struct rf_rpc *call, const struct rf_member *owner,
+                        const struct rf_member *next)
+{
+    if (!is_routable(owner)) {
+        rf_rpc_fail(call, RF_CODE_UNAVAILABLE,
+                    "the owner %s has the address %s; register it with HOST:PORT",
+                    RF_QUOTED(owner->id), RF_QUOTED(owner->addr));
+        return;
+    }
+    struct route_headers *headers = rf_rpc_state(call, sizeof(*headers), NULL);
+    if (headers == NULL) {
+        return;
+    }
+    const char *next_addr = is_routable(next) ? next->addr : owner->addr;
+    (void)escape(owner->id, headers->id);
+    memcpy(headers->addr, owner->addr, strlen(owner->addr) + 1);
+    memcpy(headers->next, next_addr, strlen(next_addr) + 1);
+    rf_rpc_set_reply_header(call, "Regfast-Id", headers->id);
+    rf_rpc_set_reply_header(call, "Regfast-Addr", headers->addr);
+    rf_rpc_set_reply_header(call, "Regfast-Next", headers->next);
+    rf_rpc_set_reply_header(call, "Cache-Control", "no-store"); /* the key is not in the URL */
+    /* nginx and Caddy do not read a body, and would close the connection if there were one. */
+    (void)rf_rpc_reply(call, 200, "text/plain");
+}
+
+void rf_v1_route(const struct rf_request *request)
+{
+    struct rf_rpc *call = request->call;
+    struct rf_writer memory = {.pool = request->context->pool};
+    struct rf_slice key = {0};
+    struct rf_error err;
+    const struct rf_group *group = NULL;
+    if (read_key(request, &memory, &key, &err) < 0) {
+        rf_rpc_fail_error(call, &err);
+    } else {
+        group = find_group(request);
+    }
+    if (group != NULL) {
+        uint16_t slots[2];
+        const size_t count = rf_ring_owners_counted(
+            group->ring, rf_service_hash(request->context, group, key), 2, slots, &call->work_size);
+        reply_route(call, rf_group_slot(group, slots[0]), rf_group_slot(group, slots[count - 1]));
+    }
+    rf_writer_clear(&memory);
+}
+
+/* ---- Traefik ---- */
+
+struct section {
+    struct rf_writer *out;
+    const char *head; /* before the first entry: Traefik refuses an empty section */
+    void (*write_value)(struct rf_writer *out, const char *name, const char *addr);
+    size_t count;
+};
+
+/* The rule matches the address, not the id. So a member that has moved has no router until the next
+ * poll, instead of one that leads to its former address. */
+static void write_router(struct rf_writer *out, const char *name, const char *addr)
+{
+    rf_write_format(out, "{\"rule\":\"Header(`Regfast-Addr`,`%s`)\"", addr);
+    rf_write_format(out, ",\"service\":\"%s\",\"parentRefs\":[\"regfast@file\"]}", name);
+}
+
+static void write_service(struct rf_writer *out, const char *name, const char *addr)
+{
+    (void)name;
+    rf_write_format(out, "{\"loadBalancer\":{\"servers\":[{\"url\":\"http://%s\"}]}}", addr);
+}
+
+/* Members outside the ring are listed too, so that their routers exist before they get keys. */
+static void write_entries(struct section *section, const struct rf_group *group)
+{
+    static const struct rf_member_filter everyone = {0};
+    struct rf_member_list list;
+    rf_member_list_init(&list, group, &everyone);
+    const struct rf_member *member;
+    while (!section->out->has_failed && (member = rf_member_list_next(&list)) != NULL) {
+        if (!is_routable(member)) {
+            continue;
+        }
+        char name[2 * ESCAPED_NAME_SIZE];
+        char *end = escape(group->name, name);
+        *end++ = ':';
+        if (escape(member->id, end) - name > TRAEFIK_NAME_SIZE_MAX) {
+            (void)snprintf(name + TRAEFIK_NAME_SIZE_MAX, RF_DECIMAL_SIZE + 1, "+%zu",
+                           section->count);
+        }
+        rf_write_format(section->out, "%s\"%s\":", section->count++ == 0 ? section->head : ",",
+                        name);
+        section->write_value(section->out, name, member->addr);
+    }
+}
+
+static void write_section(struct section *section, const struct rf_body_view *view)
+{
+    if (view->group != NULL) {
+        write_entries(section, view->group);
+        return;
+    }
+    struct rf_group_list list = rf_group_list(view->catalog, view->readable, rf_slice_text(""));
+    const struct rf_group *group;
+    while (!section->out->has_failed && (group = rf_group_list_next(&list)) != NULL) {
+        if (strcmp(group->name, RF_REGISTRY_GROUP) != 0) {
+            write_entries(section, group);
+        }
+    }
+}
+
+static void encode_traefik(struct rf_writer *out, const struct rf_body_view *view)
+{
+    struct section routers = {out, "{\"http\":{\"routers\":{", write_router, 0};
+    struct section services = {out, "},\"services\":{", write_service, 0};
+    write_section(&routers, view);
+    write_section(&services, view);
+    rf_write(out, routers.count > 0 ? "}}}\n" : "{}\n");
+}
+
+void rf_v1_traefik(const struct rf_request *request)
+{
+    static const struct rf_body_format format = {.encode = encode_traefik};
+    rf_api_reply_discovery(request, &format, "{}\n");
+}

@@ -1,0 +1,173 @@
+# SPDX-License-Identifier: MIT
+"""/v1/route and /v1/sd/traefik as a proxy uses them, over HTTP/1.1 and HTTP/2."""
+import json
+import re
+from urllib.parse import quote, unquote
+
+import pytest
+from harness import need, run, until
+
+pytestmark = pytest.mark.both_engines
+each_version = pytest.mark.parametrize("version", ["--http1.1", "--http2-prior-knowledge"])
+
+URI = "X-Forwarded-Uri: "
+LONG = "k" * 20000
+LONGEST_ID = "é" * 127 + "%"
+LONGEST_ADDR = ".".join(["a" * 61] * 4) + "b:65535"
+
+KEYS = [
+    ("query=room", [URI + "/?room=Alice"], b"Alice"),
+    ("query=room", [URI + "/room=x?a=1&rooms=2&xroom=3&Room=4&room=alice&b"], b"alice"),
+    ("query=room", [URI + "/?room=a+b%2Bc%2fd%2541=?"], b"a b+c/d%41=?"),
+    ("query=room", [URI + "/?room=%00%FF%0D%0A"], b"\0\xff\r\n"),
+    ("query=room", [URI + "/?room=é"], "é".encode()),
+    ("query=room", [URI + "/%?a=%&%=1&b=;&r%6Fom=x"], b"x"),
+    ("query=a%5B%5D", [URI + "/?a[]=x"], b"x"),
+    ("query=room", [URI + "/?room=" + LONG], LONG.encode()),
+    ("query=room&room=y&without=m1&wait=1m", [URI + "/?room=x", "If-None-Match: *", "Regfast-Id: m1", "Regfast-Addr: a:1",
+                                              "Authorization: Basic YTpi", "Accept: text/event-stream"], b"x"),
+    ("segment=1", [URI + "/a?b/c"], b"a"),
+    ("segment=2", [URI + "/rooms/A+b%2Fc%20/log"], b"A+b/c "),
+    ("segment=3", [URI + "/%//x"], b"x"),
+    ("header=X-Room", ["x-rOOm:  A+b, %41 "], b"A+b, %41"),
+    ("header=host", ["Host: localhost:1"], b"localhost:1"),
+    ("cookie=room", ["Cookie: Room=1; xroom=2; room; a=room=3;room=A+b%41==; room=4"], b"A+b%41=="),
+    ("cookie=room", ['Cookie: room="a b"'], b"a b"),
+    ("cookie=room", ['Cookie: room="'], b'"'),
+    ("cookie=room", ["Cookie: a=1", "Cookie: room=x", "Cookie: room=y"], b"x"),
+]
+
+ONE_PLACE = "exactly one of query=NAME"
+REFUSALS = [
+    ("", [URI + "/?room=a"], ONE_PLACE),
+    ("query=", [URI + "/?=a"], ONE_PLACE),
+    ("query=room&cookie=room", [URI + "/?room=a"], ONE_PLACE),
+    ("query=room&query=a", [URI + "/?room=a"], ONE_PLACE),
+    *((f"segment={number}", [URI + "/a"], "the first segment is 1") for number in ("0", "-1", "1a", "9" * 30)),
+    ("header=authorization", ["Authorization: secret"], "it has the proxy's token"),
+    ("header=a%00", ["a: secret"], "expected a header's name"),
+    ("header=" + "a" * 256, [], "expected a header's name"),
+    ("query=room&room=a", [], "X-Forwarded-Uri is missing"),
+    ("segment=1", [URI + "http://a/secret"], "does not begin with /"),
+    ("query=room", [URI + "/?room=secret"] * 2, "the header 'X-Forwarded-Uri' is repeated"),
+    *(("query=room", [URI + uri], "the query parameter 'room' is missing or empty") for uri in ("/", "/?room", "/?room=&a=secret")),
+    *(("query=room", [URI + "/?" + query], "'room' is repeated") for query in ("room=secret&room=b", "room&r%6fom=secret")),
+    *(("query=room", [URI + "/?room=secret" + end], "is not percent-encoded") for end in ("%", "%4", "%4g", ";a=1")),
+    ("segment=1", [URI + "/secret%"], "is not percent-encoded"),
+    *(("segment=2", [URI + uri], "the segment '2' is missing or empty") for uri in ("/a", "/a/", "/a//secret", "/a?/secret")),
+    (f"segment={2**64 - 1}", [URI + "/a"], "is missing or empty"),
+    ("header=X-Room", ["X-Room;"], "the header 'X-Room' is missing or empty"),
+    ("header=X-Room", ["X-Room: secret", "X-Room: b"], "the header 'X-Room' is repeated"),
+    *(("cookie=room", ["Cookie: " + cookies], "the cookie 'room' is missing or empty") for cookies in ("a=secret", 'room=""; room=a')),
+]
+
+
+def route(registry, target, headers=("a: key",), *options):
+    """The status, the headers with their names in lower case, and the body."""
+    need("curl")
+    output = run("curl", "-qsSgi", "--noproxy", "*", *(word for header in headers for word in ("-H", header)), *options,
+                 f"{registry.addr}/v1/route/{target}").stdout
+    head, _, body = output.partition("\n\n")
+    return int(head.split()[1]), {name.lower(): value for name, value in re.findall(r"(?m)^(\S+): (.*)$", head)}, body
+
+
+def put(registry, group, name, addr, **fields):
+    path = f"/v1/groups/{quote(group, safe='')}/members/{quote(name, safe='')}"
+    reply = registry.request("PUT", path, {"addr": addr, "ttl": 600, **fields})
+    assert reply.status == 200, reply.body
+
+
+@pytest.fixture(scope="module")
+def registry(module_cluster):
+    registry = module_cluster.registry("-allow-leases", "-data-dir", module_cluster.dir / "data")
+    for i in range(50):  # with so many, a wrong key hardly has the same owner and successor
+        put(registry, "rooms", f"m{i}", f"10.0.0.{i}:80", weight=20)
+    put(registry, "idle", "a", "[2001:db8::1]:80", weight=0)
+    return registry
+
+
+@each_version
+def test_the_key_is_found(registry, version):
+    for query, headers, key in KEYS:
+        owner, successor = registry.get("/v1/owners/rooms/" + quote(key, safe=""))["owners"]
+        assert route(registry, "rooms?" + query, headers, version) == (200, {
+            "regfast-id": owner["id"], "regfast-addr": owner["addr"], "regfast-next": successor["addr"],
+            "content-type": "text/plain", "content-length": "0", "cache-control": "no-store"}, ""), (query, headers)
+
+
+@each_version
+def test_a_request_without_one_clear_key_is_refused(registry, version):
+    for query, headers, message in REFUSALS:
+        status, fields, body = route(registry, "rooms?" + query, headers, version)
+        assert status == 400 and message in json.loads(body)["message"], (query, headers, body)
+        assert "regfast-addr" not in fields and "secret" not in body
+
+
+@each_version
+def test_methods(registry, version):
+    assert route(registry, "rooms?header=a", ["a: key"], version, "-I") == route(registry, "rooms?header=a", ["a: key"], version)
+    for method in "POST", "OPTIONS":
+        status, fields, _ = route(registry, "rooms?header=a", ["a: key"], version, "-X", method)
+        assert (status, fields["allow"]) == (405, "GET, HEAD")
+
+
+def test_without_an_owner_the_status_is_503(registry):
+    for group in "idle", "unknown":
+        status, fields, body = route(registry, group + "?header=a")
+        assert status == 503 and f"the group '{group}' has no member in its ring" in body and "regfast-addr" not in fields
+    assert route(registry, "?header=a")[0] == 400
+
+
+@each_version
+def test_ids_are_escaped_and_a_sole_member_is_its_own_successor(registry, version):
+    for number, (name, addr) in enumerate([(" a/b+%\"`", "[2001:db8::1]:80"), (LONGEST_ID, LONGEST_ADDR), ("Az09-._~", "a_b.:1")]):
+        put(registry, f"sole{number}", name, addr)
+        status, fields, _ = route(registry, f"sole{number}?header=a", ["a: key"], version)
+        assert (status, fields["regfast-id"], fields["regfast-addr"], fields["regfast-next"]) == (200, quote(name, safe=""), addr, addr)
+
+
+def test_a_proxy_gets_no_address_but_host_and_port(cluster):
+    registry = cluster.registry()
+    registry.service("rooms", "good", "10.0.0.1:80")
+    agents = [cluster.serf(f"odd{i}", "-join", registry.gossip, "-tag", "group=rooms", "-tag", f"addr={addr}")
+              for i, addr in enumerate(("http://a/", "a", "a`b:80", ":80"))]
+    until(lambda: len(registry.alive("rooms")) == 1 + len(agents), "the agents have joined")
+    keys = {registry.get(f"/v1/match/rooms/{key}")["id"]: key for key in range(100)}
+    assert len(keys) == 1 + len(agents)
+    for owner, key in keys.items():
+        status, fields, body = route(registry, "rooms?header=a", [f"a: {key}"])
+        if owner == "good":
+            assert (status, fields["regfast-next"]) == (200, "10.0.0.1:80")
+        else:
+            assert status == 503 and f"the owner '{owner}' has the address" in body and "regfast-addr" not in fields
+    assert list(registry.get("/v1/sd/traefik?group=rooms")["http"]["routers"]) == ["rooms:good"]
+
+
+def test_lookups_are_counted(registry):
+    def counts():
+        text = registry.request("GET", "/metrics").body.decode()
+        found = dict(re.findall(r'"http",method="route",code="(\w+)"\} (\d+)', text))
+        return [int(found.get(code, 0)) for code in ("ok", "invalid_argument", "unavailable")]
+    before = counts()
+    for target in "rooms?header=a", "rooms?header=b", "idle?header=a":
+        route(registry, target)
+    until(lambda: counts() == [count + 1 for count in before], "each is counted")
+
+
+def test_traefik_gets_a_router_also_for_a_member_without_keys(registry):
+    assert registry.request("GET", "/v1/sd/traefik?group=idle").body.decode() == (
+        '{"http":{"routers":{"idle:a":{"rule":"Header(`Regfast-Addr`,`[2001:db8::1]:80`)","service":"idle:a",'
+        '"parentRefs":["regfast@file"]}},"services":{"idle:a":{"loadBalancer":{"servers":[{"url":"http://[2001:db8::1]:80"}]}}}}}\n')
+    assert registry.get("/v1/sd/traefik?group=unknown") == {}
+
+
+def test_traefik_gets_a_distinct_and_plain_name_for_each_member(registry):
+    members = [("a:b", "c"), ("a", "b:c"), ("a", "b@file"), (LONGEST_ID, LONGEST_ID), (LONGEST_ID, LONGEST_ID[:-1] + "x")]
+    for group, name in members:
+        put(registry, group, name, LONGEST_ADDR)
+    config = registry.get("/v1/sd/traefik")["http"]
+    groups = registry.get("/v1/groups")["groups"]
+    assert len(config["routers"]) == sum(group["members"] for group in groups if group["name"] != "registry-group")
+    assert [router["service"] for router in config["routers"].values()] == list(config["services"])
+    assert all(re.fullmatch(r"[\w%:+.~-]{1,230}", name, re.ASCII) for name in config["routers"])
+    assert set(members[:3]) <= {tuple(map(unquote, name.split(":"))) for name in config["routers"]}
