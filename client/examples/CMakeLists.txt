@@ -8,5 +8,5 @@ foreach(source ${sources})
     set_target_properties(example_${name} PROPERTIES OUTPUT_NAME ${name}
                           RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/examples)
 endforeach()
-install(FILES ${sources} DESTINATION ${CMAKE_INSTALL_DOCDIR}/client/examples
+install(FILES ${sources} hub.js DESTINATION ${CMAKE_INSTALL_DOCDIR}/client/examples
         COMPONENT development)

@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The documentation passes tests/repo/docs, and that check finds each kind of problem."""
+import re
+
 import pytest
 from harness import TOP, run
 
@@ -55,3 +57,9 @@ def test_the_check_accepts_a_valid_tree(tmp_path):
 
 def test_the_documentation():
     run(CHECK, TOP)
+
+
+def test_the_proxy_guide_shows_the_shipped_files():
+    guide = (TOP / "docs/guides/proxies.md").read_text(encoding="utf-8")
+    shown = dict(re.findall(r"(?ms)^`tools/packaging/proxies/([\w.-]+)`:\n\n```\w+\n(.*?)^```", guide))
+    assert shown == {path.name: path.read_text(encoding="utf-8") for path in (TOP / "tools/packaging/proxies").iterdir()}

@@ -27,3 +27,4 @@ rf_program(registry)
 
 install(FILES ../packaging/monitoring/alerts.yml ../packaging/monitoring/dashboard.json
         DESTINATION ${CMAKE_INSTALL_DATADIR}/regfast)
+install(DIRECTORY ../packaging/proxies DESTINATION ${CMAKE_INSTALL_DATADIR}/regfast)

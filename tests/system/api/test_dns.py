@@ -190,7 +190,7 @@ def start_haproxy(cluster, dns, transport):
     need("haproxy")
     directory = cluster.dir / (transport[:3] or "udp")
     directory.mkdir()
-    page = (TOP / "docs/guides/proxies.md").read_text(encoding="utf-8")
+    page = (TOP / "docs/guides/proxies-dns.md").read_text(encoding="utf-8")
     recipe = re.search(r"(?ms)^(resolvers regfast\n.*?)^```", page)[1]
     (directory / "config").write_text(f"global\n maxconn 50\n stats socket {directory}/stats\n"
                                    f"frontend web\n bind {directory}/web\n default_backend web\n" +

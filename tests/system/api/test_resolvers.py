@@ -12,7 +12,7 @@ from harness import TOP, need, run, until
 pytestmark = pytest.mark.full
 
 DNS = TOP / "docs/reference/dns.md"
-PROXIES = TOP / "docs/guides/proxies.md"
+PROXIES = TOP / "docs/guides/proxies-dns.md"
 
 # The root's key of 2017. The resolvers validate, as those of distributions do, and cannot reach the root.
 ROOT_DS = "20326 8 2 E06D44B80B8F1D39A95C0B0D7C65D08458E880409BBC683457104237C7F8EC8D"
@@ -230,7 +230,7 @@ class Proxies(Site):
         proxy = self.cluster.start("haproxy", "-db", "-f", self.write(f"{port}.cfg", f"""global\nmaxconn 100
             frontend servers\nmode http\nbind :8081-8082
             http-request return content-type text/plain lf-string %[dst]:%[dst_port]
-            frontend front\nmode http\nbind :{port}\ndefault_backend {backend}\n{resolvers}hold valid 1s\n""" +
+            frontend front\nmode http\nbind :{port}\ndefault_backend {backend}\n{resolvers}hold valid 100ms\n""" +
                                                                      recipe(PROXIES, "haproxy", f"backend {backend}")),
                                    host=self.host)
         until(lambda: f":{port} " in self.host.run("ss", "-Hltn").stdout or not proxy.running(), "HAProxy listens")

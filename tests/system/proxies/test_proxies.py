@@ -1,0 +1,309 @@
+# SPDX-License-Identifier: MIT
+"""The shipped configurations in nginx, HAProxy, Caddy and Traefik."""
+import collections
+import contextlib
+import http.client
+import itertools
+import json
+import math
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from urllib.parse import quote, quote_plus
+
+import pytest
+from harness import until
+from rooms import ECHO, HUB, PROXIES, ROOMS, Site, Visitors, path_of
+
+pytestmark = pytest.mark.full
+each_proxy = pytest.mark.parametrize("kind", PROXIES)
+
+ODD_KEYS = ["Alice", "alice", "a b", "a+b", "a&b=c", "a;b", "100%", "%41", "a/b", "..", "é😀", '"a"', "{a}", "$a", "k" * 2000]
+TOLERANCE_S = 0.05
+
+
+@pytest.fixture
+def site(cluster):
+    site = Site(cluster)
+    site.start_members()
+    return site
+
+
+def start_proxy(site, kind, *enabled, **options):
+    site.start_proxy(kind, *enabled, **options)
+    until(lambda: site.request("/").status == 400, "the proxy reaches a registry")
+
+
+@each_proxy
+def test_requests_reach_the_owner_unchanged(site, kind):
+    start_proxy(site, kind)
+    assert site.routes(ROOMS + ODD_KEYS) == site.owners(ROOMS + ODD_KEYS)
+    for key, owner in site.owners(ODD_KEYS).items():
+        path = f"/a%20b/c?x=1&room={quote_plus(key)}&rooms=2"
+        reply = site.request(path)
+        assert (reply.member, json.loads(reply.body)["url"]) == (owner, path)
+    for path in "/", "/?room=", "/?Room=a", "/?room=a&room=b":
+        assert site.request(path).status == 400, path
+
+    # All of these are meant for the member, or claim to come from the proxy.
+    room, owner = next((room, owner) for room, owner in site.owners().items() if owner != "m1")
+    other = next(room for room, owner in site.owners().items() if owner == "m1")
+    for headers in ({"Authorization": "Bearer mine"}, {"Content-Type": "application/grpc"}, {"Content-Type": "application/proto"},
+                    {"If-None-Match": "*"}, {"Origin": "https://example.com"}, {"Expect": "100-continue"},
+                    {"Regfast-Id": "m1", "Regfast-Addr": f"{site.host.ip}:8081"}, {"X-Forwarded-Uri": path_of(other)}):
+        for method, size in ("GET", 0), ("POST", 200_000), ("PUT", 5), ("DELETE", 0), ("OPTIONS", 0):
+            reply = site.request(path_of(room), method, b"x" * size or None, headers)
+            assert (reply.status, reply.member) == (200, owner), (method, headers, reply.body)
+            seen = json.loads(reply.body)
+            assert (seen["method"], seen["size"], seen["headers"]["host"]) == (method, size, "rooms.example.com")
+            for name in "Authorization", "Content-Type":
+                assert seen["headers"].get(name.lower()) == headers.get(name)
+        assert site.request(path_of(room), "HEAD", headers=headers).member == owner
+        assert site.request("/", headers=headers).status == 400
+
+
+@each_proxy
+def test_a_key_in_a_header_a_cookie_or_the_path(site, kind):
+    owners = site.owners([f"Key+{i}%41" for i in range(30)])
+    for place, request in {"header=X-Room": lambda key: site.request("/", headers={"x-room": key}),
+                           "cookie=room": lambda key: site.request("/", headers={"Cookie": f'a=1; room="{key}"; b=2'}),
+                           "segment=2": lambda key: site.request(f"/rooms/{quote(key, safe='+')}/log?a=1")}.items():
+        start_proxy(site, kind, key=place)
+        assert {key: request(key).member for key in owners} == owners, place
+        site.stop_proxy()
+
+
+@each_proxy
+def test_an_empty_group_and_then_odd_members(cluster, kind):
+    site = Site(cluster)
+    start_proxy(site, kind)
+    assert set(site.routes(ROOMS[:10]).values()) == {503}
+    assert site.request("/?room=a", headers={"Regfast-Addr": site.registries[0].addr}).status == 503
+    names = ["a", "A", "a.b@file", "`a` \"b\" \\ {{c}}", "é" * 127, "é" * 126 + "e"]
+    for port, name in enumerate(names, 8081):
+        cluster.start("node", ECHO, quote(name), port, host=site.host)
+        until(lambda: f":{port} " in site.host.run("ss", "-Hltn").stdout, "the member listens")
+        site.put(name, f"[::1]:{port}" if port % 2 else f"{site.host.ip}:{port}")
+    owners = {room: quote(owner) for room, owner in site.owners().items()}
+    assert len(set(owners.values())) == len(names)
+    assert site.routes() == owners
+
+
+def test_haproxy_refuses_a_member_with_a_host_name(cluster):
+    site = Site(cluster)
+    site.put("a", "localhost:80")
+    start_proxy(site, "haproxy")
+    assert site.routes(["a"]) == {"a": 503}
+
+
+def test_nginx_can_fail_over_to_the_successor(site):
+    site.put("dead", f"{site.host.ip}:1")
+    start_proxy(site, "nginx", "failover")
+    assert "dead" in site.owners().values()
+    routes = site.routes()
+    for registry in site.registries:
+        registry.request("DELETE", "/v1/groups/rooms/members/dead")
+    assert routes == site.owners()
+
+
+def test_traefik_serves_two_groups(site):
+    site.cluster.start("node", ECHO, "cart", 8099, host=site.host)
+    for registry in site.registries:
+        registry.request("PUT", "/v1/groups/carts/members/m1", {"addr": f"{site.host.ip}:8099"})
+    router = "    carts: {entryPoints: [web], rule: 'PathPrefix(`/carts`)', middlewares: [carts-owner]}\n"
+    middleware = "    carts-owner:\n      forwardAuth: {address: 'http://127.0.0.1:9797/v1/route/carts?segment=2', " \
+                 "authResponseHeaders: [Regfast-Addr]}\n"
+    start_proxy(site, "traefik", edit=lambda text: text.replace("?group=rooms", "").replace("[rooms, ", "[rooms, carts, ")
+                .replace("\n  routers:\n", "\n  routers:\n" + router).replace("\n  middlewares:\n", "\n  middlewares:\n" + middleware))
+    until(lambda: site.request("/carts/1").member == "cart")
+    assert site.routes() == site.owners()
+
+
+@each_proxy
+def test_tokens(cluster, kind):
+    site = Site(cluster, secure=True)
+    site.start_members(2)
+    start_proxy(site, kind)
+    assert site.routes() == site.owners()
+    for headers in {}, {"Authorization": "Bearer mine"}:
+        reply = site.request("/?room=a", headers=headers)
+        assert json.loads(reply.body)["headers"].get("authorization") == headers.get("Authorization")
+        assert site.secure.token("proxy").encode() not in reply.body + bytes(reply.headers)
+    site.stop_proxy()
+
+    # The client's token does not replace the proxy's.
+    site.secure.add("other", "read:carts")
+    for registry in site.registries:
+        registry.reload()
+    site.start_proxy(kind, token="other")
+    refusal = 503 if kind in ("nginx", "haproxy") else 403
+    until(lambda: site.request("/?room=a", headers=site.secure.header()).status == refusal, "the lookup is refused")
+    site.stop_proxy()
+
+    site.start_proxy(kind, edit=lambda text: text.replace("registry-group.regfast", "other.regfast"))
+    assert site.request("/?room=a").status >= 500
+
+
+class Load:
+    """Requests for all rooms, at `rate` a second, on eight persistent connections. `done` has a Done for each."""
+
+    Done = collections.namedtuple("Done", "room sent received status member")
+
+    def __init__(self, site, rate):
+        self.done, self._ended = [], threading.Event()
+        self._pool = ThreadPoolExecutor(8)
+        self._runs = [self._pool.submit(self._run, site, ROOMS[i::8], 8 / rate) for i in range(8)]
+
+    def _run(self, site, rooms, interval_s):
+        with contextlib.closing(http.client.HTTPConnection("rooms.example.com")) as connection:
+            for room in itertools.cycle(rooms):
+                connection.sock = connection.sock or site.connect()
+                sent = time.monotonic()
+                connection.request("POST" if len(self.done) % 2 else "GET", path_of(room), b"x" if len(self.done) % 4 == 1 else None)
+                reply = connection.getresponse()
+                reply.read()
+                self.done.append(self.Done(room, sent, time.monotonic(), reply.status, reply.headers["Member"]))
+                if self._ended.wait(sent + interval_s - time.monotonic()):
+                    return
+
+    def await_more(self, count):
+        goal = len(self.done) + count
+        until(lambda: len(self.done) >= goal or any(run.done() for run in self._runs), "requests are answered")
+
+    def failures(self):
+        return collections.Counter(each.status for each in self.done if each.status != 200)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self._ended.set()
+        for run in self._runs:
+            run.result()
+
+
+class Timeline:
+    """When each ring was first published by any registry, and who owns the rooms in it."""
+
+    def __init__(self, site):
+        self._site, self._rings = site, [[] for _ in site.registries]
+        self._owners = [site.owners()]
+        for registry, rings in zip(site.registries, self._rings):
+            threading.Thread(target=self._follow, args=(registry, rings), daemon=True).start()
+        until(lambda: all(self._rings))
+
+    @staticmethod
+    def _follow(registry, rings):
+        since = ""
+        with contextlib.suppress(OSError, http.client.HTTPException, KeyError):  # the registry ends with the test
+            while True:
+                group = registry.get(f"/v1/groups/rooms?since={since}&wait=30s")
+                since, ring = group["version"], {member["id"] for member in group["members"] if member["in_ring"]}
+                if not rings or rings[-1][1] != ring:
+                    rings.append((time.monotonic(), ring))
+
+    def record_owners(self):
+        """Call it once after each change."""
+        self._owners.append(self._site.owners())
+
+    def misrouted(self, requests, stalls):
+        """The requests whose member did not own the room, nor has within the tolerance."""
+        assert {len(rings) for rings in self._rings} == {len(self._owners)}
+        changes = [min(when for when, _ in seen) for seen in zip(*self._rings)][1:]
+        margins = [TOLERANCE_S + stalls.between(change - 0.5, change + 0.5) for change in changes]
+        begins = [-math.inf, *(change - margin for change, margin in zip(changes, margins))]
+        ends = [*(change + margin for change, margin in zip(changes, margins)), math.inf]
+        return [each for each in requests if each.status == 200 and not any(
+            owners[each.room] == each.member and begin <= each.received and each.sent <= end
+            for owners, begin, end in zip(self._owners, begins, ends))]
+
+
+def restart_under_load(site, stalls):
+    """The statuses of the failed requests, and the requests at a non-owner."""
+    timeline = Timeline(site)
+    with Load(site, rate=250) as load:
+        load.await_more(200)
+        site.rolling_restart(lambda: (timeline.record_owners(), load.await_more(350)))
+        load.await_more(5000 - len(load.done))
+    misrouted = timeline.misrouted(load.done, stalls)
+    print(f"{len(load.done)} requests: {load.failures().total()} failed, {len(misrouted)} at a non-owner; "
+          f"the test stalled for {stalls.between(load.done[0].sent, time.monotonic()):.2f} s")
+    assert len(load.done) >= 5000
+    return load.failures(), misrouted
+
+
+@pytest.mark.realtime
+@each_proxy
+def test_a_rolling_restart_fails_and_misroutes_no_request(site, stalls, kind):
+    start_proxy(site, kind)
+    assert restart_under_load(site, stalls) == ({}, [])
+
+
+def test_control_a_proxy_that_caches_lookups_misroutes(site, stalls):
+    cache = "proxy_cache owners; proxy_cache_key $request_uri; proxy_cache_valid 1s; proxy_ignore_headers Cache-Control;"
+    start_proxy(site, "nginx", edit=lambda text: text.replace("internal;", "internal;" + cache).replace(
+        "upstream regfast", "proxy_cache_path owners keys_zone=owners:1m; upstream regfast"))
+    assert restart_under_load(site, stalls)[1]
+
+
+@pytest.mark.realtime
+@each_proxy
+def test_no_request_fails_while_a_registry_is_stopped_killed_or_frozen(site, kind):
+    start_proxy(site, kind)
+    owners = site.owners()
+    with Load(site, rate=100) as load:
+        load.await_more(100)
+        for index, end in enumerate(("stop", "kill")):
+            getattr(site.registries[index], end)()
+            load.await_more(200)
+            site.registries[index] = site.registries[index].again("-registries", site.registries[2].gossip)
+            until(lambda: site.registries[index].request("GET", "/readyz").status == 200)
+            load.await_more(200)
+        with site.registries[2].paused():
+            load.await_more(300)
+        load.await_more(200)
+    assert not load.failures()
+    assert [each for each in load.done if each.member != owners[each.room]] == []
+
+
+@pytest.mark.realtime
+@each_proxy
+def test_a_stale_registry_is_avoided(site, kind):
+    start_proxy(site, kind)
+    cut_off = site.registries.pop(0)
+    with site.cluster.partition(cut_off.host):
+        until(lambda: cut_off.request("GET", "/readyz").status == 503, "the registry is stale")
+        site.start_member("m5", 8085)
+        # Only the proxy reaches it again.
+        cut_off.host.filter(f"ip saddr {site.host.ip} tcp dport {cut_off.port} accept", "iifname eth0 drop")
+        for _ in range(5):
+            assert site.routes() == site.owners()
+            time.sleep(0.5)
+        assert cut_off.request("GET", "/v1/match/rooms/a").headers["regfast-stale"] == "1"
+
+
+def sockets_after_a_rolling_restart(cluster, kind, hub):
+    """How many are at a non-owner 1 s after it, and how many are connected."""
+    site = Site(cluster)
+    site.start_members(hub=hub)
+    start_proxy(site, kind)
+    visitors = Visitors(cluster, lambda room: site.connect())
+    until(lambda: visitors.hubs == site.owners(), "all sockets are at their owners")
+    site.rolling_restart(hub=hub)
+    owners = site.owners()
+    time.sleep(1)
+    counts = len(visitors.misplaced(owners)), len(visitors.hubs)
+    print("%d of %d sockets at a non-owner;" % counts, "close codes:", dict(collections.Counter(visitors.codes)))
+    return counts
+
+
+@pytest.mark.realtime
+@each_proxy
+def test_no_websocket_stays_at_a_non_owner(cluster, kind):
+    assert sockets_after_a_rolling_restart(cluster, kind, HUB) == (0, len(ROOMS))
+
+
+def test_control_websockets_stay_at_a_hub_that_ignores_changes(cluster):
+    hub = cluster.dir / "hub.js"
+    hub.write_text(HUB.read_text().replace("if (version !== since)", "if (false)"))
+    assert sockets_after_a_rolling_restart(cluster, "nginx", hub)[0] >= 20

@@ -1,0 +1,21 @@
+-- http-request lua.regfast_route GROUP query|header|cookie|segment NAME
+-- Sets txn.regfast_status, and with an owner txn.regfast_host and txn.regfast_port.
+core.register_action("regfast_route", {"http-req"}, function(txn, group, place, name)
+    local headers = {["x-forwarded-uri"] = {txn.f:pathq()}}
+    local wanted = ({header = name:lower(), cookie = "cookie"})[place]
+    local values = wanted and txn.http:req_get_headers()[wanted]
+    if values then
+        headers[wanted] = {values[0], table.unpack(values)}
+    end
+    local reply = core.httpclient():get{
+        url = ("http://127.0.0.1:9799/v1/route/%s?%s=%s"):format(group, place, name),
+        headers = headers,
+        timeout = 5000,
+    }
+    txn:set_var("txn.regfast_status", reply.status)
+    if reply.status == 200 then
+        local host, port = reply.headers["regfast-addr"][0]:match("^%[?(.-)%]?:(%d+)$")
+        txn:set_var("txn.regfast_host", host)
+        txn:set_var("txn.regfast_port", port)
+    end
+end, 3)

@@ -1,0 +1,70 @@
+# Sends each request to the owner of ?room= in the group rooms.
+http:
+  routers:
+    rooms:
+      entryPoints: [web]
+      rule: PathPrefix(`/`)
+      middlewares: [rooms-owner]
+    regfast: # the parent of the members' routers, which /v1/sd/traefik supplies
+      parentRefs: [rooms, again]
+      rule: PathPrefix(`/`)
+    # A new address has no router until the next poll. Its requests enter Traefik again until it has one.
+    new-address:
+      parentRefs: [regfast]
+      rule: PathPrefix(`/`)
+      priority: 1
+      middlewares: [mark-again, retry-421]
+      service: again
+    again:
+      entryPoints: [again]
+      rule: PathPrefix(`/`)
+    still-new:
+      parentRefs: [regfast]
+      rule: Header(`Regfast-Again`, `1`)
+      priority: 2
+      middlewares: [reply-421]
+      service: noop@internal
+    registries:
+      entryPoints: [regfast]
+      rule: PathPrefix(`/v1/route/`) || Path(`/v1/sd/traefik`)
+      middlewares: [lookup-headers, lookup-retry]
+      service: registries
+  middlewares:
+    rooms-owner:
+      forwardAuth:
+        address: http://127.0.0.1:9797/v1/route/rooms?query=room
+        authResponseHeaders: [Regfast-Addr]
+        trustForwardHeader: false
+        maxResponseBodySize: 4096
+    mark-again:
+      headers: {customRequestHeaders: {Regfast-Again: "1"}}
+    reply-421:
+      ipAllowList: {sourceRange: [0.0.0.0/32], rejectStatusCode: 421}
+    retry-421:
+      retry: {attempts: 20, initialInterval: 100ms, status: ["421"], retryNonIdempotentMethod: true}
+    lookup-headers:
+      headers:
+        customRequestHeaders:
+          Authorization: 'Bearer {{ env "REGFAST_TOKEN" }}'
+          Content-Type: ""
+          Expect: ""
+    lookup-retry:
+      retry: {attempts: 4, status: ["502-504"]}
+  services:
+    again:
+      loadBalancer:
+        servers: [{url: "http://127.0.0.1:9796"}]
+    registries:
+      loadBalancer:
+        servers:
+          - url: http://10.0.0.1:9800
+          - url: http://10.0.0.2:9800
+          - url: http://10.0.0.3:9800
+        passHostHeader: false
+        serversTransport: registries
+        healthCheck: {path: /readyz, interval: 1s, timeout: 900ms}
+  serversTransports:
+    registries:
+      forwardingTimeouts: {dialTimeout: 500ms, responseHeaderTimeout: 500ms}
+      #secure rootCAs: [/etc/regfast/ca.pem]
+      #secure serverName: registry-group.regfast
