@@ -10,3 +10,5 @@ foreach(source ${sources})
 endforeach()
 install(FILES ${sources} hub.js DESTINATION ${CMAKE_INSTALL_DOCDIR}/client/examples
         COMPONENT development)
+install(FILES worker.go DESTINATION ${CMAKE_INSTALL_DOCDIR}/client/examples COMPONENT development)
+add_subdirectory(shard)

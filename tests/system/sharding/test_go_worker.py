@@ -1,0 +1,119 @@
+# SPDX-License-Identifier: MIT
+"""client/examples/worker.go, with real registries."""
+import contextlib
+import http.client
+
+import pytest
+from harness import TIMEOUT_S, TOP, need, refuses, run, until
+
+SOURCE = TOP / "client/examples/worker.go"
+KEYS = [f"key-{number}" for number in range(30)]
+
+
+@pytest.fixture(scope="module")
+def program(build, tmp_path_factory):
+    """Without modules or a GOPATH, only the standard library is there."""
+    need("go")
+    directory = tmp_path_factory.mktemp("go")
+    run("go", "build", "-o", directory / "worker", SOURCE, timeout=600,
+        env={"GO111MODULE": "off", "GOPATH": directory, "GOFLAGS": "", "GOCACHE": build.dir / "go-cache"})
+    return directory / "worker"
+
+
+@pytest.fixture
+def start(cluster, program):
+    def start(name, *registries):
+        addr = f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}"
+        worker = cluster.start(program, name, addr, *(f"http://{registry.addr}" for registry in registries), name=name)
+        worker.addr = addr
+        registries[0].await_state("workers", name, "alive")
+        return worker
+    return start
+
+
+def get(worker, key, **headers):
+    """Returns the status and the words of the reply."""
+    with contextlib.closing(http.client.HTTPConnection(worker.addr, timeout=TIMEOUT_S)) as connection:
+        try:
+            connection.request("GET", f"/{key}", headers=headers)
+        except ConnectionRefusedError:
+            return 0, ""
+        response = connection.getresponse()
+        return response.status, response.read().decode().strip()
+
+
+def count(worker, key):
+    """Returns "OWNER COUNT". A refused request is not counted, and is repeated."""
+    return until(lambda: (reply := get(worker, key))[0] == 200 and reply[1], f"{key} is counted")
+
+
+def owner(registry, key):
+    return registry.get(f"/v1/match/workers/{key}")["id"]
+
+
+def test_it_is_short_and_explains_its_usage(program):
+    assert len(SOURCE.read_text().splitlines()) < 150
+    refuses(1, "usage: ", program)
+
+
+@pytest.mark.realtime  # a worker that gets no CPU for some seconds drops its counts
+def test_keys_are_counted_at_their_owner_and_dropped_when_they_move(cluster, start):
+    registry = cluster.registry("-allow-leases")
+    w1 = start("w1", registry)
+    assert [count(w1, key) for key in KEYS] == ["w1 1"] * len(KEYS)
+    assert get(w1, "a/b")[0] == 404
+
+    w2 = start("w2", registry)
+    probe, *moved = (key for key in KEYS if owner(registry, key) == "w2")
+    kept = [key for key in KEYS if owner(registry, key) == "w1"]
+    until(lambda: count(w1, probe).startswith("w2 "), "w1 forwards")
+    assert {(count(w1, key), count(w2, key)) for key in moved} == {("w2 1", "w2 2")}
+    assert {(count(w1, key), count(w2, key)) for key in kept} == {("w1 2", "w1 3")}
+    assert get(w1, probe, **{"Worker-Hop": "w2"}) == (503, "the key is moving; retry")
+
+    w2.stop()
+    assert registry.states("workers")["w2"] == "left"
+    assert {count(w1, key) for key in moved} == {"w1 1"}
+    assert {count(w1, key) for key in kept} == {"w1 4"}
+
+
+def test_workers_that_disagree_forward_once(cluster, start):
+    """Each has a registry that names only the other one."""
+    registries = [cluster.registry("-allow-leases") for _ in range(2)]
+    workers = [start(name, registry) for name, registry in zip(("w1", "w2"), registries)]
+    for registry, name, other in zip(registries, ("w1", "w2"), reversed(workers)):
+        assert registry.request("PUT", "/v1/groups/workers/members/other", {"addr": other.addr, "ttl": 600}).status == 200
+        assert registry.request("PUT", f"/v1/groups/workers/members/{name}/drain").status == 200
+        registry.await_alive("other", group="workers")
+    until(lambda: get(workers[0], "alice") == (503, "the key is moving; retry"), "the second worker refuses")
+
+
+def test_it_fails_over_and_stops_while_it_is_cut_off(cluster, start, shared_etcd):
+    first, second = (cluster.registry("-allow-leases", "-etcd", shared_etcd.urls, "-etcd-prefix", cluster.ip) for _ in range(2))
+    worker = start("w1", first, second)
+    count(worker, "alice")
+    first.kill()
+    assert count(worker, "bob") == "w1 1"  # a new key needs a registry
+    with second.paused():
+        until(lambda: get(worker, "alice") == (503, "no current registry is reachable"), "it stops")
+    assert count(worker, "alice") == "w1 1"
+
+
+def test_it_stops_while_its_registry_is_stale(cluster, start):
+    etcd = cluster.etcd()
+    worker = start("w1", cluster.registry("-allow-leases", "-etcd", etcd.urls))
+    count(worker, "alice")
+    etcd.kill()
+    until(lambda: get(worker, "alice") == (503, "no current registry is reachable"), "it stops")
+
+
+def test_more_keys_than_a_batch_takes(cluster, start):
+    registry = cluster.registry("-allow-leases")
+    w1 = start("w1", registry)
+    keys = [f"{number:048}" for number in range(1100)]
+    for key in keys:
+        count(w1, key)
+    start("w2", registry)
+    moved = next(key for key in reversed(keys) if owner(registry, key) == "w2")
+    until(lambda: count(w1, moved).startswith("w2 "), "w1 forwards")
+    assert "/v1/match/workers: 413" not in w1.log()
