@@ -218,7 +218,10 @@ static const struct cli_command commands[] = {
         .summary = "preview which keys a change would move",
         .help = "Prints how many keys a change to the group would move between which members,\n"
                 "and the shares before and after. The tables have the 10 largest moves and\n"
-                "changes of a share; -all and -json have all. Nothing is changed.",
+                "changes of a share; -all and -json have all. Nothing is changed.\n"
+                "\n"
+                "The next weights that members have announced count as changes too. Without an\n"
+                "option, it shows what the handovers in progress will move.",
         .example = "$ regfast what-if web -remove web-3\n"
                    "50.8 % of the keys of 'web' move.\n"
                    "\n"
@@ -626,6 +629,9 @@ static const struct rf_option table[] = {
      "file. WEIGHT defaults to 1 (1000 for v1 and crc32); 0 means down. HASH_KEY is the name in "
      "twemproxy or the id in HAProxy, where the others are numbered in order.",
      RF_OPTION_TEXT, .scope = CLI_SCOPE_MATCH, .text = &rf_cli_values.servers},
+    {"next-owner", NULL,
+     "Also print the owner of each key once all members have their next weights, or - if none.",
+     RF_OPTION_FLAG, .scope = CLI_SCOPE_MATCH, .flag = &rf_cli_values.next_owner},
     {"format", "PROGRAM", "Format of the file: nginx, haproxy or twemproxy. Default: detected.",
      RF_OPTION_CHOICE, .choices = format_choices, .scope = CLI_SCOPE_IMPORT,
      .text = &rf_cli_values.format},

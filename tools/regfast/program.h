@@ -66,6 +66,7 @@ struct cli_options {
     const char *stop_signal;
     /* match, with registration.placement */
     const char *servers;
+    bool next_owner;
     /* import */
     const char *format;
     const char *haproxy_version;

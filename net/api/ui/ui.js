@@ -389,13 +389,14 @@ const metaTexts = (meta) => Object.entries(meta).map(([key, value]) => `${key}=$
 const cause = ({ reason, output }) => [reason.replace("_", " "), output && ": ", output && name(output)];
 
 function memberRow(member) {
-  const { id, addr, in_ring, weight, share, since, source, meta } = member;
+  const { id, addr, in_ring, weight, next_weight, share, since, source, meta } = member;
+  const next = next_weight === undefined ? "" : `, next\u00a0${next_weight}`;
   const target = { group: data.group.name, id };
   const isDrained = sectionOf(member) === "drained" || data.drains.some((drain) => drain.group === target.group && drain.id === id);
   const [text, style] = id === view.without ? ["End simulation", "chosen"] : ["Simulate removal", ""];
   return row([
     bold(dot(id), memberLink(target)), " ", html("span", { class: "note" }, name(addr)),
-    note(html("span", { class: STATES[sectionOf(member)].tone === "bad" ? "failed" : "" }, ...cause(member)), ` · ${age(since)} · weight\u00a0${weight} · ${source}`),
+    note(html("span", { class: STATES[sectionOf(member)].tone === "bad" ? "failed" : "" }, ...cause(member)), ` · ${age(since)} · weight\u00a0${weight}${next} · ${source}`),
     Object.keys(meta).length && html("p", { class: "meta" }, metaTexts(meta).map(name))],
   html("p", { class: "actions" }, in_ring && [html("span", {}, percent(share)),
     button("simulate", id, text, { class: style, "aria-label": `${text}: ${id}` })],

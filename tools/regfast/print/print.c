@@ -123,20 +123,25 @@ json_t *rf_cli_json_member(const struct regfast_member *member)
     json_t *hash_key = member->hash_key != NULL ? rf_cli_json_name(member->hash_key) : NULL;
     json_t *output = member->output != NULL ? rf_cli_json_name(member->output) : NULL;
     return json_pack(
-        "{s:o, s:o, s:I, s:s, s:s, s:b, s:o*, s:s, s:s, s:o*, s:s, s:o*, s:o*, s:o}", "id",
+        "{s:o, s:o, s:I, s:o*, s:s, s:s, s:b, s:o*, s:s, s:s, s:o*, s:s, s:o*, s:o*, s:o}", "id",
         rf_cli_json_name(member->id), "addr", rf_cli_json_name(member->addr), "weight",
-        (json_int_t)member->weight, "state", regfast_member_state_name(member->state), "health",
-        regfast_health_name(member->health), "in_ring", member->in_ring, "hash_key", hash_key,
-        "reason", regfast_reason_name(member->reason), "since",
-        rf_clock_format(member->since_ms, since), "output", output, "source",
-        regfast_source_name(member->source), "ttl", is_leased ? json_integer(member->ttl_s) : NULL,
-        "instance", is_leased ? json_integer((json_int_t)member->instance) : NULL, "meta",
-        json_meta(member));
+        (json_int_t)member->weight, "next_weight",
+        member->next_weight >= 0 ? json_integer(member->next_weight) : NULL, "state",
+        regfast_member_state_name(member->state), "health", regfast_health_name(member->health),
+        "in_ring", member->in_ring, "hash_key", hash_key, "reason",
+        regfast_reason_name(member->reason), "since", rf_clock_format(member->since_ms, since),
+        "output", output, "source", regfast_source_name(member->source), "ttl",
+        is_leased ? json_integer(member->ttl_s) : NULL, "instance",
+        is_leased ? json_integer((json_int_t)member->instance) : NULL, "meta", json_meta(member));
 }
 
 void rf_cli_add_reason(struct rf_table *table, const struct regfast_member *member)
 {
-    rf_table_add(table, "%s%s%s", regfast_reason_name(member->reason),
+    char next[sizeof(", next weight 2147483647")] = "";
+    if (member->next_weight >= 0) {
+        (void)snprintf(next, sizeof(next), ", next weight %d", member->next_weight);
+    }
+    rf_table_add(table, "%s%s%s%s", regfast_reason_name(member->reason), next,
                  member->output != NULL ? ": " : "", member->output != NULL ? member->output : "");
 }
 

@@ -15,11 +15,15 @@
 #include "tools/regfast/import/list.h"
 #include "tools/regfast/print/failure.h"
 #include "tools/regfast/program.h"
+#include "tools/regfast/ring/group.h"
 
 enum { BATCH_MAX = 4096 }; /* keys; enough for several requests */
 
-static const struct rf_column columns[] = {
-    {"KEY", RF_TEXT}, {"MEMBER", RF_TEXT}, {"ADDR", RF_TEXT}};
+static const struct rf_column columns[] = {{"KEY", RF_TEXT},
+                                           {"MEMBER", RF_TEXT},
+                                           {"ADDR", RF_TEXT},
+                                           {"NEXT OWNER", RF_TEXT},
+                                           {"NEXT ADDR", RF_TEXT}};
 static const struct rf_column server_columns[] = {{"KEY", RF_TEXT}, {"SERVER", RF_TEXT}};
 
 struct batch {
@@ -27,6 +31,8 @@ struct batch {
     const char *group;
     struct rf_ring *ring; /* built from -servers; otherwise NULL */
     struct rf_placement_spec spec;
+    struct cli_ring listed; /* these two: with -next-owner */
+    struct cli_next_ring next;
     json_t *matches;       /* NULL without -json */
     bool is_terminal;      /* standard output is a terminal */
     struct rf_table table; /* used only on a terminal */
@@ -35,27 +41,56 @@ struct batch {
     struct regfast_owner owners[BATCH_MAX];
 };
 
+/* Returns NULL if the next ring is empty. */
+static const struct regfast_member *find_next_owner(const struct batch *batch,
+                                                    const struct regfast_key *key)
+{
+    const struct rf_ring *ring = batch->next.placed.ring;
+    if (ring == NULL) {
+        return NULL;
+    }
+    const uint64_t hash = rf_placement_spec_hash(batch->listed.spec, key->data, key->size);
+    return rf_cli_ring_find(&batch->listed, rf_ring_member(ring, rf_ring_owner(ring, hash))->id);
+}
+
+static json_t *json_next_owner(const struct regfast_member *next)
+{
+    return next == NULL ? json_null()
+                        : json_pack("{s:o, s:o}", "id", rf_cli_json_name(next->id), "addr",
+                                    rf_cli_json_name(next->addr));
+}
+
 static void print_match(struct batch *batch, size_t index)
 {
     const struct regfast_key *key = &batch->keys[index];
     const struct regfast_owner *owner = &batch->owners[index];
+    const struct regfast_member *next = find_next_owner(batch, key);
+    const bool wants_next = batch->options->next_owner;
+    const char *cells[] = {owner->id, owner->addr, next != NULL ? next->id : "-",
+                           next != NULL ? next->addr : "-"};
+    const size_t count = wants_next ? 4 : 2;
     if (batch->is_terminal) {
         rf_table_add(&batch->table, "%.*s", (int)key->size, (const char *)key->data);
-        rf_table_add(&batch->table, "%s", owner->id);
-        rf_table_add(&batch->table, "%s", owner->addr);
+        for (size_t i = 0; i < count; i++) {
+            rf_table_add(&batch->table, "%s", cells[i]);
+        }
         return;
     }
     if (batch->matches == NULL) { /* bypass the table: a key may contain any bytes */
         (void)fwrite(key->data, 1, key->size, stdout);
-        rf_cli_print("\t%s\t%s\n", owner->id, owner->addr);
+        for (size_t i = 0; i < count; i += 2) {
+            rf_cli_print("\t%s\t%s", cells[i], cells[i + 1]);
+        }
+        (void)putchar('\n');
         return;
     }
     (void)json_array_append_new(
         batch->matches,
         rf_cli_json_with_token(
-            json_pack("{s:o, s:o, s:o, s:I}", "key", rf_cli_json_text(key->data, key->size), "id",
-                      rf_cli_json_name(owner->id), "addr", rf_cli_json_name(owner->addr), "version",
-                      (json_int_t)owner->version),
+            json_pack("{s:o, s:o, s:o, s:I, s:o*}", "key", rf_cli_json_text(key->data, key->size),
+                      "id", rf_cli_json_name(owner->id), "addr", rf_cli_json_name(owner->addr),
+                      "version", (json_int_t)owner->version, "next_owner",
+                      wants_next ? json_next_owner(next) : NULL),
             owner->fencing_token));
 }
 
@@ -179,7 +214,17 @@ static int match_group(struct batch *batch)
     }
     batch->table = (struct rf_table){RF_TABLE(columns)};
     batch->group = options->arguments[0];
-    int status = match_all(batch, options->arguments_count - 1, options->arguments + 1);
+    int status = CLI_OK;
+    if (options->next_owner) {
+        status = rf_cli_ring_load(options, batch->group, &batch->listed);
+        status = status == CLI_OK ? rf_cli_next_ring_build(&batch->listed, NULL, 0, &batch->next)
+                                  : status;
+    } else {
+        batch->table.columns_count -= 2;
+    }
+    if (status == CLI_OK) {
+        status = match_all(batch, options->arguments_count - 1, options->arguments + 1);
+    }
     if (status == CLI_OK && options->json) {
         status = rf_cli_print_json(json_pack("{s:o, s:O}", "group", rf_cli_json_name(batch->group),
                                              "matches", batch->matches));
@@ -191,6 +236,9 @@ static int match_servers(struct batch *batch)
 {
     const struct cli_options *options = batch->options;
     struct rf_error err;
+    if (options->next_owner) {
+        return rf_cli_fail(-EINVAL, "match: -next-owner needs a group; leave out -servers");
+    }
     if (options->registration.placement == NULL) {
         return rf_cli_fail(-EINVAL, "match: -servers needs -placement, for example nginx");
     }
@@ -219,6 +267,8 @@ int rf_cli_match(const struct cli_options *options)
     batch->matches = options->json ? json_array() : NULL;
     int status = options->servers != NULL ? match_servers(batch) : match_group(batch);
     rf_ring_free(batch->ring);
+    rf_cli_next_ring_free(&batch->next);
+    rf_cli_ring_free(&batch->listed);
     drop_keys(batch);
     json_decref(batch->matches);
     return status;

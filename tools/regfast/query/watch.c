@@ -134,11 +134,11 @@ static bool has_equal_meta(const struct regfast_member *a, const struct regfast_
  * a failover is no change. */
 static bool is_equal(const struct regfast_member *a, const struct regfast_member *b)
 {
-    return strcmp(a->addr, b->addr) == 0 && a->weight == b->weight && a->state == b->state &&
-           a->health == b->health && a->in_ring == b->in_ring &&
-           rf_text_is_equal(a->hash_key, b->hash_key) && a->source == b->source &&
-           a->instance == b->instance && rf_text_is_equal(a->output, b->output) &&
-           has_equal_meta(a, b);
+    return strcmp(a->addr, b->addr) == 0 && a->weight == b->weight &&
+           a->next_weight == b->next_weight && a->state == b->state && a->health == b->health &&
+           a->in_ring == b->in_ring && rf_text_is_equal(a->hash_key, b->hash_key) &&
+           a->source == b->source && a->instance == b->instance &&
+           rf_text_is_equal(a->output, b->output) && has_equal_meta(a, b);
 }
 
 static int print_present(struct watcher *watcher, const struct regfast_watch_status *status,

@@ -80,6 +80,62 @@ void rf_cli_ring_free(struct cli_ring *ring)
     *ring = (struct cli_ring){0};
 }
 
+static struct rf_ring_candidate candidate_of(const struct regfast_member *member)
+{
+    const bool is_active = rf_member_state_is_active((enum rf_member_state)member->state);
+    const uint32_t weight = member->next_weight >= 0 ? (uint32_t)member->next_weight
+                            : is_active              ? member->weight
+                                                     : 0;
+    return (struct rf_ring_candidate){.member = {member->id, member->hash_key, weight},
+                                      .is_in_ring = member->in_ring,
+                                      .is_unhealthy = member->health == REGFAST_UNHEALTHY,
+                                      .has_failed_check =
+                                          member->reason == REGFAST_REASON_CHECK_FAILED};
+}
+
+int rf_cli_next_ring_build(const struct cli_ring *ring, const struct rf_weighted_member *changes,
+                           size_t changes_count, struct cli_next_ring *ret_next)
+{
+    const struct regfast_member_list *list = ring->list;
+    const size_t most = list->count + changes_count + 1;
+    struct rf_ring_candidate *candidates = calloc(most, sizeof(candidates[0]));
+    struct cli_next_ring next = {.members = calloc(most, sizeof(next.members[0]))};
+    if (candidates == NULL || next.members == NULL) {
+        free(candidates);
+        free(next.members);
+        return rf_cli_fail(-ENOMEM, "out of memory for %zu members", most);
+    }
+    size_t count = 0;
+    for (; count < list->count; count++) {
+        candidates[count] = candidate_of(&list->members[count]);
+    }
+    for (size_t i = 0; i < changes_count; i++) {
+        const struct regfast_member *member = rf_cli_ring_find(ring, changes[i].id);
+        struct rf_ring_candidate *candidate =
+            &candidates[member != NULL ? (size_t)(member - list->members) : count++];
+        candidate->member = changes[i];
+        candidate->is_unhealthy &= candidate->is_in_ring;
+    }
+    next.members_count = rf_ring_candidates_select(candidates, count, next.members);
+    free(candidates);
+    struct rf_error err;
+    const int code =
+        rf_weighted_ring_init(ring->spec, next.members, next.members_count, &next.placed, &err);
+    if (code < 0) {
+        free(next.members);
+        return rf_cli_fail(code, "group '%s' after the change: %s", ring->group, err.text);
+    }
+    *ret_next = next;
+    return CLI_OK;
+}
+
+void rf_cli_next_ring_free(struct cli_next_ring *next)
+{
+    rf_weighted_ring_fini(&next->placed);
+    free(next->members);
+    *next = (struct cli_next_ring){0};
+}
+
 const struct regfast_member *rf_cli_ring_find(const struct cli_ring *ring, const char *id)
 {
     for (size_t i = 0; i < ring->list->count; i++) {

@@ -28,6 +28,21 @@ int rf_cli_ring_load(const struct cli_options *options, const char *group,
                      struct cli_ring *ret_ring);
 void rf_cli_ring_free(struct cli_ring *ring);
 
+/* A ring after changes. Free with rf_cli_next_ring_free. */
+struct cli_next_ring {
+    struct rf_weighted_member *members; /* unordered; they borrow their strings */
+    size_t members_count;
+    struct rf_weighted_ring placed;
+};
+
+/*
+ * Builds the ring in which all members have their next weights. `changes` override those, and may
+ * add members, which are healthy. Returns an exit code, as rf_cli_ring_load.
+ */
+int rf_cli_next_ring_build(const struct cli_ring *ring, const struct rf_weighted_member *changes,
+                           size_t changes_count, struct cli_next_ring *ret_next);
+void rf_cli_next_ring_free(struct cli_next_ring *next);
+
 /* Finds a member, in the ring or not. Returns NULL if there is none. */
 const struct regfast_member *rf_cli_ring_find(const struct cli_ring *ring, const char *id);
 

@@ -33,9 +33,7 @@ struct plan {
     struct cli_ring ring;
     struct change *changes;
     size_t changes_count;
-    struct rf_weighted_member *members; /* after the change, unordered */
-    size_t members_count;
-    struct rf_weighted_ring after;
+    struct cli_next_ring after;
     struct rf_ring_move *moves;
     size_t moves_count;
     struct row *rows; /* sorted by id */
@@ -48,10 +46,9 @@ static void end(struct plan *plan)
         free(plan->changes[i].id);
     }
     free(plan->changes);
-    free(plan->members);
     free(plan->moves);
     free(plan->rows);
-    rf_weighted_ring_fini(&plan->after);
+    rf_cli_next_ring_free(&plan->after);
     rf_cli_ring_free(&plan->ring);
 }
 
@@ -247,70 +244,41 @@ static int check_changes(struct plan *plan, const struct cli_options *options)
 
 /* ---- the new ring ---- */
 
-/*
- * Whether an unhealthy member would be in the ring. A member list has neither the panic threshold
- * nor the kinds of failure, so this takes from the present ring what it can.
- */
-static bool would_panic_keep(const struct regfast_member *member, bool has_healthy,
-                             bool will_have_healthy)
+static bool has_next_weights(const struct regfast_member_list *list)
 {
-    if (will_have_healthy) {
-        return has_healthy && member->in_ring;
-    }
-    return member->in_ring || (has_healthy && member->reason == REGFAST_REASON_CHECK_FAILED);
-}
-
-/* Adds the healthy members after the change, or then the unhealthy ones. -add members are healthy.
- */
-static void collect_after(struct plan *plan, bool wants_unhealthy)
-{
-    const bool will_have_healthy = plan->members_count > 0;
-    bool has_healthy = false;
-    for (size_t i = 0; i < plan->ring.list->count; i++) {
-        const struct regfast_member *member = &plan->ring.list->members[i];
-        has_healthy |= member->in_ring && member->health == REGFAST_HEALTHY;
-    }
-    for (size_t i = 0; i < plan->ring.list->count; i++) {
-        const struct regfast_member *member = &plan->ring.list->members[i];
-        const bool is_unhealthy = member->health == REGFAST_UNHEALTHY;
-        if (is_unhealthy == wants_unhealthy &&
-            (!is_unhealthy || would_panic_keep(member, has_healthy, will_have_healthy)) &&
-            rf_member_state_is_active((enum rf_member_state)member->state) && member->weight > 0 &&
-            find_change(plan, member->id, strlen(member->id)) == NULL) {
-            plan->members[plan->members_count++] =
-                (struct rf_weighted_member){member->id, member->hash_key, member->weight};
+    for (size_t i = 0; i < list->count; i++) {
+        if (list->members[i].next_weight >= 0) {
+            return true;
         }
     }
-    for (size_t i = 0; i < plan->changes_count; i++) {
-        const struct change *change = &plan->changes[i];
-        const struct regfast_member *member = rf_cli_ring_find(&plan->ring, change->id);
-        const bool is_unhealthy =
-            member != NULL && member->health == REGFAST_UNHEALTHY && member->in_ring;
-        if (is_unhealthy == wants_unhealthy && change->weight > 0 &&
-            (!is_unhealthy || would_panic_keep(member, has_healthy, will_have_healthy))) {
-            plan->members[plan->members_count++] =
-                (struct rf_weighted_member){change->id, change->hash_key, change->weight};
-        }
-    }
+    return false;
 }
 
 static int make_after(struct plan *plan)
 {
-    size_t most = plan->ring.list->count + plan->changes_count;
-    plan->members = calloc(most, sizeof(plan->members[0]));
-    if (plan->members == NULL) {
-        return rf_cli_fail(-ENOMEM, "out of memory for %zu members", most);
+    if (plan->changes_count == 0 && !has_next_weights(plan->ring.list)) {
+        return rf_cli_fail(-EINVAL,
+                           "what-if: no change given, and no member of '%s' has a next weight; use "
+                           "-remove ID, -add ID[:WEIGHT] or -weight ID=N",
+                           plan->ring.group);
     }
-    collect_after(plan, false);
-    collect_after(plan, true);
+    struct rf_weighted_member *changes = calloc(plan->changes_count + 1, sizeof(changes[0]));
+    if (changes == NULL) {
+        return rf_cli_fail(-ENOMEM, "out of memory for %zu changes", plan->changes_count);
+    }
+    for (size_t i = 0; i < plan->changes_count; i++) {
+        const struct change *change = &plan->changes[i];
+        changes[i] = (struct rf_weighted_member){change->id, change->hash_key, change->weight};
+    }
+    const int status =
+        rf_cli_next_ring_build(&plan->ring, changes, plan->changes_count, &plan->after);
+    free(changes);
     struct rf_error err;
-    int code = rf_weighted_ring_init(plan->ring.spec, plan->members, plan->members_count,
-                                     &plan->after, &err);
-    if (code == 0) {
-        code = rf_ring_diff(plan->ring.placed.ring, plan->after.ring, &plan->moves,
-                            &plan->moves_count, &err);
+    if (status == CLI_OK && rf_ring_diff(plan->ring.placed.ring, plan->after.placed.ring,
+                                         &plan->moves, &plan->moves_count, &err) < 0) {
+        return rf_cli_fail(err.code, "what-if: %s", err.text);
     }
-    return code < 0 ? rf_cli_fail(code, "what-if: %s", err.text) : CLI_OK;
+    return status;
 }
 
 /* ---- shares ---- */
@@ -326,9 +294,9 @@ static int compare_rows(const void *a, const void *b)
 static void add_rows(struct plan *plan, bool is_after)
 {
     size_t known = plan->rows_count; /* sorted */
-    const struct rf_weighted_member *members = is_after ? plan->members : plan->ring.members;
-    const size_t count = is_after ? plan->members_count : plan->ring.members_count;
-    const struct rf_weighted_ring *placed = is_after ? &plan->after : &plan->ring.placed;
+    const struct rf_weighted_member *members = is_after ? plan->after.members : plan->ring.members;
+    const size_t count = is_after ? plan->after.members_count : plan->ring.members_count;
+    const struct rf_weighted_ring *placed = is_after ? &plan->after.placed : &plan->ring.placed;
     for (size_t i = 0; i < count; i++) {
         const struct rf_weighted_member *member = &members[i];
         struct row wanted = {.id = member->id};
@@ -345,11 +313,11 @@ static void add_rows(struct plan *plan, bool is_after)
 
 static int make_rows(struct plan *plan)
 {
-    size_t most = plan->ring.members_count + plan->members_count + 1;
+    size_t most = plan->ring.members_count + plan->after.members_count + 1;
     plan->rows = calloc(most, sizeof(plan->rows[0]));
     if (plan->rows == NULL) {
         return rf_cli_fail(-ENOMEM, "out of memory for the shares of %zu members",
-                           plan->members_count);
+                           plan->after.members_count);
     }
     /* The rows of the first ring are sorted, because a registry lists members by id. */
     add_rows(plan, false);
@@ -390,7 +358,7 @@ static int print_moves(const struct plan *plan, size_t rows_max)
     for (size_t i = 0; i < shown; i++) {
         const struct rf_ring_move *move = &plan->moves[i];
         rf_table_add(&table, "%s", id_or_none(plan->ring.placed.ring, move->from));
-        rf_table_add(&table, "%s", id_or_none(plan->after.ring, move->to));
+        rf_table_add(&table, "%s", id_or_none(plan->after.placed.ring, move->to));
         rf_table_add(&table, "%.1f %%", 100 * rf_cli_share(move->positions));
         rest -= move->positions;
     }
@@ -477,12 +445,12 @@ static json_t *json_moves(const struct plan *plan)
     json_t *list = json_array();
     for (size_t i = 0; i < plan->moves_count; i++) {
         const struct rf_ring_move *move = &plan->moves[i];
-        (void)json_array_append_new(list,
-                                    json_pack("{s:o, s:o, s:f, s:o}", "from",
-                                              json_id(id_of(plan->ring.placed.ring, move->from)),
-                                              "to", json_id(id_of(plan->after.ring, move->to)),
-                                              "share", rf_cli_share(move->positions), "positions",
-                                              rf_cli_json_positions(move->positions)));
+        (void)json_array_append_new(
+            list, json_pack("{s:o, s:o, s:f, s:o}", "from",
+                            json_id(id_of(plan->ring.placed.ring, move->from)), "to",
+                            json_id(id_of(plan->after.placed.ring, move->to)), "share",
+                            rf_cli_share(move->positions), "positions",
+                            rf_cli_json_positions(move->positions)));
     }
     return list;
 }
@@ -517,11 +485,7 @@ static int print_json(const struct plan *plan)
 int rf_cli_what_if(const struct cli_options *options)
 {
     size_t most = options->remove.count + options->add.count + options->weight.count;
-    if (most == 0) {
-        return rf_cli_fail(
-            -EINVAL, "what-if: no change given; use -remove ID, -add ID[:WEIGHT] or -weight ID=N");
-    }
-    struct plan plan = {.changes = calloc(most, sizeof(plan.changes[0]))};
+    struct plan plan = {.changes = calloc(most + 1, sizeof(plan.changes[0]))};
     if (plan.changes == NULL) {
         return rf_cli_fail(-ENOMEM, "out of memory for %zu changes", most);
     }
