@@ -37,16 +37,18 @@
       "Versions of the catalog published since the start.")                                        \
     X(GAUGE, regfast_catalog_digest, "",                                                           \
       "48-bit digest of the catalog. Equal on registries that give the same answers.")             \
-    X(GAUGE, regfast_groups, "", "Groups in the catalog.")                                         \
+    X(GAUGE, regfast_groups, "",                                                                   \
+      "Groups in the catalog. The per-group metrics cover the first 1000.")                        \
     X(GAUGE, regfast_members, "", "Members of all groups, in any state.")                          \
     X(GAUGE, regfast_members_in_ring, "", "Members of all groups that own keys.")                  \
     X(GAUGE, regfast_ring_memory_bytes, "kind",                                                    \
       "Memory of the rings that are built (used), and -max-ring-memory (max).")                    \
-    X(GAUGE, regfast_groups_omitted, "",                                                           \
-      "Groups left out of the per-group metrics, which cover 1000 groups.")                        \
     X(GAUGE, regfast_group_members, "group,state", "Members of a group, by state.")                \
     X(GAUGE, regfast_group_unhealthy_members, "group",                                             \
       "Alive or leaving members of a group whose health check fails, or has not passed yet.")      \
+    X(GAUGE, regfast_group_next_weight_members, "group",                                           \
+      "Members of a group that have announced a next weight, as in a handover. Absent if none "    \
+      "has.")                                                                                      \
     X(GAUGE, regfast_group_panic, "group",                                                         \
       "1 if a group is in panic mode: too few members are healthy, so unhealthy ones stay in the " \
       "ring.")                                                                                     \

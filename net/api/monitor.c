@@ -276,6 +276,14 @@ static void write_unhealthy_count(struct rf_writer *out, const struct rf_group *
     rf_write_format(out, "} %zu\n", group->unhealthy_count - drains_of(group).unhealthy_count);
 }
 
+static void write_next_weights_count(struct rf_writer *out, const struct rf_group *group)
+{
+    if (group->next_weights_count > 0) {
+        write_label(out, "regfast_group_next_weight_members{group=", group->name);
+        rf_write_format(out, "} %zu\n", group->next_weights_count);
+    }
+}
+
 static void write_panic(struct rf_writer *out, const struct rf_group *group)
 {
     write_label(out, "regfast_group_panic{group=", group->name);
@@ -360,11 +368,11 @@ static void encode_groups(struct rf_writer *out, const struct rf_body_view *view
         {RF_METRIC_regfast_group_members, write_member_counts},
         {RF_METRIC_regfast_group_unhealthy_members, write_unhealthy_count},
         {RF_METRIC_regfast_group_drain_timestamp_seconds, write_drain_time},
+        {RF_METRIC_regfast_group_next_weight_members, write_next_weights_count},
         {RF_METRIC_regfast_group_panic, write_panic},
         {RF_METRIC_regfast_group_largest_share_ratio, write_largest_share},
     };
     const size_t count = exported_count(view->catalog);
-    write_metric(out, RF_METRIC_regfast_groups_omitted, view->catalog->groups_count - count);
     for (size_t k = 0; k < sizeof(families) / sizeof(families[0]); k++) {
         write_family(out, families[k].family);
         for (size_t i = 0; i < count && !out->has_failed; i++) {

@@ -142,6 +142,7 @@ def reads(group, member="m"):
     body = json.dumps({"group": group, "key": "k", "keys": ["k"]}).encode()
     yield from over_http(*(("GET", path) for path in (
         f"/v1/match/{group}/k", f"/v1/match/{escaped}/k", f"/v1/match/{group}/k?without={member}2", f"/v1/owners/{group}/k",
+        f"/v1/match/{group}/k?next_owner=true",
         f"/v1/explain/{group}/k", f"/v1/groups/{group}", f"/v1/groups/{group}?delta=true",
         f"/v1/groups/{group}/members/{member}", f"/v1/ring/{group}", f"/v1/groups/{group}/history",
         f"/v1/sd/prometheus?group={group}", f"/v1/sd/traefik?group={group}",

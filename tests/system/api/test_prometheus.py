@@ -67,7 +67,7 @@ def test_many_groups_and_odd_names(cluster):
     groups = [ODD_GROUP, b"caf\xe8", b"caf\xe9", *(f"group-{i}" for i in range(1006))]
     announce(registry, [(group, f"member-{i}", "10.0.0.1:80") for i, group in enumerate(groups)])
     text = metrics(registry, "?shares=true")
-    assert "\nregfast_groups_omitted 10\n" in text
+    assert "\nregfast_groups 1010\n" in text
     assert text.count("\nregfast_group_largest_share_ratio{") == 1000
 
     # promtool checks none of the following.

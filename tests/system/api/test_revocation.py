@@ -227,6 +227,7 @@ def test_a_quota_of_points_counts_weights_standbys_and_placements(cluster):
     assert refused(put(registry, "app", "web", "1", weight=65535), "65535 more points exceed the quota of the token 'app'")
     assert refused(put(registry, "app", "proxied", "1", weight=19, placement="nginx"), "3040 more points")
     assert put(registry, "app", "web", "1", instance=9, weight=1).status == 200
+    assert refused(put(registry, "app", "web", "1", instance=9, weight=1, next_weight=3001), "3001 more points")
     assert put(registry, "app", "web", "1", instance=8, weight=2500).status == 409  # it would take over
     assert refused(put(registry, "app", "web", "2"), "which uses 2500 of 3000")
     assert put(registry, "app", "web", "2", weight=500).status == 200

@@ -423,7 +423,7 @@ static void metrics_have_a_histogram_and_at_most_1000_groups(void **state)
     publish();
     rf_histogram_add(&latency, 2048, 3);
     rf_histogram_add(&latency, 4096, 1);
-    assert_has(get("/metrics"), "\nregfast_groups_omitted 103\n");
+    assert_has(get("/metrics"), "\nregfast_groups 1103\n");
     assert_has(heard, "{group=\"gone\",state=\"failed\"} 1\n");
     assert_has(heard, "x0996");
     assert_null(strstr(heard, "x0997"));
