@@ -117,6 +117,9 @@ In a pipe, lists are tab-separated and have no header.
 	Prints how many keys a change to the group would move between which members, and the shares before and after. The tables
 	have the 10 largest moves and changes of a share; -all and -json have all. Nothing is changed.
 
+	The next weights that members have announced count as changes too. Without an option, it shows what the handovers in
+	progress will move.
+
 *import* FILE
 	Reads a configuration of nginx, HAProxy or twemproxy. Prints each upstream, backend or pool, which keys would move, and
 	the commands that register its servers. If the file leaves that open, it prints what it does not know. Nothing is
@@ -250,6 +253,9 @@ Options take one dash or two, before or after the command. *--* ends the options
 	Servers to choose from: SERVER[=WEIGHT][@HASH\_KEY],... Write each SERVER as in the program's file. WEIGHT defaults to 1
 	(1000 for v1 and crc32); 0 means down. HASH\_KEY is the name in twemproxy or the id in HAProxy, where the others are
 	numbered in order.
+
+*-next-owner*
+	Also print the owner of each key once all members have their next weights, or - if none.
 
 ## Options of members and groups and watch
 
