@@ -8,7 +8,6 @@
 
 #include "client/connection/watches.h"
 #include "client/handover/plan.h"
-#include "client/replica/private.h"
 #include "core/base/clock.h"
 #include "core/base/container.h"
 #include "core/base/grow.h"
@@ -59,7 +58,7 @@ struct transfer {
 
 static const struct rf_view *enter_latest(struct rf_handover *handover)
 {
-    return rf_view_of(rf_hazard_enter(&handover->watch->replica->hazard, handover->spare));
+    return rf_view_of(rf_hazard_enter(rf_replica_views(handover->watch->replica), handover->spare));
 }
 
 /* ---- progress; the caller holds the mutex ---- */
@@ -312,7 +311,7 @@ int rf_handover_new(const struct regfast_register_options *options,
         return rf_error_set(err, -ENOMEM, "no memory for a registration");
     }
     const uint32_t timeout_ms = options->handover_timeout_ms;
-    struct rf_hazard *hazard = &options->handover_watch->replica->hazard;
+    struct rf_hazard *hazard = rf_replica_views(options->handover_watch->replica);
     *handover = (struct rf_handover){
         .weight = options->weight,
         .timeout_ns = (timeout_ms != 0 ? timeout_ms : TIMEOUT_MS_DEFAULT) * RF_MS,

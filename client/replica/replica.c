@@ -531,6 +531,11 @@ const char *rf_replica_refusal(const struct rf_replica *replica)
 
 /* ---- for any thread ---- */
 
+struct rf_hazard *rf_replica_views(struct rf_replica *replica)
+{
+    return &replica->hazard;
+}
+
 void rf_replica_status(struct rf_replica *replica, uint64_t now_ns, uint64_t stale_after_ns,
                        struct regfast_watch_status *ret_status)
 {

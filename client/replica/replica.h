@@ -119,6 +119,9 @@ void rf_replica_status(struct rf_replica *replica, uint64_t now_ns, uint64_t sta
 RF_NODISCARD int rf_replica_members(struct rf_replica *replica,
                                     struct regfast_member_list **ret_list, struct rf_error *err);
 
+/* Where the views (view.h) are published, for a reader that keeps one beyond a lookup. */
+struct rf_hazard *rf_replica_views(struct rf_replica *replica);
+
 /*
  * Implements regfast_reader_new.
  * Errors: -ENOMEM.

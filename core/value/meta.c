@@ -7,7 +7,6 @@
 #include <string.h>
 
 #include "core/base/text.h"
-#include "core/value/member.h"
 
 static const char *quote(struct rf_slice text, char quoted[RF_QUOTE_SIZE])
 {
@@ -155,7 +154,7 @@ static int32_t next_weight_of(struct rf_meta_pair pair)
     for (size_t i = 0; i < pair.value.size; i++) {
         const int digit = pair.value.data[i] - '0';
         weight = weight * 10 + digit;
-        if (digit < 0 || digit > 9 || weight > RF_REPLICAS_MAX) {
+        if (digit < 0 || digit > 9 || weight > UINT16_MAX) {
             return RF_NO_NEXT_WEIGHT;
         }
     }

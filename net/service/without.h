@@ -39,6 +39,14 @@ RF_NODISCARD int rf_service_next_group(const struct rf_service_context *context,
                                        const struct rf_group *group, uint64_t since_ns,
                                        uint64_t *version_min, const struct rf_group **ret_next);
 
+/* The owner of a key in such a group. It does not count as another lookup. */
+static inline const struct rf_member *rf_service_next_owner(const struct rf_group *next,
+                                                            struct rf_slice key)
+{
+    return rf_group_slot(
+        next, rf_ring_owner(next->ring, rf_placement_spec_hash(next->spec, key.data, key.size)));
+}
+
 /* `hash` is from rf_service_hash for `without->group`. */
 const struct rf_member *rf_without_owner(const struct rf_without *without, uint64_t hash);
 

@@ -11,6 +11,7 @@
 #include "net/api/legacy/find.h"
 #include "net/rpc/wait.h"
 #include "net/service/member_list.h"
+#include "net/service/without.h"
 #include "net/service/work.h"
 
 enum { DIGEST_TEXT_SIZE = 17, OWNER_WORK_SIZE = 32 };
@@ -93,13 +94,6 @@ static Regfast__V1__Owner owner_of(const struct rf_member *member, struct names 
     return owner;
 }
 
-static Regfast__V1__Owner next_owner_of(const struct rf_group *next, ProtobufCBinaryData key,
-                                        struct names *names)
-{
-    return owner_of(rf_group_owner(next, rf_placement_spec_hash(next->spec, key.data, key.len)),
-                    names);
-}
-
 void rf_grpc_match(struct rf_rpc *call, const struct rf_service_context *context,
                    const void *message)
 {
@@ -117,7 +111,8 @@ void rf_grpc_match(struct rf_rpc *call, const struct rf_service_context *context
         response.addr = rf_protobuf_name(owner->addr, &names.addr);
         response.fencing_token = group->fencing_token;
         if (next != NULL) {
-            next_owner = next_owner_of(next, request->key, &next_names);
+            next_owner =
+                owner_of(rf_service_next_owner(next, rf_protobuf_bytes(request->key)), &next_names);
             response.next_owner = &next_owner;
         }
         rf_protobuf_add(call, &response.base);
@@ -162,7 +157,8 @@ void rf_grpc_match_many(struct rf_rpc *call, const struct rf_service_context *co
     }
     for (size_t i = 0; next != NULL && i < request->n_keys; i++) {
         struct names names;
-        Regfast__V1__Owner owner = next_owner_of(next, request->keys[i], &names);
+        Regfast__V1__Owner owner =
+            owner_of(rf_service_next_owner(next, rf_protobuf_bytes(request->keys[i])), &names);
         Regfast__V1__OwnersResponse part = REGFAST__V1__OWNERS_RESPONSE__INIT;
         part.n_next_owners = 1;
         part.next_owners = (Regfast__V1__Owner *[]){&owner};

@@ -202,7 +202,7 @@ static void write_next_owner(struct rf_writer *out, const struct rf_group *next,
         rf_write(out, "null");
         return;
     }
-    begin_owner(out, rf_group_owner(next, rf_placement_spec_hash(next->spec, key.data, key.size)));
+    begin_owner(out, rf_service_next_owner(next, key));
     rf_write(out, "}");
 }
 
