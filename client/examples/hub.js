@@ -26,6 +26,7 @@ if (registries.length === 0) {
 }
 const groupPath = encodeURIComponent(group);
 const rooms = new Map(); // name: Set of sockets
+const newcomers = []; // sockets that wait for their check
 let registry = registries[0];
 let confirmedAt = performance.now();
 
@@ -36,15 +37,19 @@ async function ask(url, { wait = 0, body } = {}) {
   const signal = AbortSignal.timeout(wait + TIMEOUT_MS);
   const reply = await fetch(url, { method: body ? "POST" : "GET", headers, body, signal });
   const json = await reply.json();
+  if (!reply.ok && reply.status !== 404) throw new Error(`${url}: ${json.message}`);
   const mark = reply.headers.get("regfast-stale");
-  if (mark === "1" || !(reply.ok || reply.status === 404)) throw new Error(`${url}: ${json.message ?? "stale"}`);
-  return { json, version: reply.headers.get("etag"), isAlone: mark === "alone" };
+  // As in /v1/route, a stale answer counts unless the registry itself is cut off.
+  if (mark === "1" && !(await fetch(new URL("/readyz", url), { method: "HEAD", signal })).ok) {
+    throw new Error(`${url}: the registry is stale`);
+  }
+  return { json, version: reply.headers.get("etag"), isCurrent: mark === null };
 }
 
-// The first registry that answers. One that is alone is the last resort.
+// The first registry that is current, or else the first that answers.
 function chooseRegistry() {
   const asked = registries.map(async (url) => ({ url, ...(await ask(`${url}/v1/match/${groupPath}/-`)) }));
-  const current = asked.map(async (answer) => ((await answer).isAlone ? Promise.reject() : answer));
+  const current = asked.map(async (answer) => ((await answer).isCurrent ? answer : Promise.reject()));
   return Promise.any(current).catch(() => Promise.any(asked));
 }
 
@@ -71,9 +76,9 @@ async function followGroup() {
     try {
       if (mustChoose) registry = (await chooseRegistry()).url;
       const query = new URLSearchParams({ since, wait: `${POLL_MS}ms`, delta: true });
-      const { version, isAlone } = await ask(`${registry}/v1/groups/${groupPath}?${query}`, { wait: POLL_MS });
+      const { version, isCurrent } = await ask(`${registry}/v1/groups/${groupPath}?${query}`, { wait: POLL_MS });
       if (version !== since) await closeForeign([...server.clients]);
-      [since, mustChoose, confirmedAt] = [version, isAlone, performance.now()];
+      [since, mustChoose, confirmedAt] = [version, !isCurrent, performance.now()];
     } catch (error) {
       for (const each of error.errors ?? [error]) console.error(`no answer: ${each.cause ?? each.message}`);
       if (performance.now() - confirmedAt > CUT_OFF_MS) server.clients.forEach((socket) => close(socket, TRY_LATER));
@@ -97,11 +102,21 @@ function enter(socket) {
   socket.resume();
 }
 
+// One request checks all sockets that have arrived meanwhile, so a wave of reconnections does not flood the registry.
+async function admitNewcomers() {
+  while (newcomers.length > 0) {
+    const sockets = newcomers.slice(0, BATCH_SIZE);
+    await closeForeign(sockets).catch(() => sockets.forEach((socket) => close(socket, TRY_LATER)));
+    newcomers.splice(0, sockets.length);
+    for (const socket of sockets) if (socket.readyState === socket.OPEN) enter(socket);
+  }
+}
+
 const server = new WebSocketServer({ port: Number(port), maxPayload: 64 * 1024 });
 
 // The owner may have changed since the proxy chose it. The socket is in server.clients before it is checked here, so
 // followGroup sees it in any later change.
-server.on("connection", async (socket, request) => {
+server.on("connection", (socket, request) => {
   socket.on("error", () => socket.terminate());
   socket.on("pong", () => (socket.isSilent = false));
   socket.room = new URLSearchParams(request.url.replace(/^[^?]*/, "")).get("room") ?? "";
@@ -110,8 +125,7 @@ server.on("connection", async (socket, request) => {
     return close(socket, INVALID);
   }
   socket.pause();
-  await closeForeign([socket]).catch(() => close(socket, TRY_LATER));
-  if (socket.readyState === socket.OPEN) enter(socket);
+  if (newcomers.push(socket) === 1) admitNewcomers();
 });
 
 // A ping finds dead clients. Browsers do not show pings, so a message lets clients find a dead hub.

@@ -127,11 +127,11 @@ class Site:
             return self.request("/").status != 404
         return False
 
-    def connect(self):
+    def connect(self, port=80):
         connection = self.host.socket()
         try:
             connection.settimeout(TIMEOUT_S)
-            connection.connect(("127.0.0.1", 80))
+            connection.connect(("127.0.0.1", port))
         except OSError:
             connection.close()
             raise

@@ -63,19 +63,19 @@ def start_registry(cluster, *options):
 
 
 def test_sockets_follow_their_rooms(cluster):
-    hubs = Hubs(cluster, start_registry(cluster, *cluster.secure().options))
+    hubs = Hubs(cluster, start_registry(cluster, "-allow-leases"))
     hubs.start("a")
     rooms = [f"{i:\1<64}" for i in range(300)]  # more than one request can have
     visitors = hubs.visit(rooms)
     hubs.start("b")
     until(lambda: visitors.hubs == hubs.owners(rooms), "the rooms of b have moved")
-    assert visitors.codes.count(MOVED) == list(visitors.hubs.values()).count("b") > 0 or TRY_LATER in visitors.codes
+    assert MOVED in visitors.codes
     hubs.write("DELETE", "a")
     until(lambda: visitors.hubs == dict.fromkeys(rooms, "b"), "all rooms have moved")
 
 
-def test_each_new_socket_is_checked(cluster):
-    hubs = Hubs(cluster, start_registry(cluster, "-allow-leases"))
+def test_each_new_socket_is_checked_with_a_token(cluster):
+    hubs = Hubs(cluster, start_registry(cluster, *cluster.secure().options))
     hubs.start("a")
     hubs.start("b")
     for room, owner in hubs.owners(ROOMS[:10]).items():
@@ -125,3 +125,7 @@ def test_a_hub_outlasts_one_frozen_registry_and_closes_its_sockets_without_any(c
         assert visitors.codes.count(TRY_LATER) == len(ROOMS)
         assert hubs.open("a", "/?room=a").recv_data()[1] == TRY_LATER.to_bytes(2, "big")
     until(lambda: len(visitors.hubs) == len(ROOMS) and visitors.hubs == hubs.owners(), "the sockets are back")
+
+
+def test_the_example_is_short():
+    assert len(HUB.read_text().splitlines()) < 150

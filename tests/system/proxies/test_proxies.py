@@ -15,7 +15,7 @@ import pytest
 from harness import until
 from rooms import ECHO, HUB, PROXIES, ROOMS, Site, Visitors, path_of
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.realtime]  # the proxies give a registry 500 ms
 each_proxy = pytest.mark.parametrize("kind", PROXIES)
 
 ODD_KEYS = ["Alice", "alice", "a b", "a+b", "a&b=c", "a;b", "100%", "%41", "a/b", "..", "é😀", '"a"', "{a}", "$a", "k" * 2000]
@@ -206,11 +206,11 @@ class Timeline:
         """Call it once after each change."""
         self._owners.append(self._site.owners())
 
-    def misrouted(self, requests, stalls):
-        """The requests whose member did not own the room, nor has within the tolerance."""
+    def misrouted(self, requests, stalled=lambda begin, end: 0):
+        """The requests whose member did not own the room, nor has within the tolerance and the seconds `stalled`."""
         assert {len(rings) for rings in self._rings} == {len(self._owners)}
         changes = [min(when for when, _ in seen) for seen in zip(*self._rings)][1:]
-        margins = [TOLERANCE_S + stalls.between(change - 0.5, change + 0.5) for change in changes]
+        margins = [TOLERANCE_S + stalled(change - 0.5, change + 0.5) for change in changes]
         begins = [-math.inf, *(change - margin for change, margin in zip(changes, margins))]
         ends = [*(change + margin for change, margin in zip(changes, margins)), math.inf]
         return [each for each in requests if each.status == 200 and not any(
@@ -225,14 +225,13 @@ def restart_under_load(site, stalls):
         load.await_more(200)
         site.rolling_restart(lambda: (timeline.record_owners(), load.await_more(350)))
         load.await_more(5000 - len(load.done))
-    misrouted = timeline.misrouted(load.done, stalls)
-    print(f"{len(load.done)} requests: {load.failures().total()} failed, {len(misrouted)} at a non-owner; "
-          f"the test stalled for {stalls.between(load.done[0].sent, time.monotonic()):.2f} s")
+    misrouted = timeline.misrouted(load.done, stalls.between)
+    print(f"{len(load.done)} requests: {load.failures().total()} failed, {len(misrouted)} at a non-owner "
+          f"({len(timeline.misrouted(load.done))} if stalls of the test are not discounted)")
     assert len(load.done) >= 5000
     return load.failures(), misrouted
 
 
-@pytest.mark.realtime
 @each_proxy
 def test_a_rolling_restart_fails_and_misroutes_no_request(site, stalls, kind):
     start_proxy(site, kind)
@@ -246,7 +245,6 @@ def test_control_a_proxy_that_caches_lookups_misroutes(site, stalls):
     assert restart_under_load(site, stalls)[1]
 
 
-@pytest.mark.realtime
 @each_proxy
 def test_no_request_fails_while_a_registry_is_stopped_killed_or_frozen(site, kind):
     start_proxy(site, kind)
@@ -264,9 +262,11 @@ def test_no_request_fails_while_a_registry_is_stopped_killed_or_frozen(site, kin
         load.await_more(200)
     assert not load.failures()
     assert [each for each in load.done if each.member != owners[each.room]] == []
+    for registry in site.registries:
+        registry.kill()
+    assert 500 <= site.request("/?room=a").status <= 504
 
 
-@pytest.mark.realtime
 @each_proxy
 def test_a_stale_registry_is_avoided(site, kind):
     start_proxy(site, kind)
@@ -282,8 +282,8 @@ def test_a_stale_registry_is_avoided(site, kind):
         assert cut_off.request("GET", "/v1/match/rooms/a").headers["regfast-stale"] == "1"
 
 
-def sockets_after_a_rolling_restart(cluster, kind, hub):
-    """How many are at a non-owner 1 s after it, and how many are connected."""
+def restart_hubs(cluster, kind, hub):
+    """The visitors, the owners, and how many sockets are at a non-owner 1 s after a rolling restart."""
     site = Site(cluster)
     site.start_members(hub=hub)
     start_proxy(site, kind)
@@ -292,18 +292,36 @@ def sockets_after_a_rolling_restart(cluster, kind, hub):
     site.rolling_restart(hub=hub)
     owners = site.owners()
     time.sleep(1)
-    counts = len(visitors.misplaced(owners)), len(visitors.hubs)
-    print("%d of %d sockets at a non-owner;" % counts, "close codes:", dict(collections.Counter(visitors.codes)))
-    return counts
+    count = len(visitors.misplaced(owners))
+    print(f"{count} of {len(visitors.hubs)} sockets at a non-owner; close codes:", dict(collections.Counter(visitors.codes)))
+    return visitors, owners, count
 
 
-@pytest.mark.realtime
 @each_proxy
 def test_no_websocket_stays_at_a_non_owner(cluster, kind):
-    assert sockets_after_a_rolling_restart(cluster, kind, HUB) == (0, len(ROOMS))
+    visitors, owners, misplaced_count = restart_hubs(cluster, kind, HUB)
+    assert misplaced_count == 0
+    until(lambda: visitors.hubs == owners, "all sockets are back")
+    assert visitors.codes.count(1012) < 3 * len(ROOMS)  # two for each, since only the rooms that move are closed
 
 
 def test_control_websockets_stay_at_a_hub_that_ignores_changes(cluster):
     hub = cluster.dir / "hub.js"
     hub.write_text(HUB.read_text().replace("if (version !== since)", "if (false)"))
-    assert sockets_after_a_rolling_restart(cluster, "nginx", hub)[0] >= 20
+    assert restart_hubs(cluster, "nginx", hub)[2] >= 20
+
+
+def test_a_hub_that_reaches_only_a_stale_registry_closes_its_sockets(cluster):
+    site = Site(cluster)
+    site.start_member("m1", 8081, hub=HUB)
+    visitors = Visitors(cluster, lambda room: site.connect(8081), ["a"])
+    until(lambda: visitors.hubs)
+    stale, *others = site.registries
+    stale.host.filter(f"ip saddr {site.host.ip} tcp dport {stale.port} accept", "iifname eth0 drop")
+    for other in others:
+        other.host.filter(f"ip saddr {site.host.ip} drop")
+    until(lambda: visitors.codes.count(1013) >= 3, "the socket is closed, and new ones are refused")
+    assert not visitors.hubs and "the registry is stale" in site.members["m1"].log()
+    for registry in site.registries:
+        registry.host.filter()
+    until(lambda: visitors.hubs, "the socket is back")

@@ -49,7 +49,7 @@ http:
           Content-Type: ""
           Expect: ""
     lookup-retry:
-      retry: {attempts: 4, status: ["502-504"]}
+      retry: {attempts: 6, status: ["502-504"]}
   services:
     again:
       loadBalancer:
