@@ -6,6 +6,7 @@ import http.client
 import itertools
 import json
 import math
+import re
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -60,6 +61,18 @@ def test_requests_reach_the_owner_unchanged(site, kind):
                 assert seen["headers"].get(name.lower()) == headers.get(name)
         assert site.request(path_of(room), "HEAD", headers=headers).member == owner
         assert site.request("/", headers=headers).status == 400
+
+
+@each_proxy
+def test_lookups_reuse_their_connections(site, kind):
+    def count():
+        texts = (registry.request("GET", "/metrics").body.decode() for registry in site.registries)
+        return sum(int(re.search(r"(?m)^regfast_connections_accepted_total (\d+)", text)[1]) for text in texts)
+    start_proxy(site, kind)
+    before = count()
+    with Load(site, rate=500) as load:
+        load.await_more(1000)
+    assert not load.failures() and count() - before < 200
 
 
 @each_proxy
