@@ -65,5 +65,13 @@ foreach(part local rolling killed)
     set_tests_properties(interop.soak_lookups_${part} PROPERTIES TIMEOUT 240 LABELS interop)
 endforeach()
 
+# For rolling_restart.
+add_executable(cache_load cache_load.c)
+target_link_libraries(cache_load PRIVATE rf_client Threads::Threads m)
+add_library(shared_clock MODULE shared_clock.c)
+set_target_properties(cache_load shared_clock PROPERTIES
+                      RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests
+                      LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
+
 rf_label(realtime "^interop")
 rf_label(full "^interop")

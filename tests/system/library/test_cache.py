@@ -1,0 +1,71 @@
+# SPDX-License-Identifier: MIT
+"""The example cache through restarts and crashes. tests/soak/rolling_restart measures the same under load."""
+import socket
+
+import pytest
+from harness import TIMEOUT_S, need, refuses, until
+from harness.caches import Caches
+
+KEYS = 1000
+KINDS = ("gossip", "lease")
+
+
+def warm_caches(cluster, kinds, handover=True):
+    caches = Caches(cluster, [cluster.registry("-allow-leases")], 3, kinds, KEYS, handover)
+    until(lambda: caches.request().hits == KEYS, "all keys are cached")
+    return caches
+
+
+def ask(addr, *lines):
+    """Sends the lines, and returns all replies."""
+    ip, port = addr.split(":")
+    with socket.create_connection((ip, port), TIMEOUT_S) as connection, connection.makefile() as replies:
+        connection.sendall("".join(f"{line}\n" for line in lines).encode())
+        connection.shutdown(socket.SHUT_WR)
+        return replies.read().splitlines()
+
+
+def owners(registry):
+    return [registry.get(f"/v1/match/cache/k{number}")["id"] for number in range(100)]
+
+
+@pytest.mark.threads
+@pytest.mark.parametrize("handover", (True, False))
+def test_a_restart_keeps_all_entries_only_with_handover(cluster, handover):
+    caches = warm_caches(cluster, KINDS, handover)
+    for name in caches.names[:2]:
+        caches.restart(Caches.stop, name)
+    for number, owner in enumerate(owners(caches.registries[0])):
+        is_hit = handover or owner == caches.names[2]
+        assert ask(caches.addrs[owner], f"GET k{number}") == [f"{'HIT' if is_hit else 'MISS'} of k{number}"]
+        for other in set(caches.names) - {owner}:
+            until(lambda: ask(caches.addrs[other], f"GET k{number}") == [f"MISS of k{number}"], "a lost key is dropped")
+
+
+@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("fault", Caches.FAULTS, ids=lambda fault: fault.__name__)
+def test_a_fault_ends_by_itself_and_leaves_no_key_without_an_owner(cluster, kind, fault):
+    caches = warm_caches(cluster, [kind])
+    unowned = caches.counts.unowned
+    caches.restart(fault, *caches.names[:2], lambda: until(lambda: not caches.request().failed, "the others answer"))
+    until(lambda: caches.request().hits == KEYS, "all keys are cached again")
+    assert caches.counts.unowned == unowned
+
+
+def test_redis_is_the_store_and_entries_expire(cluster):
+    need("redis-server")
+    store = f"{cluster.ip}:6379"
+    redis = cluster.start("redis-server", "--bind", cluster.ip, "--save", "", "--protected-mode", "no")
+    redis.wait_for("Ready to accept")
+    assert ask(store, "SET a 'one two'") == ["+OK"]
+    cache = cluster.start(cluster.build.dir / "examples/cache", cluster.registry().addr, "c", cluster.ip, store)
+    addr = cache.wait_for(r"serves on (\S+)\n")[1]
+    until(lambda: ask(addr, "GET a") == ["HIT one two"])
+    assert ask(addr, "GET b b", "PUT a 1 old", "PUT c", "GET a", "what") == ["MISS ", "HIT ", "MISS one two", "ERROR"]
+    redis.kill()
+    assert ask(addr, "GET a d") == ["HIT one two", "ERROR"]
+
+
+def test_wrong_arguments(build):
+    refuses(2, "usage", build.dir / "examples/cache", "-x", "r", "c", "127.0.0.1", "s")
+    refuses(1, "expected an IPv4 address", build.dir / "examples/cache", "r", "c", "nowhere", "s")
