@@ -26,6 +26,7 @@ environment variable REGFAST_LIBRARY to its path.
 
 from ._changes import Change, Changes, watch
 from ._client import Client
+from ._handover import Transfer
 from ._library import DeniedError, Error, NotFoundError, RefusedError, TLSError
 from ._library import UnauthenticatedError, UnavailableError, version
 from ._membership import Membership, register
@@ -61,6 +62,7 @@ __all__ = [
     "Source",
     "TLSError",
     "Tracker",
+    "Transfer",
     "UnauthenticatedError",
     "UnavailableError",
     "Watch",

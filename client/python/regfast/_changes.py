@@ -121,8 +121,9 @@ class Follower(threading.Thread):
 class Changes:
     """The result of regfast.watch: an asynchronous iterator of Change, for one consumer.
 
-    It also has the lookups of Watch: match, match_many, owners, ownership, track and members. They
-    never block, and use the latest copy of the group, which may be ahead of the last Change.
+    It also has the lookups of Watch: match, match_many, owners, next_owner, ownership, track and
+    members. They never block, and use the latest copy of the group, which may be ahead of the
+    last Change.
     """
 
     def __init__(self, follower: Follower) -> None:
@@ -132,6 +133,7 @@ class Changes:
         self.match = follower.copy.match
         self.match_many = follower.copy.match_many
         self.owners = follower.copy.owners
+        self.next_owner = follower.copy.next_owner
         self.ownership = follower.copy.ownership
         self.track = follower.copy.track
         self.members = follower.copy.members

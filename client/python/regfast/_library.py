@@ -163,6 +163,13 @@ class CWatchStatus(Structure):
     ]
 
 
+class CTransfer(Structure):
+    _fields_ = [("id", c_char_p), ("addr", c_char_p), ("timeout_ms", c_uint32)]
+
+
+HandoverSend = ctypes.CFUNCTYPE(c_int, c_void_p, POINTER(CTransfer))
+
+
 class RegisterOptions(Structure):
     _fields_ = [
         ("size", c_size_t),
@@ -192,7 +199,7 @@ class RegisterOptions(Structure):
         ("token_file", c_char_p),
         ("token", c_char_p),
         ("gossip_encryption", c_char_p),
-        ("handover_send", c_void_p),
+        ("handover_send", HandoverSend),
         ("handover_context", c_void_p),
         ("handover_watch", c_void_p),
         ("handover_timeout_ms", c_uint32),
@@ -215,6 +222,7 @@ STRUCTS: dict[str, type[Structure]] = {
     "regfast_info": CInfo,
     "regfast_info_list": CInfoList,
     "regfast_watch_status": CWatchStatus,
+    "regfast_transfer": CTransfer,
     "regfast_register_options": RegisterOptions,
 }
 
@@ -253,6 +261,7 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "regfast_reader_free": (None, [c_void_p]),
     "regfast_local_match": (c_int, [c_void_p, c_char_p, c_size_t, POINTER(COwner)]),
     "regfast_local_match_many": (c_int, [c_void_p, POINTER(CKey), c_size_t, POINTER(COwner)]),
+    "regfast_local_next_owner": (c_int, [c_void_p, c_char_p, c_size_t, POINTER(COwner)]),
     "regfast_local_owners": (c_int, [c_void_p, c_char_p, c_size_t, c_size_t, POINTER(COwner)]),
     "regfast_local_ownership": (c_int, [c_void_p, c_char_p, c_char_p, c_size_t, POINTER(COwnership)]),
     "regfast_tracker_new": (c_int, [c_void_p, c_char_p, POINTER(c_void_p)]),
@@ -268,6 +277,10 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "regfast_registration_fd": (c_int, [c_void_p]),
     "regfast_registration_wait": (c_int, [c_void_p, c_uint32, *ERRBUF]),
     "regfast_set_weight": (c_int, [c_void_p, c_uint32, *ERRBUF]),
+    "regfast_set_next_weight": (c_int, [c_void_p, ctypes.c_int32, *ERRBUF]),
+    "regfast_hand_over": (c_int, [c_void_p, c_uint32, *ERRBUF]),
+    "regfast_handover_received": (None, [c_void_p, c_char_p]),
+    "regfast_transfer_includes": (c_int, [POINTER(CTransfer), c_char_p, c_size_t]),
     "regfast_set_healthy": (c_int, [c_void_p, c_int, *ERRBUF]),
     "regfast_set_unhealthy": (c_int, [c_void_p, c_char_p, *ERRBUF]),
     "regfast_leave": (c_int, [c_void_p, c_uint32]),
@@ -302,6 +315,7 @@ declare(lib, "regfast_")
 local = ctypes.PyDLL(None, handle=lib._handle)
 declare(local, "regfast_local_")
 declare(local, "regfast_moves_")
+declare(local, "regfast_transfer_")
 # Without `argtypes`, whose conversions cost more than the lookup. The caller passes exact types.
 unchecked_local_match = local["regfast_local_match"]
 ErrorBuffer = c_char * ERROR_SIZE

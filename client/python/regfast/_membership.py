@@ -92,8 +92,9 @@ def register(
     more than `timeout` seconds, Error is raised. None waits indefinitely. With 0 the block
     starts at once, and the library joins in the background.
 
-    At the end of the block the member drains for `drain` seconds, and then leaves. Keep serving
-    requests during that time. The other arguments are those of Registration.
+    At the end of the block the member hands over if it has `handover`, drains for `drain` seconds,
+    and then leaves. Keep serving requests during that time. The other arguments are those of
+    Registration.
     """
     if not 0 <= drain <= 86400:
         raise ValueError(f"drain {drain} s: allowed 0..86400")

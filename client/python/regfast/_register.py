@@ -1,17 +1,24 @@
 # SPDX-License-Identifier: MIT
 """Registration of this process as a member: regfast_register(3)."""
 
+import atexit
 import ctypes
 import enum
 import errno
+import inspect
 import os
+import threading
 import time
+import weakref
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from types import TracebackType
 from typing import Self
 
 from . import _library
+from ._client import Client, milliseconds
 from ._guard import Guard, T, renew_in_children
+from ._handover import Sender, Transfer
 from ._library import FilePath, bytes_of, call, credentials_of, error_of, lib, secret_of, text_of
 
 SLICE_S = 0.5  # maximum time in one blocking call, so that Python can handle signals
@@ -39,6 +46,12 @@ class Registration:
     tokens or -allow-leases. `ttl` (default 30) and `close_grace` are whole seconds. A token without
     `encrypt` or `keyring_file` also selects a lease. `ca_file`, `server_name`, `token_file` and
     `token` are as in Client.
+
+    `handover` turns on the steps of regfast_hand_over(3), each limited to `handover_timeout`
+    seconds (default 10); `registries` must then be client addresses. A thread of the library calls
+    it with a Transfer for each member that will get keys from this one. It sends their entries and
+    an end mark, on which the receiver calls `handover_received`. If it raises an exception, that is
+    logged, and it is called again. It must not use this registration.
 
     The registries need not be running yet: the library retries until one responds, and `wait`
     waits for that. At the end of a `with` block the process leaves the group.
@@ -71,10 +84,20 @@ class Registration:
         server_name: str | None = None,
         token_file: FilePath | None = None,
         token: str | None = None,
+        handover: Callable[[Transfer], object] | None = None,
+        handover_timeout: float | None = None,
     ) -> None:
         self._handle = ctypes.c_void_p()
         self._guard = Guard("the registration", is_exclusive=True)
         self._code = 0  # of leaving
+        self._sender: Sender | None = None
+        # For handover_received, which must work while another thread hands over or drains.
+        self._receiver_guard = Guard("the registration", is_exclusive=False)
+        self._receiver: int | None = None
+        if handover is None and handover_timeout is not None:
+            raise ValueError("handover_timeout needs handover")
+        if handover is not None and (not callable(handover) or inspect.iscoroutinefunction(handover)):
+            raise TypeError("handover: expected a plain function, which runs on a thread of the library")
         if weight is not None and not 1 <= weight <= 65535:
             raise ValueError(f"weight {weight}: allowed 1..65535")
         if ttl is not None and not 1 <= ttl <= 3600:
@@ -108,19 +131,35 @@ class Registration:
             close_grace_s=close_grace,
             meta=(_library.CMeta * len(pairs))(*pairs),
             meta_count=len(pairs),
+            handover_timeout_ms=milliseconds(handover_timeout, "handover_timeout"),
             encrypt=secret_of(encrypt, "encrypt"),
             **credentials_of(ca_file, server_name, token_file, token),
             **{name: bytes_of(text, name) for name, text in texts.items() if text is not None},
         )
         renew_in_children(self)
         try:
+            if handover is not None:
+                client = Client(
+                    registries,
+                    background=True,
+                    ca_file=ca_file,
+                    server_name=server_name,
+                    token_file=token_file,
+                    token=token,
+                )
+                self._sender = Sender(handover, client, group)
+                options.handover_send = self._sender.callback
+                options.handover_watch = self._sender.watch._handle
+                _with_handover.add(self)
             call("regfast_register", options, ctypes.byref(self._handle))
+            self._receiver = self._handle.value
         except BaseException:
             self._end(0, 0)  # a traceback would keep it registered
             raise
 
     def _renew(self) -> None:
         self._handle = ctypes.c_void_p()  # the library's thread is in the parent
+        self._receiver = None
 
     def __enter__(self) -> Self:
         return self
@@ -131,11 +170,29 @@ class Registration:
         error: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
-        self._guard.close(lambda: self._end(0, 12))
+        self._close(0, 12)
 
     def __del__(self) -> None:
-        if getattr(self, "_handle", None):
-            self._guard.close(lambda: self._end(0, 0))
+        if not getattr(self, "_handle", None):
+            return
+        if self._is_in_callback():  # the library's thread cannot wait for itself
+            threading.Thread(target=self._abandon).start()
+        else:
+            self._abandon()
+
+    def _abandon(self) -> None:
+        self._guard.close(lambda: self._end(0, 0))
+
+    def _is_in_callback(self) -> bool:
+        return self._sender is not None and self._sender.thread == threading.get_ident()
+
+    def _close(self, drain: float, timeout: float) -> None:
+        self._check_thread()
+        self._guard.close(lambda: self._end(drain, timeout))
+
+    def _check_thread(self) -> None:
+        if self._is_in_callback():
+            raise RuntimeError("the handover callback cannot use its registration")
 
     def _run(self, function: Callable[..., T], *arguments: object) -> T:
         def with_handle() -> T:
@@ -143,6 +200,7 @@ class Registration:
                 raise ValueError("the registration belongs to the parent process")
             return function(self._handle, *arguments)
 
+        self._check_thread()
         return self._guard.run(with_handle)
 
     def _call(self, function: str, *arguments: object) -> int:
@@ -180,9 +238,27 @@ class Registration:
 
     def set_weight(self, weight: int) -> None:
         """Sets the weight, 0..65535. With 0 the member drains: it is removed from the ring."""
-        if not 0 <= weight <= 65535:
-            raise ValueError(f"weight {weight}: allowed 0..65535")
-        self._call("regfast_set_weight", weight)
+        self._call("regfast_set_weight", checked(weight))
+
+    def set_next_weight(self, weight: int | None) -> None:
+        """Only announces a weight, 0..65535. None withdraws the announcement, as set_weight does."""
+        self._call("regfast_set_next_weight", -1 if weight is None else checked(weight))
+
+    def hand_over(self, weight: int) -> int:
+        """Announces a weight, waits for the transfers in both directions, and then sets it. Returns
+        the number of transfers that were incomplete after `handover_timeout`, normally 0."""
+        return self._call("regfast_hand_over", checked(weight))
+
+    def handover_received(self, id: str) -> None:
+        """Reports that a whole transfer from the member `id` has arrived. It is ignored unless this
+        member waits for transfers."""
+        name = bytes_of(id, "id")
+        with suppress(ValueError):  # it has left
+            self._receiver_guard.run(self._report, name)
+
+    def _report(self, id: bytes) -> None:
+        if self._receiver is not None:
+            lib.regfast_handover_received(self._receiver, id)
 
     def set_healthy(self, is_healthy: bool, output: str = "") -> None:
         """Sets the health. An unhealthy member is removed from the ring, except in panic mode.
@@ -193,24 +269,46 @@ class Registration:
             self._call("regfast_set_unhealthy", bytes_of(output, "output"))
 
     def leave(self, drain: float = 0.0, timeout: float = 12.0) -> None:
-        """Leaves the group, after draining for `drain` seconds; 1.5 is a good value.
+        """Leaves the group, after the handover and draining for `drain` seconds; 1.5 is a good value.
 
         Raises UnavailableError if some members may not have been notified within `timeout`
         seconds. The registration has ended in any case.
         """
-        self._guard.close(lambda: self._end(drain, timeout))
+        self._close(drain, timeout)
         if self._code < 0:
             raise error_of(self._code, "not all members know that this process has left")
 
     def _end(self, drain: float, timeout: float) -> None:
         if not self._handle:
+            self._close_sender()
             return
         drain_ms, timeout_ms = int(drain * 1000), int(timeout * 1000)
         handle, self._handle.value = self._handle.value, None  # no call, and so no exception, in between
         try:
-            if drain_ms > 0:
+            if drain_ms > 0 or (self._sender is not None and timeout_ms > 0):
                 self._code = lib.regfast_drain(handle, drain_ms, timeout_ms)
             else:
                 self._code = lib.regfast_leave(handle, timeout_ms)
         finally:
-            lib.regfast_registration_free(handle)
+            self._receiver_guard.close(lambda: lib.regfast_registration_free(handle))
+            self._close_sender()
+
+    def _close_sender(self) -> None:
+        if self._sender is not None:
+            self._sender.close()
+
+
+def checked(weight: int) -> int:
+    if not 0 <= weight <= 65535:
+        raise ValueError(f"weight {weight}: allowed 0..65535")
+    return weight
+
+
+_with_handover: "weakref.WeakSet[Registration]" = weakref.WeakSet()
+
+
+@atexit.register
+def _end_handovers() -> None:
+    """The library's thread must not call into an interpreter that is shutting down."""
+    for registration in list(_with_handover):
+        registration._abandon()

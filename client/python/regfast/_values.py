@@ -112,6 +112,7 @@ class Member:
     output: str | None = None  # of its failed check
     instance: int = 0  # of its lease
     ttl: int = 0  # of its lease, in seconds
+    next_weight: int | None = None  # the weight that it has announced
 
     @property
     def is_running(self) -> bool:
@@ -199,6 +200,7 @@ def member_of(m: _library.CMember) -> Member:
         output=text_of(m.output) if m.output else None,
         instance=m.instance,
         ttl=m.ttl_s,
+        next_weight=None if m.next_weight < 0 else m.next_weight,
     )
 
 

@@ -236,6 +236,14 @@ class Watch:
         found = self._lookup("regfast_local_owners", data, len(data), max(count, 0), owners)
         return [owner_of(owner) for owner in owners[:found]]
 
+    def next_owner(self, key: bytes | str) -> Owner:
+        """Finds the owner of a key once every member has the weight that it has announced. Raises
+        NotFoundError if that ring is empty."""
+        owner = _library.COwner()
+        data = key_of(key)
+        self._lookup("regfast_local_next_owner", data, len(data), owner)
+        return owner_of(owner)
+
     def ownership(self, id: str, key: bytes | str) -> Ownership:
         """Finds whether the member `id` owns a key, and whether the copy is current."""
         found = _library.COwnership()
