@@ -1,0 +1,204 @@
+# SPDX-License-Identifier: MIT
+"""Next weights and handover in the Python module."""
+import gc
+import re
+import sys
+import threading
+
+import pytest
+from harness import TIMEOUT_S, TOP, run, until
+
+pytestmark = pytest.mark.unsanitized
+
+KEYS = [f"user-{number}" for number in range(300)]
+
+
+@pytest.fixture
+def registry(cluster):
+    return cluster.registry("-allow-leases")
+
+
+@pytest.fixture
+def join(regfast, cluster, registry):
+    """join(id, handover) returns a Registration. They are in join.members, and are dropped at the end."""
+    def join(name, handover=None, lease=True, **options):
+        if handover:
+            options = {"handover": handover, "handover_timeout": TIMEOUT_S * 2} | options
+        join.members[name] = regfast.Registration(id=name, group="web", addr=f"{name}:80", registries=registry.addr,
+                                                  lease=lease, bind=f"{cluster.ip}:0", **options)
+        return join.members[name]
+
+    join.members = {}
+    yield join
+    for member in join.members.values():
+        member._abandon()
+
+
+@pytest.fixture
+def watch(regfast, registry):
+    with regfast.Client(registry.addr, background=True) as client:
+        yield client.watch("web")
+
+
+def await_owners(registry, *names):
+    until(lambda: {name for name, member in registry.members("web").items()
+                   if member.get("in_ring") and "next_weight" not in member} == set(names), f"{names} own keys")
+
+
+def test_the_next_owner_becomes_the_owner(regfast, join, watch):
+    a, b = join("a"), join("b")
+    until(lambda: watch.status.in_ring_count == 2)
+    owners = [watch.match(key).id for key in KEYS]
+    assert [watch.next_owner(key).id for key in KEYS] == owners
+    b.set_next_weight(3000)
+    until(lambda: [member.next_weight for member in watch.members()] == [None, 3000])
+    next_owners = [watch.next_owner(key).id for key in KEYS]
+    assert [watch.match(key).id for key in KEYS] == owners != next_owners
+    b.set_weight(3000)
+    until(lambda: [watch.match(key).id for key in KEYS] == next_owners)
+
+    a.set_next_weight(0)
+    b.set_next_weight(0)
+    until(lambda: [member.next_weight for member in watch.members()] == [0, 0])
+    with pytest.raises(regfast.NotFoundError):
+        watch.next_owner("k")
+    a.set_next_weight(None)
+    until(lambda: watch.members().members[0].next_weight is None)
+
+
+@pytest.mark.parametrize("lease", (True, False))
+def test_entries_follow_their_keys(registry, join, watch, lease):
+    entries = {"a": set(KEYS), "b": set()}
+
+    def sender(name):
+        def send(transfer):
+            assert transfer.addr == f"{transfer.id}:80" and 0 < transfer.timeout <= TIMEOUT_S * 2 + 1
+            moving = {key for key in entries[name].copy() if key in transfer}
+            entries[name] -= moving
+            entries[transfer.id] |= moving
+            until(lambda: transfer.id in join.members)
+            join.members[transfer.id].handover_received(name)
+        return send
+
+    def is_in_place():
+        return watch.status.in_ring_count and all(key in entries[watch.match(key).id] for key in KEYS)
+
+    a = join("a", sender("a"), lease)
+    await_owners(registry, "a")
+    b = join("b", sender("b"), lease)
+    await_owners(registry, "a", "b")
+    until(is_in_place)
+    before = len(entries["b"])
+    assert b.hand_over(5000) == 0 and 0 < before < len(entries["b"])  # it receives during the call
+    until(is_in_place)
+    a.leave()
+    assert entries == {"a": set(), "b": set(KEYS)}
+    a.handover_received("b")  # ignored
+
+
+def test_a_callback_that_fails_is_logged_and_called_again(registry, join, caplog):
+    transfers = []
+
+    def send(transfer):
+        transfers.append(transfer)
+        if len(transfers) == 1:
+            raise ConnectionError("refused")
+        if len(transfers) == 2:
+            sys.exit()
+        if len(transfers) == 3:
+            a.leave()
+
+    a = join("a", send)
+    await_owners(registry, "a")
+    join("b")
+    await_owners(registry, "a", "b")
+    assert a.hand_over(0) == 0
+    assert [record.exc_info[0] for record in caplog.records] == [ConnectionError, SystemExit, RuntimeError]
+    assert caplog.messages[0] == "the transfer to 'b' has failed"
+    with pytest.raises(ValueError, match="has ended"):
+        _ = "k" in transfers[0]
+
+
+def test_the_time_limit_cancels_a_transfer_silently(regfast, registry, join, caplog):
+    ended = threading.Event()
+
+    def send(transfer):
+        try:
+            until(lambda: ("k" in transfer) is None)
+        except regfast.Error as error:
+            assert error.name == "ECANCELED"
+            ended.set()
+            raise
+
+    a, _ = join("a", send, handover_timeout=0.5), join("b")
+    await_owners(registry, "a", "b")
+    assert a.hand_over(0) == 1
+    await_owners(registry, "b")
+    assert ended.wait(TIMEOUT_S)
+    a.leave()
+    assert not caplog.records
+
+
+def test_the_callback_may_drop_the_last_reference(registry, join):
+    def send(transfer):
+        join.members.pop("a", None)
+        gc.collect()
+
+    join("a", send)
+    await_owners(registry, "a")
+    join("b", lambda transfer: None, handover_timeout=1)
+    until(lambda: registry.states("web")["a"] in ("failed", "left"))
+
+
+def test_the_interpreter_may_exit_during_a_callback(regfast, registry, join):
+    join("b")
+    await_owners(registry, "b")
+    result = run(sys.executable, "-Bc", f"""if True:
+        import regfast, threading, time
+        began = threading.Event()
+        def send(transfer):
+            began.set()
+            while ("k" in transfer) is not None:
+                time.sleep(0.01)
+        a = regfast.Registration(id="a", group="web", addr="a:80", registries="{registry.addr}", lease=True,
+                                 handover=send, handover_timeout=5)
+        with regfast.Client("{registry.addr}", background=True) as client:
+            watch = client.watch("web")
+            a.wait(60)
+            a.set_weight(1000)
+            while watch.status.in_ring_count < 2:
+                time.sleep(0.01)
+        a.set_next_weight(0)
+        began.wait()""")
+    assert result.stderr == ""
+
+
+def test_wrong_arguments(regfast, join):
+    async def send(transfer):
+        pass
+
+    with pytest.raises(TypeError, match="plain function"):
+        join("a", send)
+    with pytest.raises(ValueError, match="needs handover"):
+        join("a", handover_timeout=1)
+    with pytest.raises(regfast.Error, match="handover is off"):
+        join("a").hand_over(1)
+    with pytest.raises(ValueError, match="allowed 0..65535"):
+        join.members["a"].set_next_weight(-1)
+
+
+def test_the_program_of_the_guide(regfast, cluster, registry):
+    program, = re.findall(r"(?s)```python\n(.*?)```", (TOP / "docs/guides/warm-restarts.md").read_text())
+    program = program.replace("127.0.0.1:9800", registry.addr).replace("handover=", f"bind='{cluster.ip}:0', handover=")
+
+    def start(name, entries):
+        return cluster.start(sys.executable, "-Buc", program.replace("entries = {}", f"entries = {entries}"), name)
+
+    a = start("a", dict.fromkeys(KEYS, "value"))
+    await_owners(registry, "a")
+    b = start("b", {})
+    await_owners(registry, "a", "b")
+    moved = sum(registry.get(f"/v1/match/web/{key}")["id"] == "b" for key in KEYS)
+    b.wait_for(f"{moved} entries from a")
+    a.stop()
+    b.wait_for(f"{len(KEYS) - moved} entries from a")
