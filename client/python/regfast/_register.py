@@ -93,7 +93,7 @@ class Registration:
         self._sender: Sender | None = None
         # For handover_received, which must work while another thread hands over or drains.
         self._receiver_guard = Guard("the registration", is_exclusive=False)
-        self._receiver: int | None = None
+        self._unfreed: int | None = None  # the handle, also while it leaves
         if handover is None and handover_timeout is not None:
             raise ValueError("handover_timeout needs handover")
         if handover is not None and (not callable(handover) or inspect.iscoroutinefunction(handover)):
@@ -152,14 +152,14 @@ class Registration:
                 options.handover_watch = self._sender.watch._handle
                 _with_handover.add(self)
             call("regfast_register", options, ctypes.byref(self._handle))
-            self._receiver = self._handle.value
+            self._unfreed = self._handle.value
         except BaseException:
             self._end(0, 0)  # a traceback would keep it registered
             raise
 
     def _renew(self) -> None:
         self._handle = ctypes.c_void_p()  # the library's thread is in the parent
-        self._receiver = None
+        self._unfreed = None
 
     def __enter__(self) -> Self:
         return self
@@ -173,7 +173,7 @@ class Registration:
         self._close(0, 12)
 
     def __del__(self) -> None:
-        if not getattr(self, "_handle", None):
+        if not getattr(self, "_unfreed", None):
             return
         if self._is_in_callback():  # the library's thread cannot wait for itself
             threading.Thread(target=self._abandon).start()
@@ -257,8 +257,8 @@ class Registration:
             self._receiver_guard.run(self._report, name)
 
     def _report(self, id: bytes) -> None:
-        if self._receiver is not None:
-            lib.regfast_handover_received(self._receiver, id)
+        if self._unfreed is not None:
+            lib.regfast_handover_received(self._unfreed, id)
 
     def set_healthy(self, is_healthy: bool, output: str = "") -> None:
         """Sets the health. An unhealthy member is removed from the ring, except in panic mode.
@@ -279,21 +279,20 @@ class Registration:
             raise error_of(self._code, "not all members know that this process has left")
 
     def _end(self, drain: float, timeout: float) -> None:
-        if not self._handle:
-            self._close_sender()
-            return
         drain_ms, timeout_ms = int(drain * 1000), int(timeout * 1000)
-        handle, self._handle.value = self._handle.value, None  # no call, and so no exception, in between
         try:
-            if drain_ms > 0 or (self._sender is not None and timeout_ms > 0):
-                self._code = lib.regfast_drain(handle, drain_ms, timeout_ms)
-            else:
-                self._code = lib.regfast_leave(handle, timeout_ms)
+            if self._handle:
+                self._unfreed, self._handle.value = self._handle.value, None  # no call, and so no exception
+                if drain_ms > 0 or (self._sender is not None and timeout_ms > 0):
+                    self._code = lib.regfast_drain(self._unfreed, drain_ms, timeout_ms)
+                else:
+                    self._code = lib.regfast_leave(self._unfreed, timeout_ms)
         finally:
-            self._receiver_guard.close(lambda: lib.regfast_registration_free(handle))
-            self._close_sender()
+            self._receiver_guard.close(self._free)
 
-    def _close_sender(self) -> None:
+    def _free(self) -> None:
+        handle, self._unfreed = self._unfreed, None
+        lib.regfast_registration_free(handle)
         if self._sender is not None:
             self._sender.close()
 

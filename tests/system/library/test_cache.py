@@ -52,6 +52,39 @@ def test_a_fault_ends_by_itself_and_leaves_no_key_without_an_owner(cluster, kind
     assert caches.counts.unowned == unowned
 
 
+def test_a_member_in_another_language_takes_the_steps_over_http(cluster):
+    caches = warm_caches(cluster, KINDS)
+    registry, keys = caches.registries[0], [f"k{number}" for number in range(KEYS)]
+    listener = cluster.enter(socket.create_server((cluster.ip, 0)))
+    listener.settimeout(TIMEOUT_S)
+
+    def put(**weights):
+        body = {"addr": f"{cluster.ip}:{listener.getsockname()[1]}", "ttl": 3600, **weights}
+        assert registry.request("PUT", "/v1/groups/cache/members/other", body).status == 200
+
+    put(weight=0, next_weight=1000)
+    entries, senders = {}, set()
+    while senders != set(caches.names):
+        with listener.accept()[0] as connection, connection.makefile() as lines:
+            while (words := next(lines).split())[0] == "PUT":
+                entries[words[1]] = words[2]
+            senders.add(words[1])
+            connection.sendall(b"OK\n")
+    put(weight=1000)
+    until(lambda: {key for key in keys if registry.get(f"/v1/match/cache/{key}")["id"] == "other"} == set(entries))
+
+    put(weight=1000, next_weight=0)
+    until(lambda: "next_weight" in registry.members("cache")["other"])
+    next_owners = {key: registry.get(f"/v1/match/cache/{key}?next_owner=true")["next_owner"]["addr"] for key in entries}
+    for key, addr in next_owners.items():
+        until(lambda: ask(addr, f"GET {key}") == [f"MISS of {key}"], "the previous owner has dropped the key")
+        assert ask(addr, f"PUT {key} {entries[key]} of {key}", "END other") == ["OK"]
+    assert entries
+    put(weight=0)
+    until(lambda: not registry.members("cache")["other"].get("in_ring"))
+    assert all(ask(addr, f"GET {key}") == [f"HIT of {key}"] for key, addr in next_owners.items())
+
+
 def test_redis_is_the_store_and_entries_expire(cluster):
     need("redis-server")
     store = f"{cluster.ip}:6379"
