@@ -43,14 +43,14 @@ struct entry {
     char key[];
 };
 
-static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER; /* guards the next three */
+static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER; /* guards the next four */
 static struct entry *buckets[BUCKETS];
 static size_t entries_count;
 static struct regfast_reader *reader;
+static struct regfast_registration *registration; /* NULL once it has left */
 
 static const char *id;
 static const char *store_addr;
-static struct regfast_registration *registration;
 
 /* ---- the table; the caller holds the mutex ---- */
 
@@ -195,7 +195,9 @@ static void *serve(void *stream)
             }
             pthread_mutex_unlock(&mutex);
         } else if (strcmp(command, "END") == 0 && rest != NULL) {
+            pthread_mutex_lock(&mutex);
             regfast_handover_received(registration, rest);
+            pthread_mutex_unlock(&mutex);
             fputs("OK\n", out);
         } else {
             fputs("ERROR\n", out);
@@ -304,6 +306,21 @@ static int listen_on(const char *ip, char ret_addr[REGFAST_NAME_SIZE])
     return fd;
 }
 
+/* Hands over, drains and leaves. */
+static int stop(void)
+{
+    struct regfast_registration *ending = registration;
+    const int code = regfast_drain(ending, DRAIN_MS, 12000);
+    if (code < 0) {
+        warnx("leaving: %s", regfast_strerror(code));
+    }
+    pthread_mutex_lock(&mutex);
+    registration = NULL;
+    pthread_mutex_unlock(&mutex);
+    regfast_registration_free(ending);
+    return code;
+}
+
 int main(int argc, char **argv)
 {
     char error[REGFAST_ERROR_SIZE];
@@ -354,9 +371,5 @@ int main(int argc, char **argv)
     fflush(stdout);
 
     sigwait(&signals, &option);
-    const int code = regfast_drain(registration, DRAIN_MS, 12000); /* hands over first */
-    if (code < 0) {
-        warnx("leaving: %s", regfast_strerror(code));
-    }
-    _exit(code < 0); /* other threads still serve */
+    _exit(stop() < 0); /* other threads still serve */
 }
