@@ -4,6 +4,7 @@ import gc
 import re
 import sys
 import threading
+import time
 
 import pytest
 from harness import TIMEOUT_S, TOP, run, until
@@ -202,3 +203,82 @@ def test_the_program_of_the_guide(regfast, cluster, registry):
     b.wait_for(f"{moved} entries from a")
     a.stop()
     b.wait_for(f"{len(KEYS) - moved} entries from a")
+
+
+# ---- where handover meets other features ----
+
+def acknowledge(join, name):
+    """A callback that has no entries, and reports that to the receiver."""
+    def send(transfer):
+        until(lambda: transfer.id in join.members)
+        join.members[transfer.id].handover_received(name)
+    return send
+
+
+def weights(registry, name):
+    member = registry.members("web").get(name, {})
+    return member.get("weight"), member.get("next_weight")
+
+
+@pytest.mark.parametrize("lease", (True, False))
+@pytest.mark.parametrize("options, weight", [({}, 1000), ({"weight": 10000}, 10000), ({"placement": "nginx"}, 1)])
+def test_a_joiner_announces_and_takes_the_default_weight_of_its_group(registry, join, lease, options, weight):
+    join("a", lease=lease, **options)
+    await_owners(registry, "a")
+    b = join("b", acknowledge(join, "b"), lease, placement=options.get("placement"))
+    until(lambda: weights(registry, "b") == (0, weight), "b waits for a transfer")
+    b.handover_received("a")
+    until(lambda: weights(registry, "b") == (weight, None))
+
+
+@pytest.mark.parametrize("lease", (True, False))
+def test_the_time_limit_of_a_joiner_starts_when_it_is_healthy(registry, join, lease):
+    join("a", lease=lease)
+    await_owners(registry, "a")
+    with registry.paused():  # so that it cannot join while it is healthy
+        b = join("b", acknowledge(join, "b"), lease, handover_timeout=0.05)
+        b.set_healthy(False)
+    until(lambda: weights(registry, "b") == (0, None))
+    time.sleep(0.3)
+    assert weights(registry, "b") == (0, None)
+    b.set_healthy(True)
+    await_owners(registry, "a", "b")
+
+
+@pytest.mark.both_backends
+def test_a_join_outlasts_a_restart_of_the_registry(registry, join):
+    join("a")
+    await_owners(registry, "a")
+    b = join("b", acknowledge(join, "b"))
+    until(lambda: weights(registry, "b") == (0, 1000))
+    registry.kill()
+    registry = registry.again()
+    until(lambda: (weights(registry, "a"), weights(registry, "b")) == ((1000, None), (0, 1000)))
+    b.handover_received("a")
+    await_owners(registry, "a", "b")
+
+
+def test_a_member_that_an_operator_drains_waits_for_no_transfer(registry, join):
+    join("a")
+    await_owners(registry, "a")
+    join("b", acknowledge(join, "b"))
+    until(lambda: weights(registry, "b") == (0, 1000))
+    registry.regfast("drain", "web", "b")
+    until(lambda: not join.members["b"].hand_over(500))
+    registry.regfast("undrain", "web", "b")
+    until(lambda: weights(registry, "b") == (500, None))
+
+
+def test_handover_is_off_beside_a_go_registry(regfast, cluster, registry, join):
+    cluster.serf("go", "-tag", "group=registry-group", "-tag", "addr=127.0.0.1:9", "-tag", "replicas=10000", "-join", registry.gossip)
+    registry.await_state("registry-group", "go", "alive")
+    transfers = []
+    for name in "ab":
+        join(name, transfers.append, lease=False)
+        until(lambda: weights(registry, name) == (10000, None))
+    with pytest.raises(regfast.Error, match="while a Go registry is in the cluster"):
+        join.members["a"].set_next_weight(0)
+    join.members["a"].leave()
+    await_owners(registry, "b")
+    history = registry.get("/v1/groups/web/history")["changes"]
+    assert transfers == [] and not [change for change in history if change.get("after") and change["after"]["state"] == "draining"]
