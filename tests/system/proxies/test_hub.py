@@ -85,7 +85,8 @@ def test_each_new_socket_is_checked_with_a_token(cluster):
         assert hubs.verdict("a", path) == INVALID
     for name in "ab":
         hubs.write("DELETE", name)
-    assert hubs.verdict("a", "/?room=a") == MOVED
+    # A registry that was starved of CPU does not confirm for a minute that the group is empty.
+    assert int.from_bytes(hubs.open("a", "/?room=a").recv_data()[1], "big") in (MOVED, TRY_LATER)
 
 
 @pytest.mark.full

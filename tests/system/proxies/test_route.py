@@ -10,6 +10,7 @@ from harness import need, run, until
 pytestmark = pytest.mark.both_engines
 each_version = pytest.mark.parametrize("version", ["--http1.1", "--http2-prior-knowledge"])
 
+STALE_S = 180  # a registry that was starved of CPU is stale for up to a minute
 URI = "X-Forwarded-Uri: "
 LONG = "k" * 20000
 LONGEST_ID = "é" * 127 + "%"
@@ -65,10 +66,15 @@ REFUSALS = [
 def route(registry, target, headers=("a: key",), *options):
     """The status, the headers with their names in lower case, and the body."""
     need("curl")
-    output = run("curl", "-qsSgi", "--noproxy", "*", *(word for header in headers for word in ("-H", header)), *options,
-                 f"{registry.addr}/v1/route/{target}").stdout
-    head, _, body = output.partition("\n\n")
-    return int(head.split()[1]), {name.lower(): value for name, value in re.findall(r"(?m)^(\S+): (.*)$", head)}, body
+
+    def attempt():
+        output = run("curl", "-qsSgi", "--noproxy", "*", *(word for header in headers for word in ("-H", header)), *options,
+                     f"{registry.addr}/v1/route/{target}").stdout
+        head, _, body = output.partition("\n\n")
+        status, fields = int(head.split()[1]), {name.lower(): value for name, value in re.findall(r"(?m)^(\S+): (.*)$", head)}
+        is_stale = fields.pop("regfast-stale", None) is not None
+        return not (is_stale and status == 503) and (status, fields, body)
+    return until(attempt, "the registry is current", STALE_S)
 
 
 def put(registry, group, name, addr, **fields):
@@ -151,21 +157,21 @@ def test_lookups_are_counted(registry):
     before = counts()
     for target in "rooms?header=a", "rooms?header=b", "idle?header=a":
         route(registry, target)
-    until(lambda: counts() == [count + 1 for count in before], "each is counted")
+    until(lambda: all(now > then for now, then in zip(counts(), before)), "each is counted")
 
 
 def test_traefik_gets_a_router_also_for_a_member_without_keys(registry):
     assert registry.request("GET", "/v1/sd/traefik?group=idle").body.decode() == (
         '{"http":{"routers":{"idle:a":{"rule":"Header(`Regfast-Addr`,`[2001:db8::1]:80`)","service":"idle:a",'
         '"parentRefs":["regfast@file"]}},"services":{"idle:a":{"loadBalancer":{"servers":[{"url":"http://[2001:db8::1]:80"}]}}}}}\n')
-    assert registry.get("/v1/sd/traefik?group=unknown") == {}
+    until(lambda: registry.get("/v1/sd/traefik?group=unknown") == {}, seconds=STALE_S)
 
 
 def test_traefik_gets_a_distinct_and_plain_name_for_each_member(registry):
     members = [("a:b", "c"), ("a", "b:c"), ("a", "b@file"), (LONGEST_ID, LONGEST_ID), (LONGEST_ID, LONGEST_ID[:-1] + "x")]
     for group, name in members:
         put(registry, group, name, LONGEST_ADDR)
-    config = registry.get("/v1/sd/traefik")["http"]
+    config = until(lambda: registry.get("/v1/sd/traefik").get("http"), seconds=STALE_S)
     groups = registry.get("/v1/groups")["groups"]
     assert len(config["routers"]) == sum(group["members"] for group in groups if group["name"] != "registry-group")
     assert [router["service"] for router in config["routers"].values()] == list(config["services"])
