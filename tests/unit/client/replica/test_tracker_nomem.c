@@ -228,6 +228,23 @@ static void results_equal_the_history_of_each_key_in_every_placement(void **stat
     }
 }
 
+static void results_equal_the_history_in_rings_that_are_patched(void **state)
+{
+    (void)state;
+    struct rf_random random = {.state = 5};
+    for (unsigned number = 0; number < 20; number++) {
+        put(number, 100);
+    }
+    for (unsigned step = 0; step < 200; step++) {
+        transmit();
+        note_history();
+        if (step % 5 == 0) {
+            (void)check_history();
+        }
+        put((unsigned)(rf_random_next(&random) % 20), (uint32_t)(rf_random_next(&random) % 4) * 50);
+    }
+}
+
 static void a_join_and_an_empty_ring_name_the_other_member_and_the_share(void **state)
 {
     (void)state;
@@ -497,6 +514,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(results_equal_the_history_of_each_key_in_every_placement),
+        TEST(results_equal_the_history_in_rings_that_are_patched),
         TEST(a_join_and_an_empty_ring_name_the_other_member_and_the_share),
         TEST(a_new_placement_moves_all_keys),
         TEST(an_absence_that_the_registry_has_coalesced_moves_all_keys),
