@@ -149,7 +149,8 @@ def follow(cluster, registry, **options):
 
 
 @pytest.mark.threads
-def test_a_member_that_came_and_went_during_a_pause_is_reported(cluster, registry):
+def test_a_member_that_came_and_went_during_a_pause_is_reported(cluster):
+    registry = cluster.registry("-allow-leases", "-workers", "1")  # what the witness gets, the example gets too
     put(registry, "a")
     example = follow(cluster, registry)
     witness = cluster.start(cluster.build.dir / "examples/watch", registry.addr, "web", 600)
