@@ -652,8 +652,9 @@ struct regfast_ownership {
 /*
  * Finds whether the member `id` owns a key, in the local copy. It reads the clock, and uses no
  * lock. A registry that is alone may be on the smaller side of a partition; to keep working with
- * one, also accept REGFAST_WATCH_ALONE from regfast_watch_status.
- * Errors: -EINVAL an argument is NULL, or the key is longer than REGFAST_KEY_SIZE_MAX.
+ * one, also accept REGFAST_WATCH_ALONE from regfast_watch_status. A pause during which the
+ * monotonic clock stands still, such as a suspend of the host, goes unnoticed until the next
+ * heartbeat. Errors: -EINVAL an argument is NULL, or the key is longer than REGFAST_KEY_SIZE_MAX.
  */
 REGFAST_API int regfast_local_ownership(struct regfast_reader *reader, const char *id,
                                         const void *key, size_t key_size,
