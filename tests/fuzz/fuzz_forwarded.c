@@ -67,8 +67,9 @@ static void find_again(struct rf_slice key)
     struct rf_slice found;
     RF_ASSERT(rf_forwarded_query(uri, name, buffer, &found, NULL) == 0);
     RF_ASSERT(rf_slice_equal(found, key));
-    RF_ASSERT(rf_forwarded_segment(uri, 2, buffer, &found, NULL) == 0);
-    RF_ASSERT(rf_slice_equal(found, key));
+    const bool is_dots = key.size > 0 && key.size <= 2 && memcmp(key.data, "..", key.size) == 0;
+    RF_ASSERT(rf_forwarded_segment(uri, 2, buffer, &found, NULL) == (is_dots ? -EINVAL : 0));
+    RF_ASSERT(is_dots || rf_slice_equal(found, key));
 
     end = encode(stpcpy(text, "other="), key, ";");
     char *value = stpcpy(end, "; room=\"");

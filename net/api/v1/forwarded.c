@@ -34,10 +34,25 @@ int rf_forwarded_query(struct rf_slice uri, struct rf_slice name, uint8_t *buffe
     return 0;
 }
 
+static bool has_dot_segment(struct rf_slice path, uint8_t *buffer)
+{
+    while (path.size > 0) {
+        struct rf_slice segment;
+        if (rf_scan_unescape(rf_scan_until(&path, '/'), '+', buffer, &segment) &&
+            (rf_scan_is(segment, ".") || rf_scan_is(segment, ".."))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 int rf_forwarded_segment(struct rf_slice uri, uint64_t number, uint8_t *buffer,
                          struct rf_slice *ret_key, struct rf_error *err)
 {
     struct rf_slice path = rf_scan_until(&uri, '?');
+    if (has_dot_segment(path, buffer)) {
+        return rf_error_set(err, -EINVAL, "the path has a segment . or ..; send it normalized");
+    }
     for (uint64_t i = 0; i < number && path.size > 0; i++) {
         (void)rf_scan_until(&path, '/');
     }

@@ -21,7 +21,7 @@ RF_NODISCARD int rf_forwarded_query(struct rf_slice uri, struct rf_slice name, u
 
 /*
  * The same for a segment of the path, which is not normalized. The first has the `number` 1.
- * Errors: -EINVAL the segment has an invalid escape.
+ * Errors: -EINVAL the segment has an invalid escape, or any segment is "." or "..".
  */
 RF_NODISCARD int rf_forwarded_segment(struct rf_slice uri, uint64_t number, uint8_t *buffer,
                                       struct rf_slice *ret_key, struct rf_error *err);

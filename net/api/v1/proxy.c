@@ -81,6 +81,11 @@ static int read_selector(const struct rf_request *request, struct selector *ret,
                             "header %s: it has the proxy's token; copy the key to another header",
                             RF_SCAN_QUOTED(name));
     }
+    if (ret->place == HEADER && rf_scan_is_nocase(name, "host")) {
+        return rf_error_set(err, -EINVAL,
+                            "header %s: it names the registry; copy the key to another header",
+                            RF_SCAN_QUOTED(name));
+    }
     return 0;
 }
 
@@ -129,6 +134,9 @@ static int read_uri(const struct rf_rpc *call, const struct selector *selector,
         return rf_error_set(err, -EINVAL,
                             "the header X-Forwarded-Uri is missing or does not begin with /; set "
                             "it to the path and query of the client's request");
+    }
+    if (memchr(uri.data, '#', uri.size) != NULL) { /* for some members the URI ends there */
+        return rf_error_set(err, -EINVAL, "the URI is not percent-encoded: write # as %%23");
     }
     uint8_t *buffer = rf_writer_extend(memory, uri.size);
     if (buffer == NULL) {
