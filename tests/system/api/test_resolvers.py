@@ -280,3 +280,5 @@ def test_proxies_that_look_keys_up_agree_with_the_group(cluster):
     site.put("web", "web-1", "127.0.0.1:8081")
     site.haproxy(7002, "by-lookup")
     assert len(site.await_agreement([7001, 7002], "/?user=%s", "%s")) == 4
+    for query in "", "user=Alice", "user=a.b", "user=Alice&user=alice":  # the value that is checked is the one that is used
+        assert "400 Bad request" in site.ask(7001, "/?" + query), query
