@@ -43,7 +43,7 @@ def test_requests_reach_the_owner_unchanged(site, kind):
         path = f"/a%20b/c?x=1&room={quote_plus(key)}&rooms=2"
         reply = site.request(path)
         assert (reply.member, json.loads(reply.body)["url"]) == (owner, path)
-    for path in "/", "/?room=", "/?Room=a", "/?room=a&room=b":
+    for path in "/", "/?room=", "/?Room=a", "/?room=a&room=b", "/?room=a#b":
         assert site.request(path).status == 400, path
 
     # All of these are meant for the member, or claim to come from the proxy.
@@ -117,6 +117,15 @@ def test_nginx_can_fail_over_to_the_successor(site):
     for registry in site.registries:
         registry.request("DELETE", "/v1/groups/rooms/members/dead")
     assert routes == site.owners()
+
+
+def test_traefik_confirms_no_request_that_has_reached_no_member(cluster):
+    site = Site(cluster)
+    site.put("a", f"{site.host.ip}:8081")
+    start_proxy(site, "traefik", edit=lambda text: text.replace("?group=rooms", "?group=other"))  # no router ever comes
+    with ThreadPoolExecutor(16) as pool:
+        statuses = pool.map(lambda size: site.request("/?room=a", "POST", b"x" * size).status, [0, 1, 5000, 300_000] * 8)
+        assert collections.Counter(statuses) == {421: 32}
 
 
 def test_traefik_serves_two_groups(site):

@@ -22,7 +22,7 @@ http:
       parentRefs: [regfast]
       rule: Header(`Regfast-Again`, `1`)
       priority: 2
-      middlewares: [reply-421]
+      middlewares: [pause, reply-421]
       service: noop@internal
     registries:
       entryPoints: [regfast]
@@ -40,8 +40,10 @@ http:
       headers: {customRequestHeaders: {Regfast-Again: "1"}}
     reply-421:
       ipAllowList: {sourceRange: [0.0.0.0/32], rejectStatusCode: 421}
+    pause: # keep it: if a reply comes before the whole request is sent, retry-421 can turn it into a 200
+      retry: {attempts: 2, initialInterval: 150ms, status: ["421"], retryNonIdempotentMethod: true}
     retry-421:
-      retry: {attempts: 20, initialInterval: 100ms, status: ["421"], retryNonIdempotentMethod: true}
+      retry: {attempts: 20, status: ["421"], retryNonIdempotentMethod: true}
     lookup-headers:
       headers:
         customRequestHeaders:
