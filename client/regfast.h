@@ -904,7 +904,8 @@ REGFAST_API const char *regfast_registration_addr(const struct regfast_registrat
 
 /*
  * Waits until this member has joined, that is, until it sees another live member or registry. With
- * `timeout_ms` 0 it only checks.
+ * `timeout_ms` 0 it only checks. With handover it also waits until the weight is announced, but not
+ * for the transfers, and reports a refusal of `handover_watch`.
  *
  * If another member has the same id, the library waits indefinitely for the id to become free. A
  * service that crashes and restarts at another address thus gets its keys back within 3 s after the
@@ -1025,7 +1026,7 @@ REGFAST_API void regfast_registration_free(struct regfast_registration *registra
  * repeated if it fails, or if other changes alter its keys.
  *
  * Handover is an optimization: entries that change after they were sent, or that are not sent in
- * time, are not moved. It is skipped while the cluster has a Go registry.
+ * time, are not moved. It is skipped while the cluster has a Go registry, or the watch is refused.
  */
 
 /* The keys that move from this member to one other. Valid until `handover_send` returns. */

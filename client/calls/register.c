@@ -11,6 +11,7 @@
 
 #include "client/calls/find_gossip.h"
 #include "client/calls/register.h"
+#include "client/calls/register_options.h"
 #include "client/calls/request.h"
 #include "client/handover/handover.h"
 #include "client/lease/renewer.h"
@@ -44,6 +45,7 @@ struct regfast_registration {
     struct rf_gossip *gossip; /* one of these two; both are NULL once it has left */
     struct rf_lease_renewer *lease;
     struct rf_handover *handover; /* NULL: off */
+    bool is_weight_accepted;      /* see check_started */
     atomic_bool is_healthy;
     atomic_int state; /* enum regfast_registration_state */
     int state_fd;     /* eventfd, signaled when the state changes */
@@ -102,32 +104,6 @@ int regfast_registration_fd(const struct regfast_registration *registration)
 }
 
 /* ---- options ---- */
-
-/* The address is advertised verbatim, except that gossip fills in an empty host. */
-static int addr_set(const char *addr, char *ret_addr, struct rf_error *err)
-{
-    struct rf_host_port host_port;
-    int code = addr == NULL ? rf_error_set(err, -EINVAL, "it is required: HOST:PORT")
-                            : rf_host_port_parse(addr, 0, &host_port, err);
-    if (code < 0) {
-        return rf_error_prefix(err, code, "addr");
-    }
-    if (strlen(addr) > RF_NAME_SIZE_MAX) {
-        return rf_error_set(err, -EINVAL, "addr of %zu bytes, allowed 1..%d", strlen(addr),
-                            RF_NAME_SIZE_MAX);
-    }
-    strcpy(ret_addr, addr);
-    return 0;
-}
-
-static int check_weight(uint32_t weight, uint32_t min, struct rf_error *err)
-{
-    if (weight > RF_REPLICAS_MAX) {
-        return rf_error_set(err, -EINVAL, "weight %u, allowed %u..%d", weight, min,
-                            RF_REPLICAS_MAX);
-    }
-    return 0;
-}
 
 static int check_id(const char *id, struct rf_error *err)
 {
@@ -196,28 +172,6 @@ static size_t tags_list(struct regfast_registration *registration)
     return count;
 }
 
-/* *ret_meta is the canonical string in `buffer`, or NULL. Errors: -EINVAL. */
-static int read_meta(const struct regfast_register_options *options, char buffer[RF_META_TEXT_SIZE],
-                     const char **ret_meta, struct rf_error *err)
-{
-    struct rf_meta_pair pairs[RF_META_PAIRS_MAX];
-    if (options->meta_count > RF_META_PAIRS_MAX) {
-        return rf_error_set(err, -EINVAL, "meta: %zu pairs, allowed %d", options->meta_count,
-                            RF_META_PAIRS_MAX);
-    }
-    if (options->meta_count > 0 && options->meta == NULL) {
-        return rf_error_set(err, -EINVAL, "meta is NULL, but meta_count is %zu",
-                            options->meta_count);
-    }
-    for (size_t i = 0; i < options->meta_count; i++) {
-        pairs[i] = (struct rf_meta_pair){rf_slice_text(options->meta[i].key),
-                                         rf_slice_text(options->meta[i].value)};
-    }
-    const int code = rf_meta_build(pairs, options->meta_count, buffer, ret_meta, err);
-    return code < 0 ? code
-                    : rf_meta_add_next_weight(*ret_meta, RF_NO_NEXT_WEIGHT, buffer, ret_meta, err);
-}
-
 /* An upper bound on the encoded size of tags. */
 static size_t tags_size(const struct rf_gossip_tag *tags, size_t count)
 {
@@ -243,7 +197,7 @@ static int meta_tags_set(struct regfast_registration *registration,
     };
     char buffer[RF_META_TEXT_SIZE];
     const char *meta = NULL;
-    const int code = read_meta(options, buffer, &meta, err);
+    const int code = rf_register_read_meta(options, buffer, &meta, err);
     if (code < 0 || meta == NULL) {
         return code;
     }
@@ -293,8 +247,8 @@ static int configure(struct regfast_registration *registration,
 {
     int code;
     if ((code = check_id(options->id, err)) < 0 ||
-        (code = addr_set(options->addr, registration->addr, err)) < 0 ||
-        (code = check_weight(options->weight, 1, err)) < 0 ||
+        (code = rf_register_read_addr(options->addr, registration->addr, err)) < 0 ||
+        (code = rf_register_check_weight(options->weight, 1, err)) < 0 ||
         (code = tags_set(registration, options, err)) < 0 ||
         (code = meta_tags_set(registration, options, err)) < 0) {
         return code;
@@ -398,9 +352,9 @@ static int start_lease(struct regfast_registration *registration,
         .close_grace_s = options->close_grace_s,
     };
     int code;
-    if ((code = addr_set(options->addr, registration->advertised_addr, err)) < 0 ||
-        (code = check_weight(options->weight, 1, err)) < 0 ||
-        (code = read_meta(options, meta, &request.meta, err)) < 0) {
+    if ((code = rf_register_read_addr(options->addr, registration->advertised_addr, err)) < 0 ||
+        (code = rf_register_check_weight(options->weight, 1, err)) < 0 ||
+        (code = rf_register_read_meta(options, meta, &request.meta, err)) < 0) {
         return code;
     }
     registration->on_state = options->on_state;
@@ -461,11 +415,11 @@ static int announce_next(void *context, int32_t next_weight, struct rf_error *er
                : rf_gossip_set_next_weight(registration->gossip, next_weight, err);
 }
 
-static bool is_ready(void *context)
+static int get_state(void *context)
 {
     struct regfast_registration *registration = context;
-    return atomic_load(&registration->state) == REGFAST_REGISTRATION_JOINED &&
-           atomic_load(&registration->is_healthy);
+    return atomic_load(&registration->is_healthy) ? atomic_load(&registration->state)
+                                                  : REGFAST_REGISTRATION_JOINING;
 }
 
 static int set_default_replicas(struct regfast_registration *registration, const char *replicas)
@@ -512,7 +466,7 @@ static int registration_new(const struct regfast_register_options *options,
     registration->was_healthy = options->starts_unhealthy == 0;
     atomic_init(&registration->is_healthy, registration->was_healthy);
     *ret_registration = registration;
-    const struct rf_handover_member member = {registration, is_ready, announce_next, take_weight};
+    const struct rf_handover_member member = {registration, get_state, announce_next, take_weight};
     return rf_handover_new(options, member, &registration->handover, err);
 }
 
@@ -619,13 +573,30 @@ static int check_joined(struct regfast_registration *registration, struct rf_err
                         status.join_error[0] != '\0' ? ": " : "", status.join_error);
 }
 
+/* With handover a member joins with weight 0, so its real weight may still be rejected. */
+static int check_started(struct regfast_registration *registration, struct rf_error *err)
+{
+    int code = check_joined(registration, err);
+    if (code < 0 || registration->handover == NULL || registration->is_weight_accepted ||
+        !atomic_load(&registration->is_healthy)) {
+        return code;
+    }
+    code = rf_handover_status(registration->handover, err);
+    if (code == 0 && registration->lease != NULL &&
+        !rf_lease_renewer_is_answered(registration->lease)) {
+        code = rf_error_set(err, -ETIMEDOUT, "not registered yet: no registry has the weight");
+    }
+    registration->is_weight_accepted = code == 0;
+    return code;
+}
+
 int regfast_registration_wait(struct regfast_registration *registration, uint32_t timeout_ms,
                               char *errbuf, size_t errbuf_size)
 {
     const uint64_t deadline_ns = rf_clock_ns() + timeout_ms * RF_MS;
     struct rf_error err = {0};
     int code;
-    while (((code = check_joined(registration, &err)) == -ETIMEDOUT || code == -EEXIST) &&
+    while (((code = check_started(registration, &err)) == -ETIMEDOUT || code == -EEXIST) &&
            rf_clock_ns() < deadline_ns) {
         const struct timespec step = {.tv_nsec = WAIT_STEP_MS * RF_MS};
         (void)nanosleep(&step, NULL); /* a signal only makes it poll earlier */
@@ -637,7 +608,7 @@ int regfast_set_weight(struct regfast_registration *registration, uint32_t weigh
                        size_t errbuf_size)
 {
     struct rf_error err = {0};
-    int code = check_weight(weight, 0, &err);
+    int code = rf_register_check_weight(weight, 0, &err);
     code = code < 0 ? code : check_open(registration, &err);
     if (code == 0) {
         rf_handover_end_join(registration->handover);
@@ -665,7 +636,7 @@ int regfast_hand_over(struct regfast_registration *registration, uint32_t weight
                       size_t errbuf_size)
 {
     struct rf_error err = {0};
-    int code = check_weight(weight, 0, &err);
+    int code = rf_register_check_weight(weight, 0, &err);
     code = code < 0 ? code : check_open(registration, &err);
     if (code == 0 && registration->handover == NULL) {
         code = rf_error_set(&err, -EINVAL,

@@ -61,6 +61,18 @@ static const struct rf_view *enter_latest(struct rf_handover *handover)
     return rf_view_of(rf_hazard_enter(rf_replica_views(handover->watch->replica), handover->spare));
 }
 
+static bool is_ready(const struct rf_handover *handover)
+{
+    return handover->member.state(handover->member.context) == REGFAST_REGISTRATION_JOINED;
+}
+
+static struct regfast_watch_status watch_status(const struct rf_handover *handover)
+{
+    struct regfast_watch_status status = {.size = sizeof(status)};
+    (void)regfast_watch_status(handover->watch, &status); /* the arguments are valid */
+    return status;
+}
+
 /* ---- progress; the caller holds the mutex ---- */
 
 static bool has_received(const struct rf_handover *handover, const char *id)
@@ -117,9 +129,12 @@ static uint32_t weight_to_take(const struct rf_handover *handover)
 /* Announces the weight when that is due. Returns whether it is time to take it. */
 static bool can_take_weight(struct rf_handover *handover, uint64_t now_ns)
 {
-    if (!handover->member.is_ready(handover->member.context)) {
+    const int state = handover->member.state(handover->member.context);
+    if (state != REGFAST_REGISTRATION_JOINED) {
         handover->join_deadline_ns = 0;
-        return false;
+        /* The successor of the only owner must have its weight when it gets the id. */
+        return state == REGFAST_REGISTRATION_WAITING && handover->plan.view != NULL &&
+               !handover->plan.has_other_owner;
     }
     if (handover->join_deadline_ns == 0) {
         handover->join_deadline_ns = now_ns + handover->timeout_ns;
@@ -137,10 +152,10 @@ static bool can_take_weight(struct rf_handover *handover, uint64_t now_ns)
     return count_pending(handover, handover->join_weight) == 0;
 }
 
-static void step_join(struct rf_handover *handover)
+static void step_join(struct rf_handover *handover, bool is_watch_refused)
 {
     const struct rf_handover_member *member = &handover->member;
-    if (can_take_weight(handover, rf_clock_ns()) &&
+    if ((is_watch_refused ? is_ready(handover) : can_take_weight(handover, rf_clock_ns())) &&
         member->take_weight(member->context, handover->join_weight != 0
                                                  ? handover->join_weight
                                                  : weight_to_take(handover)) != -ETIMEDOUT) {
@@ -218,17 +233,16 @@ static void *run(void *context)
     struct rf_handover *handover = context;
     (void)pthread_setname_np(pthread_self(), "rf-handover"); /* cosmetic */
     while (!atomic_load(&handover->is_stopping)) {
-        struct regfast_watch_status status = {.size = sizeof(status)};
-        (void)regfast_watch_status(handover->watch, &status); /* the arguments are valid */
+        const struct regfast_watch_status status = watch_status(handover);
         const bool is_current = update_plan(handover);
         (void)pthread_mutex_lock(&handover->mutex);
         if (handover->is_joining) {
-            step_join(handover);
+            step_join(handover, status.error != 0);
         }
         const bool is_joining = handover->is_joining;
         (void)pthread_mutex_unlock(&handover->mutex);
         /* A process that waits for its id must not act for the one that has it. */
-        const bool may_send = is_current && handover->member.is_ready(handover->member.context);
+        const bool may_send = is_current && is_ready(handover);
         const uint32_t wait_ms = is_joining ? BUSY_WAIT_MS
                                  : may_send ? send_next(handover)
                                             : IDLE_WAIT_MS;
@@ -342,6 +356,23 @@ int rf_handover_start(struct rf_handover *handover, struct rf_error *err)
     return code < 0 ? rf_error_set(err, code, "no thread for handover: %s", rf_strerror(code)) : 0;
 }
 
+int rf_handover_status(struct rf_handover *handover, struct rf_error *err)
+{
+    (void)pthread_mutex_lock(&handover->mutex);
+    const bool has_begun = !handover->is_joining || handover->join_weight != 0;
+    (void)pthread_mutex_unlock(&handover->mutex);
+    const struct regfast_watch_status status = watch_status(handover);
+    if (status.error != 0) {
+        char text[REGFAST_ERROR_SIZE] = "";
+        (void)regfast_watch_wait(handover->watch, status.updates, BUSY_WAIT_MS, text, sizeof(text));
+        return rf_error_set(err, status.error, "handover needs to watch the group: %s", text);
+    }
+    return has_begun ? 0
+                     : rf_error_set(err, -ETIMEDOUT,
+                                    "not joined yet: handover waits for a copy of the group; check "
+                                    "that its watch has client addresses of the registries");
+}
+
 void rf_handover_end_join(struct rf_handover *handover)
 {
     if (handover != NULL) {
@@ -355,8 +386,11 @@ void rf_handover_end_join(struct rf_handover *handover)
 int rf_handover_run(struct rf_handover *handover, uint32_t weight)
 {
     rf_handover_end_join(handover);
-    if (handover == NULL || !handover->member.is_ready(handover->member.context)) {
+    if (handover == NULL || !is_ready(handover)) {
         return 0;
+    }
+    if (watch_status(handover).error != 0) {
+        return 1; /* the copy would never show the announcement */
     }
     const struct timespec end = rf_clock_timespec(rf_clock_ns() + handover->timeout_ns);
     int count = 0;

@@ -19,10 +19,11 @@
 
 struct rf_handover;
 
-/* The registration. After rf_handover_end_join the thread calls only `is_ready`. */
+/* The registration. After rf_handover_end_join the thread calls only `state`. */
 struct rf_handover_member {
     void *context;
-    bool (*is_ready)(void *context); /* it has joined, and is healthy */
+    /* An enum regfast_registration_state. An unhealthy member counts as joining. */
+    int (*state)(void *context);
     /* Errors: any; the handover is then skipped. */
     int (*announce)(void *context, int32_t next_weight, struct rf_error *err);
     /* Ends the join with the configured weight, or else with `weight`. Errors: -ETIMEDOUT retry. */
@@ -40,6 +41,12 @@ RF_NODISCARD int rf_handover_new(const struct regfast_register_options *options,
 
 /* Starts the thread, and with it the join. Errors: -EAGAIN. */
 RF_NODISCARD int rf_handover_start(struct rf_handover *handover, struct rf_error *err);
+
+/*
+ * Returns 0 once the join has announced or taken the weight.
+ * Errors: -ETIMEDOUT not yet; a refusal of the watch.
+ */
+RF_NODISCARD int rf_handover_status(struct rf_handover *handover, struct rf_error *err);
 
 /* The functions below accept NULL. */
 

@@ -43,8 +43,7 @@ struct rf_lease_renewer {
     struct rf_lease_request request;
     char addr[NAME_SIZE];
     char output[NAME_SIZE];
-    const char
-        *meta; /* the user's; while a next weight is announced, the request has `next_meta` */
+    const char *meta; /* the user's; with a next weight, the request has `next_meta` */
     char next_meta[RF_META_TEXT_SIZE];
     uint16_t own_port;     /* not 0: the host of `addr` is that of `own` */
     struct rf_address own; /* empty before the first connection */
@@ -185,6 +184,10 @@ static void on_failure(struct rf_lease_renewer *renewer, struct rf_lease_attempt
         rf_credentials_explain(&renewer->credentials, &renewer->refusal);
         (void)rf_error_prefix(&renewer->refusal, err->code, "%s",
                               rf_host_port_format(&attempt->host_port, name));
+    }
+    if (err->code == RF_ELIMIT && renewer->state == REGFAST_REGISTRATION_JOINED &&
+        renewer->failed == (1U << renewer->count) - 1) {
+        renewer->state = REGFAST_REGISTRATION_JOINING; /* above a quota, the lease will expire */
     }
     if (renewer->refused != 0) {
         report_refusal(renewer);
@@ -624,6 +627,14 @@ int rf_lease_renewer_status(struct rf_lease_renewer *renewer, char addr[RF_NAME_
     const struct rf_error status = renewer->status;
     (void)pthread_mutex_unlock(&lock);
     return status.code == 0 ? 0 : rf_error_set(err, status.code, "%s", status.text);
+}
+
+bool rf_lease_renewer_is_answered(struct rf_lease_renewer *renewer)
+{
+    (void)pthread_mutex_lock(&lock);
+    const bool is_answered = renewer->is_answered;
+    (void)pthread_mutex_unlock(&lock);
+    return is_answered;
 }
 
 void rf_lease_renewer_set_weight(struct rf_lease_renewer *renewer, bool has_weight, uint32_t weight)

@@ -46,6 +46,9 @@ void rf_lease_renewer_free(struct rf_lease_renewer *renewer);
 int rf_lease_renewer_status(struct rf_lease_renewer *renewer, char addr[RF_NAME_SIZE_MAX + 1],
                             struct rf_error *err);
 
+/* Whether a registry has stored the latest change, or reported a conflict. */
+bool rf_lease_renewer_is_answered(struct rf_lease_renewer *renewer);
+
 /* These return at once. `output` may be NULL, and is truncated. */
 void rf_lease_renewer_set_weight(struct rf_lease_renewer *renewer, bool has_weight,
                                  uint32_t weight);

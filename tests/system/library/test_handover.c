@@ -31,7 +31,7 @@ static struct rf_handover *handover;
 
 /* Members have ids of one letter. This one is "m". */
 static struct {
-    atomic_bool is_ready;
+    atomic_int state;
     atomic_int announce_code;
     atomic_int announced; /* NONE: not yet */
     atomic_int taken;
@@ -77,10 +77,10 @@ static void crash(const char *id)
     publish(id, WEIGHT, NONE, RF_MEMBER_FAILED);
 }
 
-static bool is_ready(void *context)
+static int get_state(void *context)
 {
     (void)context;
-    return seen.is_ready;
+    return seen.state;
 }
 
 static int announce(void *context, int32_t next_weight, struct rf_error *err)
@@ -126,7 +126,7 @@ static void start(uint32_t weight, uint32_t timeout_ms)
                                                      .handover_send = send_keys,
                                                      .handover_watch = watch,
                                                      .handover_timeout_ms = timeout_ms};
-    const struct rf_handover_member member = {NULL, is_ready, announce, take_weight};
+    const struct rf_handover_member member = {NULL, get_state, announce, take_weight};
     assert_int_equal(rf_handover_new(&options, member, &handover, NULL), 0);
     assert_int_equal(rf_handover_start(handover, NULL), 0);
 }
@@ -187,7 +187,7 @@ static int set_up(void **state)
 {
     (void)state;
     memset(&seen, 0, sizeof(seen));
-    seen.is_ready = true;
+    seen.state = REGFAST_REGISTRATION_JOINED;
     seen.announced = seen.taken = seen.result = NONE;
     served_begin(&served, NULL);
     const struct regfast_options options = {.size = sizeof(options), .background = 1};
@@ -227,12 +227,25 @@ static void begin_join(uint32_t timeout_ms)
 static void first_member_takes_the_default_weight_once_it_is_ready(void **state)
 {
     (void)state;
-    seen.is_ready = false;
+    seen.state = REGFAST_REGISTRATION_JOINING;
     start(0, 1);
     STILL(seen.taken == NONE);
-    seen.is_ready = true;
+    seen.state = REGFAST_REGISTRATION_JOINED;
     EVENTUALLY(seen.taken == RF_REPLICAS_DEFAULT);
     assert_int_equal(seen.announced, NONE);
+}
+
+static void successor_takes_its_weight_in_advance_only_if_there_is_no_other_owner(void **state)
+{
+    (void)state;
+    seen.state = REGFAST_REGISTRATION_WAITING;
+    put("m", WEIGHT, NONE);
+    put("a", WEIGHT, NONE);
+    await_ring_of(2);
+    start(WEIGHT, 1);
+    STILL(seen.taken == NONE && seen.announced == NONE);
+    crash("a");
+    EVENTUALLY(seen.taken == WEIGHT);
 }
 
 static void joiner_waits_for_each_sender(void **state)
@@ -405,6 +418,7 @@ int main(int argc, char **argv)
     served_choose_io(argc, argv);
     const struct CMUnitTest tests[] = {
         TEST(first_member_takes_the_default_weight_once_it_is_ready),
+        TEST(successor_takes_its_weight_in_advance_only_if_there_is_no_other_owner),
         TEST(joiner_waits_for_each_sender),
         TEST(joiner_does_not_wait_for_senders_that_have_crashed),
         TEST(joiner_stops_waiting_at_its_time_limit_even_without_a_registry),

@@ -174,6 +174,53 @@ def test_the_interpreter_may_exit_during_a_callback(regfast, registry, join):
     assert result.stderr == ""
 
 
+@pytest.fixture
+def join_with(regfast, cluster):
+    """join_with(token, id) returns a Registration at join_with.registry, which is secured."""
+    def join_with(token, name, **options):
+        member = regfast.Registration(id=name, group="web", addr=f"{name}:80", registries=join_with.registry.addr,
+                                      ca_file=secure.ca, token_file=secure.token_file(token), **options)
+        cluster.defer(member._abandon)
+        return member
+
+    secure = cluster.secure()
+    secure.add("no-read", "register:web")
+    secure.add("small", "register:web", "read:web", "points=500")
+    join_with.registry = cluster.registry(*secure.options)
+    return join_with
+
+
+def failure_of(member, kind, timeout):
+    with pytest.raises(kind) as raised:
+        member.wait(timeout)
+    return str(raised.value)
+
+
+def test_a_token_that_cannot_read_is_reported_and_delays_nothing(regfast, join_with):
+    a = join_with("no-read", "a", handover=print, handover_timeout=TIMEOUT_S * 2)
+    until(lambda: "lacks the grant read" in failure_of(a, regfast.RefusedError, TIMEOUT_S))
+    await_owners(join_with.registry, "a")
+    assert a.hand_over(500) == 1
+    a.leave()
+
+
+@pytest.mark.parametrize("step", ("take", "announce", "set_weight", "set_next_weight"))
+def test_a_weight_above_the_quota_is_reported(regfast, join_with, step):
+    if step == "announce":
+        join_with("root", "b").wait(TIMEOUT_S)
+    if step.startswith("set_"):
+        a = join_with("small", "a", weight=100)
+        a.wait(TIMEOUT_S)
+        getattr(a, step)(1000)
+        until(lambda: a.state == regfast.RegistrationState.JOINING)
+    else:
+        a = join_with("small", "a", handover=print, handover_timeout=TIMEOUT_S * 2)
+    until(lambda: "exceed the quota" in failure_of(a, regfast.UnavailableError, 0))
+    a.set_weight(400)
+    a.wait(TIMEOUT_S)
+    until(lambda: join_with.registry.members("web")["a"]["weight"] == 400)
+
+
 def test_wrong_arguments(regfast, join):
     async def send(transfer):
         pass
