@@ -42,6 +42,13 @@ bool rf_api_find_next(struct rf_rpc *call, const struct rf_service_context *cont
         rf_rpc_await_ring(call, context);
         return false;
     }
+    if (*ret_next != NULL && (*ret_next)->omitted_count > 0) {
+        rf_rpc_fail(call, RF_CODE_UNAVAILABLE,
+                    "the next ring of the group %s is too large for this registry; announce "
+                    "smaller weights, or raise -max-ring-memory",
+                    RF_QUOTED(group->name));
+        return false;
+    }
     if (*ret_next != NULL) {
         rf_api_set_version(call, *ret_next);
     }

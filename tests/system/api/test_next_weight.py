@@ -97,6 +97,15 @@ def test_the_next_ring_may_be_empty(registry):
     assert json.loads(registry.regfast("match", "-json", "-next-owner", "web", "k").stdout)["matches"][0]["next_owner"] is None
 
 
+def test_a_next_ring_that_is_too_large_is_an_error_and_harms_no_lookup(cluster):
+    registry = cluster.registry("-allow-leases", "-max-ring-memory", "1MiB")
+    for member in "ab":
+        put(registry, member, weight=100, next_weight=65535)
+    reply = registry.request("GET", "/v1/match/web/k?next_owner=true")
+    assert reply.status == 503 and b"raise -max-ring-memory" in reply.body
+    assert registry.get("/v1/match/web/k")["id"] in "ab"
+
+
 def test_lists_and_metrics_show_it_apart_from_the_metadata(registry):
     put(registry, "a", weight=100, next_weight=0, meta={"a": "1", "z": "2"})
     printed, = json.loads(registry.regfast("members", "-json", "web").stdout)["members"]
