@@ -1077,7 +1077,7 @@ REGFAST_API int regfast_set_next_weight(struct regfast_registration *registratio
 /*
  * Finds the owner of a key in the next ring. While no member announces a weight, that is the
  * present owner. Otherwise the first call after each change builds the next ring, which allocates
- * and takes about 50 microseconds per member. `fencing_token` is always 0. Errors:
+ * and takes about 25 microseconds per member. `fencing_token` is always 0. Errors:
  * REGFAST_ENOTFOUND the next ring is empty; REGFAST_ELIMIT it is too large; -EAGAIN there is no
  * copy yet; -EINVAL an argument is invalid; -ENOMEM.
  */
