@@ -236,9 +236,9 @@ static void a_proxy_is_refused_only_where_another_registry_may_know_better(void 
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         assert_true(rf_member_table_set_freshness(table, cases[i].freshness));
         publish();
-        assert_has(get("/v1/route/web?header=host"), cases[i].web);
-        assert_has(get("/v1/route/etcd?header=host"), cases[i].etcd);
-        assert_has(get("/v1/route/new?header=host"), " 503 ");
+        assert_has(get_with("/v1/route/web?header=key", "Key: k\r\n"), cases[i].web);
+        assert_has(get_with("/v1/route/etcd?header=key", "Key: k\r\n"), cases[i].etcd);
+        assert_has(get_with("/v1/route/new?header=key", "Key: k\r\n"), " 503 ");
     }
 }
 
