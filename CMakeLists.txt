@@ -35,7 +35,6 @@ pkg_check_modules(SSL REQUIRED IMPORTED_TARGET libssl)
 target_link_libraries(PkgConfig::SSL INTERFACE PkgConfig::CRYPTO) # in this order, if they are static
 pkg_check_modules(JANSSON REQUIRED IMPORTED_TARGET jansson)
 pkg_check_modules(INIH REQUIRED IMPORTED_TARGET inih)
-pkg_check_modules(YAML REQUIRED IMPORTED_TARGET yaml-0.1)
 pkg_check_modules(NGHTTP2 REQUIRED IMPORTED_TARGET libnghttp2)
 pkg_check_modules(PROTOBUF_C REQUIRED IMPORTED_TARGET libprotobuf-c)
 pkg_check_modules(ZLIB REQUIRED IMPORTED_TARGET zlib)
@@ -49,12 +48,14 @@ if(RF_STATIC)
     target_compile_definitions(rf_curl INTERFACE RF_STATIC)
 else()
     find_package(mimalloc REQUIRED) # 2 or later; asking for 2 would refuse 3
-    pkg_check_modules(CURL REQUIRED libcurl) # loaded on first use: tools/common/curl.h
+    pkg_check_modules(CURL REQUIRED libcurl) # loaded on first use: net/outbound/curl.h
     target_include_directories(rf_curl SYSTEM INTERFACE ${CURL_INCLUDE_DIRS})
     target_link_libraries(rf_curl INTERFACE ${CMAKE_DL_LIBS})
 endif()
 find_program(PYTHON3 python3 REQUIRED)
 find_program(SCDOC scdoc REQUIRED)
+find_program(PROTOC protoc REQUIRED)
+find_program(PROTOC_GEN_C protoc-gen-c REQUIRED)
 
 add_compile_definitions(_GNU_SOURCE RF_VERSION="${PROJECT_VERSION}")
 add_compile_options(
@@ -90,6 +91,25 @@ set(CMAKE_C_FLAGS_RELEASE "-O2")
 set(CMAKE_C_FLAGS_DEBUG "-O1 -DRF_DEBUG")
 
 include_directories(${PROJECT_SOURCE_DIR})
+
+# rf_protobuf(TARGET FILE...): a static library of the C code that protobuf-c generates from the files.
+# They may import peer.proto.
+function(rf_protobuf target)
+    set(generated ${CMAKE_CURRENT_BINARY_DIR}/${target})
+    file(MAKE_DIRECTORY ${generated})
+    add_library(${target} STATIC)
+    foreach(path ${ARGN})
+        cmake_path(GET path PARENT_PATH directory)
+        cmake_path(GET path STEM name)
+        add_custom_command(OUTPUT ${generated}/${name}.pb-c.c ${generated}/${name}.pb-c.h DEPENDS ${path}
+            COMMAND ${PROTOC} -I${CMAKE_CURRENT_SOURCE_DIR}/${directory} -I${PROJECT_SOURCE_DIR}/core/lease
+                    --plugin=protoc-gen-c=${PROTOC_GEN_C} --c_out=${generated} ${name}.proto)
+        target_sources(${target} PRIVATE ${generated}/${name}.pb-c.c)
+    endforeach()
+    target_include_directories(${target} SYSTEM PUBLIC ${generated})
+    target_link_libraries(${target} PUBLIC PkgConfig::PROTOBUF_C)
+    target_compile_options(${target} PRIVATE -w)
+endfunction()
 
 add_subdirectory(core)
 add_subdirectory(gossip)

@@ -31,15 +31,7 @@ if(helpers_from_bin MATCHES "^\\.\\./\\.\\./")
 endif()
 set(RF_BENCH_DIR ${helpers_from_bin} PARENT_SCOPE) # for tools/regfast
 
-set(generated ${CMAKE_CURRENT_BINARY_DIR}/generated)
-file(MAKE_DIRECTORY ${generated})
-add_custom_command(OUTPUT ${generated}/etcd.pb-c.c ${generated}/etcd.pb-c.h DEPENDS scale/etcd.proto
-    COMMAND ${PROTOC} -I${CMAKE_CURRENT_SOURCE_DIR}/scale --plugin=protoc-gen-c=${PROTOC_GEN_C}
-            --c_out=${generated} etcd.proto)
-add_library(rf_etcd_generated STATIC ${generated}/etcd.pb-c.c)
-target_include_directories(rf_etcd_generated SYSTEM PUBLIC ${generated})
-target_link_libraries(rf_etcd_generated PUBLIC PkgConfig::PROTOBUF_C)
-target_compile_options(rf_etcd_generated PRIVATE -w)
+rf_protobuf(rf_etcd_generated scale/etcd.proto)
 
 file(GLOB program_sources CONFIGURE_DEPENDS command/*.c local/*.c scale/*.c)
 add_executable(bench ${program_sources} ring/ring.c)
@@ -54,6 +46,9 @@ set_source_files_properties(ring/ring.c PROPERTIES COMPILE_OPTIONS -falign-loops
 set_target_properties(bench PROPERTIES
                       RUNTIME_OUTPUT_DIRECTORY ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/${helpers_from_bin})
 install(TARGETS bench RUNTIME DESTINATION ${helpers} COMPONENT bench)
-# compare builds its grpc-go server when it runs, so this build needs no Go.
-configure_file(fixture/grpc_peer.go ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/${helpers_from_bin}/grpc_peer.go COPYONLY)
-install(FILES fixture/grpc_peer.go DESTINATION ${helpers} COMPONENT bench)
+# compare.py builds its grpc-go server when it runs, so this build needs no Go.
+foreach(script compare.py report.py grpc_peer.go)
+    configure_file(scripts/${script} ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/${helpers_from_bin}/${script} COPYONLY)
+endforeach()
+install(PROGRAMS scripts/compare.py scripts/report.py DESTINATION ${helpers} COMPONENT bench)
+install(FILES scripts/grpc_peer.go DESTINATION ${helpers} COMPONENT bench)

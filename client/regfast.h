@@ -837,9 +837,9 @@ struct regfast_register_options {
     const struct regfast_meta *meta;
     size_t meta_count; /* number of pairs in `meta` */
     /* Non-zero: register by lease instead of gossip. `registries` are then 1 to 16 client addresses
-     * (default port 9800), tried in order, of registries with tokens or -allow-leases. An empty
-     * host in `addr` is the source address of the connection. The options for gossip are ignored.
-     * A token without `encrypt` or `keyring_file` also selects a lease */
+     * (default port 9800), tried in random order, of registries with tokens or -allow-leases. An
+     * empty host in `addr` is the source address of the connection. The options for gossip are
+     * ignored. A token without `encrypt` or `keyring_file` also selects a lease */
     int lease;
     uint32_t ttl_s; /* of the lease: 1..3600; 0: 30 */
     /* Seconds that the lease outlives a crash of this process, at most `ttl_s` */

@@ -1,4 +1,12 @@
 # SPDX-License-Identifier: MIT
+# Only the registry needs the lease rules and the reconciler, so libregfast does not link protobuf-c.
+file(GLOB rules_sources CONFIGURE_DEPENDS lease/*.c reconcile/*.c)
+rf_protobuf(rf_rules_generated lease/peer.proto)
+add_library(rf_rules STATIC ${rules_sources})
+target_link_libraries(rf_rules PUBLIC rf_core rf_rules_generated)
+
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS *.c)
+list(REMOVE_ITEM sources ${rules_sources})
 add_library(rf_core STATIC ${sources})
-target_link_libraries(rf_core PUBLIC PkgConfig::CK PkgConfig::XXHASH PkgConfig::CRYPTO PkgConfig::ZLIB)
+target_link_libraries(rf_core PUBLIC PkgConfig::CK PkgConfig::XXHASH PkgConfig::CRYPTO PkgConfig::ZLIB
+                      Threads::Threads)

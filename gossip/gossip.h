@@ -73,7 +73,7 @@ struct rf_gossip_config {
      * address. NULL: seeds must be gossip addresses.
      * Errors: RF_ENOTFOUND no registry serves clients there; for other codes the text gives the
      *         reason.
-     * Threads: runs on a thread of its own and may block; see gossip/io/resolver.h.
+     * Threads: runs on a thread of its own and may block; see core/os/resolver.h.
      */
     rf_resolve *find_gossip;
     enum rf_gossip_profile profile;

@@ -1,6 +1,4 @@
 # SPDX-License-Identifier: MIT
-find_program(PROTOC protoc REQUIRED)
-find_program(PROTOC_GEN_C protoc-gen-c REQUIRED)
 set(generated ${CMAKE_CURRENT_BINARY_DIR}/generated)
 add_library(rf_generated STATIC)
 target_include_directories(rf_generated SYSTEM PUBLIC ${generated})
@@ -49,7 +47,20 @@ foreach(name r regfast health reflection)
     rf_embed(rf_${name}_descriptors ${generated}/${name}.set)
 endforeach()
 
+# HTTP requests and health checks, which the command line also makes.
+file(GLOB_RECURSE outbound_sources CONFIGURE_DEPENDS outbound/*.c)
+add_library(rf_outbound STATIC ${outbound_sources})
+target_link_libraries(rf_outbound PUBLIC rf_core rf_curl)
+
+# Where members come from: the sources, replication between registries, and the data directory.
+file(GLOB_RECURSE source_sources CONFIGURE_DEPENDS source/*.c peer/*.c store/*.c)
+rf_protobuf(rf_sources_generated source/etcd/etcd.proto store/groups.proto store/history.proto)
+target_link_libraries(rf_sources_generated PUBLIC rf_rules_generated)
+add_library(rf_sources STATIC ${source_sources})
+target_link_libraries(rf_sources PUBLIC rf_net rf_outbound rf_rules rf_gossip rf_sources_generated PkgConfig::JANSSON)
+
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS *.c)
+list(REMOVE_ITEM sources ${outbound_sources} ${source_sources})
 add_library(rf_net STATIC ${sources})
 target_link_libraries(rf_net PUBLIC rf_core PRIVATE rf_generated PkgConfig::URING PkgConfig::JANSSON
                       PkgConfig::NGHTTP2 PkgConfig::SSL Threads::Threads)

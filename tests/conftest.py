@@ -61,7 +61,8 @@ def pytest_collection_modifyitems(config, items):
     config.hook.pytest_deselected(items=list(left_out))
     items[:] = [item for item in items if item not in left_out]
     for item in items:
-        if item.get_closest_marker("packages") or item.get_closest_marker("full_if_sanitized") and sanitizers:
+        if (item.get_closest_marker("packages") or item.get_closest_marker("long")
+                or item.get_closest_marker("full_if_sanitized") and sanitizers):
             item.add_marker("full")
         # For tools/test-results.
         item.user_properties += [("id", item.nodeid), ("realtime", bool(item.get_closest_marker("realtime")))]

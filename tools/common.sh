@@ -29,7 +29,6 @@ libprotobuf-c-dev    library libprotobuf-c protobuf-c-devel    protobuf-c-dev   
 libssl-dev           library libcrypto     openssl-devel       openssl-dev         openssl
 liburing-dev         library liburing      liburing-devel      liburing-dev        liburing
 libxxhash-dev        library libxxhash     xxhash-devel        xxhash-dev          xxhash
-libyaml-dev          library yaml-0.1      libyaml-devel       yaml-dev            libyaml
 libzstd-dev          library libzstd       libzstd-devel       zstd-dev            zstd
 zlib1g-dev           library zlib          zlib-devel          zlib-dev            zlib
 protobuf-compiler    command protoc        protobuf-compiler   protoc              protobuf

@@ -18,6 +18,7 @@ second_try=() # they passed in it
 times=()      # "SECONDS PRESET: NAME"
 
 pytest_path=tests
+pytest_results=pytest.xml
 declare -A engine_of=() # by preset; the default is auto
 skips_fail=     # yes: a skip is a failure, unless tests/expected_skips has it
 doubtful_max=10 # more failures than this cannot be blamed on timing
@@ -86,8 +87,8 @@ run_ctest()
 run_pytest()
 {
     say "$1: pytest ${*:2}"
-    run_counted "$1" "build/$1/pytest.xml" python3 -B -m pytest "$pytest_path" --build-dir="build/$1" \
-        --engine="${engine_of[$1]:-auto}" --junit-xml="build/$1/pytest.xml" "${@:2}"
+    run_counted "$1" "build/$1/$pytest_results" python3 -B -m pytest "$pytest_path" --build-dir="build/$1" \
+        --engine="${engine_of[$1]:-auto}" --junit-xml="build/$1/$pytest_results" "${@:2}"
 }
 
 # count_reports PRESET DIRECTORY: a sanitizer report is a failure even if the test passed. A test may

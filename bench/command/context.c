@@ -7,15 +7,14 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "bench/fixture/gnuplot.h"
-#include "bench/report/plot.h"
 #include "bench/report/report.h"
+#include "core/base/alloc.h"
 #include "tools/common/install_path.h"
 
 int rf_bench_find_registry(struct rf_bench_options *options, struct rf_error *err)
 {
     static char beside[PATH_MAX];
-    const char **program = &options->registry.program;
+    const char **program = &options->registry;
     if (*program == NULL) {
         rf_install_path(BENCH_REGISTRY, beside, sizeof(beside));
         *program = beside;
@@ -43,49 +42,42 @@ int rf_bench_fail(const struct rf_error *err)
     }
 }
 
-static int print_plot(const struct rf_bench_context *context, const struct rf_bench_report *report,
-                      struct rf_error *err)
+int rf_bench_end_printing(void)
 {
-    char *script = NULL;
-    int code = rf_bench_plot_script(report, &script, err);
-    if (code == 0) {
-        code = rf_bench_gnuplot_draw(script, context->options.plot, err);
+    if (fflush(stdout) == 0 && ferror(stdout) == 0) {
+        return RF_BENCH_OK;
     }
-    free(script);
-    return code;
+    (void)fprintf(stderr, "regfast bench: standard output: cannot write\n");
+    return RF_BENCH_FAILED;
 }
 
-int rf_bench_print(struct rf_bench_context *context, const struct bench_result *results,
-                   size_t count, const struct rf_error *first_error)
+static bool run_script(const struct rf_bench_options *options, const char *kind,
+                       const json_t *report)
 {
-    struct rf_error err = {0};
-    const struct rf_bench_report report = {context->command, &context->environment, results, count};
-    int code = context->options.json  ? rf_bench_report_json(&report, stdout, &err)
-               : context->options.csv ? rf_bench_report_csv(&report, stdout, &err)
-                                      : rf_bench_report_table(&report, stdout, &err);
-    if (code < 0) {
-        return rf_bench_fail(&err);
+    if (options->json && options->plot == NULL) {
+        return true; /* so that -json works without Python */
     }
-    uint64_t errors = 0;
-    uint64_t requests = 0;
-    for (size_t i = 0; i < count; i++) {
-        errors += results[i].errors;
-        requests += results[i].requests;
+    char script[PATH_MAX];
+    rf_install_path("report.py", script, sizeof(script));
+    const char *format = options->json ? "none" : options->csv ? "csv" : "table";
+    return rf_bench_report_run(script, kind, format, options->plot, report);
+}
+
+bool rf_bench_can_print(const struct rf_bench_options *options)
+{
+    return run_script(options, "check", NULL);
+}
+
+int rf_bench_print(struct rf_bench_context *context, const char *kind, json_t *fields)
+{
+    (void)json_object_update_new(context->report, RF_MUST(fields));
+    if (context->options.json) {
+        /* Ten digits give two decimals for 40 million requests per second. */
+        (void)json_dumpf(context->report, stdout, JSON_INDENT(2) | JSON_REAL_PRECISION(10));
+        (void)putchar('\n');
     }
-    if (errors == 0 && requests == 0) {
-        (void)rf_error_set(&err, -EIO,
-                           "no request was answered during the measurement; use a longer -duration "
-                           "or a less busy host");
-        return rf_bench_fail(&err);
-    }
-    if (requests > 0 && context->options.plot != NULL && print_plot(context, &report, &err) < 0) {
-        return rf_bench_fail(&err);
-    }
-    if (errors > 0) {
-        (void)rf_error_set(&err, -EIO, "%llu requests, %llu errors%s%s",
-                           (unsigned long long)requests, (unsigned long long)errors,
-                           first_error->code != 0 ? ", the first: " : "", first_error->text);
-        return rf_bench_fail(&err);
-    }
-    return RF_BENCH_OK;
+    return rf_bench_end_printing() == RF_BENCH_OK &&
+                   run_script(&context->options, kind, context->report)
+               ? RF_BENCH_OK
+               : RF_BENCH_FAILED;
 }

@@ -5,15 +5,15 @@
 #ifndef RF_BENCH_COMMAND_CONTEXT_H
 #define RF_BENCH_COMMAND_CONTEXT_H
 
+#include <jansson.h>
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "bench/fixture/peers.h"
+#include "bench/fixture/fake_members.h"
 #include "bench/load/load.h"
-#include "bench/load/result.h"
-#include "bench/report/environment.h"
 #include "bench/scale/rows.h"
 #include "core/base/error.h"
+#include "tools/common/options.h"
 
 /* Exit codes. */
 enum {
@@ -27,20 +27,23 @@ enum {
 struct rf_bench_options {
     struct rf_bench_workload_config workload;
     struct rf_bench_load_config load;
-    struct rf_bench_registry_config registry; /* program NULL: the one next to regfast */
+    struct rf_bench_fake_members_config members;
     struct rf_bench_scale_config scale;
     struct rf_credentials_options access; /* of load */
-    const char *listen, *distribution, *cpu, *server_cpu, *grid, *gossip, *plot, *protocols,
-        *baseline, *rows;
-    uint32_t rounds, request_size, churn_ms, idle;
+    const char *registry;                 /* the program; NULL: the one next to regfast */
+    const char *registry_arguments;       /* separated by spaces; may be NULL */
+    const char *listen, *distribution, *cpu, *server_cpu, *grid, *plot, *protocols, *baseline,
+        *rows;
+    uint32_t rounds, request_size, churn_ms, idle, pid;
     bool check, peers, tls, quick, json, csv, help, version;
     int server_cpu_number; /* RF_BENCH_NO_CPU: not pinned */
 };
 
 struct rf_bench_context {
     struct rf_bench_options options;
-    char command[1024]; /* the command line, for the report */
-    struct rf_bench_environment environment;
+    const struct rf_options *table; /* from which `options` was parsed */
+    const struct rf_options_given *given;
+    json_t *report; /* has version, command and environment from the start */
 };
 
 /*
@@ -52,11 +55,17 @@ RF_NODISCARD int rf_bench_find_registry(struct rf_bench_options *options, struct
 /* Prints one line to standard error, and returns the matching exit code. */
 int rf_bench_fail(const struct rf_error *err);
 
+/* Flushes standard output, and returns the exit code. Prints a failure. */
+int rf_bench_end_printing(void);
+
+/* Tests before a measurement that its report can be printed and plotted. Prints a failure. */
+bool rf_bench_can_print(const struct rf_bench_options *options);
+
 /*
- * Prints the results in the selected format. If any has errors, also prints `first_error` and
- * returns RF_BENCH_FAILED.
+ * Adds the object `fields` to the report, prints the report in the selected format, and plots it.
+ * `kind` is as for scripts/report.py. Returns the exit code.
+ * Ownership: takes `fields`, which must not be NULL.
  */
-int rf_bench_print(struct rf_bench_context *context, const struct bench_result *results,
-                   size_t count, const struct rf_error *first_error);
+int rf_bench_print(struct rf_bench_context *context, const char *kind, json_t *fields);
 
 #endif

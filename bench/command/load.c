@@ -10,27 +10,61 @@
 
 #include "bench/command/command.h"
 #include "bench/fixture/fake_members.h"
+#include "bench/fixture/idle_memory.h"
 #include "bench/fixture/process.h"
 #include "bench/fixture/respond.h"
 #include "bench/fixture/targets.h"
 #include "bench/load/thread.h"
+#include "bench/report/report.h"
 #include "core/base/clock.h"
 
-/* Measures one point of `server` and prints it. */
+/* Measures the target's memory, if that is wanted, and then runs the load once. */
+static int measure(const struct rf_bench_options *options, const struct rf_bench_target *target,
+                   struct bench_result *ret_result, struct rf_error *ret_first_error,
+                   struct rf_error *err)
+{
+    struct rf_bench_load_config config = options->load;
+    config.server = target->server;
+    config.server_pid = target->pid;
+    config.workload = &target->workload;
+    config.oracle = target->oracle;
+    config.client = target->client;
+    struct bench_idle idle = {0};
+    int code =
+        options->idle > 0 ? rf_bench_idle_memory_measure(target, options->idle, &idle, err) : 0;
+    if (code == 0) {
+        code = rf_bench_load_run(&config, ret_result, ret_first_error, err);
+    }
+    ret_result->name = rf_bench_protocol_names[target->workload.config.protocol];
+    ret_result->engine = target->engine;
+    ret_result->idle = idle;
+    return code;
+}
+
 static int measure_and_print(struct rf_bench_context *context, const struct rf_bench_target *target)
 {
     struct bench_result result = {0};
     struct rf_error first_error = {0};
     struct rf_error err = {0};
-    struct rf_bench_load_config config = context->options.load;
-    int code = rf_bench_target_measure(target, &config, context->options.check, &result,
-                                       &first_error, &err);
-    if (code < 0) {
+    if (measure(&context->options, target, &result, &first_error, &err) < 0) {
         return rf_bench_fail(&err);
     }
-    code = rf_bench_print(context, &result, 1, &first_error);
+    if (result.errors > 0) {
+        (void)rf_error_set(&err, -EIO, "%llu requests, %llu errors%s%s",
+                           (unsigned long long)result.requests, (unsigned long long)result.errors,
+                           first_error.code != 0 ? ", the first: " : "", first_error.text);
+    } else if (result.requests == 0) {
+        (void)rf_error_set(&err, -EIO,
+                           "no request was answered during the measurement; use a longer -duration "
+                           "or a less busy host");
+    }
+    if (result.requests == 0) {
+        context->options.plot = NULL; /* there is nothing to draw */
+    }
+    const int code = rf_bench_print(context, "load",
+                                    json_pack("{s:[o]}", "results", rf_bench_result_json(&result)));
     rf_bench_result_fini(&result);
-    return code;
+    return code == RF_BENCH_OK && err.code < 0 ? rf_bench_fail(&err) : code;
 }
 
 /* Measures the given server, or else a ceiling that is started here. */
@@ -38,7 +72,7 @@ static int run(struct rf_bench_context *context, enum rf_bench_protocol protocol
 {
     const struct rf_bench_options *options = &context->options;
     const struct rf_bench_load_config *load = &options->load;
-    struct rf_bench_target target = {0};
+    struct rf_bench_target target = {.pid = (pid_t)options->pid};
     struct rf_error err = {0};
     struct rf_bench_workload_config workload = options->workload;
     workload.protocol = protocol;
@@ -47,7 +81,7 @@ static int run(struct rf_bench_context *context, enum rf_bench_protocol protocol
     workload.credentials = &credentials;
     target.access = options->access;
     int code =
-        protocol == RF_BENCH_REGISTRY ? rf_credentials_init(&credentials, &target.access, &err) : 0;
+        protocol != RF_BENCH_CEILING ? rf_credentials_init(&credentials, &target.access, &err) : 0;
     if (code == 0) {
         code = rf_bench_workload_init(&target.workload, &workload, &err);
     }
@@ -85,22 +119,17 @@ int rf_bench_command_members(struct rf_bench_context *context)
     const struct rf_bench_options *options = &context->options;
     struct rf_bench_fake_members *fakes;
     struct rf_error err = {0};
-    const struct rf_bench_fake_members_config config = {
-        .registry = options->gossip,
-        .group = options->workload.group,
-        .members_count = options->registry.members_count,
-        .replicas = options->registry.replicas,
-        .churn_ns = options->churn_ms * RF_MS,
-    };
+    struct rf_bench_fake_members_config config = options->members;
+    config.group = options->workload.group;
+    config.churn_ns = options->churn_ms * RF_MS;
     int code = rf_bench_fake_members_new(&config, &fakes, &err);
     if (code < 0) {
         return rf_bench_fail(&err);
     }
     (void)printf("members=%u group=%s\n", config.members_count, config.group);
-    if (fflush(stdout) != 0) {
-        (void)rf_error_set(&err, -EIO, "cannot write to standard output");
+    if (rf_bench_end_printing() != RF_BENCH_OK) {
         rf_bench_fake_members_free(fakes);
-        return rf_bench_fail(&err);
+        return RF_BENCH_FAILED;
     }
     while (true) {
         (void)pause(); /* until a signal ends the process */

@@ -14,13 +14,14 @@
 #include <unistd.h>
 
 #include "bench/fixture/fake_members.h"
-#include "bench/fixture/gnuplot.h"
 #include "bench/fixture/idle_memory.h"
 #include "bench/fixture/process.h"
 #include "bench/load/schedule.h"
 #include "bench/local/local.h"
+#include "bench/report/environment.h"
 #include "bench/ring/ring.h"
 #include "bench/scale/results.h"
+#include "core/base/alloc.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
 #include "core/value/address.h"
@@ -96,7 +97,6 @@ static uint64_t warmup_ms, duration_ms;
 static bool has_registries;
 
 static const char *const io_choices[] = {"uring", "epoll", NULL};
-static const char *const protocol_choices[] = {"registry", "ceiling", NULL};
 
 static const struct rf_option table[] = {
     {"registries", "HOST:PORT",
@@ -116,9 +116,14 @@ static const struct rf_option table[] = {
     {"server-name", "NAME",
      "Name that the certificate must have, as for regfast. Also set by REGFAST_SERVER_NAME.",
      RF_OPTION_TEXT, .scope = LOAD, .text = &values.access.server_name},
-    {"protocol", "NAME", "Kind of server: registry, or ceiling for regfast bench respond.",
-     RF_OPTION_CHOICE, .choices = protocol_choices, .scope = LOAD, .default_value = "registry",
-     .number32 = &values.workload.protocol},
+    {"protocol", "NAME",
+     "Kind of server: registry (binary protocol), registry-grpc or registry-http; ceiling for "
+     "regfast bench respond; redis, memcached, grpc-go or nginx, as regfast bench compare starts "
+     "them.",
+     RF_OPTION_CHOICE, .choices = rf_bench_protocol_names, .scope = LOAD,
+     .default_value = "registry", .number32 = &values.workload.protocol},
+    {"pid", "PID", "Process of the server on this host, whose CPU time is then measured too.",
+     RF_OPTION_NUMBER, .min = 1, .max = INT32_MAX, .scope = LOAD, .number32 = &values.pid},
     {"listen", "HOST:PORT", "Address to listen on. Port 0 takes any free port and prints it.",
      RF_OPTION_BIND, .scope = RESPOND, .default_value = "127.0.0.1:0", .text = &values.listen},
     {"connections", "N", "Total number of connections.", RF_OPTION_NUMBER, .min = 1,
@@ -172,9 +177,9 @@ static const struct rf_option table[] = {
      RF_OPTION_NUMBER, .min = 1, .max = 101, .scope = COMPARE, .default_value = "5",
      .number32 = &values.rounds},
     {"registry", "PATH", "Path of the registry program. Default: the one next to regfast.",
-     RF_OPTION_TEXT, .scope = COMPARE, .text = &values.registry.program},
+     RF_OPTION_TEXT, .scope = COMPARE, .text = &values.registry},
     {"registry-args", "ARGUMENTS", "Extra arguments for the registry, separated by spaces.",
-     RF_OPTION_TEXT, .scope = COMPARE, .text = &values.registry.arguments},
+     RF_OPTION_TEXT, .scope = COMPARE, .text = &values.registry_arguments},
     {"baseline", "PATH",
      "Another registry program, such as an older version, to measure in the same rounds with "
      "each protocol.",
@@ -190,20 +195,21 @@ static const struct rf_option table[] = {
      .scope = COMPARE, .default_value = "true", .flag = &values.peers},
     {"members", "N", "Number of members in the group.", RF_OPTION_NUMBER, .min = 1,
      .max = RF_BENCH_MEMBERS_MAX, .scope = COMPARE | MEMBERS, .default_value = "100",
-     .number32 = &values.registry.members_count},
+     .number32 = &values.members.members_count},
     {"weight", "N", "Weight of each member: its points in the ring.", RF_OPTION_NUMBER, .min = 1,
      .max = RF_REPLICAS_MAX, .scope = COMPARE | MEMBERS, .default_value = "1000",
-     .number32 = &values.registry.replicas},
+     .number32 = &values.members.replicas},
     {"gossip", "HOST:PORT", "The registry's gossip address.", RF_OPTION_HOST_PORT,
      .port_default = GOSSIP_PORT, .scope = MEMBERS, .default_value = "127.0.0.1:7370",
-     .text = &values.gossip},
+     .text = &values.members.registry},
     {"churn", "DURATION",
      "Interval at which one member leaves or rejoins. 0 keeps the group stable.",
      RF_OPTION_DURATION, .max = 3600000, .scope = MEMBERS, .default_value = "0",
      .number32 = &values.churn_ms},
     {"idle", "N",
-     "Measure each server's memory with this many open connections, after one request on each.",
-     RF_OPTION_NUMBER, .max = RF_BENCH_IDLE_MAX, .scope = COMPARE, .default_value = "0",
+     "Measure each server's memory with this many open connections, after one request on each. "
+     "load needs -pid for this.",
+     RF_OPTION_NUMBER, .max = RF_BENCH_IDLE_MAX, .scope = LOAD | COMPARE, .default_value = "0",
      .number32 = &values.idle},
     {"quick", NULL, "Use small groups and few rounds, as a smoke test.", RF_OPTION_FLAG,
      .scope = LOOKUPS, .flag = &values.quick},
@@ -249,9 +255,9 @@ static const struct rf_option scale_table[] = {
     {"peers", NULL, "Measure etcd too. -peers=false leaves it out.", RF_OPTION_FLAG,
      .default_value = "true", .flag = &values.peers},
     {"registry", "PATH", "Path of the registry program. Default: the one next to regfast.",
-     RF_OPTION_TEXT, .text = &values.registry.program},
+     RF_OPTION_TEXT, .text = &values.registry},
     {"registry-args", "ARGUMENTS", "Extra arguments for the registries, separated by spaces.",
-     RF_OPTION_TEXT, .text = &values.registry.arguments},
+     RF_OPTION_TEXT, .text = &values.registry_arguments},
     {"data-dir", "DIR",
      "Where the nodes keep their data during a round. On a disk, etcd waits for each write.",
      RF_OPTION_TEXT, .default_value = "/dev/shm", .text = &values.scale.data_dir},
@@ -354,7 +360,7 @@ static int complete_address(uint32_t scope, struct rf_error *err)
     static char text[RF_HOST_PORT_TEXT_SIZE];
     struct rf_host_port parsed;
     const bool is_gossip = scope == MEMBERS;
-    const char **address = is_gossip ? &values.gossip : &values.load.server;
+    const char **address = is_gossip ? &values.members.registry : &values.load.server;
     const char *variable = getenv("REGFAST_REGISTRIES");
     if (scope == LOAD && !has_registries && variable != NULL && variable[0] != '\0') {
         *address = variable;
@@ -380,6 +386,13 @@ static int check_values(uint32_t scope, struct rf_error *err)
     }
     if (code == 0 && values.json && values.csv) {
         code = rf_error_set(err, -EINVAL, "options -json and -csv cannot be used together");
+    }
+    if (code == 0 && scope == LOAD && values.idle > 0 && values.pid == 0) {
+        code = rf_error_set(err, -EINVAL, "option -idle needs the server's process; add -pid");
+    }
+    if (code == 0 && values.pid != 0 && rf_bench_cpu_ns((pid_t)values.pid) == 0) {
+        code = rf_error_set(err, -EINVAL, "option -pid: there is no process %u on this host",
+                            values.pid);
     }
     return code;
 }
@@ -427,21 +440,17 @@ static void raise_descriptors(void)
     }
 }
 
-static void note_command(char *out, size_t size, int argc, char **argv)
+/* Starts a report with the command line, so that the run can be repeated. */
+static json_t *new_report(int argc, char **argv)
 {
-    size_t used = (size_t)snprintf(out, size, "regfast bench");
-    for (int i = 1; i < argc && used < size; i++) {
-        used += (size_t)snprintf(out + used, size - used, " %s", argv[i]);
+    char text[1024] = "regfast bench";
+    size_t used = strlen(text);
+    for (int i = 1; i < argc && used < sizeof(text); i++) {
+        used += (size_t)snprintf(text + used, sizeof(text) - used, " %s", argv[i]);
     }
-}
-
-static int end_printing(void)
-{
-    if (fflush(stdout) == 0 && ferror(stdout) == 0) {
-        return RF_BENCH_OK;
-    }
-    (void)fprintf(stderr, "regfast bench: standard output: cannot write\n");
-    return RF_BENCH_FAILED;
+    return json_pack("{s:s, s:s, s:o}", "version", RF_VERSION, "command",
+                     rf_bench_plain_text(text, text, sizeof(text)), "environment",
+                     rf_bench_environment_json());
 }
 
 static int run(const struct command *command, struct rf_bench_context *context)
@@ -450,34 +459,33 @@ static int run(const struct command *command, struct rf_bench_context *context)
     if (command->scope != SCALE && check_values(command->scope, &err) < 0) {
         return fail_usage(err.text);
     }
-    if (values.plot != NULL && rf_bench_gnuplot_check(values.plot, &err) < 0) {
-        return rf_bench_fail(&err);
+    if ((command->scope & (MEMBERS | RESPOND)) == 0 && !rf_bench_can_print(&values)) {
+        return RF_BENCH_FAILED;
     }
     if (command->scope != LOAD) { /* these are not meant for the servers that are started here */
         (void)unsetenv("REGFAST_CA");
         (void)unsetenv("REGFAST_SERVER_NAME");
         (void)unsetenv("REGFAST_TOKEN_FILE");
     }
-    values.registry.cpu = values.server_cpu_number;
-    values.registry.busy_poll = values.load.busy_poll;
     values.load.progress = isatty(STDERR_FILENO) ? stderr : NULL;
     context->options = values;
     raise_descriptors();
-    rf_bench_environment_read(&context->environment);
     if (command->lookups == NULL) {
         return command->run(context);
     }
-    int code = rf_bench_micro_run(command->lookups, &context->environment, values.quick,
-                                  values.json, &err);
-    return code < 0 ? rf_bench_fail(&err) : end_printing();
+    json_t *fields = NULL;
+    return rf_bench_micro_run(command->lookups, values.quick, &fields, &err) < 0
+               ? rf_bench_fail(&err)
+               : rf_bench_print(context, command->name, fields);
 }
 
 int main(int argc, char **argv)
 {
-    static struct rf_bench_context context;
+    static struct rf_bench_context context = {.table = &options, .given = &given};
     struct rf_error err = {0};
     rf_standard_fds_hold();
-    note_command(context.command, sizeof(context.command), argc, argv);
+    json_set_alloc_funcs(rf_alloc, free);
+    context.report = new_report(argc, argv);
     if (argc > 1 && strcmp(argv[1], "scale") == 0) {
         options = (struct rf_options){scale_table, sizeof(scale_table) / sizeof(scale_table[0])};
     }
@@ -491,11 +499,11 @@ int main(int argc, char **argv)
     }
     if (values.help) {
         print_help(command);
-        return end_printing();
+        return rf_bench_end_printing();
     }
     if (values.version) {
         (void)printf("regfast bench %s\n", RF_VERSION);
-        return end_printing();
+        return rf_bench_end_printing();
     }
     if (count > 1) {
         (void)rf_error_set(&err, -EINVAL, "unexpected argument %s; see regfast bench %s --help",

@@ -7,7 +7,6 @@
 #include <string.h>
 
 #include "bench/command/command.h"
-#include "bench/fixture/gnuplot.h"
 #include "bench/scale/results.h"
 
 static volatile sig_atomic_t caught_signal;
@@ -74,22 +73,6 @@ static int measure(const struct rf_bench_options *options, struct rf_bench_clust
     return code;
 }
 
-static int report(const struct rf_bench_options *options,
-                  const struct rf_bench_scale_results *results, struct rf_error *err)
-{
-    int code = rf_bench_scale_print(results, options->json, stdout, err);
-    if (code < 0 || options->plot == NULL) {
-        return code;
-    }
-    char *script = NULL;
-    code = rf_bench_scale_plot_script(results, &script, err);
-    if (code == 0) {
-        code = rf_bench_gnuplot_draw(script, options->plot, err);
-    }
-    free(script);
-    return code;
-}
-
 int rf_bench_command_scale(struct rf_bench_context *context)
 {
     static struct rf_bench_scale_results results;
@@ -109,16 +92,14 @@ int rf_bench_command_scale(struct rf_bench_context *context)
     if (rf_bench_find_registry(options, &err) < 0) {
         return rf_bench_fail(&err);
     }
-    models[0] = (struct rf_bench_cluster){&rf_bench_registries, options->registry.program,
-                                          options->registry.arguments, .signal = &caught_signal};
+    models[0] = (struct rf_bench_cluster){&rf_bench_registries, options->registry,
+                                          options->registry_arguments, .signal = &caught_signal};
     models[1] = (struct rf_bench_cluster){&rf_bench_etcd, "etcd", .signal = &caught_signal};
-    results.command = context->command;
-    results.environment = &context->environment;
     results.config = &options->scale;
     results.etcd_version = options->peers ? models[1].version : NULL;
     results.rounds = options->rounds;
-    if (measure(options, models, &results, &err) < 0 || report(options, &results, &err) < 0) {
+    if (measure(options, models, &results, &err) < 0) {
         return rf_bench_fail(&err);
     }
-    return RF_BENCH_OK;
+    return rf_bench_print(context, "scale", rf_bench_scale_json(&results));
 }

@@ -9,16 +9,13 @@
 #include <unistd.h>
 
 #include "bench/io/private.h"
+#include "core/base/alloc.h"
 #include "core/base/clock.h"
 
 int rf_bench_epoll_init(struct rf_bench_io *io, struct rf_error *err)
 {
     struct rf_bench_epoll *epoll = &io->epoll;
-    epoll->buffer = malloc(RF_BENCH_EPOLL_BUFFER);
-    if (epoll->buffer == NULL) {
-        return rf_error_set(err, -ENOMEM, "buffer of %d bytes: out of memory",
-                            RF_BENCH_EPOLL_BUFFER);
-    }
+    epoll->buffer = RF_MUST(malloc(RF_BENCH_EPOLL_BUFFER));
     epoll->fd = epoll_create1(EPOLL_CLOEXEC);
     return epoll->fd < 0 ? rf_error_set(err, -errno, "epoll: %s", rf_strerror(-errno)) : 0;
 }

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "bench/io/private.h"
+#include "core/base/alloc.h"
 #include "core/base/assert.h"
 
 const char *rf_bench_engine_name(enum rf_bench_engine engine)
@@ -17,13 +18,8 @@ int rf_bench_io_new(enum rf_bench_engine engine, uint32_t sockets_max, bool busy
                     struct rf_bench_io **ret_io, struct rf_error *err)
 {
     RF_ASSERT(sockets_max >= 1);
-    struct rf_bench_io *io = calloc(1, sizeof(*io));
-    struct rf_bench_socket *sockets = calloc(sockets_max, sizeof(*sockets));
-    if (io == NULL || sockets == NULL) {
-        free(io);
-        free(sockets);
-        return rf_error_set(err, -ENOMEM, "%u sockets: out of memory", sockets_max);
-    }
+    struct rf_bench_io *io = rf_alloc(sizeof(*io));
+    struct rf_bench_socket *sockets = rf_alloc(sockets_max * sizeof(*sockets));
     *io = (struct rf_bench_io){.engine = engine,
                                .busy_poll = busy_poll,
                                .sockets_max = sockets_max,

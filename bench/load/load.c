@@ -8,6 +8,7 @@
 
 #include "bench/load/schedule.h"
 #include "bench/load/thread.h"
+#include "core/base/alloc.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 
@@ -37,32 +38,6 @@ struct run {
     struct sample first, last; /* around the measurement */
 };
 
-static int check(const struct rf_bench_load_config *config, struct rf_error *err)
-{
-    const struct {
-        const char *name;
-        uint64_t value, min, max;
-    } limits[] = {
-        {"connections", config->connections, 1, RF_BENCH_CONNECTIONS_MAX},
-        {"depth", config->depth, 1, RF_BENCH_DEPTH_MAX},
-        {"threads", config->threads, 1, RF_BENCH_THREADS_MAX},
-        {"rate", config->rate, 0, RF_BENCH_RATE_MAX},
-    };
-    for (size_t i = 0; i < sizeof(limits) / sizeof(limits[0]); i++) {
-        if (limits[i].value < limits[i].min || limits[i].value > limits[i].max) {
-            return rf_error_set(err, -EINVAL, "%s: %llu, allowed %llu..%llu", limits[i].name,
-                                (unsigned long long)limits[i].value,
-                                (unsigned long long)limits[i].min,
-                                (unsigned long long)limits[i].max);
-        }
-    }
-    if (config->connections < config->threads) {
-        return rf_error_set(err, -EINVAL, "%u connections are too few for %u threads",
-                            config->connections, config->threads);
-    }
-    return 0;
-}
-
 static int connect_all(struct run *run, struct rf_error *err)
 {
     const struct rf_bench_load_config *config = run->config;
@@ -72,10 +47,7 @@ static int connect_all(struct run *run, struct rf_error *err)
                          (i < config->connections % config->threads ? 1 : 0);
         thread->shared = &run->shared;
         thread->index = i;
-        thread->channels = malloc(count * sizeof(*thread->channels));
-        if (thread->channels == NULL) {
-            return rf_error_set(err, -ENOMEM, "%u connections: out of memory", count);
-        }
+        thread->channels = RF_MUST(malloc(count * sizeof(*thread->channels)));
         for (; thread->connections_count < count; thread->connections_count++) {
             int code = rf_bench_channel_open(config->server, config->workload->config.protocol,
                                              config->workload->config.credentials,
@@ -263,15 +235,11 @@ static void note_error(struct rf_error *into, const struct rf_error *from)
     }
 }
 
-static int sum_up(const struct run *run, struct bench_result *result, struct rf_error *first_error,
-                  struct rf_error *err)
+static void sum_up(const struct run *run, struct bench_result *result, struct rf_error *first_error)
 {
     const struct rf_bench_load_config *config = run->config;
     struct rf_histogram *latencies =
-        aligned_alloc(_Alignof(struct rf_histogram), sizeof(*latencies));
-    if (latencies == NULL) {
-        return rf_error_set(err, -ENOMEM, "histogram: out of memory");
-    }
+        RF_MUST(aligned_alloc(_Alignof(struct rf_histogram), sizeof(*latencies)));
     rf_histogram_clear(latencies);
     *result = (struct bench_result){
         .client_engine = rf_bench_engine_name(config->engine),
@@ -280,7 +248,6 @@ static int sum_up(const struct run *run, struct bench_result *result, struct rf_
         .depth = config->depth,
         .threads = config->threads,
         .keys_per_request = config->workload->config.keys_per_request,
-        .rounds = 1,
         .rate = (double)config->rate,
         .duration_ns = config->duration_ns,
         .latencies = latencies,
@@ -302,15 +269,12 @@ static int sum_up(const struct run *run, struct bench_result *result, struct rf_
         note_error(first_error, &thread->lost_error);
     }
     result->requests_per_second = (double)answered * 1e9 / (double)config->duration_ns;
-    result->requests_per_second_min = result->requests_per_second;
-    result->requests_per_second_max = result->requests_per_second;
     if (run->last.cpu_ns > run->first.cpu_ns) {
         const double cpu_ns = (double)(run->last.cpu_ns - run->first.cpu_ns);
         result->requests_per_cpu_second =
             (double)(run->last.answered - run->first.answered) * 1e9 / cpu_ns;
         result->server_cpus = cpu_ns / (double)(run->last.now_ns - run->first.now_ns);
     }
-    return 0;
 }
 
 static int first_failure(const struct run *run, struct rf_error *err)
@@ -326,7 +290,7 @@ static int first_failure(const struct run *run, struct rf_error *err)
 
 static void free_run(struct run *run)
 {
-    for (uint32_t i = 0; run->threads != NULL && i < run->config->threads; i++) {
+    for (uint32_t i = 0; i < run->config->threads; i++) {
         struct rf_bench_thread *thread = &run->threads[i];
         for (uint32_t j = 0; j < thread->connections_count; j++) {
             rf_bench_channel_close(&thread->channels[j]);
@@ -354,28 +318,24 @@ static int run_threads(struct run *run, struct rf_error *err)
 int rf_bench_load_run(const struct rf_bench_load_config *config, struct bench_result *ret_result,
                       struct rf_error *ret_first_error, struct rf_error *err)
 {
-    struct rf_error unused = {0};
     struct run run = {.config = config,
                       .shared = {.config = config,
                                  .mutex = PTHREAD_MUTEX_INITIALIZER,
                                  .changed = PTHREAD_COND_INITIALIZER}};
-    int code = check(config, err);
-    if (code < 0) {
-        return code;
+    if (config->connections < config->threads) {
+        return rf_error_set(err, -EINVAL, "%u connections are too few for %u threads",
+                            config->connections, config->threads);
     }
     atomic_init(&run.shared.oracle, config->oracle);
     size_t size = config->threads * sizeof(*run.threads);
-    run.threads = aligned_alloc(_Alignof(struct rf_bench_thread), size);
-    if (run.threads == NULL) {
-        return rf_error_set(err, -ENOMEM, "%u threads: out of memory", config->threads);
-    }
+    run.threads = RF_MUST(aligned_alloc(_Alignof(struct rf_bench_thread), size));
     memset(run.threads, 0, size);
-    code = connect_all(&run, err);
+    int code = connect_all(&run, err);
     if (code == 0) {
         code = run_threads(&run, err);
     }
     if (code == 0) {
-        code = sum_up(&run, ret_result, ret_first_error != NULL ? ret_first_error : &unused, err);
+        sum_up(&run, ret_result, ret_first_error);
     }
     free_run(&run);
     return code;

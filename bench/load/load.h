@@ -16,7 +16,7 @@
 
 /*
  * Runs the load in its own threads and waits for them. Fills `*ret_result`, except for its name and
- * engine; release it with rf_bench_result_fini. `*ret_first_error`, if not NULL, gets the first of
+ * engine; release it with rf_bench_result_fini. `*ret_first_error` gets the first of
  * the errors counted in the result.
  *
  * Fails without a result if the server is unreachable, a CPU does not exist, or memory runs out.

@@ -16,10 +16,6 @@
 #include "core/base/error.h"
 #include "core/ring/ring.h"
 
-enum {
-    RF_BENCH_REPLY_SIZE_MIN = 8
-}; /* The smallest correct reply, which the comparison loads as one word. */
-
 /* The body of an HTTP answer. Ids and addresses of the benchmark's own members need no escapes. */
 #define RF_BENCH_JSON_ANSWER "{\"id\":\"%s\",\"addr\":\"%s\"}\n"
 

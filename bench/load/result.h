@@ -10,7 +10,7 @@
 
 #include "core/metrics/histogram.h"
 
-enum { RF_BENCH_SETTING_SIZE = 16, RF_BENCH_TLS_TEXT_SIZE = 64 };
+enum { RF_BENCH_TLS_TEXT_SIZE = 64 };
 
 /* The resident memory of a server's process before and with idle connections. */
 struct bench_idle {
@@ -18,10 +18,7 @@ struct bench_idle {
     uint64_t before_size, with_size;
 };
 
-/*
- * One server under one load. With several rounds, the figures are those of the round with the
- * median requests_per_second, so that they are consistent. Errors are totals of all rounds.
- */
+/* One server under one load. */
 struct bench_result {
     const char *name;                 /* "ceiling", "registry", "redis" and so on; static */
     const char *engine;               /* the server's: "uring", "epoll" or NULL; static */
@@ -32,23 +29,18 @@ struct bench_result {
     uint32_t depth;                   /* requests in flight on each connection */
     uint32_t threads;                 /* of the generator */
     uint32_t keys_per_request;        /* 1: single matches */
-    uint32_t rounds;
-    double rate;                /* open loop: target requests per second; 0: closed loop */
-    uint64_t duration_ns;       /* of the round, without its warm-up */
-    uint64_t requests;          /* measured; in an open loop, all that were due in the round */
-    double requests_per_second; /* answered, in the median round */
-    double requests_per_second_min, requests_per_second_max; /* of the rounds */
-    uint64_t bytes_sent, bytes_received;                     /* in the round */
-    uint64_t checked; /* answers compared with the local ring, in all rounds */
+    double rate;                      /* open loop: target requests per second; 0: closed loop */
+    uint64_t duration_ns;             /* without the warm-up */
+    uint64_t requests;                /* measured; in an open loop, all that were due */
+    double requests_per_second;       /* answered */
+    uint64_t bytes_sent, bytes_received;
+    uint64_t checked; /* answers compared with the local ring */
     uint64_t skipped; /* answers not checked because the group changed */
-    uint64_t errors;  /* error replies, wrong answers, lost connections, in all rounds */
-    double ratio; /* requests_per_second relative to the ceiling with the same load and engine; 0:
-                     no ceiling was measured */
+    uint64_t errors;  /* error replies, wrong answers, lost connections */
 
-    /* These are 0 unless the benchmark started the server. */
-    double requests_per_cpu_second; /* all threads, user and kernel time; a separate median */
+    /* These are 0 unless the server's process is known. */
+    double requests_per_cpu_second; /* all threads, user and kernel time */
     double server_cpus;             /* CPU utilization; 1 is one full CPU */
-    char server_busy_poll[RF_BENCH_SETTING_SIZE]; /* a registry's -busy-poll */
     struct bench_idle idle;
 
     /*

@@ -12,28 +12,10 @@
 #include "core/base/random.h"
 #include "core/wire/wire.h"
 
-const char *rf_bench_protocol_name(enum rf_bench_protocol protocol)
-{
-    switch (protocol) {
-    case RF_BENCH_REGISTRY:
-        return "registry";
-    case RF_BENCH_CEILING:
-        return "ceiling";
-    case RF_BENCH_REDIS:
-        return "redis";
-    case RF_BENCH_MEMCACHED:
-        return "memcached";
-    case RF_BENCH_REGISTRY_GRPC:
-        return "registry-grpc";
-    case RF_BENCH_GRPC_GO:
-        return "grpc-go";
-    case RF_BENCH_REGISTRY_HTTP:
-        return "registry-http";
-    case RF_BENCH_NGINX:
-        return "nginx";
-    }
-    return "unknown";
-}
+const char *const rf_bench_protocol_names[] = {
+    "registry", "ceiling",       "redis", "memcached", "registry-grpc",
+    "grpc-go",  "registry-http", "nginx", NULL,
+};
 
 const char *rf_bench_authorization(const struct rf_credentials *credentials,
                                    char text[RF_BENCH_AUTHORIZATION_SIZE])
@@ -216,7 +198,7 @@ static int check(const struct rf_bench_workload_config *config, struct rf_error 
     if (config->keys_per_request < 1 || config->keys_per_request > per_request_max) {
         return rf_error_set(err, -EINVAL, "%u keys a request, allowed 1..%u for %s",
                             config->keys_per_request, per_request_max,
-                            rf_bench_protocol_name(config->protocol));
+                            rf_bench_protocol_names[config->protocol]);
     }
     if (!is_store && (config->group[0] == '\0' || strlen(config->group) > RF_NAME_SIZE_MAX)) {
         return rf_error_set(err, -EINVAL, "group '%.20s': %zu bytes, allowed 1..%d", config->group,

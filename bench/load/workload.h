@@ -36,8 +36,8 @@ enum rf_bench_protocol {
     RF_BENCH_NGINX,
 };
 
-/* "registry", "ceiling", "redis", "registry-grpc" and so on. */
-const char *rf_bench_protocol_name(enum rf_bench_protocol protocol);
+/* "registry", "ceiling", "redis" and so on, indexed by protocol. NULL follows the last. */
+extern const char *const rf_bench_protocol_names[];
 
 static inline bool rf_bench_is_registry(enum rf_bench_protocol protocol)
 {

@@ -19,11 +19,8 @@ static void describe(const struct local_feed *feed, uint32_t number, char id[ID_
 {
     (void)snprintf(id, ID_SIZE, "web-%u.example", number);
     (void)snprintf(addr, ID_SIZE, "10.0.%u.%u:8080", number / 256, number % 256);
-    *ret_member = (struct rf_member){.id = id,
-                                     .group = group,
-                                     .addr = addr,
-                                     .replicas = feed->replicas,
-                                     .state = RF_MEMBER_ALIVE};
+    *ret_member = (struct rf_member){
+        .id = id, .group = group, .addr = addr, .weight = feed->replicas, .state = RF_MEMBER_ALIVE};
 }
 
 static int begin_page(struct local_feed *feed, bool is_snapshot, struct rf_wire_list *list)
@@ -34,15 +31,6 @@ static int begin_page(struct local_feed *feed, bool is_snapshot, struct rf_wire_
                                             .is_snapshot = is_snapshot,
                                             .placement = RF_SLICE("v1")};
     return rf_wire_watch_reply_begin(list, feed->frame, RF_WIRE_PAGE_SIZE_MAX, 1, &head);
-}
-
-static int add_member(struct rf_wire_list *list, const struct rf_member *member)
-{
-    const struct rf_wire_member entry = {
-        .owner = {rf_slice_text(member->id), rf_slice_text(member->addr)},
-        .replicas = (uint16_t)member->replicas,
-        .state = member->state};
-    return rf_wire_watch_reply_add_member(list, &entry);
 }
 
 static int send_page(struct local_feed *feed, struct rf_wire_list *list, bool more,
@@ -64,7 +52,7 @@ static int send_snapshot(struct local_feed *feed, struct rf_error *err)
     int code = begin_page(feed, true, &list);
     for (uint32_t i = 0; i < feed->members_count && code >= 0;) {
         describe(feed, i, id, addr, &member);
-        if (add_member(&list, &member) == 0) {
+        if (rf_wire_watch_reply_add_member(&list, &member) == 0) {
             i++;
             continue;
         }
@@ -142,7 +130,7 @@ static int send_change(struct local_feed *feed, struct rf_error *err)
     }
     int code = begin_page(feed, false, &list);
     if (code == 0) {
-        code = add_member(&list, &member);
+        code = rf_wire_watch_reply_add_member(&list, &member);
     }
     return code < 0 ? code : send_page(feed, &list, false, err);
 }

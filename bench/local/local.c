@@ -20,6 +20,7 @@
 #include "bench/local/count.h"
 #include "bench/local/feed.h"
 #include "client/regfast.h"
+#include "core/base/alloc.h"
 #include "core/ring/inline.h"
 
 enum {
@@ -367,63 +368,20 @@ static int measure_set(const struct set *set, const struct plan *plan, struct re
 
 /* ---- output ---- */
 
-static void print_heading(void)
-{
-    (void)printf("%-13s %-11s %7s %9s %9s %9s %9s\n", "members x", "case", "threads", "updates",
-                 "ns/lookup", "ratio to", "million");
-    (void)printf("%-13s %-11s %7s %9s %9s %9s %9s\n", "replicas", "", "", "every ms", "", "bare",
-                 "a second");
-}
-
-static void print_results(const struct set *set, const struct results *results)
-{
-    for (size_t id = 0; id < CASES_COUNT; id++) {
-        const struct result *result = &results->cases[id];
-        char updates[16] = "-";
-        char ratio[16] = "-";
-        if (cases[id].has_updates) {
-            (void)snprintf(updates, sizeof(updates), "%u", set->interval_ms);
-        }
-        if (!isnan(result->ratio)) {
-            (void)snprintf(ratio, sizeof(ratio), "%.2f", result->ratio);
-        }
-        (void)printf("%-13s %-11s %7zu %9s %9.1f %9s %9.1f\n", results->set, cases[id].name,
-                     cases[id].threads_count, updates, result->ns, ratio, result->per_second / 1e6);
-    }
-    (void)printf("%-13s %llu updates, %.1f ms each; two threads to one: %.2f\n", results->set,
-                 (unsigned long long)results->updates_count, results->update_ms,
-                 results->cases[LOCAL_BUSY_2].per_second / results->cases[LOCAL_BUSY].per_second);
-    if (results->counts.is_counted) {
-        (void)printf("%-13s %llu system calls and %llu allocations in %llu lookups\n", results->set,
-                     (unsigned long long)results->counts.system_calls,
-                     (unsigned long long)results->counts.allocations,
-                     (unsigned long long)results->counted_lookups);
-    } else {
-        (void)printf("%-13s system calls and allocations are not counted here\n", results->set);
-    }
-}
-
-static int append_results(json_t *array, const struct set *set, const struct results *results,
-                          struct rf_error *err)
+static json_t *results_json(const struct set *set, const struct results *results)
 {
     json_t *list = json_array();
-    int code = 0;
-    for (size_t id = 0; code == 0 && id < CASES_COUNT; id++) {
+    for (size_t id = 0; id < CASES_COUNT; id++) {
         const struct result *result = &results->cases[id];
-        code = rf_bench_micro_append(
-            list,
+        json_t *object =
             json_pack("{s:s, s:i, s:b, s:f, s:f, s:o}", "case", cases[id].name, "threads",
                       (int)cases[id].threads_count, "has_updates", (int)cases[id].has_updates, "ns",
                       result->ns, "per_second", result->per_second, "ratio",
-                      rf_bench_micro_number(result->ratio)),
-            err);
-    }
-    if (code < 0) {
-        json_decref(list);
-        return code;
+                      rf_bench_micro_number(result->ratio));
+        (void)json_array_append_new(list, RF_MUST(object));
     }
     const bool is_counted = results->counts.is_counted;
-    json_t *object = json_pack(
+    return json_pack(
         "{s:i, s:i, s:i, s:o, s:I, s:f, s:o, s:o, s:I}", "members", (int)set->members, "replicas",
         (int)set->replicas, "interval_ms", (int)set->interval_ms, "cases", list, "updates",
         (json_int_t)results->updates_count, "update_ms", results->update_ms, "system_calls",
@@ -431,7 +389,6 @@ static int append_results(json_t *array, const struct set *set, const struct res
         "allocations",
         is_counted ? json_integer((json_int_t)results->counts.allocations) : json_null(),
         "counted_lookups", (json_int_t)results->counted_lookups);
-    return rf_bench_micro_append(array, object, err);
 }
 
 static int measure(bool is_quick, size_t number, json_t *array, struct rf_error *err)
@@ -440,10 +397,8 @@ static int measure(bool is_quick, size_t number, json_t *array, struct rf_error 
     const struct set *set = &plan->sets[number];
     struct results results;
     int code = measure_set(set, plan, &results, err);
-    if (code == 0 && array == NULL) {
-        print_results(set, &results);
-    } else if (code == 0) {
-        code = append_results(array, set, &results, err);
+    if (code == 0) {
+        (void)json_array_append_new(array, RF_MUST(results_json(set, &results)));
     }
     return code;
 }
@@ -458,6 +413,5 @@ const struct rf_bench_micro rf_bench_local = {
     .rows = rows,
     .sets_count = sizeof(full_sets) / sizeof(full_sets[0]),
     .quick_sets_count = sizeof(quick_sets) / sizeof(quick_sets[0]),
-    .print_heading = print_heading,
     .measure = measure,
 };

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "bench/report/environment.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/utsname.h>
@@ -33,7 +34,7 @@ bool rf_bench_read_text(const char *path, char *ret_text, size_t size)
 }
 
 /* Keeps `cpu` as it is on architectures whose cpuinfo names no model. */
-static void read_cpu_model(struct rf_bench_environment *env)
+static void read_cpu_model(char *cpu, size_t size)
 {
     char text[4096]; /* the model is among the first lines */
     char *line =
@@ -41,51 +42,30 @@ static void read_cpu_model(struct rf_bench_environment *env)
     char *model = line != NULL ? strstr(line, ": ") : NULL;
     if (model != NULL) {
         model[strcspn(model, "\n")] = '\0';
-        (void)rf_bench_plain_text(model + 2, env->cpu, sizeof(env->cpu));
+        (void)rf_bench_plain_text(model + 2, cpu, size);
     }
 }
 
-void rf_bench_environment_read(struct rf_bench_environment *env)
+json_t *rf_bench_environment_json(void)
 {
-    const long online = sysconf(_SC_NPROCESSORS_ONLN);
-    *env = (struct rf_bench_environment){
-        .cpus_online = online < 1 ? 1 : (unsigned)online,
-        .flags = BENCH_FLAGS, /* both macros come from CMakeLists.txt */
-        .is_optimized = BENCH_IS_OPTIMIZED,
-    };
 #if defined(__clang__)
-    env->compiler = "clang " __clang_version__;
+    static const char compiler[] = "clang " __clang_version__;
 #else
-    env->compiler = "gcc " __VERSION__;
+    static const char compiler[] = "gcc " __VERSION__;
 #endif
+    const long online = sysconf(_SC_NPROCESSORS_ONLN);
+    char cpu[128], kernel[128];
     struct utsname names = {0};
     (void)uname(&names); /* fails only for a bad pointer */
-    (void)snprintf(env->kernel, sizeof(env->kernel), "%.32s %.80s", names.sysname, names.release);
-    (void)snprintf(env->cpu, sizeof(env->cpu), "%.32s CPU", names.machine);
-    read_cpu_model(env);
-    if (getloadavg(&env->load_average, 1) != 1) {
-        env->load_average = -1;
-    }
-}
-
-void rf_bench_environment_print(const struct rf_bench_environment *env, FILE *out)
-{
-    (void)fprintf(out, "host     %s, %u CPUs, %s\n", env->cpu, env->cpus_online, env->kernel);
-    (void)fprintf(out, "build    regfast %s, %s, %s\n", RF_VERSION, env->compiler, env->flags);
-    if (env->load_average >= 0) {
-        (void)fprintf(out, "load     %.2f in the minute before\n", env->load_average);
-    }
-    if (!env->is_optimized) {
-        (void)fprintf(out, "warning  %s\n", unoptimized);
-    }
-}
-
-json_t *rf_bench_environment_json(const struct rf_bench_environment *env)
-{
-    /* json_pack fails if it gets NULL for "o". */
-    return json_pack("{s:s, s:i, s:s, s:s, s:s, s:b, s:o, s:o}", "cpu", env->cpu, "cpus_online",
-                     (int)env->cpus_online, "kernel", env->kernel, "compiler", env->compiler,
-                     "flags", env->flags, "is_optimized", (int)env->is_optimized, "load_average",
-                     env->load_average >= 0 ? json_real(env->load_average) : json_null(),
-                     "warnings", env->is_optimized ? json_array() : json_pack("[s]", unoptimized));
+    (void)snprintf(kernel, sizeof(kernel), "%.32s %.80s", names.sysname, names.release);
+    (void)snprintf(cpu, sizeof(cpu), "%.32s CPU", names.machine);
+    read_cpu_model(cpu, sizeof(cpu));
+    double load_average = 0;
+    const bool has_load = getloadavg(&load_average, 1) == 1;
+    /* The BENCH_ macros come from CMakeLists.txt. json_pack fails if it gets NULL for "o". */
+    return json_pack("{s:s, s:i, s:s, s:s, s:s, s:b, s:o, s:o}", "cpu", cpu, "cpus_online",
+                     online < 1 ? 1 : (int)online, "kernel", kernel, "compiler", compiler, "flags",
+                     BENCH_FLAGS, "is_optimized", (int)BENCH_IS_OPTIMIZED, "load_average",
+                     has_load ? json_real(load_average) : json_null(), "warnings",
+                     BENCH_IS_OPTIMIZED ? json_array() : json_pack("[s]", unoptimized));
 }

@@ -7,17 +7,7 @@
 
 #include <jansson.h>
 #include <stdbool.h>
-#include <stdio.h>
-
-struct rf_bench_environment {
-    char cpu[128]; /* model */
-    unsigned cpus_online;
-    char kernel[128];     /* "Linux 6.18.1" */
-    const char *compiler; /* "gcc 12.2.0"; static */
-    const char *flags;    /* "Release -O2 -fcf-protection"; static */
-    bool is_optimized;    /* not a debug or sanitizer build */
-    double load_average;  /* one-minute average before the run; negative: unknown */
-};
+#include <stddef.h>
 
 /*
  * Reads up to `size` - 1 bytes of a file, and appends a NUL. Returns false if it is missing or
@@ -31,17 +21,11 @@ bool rf_bench_read_text(const char *path, char *ret_text, size_t size);
  */
 const char *rf_bench_plain_text(const char *text, char *ret_text, size_t size);
 
-/* Call before the run, which raises the load average. Unreadable values stay unknown. */
-void rf_bench_environment_read(struct rf_bench_environment *env);
-
 /*
- * Prints the lines "host", "build" and "load", and a "warning" for an unoptimized build. The caller
- * checks the stream for errors.
+ * A new object with cpu, cpus_online, kernel, compiler, flags, is_optimized, load_average (of one
+ * minute; null: unknown) and warnings, an array of strings. Call it before the run, which raises
+ * the load average. The caller owns it.
  */
-void rf_bench_environment_print(const struct rf_bench_environment *env, FILE *out);
-
-/* A new object with the fields above (null: unknown) and `warnings`, an array of strings. The
- * caller owns it. NULL: out of memory. */
-json_t *rf_bench_environment_json(const struct rf_bench_environment *env);
+json_t *rf_bench_environment_json(void);
 
 #endif

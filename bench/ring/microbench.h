@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * microbench.h - the driver of regfast bench ring and regfast bench local: the loop over fixed sets
- * of members, and the JSON envelope.
+ * of members.
  */
 #ifndef RF_BENCH_RING_MICROBENCH_H
 #define RF_BENCH_RING_MICROBENCH_H
@@ -10,36 +10,30 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "bench/report/environment.h"
 #include "core/base/error.h"
 
 struct rf_bench_micro {
-    const char *rows;            /* help text that explains the table's rows */
-    size_t sets_count;           /* in a full run */
-    size_t quick_sets_count;     /* with --quick */
-    void (*print_heading)(void); /* printed after the environment */
+    const char *rows;        /* help text that explains the table's rows */
+    size_t sets_count;       /* in a full run */
+    size_t quick_sets_count; /* with --quick */
     /*
-     * Measures set number `set`. Appends the results to `array`, or prints them if that is NULL.
+     * Measures set number `set`, and appends the results to `array`.
      * Errors: -ENOMEM; those of the measurement.
      */
     int (*measure)(bool is_quick, size_t set, json_t *array, struct rf_error *err);
 };
 
 /*
- * Measures all sets and prints them to standard output, which the caller checks for errors. Fixes
- * malloc's mmap threshold at 1 MiB: the dynamic threshold would make the cost of copying a ring
- * depend on earlier measurements.
- * Errors: those of `measure`.
+ * Measures all sets. Fixes malloc's mmap threshold at 1 MiB: the dynamic threshold would make the
+ * cost of copying a ring depend on earlier measurements.
+ * Ownership: the caller owns *ret_fields, the fields of the report.
+ * Errors:    those of `measure`.
  */
-RF_NODISCARD int rf_bench_micro_run(const struct rf_bench_micro *bench,
-                                    const struct rf_bench_environment *env, bool is_quick,
-                                    bool is_json, struct rf_error *err);
+RF_NODISCARD int rf_bench_micro_run(const struct rf_bench_micro *bench, bool is_quick,
+                                    json_t **ret_fields, struct rf_error *err);
 
 /* Returns JSON null for NAN. */
 json_t *rf_bench_micro_number(double value);
-
-/* Takes ownership of `object`. Errors: -ENOMEM, also if `object` is NULL. */
-RF_NODISCARD int rf_bench_micro_append(json_t *array, json_t *object, struct rf_error *err);
 
 /* `count` must be odd. Sorts `values` in place. */
 double rf_bench_micro_median(double *values, size_t count);

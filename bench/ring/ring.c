@@ -16,6 +16,7 @@
 #include <string.h>
 
 #include "bench/ring/baseline.h"
+#include "core/base/alloc.h"
 #include "core/base/clock.h"
 #include "core/ring/inline.h"
 
@@ -377,49 +378,10 @@ static int measure_set(uint32_t members_count, uint32_t replicas, const struct p
 
 /* ---- output ---- */
 
-static void print_number(double value, int decimals)
+static void append_results(json_t *array, uint32_t members, uint32_t replicas,
+                           const struct result results[METHODS_COUNT])
 {
-    if (isnan(value)) {
-        (void)printf(" %9s", "-");
-    } else {
-        (void)printf(" %9.*f", decimals, value);
-    }
-}
-
-static void print_heading(void)
-{
-    (void)printf("%-13s %-7s %9s %9s %9s %9s %9s %9s %9s %9s\n", "members x", "method", "ns/lookup",
-                 "ns/batch", "ns at", "bytes per", "build", "add one", "memcpy", "share max");
-    (void)printf("%-13s %-7s %9s %9s %9s %9s %9s %9s %9s %9s\n", "replicas", "", "", "", "99.99 %",
-                 "point", "ms", "ms", "ms", "over mean");
-}
-
-static void print_results(uint32_t members, uint32_t replicas,
-                          const struct result results[METHODS_COUNT])
-{
-    char set[32];
-    (void)snprintf(set, sizeof(set), "%u x %u", members, replicas);
     for (size_t m = 0; m < METHODS_COUNT; m++) {
-        const struct result *result = &results[m];
-        (void)printf("%-13s %-7s", set, methods[m].name);
-        print_number(result->ns_single, 1);
-        print_number(result->ns_batch, 1);
-        print_number(result->ns_tail, 0);
-        print_number(result->bytes_per_point, 1);
-        print_number(result->build_ms, 2);
-        print_number(result->add_ms, 3);
-        print_number(result->memcpy_ms, 3);
-        print_number(result->max_over_mean, 3);
-        (void)printf("\n");
-    }
-}
-
-/* json_pack and the setters fail on NULL, so one check at the end suffices. */
-static int append_results(json_t *array, uint32_t members, uint32_t replicas,
-                          const struct result results[METHODS_COUNT], struct rf_error *err)
-{
-    int code = 0;
-    for (size_t m = 0; code == 0 && m < METHODS_COUNT; m++) {
         const struct result *result = &results[m];
         json_t *object =
             json_pack("{s:i, s:i, s:s, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "members",
@@ -432,9 +394,8 @@ static int append_results(json_t *array, uint32_t members, uint32_t replicas,
                       rf_bench_micro_number(result->add_ms), "memcpy_ms",
                       rf_bench_micro_number(result->memcpy_ms), "max_over_mean",
                       rf_bench_micro_number(result->max_over_mean));
-        code = rf_bench_micro_append(array, object, err);
+        (void)json_array_append_new(array, RF_MUST(object));
     }
-    return code;
 }
 
 static int measure(bool is_quick, size_t set, json_t *array, struct rf_error *err)
@@ -442,10 +403,8 @@ static int measure(bool is_quick, size_t set, json_t *array, struct rf_error *er
     const struct plan *plan = is_quick ? &quick_plan : &full_plan;
     struct result results[METHODS_COUNT];
     int code = measure_set(sets[set].members, sets[set].replicas, plan, results, err);
-    if (code == 0 && array == NULL) {
-        print_results(sets[set].members, sets[set].replicas, results);
-    } else if (code == 0) {
-        code = append_results(array, sets[set].members, sets[set].replicas, results, err);
+    if (code == 0) {
+        append_results(array, sets[set].members, sets[set].replicas, results);
     }
     return code;
 }
@@ -461,6 +420,5 @@ const struct rf_bench_micro rf_bench_ring = {
     .rows = rows,
     .sets_count = sizeof(sets) / sizeof(sets[0]),
     .quick_sets_count = 2,
-    .print_heading = print_heading,
     .measure = measure,
 };

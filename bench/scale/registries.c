@@ -8,7 +8,7 @@
 
 #include "bench/scale/cluster.h"
 #include "core/base/clock.h"
-#include "core/wire/lease.h"
+#include "core/wire/member.h"
 
 enum { REQUEST_SIZE_MAX = 128, RETRY_MS = 1 };
 
@@ -63,13 +63,14 @@ static void send_write(struct rf_bench_link *link)
     const struct rf_bench_lease *member = &link->member;
     const struct rf_lease_request lease = {
         .op = RF_LEASE_PUT,
-        .group = member->group,
-        .id = member->id,
-        .instance = 1,
-        .addr = member->addr,
-        .has_weight = member->weight != RF_REPLICAS_DEFAULT, /* as most clients send it */
-        .weight = member->weight,
-        .ttl_s = RF_BENCH_TTL_S,
+        .lease.member.group = member->group,
+        .lease.member.id = member->id,
+        .lease.member.instance = 1,
+        .lease.member.addr = member->addr,
+        .lease.member.has_weight =
+            member->weight != RF_REPLICAS_DEFAULT, /* as most clients send it */
+        .lease.member.weight = member->weight,
+        .lease.member.ttl_s = RF_BENCH_TTL_S,
     };
     uint8_t frame[RF_WIRE_LEASE_REQUEST_SIZE_MAX];
     link->is_busy = true;
@@ -163,9 +164,9 @@ static int take_update(struct rf_bench_link *link, uint32_t watcher, struct rf_s
 {
     struct rf_wire_watch_reply reply;
     const int code = rf_wire_watch_reply_decode(payload.data, payload.size, &reply, err);
-    for (struct rf_wire_change change; code == 0 && rf_wire_watch_next(&reply.changes, &change);) {
+    for (struct rf_wire_member change; code == 0 && rf_wire_watch_next(&reply.changes, &change);) {
         if (!change.is_removed) {
-            rf_bench_cluster_notify(link->cluster, watcher, change.member.owner.addr);
+            rf_bench_cluster_notify(link->cluster, watcher, rf_slice_text(change.member.addr));
         }
     }
     return code;

@@ -2,7 +2,6 @@
 #include "client/calls/find_gossip.h"
 
 #include <errno.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "client/calls/open.h"
@@ -23,34 +22,6 @@ static int take_gossip(struct rf_call *call, const uint8_t *payload, size_t size
     }
     *(char *)mempcpy(gossip->text, payload, size) = '\0';
     return 0;
-}
-
-/* During an upgrade, a registry without GOSSIP has the address in its INFO. */
-static int query_info(struct regfast_client *client, struct gossip_call *gossip,
-                      struct rf_error *err)
-{
-    struct regfast_info_list *info;
-    const int code = regfast_info(client, &info, err->text, sizeof(err->text));
-    if (code < 0) {
-        return code;
-    }
-    for (size_t i = 0; i < info->count; i++) {
-        if (info->entries[i].text != NULL && strcmp(info->entries[i].name, "gossip") == 0) {
-            (void)snprintf(gossip->text, sizeof(gossip->text), "%s", info->entries[i].text);
-        }
-    }
-    regfast_info_list_free(info);
-    return 0;
-}
-
-static int query(struct regfast_client *client, struct gossip_call *gossip, struct rf_error *err)
-{
-    struct rf_request request = {.op = RF_WIRE_GOSSIP, .client = client, .ret = gossip};
-    const int code = rf_request_do(&request, &gossip->call, err->text, sizeof(err->text));
-    if (code == RF_EUNAVAILABLE && regfast_server(client)[0] != '\0') {
-        return 0; /* it has replied that it has no address yet */
-    }
-    return code == RF_EUNSUPPORTED ? query_info(client, gossip, err) : code;
 }
 
 /* Resolves the gossip address that a registry reports. Returns the number of addresses. */
@@ -92,8 +63,10 @@ int rf_client_find_gossip(const struct rf_host_port *registry, struct rf_address
     if (code < 0) {
         return code;
     }
-    code = query(client, &gossip, err);
-    if (code == 0) {
+    struct rf_request request = {.op = RF_WIRE_GOSSIP, .client = client, .ret = &gossip};
+    code = rf_request_do(&request, &gossip.call, err->text, sizeof(err->text));
+    /* A registry that replies "unavailable" has no address yet. */
+    if (code == 0 || (code == RF_EUNAVAILABLE && regfast_server(client)[0] != '\0')) {
         code = read_gossip(gossip.text, registry, addresses, addresses_max, err);
     } else if (code == RF_EUNAVAILABLE || code == RF_EMALFORMED || code == -ETIMEDOUT) {
         code = rf_error_set(err, RF_ENOTFOUND, "no registry serves clients at %s", text);

@@ -42,7 +42,8 @@ struct page {
 /* Describes a list type. */
 struct kind {
     int (*decode)(struct rf_slice payload, struct page *ret_page, struct rf_error *err);
-    uint32_t count_max; /* the registry's own limit; bounds memory if the peer misbehaves */
+    void *(*make)(const struct pages *pages); /* the public list, or NULL if out of memory */
+    const char *name;                         /* of the entries */
 };
 
 static int append(struct pages *pages, const void *data, size_t size)
@@ -99,8 +100,9 @@ static int take_page(struct rf_call *call, const uint8_t *payload, size_t size,
         rf_slice_compare(page.first, rf_slice(page_call->last, page_call->last_size)) <= 0) {
         return rf_error_set(err, RF_EMALFORMED, "a page of the list overlaps the previous one");
     }
-    if (page.count > page_call->kind->count_max - pages->count) {
-        return rf_error_set(err, RF_EMALFORMED, "more than %u entries", page_call->kind->count_max);
+    /* The registry's own limit bounds the memory if the peer misbehaves. */
+    if (page.count > (uint32_t)RF_MEMBERS_MAX - pages->count) {
+        return rf_error_set(err, RF_EMALFORMED, "more than %u entries", (unsigned)RF_MEMBERS_MAX);
     }
     code = append(pages, page.entries.at, (size_t)(payload + size - page.entries.at));
     if (code < 0) {
@@ -138,29 +140,29 @@ static int read_once(struct rf_request *request, const struct kind *kind, struct
     return 0;
 }
 
-static int read_pages(struct rf_request *request, const struct kind *kind, struct pages *pages,
-                      struct rf_error *err)
+static int read_list(struct rf_request *request, const struct kind *kind, void **ret_list,
+                     char *errbuf, size_t errbuf_size)
 {
-    int code = rf_request_begin(request, err);
+    struct rf_error err = {0};
+    struct pages pages = {0};
+    int code = rf_request_begin(request, &err);
     if (code < 0) {
-        return code;
+        return rf_client_report(code, &err, errbuf, errbuf_size);
     }
     code = 1;
     for (int i = 0; code == 1 && i < RESTARTS_MAX; i++) {
-        code = read_once(request, kind, pages, err);
+        code = read_once(request, kind, &pages, &err);
     }
     if (code == 1) {
-        code = rf_error_set(err, -EAGAIN, "%s: the list changed %d times while it was read",
+        code = rf_error_set(&err, -EAGAIN, "%s: the list changed %d times while it was read",
                             request->client->server, RESTARTS_MAX);
     }
     rf_client_leave(request->client);
-    return code;
-}
-
-/* Allocates a header, `count` entries, and the strings with their NULs. */
-static void *allocate(size_t head_size, size_t entry_size, size_t count, size_t strings_size)
-{
-    return malloc(head_size + entry_size * count + strings_size);
+    if (code == 0 && (*ret_list = kind->make(&pages)) == NULL) {
+        code = rf_error_set(&err, -ENOMEM, "no memory for %u %s", pages.count, kind->name);
+    }
+    free(pages.data);
+    return rf_client_report(code, &err, errbuf, errbuf_size);
 }
 
 static const char *put_string(char **at, struct rf_slice bytes)
@@ -185,12 +187,13 @@ static int decode_members(struct rf_slice payload, struct page *ret_page, struct
     }
     *ret_page = (struct page){reply.version, reply.digest, reply.more, reply.count,
                               reply.members, {NULL, 0},    {NULL, 0},  reply.placement};
-    struct rf_wire_member member;
-    for (struct rf_wire_cursor left = reply.members; rf_wire_members_next(&left, &member);) {
+    struct rf_wire_member entry;
+    for (struct rf_wire_cursor left = reply.members; left.left > 0;
+         (void)rf_wire_members_next(&left, &entry)) {
+        ret_page->last = rf_wire_next_name(left);
         if (ret_page->first.size == 0) {
-            ret_page->first = member.owner.id;
+            ret_page->first = ret_page->last;
         }
-        ret_page->last = member.owner.id;
     }
     return 0;
 }
@@ -202,13 +205,11 @@ static void visit_members(const struct pages *pages, struct rf_member_list_build
     struct rf_wire_cursor left = {pages->data, pages->count};
     struct rf_wire_member entry;
     while (rf_wire_members_next(&left, &entry)) {
-        struct rf_wire_member_texts texts;
-        const struct rf_member member = rf_wire_member_load(&entry, NULL, &texts);
-        visit(builder, &member);
+        visit(builder, &entry.member);
     }
 }
 
-static struct regfast_member_list *make_members(const struct pages *pages)
+static void *make_members(const struct pages *pages)
 {
     struct rf_member_list_builder builder = {0};
     visit_members(pages, &builder, rf_member_list_measure);
@@ -223,22 +224,15 @@ static struct regfast_member_list *make_members(const struct pages *pages)
 int regfast_members(struct regfast_client *client, const char *group,
                     struct regfast_member_list **ret_list, char *errbuf, size_t errbuf_size)
 {
-    static const struct kind kind = {decode_members, RF_MEMBERS_MAX};
-    struct rf_error err = {0};
-    struct pages pages = {0};
+    static const struct kind kind = {decode_members, make_members, "members"};
     struct rf_request request = {
         .op = RF_WIRE_MEMBERS, .client = client, .ret = ret_list, .group = group};
-    int code = read_pages(&request, &kind, &pages, &err);
+    void *list = NULL;
+    const int code = read_list(&request, &kind, &list, errbuf, errbuf_size);
     if (code == 0) {
-        struct regfast_member_list *list = make_members(&pages);
-        if (list != NULL) {
-            *ret_list = list;
-        } else {
-            code = rf_error_set(&err, -ENOMEM, "no memory for %u members", pages.count);
-        }
+        *ret_list = list;
     }
-    free(pages.data);
-    return rf_client_report(code, &err, errbuf, errbuf_size);
+    return code;
 }
 
 /* ---- groups ---- */
@@ -262,10 +256,10 @@ static int decode_groups(struct rf_slice payload, struct page *ret_page, struct 
     return 0;
 }
 
-static struct regfast_group_list *make_groups(const struct pages *pages)
+static void *make_groups(const struct pages *pages)
 {
     struct regfast_group_list *list =
-        allocate(sizeof(*list), sizeof(struct regfast_group), pages->count, pages->size);
+        malloc(sizeof(*list) + pages->count * sizeof(struct regfast_group) + pages->size);
     if (list == NULL) {
         return NULL;
     }
@@ -294,21 +288,14 @@ static struct regfast_group_list *make_groups(const struct pages *pages)
 int regfast_groups(struct regfast_client *client, struct regfast_group_list **ret_list,
                    char *errbuf, size_t errbuf_size)
 {
-    static const struct kind kind = {decode_groups, RF_MEMBERS_MAX};
-    struct rf_error err = {0};
-    struct pages pages = {0};
+    static const struct kind kind = {decode_groups, make_groups, "groups"};
     struct rf_request request = {.op = RF_WIRE_GROUPS, .client = client, .ret = ret_list};
-    int code = read_pages(&request, &kind, &pages, &err);
+    void *list = NULL;
+    const int code = read_list(&request, &kind, &list, errbuf, errbuf_size);
     if (code == 0) {
-        struct regfast_group_list *list = make_groups(&pages);
-        if (list != NULL) {
-            *ret_list = list;
-        } else {
-            code = rf_error_set(&err, -ENOMEM, "no memory for %u groups", pages.count);
-        }
+        *ret_list = list;
     }
-    free(pages.data);
-    return rf_client_report(code, &err, errbuf, errbuf_size);
+    return code;
 }
 
 void regfast_group_list_free(struct regfast_group_list *list)
@@ -318,21 +305,30 @@ void regfast_group_list_free(struct regfast_group_list *list)
 
 /* ---- info ---- */
 
+struct info_call {
+    struct rf_call call;
+    struct regfast_info_list *list;
+};
+
 /* Skips entries of unknown types. */
-static struct regfast_info_list *make_info(const struct rf_wire_info_reply *reply,
-                                           size_t payload_size)
+static int take_info(struct rf_call *call, const uint8_t *payload, size_t size,
+                     struct rf_error *err)
 {
+    struct rf_wire_info_reply reply;
+    const int code = rf_wire_info_reply_decode(payload, size, &reply, err);
+    if (code < 0) {
+        return code;
+    }
     struct regfast_info_list *list =
-        allocate(sizeof(*list), sizeof(struct regfast_info), reply->count, payload_size);
+        malloc(sizeof(*list) + reply.count * sizeof(struct regfast_info) + size);
     if (list == NULL) {
-        return NULL;
+        return rf_error_set(err, -ENOMEM, "no memory for %u entries", reply.count);
     }
     struct regfast_info *entries = (struct regfast_info *)(list + 1);
-    char *strings = (char *)(entries + reply->count);
-    struct rf_wire_cursor left = reply->entries;
+    char *strings = (char *)(entries + reply.count);
     struct rf_wire_info info;
     size_t count = 0;
-    while (rf_wire_info_next(&left, &info)) {
+    while (rf_wire_info_next(&reply.entries, &info)) {
         if (info.type == RF_WIRE_INFO_TEXT) {
             const char *name = put_string(&strings, info.name);
             entries[count++] =
@@ -345,26 +341,6 @@ static struct regfast_info_list *make_info(const struct rf_wire_info_reply *repl
     }
     list->count = count;
     list->entries = entries;
-    return list;
-}
-
-struct info_call {
-    struct rf_call call;
-    struct regfast_info_list *list;
-};
-
-static int take_info(struct rf_call *call, const uint8_t *payload, size_t size,
-                     struct rf_error *err)
-{
-    struct rf_wire_info_reply reply;
-    int code = rf_wire_info_reply_decode(payload, size, &reply, err);
-    if (code < 0) {
-        return code;
-    }
-    struct regfast_info_list *list = make_info(&reply, size);
-    if (list == NULL) {
-        return rf_error_set(err, -ENOMEM, "no memory for %u entries", reply.count);
-    }
     ((struct info_call *)call)->list = list;
     return 0;
 }

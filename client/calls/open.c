@@ -64,9 +64,7 @@ static int read_options(const struct regfast_options *options, struct regfast_op
 {
     struct regfast_options known = {0};
     if (options != NULL) {
-        int code = rf_client_read_options(&known, sizeof(known),
-                                          offsetof(struct regfast_options, background), options,
-                                          options->size, err);
+        int code = rf_client_read_options(&known, sizeof(known), options, options->size, err);
         if (code < 0) {
             return code;
         }
@@ -113,18 +111,6 @@ static int client_init(struct regfast_client *client, const char *registries,
     return code;
 }
 
-/* The result can be closed at any stage of client_init. */
-static struct regfast_client *client_new(const struct regfast_options *options)
-{
-    struct regfast_client *client = calloc(1, sizeof(*client));
-    if (client != NULL) {
-        client->link = (struct rf_link){.epoll_fd = -1, .event_fd = -1, .fd = -1};
-        client->process = getpid();
-        rf_session_init(&client->session, options->heartbeat_ms * RF_MS);
-    }
-    return client;
-}
-
 static int open_client(const char *registries, const struct regfast_options *options,
                        bool has_credentials, struct regfast_client **ret_client,
                        struct rf_error *err)
@@ -134,10 +120,14 @@ static int open_client(const char *registries, const struct regfast_options *opt
     if (code < 0) {
         return code;
     }
-    struct regfast_client *client = client_new(&known);
+    struct regfast_client *client = calloc(1, sizeof(*client));
     if (client == NULL) {
         return rf_error_set(err, -ENOMEM, "no memory for a client");
     }
+    /* From here on, the client can be closed at any stage. */
+    client->link = (struct rf_link){.epoll_fd = -1, .event_fd = -1, .fd = -1};
+    client->process = getpid();
+    rf_session_init(&client->session, known.heartbeat_ms * RF_MS);
     if (has_credentials) {
         const struct rf_credentials_options credentials = RF_CREDENTIALS_OPTIONS(&known);
         code = rf_credentials_init(&client->credentials, &credentials, err);

@@ -16,6 +16,7 @@
 #include "client/handover/handover.h"
 #include "client/lease/renewer.h"
 #include "client/regfast.h"
+#include "client/replica/member_list.h"
 #include "core/base/clock.h"
 #include "core/base/error.h"
 #include "core/base/text.h"
@@ -33,7 +34,6 @@ enum {
     CRASH_GOSSIP_MS = 400,           /* two more rounds, in case the direct packets are lost */
     NAME_SIZE = RF_NAME_SIZE_MAX + 1,
     WEIGHT_SIZE = 16,
-    TAGS_MAX = 6, /* without metadata */
 };
 
 /* Use a free port: a registry or another service may run on the same host. */
@@ -51,17 +51,15 @@ struct regfast_registration {
     int state_fd;     /* eventfd, signaled when the state changes */
     void (*on_state)(void *context, int state);
     void *on_state_context;
-    bool was_healthy;                /* ever */
-    char addr[NAME_SIZE];            /* as configured */
-    char advertised_addr[NAME_SIZE]; /* as advertised, with the host filled in */
-    char group[NAME_SIZE];
-    char placement[NAME_SIZE]; /* "": unset, also in the next two */
-    char hash_key[NAME_SIZE];
+    bool was_healthy;                      /* ever */
+    char addr[NAME_SIZE];                  /* as configured */
+    char advertised_addr[NAME_SIZE];       /* as advertised, with the host filled in */
+    char values[RF_FIELDS_MAX][NAME_SIZE]; /* of the tags in rf_member_fields; "": unset */
     char weight[WEIGHT_SIZE];
     const char *default_replicas; /* the tag `replicas` while `weight` is unset */
     bool has_weight;              /* in the options */
     struct rf_meta_strings meta;
-    struct rf_gossip_tag tags[TAGS_MAX + RF_META_PAIRS_MAX]; /* see tags_list */
+    struct rf_gossip_tag tags[RF_FIELDS_MAX + RF_META_PAIRS_MAX]; /* see tags_list */
 };
 
 /* ---- state ---- */
@@ -121,11 +119,8 @@ static int tags_set(struct regfast_registration *registration,
     if (options->group == NULL) {
         return rf_error_set(err, -EINVAL, "no group: it is required");
     }
-    const struct rf_member member = {.id = options->id,
-                                     .group = options->group,
-                                     .addr = registration->addr,
-                                     .replicas = RF_REPLICAS_DEFAULT,
-                                     .hash_key = options->hash_key};
+    struct rf_member member = rf_member_from_options(options);
+    member.weight = RF_REPLICAS_DEFAULT;
     int code = rf_member_check(&member, err);
     if (code == 0 && options->placement != NULL) {
         struct rf_placement_spec spec;
@@ -134,10 +129,14 @@ static int tags_set(struct regfast_registration *registration,
     if (code < 0) {
         return code;
     }
-    strcpy(registration->group, options->group);
-    snprintf(registration->placement, NAME_SIZE, "%s",
-             options->placement != NULL ? options->placement : "");
-    strcpy(registration->hash_key, options->hash_key != NULL ? options->hash_key : "");
+    RF_FIELD_EACH(field, rf_member_fields, 0) {
+        char *value = registration->values[field - rf_member_fields];
+        if (field->tag != NULL && rf_field_is_set(field, &member) && rf_field_is_string(field)) {
+            strcpy(value, rf_field_text(field, &member));
+        } else if (field->tag != NULL && rf_field_is_set(field, &member)) {
+            snprintf(value, NAME_SIZE, "%u", (unsigned)rf_field_number(field, &member));
+        }
+    }
     if (options->weight > 0) {
         snprintf(registration->weight, WEIGHT_SIZE, "%u", options->weight);
     }
@@ -151,19 +150,19 @@ static int tags_set(struct regfast_registration *registration,
 static size_t tags_list(struct regfast_registration *registration)
 {
     const char *weight = registration->weight;
-    const struct rf_gossip_tag all[TAGS_MAX] = {
-        {"addr", registration->addr},
-        {"group", registration->group},
-        {"placement", registration->placement},
-        {"hash-key", registration->hash_key},
-        {"replicas", weight[0] != '\0' ? weight : registration->default_replicas},
-        {"weight", weight},
-    };
     size_t count = 0;
-    for (size_t i = 0; i < TAGS_MAX; i++) {
-        if (all[i].value[0] != '\0') {
-            registration->tags[count++] = all[i];
+    RF_FIELD_EACH(field, rf_member_fields, 0) {
+        const char *value = registration->values[field - rf_member_fields];
+        if (value[0] != '\0') {
+            registration->tags[count++] = (struct rf_gossip_tag){field->tag, value};
         }
+    }
+    const char *replicas = weight[0] != '\0' ? weight : registration->default_replicas;
+    if (replicas[0] != '\0') {
+        registration->tags[count++] = (struct rf_gossip_tag){"replicas", replicas};
+    }
+    if (weight[0] != '\0') {
+        registration->tags[count++] = (struct rf_gossip_tag){"weight", weight};
     }
     const struct rf_meta_strings *meta = &registration->meta;
     for (size_t i = 0; i < meta->count; i++) {
@@ -322,8 +321,6 @@ static int start(struct regfast_registration *registration,
         config.keys = &key;
         config.keys_count = 1;
     }
-    registration->on_state = options->on_state;
-    registration->on_state_context = options->on_state_context;
     code = rf_gossip_start(&config, &registration->gossip, err);
     if (code == 0) {
         struct rf_gossip_status status;
@@ -339,26 +336,21 @@ static int start_lease(struct regfast_registration *registration,
     char meta[RF_META_TEXT_SIZE];
     struct rf_lease_request request = {
         .op = RF_LEASE_PUT,
-        .group = options->group,
-        .id = options->id,
-        .addr = registration->advertised_addr,
-        .placement = options->placement,
-        .hash_key = options->hash_key,
-        .is_unhealthy = options->starts_unhealthy != 0,
-        .failure = options->starts_unhealthy != 0 ? RF_FAILURE_NEVER_PASSED : RF_FAILURE_ERROR,
-        .has_weight = options->weight > 0 || registration->handover != NULL,
-        .weight = registration->handover != NULL ? 0 : options->weight,
-        .ttl_s = options->ttl_s == 0 ? RF_LEASE_TTL_S_DEFAULT : options->ttl_s,
-        .close_grace_s = options->close_grace_s,
+        .lease = {.member = rf_member_from_options(options),
+                  .close_grace_s = options->close_grace_s},
     };
+    struct rf_member *member = &request.lease.member;
+    member->ttl_s = options->ttl_s == 0 ? RF_LEASE_TTL_S_DEFAULT : options->ttl_s;
+    if (registration->handover != NULL) {
+        member->has_weight = true;
+        member->weight = 0;
+    }
     int code;
     if ((code = rf_register_read_addr(options->addr, registration->advertised_addr, err)) < 0 ||
         (code = rf_register_check_weight(options->weight, 1, err)) < 0 ||
-        (code = rf_register_read_meta(options, meta, &request.meta, err)) < 0) {
+        (code = rf_register_read_meta(options, meta, &member->meta, err)) < 0) {
         return code;
     }
-    registration->on_state = options->on_state;
-    registration->on_state_context = options->on_state_context;
     const struct rf_credentials_options credentials = RF_CREDENTIALS_OPTIONS(options);
     return rf_lease_renewer_start(&request, options->registries, &credentials, state_changed,
                                   registration, &registration->lease, err);
@@ -461,6 +453,8 @@ static int registration_new(const struct regfast_register_options *options,
         free(registration);
         return rf_error_set(err, code, "no descriptor for a registration: %s", rf_strerror(code));
     }
+    registration->on_state = options->on_state;
+    registration->on_state_context = options->on_state_context;
     registration->default_replicas = RF_REPLICAS_DEFAULT_TEXT;
     registration->has_weight = options->weight > 0;
     registration->was_healthy = options->starts_unhealthy == 0;
@@ -487,8 +481,7 @@ static int read_options(const struct regfast_register_options *options,
     if (options == NULL) {
         return rf_error_set(err, -EINVAL, "the options are NULL");
     }
-    int code =
-        rf_client_read_options(ret_known, sizeof(*ret_known), 0, options, options->size, err);
+    int code = rf_client_read_options(ret_known, sizeof(*ret_known), options, options->size, err);
     if (code < 0) {
         return code;
     }
@@ -598,8 +591,7 @@ int regfast_registration_wait(struct regfast_registration *registration, uint32_
     int code;
     while (((code = check_started(registration, &err)) == -ETIMEDOUT || code == -EEXIST) &&
            rf_clock_ns() < deadline_ns) {
-        const struct timespec step = {.tv_nsec = WAIT_STEP_MS * RF_MS};
-        (void)nanosleep(&step, NULL); /* a signal only makes it poll earlier */
+        rf_clock_sleep(WAIT_STEP_MS * RF_MS); /* a signal only makes it poll earlier */
     }
     return code < 0 ? rf_client_report(code, &err, errbuf, errbuf_size) : 0;
 }
@@ -737,7 +729,8 @@ int rf_registration_report_crash(struct regfast_registration *registration, uint
     const struct rf_gossip_health exited = {.has_exited = true};
     int code = check_open(registration, NULL);
     code = code < 0 ? code : rf_gossip_set_health(registration->gossip, &exited, NULL);
-    /* Older registries know only the weight, and a Go registry only a leave. */
+    /* A Go registry ignores the health tag. While one is in the cluster, weight 0 is refused, and
+     * only a leave moves the keys. */
     if (announce(registration, 0, NULL) == -EPERM) {
         return regfast_leave(registration, timeout_ms);
     }

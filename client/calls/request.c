@@ -160,13 +160,13 @@ int rf_request_do(struct rf_request *request, struct rf_call *call, char *errbuf
     return rf_client_report(code, &err, errbuf, errbuf_size);
 }
 
-int rf_client_read_options(void *known, size_t known_size, size_t older_size, const void *options,
-                           size_t size, struct rf_error *err)
+int rf_client_read_options(void *known, size_t known_size, const void *options, size_t size,
+                           struct rf_error *err)
 {
-    if (size < known_size && (size != older_size || older_size == 0)) {
+    if (size < known_size) {
         return rf_error_set(err, -EINVAL,
                             "options of size %zu: expected at least %zu; was `size` set?", size,
-                            older_size > 0 ? older_size : known_size);
+                            known_size);
     }
     const uint8_t *bytes = options;
     for (size_t i = known_size; i < size; i++) {
@@ -178,7 +178,7 @@ int rf_client_read_options(void *known, size_t known_size, size_t older_size, co
                 size, known_size);
         }
     }
-    memcpy(known, options, size < known_size ? size : known_size);
+    memcpy(known, options, known_size);
     return 0;
 }
 

@@ -45,12 +45,11 @@ int rf_request_do(struct rf_request *request, struct rf_call *call, char *errbuf
                   size_t errbuf_size);
 
 /*
- * Copies the caller's option struct of `size` bytes into `known`, which is zeroed and has
- * `known_size` bytes. `older_size` is the size of an earlier version of the struct, or 0. If the
- * caller's struct is larger, the extra bytes must be zero.
+ * Copies the caller's option struct of `size` bytes into `known`, which has `known_size` bytes. If
+ * the caller's struct is larger, the extra bytes must be zero.
  */
-RF_NODISCARD int rf_client_read_options(void *known, size_t known_size, size_t older_size,
-                                        const void *options, size_t size, struct rf_error *err);
+RF_NODISCARD int rf_client_read_options(void *known, size_t known_size, const void *options,
+                                        size_t size, struct rf_error *err);
 
 /* Copies the message to `errbuf` if `code` is negative. Returns `code`. */
 int rf_client_report(int code, const struct rf_error *err, char *errbuf, size_t errbuf_size);

@@ -9,6 +9,7 @@
 
 #include "client/calls/match.h"
 #include "core/base/assert.h"
+#include "core/base/clock.h"
 
 enum {
     SUBMITTED_SIZE_MAX = 16 * 1024 * 1024, /* of all requests together */
@@ -30,11 +31,13 @@ struct submission {
     uint8_t frame[];
 };
 
-/* Creates a submission from the request in the client's buffer. */
-static int submission_new(const struct regfast_client *client, size_t frame_size,
-                          const union answer *answer, void *user,
-                          struct submission **ret_submission, struct rf_error *err)
+/* Call after rf_request_begin. */
+static int submit(const struct rf_request *request, const union answer *answer, void *user,
+                  struct rf_error *err)
 {
+    struct regfast_client *client = request->client;
+    const bool is_empty = request->op == RF_WIRE_MATCH_MANY && request->count == 0;
+    const size_t frame_size = is_empty ? 0 : rf_request_encode(request);
     const struct rf_submissions *all = &client->submissions;
     if (all->count == REGFAST_SUBMITTED_MAX || frame_size > SUBMITTED_SIZE_MAX - all->size) {
         return rf_error_set(
@@ -53,24 +56,8 @@ static int submission_new(const struct regfast_client *client, size_t frame_size
     submission->as.call.is_submitted = true;
     submission->user = user;
     memcpy(submission->frame, client->out, frame_size);
-    *ret_submission = submission;
-    return 0;
-}
-
-/* Call after rf_request_begin. */
-static int submit(const struct rf_request *request, const union answer *answer, void *user,
-                  struct rf_error *err)
-{
-    struct regfast_client *client = request->client;
-    struct submission *submission;
-    const bool is_empty = request->op == RF_WIRE_MATCH_MANY && request->count == 0;
-    const size_t size = is_empty ? 0 : rf_request_encode(request);
-    int code = submission_new(client, size, answer, user, &submission, err);
-    if (code < 0) {
-        return code;
-    }
     client->submissions.count++;
-    client->submissions.size += size;
+    client->submissions.size += frame_size;
     submission->as.call.deadline_ns = request->deadline_ns;
     if (is_empty) { /* completes without a registry */
         submission->as.call.is_done = true;
@@ -207,7 +194,7 @@ int regfast_timeout_ms(struct regfast_client *client)
     }
     uint64_t next_ns = client->done.count > 0 ? 0 : rf_client_next_ns(client);
     rf_client_leave(client);
-    return rf_client_timeout_ms(next_ns);
+    return rf_timeout_ms(next_ns, rf_clock_ns());
 }
 
 int regfast_process(struct regfast_client *client, char *errbuf, size_t errbuf_size)

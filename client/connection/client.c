@@ -74,7 +74,7 @@ static void *run(void *context)
     while (rf_lock_acquire(client->lock, UINT64_MAX, NULL) == 0) {
         rf_client_process(client);
         client->wake_ns = rf_client_next_ns(client);
-        int timeout_ms = rf_client_timeout_ms(client->wake_ns);
+        int timeout_ms = rf_timeout_ms(client->wake_ns, rf_clock_ns());
         rf_lock_release(client->lock);
         (void)poll(&entry, 1, timeout_ms); /* an early return is harmless */
     }

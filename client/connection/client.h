@@ -106,9 +106,6 @@ uint64_t rf_client_next_ns(const struct regfast_client *client);
 /* Runs one iteration of the loop without blocking. */
 void rf_client_process(struct regfast_client *client);
 
-/* Converts a deadline to a poll(2) timeout. */
-int rf_client_timeout_ms(uint64_t deadline_ns);
-
 /*
  * Sends a call, now or once connected. The caller sets frame, frame_size, take, deadline_ns and
  * is_submitted, and zeroes the rest.

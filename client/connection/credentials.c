@@ -79,6 +79,17 @@ bool rf_credentials_has_new_token(const struct rf_credentials *credentials)
     return is_new;
 }
 
+int rf_credentials_check_plaintext(const struct rf_credentials *credentials,
+                                   const struct rf_address *peer, struct rf_error *err)
+{
+    if (credentials->token[0] != '\0' && !rf_address_is_loopback(peer)) {
+        return rf_error_set(err, RF_ETLS,
+                            "a token is sent in plaintext only to loopback; set the CA file "
+                            "(REGFAST_CA) to the ca.pem of this cluster");
+    }
+    return 0;
+}
+
 void rf_credentials_explain(const struct rf_credentials *credentials, struct rf_error *refusal)
 {
     if (credentials->unreadable.code < 0) {

@@ -62,6 +62,12 @@ void rf_credentials_refresh(struct rf_credentials *credentials);
 /* Whether the next refresh would change the token. Reads its file. */
 bool rf_credentials_has_new_token(const struct rf_credentials *credentials);
 
+/* Checks a connection to `peer` without TLS. Errors: RF_ETLS it would carry a token off this host.
+ */
+RF_NODISCARD int rf_credentials_check_plaintext(const struct rf_credentials *credentials,
+                                                const struct rf_address *peer,
+                                                struct rf_error *err);
+
 /* Adds to the message of a refusal that a file could not be read again, if so. */
 void rf_credentials_explain(const struct rf_credentials *credentials, struct rf_error *refusal);
 

@@ -2,14 +2,13 @@
 #include "client/connection/dial.h"
 
 #include <errno.h>
-#include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/os/connect.h"
 
 bool rf_dial_is_local(int code)
 {
@@ -37,43 +36,14 @@ void rf_dial_start(struct rf_dial *dial, int epoll_fd, uint64_t timeout_ns,
 /* Starts a connection attempt and returns its descriptor. */
 static int begin_attempt(const struct rf_dial *dial, const struct rf_address *address)
 {
-    struct sockaddr_storage peer;
-    socklen_t peer_size = rf_address_to_sockaddr(address, &peer);
-    int fd = socket(peer.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    if (fd < 0) {
-        return -errno;
-    }
-    int on = 1; /* failure only adds latency */
-    (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on));
+    const int fd = rf_connect_start(address, rf_socket_no_delay);
     struct epoll_event event = {.events = EPOLLIN | EPOLLOUT, .data.fd = fd};
-    /* After EINTR the connection continues in the background, as after EINPROGRESS. */
-    if ((connect(fd, (const struct sockaddr *)&peer, peer_size) < 0 && errno != EINPROGRESS &&
-         errno != EINTR) ||
-        epoll_ctl(dial->epoll_fd, EPOLL_CTL_ADD, fd, &event) < 0) {
+    if (fd >= 0 && epoll_ctl(dial->epoll_fd, EPOLL_CTL_ADD, fd, &event) < 0) {
         int code = -errno;
         (void)close(fd); /* nothing was sent */
         return code;
     }
     return fd;
-}
-
-/* Returns 1 if connected, 0 if still in progress, or -errno. */
-static int poll_attempt(int fd)
-{
-    struct sockaddr_storage peer;
-    socklen_t peer_size = sizeof(peer);
-    int status = 0;
-    socklen_t status_size = sizeof(status);
-    if (getsockopt(fd, SOL_SOCKET, SO_ERROR, &status, &status_size) < 0) {
-        return -errno;
-    }
-    if (status != 0) {
-        return -status;
-    }
-    if (getpeername(fd, (struct sockaddr *)&peer, &peer_size) < 0) {
-        return errno == ENOTCONN ? 0 : -errno;
-    }
-    return 1;
 }
 
 static void end_attempt(struct rf_dial *dial, int index)
@@ -96,16 +66,13 @@ static int poll_attempts(struct rf_dial *dial, uint64_t now_ns)
         if (dial->attempts[i].fd < 0) {
             continue;
         }
-        int code = poll_attempt(dial->attempts[i].fd);
-        if (code == 1) {
+        const int code = rf_connect_result(dial->attempts[i].fd);
+        if (code == 0) {
             return i;
         }
-        if (code == 0 && now_ns >= dial->attempts[i].deadline_ns) {
-            code = -ETIMEDOUT;
-        }
-        if (code < 0) {
+        if (code != -EINPROGRESS || now_ns >= dial->attempts[i].deadline_ns) {
             end_attempt(dial, i);
-            dial->failure = code;
+            dial->failure = code == -EINPROGRESS ? -ETIMEDOUT : code;
             dial->next_ns = now_ns;
         }
     }

@@ -15,19 +15,13 @@
 /* ---- the epoll set ---- */
 
 /* Opens both descriptors or neither. */
-static int open_descriptors(int *ret_epoll_fd, int *ret_event_fd, struct rf_error *err)
+static int open_descriptors(struct rf_link *link, struct rf_error *err)
 {
-    struct epoll_event event = {.events = EPOLLIN};
-    int code = 0;
-    int epoll_fd = epoll_create1(EPOLL_CLOEXEC);
-    int event_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    if (epoll_fd < 0 || event_fd < 0) {
-        code = -errno;
-    } else {
-        event.data.fd = event_fd;
-        code = epoll_ctl(epoll_fd, EPOLL_CTL_ADD, event_fd, &event) < 0 ? -errno : 0;
-    }
-    if (code < 0) {
+    const int epoll_fd = epoll_create1(EPOLL_CLOEXEC);
+    const int event_fd = epoll_fd < 0 ? -1 : eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    struct epoll_event event = {.events = EPOLLIN, .data.fd = event_fd};
+    if (event_fd < 0 || epoll_ctl(epoll_fd, EPOLL_CTL_ADD, event_fd, &event) < 0) {
+        const int code = -errno;
         if (epoll_fd >= 0) {
             (void)close(epoll_fd);
         }
@@ -36,8 +30,8 @@ static int open_descriptors(int *ret_epoll_fd, int *ret_event_fd, struct rf_erro
         }
         return rf_error_set(err, code, "no descriptor for a client: %s", rf_strerror(code));
     }
-    *ret_epoll_fd = epoll_fd;
-    *ret_event_fd = event_fd;
+    link->epoll_fd = epoll_fd;
+    link->event_fd = event_fd;
     return 0;
 }
 
@@ -49,7 +43,7 @@ int rf_link_init(struct rf_link *link, struct rf_credentials *credentials,
                              .fd = -1,
                              .connect_timeout_ns = connect_timeout_ns,
                              .credentials = credentials};
-    return open_descriptors(&link->epoll_fd, &link->event_fd, err);
+    return open_descriptors(link, err);
 }
 
 void rf_link_fini(struct rf_link *link)
@@ -90,7 +84,7 @@ int rf_link_after_fork(struct rf_link *link, struct rf_error *err)
 {
     rf_link_drop(link);
     rf_link_close(link);
-    return open_descriptors(&link->epoll_fd, &link->event_fd, err);
+    return open_descriptors(link, err);
 }
 
 static void identify_socket(struct rf_link *link)
@@ -100,12 +94,6 @@ static void identify_socket(struct rf_link *link)
     socklen_t size = sizeof(link->cookie);
     link->cookie = 0; /* stays 0 if the kernel lacks SO_COOKIE */
     (void)getsockopt(link->fd, SOL_SOCKET, SO_COOKIE, &link->cookie, &size);
-}
-
-static int add_socket(struct rf_link *link, uint32_t events)
-{
-    struct epoll_event event = {.events = events, .data.fd = link->fd};
-    return epoll_ctl(link->epoll_fd, EPOLL_CTL_ADD, link->fd, &event) < 0 ? -errno : 0;
 }
 
 static void change_socket(struct rf_link *link, uint32_t events)
@@ -130,9 +118,8 @@ void rf_link_wait(struct rf_link *link, int timeout_ms)
     int count = epoll_wait(link->epoll_fd, events, EVENTS_MAX, timeout_ms);
     for (int i = 0; i < count; i++) { /* count is -1 after a signal */
         if (events[i].data.fd == link->event_fd) {
-            uint64_t value;
-            (void)!read(link->event_fd, &value,
-                        sizeof(value)); /* fails if another thread read it first */
+            eventfd_t value;
+            (void)eventfd_read(link->event_fd, &value); /* another thread may have read it first */
         } else if (events[i].data.fd == link->fd) {
             link->is_readable = link->is_readable || (events[i].events & ~(uint32_t)EPOLLOUT) != 0;
             if ((events[i].events & EPOLLOUT) != 0) {
@@ -144,8 +131,7 @@ void rf_link_wait(struct rf_link *link, int timeout_ms)
 
 void rf_link_wake(const struct rf_link *link)
 {
-    const uint64_t one = 1;
-    (void)!write(link->event_fd, &one, sizeof(one)); /* fails only if it is readable already */
+    (void)eventfd_write(link->event_fd, 1); /* fails only if it is readable already */
 }
 
 /* ---- connecting ---- */
@@ -197,7 +183,7 @@ int rf_link_start(struct rf_link *link, const struct rf_host_port *host_port,
 }
 
 /* A name such as localhost proves nothing, so this takes the address of the socket. */
-static bool is_on_loopback(const struct rf_link *link)
+static struct rf_address peer_of(const struct rf_link *link)
 {
     struct sockaddr_storage storage;
     socklen_t size = sizeof(storage);
@@ -205,7 +191,7 @@ static bool is_on_loopback(const struct rf_link *link)
     if (getpeername(link->fd, (struct sockaddr *)&storage, &size) == 0) { /* fails after a reset */
         rf_address_from_sockaddr((struct sockaddr *)&storage, &peer);
     }
-    return rf_address_is_loopback(&peer);
+    return peer;
 }
 
 static int begin_handshake(struct rf_link *link, uint64_t now_ns, struct rf_error *err)
@@ -220,12 +206,8 @@ static int begin_handshake(struct rf_link *link, uint64_t now_ns, struct rf_erro
         return rf_tls_client_new(credentials->tls, name[0] != '\0' ? name : link->host, link->fd,
                                  &link->tls, err);
     }
-    if (credentials->token[0] != '\0' && !is_on_loopback(link)) {
-        return rf_error_set(err, RF_ETLS,
-                            "a token is sent in plaintext only to loopback; set the CA file "
-                            "(REGFAST_CA) to the ca.pem of this cluster");
-    }
-    return 0;
+    const struct rf_address peer = peer_of(link);
+    return rf_credentials_check_plaintext(credentials, &peer, err);
 }
 
 static int step_handshake(struct rf_link *link, uint64_t now_ns, struct rf_error *err)
@@ -326,8 +308,9 @@ int rf_link_adopt(struct rf_link *link, int fd, struct rf_error *err)
     int code = fcntl(fd, F_SETFL, flags | O_NONBLOCK);
     RF_ASSERT(code == 0);
     link->fd = fd;
-    code = add_socket(link, EPOLLIN);
-    if (code < 0) {
+    struct epoll_event event = {.events = EPOLLIN, .data.fd = fd};
+    if (epoll_ctl(link->epoll_fd, EPOLL_CTL_ADD, fd, &event) < 0) {
+        code = -errno;
         rf_link_close(link);
         return rf_error_set(err, code, "epoll: %s", rf_strerror(code));
     }
@@ -338,7 +321,7 @@ int rf_link_adopt(struct rf_link *link, int fd, struct rf_error *err)
 
 /* ---- I/O ---- */
 
-ssize_t rf_link_receive(struct rf_link *link, uint8_t *data, size_t size)
+static ssize_t receive_some(struct rf_link *link, uint8_t *data, size_t size)
 {
     RF_ASSERT(link->state == RF_LINK_UP);
     if (link->tls != NULL) {
@@ -357,7 +340,7 @@ ssize_t rf_link_receive(struct rf_link *link, uint8_t *data, size_t size)
     return count < 0 ? 0 : count;
 }
 
-ssize_t rf_link_send(struct rf_link *link, const uint8_t *data, size_t size)
+static ssize_t send_some(struct rf_link *link, const uint8_t *data, size_t size)
 {
     RF_ASSERT(link->state == RF_LINK_UP);
     if (link->is_waiting_to_send) {
@@ -374,4 +357,39 @@ ssize_t rf_link_send(struct rf_link *link, const uint8_t *data, size_t size)
     }
     set_waiting_to_send(link, count < (ssize_t)size);
     return count < 0 ? 0 : count;
+}
+
+int rf_link_receive(struct rf_link *link, struct rf_session *session)
+{
+    size_t size;
+    uint8_t *buffer = rf_session_input_buffer(session, &size);
+    const ssize_t count = receive_some(link, buffer, size);
+    if (count < 0) {
+        return (int)count;
+    }
+    rf_session_received(session, (size_t)count);
+    return 0;
+}
+
+int rf_link_flush(struct rf_link *link, struct rf_session *session, struct rf_error *err)
+{
+    size_t size;
+    const uint8_t *data;
+    while ((data = rf_session_output(session, &size)) != NULL) {
+        const ssize_t sent = send_some(link, data, size);
+        if (sent <= 0) {
+            return sent == 0
+                       ? 0
+                       : rf_error_set(err, (int)sent, "cannot send: %s", rf_strerror((int)sent));
+        }
+        rf_session_sent(session, (size_t)sent);
+    }
+    return 1;
+}
+
+bool rf_link_is_ready(const struct rf_link *link, const struct rf_session *session)
+{
+    size_t size;
+    return link->is_readable ||
+           (rf_session_output(session, &size) != NULL && !link->is_waiting_to_send);
 }

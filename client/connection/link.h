@@ -16,10 +16,11 @@
 
 #include "client/connection/credentials.h"
 #include "client/connection/dial.h"
+#include "client/connection/session.h"
 #include "client/connection/tls.h"
 #include "core/base/error.h"
+#include "core/os/resolver.h"
 #include "core/value/address.h"
-#include "gossip/io/resolver.h"
 
 enum rf_link_state {
     RF_LINK_CLOSED,
@@ -104,16 +105,20 @@ RF_NODISCARD int rf_link_adopt(struct rf_link *link, int fd, struct rf_error *er
 void rf_link_close(struct rf_link *link);
 
 /*
- * Returns the number of bytes received, or 0 if it would block.
+ * Reads once into the session's buffer. Returns 0, also if nothing has arrived.
  * Errors: -ECONNRESET, also for an orderly EOF; other -errno.
  */
-RF_NODISCARD ssize_t rf_link_receive(struct rf_link *link, uint8_t *data, size_t size);
+RF_NODISCARD int rf_link_receive(struct rf_link *link, struct rf_session *session);
 
 /*
- * Returns the number of bytes sent, or 0 if it would block.
+ * Sends the session's output. Returns 1 if none is left, or 0 if it would block.
  * Errors: -errno.
  */
-RF_NODISCARD ssize_t rf_link_send(struct rf_link *link, const uint8_t *data, size_t size);
+RF_NODISCARD int rf_link_flush(struct rf_link *link, struct rf_session *session,
+                               struct rf_error *err);
+
+/* Whether there is input to read or output to send, so that waiting for an event would be wrong. */
+bool rf_link_is_ready(const struct rf_link *link, const struct rf_session *session);
 
 /* Waits for an event and updates is_readable. `timeout_ms` is as for poll(2). May return early. */
 void rf_link_wait(struct rf_link *link, int timeout_ms);

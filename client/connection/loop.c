@@ -9,7 +9,6 @@
  * others have been tried.
  */
 #include <errno.h>
-#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -63,8 +62,7 @@ static void disconnect(struct regfast_client *client, int code, struct rf_error 
 static void switch_registry(struct regfast_client *client, int code, struct rf_error *err)
 {
     disconnect(client, code, err, rf_clock_ns());
-    for (struct rf_call *call = rf_calls_first(&client->calls); call != NULL;
-         call = rf_calls_next(call)) {
+    RF_LIST_EACH(call, &client->calls.list, struct rf_call, link) {
         call->is_sent = false;
         call->misses = 0;
     }
@@ -167,7 +165,7 @@ static void begin_session(struct regfast_client *client, uint64_t now_ns)
     client->watches.is_incomplete = false;
     int code = rf_session_begin(&client->session, now_ns, &err);
     if (code == 0 && client->credentials.token[0] != '\0') {
-        code = rf_session_authenticate(&client->session, client->credentials.token, &err);
+        code = rf_session_authenticate(&client->session, client->credentials.token, NULL, &err);
     }
     if (code == 0) {
         struct rf_call *next;
@@ -189,8 +187,7 @@ static void begin_connecting(struct regfast_client *client, uint64_t now_ns)
     client->registry = rf_registries_next(&client->registries);
     client->connect_deadline_ns = now_ns + client->call_timeout_ns;
     client->link.is_only_registry = client->registries.count == 1;
-    for (struct rf_call *call = rf_calls_first(&client->calls); call != NULL;
-         call = rf_calls_next(call)) {
+    RF_LIST_EACH(call, &client->calls.list, struct rf_call, link) {
         rf_call_wait(client, call, now_ns);
     }
     int code =
@@ -233,8 +230,7 @@ void rf_client_reset_link(struct regfast_client *client)
     client->registry = NULL;
     client->up_ns = 0;
     rf_client_watches_lost(client);
-    for (struct rf_call *call = rf_calls_first(&client->calls); call != NULL;
-         call = rf_calls_next(call)) {
+    RF_LIST_EACH(call, &client->calls.list, struct rf_call, link) {
         call->is_sent = false;
     }
 }
@@ -253,20 +249,9 @@ int rf_client_adopt(struct regfast_client *client, int fd, struct rf_error *err)
 
 static void flush(struct regfast_client *client)
 {
-    while (client->up_ns != 0) {
-        size_t size;
-        const uint8_t *data = rf_session_output(&client->session, &size);
-        ssize_t sent = size > 0 ? rf_link_send(&client->link, data, size) : 0;
-        if (sent == 0) {
-            return;
-        }
-        if (sent < 0) {
-            struct rf_error err;
-            int code = rf_error_set(&err, (int)sent, "cannot send: %s", rf_strerror((int)sent));
-            fail_connection(client, code, &err);
-            return;
-        }
-        rf_session_sent(&client->session, (size_t)sent);
+    struct rf_error err;
+    if (client->up_ns != 0 && rf_link_flush(&client->link, &client->session, &err) < 0) {
+        fail_connection(client, err.code, &err);
     }
 }
 
@@ -408,14 +393,11 @@ static void fail_receive(struct regfast_client *client, int code)
 void rf_client_receive(struct regfast_client *client)
 {
     for (int i = 0; i < RECEIVES_MAX && client->up_ns != 0 && client->link.is_readable; i++) {
-        size_t size;
-        uint8_t *buffer = rf_session_input_buffer(&client->session, &size);
-        ssize_t count = rf_link_receive(&client->link, buffer, size);
-        if (count < 0) {
-            fail_receive(client, (int)count);
+        const int code = rf_link_receive(&client->link, &client->session);
+        if (code < 0) {
+            fail_receive(client, code);
             break;
         }
-        rf_session_received(&client->session, (size_t)count);
         take_events(client);
     }
     struct rf_error err;
@@ -463,13 +445,11 @@ void rf_client_process(struct regfast_client *client)
 
 uint64_t rf_client_next_ns(const struct regfast_client *client)
 {
-    size_t size;
-    (void)rf_session_output(&client->session, &size);
     if (client->registry == NULL) {
         return wanted_ns(client);
     }
-    if (client->up_ns != 0 && (client->link.is_readable || client->watches.is_incomplete ||
-                               (size > 0 && !client->link.is_waiting_to_send))) {
+    if (client->up_ns != 0 &&
+        (client->watches.is_incomplete || rf_link_is_ready(&client->link, &client->session))) {
         return 0;
     }
     uint64_t next_ns = client->calls.count > 0 ? client->calls_deadline_ns : UINT64_MAX;
@@ -484,24 +464,10 @@ uint64_t rf_client_next_ns(const struct regfast_client *client)
     return other_ns < next_ns ? other_ns : next_ns;
 }
 
-/* Rounds up, to avoid busy-waiting during the last millisecond. */
-int rf_client_timeout_ms(uint64_t deadline_ns)
-{
-    if (deadline_ns == UINT64_MAX) {
-        return -1;
-    }
-    uint64_t now_ns = deadline_ns == 0 ? 0 : rf_clock_ns();
-    if (deadline_ns <= now_ns) {
-        return 0;
-    }
-    uint64_t left_ms = (deadline_ns - now_ns + RF_MS - 1) / RF_MS;
-    return left_ms > INT_MAX ? INT_MAX : (int)left_ms;
-}
-
 void rf_client_wait(struct regfast_client *client, uint64_t until_ns)
 {
     uint64_t next_ns = rf_client_next_ns(client);
-    rf_link_wait(&client->link, rf_client_timeout_ms(next_ns < until_ns ? next_ns : until_ns));
+    rf_link_wait(&client->link, rf_timeout_ms(rf_earlier(next_ns, until_ns), rf_clock_ns()));
 }
 
 void rf_client_start(struct regfast_client *client, struct rf_call *call)

@@ -18,27 +18,12 @@ static const uint64_t idle_timeout_ns = 1000 * RF_MS;
 /* The group of a request, or "". */
 static const char *group_of(const struct rf_call *call, char group[RF_NAME_SIZE_MAX + 1])
 {
+    const uint8_t op = rf_wire_header_load(call->frame).op;
     size_t size = 0;
-    switch ((enum rf_wire_op)rf_wire_header_load(call->frame).op) {
-    case RF_WIRE_MATCH:
-    case RF_WIRE_MATCH_MANY:
-    case RF_WIRE_OWNERS:
-    case RF_WIRE_MEMBERS:
+    if (op == RF_WIRE_MATCH || op == RF_WIRE_MATCH_MANY || op == RF_WIRE_OWNERS ||
+        op == RF_WIRE_MEMBERS) {
         size = call->frame[RF_WIRE_HEADER_SIZE];
         memcpy(group, call->frame + RF_WIRE_HEADER_SIZE + 1, size);
-        break;
-    case RF_WIRE_NONE:
-    case RF_WIRE_GROUPS:
-    case RF_WIRE_INFO:
-    case RF_WIRE_PING:
-    case RF_WIRE_WATCH:
-    case RF_WIRE_REGISTER:
-    case RF_WIRE_REGISTER_CHECKED:
-    case RF_WIRE_DEREGISTER:
-    case RF_WIRE_DEREGISTER_CRASHED:
-    case RF_WIRE_AUTH:
-    case RF_WIRE_GOSSIP:
-        break;
     }
     group[size] = '\0';
     return group;
@@ -203,9 +188,7 @@ static void set_attempt_deadline(struct regfast_client *client, struct rf_call *
     if (has_another && now_ns < call->deadline_ns) {
         call->attempt_deadline_ns = now_ns + (call->deadline_ns - now_ns) / 2;
     }
-    if (call->attempt_deadline_ns < client->calls_deadline_ns) {
-        client->calls_deadline_ns = call->attempt_deadline_ns;
-    }
+    client->calls_deadline_ns = rf_earlier(client->calls_deadline_ns, call->attempt_deadline_ns);
 }
 
 void rf_call_wait(struct regfast_client *client, struct rf_call *call, uint64_t now_ns)
@@ -234,14 +217,11 @@ void rf_call_send(struct regfast_client *client, struct rf_call *call, uint64_t 
 static struct rf_call *find_expired(struct regfast_client *client, uint64_t now_ns)
 {
     uint64_t attempt_deadline_ns = UINT64_MAX;
-    for (struct rf_call *call = rf_calls_first(&client->calls); call != NULL;
-         call = rf_calls_next(call)) {
+    RF_LIST_EACH(call, &client->calls.list, struct rf_call, link) {
         if (call->attempt_deadline_ns <= now_ns) {
             return call;
         }
-        attempt_deadline_ns = call->attempt_deadline_ns < attempt_deadline_ns
-                                  ? call->attempt_deadline_ns
-                                  : attempt_deadline_ns;
+        attempt_deadline_ns = rf_earlier(attempt_deadline_ns, call->attempt_deadline_ns);
     }
     client->calls_deadline_ns = attempt_deadline_ns;
     return NULL;

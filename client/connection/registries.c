@@ -5,13 +5,16 @@
 #include <string.h>
 
 #include "core/base/assert.h"
+#include "core/base/backoff.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
 #include "core/value/entries.h"
 
 enum {
     SERVER_PORT_DEFAULT = 9800, /* the registry's default client port */
-    BACKOFF_DOUBLINGS_MAX = 6,  /* 50 ms << 6 is above the limit */
+    /* Upper limits. Jitter shortens a delay by up to half, so the means are near 50 ms and 2 s. */
+    BACKOFF_MS_FIRST = RF_REGISTRY_BACKOFF_MS_MIN * 3 / 2,
+    BACKOFF_MS_LAST = RF_REGISTRY_BACKOFF_MS_MAX * 3 / 2,
 };
 
 static int entry_init(struct rf_registry *entry, const char *text, size_t size,
@@ -198,14 +201,7 @@ void rf_registries_failed(struct rf_registries *registries, struct rf_registry *
     if (up_ns > 0 && now_ns - up_ns >= RF_REGISTRY_BACKOFF_MS_MAX * RF_MS) {
         registry->failures = 0;
     }
-    uint32_t doublings =
-        registry->failures < BACKOFF_DOUBLINGS_MAX ? registry->failures : BACKOFF_DOUBLINGS_MAX;
-    uint64_t backoff_ns = (RF_REGISTRY_BACKOFF_MS_MIN * RF_MS) << doublings;
-    if (backoff_ns > RF_REGISTRY_BACKOFF_MS_MAX * RF_MS) {
-        backoff_ns = RF_REGISTRY_BACKOFF_MS_MAX * RF_MS;
-    }
-    registry->failures++;
     registry->failed_ns = now_ns;
-    registry->backoff_ns =
-        now_ns + backoff_ns / 2 + rf_random_below(&registries->random, backoff_ns + 1);
+    registry->backoff_ns = now_ns + rf_backoff_ns(registry->failures++, BACKOFF_MS_FIRST * RF_MS,
+                                                  BACKOFF_MS_LAST * RF_MS, &registries->random);
 }

@@ -26,7 +26,7 @@ enum {
     RF_REGISTRIES_CONFIGURED_MAX = 16,             /* bounds the duration of one call */
     RF_REGISTRIES_MAX = 32,                        /* including discovered registries */
     RF_REGISTRY_TEXT_SIZE = RF_HOST_SIZE_MAX + 16, /* host, brackets, colon, port, NUL */
-    RF_REGISTRY_BACKOFF_MS_MIN = 50,               /* after the first failure, +-50 % */
+    RF_REGISTRY_BACKOFF_MS_MIN = 50,               /* after the first failure, before jitter */
     RF_REGISTRY_AVOID_MS = 30 * 1000,              /* long enough to learn all members */
     RF_REGISTRY_BACKOFF_MS_MAX = 2000,
 };

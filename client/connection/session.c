@@ -89,6 +89,7 @@ int rf_session_begin(struct rf_session *session, uint64_t now_ns, struct rf_erro
     session->watches_begun = 0;
     session->watches_count = 0;
     session->request_id = 0;
+    session->has_lease = false;
     session->has_update = false;
     session->is_heartbeat_pending = false;
     session->heartbeat_sent_ns = now_ns;
@@ -135,13 +136,27 @@ int rf_session_request(struct rf_session *session, const uint8_t *frame, size_t 
     return 0;
 }
 
-int rf_session_authenticate(struct rf_session *session, const char *bearer_token,
+int rf_session_authenticate(struct rf_session *session, const char *bearer_token, void *token,
                             struct rf_error *err)
 {
     uint8_t frame[RF_WIRE_HEADER_SIZE + RF_TOKEN_SIZE_MAX];
     const size_t size = rf_wire_frame_encode(frame, sizeof(frame), RF_WIRE_AUTH, RF_WIRE_OK, 0,
                                              rf_slice_text(bearer_token));
-    return rf_session_request(session, frame, size, session, err);
+    return rf_session_request(session, frame, size, token != NULL ? token : session, err);
+}
+
+int rf_session_lease(struct rf_session *session, const struct rf_lease_request *request,
+                     struct rf_error *err)
+{
+    const int code = reserve_out(session, RF_WIRE_LEASE_REQUEST_SIZE_MAX, err);
+    if (code == 0) {
+        session->has_lease = true;
+        session->lease_id = session->request_id++;
+        session->out_size += rf_wire_lease_request_encode(session->out + session->out_size,
+                                                          rf_wire_lease_op(request),
+                                                          session->lease_id, request, true);
+    }
+    return code;
 }
 
 void rf_session_cancel(struct rf_session *session, const void *token)
@@ -292,6 +307,12 @@ static int reject_foreign_peer(const uint8_t *frame, struct rf_error *err)
                         is_text ? ": it sent " : "", is_text ? rf_text_quote(first, quoted) : "");
 }
 
+/* A connection with a lease carries only lease requests and AUTH. */
+static bool is_lease_reply(const struct rf_session *session, const struct rf_wire_header *header)
+{
+    return session->has_lease && header->op != RF_WIRE_AUTH;
+}
+
 /* Checks that a frame with this header is expected. */
 static int check_header(const struct rf_session *session, const uint8_t *frame,
                         const struct rf_wire_header *header, struct rf_error *err)
@@ -300,7 +321,8 @@ static int check_header(const struct rf_session *session, const uint8_t *frame,
     if (code < 0 && !session->has_received) {
         return reject_foreign_peer(frame, err);
     }
-    if (code < 0 || (header->op == RF_WIRE_NONE && !rf_wire_is_answer(header->status))) {
+    if (code < 0 || is_lease_reply(session, header) ||
+        (header->op == RF_WIRE_NONE && !rf_wire_is_answer(header->status))) {
         return code;
     }
     if (header->op == RF_WIRE_WATCH && session->watches_begun > 0) {
@@ -401,7 +423,8 @@ static bool take_update(struct rf_session *session, uint64_t now_ns, struct rf_s
 static int check_rest(const struct rf_session *session, struct rf_error *err)
 {
     const size_t left = session->in_size - session->in_at;
-    if (left == 0 || session->expected_count > 0 || session->watches_begun > 0) {
+    if (left == 0 || session->expected_count > 0 || session->watches_begun > 0 ||
+        session->has_lease) {
         return 0;
     }
     if (left >= RF_WIRE_HEADER_SIZE) {
@@ -430,6 +453,14 @@ int rf_session_next(struct rf_session *session, uint64_t now_ns, struct rf_sessi
         if (event.header.op == RF_WIRE_NONE) {
             return rf_session_read_error(&event.header, event.payload, err);
         }
+        if (is_lease_reply(session, &event.header)) {
+            if (event.header.request_id != session->lease_id) {
+                continue;
+            }
+            event.type = RF_SESSION_UPDATE;
+            *ret_event = event;
+            return 1;
+        }
         if (event.header.op == RF_WIRE_WATCH && session->watches_begun > 0) {
             if (!take_update(session, now_ns, &event)) {
                 continue;
@@ -445,10 +476,11 @@ int rf_session_next(struct rf_session *session, uint64_t now_ns, struct rf_sessi
         if (code < 0) {
             return code;
         }
-        if (event.header.op == RF_WIRE_AUTH && !rf_session_is_authenticated(event.header.status)) {
+        const bool is_own_auth = event.header.op == RF_WIRE_AUTH && event.token == session;
+        if (is_own_auth && !rf_session_is_authenticated(event.header.status)) {
             return rf_session_read_error(&event.header, event.payload, err);
         }
-        if (event.token == NULL || event.header.op == RF_WIRE_AUTH) {
+        if (event.token == NULL || is_own_auth) {
             continue;
         }
         if (event.token == session) {

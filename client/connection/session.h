@@ -3,8 +3,8 @@
  * session.h - the protocol state machine of one connection, without sockets or clocks. The protocol
  * is specified in docs/reference/binary-protocol.md.
  *
- * Requests are pipelined and answered in order, interleaved with watch updates. While a watch is
- * open, the session sends heartbeats.
+ * Requests are pipelined and answered in order, interleaved with the replies of watches and of a
+ * lease. While a watch is open, the session sends heartbeats.
  *
  * The caller's loop:
  *   rf_session_input_buffer, recv, rf_session_received    when the socket is readable
@@ -23,6 +23,7 @@
 
 #include "core/base/error.h"
 #include "core/catalog/freshness.h"
+#include "core/wire/member.h"
 #include "core/wire/wire.h"
 
 enum {
@@ -48,6 +49,8 @@ struct rf_session {
     uint32_t watches_begun;                /* the request id of the next watch */
     uint32_t watches_count;                /* open watches */
     uint32_t request_id;                   /* of the next request */
+    uint32_t lease_id;                     /* the request id of the last lease request */
+    bool has_lease;                        /* a lease request was sent */
     bool has_update;                       /* a watch has received a reply */
     bool is_heartbeat_pending;             /* a heartbeat or the first WATCH is in flight */
     uint64_t heartbeat_sent_ns;            /* when it was sent, or when the last one was answered */
@@ -59,7 +62,7 @@ struct rf_session {
 
 enum rf_session_event_type {
     RF_SESSION_REPLY,     /* reply to a request: token, header, payload */
-    RF_SESSION_UPDATE,    /* page of a watch: token, header, payload */
+    RF_SESSION_UPDATE,    /* page of a watch, or reply about the lease: token, header, payload */
     RF_SESSION_HEARTBEAT, /* reply to a heartbeat: header */
 };
 
@@ -89,11 +92,20 @@ RF_NODISCARD int rf_session_request(struct rf_session *session, const uint8_t *f
                                     size_t frame_size, void *token, struct rf_error *err);
 
 /*
- * Queues AUTH with a valid bearer token, right after rf_session_begin. Its reply is no event.
+ * Queues AUTH with a valid bearer token. If `token` is NULL, its reply is no event, and a refusal
+ * fails the session. Otherwise the reply is returned with `token`, whatever its status.
  * Errors: -ENOMEM.
  */
 RF_NODISCARD int rf_session_authenticate(struct rf_session *session, const char *bearer_token,
-                                         struct rf_error *err);
+                                         void *token, struct rf_error *err);
+
+/*
+ * Queues a valid PUT, which is held, or a DELETE. Its replies are updates without a token,
+ * and a held lease has many. Replies to earlier lease requests are discarded from now on.
+ * Errors: -ENOMEM; nothing is queued.
+ */
+RF_NODISCARD int rf_session_lease(struct rf_session *session,
+                                  const struct rf_lease_request *request, struct rf_error *err);
 
 /* Cancels a request: its reply will be discarded. */
 void rf_session_cancel(struct rf_session *session, const void *token);

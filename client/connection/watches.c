@@ -332,26 +332,15 @@ int rf_client_watches_event(struct regfast_client *client, const struct rf_sessi
                             uint64_t now_ns, struct rf_error *err)
 {
     RF_ASSERT(client->up_ns != 0);
-    char quoted[RF_QUOTE_SIZE];
-    struct regfast_watch *watch = event->token;
-    int code = 0;
-    switch (event->type) {
-    case RF_SESSION_REPLY:
-        RF_ASSERT(!"about a watch");
-        break;
-    case RF_SESSION_UPDATE:
-        code = on_page(watch, event, now_ns, err);
-        renew(watch);
-        if (code < 0) {
-            (void)rf_error_prefix(err, code, "watch of group %s",
-                                  rf_text_quote(watch->group, quoted));
-        }
-        break;
-    case RF_SESSION_HEARTBEAT:
-        code = on_heartbeat(client, now_ns, err);
-        break;
+    RF_ASSERT(event->type != RF_SESSION_REPLY);
+    if (event->type == RF_SESSION_HEARTBEAT) {
+        return on_heartbeat(client, now_ns, err);
     }
-    return code;
+    struct regfast_watch *watch = event->token;
+    const int code = on_page(watch, event, now_ns, err);
+    renew(watch);
+    return code < 0 ? rf_error_prefix(err, code, "watch of group %s", RF_QUOTED(watch->group))
+                    : code;
 }
 
 /* ---- opening and closing ---- */

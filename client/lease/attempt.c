@@ -1,32 +1,20 @@
 /* SPDX-License-Identifier: MIT */
 #include "client/lease/attempt.h"
 
-#include <errno.h>
-#include <stdlib.h>
+#include <string.h>
 
-#include "client/connection/session.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
-
-enum {
-    AUTH_SIZE_MAX = RF_WIRE_HEADER_SIZE + RF_TOKEN_SIZE_MAX,
-    OUT_SIZE = AUTH_SIZE_MAX + RF_WIRE_LEASE_REQUEST_SIZE_MAX,
-};
 
 int rf_lease_attempt_open(struct rf_lease_attempt *attempt, uint64_t timeout_ns, uint64_t now_ns,
                           struct rf_error *err)
 {
-    attempt->out = malloc(OUT_SIZE);
-    if (attempt->out == NULL) {
-        return rf_error_set(err, -ENOMEM, "no memory for a request");
-    }
+    rf_session_init(&attempt->session, timeout_ns); /* without a watch, it sends no heartbeats */
     int code = rf_link_init(&attempt->link, attempt->credentials, timeout_ns, err);
     if (code == 0) {
         code = rf_link_start(&attempt->link, &attempt->host_port, &attempt->first, err);
     }
-    attempt->out_size = attempt->out_sent = attempt->in_size = 0;
-    attempt->has_request = attempt->is_token_sent = attempt->lacks_checked = false;
-    attempt->probe_id = 0;
+    attempt->has_request = attempt->is_up = false;
     attempt->deadline_ns = now_ns + timeout_ns;
     attempt->is_open = true;
     if (code < 0) {
@@ -45,149 +33,97 @@ void rf_lease_attempt_close(struct rf_lease_attempt *attempt, bool has_failed)
     }
     attempt->first = rf_link_resume(&attempt->link);
     rf_link_fini(&attempt->link);
-    free(attempt->out);
-    attempt->out = NULL;
+    rf_session_fini(&attempt->session);
     attempt->is_open = false;
-}
-
-static int flush(struct rf_lease_attempt *attempt, struct rf_error *err)
-{
-    const size_t size = attempt->out_size - attempt->out_sent;
-    const ssize_t sent =
-        size == 0 ? 0 : rf_link_send(&attempt->link, attempt->out + attempt->out_sent, size);
-    if (sent < 0) {
-        return rf_error_set(err, (int)sent, "cannot send: %s", rf_strerror((int)sent));
-    }
-    attempt->out_sent += (size_t)sent;
-    return attempt->out_sent == attempt->out_size;
-}
-
-static void queue_auth(struct rf_lease_attempt *attempt, const char *token)
-{
-    attempt->out_size +=
-        rf_wire_frame_encode(attempt->out + attempt->out_size, AUTH_SIZE_MAX, RF_WIRE_AUTH,
-                             RF_WIRE_OK, ++attempt->request_id, rf_slice_text(token));
 }
 
 uint64_t rf_lease_attempt_next_ns(const struct rf_lease_attempt *attempt)
 {
     const struct rf_link *link = &attempt->link;
-    const bool has_output = !attempt->has_request && !link->is_waiting_to_send;
-    return link->state == RF_LINK_UP && (link->is_readable || has_output)
+    const bool may_send = !attempt->has_request && !link->is_waiting_to_send;
+    return attempt->is_up && (may_send || rf_link_is_ready(link, &attempt->session))
                ? 0
                : rf_earlier(attempt->deadline_ns, rf_link_deadline_ns(link));
+}
+
+/* Makes the current token of the credentials that of this connection. */
+static int authenticate(struct rf_lease_attempt *attempt, struct rf_error *err)
+{
+    strcpy(attempt->token, attempt->credentials->token);
+    return attempt->token[0] != '\0'
+               ? rf_session_authenticate(&attempt->session, attempt->token, NULL, err)
+               : 0;
 }
 
 int rf_lease_attempt_step(struct rf_lease_attempt *attempt, uint64_t now_ns, struct rf_error *err)
 {
     rf_link_wait(&attempt->link, 0);
-    const int code = rf_link_step(&attempt->link, now_ns, err);
-    if (code == 1 && attempt->out_size == 0) {
-        memcpy(attempt->out, rf_wire_preface, RF_WIRE_PREFACE_SIZE);
-        attempt->out_size = RF_WIRE_PREFACE_SIZE;
-        strcpy(attempt->token, attempt->credentials->token);
+    int code = rf_link_step(&attempt->link, now_ns, err);
+    if (code <= 0) {
+        return code;
     }
-    return code == 1 ? flush(attempt, err) : code;
+    if (!attempt->is_up) { /* the preface and AUTH go out together with the first request */
+        attempt->is_up = true;
+        code = rf_session_begin(&attempt->session, now_ns, err);
+        code = code < 0 ? code : authenticate(attempt, err);
+        return code < 0 ? code : 1;
+    }
+    code = rf_link_receive(&attempt->link, &attempt->session);
+    if (code < 0) {
+        return rf_error_set(err, code,
+                            "the connection was closed; a lease needs a registry's client "
+                            "address, usually port 9800");
+    }
+    return rf_link_flush(&attempt->link, &attempt->session, err);
 }
 
 int rf_lease_attempt_send(struct rf_lease_attempt *attempt, const struct rf_lease_request *request,
                           struct rf_error *err)
 {
-    attempt->out_size = attempt->out_sent = 0;
-    if (!attempt->is_token_sent && attempt->token[0] != '\0') {
-        queue_auth(attempt, attempt->token);
-    }
-    attempt->is_token_sent = true;
-    attempt->lease_id = ++attempt->request_id;
-    const enum rf_wire_op op = attempt->lacks_checked && request->op == RF_LEASE_PUT
-                                   ? RF_WIRE_REGISTER
-                                   : rf_wire_lease_op(request);
-    attempt->out_size += rf_wire_lease_request_encode(attempt->out + attempt->out_size, op,
-                                                      attempt->lease_id, request, true);
     attempt->has_request = true;
-    const int code = flush(attempt, err);
+    attempt->is_outdated = false;
+    int code = rf_session_lease(&attempt->session, request, err);
+    code = code < 0 ? code : rf_link_flush(&attempt->link, &attempt->session, err);
     return code < 0 ? code : 0;
 }
 
-void rf_lease_attempt_follow_token(struct rf_lease_attempt *attempt)
+int rf_lease_attempt_follow_token(struct rf_lease_attempt *attempt, struct rf_error *err)
 {
+    struct rf_session *session = &attempt->session;
     rf_credentials_refresh(attempt->credentials);
-    if (attempt->out_sent == attempt->out_size &&
-        strcmp(attempt->token, attempt->credentials->token) != 0) {
-        attempt->out_size = attempt->out_sent = 0;
-        queue_auth(attempt, attempt->credentials->token);
-        attempt->probe_id = attempt->request_id;
-        queue_auth(attempt, attempt->token); /* a failed AUTH must not be the last one */
-        (void)flush(attempt, NULL);          /* the next step reports a failure */
+    if (attempt->link.is_waiting_to_send ||
+        strcmp(attempt->token, attempt->credentials->token) == 0) {
+        return 0;
     }
-}
-
-/* Reads until `size` bytes are buffered, and returns 1 then. */
-static int fill(struct rf_lease_attempt *attempt, size_t size, struct rf_error *err)
-{
-    if (attempt->in_size >= size) {
-        return 1;
-    }
-    const ssize_t count =
-        rf_link_receive(&attempt->link, attempt->in + attempt->in_size, size - attempt->in_size);
-    if (count < 0) {
-        return rf_error_set(err, (int)count,
-                            "the connection was closed; a lease needs a registry's client "
-                            "address, usually port 9800");
-    }
-    attempt->in_size += (size_t)count;
-    return attempt->in_size == size;
-}
-
-static int read_frame(struct rf_lease_attempt *attempt, struct rf_wire_header *ret_header,
-                      struct rf_error *err)
-{
-    const int code = fill(attempt, RF_WIRE_HEADER_SIZE, err);
-    if (code <= 0) {
-        return code;
-    }
-    *ret_header = rf_wire_header_load(attempt->in);
-    if (ret_header->reserved != 0 ||
-        ret_header->payload_size > sizeof(attempt->in) - RF_WIRE_HEADER_SIZE) {
-        return rf_error_set(err, RF_EMALFORMED,
-                            "the peer is not a regfast registry; use a registry's client address, "
-                            "usually port 9800");
-    }
-    return fill(attempt, RF_WIRE_HEADER_SIZE + ret_header->payload_size, err);
+    /* The old token follows the new one, because a failed AUTH must not be the last one. */
+    const int code = rf_session_authenticate(session, attempt->credentials->token, attempt, err);
+    return code < 0 ? code : rf_session_authenticate(session, attempt->token, NULL, err);
 }
 
 int rf_lease_attempt_receive(struct rf_lease_attempt *attempt,
                              enum rf_wire_lease_result *ret_result, struct rf_error *err)
 {
-    struct rf_wire_header header = {0};
-    const int code = attempt->link.state == RF_LINK_UP ? read_frame(attempt, &header, err) : 0;
-    if (code <= 0) {
-        return code;
-    }
-    attempt->in_size = 0;
-    if (header.op == RF_WIRE_AUTH && header.request_id == attempt->probe_id) {
-        if (rf_session_is_authenticated(header.status)) {
-            strcpy(attempt->token, attempt->credentials->token);
-            attempt->has_request = attempt->is_token_sent = false;
+    struct rf_session_event event;
+    do {
+        int code = rf_session_next(&attempt->session, rf_clock_ns(), &event, err);
+        if (code <= 0) {
+            return code;
         }
-        return 0;
-    }
-    const bool is_current = attempt->has_request && header.request_id == attempt->lease_id;
-    if (header.op == RF_WIRE_AUTH ? rf_session_is_authenticated(header.status)
-                                  : header.op != RF_WIRE_NONE && !is_current) {
-        return 0; /* if more has arrived, the socket is still readable */
-    }
-    if (header.op == RF_WIRE_REGISTER_CHECKED && header.status == RF_WIRE_UNSUPPORTED) {
-        attempt->lacks_checked = true;
-        attempt->has_request = false;
-        return 0;
-    }
-    const uint8_t *payload = attempt->in + RF_WIRE_HEADER_SIZE;
-    if (!rf_wire_is_answer(header.status)) {
-        return rf_session_read_error(&header, payload, err);
+        if (event.type == RF_SESSION_REPLY && rf_session_is_authenticated(event.header.status)) {
+            attempt->has_request = false; /* the registry knows the new token */
+            if ((code = authenticate(attempt, err)) < 0) {
+                return code;
+            }
+        }
+        if (event.type == RF_SESSION_UPDATE && attempt->is_outdated) {
+            attempt->has_request = false;
+        }
+    } while (event.type != RF_SESSION_UPDATE || !attempt->has_request);
+    if (!rf_wire_is_answer(event.header.status)) {
+        return rf_session_read_error(&event.header, event.payload, err);
     }
     struct rf_wire_lease_reply reply;
-    if (rf_wire_lease_reply_decode(payload, header.payload_size, &reply, err) < 0) {
+    if (rf_wire_lease_reply_decode(event.payload, event.header.payload_size, &reply, err) < 0) {
         return RF_EMALFORMED;
     }
     *(char *)mempcpy(err->text, reply.message.data, reply.message.size) = '\0';

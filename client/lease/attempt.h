@@ -6,29 +6,22 @@
 #define RF_CLIENT_LEASE_ATTEMPT_H
 
 #include "client/connection/link.h"
-#include "core/wire/lease.h"
 
 /* The caller sets the first two fields, and zeroes the rest. */
 struct rf_lease_attempt {
     struct rf_host_port host_port;
     struct rf_credentials *credentials; /* borrowed */
     bool is_open;
-    bool has_request;     /* on this connection, with the newest fields */
+    bool has_request;     /* on this connection, with the newest fields unless `is_outdated` */
+    bool is_outdated;     /* the next reply is skipped, and clears `has_request` */
     uint64_t deadline_ns; /* for the next reply */
     struct rf_link link;  /* valid while it is open */
 
     /* private */
     struct rf_address first;
-    uint32_t request_id;               /* the last one used */
-    uint32_t lease_id;                 /* of the last REGISTER or DEREGISTER */
-    uint32_t probe_id;                 /* of the AUTH that tries a new token; 0: none */
+    struct rf_session session;         /* valid while it is open */
+    bool is_up;                        /* the session has begun */
     char token[RF_TOKEN_SIZE_MAX + 1]; /* for this connection */
-    bool is_token_sent;
-    bool lacks_checked; /* the registry is too old for REGISTER_CHECKED */
-    uint8_t *out;       /* the preface, or one request after its AUTH */
-    size_t out_sent, out_size;
-    uint8_t in[RF_WIRE_LEASE_REPLY_SIZE_MAX];
-    size_t in_size;
 };
 
 /* Starts connecting. Errors: -EMFILE, -ENOMEM and others; the attempt stays closed. */
@@ -38,7 +31,8 @@ RF_NODISCARD int rf_lease_attempt_open(struct rf_lease_attempt *attempt, uint64_
 /* After `has_failed`, the next connection starts with the name's next address. */
 void rf_lease_attempt_close(struct rf_lease_attempt *attempt, bool has_failed);
 
-/* Returns 1 if it is connected and has nothing left to send, otherwise 0. Errors: all are final. */
+/* Connects, sends and reads. Returns 1 if it is connected and has nothing left to send, otherwise
+ * 0. Errors: all are final. */
 RF_NODISCARD int rf_lease_attempt_step(struct rf_lease_attempt *attempt, uint64_t now_ns,
                                        struct rf_error *err);
 
@@ -54,11 +48,14 @@ RF_NODISCARD int rf_lease_attempt_send(struct rf_lease_attempt *attempt,
 /*
  * Reads the token file. A new token is tried on this connection; if the registry knows it,
  * `has_request` becomes false. Revoking the old token then does not end the held lease.
+ * Errors: -ENOMEM.
  */
-void rf_lease_attempt_follow_token(struct rf_lease_attempt *attempt);
+RF_NODISCARD int rf_lease_attempt_follow_token(struct rf_lease_attempt *attempt,
+                                               struct rf_error *err);
 
-/* Returns 1 and the next reply, whose message is in `err`; or 0 if there is none yet.
- * Errors: an error reply or a broken connection. */
+/* Returns 1 and the next reply, whose message is in `err`; or 0 if there is none yet. Call it
+ * after each step, until it returns 0.
+ * Errors: an error reply, or a protocol violation. */
 RF_NODISCARD int rf_lease_attempt_receive(struct rf_lease_attempt *attempt,
                                           enum rf_wire_lease_result *ret_result,
                                           struct rf_error *err);

@@ -11,6 +11,7 @@
 
 #include "client/connection/registries.h"
 #include "client/lease/attempt.h"
+#include "core/base/backoff.h"
 #include "core/base/clock.h"
 #include "core/base/list.h"
 #include "core/base/text.h"
@@ -53,20 +54,24 @@ struct rf_lease_renewer {
     bool has_sent;          /* any request, ever */
     bool is_answered;       /* a registry has stored the newest request, or reported a conflict */
     bool was_answered;      /* ever */
+    bool has_new_output;    /* it has changed, and no request has been started for that yet */
     bool is_stopping;
 
-    struct rf_lease_attempt *attempts; /* one for each registry */
+    struct rf_lease_attempt *attempts; /* one for each registry, in random order */
     size_t count;
     struct rf_lease_attempt *holder; /* NULL: rounds are running */
-    size_t next;                     /* the registry of the next attempt */
-    size_t round_left;               /* attempts that this round has not started */
+    /* The former holder while it alone is asked to confirm a change, or NULL. */
+    struct rf_lease_attempt *updating;
+    size_t next;             /* the registry of the next attempt */
+    size_t round_left;       /* attempts that this round has not started */
     uint32_t denied;         /* a bit for each registry whose last reply rejected the lease */
     uint32_t failed;         /* ... whose attempt has failed since the last stored request */
     uint32_t refused;        /* ... that has refused access since then */
     struct rf_error refusal; /* the last of those */
     uint64_t next_ns;        /* of the next attempt or round; with a holder: when it is overdue */
     uint64_t round_ns;       /* when this round began */
-    uint64_t retry_ns;
+    unsigned retries_count;  /* rounds since the last one that stored the lease */
+    struct rf_random random;
     bool is_stored; /* in this round */
     char strings[];
 };
@@ -78,7 +83,7 @@ static struct rf_list renewers;
 static uint64_t ttl_share_ns(const struct rf_lease_renewer *renewer, uint64_t parts,
                              uint64_t max_ms)
 {
-    return rf_earlier(renewer->request.ttl_s * RF_S / parts, max_ms * RF_MS);
+    return rf_earlier(renewer->request.lease.member.ttl_s * RF_S / parts, max_ms * RF_MS);
 }
 
 static bool is_leaving(const struct rf_lease_renewer *renewer)
@@ -121,13 +126,19 @@ static void finish(struct rf_lease_renewer *renewer, int code, const char *text)
 /* The holder's connection stays open, because closing it would be taken for a crash. */
 static void request_changed(struct rf_lease_renewer *renewer)
 {
+    renewer->is_answered = renewer->is_stored = renewer->has_new_output = false;
+    if (renewer->updating != NULL) {
+        /* Pipelined writes may be reordered, so this change waits for the previous one's reply. */
+        renewer->updating->is_outdated = true;
+        return;
+    }
     struct rf_lease_attempt *holder = renewer->holder;
+    renewer->updating = holder;
     close_others(renewer, holder);
     if (holder != NULL) {
         holder->has_request = false;
         renewer->next = (size_t)(holder - renewer->attempts);
     }
-    renewer->is_answered = renewer->is_stored = false;
     begin_round(renewer, rf_clock_ns());
     (void)eventfd_write(renewer->wake_fd, 1); /* fails only if it is already signalled */
 }
@@ -137,6 +148,7 @@ static void end_attempt(struct rf_lease_renewer *renewer, struct rf_lease_attemp
                         uint64_t now_ns)
 {
     rf_lease_attempt_close(attempt, true);
+    renewer->updating = NULL;
     if (renewer->holder == attempt) {
         begin_round(renewer, now_ns);
     } else if (renewer->round_left > 0) {
@@ -208,13 +220,12 @@ static void on_confirmed(struct rf_lease_renewer *renewer, struct rf_lease_attem
     renewer->holder = attempt;
     renewer->next = ((size_t)(attempt - renewer->attempts) + 1) % renewer->count;
     renewer->round_left = 0;
-    renewer->retry_ns = 0;
+    renewer->retries_count = 0;
     renewer->next_ns = now_ns + ttl_share_ns(renewer, RENEWALS_PER_TTL, RENEWAL_MS_MAX) +
                        ttl_share_ns(renewer, 2 * (uint64_t)RENEWALS_PER_TTL, LATENESS_MS_MAX);
     attempt->deadline_ns = renewer->next_ns + ATTEMPT_TIMEOUT_MS * RF_MS;
     renewer->state = REGFAST_REGISTRATION_JOINED;
     renewer->status.code = 0;
-    rf_lease_attempt_follow_token(attempt);
 }
 
 static void on_unconfirmed(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
@@ -222,7 +233,7 @@ static void on_unconfirmed(struct rf_lease_renewer *renewer, struct rf_lease_att
 {
     end_attempt(renewer, attempt, now_ns);
     renewer->is_stored = true;
-    renewer->retry_ns = 0;
+    renewer->retries_count = 0;
     if (renewer->state == REGFAST_REGISTRATION_JOINING) {
         renewer->state = REGFAST_REGISTRATION_JOINED;
         renewer->status.code = 0;
@@ -263,6 +274,7 @@ static void on_denied(struct rf_lease_renewer *renewer, struct rf_lease_attempt 
 static void on_reply(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
                      enum rf_wire_lease_result result, const char *text, uint64_t now_ns)
 {
+    renewer->updating = NULL;
     if (result == RF_WIRE_LEASE_INVALID) {
         on_denied(renewer, attempt, text, now_ns);
         return;
@@ -324,27 +336,28 @@ static void step_attempt(struct rf_lease_renewer *renewer, struct rf_lease_attem
         attempt->deadline_ns = now_ns + ATTEMPT_TIMEOUT_MS * RF_MS;
         code = rf_lease_attempt_send(attempt, &renewer->request, &err);
     }
-    if (code >= 0) {
-        code = rf_lease_attempt_receive(attempt, &result, &err);
+    while (code >= 0 && (code = rf_lease_attempt_receive(attempt, &result, &err)) == 1) {
+        on_reply(renewer, attempt, result, err.text, now_ns);
+        if (renewer->holder != attempt) {
+            return; /* it was closed */
+        }
+        code = rf_lease_attempt_follow_token(attempt, &err);
     }
     if (code == 0 && now_ns >= attempt->deadline_ns) {
         code = rf_error_set(&err, -ETIMEDOUT, "no reply in time");
     }
-    if (code == 1) {
-        on_reply(renewer, attempt, result, err.text, now_ns);
-    } else if (code < 0) {
+    if (code < 0) {
         on_failure(renewer, attempt, &err, now_ns);
     }
 }
 
-/* A round that has stored the lease is repeated as a renewal. Others back off. */
+/* A round that has stored the lease is repeated as a renewal. Others back off, with jitter. */
 static uint64_t round_pause_ns(struct rf_lease_renewer *renewer)
 {
     const uint64_t retry_max_ns = ttl_share_ns(renewer, RENEWALS_PER_TTL, RETRY_MS_MAX);
-    renewer->retry_ns = rf_earlier(
-        renewer->retry_ns == 0 ? RETRY_MS_MIN * RF_MS : 2 * renewer->retry_ns, retry_max_ns);
     return renewer->is_stored ? ttl_share_ns(renewer, RENEWALS_PER_TTL, RENEWAL_MS_MAX)
-                              : renewer->retry_ns;
+                              : rf_backoff_ns(renewer->retries_count++, RETRY_MS_MIN * RF_MS,
+                                              retry_max_ns, &renewer->random);
 }
 
 /* An attempt that is still open from before counts as this round's. */
@@ -355,6 +368,9 @@ static void start_next(struct rf_lease_renewer *renewer, uint64_t now_ns)
         begin_round(renewer, now_ns);
     }
     struct rf_lease_attempt *attempt = &renewer->attempts[renewer->next];
+    if (attempt != renewer->updating) {
+        renewer->updating = NULL;
+    }
     renewer->next = (renewer->next + 1) % renewer->count;
     renewer->next_ns = now_ns + ttl_share_ns(renewer, 2 * renewer->count, STAGGER_MS_MAX);
     if (--renewer->round_left == 0) {
@@ -377,6 +393,10 @@ static size_t step(struct rf_lease_renewer *renewer, struct pollfd *fds, uint64_
         if (renewer->attempts[i].is_open) {
             step_attempt(renewer, &renewer->attempts[i], now_ns);
         }
+    }
+    /* An output that changes all the time must not keep restarting the search for a holder. */
+    if (renewer->has_new_output && renewer->holder != NULL) {
+        request_changed(renewer);
     }
     const bool is_leave_sent = is_leaving(renewer) && renewer->round_left == 0;
     if (renewer->state != REGFAST_REGISTRATION_LEFT && !is_leave_sent &&
@@ -478,19 +498,17 @@ static int set_request(struct rf_lease_renewer *renewer, const struct rf_lease_r
     struct rf_lease_request *own = &renewer->request;
     char *at = renewer->strings;
     *own = *request;
-    own->group = rf_text_put(&at, request->group);
-    own->id = rf_text_put(&at, request->id);
-    own->placement = rf_text_put(&at, request->placement);
-    own->hash_key = rf_text_put(&at, request->hash_key);
-    own->meta = renewer->meta = rf_text_put(&at, request->meta);
+    rf_fields_put(rf_lease_fields, &own->lease, &at);
+    renewer->meta = own->lease.member.meta;
     struct rf_host_port service;
-    if (rf_host_port_parse(request->addr, 0, &service, NULL) == 0 && service.host[0] == '\0') {
+    if (rf_host_port_parse(request->lease.member.addr, 0, &service, NULL) == 0 &&
+        service.host[0] == '\0') {
         renewer->own_port = service.port;
-        own->addr = "localhost:1"; /* only for the check */
+        own->lease.member.addr = "localhost:1"; /* only for the check */
     }
     const int code = rf_lease_request_check(own, err);
-    (void)snprintf(renewer->addr, sizeof(renewer->addr), "%s", request->addr);
-    own->addr = renewer->addr;
+    (void)snprintf(renewer->addr, sizeof(renewer->addr), "%s", request->lease.member.addr);
+    own->lease.member.addr = renewer->addr;
     return code;
 }
 
@@ -500,7 +518,7 @@ static int set_registries(struct rf_lease_renewer *renewer, const char *text, st
     if (registries == NULL) {
         return rf_error_set(err, -ENOMEM, "no memory for a registration");
     }
-    int code = rf_registries_init(registries, text, true, 0, err);
+    int code = rf_registries_init(registries, text, false, rf_random_seed(), err);
     if (code == 0) {
         renewer->attempts = calloc(registries->count, sizeof(renewer->attempts[0]));
         code = renewer->attempts == NULL
@@ -508,7 +526,9 @@ static int set_registries(struct rf_lease_renewer *renewer, const char *text, st
                    : 0;
     }
     for (; renewer->attempts != NULL && renewer->count < registries->count; renewer->count++) {
-        renewer->attempts[renewer->count].host_port = registries->entries[renewer->count].host_port;
+        struct rf_registry *registry = rf_registries_next(registries);
+        registry->failed_ns = 1; /* so that it is not chosen again */
+        renewer->attempts[renewer->count].host_port = registry->host_port;
         renewer->attempts[renewer->count].credentials = &renewer->credentials;
     }
     free(registries);
@@ -522,7 +542,7 @@ static int start_thread(struct rf_lease_renewer *renewer, struct rf_error *err)
     renewer->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     int code = renewer->wake_fd < 0 ? -errno : handlers_code;
     (void)pthread_mutex_lock(&lock);
-    renewer->request.instance = new_instance();
+    renewer->request.lease.member.instance = new_instance();
     code = code < 0 ? code : rf_thread_start(&renewer->thread, run, renewer);
     if (code == 0) {
         rf_list_append(&renewers, &renewer->link);
@@ -548,14 +568,13 @@ int rf_lease_renewer_start(const struct rf_lease_request *request, const char *r
                            struct rf_lease_renewer **ret_renewer, struct rf_error *err)
 {
     struct rf_lease_renewer *renewer =
-        calloc(1, sizeof(*renewer) + rf_text_size(request->group) + rf_text_size(request->id) +
-                      rf_text_size(request->placement) + rf_text_size(request->hash_key) +
-                      rf_text_size(request->meta));
+        calloc(1, sizeof(*renewer) + rf_fields_size(rf_lease_fields, &request->lease));
     if (renewer == NULL) {
         return rf_error_set(err, -ENOMEM, "no memory for a registration");
     }
     rf_cond_init(&renewer->has_stepped);
     renewer->wake_fd = -1;
+    renewer->random = (struct rf_random){rf_random_seed()};
     renewer->on_state = on_state;
     renewer->context = context;
     (void)rf_error_set(&renewer->status, -ETIMEDOUT, "not registered yet: no registry has replied");
@@ -641,11 +660,11 @@ void rf_lease_renewer_set_weight(struct rf_lease_renewer *renewer, bool has_weig
 {
     struct rf_lease_request *request = &renewer->request;
     (void)pthread_mutex_lock(&lock);
-    if (request->has_weight != has_weight || request->weight != weight ||
-        request->meta != renewer->meta) {
-        request->has_weight = has_weight;
-        request->weight = weight;
-        request->meta = renewer->meta;
+    if (request->lease.member.has_weight != has_weight || request->lease.member.weight != weight ||
+        request->lease.member.meta != renewer->meta) {
+        request->lease.member.has_weight = has_weight;
+        request->lease.member.weight = weight;
+        request->lease.member.meta = renewer->meta;
         request_changed(renewer);
     }
     (void)pthread_mutex_unlock(&lock);
@@ -657,9 +676,9 @@ int rf_lease_renewer_set_next_weight(struct rf_lease_renewer *renewer, int32_t n
     struct rf_lease_request *request = &renewer->request;
     int code = 0;
     (void)pthread_mutex_lock(&lock);
-    if (rf_meta_next_weight(request->meta) != next_weight) {
+    if (rf_meta_next_weight(request->lease.member.meta) != next_weight) {
         code = rf_meta_add_next_weight(renewer->meta, next_weight, renewer->next_meta,
-                                       &request->meta, err);
+                                       &request->lease.member.meta, err);
         request_changed(renewer);
     }
     (void)pthread_mutex_unlock(&lock);
@@ -674,12 +693,16 @@ void rf_lease_renewer_set_health(struct rf_lease_renewer *renewer, bool is_unhea
     (void)snprintf(text, sizeof(text), "%s", is_unhealthy && output != NULL ? output : "");
     rf_text_clean(text);
     (void)pthread_mutex_lock(&lock);
-    if (request->is_unhealthy != is_unhealthy || request->failure != failure ||
-        (request->output == NULL && text[0] != '\0')) {
-        request->is_unhealthy = is_unhealthy;
-        request->failure = failure;
-        request->output = text[0] == '\0' ? NULL : strcpy(renewer->output, text);
+    renewer->has_new_output |= strcmp(renewer->output, text) != 0;
+    strcpy(renewer->output, text);
+    request->lease.member.output = text[0] != '\0' ? renewer->output : NULL;
+    if (request->lease.member.is_unhealthy != is_unhealthy ||
+        request->lease.member.failure != failure) {
+        request->lease.member.is_unhealthy = is_unhealthy;
+        request->lease.member.failure = failure;
         request_changed(renewer);
+    } else if (renewer->has_new_output) {
+        (void)eventfd_write(renewer->wake_fd, 1); /* fails only if it is already signalled */
     }
     (void)pthread_mutex_unlock(&lock);
 }

@@ -6,6 +6,9 @@
  * round sends the request to each registry in turn, within half a TTL, and ends at the first
  * confirmation. It does not wait for a slow registry before it tries the next.
  *
+ * Each renewer has its own random order of the registries, so that leases are spread over them, and
+ * those of a failed registry over all the others.
+ *
  * A refusal of TLS, the token or a grant is never final, because access may return.
  *
  * Threads: any, but not concurrently with rf_lease_renewer_free.

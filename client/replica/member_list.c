@@ -14,9 +14,7 @@ void rf_member_list_measure(struct rf_member_list_builder *builder, const struct
         builder->pairs_count++;
     }
     builder->members_count++;
-    builder->strings_size += rf_text_size(member->id) + rf_text_size(member->addr) +
-                             rf_text_size(member->hash_key) + rf_text_size(member->output) +
-                             rf_text_size(member->meta);
+    builder->strings_size += rf_fields_size(rf_member_fields, member);
 }
 
 struct regfast_member_list *rf_member_list_allocate(struct rf_member_list_builder *builder,
@@ -48,7 +46,7 @@ void rf_member_list_add(struct rf_member_list_builder *builder, const struct rf_
     rf_meta_split(member->meta, &meta);
     struct regfast_member *out = builder->next_member++;
     *out = (struct regfast_member){
-        .weight = member->replicas,
+        .weight = member->weight,
         .state = (enum regfast_member_state)member->state,
         .health = member->is_unhealthy ? REGFAST_UNHEALTHY : REGFAST_HEALTHY,
         .in_ring = rf_member_is_in_ring(member),
@@ -72,6 +70,40 @@ void rf_member_list_add(struct rf_member_list_builder *builder, const struct rf_
     }
     builder->list->panic |= member->in_panic;
     builder->list->count++;
+}
+
+struct rf_member rf_member_from_public(const struct regfast_member *member)
+{
+    return (struct rf_member){
+        .id = member->id,
+        .addr = member->addr,
+        .hash_key = member->hash_key,
+        .output = member->output,
+        .instance = member->instance,
+        .ttl_s = member->ttl_s,
+        .weight = member->weight,
+        .is_unhealthy = member->health == REGFAST_UNHEALTHY,
+        .in_panic = member->health == REGFAST_UNHEALTHY && member->in_ring,
+        .state = (enum rf_member_state)member->state,
+        .source = (enum rf_member_source)member->source,
+        .reason = (enum rf_member_reason)member->reason,
+        .since_ms = member->since_ms,
+    };
+}
+
+struct rf_member rf_member_from_options(const struct regfast_register_options *options)
+{
+    return (struct rf_member){
+        .id = options->id,
+        .group = options->group,
+        .addr = options->addr,
+        .hash_key = options->hash_key,
+        .placement = options->placement,
+        .weight = options->weight,
+        .has_weight = options->weight > 0,
+        .is_unhealthy = options->starts_unhealthy != 0,
+        .failure = options->starts_unhealthy != 0 ? RF_FAILURE_NEVER_PASSED : RF_FAILURE_ERROR,
+    };
 }
 
 void regfast_member_list_free(struct regfast_member_list *list)

@@ -29,4 +29,8 @@ struct regfast_member_list *rf_member_list_allocate(struct rf_member_list_builde
 
 void rf_member_list_add(struct rf_member_list_builder *builder, const struct rf_member *member);
 
+/* These two borrow the strings, and leave out the metadata. */
+struct rf_member rf_member_from_public(const struct regfast_member *member);
+struct rf_member rf_member_from_options(const struct regfast_register_options *options);
+
 #endif

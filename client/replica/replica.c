@@ -156,12 +156,12 @@ static int begin_update(struct rf_replica *replica, const struct rf_wire_watch_h
     return 0;
 }
 
-static int apply_change(struct rf_replica *replica, const struct rf_wire_change *change,
+static int apply_change(struct rf_replica *replica, const struct rf_wire_member *change,
                         struct rf_error *err)
 {
     RF_ASSERT(replica->is_updating);
-    struct rf_wire_member_texts texts;
-    const struct rf_member member = rf_wire_member_load(&change->member, replica->group, &texts);
+    struct rf_member member = change->member;
+    member.group = replica->group;
     if (change->is_removed) {
         (void)rf_member_table_remove(replica->table, member.group,
                                      member.id); /* it may be unknown */
@@ -418,7 +418,7 @@ static int take_page(struct rf_replica *replica, const struct rf_wire_watch_repl
                      uint64_t now_ns, struct rf_error *err)
 {
     struct rf_wire_cursor changes = page->changes;
-    struct rf_wire_change change;
+    struct rf_wire_member change;
     if (replica->is_disconnected) {
         return rf_error_set(err, RF_EMALFORMED, "a page arrived on an abandoned connection");
     }

@@ -76,11 +76,9 @@ bool rf_trackers_would_miss(struct rf_replica *replica, const struct rf_wire_wat
     const bool is_tracked = replica->trackers.first != NULL;
     (void)pthread_mutex_unlock(&replica->mutex);
     struct rf_wire_cursor changes = page->changes;
-    struct rf_wire_change change;
+    struct rf_wire_member change;
     while (is_tracked && replica->is_deferred && rf_wire_watch_next(&changes, &change)) {
-        struct rf_wire_member_texts texts;
-        if (has_deferred_change(replica,
-                                rf_wire_member_load(&change.member, replica->group, &texts).id)) {
+        if (has_deferred_change(replica, change.member.id)) {
             return true;
         }
     }

@@ -38,6 +38,15 @@ uint64_t rf_pace_ns(uint64_t ready_ns, uint64_t now_ns, uint64_t cost_ns)
     return rf_earlier(from_ns + RF_PACE_PERIOD * cost_ns, now_ns + RF_PACE_PAUSE_MS_MAX * RF_MS);
 }
 
+int rf_timeout_ms(uint64_t deadline_ns, uint64_t now_ns)
+{
+    if (deadline_ns == UINT64_MAX) {
+        return -1;
+    }
+    return deadline_ns > now_ns ? (int)rf_earlier((deadline_ns - now_ns - 1) / RF_MS + 1, INT32_MAX)
+                                : 0;
+}
+
 struct timespec rf_clock_timespec(uint64_t ns)
 {
     return (struct timespec){.tv_sec = (time_t)(ns / RF_S), .tv_nsec = (long)(ns % RF_S)};

@@ -47,6 +47,9 @@ static inline uint64_t rf_earlier(uint64_t a_ns, uint64_t b_ns)
     return a_ns < b_ns ? a_ns : b_ns;
 }
 
+/* The timeout for poll(2) that ends at `deadline_ns`, rounded up; -1 if that is UINT64_MAX. */
+int rf_timeout_ms(uint64_t deadline_ns, uint64_t now_ns);
+
 struct timespec rf_clock_timespec(uint64_t ns);
 
 enum { RF_TIME_TEXT_SIZE = 32 };

@@ -102,15 +102,14 @@ struct rf_hash_table_link *rf_hash_table_next(const struct rf_hash_table_link *l
     return first_of_hash(link->next, link->hash);
 }
 
-void rf_hash_table_visit(struct rf_hash_table *table,
-                         void (*visit)(struct rf_hash_table_link *link, void *context),
-                         void *context)
+void *rf_hash_table_after(const struct rf_hash_table *table, const struct rf_hash_table_link *link,
+                          size_t link_offset)
 {
-    for (size_t i = 0; i < table->buckets_count; i++) {
-        struct rf_hash_table_link *next = NULL;
-        for (struct rf_hash_table_link *link = table->buckets[i]; link != NULL; link = next) {
-            next = link->next;
-            visit(link, context);
-        }
+    struct rf_hash_table_link *next = link != NULL ? link->next : NULL;
+    size_t bucket = link != NULL ? (size_t)(bucket_of(table, link->hash) - table->buckets) + 1 : 0;
+    /* An emptied table keeps its buckets, which need not be scanned. */
+    while (next == NULL && table->count > 0 && bucket < table->buckets_count) {
+        next = table->buckets[bucket++];
     }
+    return next != NULL ? (char *)next - link_offset : NULL;
 }

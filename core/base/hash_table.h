@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * hash_table.h - an intrusive chained hash table. It stores hashes only; the caller compares keys.
- * A zeroed table is empty.
+ * A zeroed table is empty. If the keys are strings, map.h is simpler.
  *
  *   struct rf_hash_table_link *link = rf_hash_table_find(&table, hash);
  *   while (link != NULL && !matches(RF_CONTAINER(link, struct item, link), key)) {
@@ -57,12 +57,19 @@ void rf_hash_table_shrink(struct rf_hash_table *table);
 struct rf_hash_table_link *rf_hash_table_find(const struct rf_hash_table *table, uint64_t hash);
 struct rf_hash_table_link *rf_hash_table_next(const struct rf_hash_table_link *link);
 
-/*
- * Calls `visit` for each item, in unspecified order. `visit` may remove the current item, but must
- * not otherwise modify the table.
+/* For the macro below. Returns the item after `link`, the first one for NULL, or NULL at the end.
  */
-void rf_hash_table_visit(struct rf_hash_table *table,
-                         void (*visit)(struct rf_hash_table_link *link, void *context),
-                         void *context);
+void *rf_hash_table_after(const struct rf_hash_table *table, const struct rf_hash_table_link *link,
+                          size_t link_offset);
+
+/*
+ * Loops over the items in unspecified order, as `type *item`; `member` is their link. The body may
+ * remove the current item, but must not otherwise modify the table.
+ */
+#define RF_HASH_TABLE_EACH(item, table, type, member)                                             \
+    for (type *item = rf_hash_table_after(table, NULL, offsetof(type, member)), *item##_next;     \
+         item != NULL &&                                                                          \
+         (item##_next = rf_hash_table_after(table, &item->member, offsetof(type, member)), true); \
+         item = item##_next)
 
 #endif

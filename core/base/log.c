@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "core/base/clock.h"
 #include "core/base/text.h"
 
 enum { LINE_SIZE = 1024 }; /* longer lines are truncated; a 255-byte name and address fit */
@@ -32,18 +33,28 @@ void rf_log(const struct rf_log *log, enum rf_log_level level, const char *forma
     log->write(log->context, level, line);
 }
 
+bool rf_log_admit(struct rf_log_limit *limit, uint64_t now_ns, uint32_t lines_max,
+                  uint32_t period_s)
+{
+    if (now_ns >= limit->end_ns) {
+        limit->end_ns = now_ns + period_s * RF_S;
+        limit->lines_count = 0;
+    }
+    if (limit->lines_count >= lines_max) {
+        limit->suppressed_count++;
+        return false;
+    }
+    limit->lines_count++;
+    limit->suffix[0] = '\0';
+    if (limit->suppressed_count > 0) {
+        (void)snprintf(limit->suffix, sizeof(limit->suffix), " suppressed=%u",
+                       limit->suppressed_count);
+        limit->suppressed_count = 0;
+    }
+    return true;
+}
+
 const char *rf_log_level_name(enum rf_log_level level)
 {
     return level_names[level];
-}
-
-int rf_log_level_parse(const char *name, enum rf_log_level *ret_level, struct rf_error *err)
-{
-    for (size_t i = 0; i < sizeof(level_names) / sizeof(level_names[0]); i++) {
-        if (strcmp(name, level_names[i]) == 0) {
-            *ret_level = (enum rf_log_level)i;
-            return 0;
-        }
-    }
-    return rf_error_set(err, -EINVAL, "log level '%s': allowed are error, warn, info, debug", name);
 }

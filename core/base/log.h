@@ -9,6 +9,7 @@
 #define RF_CORE_BASE_LOG_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 #include "core/base/error.h"
 
@@ -30,14 +31,19 @@ bool rf_log_wants(const struct rf_log *log, enum rf_log_level level);
 void rf_log(const struct rf_log *log, enum rf_log_level level, const char *format, ...)
     RF_PRINTF(3, 4);
 
+/* Limits the rate of one kind of line. It starts zeroed. Threads: one at a time. */
+struct rf_log_limit {
+    char suffix[24]; /* for the line just admitted: " suppressed=N" if N were refused before it */
+    uint64_t end_ns; /* of the period */
+    uint32_t lines_count;
+    uint32_t suppressed_count;
+};
+
+/* Whether a line may be written now. A period begins with its first line, and has `lines_max`. */
+bool rf_log_admit(struct rf_log_limit *limit, uint64_t now_ns, uint32_t lines_max,
+                  uint32_t period_s);
+
 /* "error", "warn", "info", "debug". */
 const char *rf_log_level_name(enum rf_log_level level);
-
-/*
- * Parses a level name.
- * Errors: -EINVAL; the message lists the valid names.
- */
-RF_NODISCARD int rf_log_level_parse(const char *name, enum rf_log_level *ret_level,
-                                    struct rf_error *err);
 
 #endif

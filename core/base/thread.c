@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: MIT */
 #include "core/base/thread.h"
 
+#include <errno.h>
 #include <signal.h>
 #include <stdbool.h>
+
+#include "core/base/clock.h"
 
 int rf_thread_start(pthread_t *ret_thread, void *(*run)(void *), void *context)
 {
@@ -43,4 +46,15 @@ void rf_cond_init(pthread_cond_t *cond)
     (void)pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
     (void)pthread_cond_init(cond, &attributes);
     (void)pthread_condattr_destroy(&attributes);
+}
+
+bool rf_semaphore_wait(sem_t *semaphore, uint64_t deadline_ns)
+{
+    const struct timespec deadline = rf_clock_timespec(deadline_ns);
+    int result;
+    do {
+        result = deadline_ns == UINT64_MAX ? sem_wait(semaphore)
+                                           : sem_clockwait(semaphore, CLOCK_MONOTONIC, &deadline);
+    } while (result < 0 && errno == EINTR);
+    return result == 0;
 }

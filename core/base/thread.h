@@ -8,6 +8,9 @@
 #define RF_CORE_BASE_THREAD_H
 
 #include <pthread.h>
+#include <semaphore.h>
+#include <stdbool.h>
+#include <stdint.h>
 
 #include "core/base/error.h"
 
@@ -25,5 +28,8 @@ void rf_thread_each(void *(*run)(void *item), void *items, size_t count, size_t 
 
 /* Initializes a condition variable whose timed waits use the monotonic clock. */
 void rf_cond_init(pthread_cond_t *cond);
+
+/* Waits until `deadline_ns` (rf_clock_ns; UINT64_MAX: no limit). Returns false on a timeout. */
+bool rf_semaphore_wait(sem_t *semaphore, uint64_t deadline_ns);
 
 #endif

@@ -27,27 +27,20 @@ const char *rf_cluster_state_name(enum rf_cluster_state cluster_state)
 
 struct rf_record *rf_record_new(const struct rf_member *member, struct rf_placement_spec spec)
 {
-    struct rf_member copy = *member;
-    const char **texts[] = {&copy.id,        &copy.group, &copy.addr,  &copy.hash_key,
-                            &copy.placement, &copy.meta,  &copy.output};
-    enum { TEXTS_COUNT = sizeof(texts) / sizeof(texts[0]) };
-    size_t size = sizeof(struct rf_record);
-    for (size_t i = 0; i < TEXTS_COUNT; i++) {
-        size += rf_text_size(*texts[i]);
-    }
+    const size_t size = sizeof(struct rf_record) + rf_fields_size(rf_member_fields, member);
     struct rf_record *record = malloc(size);
     if (record == NULL) {
         return NULL;
     }
+    struct rf_member copy = *member;
     char *at = (char *)(record + 1);
-    for (size_t i = 0; i < TEXTS_COUNT; i++) {
-        *texts[i] = rf_text_put(&at, *texts[i]);
-    }
+    rf_fields_put(rf_member_fields, &copy, &at);
     *record = (struct rf_record){.member = rf_member_resolve(spec, copy),
                                  .hash_key = copy.hash_key,
                                  .placement = copy.placement,
-                                 .replicas = copy.replicas,
-                                 .weight = copy.weight,
+                                 .weight = (uint16_t)copy.weight,
+                                 .replicas_tag = (uint16_t)copy.replicas_tag,
+                                 .has_weight = copy.has_weight,
                                  .refs = 1,
                                  .size = (uint32_t)size};
     return record;
@@ -58,8 +51,9 @@ struct rf_member rf_record_unresolved(const struct rf_record *record)
     struct rf_member member = record->member;
     member.hash_key = record->hash_key;
     member.placement = record->placement;
-    member.replicas = record->replicas;
     member.weight = record->weight;
+    member.replicas_tag = record->replicas_tag;
+    member.has_weight = record->has_weight;
     return member;
 }
 
@@ -187,7 +181,7 @@ bool rf_group_has_go_weights(const struct rf_group *group, const char *id)
     const struct rf_member *own = rf_group_member(group, rf_slice_text(id));
     if (own != NULL && rf_member_state_is_active(own->state)) {
         count--;
-        go_count -= own->replicas == RF_REPLICAS_GO;
+        go_count -= own->weight == RF_REPLICAS_GO;
     }
     return 2 * go_count > count;
 }
@@ -439,7 +433,7 @@ static void check_slots(const struct rf_group *group)
         RF_ASSERT(member == rf_group_member(group, rf_slice_text(in_ring->id)));
         RF_ASSERT(rf_group_find_slot(group, member->id, &found) && found == slot);
         RF_ASSERT(member->hash_key == NULL
-                      ? member->replicas == in_ring->replicas
+                      ? member->weight == in_ring->replicas
                       : strcmp(member->hash_key, rf_ring_member_hash_key(in_ring)) == 0);
         RF_ASSERT(rf_member_is_in_ring(member));
         rf_wire_owner_short_init(&owner, member->id, member->addr);

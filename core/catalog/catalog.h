@@ -132,7 +132,7 @@ bool rf_catalog_has_metrics_for(const struct rf_catalog *catalog, const char *na
 /* Whether this registry has left out members of a group whose owners must not depend on it. */
 static inline bool rf_group_is_partial(const struct rf_group *group)
 {
-    return group->source == RF_MEMBER_ETCD && group->omitted_count > 0;
+    return group->omitted_count > 0 && rf_source_kinds[group->source].has_fencing_tokens;
 }
 
 /* The state of a group. NULL gives the registry's own state, which applies to unknown groups. */
@@ -143,9 +143,8 @@ static inline enum rf_cluster_state rf_catalog_state(const struct rf_catalog *ca
         if (RF_UNLIKELY(rf_group_is_partial(group))) {
             return RF_CLUSTER_UNAVAILABLE;
         }
-        return catalog->freshness.external[rf_external_index(group->source)] == RF_CLUSTER_CURRENT
-                   ? RF_CLUSTER_CURRENT
-                   : RF_CLUSTER_STALE;
+        return catalog->freshness.external[group->source] == RF_CLUSTER_CURRENT ? RF_CLUSTER_CURRENT
+                                                                                : RF_CLUSTER_STALE;
     }
     return rf_freshness_state(catalog->freshness, group == NULL ? RF_WAIT_S_MIN : group->wait_s);
 }

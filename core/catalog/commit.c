@@ -119,7 +119,7 @@ static void count_member(struct rf_group_block *block, struct rf_wait_counts *wa
     group->state_counts[member->state] += (uint32_t)sign;
     group->next_weights_count += rf_member_next_weight(member) >= 0 ? sign : 0;
     block->in_panic_count += member->in_panic ? sign : 0;
-    if (rf_member_state_is_active(member->state) && member->replicas == RF_REPLICAS_GO) {
+    if (rf_member_state_is_active(member->state) && member->weight == RF_REPLICAS_GO) {
         group->go_weight_count += sign;
     }
     if (rf_member_state_is_running(member->state)) {

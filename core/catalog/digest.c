@@ -35,7 +35,7 @@ uint64_t rf_digest_member(const struct rf_member *member)
     uint8_t *at = put_text(bytes, member->group);
     at = put_text(at, member->id);
     at = put_text(at, member->addr);
-    at = put_u(at, member->replicas, 4);
+    at = put_u(at, member->weight, 4);
     if (member->hash_key != NULL) {
         at = put_text(at, member->hash_key);
     }

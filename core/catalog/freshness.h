@@ -34,9 +34,10 @@ struct rf_freshness {
     bool is_unavailable;  /* the other groups are unavailable, rather than stale */
     bool may_lack_groups; /* an unknown group may have leases that were not renewed here yet */
     bool is_warming_up;   /* members of any source may not have come back since the start */
-    /* The rf_cluster_state of each external source: current (also if it is off), stale, or
-     * unavailable as long as its groups have been neither listed nor restored. */
-    uint8_t external[RF_EXTERNAL_SOURCES_COUNT];
+    /* The rf_cluster_state of each external source, by its enum rf_member_source: current (also if
+     * it is off), stale, or unavailable as long as its groups have been neither listed nor
+     * restored. */
+    uint8_t external[RF_MEMBER_SOURCES_COUNT];
 };
 
 /* "current", "alone", "stale" or "unavailable". */
@@ -68,7 +69,7 @@ static inline enum rf_cluster_state rf_freshness_state(struct rf_freshness fresh
 static inline enum rf_cluster_state rf_freshness_external(struct rf_freshness freshness)
 {
     uint8_t worst = RF_CLUSTER_CURRENT;
-    for (int i = 0; i < RF_EXTERNAL_SOURCES_COUNT; i++) {
+    for (int i = 0; i < RF_MEMBER_SOURCES_COUNT; i++) {
         worst = freshness.external[i] > worst ? freshness.external[i] : worst;
     }
     return worst;
@@ -100,7 +101,7 @@ static inline struct rf_freshness rf_freshness_worst(struct rf_freshness a, stru
                                  .is_unavailable = a.is_unavailable || b.is_unavailable,
                                  .may_lack_groups = a.may_lack_groups || b.may_lack_groups,
                                  .is_warming_up = a.is_warming_up || b.is_warming_up};
-    for (int i = 0; i < RF_EXTERNAL_SOURCES_COUNT; i++) {
+    for (int i = 0; i < RF_MEMBER_SOURCES_COUNT; i++) {
         worst.external[i] = a.external[i] > b.external[i] ? a.external[i] : b.external[i];
     }
     return worst;

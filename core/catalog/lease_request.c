@@ -60,80 +60,70 @@ static int check_addr(const char *addr, struct rf_host_port *ret_service, struct
     return 0;
 }
 
-static int check_settings(const struct rf_lease_request *request, struct rf_error *err)
+/* A number that is 0 selects its default, except for the TTL, which the APIs have filled in. */
+static int check_fields(const struct rf_lease *lease, struct rf_error *err)
 {
-    const struct rf_check_settings filled = rf_check_settings_filled(&request->check_settings);
-    if (request->check == NULL && rf_check_settings_are_set(&request->check_settings)) {
+    const struct rf_member *member = &lease->member;
+    RF_FIELD_EACH(field, rf_lease_fields, RF_FIELD_STATED) {
+        if (rf_field_is_set(field, lease) &&
+            (rf_field_is_string(field) ? check_text(field->name, rf_field_text(field, lease), err)
+                                       : check_number(field->name, rf_field_number(field, lease),
+                                                      field->min, field->max, err)) < 0) {
+            return -EINVAL;
+        }
+    }
+    if (rf_meta_check(member->meta, err) < 0 ||
+        check_number("ttl", member->ttl_s, 1, RF_LEASE_TTL_S_MAX, err) < 0) {
+        return -EINVAL;
+    }
+    if (lease->check == NULL && rf_check_settings_are_set(&lease->check_settings)) {
         return rf_error_set(err, -EINVAL,
                             "the settings of a check need `check`; add one, such as \"tcp\"");
     }
-    if (check_number("check_interval_ms", filled.interval_ms, RF_LEASE_CHECK_INTERVAL_MS_MIN,
-                     RF_CHECK_TIME_MS_MAX, err) < 0 ||
-        check_number("check_timeout_ms", filled.timeout_ms, RF_CHECK_TIME_MS_MIN,
-                     RF_LEASE_CHECK_TIMEOUT_MS_MAX, err) < 0 ||
-        check_number("check_fall", filled.fall, 1, RF_CHECK_COUNT_MAX, err) < 0 ||
-        check_number("check_rise", filled.rise, 1, RF_CHECK_COUNT_MAX, err) < 0) {
-        return -EINVAL;
-    }
-    return check_number("failure", request->failure, 0, RF_FAILURES_COUNT - 1, err);
-}
-
-static int check_fields(const struct rf_lease_request *request, struct rf_error *err)
-{
-    if (check_text("check", request->check, err) < 0 ||
-        check_text("placement", request->placement, err) < 0 ||
-        check_text("hash_key", request->hash_key, err) < 0 ||
-        check_text("output", request->output, err) < 0 || rf_meta_check(request->meta, err) < 0 ||
-        check_settings(request, err) < 0 ||
-        check_number("ttl", request->ttl_s, 1, RF_LEASE_TTL_S_MAX, err) < 0 ||
-        check_number("weight", request->weight, 0, RF_REPLICAS_MAX, err) < 0 ||
-        check_number("close_grace", request->close_grace_s, 0, RF_LEASE_CLOSE_GRACE_S_MAX, err) <
-            0) {
-        return -EINVAL;
-    }
     struct rf_placement_spec spec;
-    if (request->placement != NULL && rf_placement_spec_parse(request->placement, &spec, err) < 0) {
+    if (member->placement != NULL && rf_placement_spec_parse(member->placement, &spec, err) < 0) {
         return -EINVAL;
     }
-    if (request->addr == NULL) {
+    if (member->addr == NULL) {
         return rf_error_set(err, -EINVAL,
                             "addr is missing; give the service's HOST:PORT, such as 10.0.0.5:8081");
     }
     struct rf_host_port service;
     struct rf_check_target target;
-    if (check_addr(request->addr, &service, err) < 0) {
+    if (check_addr(member->addr, &service, err) < 0) {
         return -EINVAL;
     }
-    return request->check == NULL
+    return lease->check == NULL
                ? 0
-               : rf_check_target_parse_untrusted(request->check, &service, &target, err);
+               : rf_check_target_parse_untrusted(lease->check, &service, &target, err);
 }
 
 int rf_lease_request_check(const struct rf_lease_request *request, struct rf_error *err)
 {
-    if (check_text("group", request->group == NULL ? "" : request->group, err) < 0 ||
-        check_text("id", request->id == NULL ? "" : request->id, err) < 0 ||
-        check_text("addr", request->addr, err) < 0) {
+    const struct rf_member *member = &request->lease.member;
+    if (check_text("group", member->group == NULL ? "" : member->group, err) < 0 ||
+        check_text("id", member->id == NULL ? "" : member->id, err) < 0 ||
+        check_text("addr", member->addr, err) < 0) {
         return -EINVAL;
     }
     if (rf_lease_op_is_drain(request->op)) {
-        return strcmp(request->group, RF_REGISTRY_GROUP) != 0
-                   ? check_text("reason", request->output, err)
+        return strcmp(member->group, RF_REGISTRY_GROUP) != 0
+                   ? check_text("reason", member->output, err)
                    : rf_error_set(err, -EINVAL,
                                   "a registry cannot be drained; stop it with SIGTERM, and its "
                                   "clients move to the others");
     }
-    if (strcmp(request->group, RF_REGISTRY_GROUP) == 0) {
+    if (strcmp(member->group, RF_REGISTRY_GROUP) == 0) {
         return rf_error_set(err, -EINVAL,
                             "the group '" RF_REGISTRY_GROUP "' is for registries; choose another");
     }
-    if (request->instance != 0 &&
-        check_number("instance", request->instance, 1, RF_LEASE_INSTANCE_MAX, err) < 0) {
+    if (member->instance != 0 &&
+        check_number("instance", member->instance, 1, RF_LEASE_INSTANCE_MAX, err) < 0) {
         return -EINVAL;
     }
     if (request->op != RF_LEASE_DELETE) {
-        return check_fields(request, err);
+        return check_fields(&request->lease, err);
     }
     struct rf_host_port service;
-    return request->addr == NULL ? 0 : check_addr(request->addr, &service, err);
+    return member->addr == NULL ? 0 : check_addr(member->addr, &service, err);
 }

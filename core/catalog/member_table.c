@@ -31,18 +31,15 @@ int rf_member_table_new(struct rf_placement_spec default_spec,
     return 0;
 }
 
-static void free_group(struct rf_hash_table_link *link, void *table)
-{
-    rf_member_table_group_free(table, RF_CONTAINER(link, struct rf_member_table_group, by_name));
-}
-
 void rf_member_table_free(struct rf_member_table *table)
 {
     if (table == NULL) {
         return;
     }
     RF_ASSERT(table->job == NULL);
-    rf_hash_table_visit(&table->groups, free_group, table);
+    RF_HASH_TABLE_EACH(group, &table->groups, struct rf_member_table_group, by_name) {
+        rf_member_table_group_free(table, group);
+    }
     for (struct rf_ring_use *next = atomic_load(&table->requests.top); next != NULL;) {
         struct rf_ring_use *use = next;
         next = use->next;
@@ -522,14 +519,6 @@ static bool apply_panic(struct rf_member_table *table, const struct rf_member_ta
     return true;
 }
 
-static void review_panic(struct rf_hash_table_link *link, void *table)
-{
-    struct rf_member_table_group *group = RF_CONTAINER(link, struct rf_member_table_group, by_name);
-    if (group->totals.unhealthy_counts[RF_FAILURE_TIMEOUT] > 0) {
-        rf_groups_add(table, RF_GROUPS_DIRTY, group);
-    }
-}
-
 bool rf_member_table_set_panic_threshold(struct rf_member_table *table, unsigned percent)
 {
     RF_ASSERT(percent <= RF_PANIC_THRESHOLD_MAX);
@@ -538,7 +527,11 @@ bool rf_member_table_set_panic_threshold(struct rf_member_table *table, unsigned
     }
     table->catalog->panic_threshold = (uint8_t)percent;
     table->is_dirty = true;
-    rf_hash_table_visit(&table->groups, review_panic, table);
+    RF_HASH_TABLE_EACH(group, &table->groups, struct rf_member_table_group, by_name) {
+        if (group->totals.unhealthy_counts[RF_FAILURE_TIMEOUT] > 0) {
+            rf_groups_add(table, RF_GROUPS_DIRTY, group);
+        }
+    }
     return true;
 }
 
@@ -549,8 +542,10 @@ bool rf_member_table_update_panic(struct rf_member_table *table,
          (group = rf_groups_next(table, RF_GROUPS_DIRTY, group)) != NULL;) {
         const struct rf_totals *totals = &group->totals;
         /* A new threshold reaches each registry at another time, and under the same token. */
-        const struct panic panic = panic_of(
-            totals, group->origin.source == RF_MEMBER_ETCD ? 0 : table->catalog->panic_threshold);
+        const struct panic panic =
+            panic_of(totals, rf_source_kinds[group->origin.source].has_fencing_tokens
+                                 ? 0
+                                 : table->catalog->panic_threshold);
         bool is_panic = false;
         bool is_applied = true;
         for (int i = 0; i < RF_FAILURES_COUNT; i++) {
@@ -576,53 +571,40 @@ void rf_member_table_mark(struct rf_member_table *table)
     table->generation++;
 }
 
-struct sweep {
-    struct rf_member_table *table;
-    uint8_t source;
-    rf_member_table_on_sweep *on_sweep;
-    void *context;
-    size_t removed_count;
-};
-
-static bool is_unmarked(const struct sweep *sweep, const struct rf_member_table_entry *entry)
+/* Removes the entry if it has not been put since the last mark. Returns whether it was removed. */
+static bool sweep_entry(struct rf_member_table *table, struct rf_member_table_entry *entry,
+                        rf_member_table_on_sweep *on_sweep, void *context)
 {
-    return entry->source == sweep->source && entry->generation != sweep->table->generation;
-}
-
-static void sweep_entry(struct rf_hash_table_link *link, void *context)
-{
-    struct sweep *sweep = context;
-    struct rf_member_table_entry *entry = RF_CONTAINER(link, struct rf_member_table_entry, by_name);
-    if (is_unmarked(sweep, entry) && sweep->on_sweep != NULL) {
-        sweep->on_sweep(sweep->context, entry->group->name, entry->record->member.id);
+    if (entry->generation != table->generation && on_sweep != NULL) {
+        on_sweep(context, entry->group->name, entry->record->member.id);
     }
-    if (is_unmarked(sweep, entry)) {
-        remove_entry(sweep->table, entry);
-        sweep->removed_count++;
+    const bool is_unmarked = entry->generation != table->generation; /* on_sweep may put it again */
+    if (is_unmarked) {
+        remove_entry(table, entry);
     }
+    return is_unmarked;
 }
 
 size_t rf_member_table_sweep_from(struct rf_member_table *table, uint8_t source,
                                   rf_member_table_on_sweep *on_sweep, void *context)
 {
-    struct sweep sweep = {
-        .table = table, .source = source, .on_sweep = on_sweep, .context = context};
-    rf_hash_table_visit(&table->entries, sweep_entry, &sweep);
-    return sweep.removed_count;
+    size_t count = 0;
+    RF_HASH_TABLE_EACH(entry, &table->entries, struct rf_member_table_entry, by_name) {
+        count += entry->source == source && sweep_entry(table, entry, on_sweep, context);
+    }
+    return count;
 }
 
 void rf_member_table_sweep_group(struct rf_member_table *table, const char *group,
                                  rf_member_table_on_sweep *on_sweep, void *context)
 {
     struct rf_member_table_group *found = find_group(table, group);
-    struct sweep sweep = {.table = table, .on_sweep = on_sweep, .context = context};
     for (int i = 0; found != NULL && i < 2; i++) {
         struct rf_member_table_entry *next = RF_LIST_FIRST(
             i == 0 ? &found->running : &found->departed, struct rf_member_table_entry, in_group);
         for (struct rf_member_table_entry *entry; (entry = next) != NULL;) {
             next = RF_LIST_NEXT(entry, struct rf_member_table_entry, in_group);
-            sweep.source = entry->source;
-            sweep_entry(&entry->by_name, &sweep);
+            (void)sweep_entry(table, entry, on_sweep, context);
         }
     }
 }

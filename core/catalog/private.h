@@ -13,10 +13,11 @@
 /* An immutable version of a member, followed by its strings. */
 struct rf_record {
     struct rf_member member; /* resolved; first, as the item of a tree */
-    const char *hash_key;    /* these four are as they were put */
+    const char *hash_key;    /* these five are as they were put */
     const char *placement;
-    uint32_t replicas;
-    uint32_t weight;
+    uint16_t weight;
+    uint16_t replicas_tag;
+    bool has_weight;
     uint32_t refs;
     uint32_t size; /* bytes */
 };

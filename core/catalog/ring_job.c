@@ -110,8 +110,8 @@ static int put_next(const struct rf_ring_job *job, struct rf_member_table *table
                                          .group = listed->group,
                                          .addr = listed->addr,
                                          .hash_key = listed->hash_key,
-                                         .replicas = next[i].weight,
-                                         .weight = next[i].weight};
+                                         .weight = next[i].weight,
+                                         .has_weight = true};
         *size += ((const struct rf_record *)listed)->size;
         code = rf_member_table_put(table, &member, NULL);
     }

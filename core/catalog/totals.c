@@ -8,15 +8,17 @@
 
 struct rf_member rf_member_resolve(struct rf_placement_spec spec, struct rf_member member)
 {
+    uint32_t weight;
     if (rf_placement_is_by_id(spec.placement)) {
         member.hash_key = NULL;
+        weight = member.replicas_tag > 0 ? member.replicas_tag : member.weight;
     } else {
         member.hash_key = member.hash_key != NULL ? member.hash_key : member.addr;
-        if (member.replicas > 0) { /* 0 means draining in every placement */
-            member.replicas = member.weight > 0 ? member.weight : 1;
-        }
+        weight = member.has_weight ? member.weight : 1;
     }
-    member.weight = member.replicas;
+    member.weight = member.weight > 0 ? weight : 0; /* 0 means draining in every placement */
+    member.has_weight = true;
+    member.replicas_tag = 0;
     member.placement = NULL;
     return member;
 }
@@ -31,7 +33,7 @@ static struct rf_ballot vote_of(const struct rf_totals *totals, const struct rf_
         return vote;
     }
     vote.count = 1;
-    vote.by_rank[2 * (member->source != RF_MEMBER_GOSSIP) + (member->replicas == 0)] = 1;
+    vote.by_rank[2 * (member->source != RF_MEMBER_GOSSIP) + (member->weight == 0)] = 1;
     if (member->placement != NULL) {
         const int code = rf_placement_spec_parse(member->placement, &vote.spec, NULL);
         RF_ASSERT(code == 0);

@@ -84,7 +84,7 @@ uint64_t rf_placement_hash(enum rf_placement placement, const void *key, size_t 
 
 /* ---- placement specs ---- */
 
-/* {.placement = P} is P with default settings, and {0} is v1. Only the parser sets other fields. */
+/* {.placement = P} is P with default settings, and {0} is v1. Only spec.c sets other fields. */
 struct rf_placement_spec {
     enum rf_placement placement;
     uint8_t function; /* key hash function: an index into the table in spec.c; 0: the default */
@@ -110,6 +110,13 @@ const char *rf_placement_spec_format(struct rf_placement_spec spec,
 /* The canonical form in a buffer that lives until the end of the enclosing block. */
 #define RF_PLACEMENT_SPEC_TEXT(spec) \
     rf_placement_spec_format((spec), (char[RF_PLACEMENT_SPEC_TEXT_SIZE]){""})
+
+/*
+ * Advances *spec to the next placement or key hash function, and returns false after the last one.
+ * From {0} it visits all, each default before its variants. Of ketama's other settings, it visits
+ * only "ketama:npm", and each function with the usual hash tag, {}.
+ */
+bool rf_placement_spec_next(struct rf_placement_spec *spec);
 
 /* Orders specs by their canonical form, like strcmp. Comparing equal specs is fast. */
 int rf_placement_spec_compare(struct rf_placement_spec a, struct rf_placement_spec b);

@@ -84,12 +84,16 @@ static bool take(const char **rest, const char *word)
     return true;
 }
 
+static bool has_function(enum rf_placement placement, size_t index)
+{
+    return functions[index].placement ==
+           (rf_placement_is_haproxy(placement) ? RF_PLACEMENT_HAPROXY : placement);
+}
+
 static uint8_t take_function(const char **rest, enum rf_placement placement)
 {
-    const enum rf_placement family =
-        rf_placement_is_haproxy(placement) ? RF_PLACEMENT_HAPROXY : placement;
     for (size_t i = 1; i < sizeof(functions) / sizeof(functions[0]); i++) {
-        if (functions[i].placement == family && take(rest, functions[i].name)) {
+        if (has_function(placement, i) && take(rest, functions[i].name)) {
             return functions[i].hash == NULL ? 0 : (uint8_t)i;
         }
     }
@@ -152,13 +156,39 @@ int rf_placement_spec_parse(const char *text, struct rf_placement_spec *ret_spec
 const char *rf_placement_spec_format(struct rf_placement_spec spec,
                                      char ret_text[RF_PLACEMENT_SPEC_TEXT_SIZE])
 {
-    const bool has_function = spec.function != 0;
+    const bool is_named = spec.function != 0;
     const char tag[] = {spec.hash_tag[0], spec.hash_tag[1], '\0'};
     (void)snprintf(ret_text, RF_PLACEMENT_SPEC_TEXT_SIZE, "%s%s%s%s%s%s",
-                   rf_placement_name(spec.placement), has_function ? ":" : "",
-                   has_function ? functions[spec.function].name : "", spec.is_npm ? ":npm" : "",
+                   rf_placement_name(spec.placement), is_named ? ":" : "",
+                   is_named ? functions[spec.function].name : "", spec.is_npm ? ":npm" : "",
                    tag[0] != '\0' ? ":tag=" : "", tag);
     return ret_text;
+}
+
+bool rf_placement_spec_next(struct rf_placement_spec *spec)
+{
+    const enum rf_placement placement = spec->placement;
+    if (placement == RF_PLACEMENT_KETAMA && !spec->is_npm && spec->hash_tag[0] == '\0') {
+        spec->hash_tag[0] = '{';
+        spec->hash_tag[1] = '}';
+        return true;
+    }
+    for (size_t i = spec->function + 1U;
+         !spec->is_npm && i < sizeof(functions) / sizeof(functions[0]); i++) {
+        if (has_function(placement, i) && functions[i].hash != NULL) {
+            *spec = (struct rf_placement_spec){.placement = placement, .function = (uint8_t)i};
+            return true;
+        }
+    }
+    if (placement == RF_PLACEMENT_KETAMA && !spec->is_npm) {
+        *spec = (struct rf_placement_spec){.placement = placement, .is_npm = true};
+        return true;
+    }
+    if (placement + 1 == RF_PLACEMENTS_COUNT) {
+        return false;
+    }
+    *spec = RF_PLACEMENT_SPEC(placement + 1);
+    return true;
 }
 
 int rf_placement_spec_compare(struct rf_placement_spec a, struct rf_placement_spec b)

@@ -8,8 +8,11 @@
 #include <openssl/crypto.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+#include "core/os/file.h"
 
 static int fail(int code, struct rf_error *err)
 {
@@ -90,26 +93,13 @@ void rf_secret_file_free(struct rf_slice contents)
     }
 }
 
-/* Closes `fd` in any case. */
-static int write_and_close(int fd, struct rf_slice contents)
-{
-    int code = 0;
-    while (code == 0 && contents.size > 0) {
-        const ssize_t wrote = write(fd, contents.data, contents.size);
-        code = wrote < 0 && errno != EINTR ? -errno : 0;
-        contents = rf_slice_after(contents, wrote > 0 ? (size_t)wrote : 0);
-    }
-    code = code == 0 && fsync(fd) < 0 ? -errno : code;
-    return close(fd) < 0 && code == 0 ? -errno : code;
-}
-
-/* A new name is durable only after its directory is synced. */
-static int sync_directory(const char *path)
+/* Opens the directory that `path` is in. Returns the descriptor, or a negative errno. */
+static int open_directory(const char *path)
 {
     char copy[PATH_MAX];
     (void)snprintf(copy, sizeof(copy), "%s", path);
     const int fd = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    return fd < 0 ? -errno : write_and_close(fd, (struct rf_slice){0});
+    return fd < 0 ? -errno : fd;
 }
 
 int rf_secret_file_create(const char *path, mode_t mode, struct rf_slice contents,
@@ -119,8 +109,13 @@ int rf_secret_file_create(const char *path, mode_t mode, struct rf_slice content
     if (fd < 0) {
         return fail(-errno, err);
     }
-    int code = write_and_close(fd, contents);
-    code = code < 0 ? code : sync_directory(path);
+    const int dir_fd = open_directory(path);
+    int code = dir_fd < 0 ? dir_fd : rf_file_write(fd, contents);
+    if (code == 0 && (fsync(fd) < 0 || fsync(dir_fd) < 0)) { /* the name must be durable too */
+        code = -errno;
+    }
+    (void)close(fd);     /* fsync has reported any error */
+    (void)close(dir_fd); /* it may be negative */
     if (code < 0) {
         (void)unlink(path); /* best effort */
         return fail(code, err);
@@ -128,7 +123,7 @@ int rf_secret_file_create(const char *path, mode_t mode, struct rf_slice content
     return 0;
 }
 
-static int replace(const char *path, struct rf_slice contents)
+static int replace(int dir_fd, const char *path, struct rf_slice contents)
 {
     char temporary[PATH_MAX];
     if ((size_t)snprintf(temporary, sizeof(temporary), "%s.XXXXXX", path) >= sizeof(temporary)) {
@@ -143,20 +138,23 @@ static int replace(const char *path, struct rf_slice contents)
     if (stat(path, &old) == 0 && fchown(fd, old.st_uid, old.st_gid) == 0) {
         (void)fchmod(fd, old.st_mode & ACCESSPERMS);
     }
-    int code = write_and_close(fd, contents);
-    code = code == 0 && rename(temporary, path) < 0 ? -errno : code;
-    if (code < 0) {
-        (void)unlink(temporary); /* best effort */
-        return code;
-    }
-    return sync_directory(path);
+    const char *slash = strrchr(path, '/');
+    const size_t start = slash != NULL ? (size_t)(slash + 1 - path) : 0; /* of the file name */
+    const int code = rf_file_commit(dir_fd, fd, temporary + start, path + start, contents);
+    (void)close(fd); /* fsync has reported any error */
+    return code;
 }
 
 int rf_secret_file_replace(const char *path, struct rf_slice contents, struct rf_error *err)
 {
     char *target = realpath(path, NULL); /* a rename would replace a link, not its target */
-    const int code =
-        target == NULL && errno != ENOENT ? -errno : replace(target ? target : path, contents);
+    if (target == NULL && errno != ENOENT) {
+        return fail(-errno, err);
+    }
+    path = target != NULL ? target : path;
+    const int dir_fd = open_directory(path);
+    const int code = dir_fd < 0 ? dir_fd : replace(dir_fd, path, contents);
+    (void)close(dir_fd); /* it may be negative */
     free(target);
     return code < 0 ? fail(code, err) : 0;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * lease.h - a request to register, renew or deregister a member by lease, and its result.
+ * lease.h - a lease, a request to register, renew or deregister it, and the result.
  *
  * The APIs create requests, and the lease table executes them. docs/internals/leases.md has the
  * rules.
@@ -13,15 +13,11 @@
 
 enum {
     RF_LEASE_TTL_S_DEFAULT = 30,
-    RF_LEASE_TTL_S_MAX = 3600,
     RF_LEASE_CLOSE_GRACE_S_MAX = RF_LEASE_TTL_S_MAX, /* the TTL ends a longer one anyway */
     /* All members share the connections with which a registry checks. */
     RF_LEASE_CHECK_INTERVAL_MS_MIN = 500,
     RF_LEASE_CHECK_TIMEOUT_MS_MAX = 10 * 1000,
 };
-
-/* JSON numbers are exact up to this value. */
-#define RF_LEASE_INSTANCE_MAX ((UINT64_C(1) << 53) - 1)
 
 /* The `output` of a member that has no check result yet, and of one whose lease was revoked. */
 #define RF_LEASE_UNCHECKED_TEXT "waiting for the first check"
@@ -33,8 +29,8 @@ enum rf_lease_op {
     /* For a held connection. These repeat its PUT, with `held_instance` set. */
     RF_LEASE_RENEW,  /* renew with the newest fields of the instance, from any registry */
     RF_LEASE_CLOSED, /* the client has closed the connection: end the lease if `addr` refuses */
-    /* For an operator, and a member of any source (drain.h). These use only `group`, `id`,
-     * `is_forced`, and `output` as the reason. */
+    /* For an operator, and a member of any source (drain.h). These use only `is_forced`, and
+     * the member's `group`, its `id`, and its `output` as the reason. */
     RF_LEASE_DRAIN,
     RF_LEASE_UNDRAIN,
 };
@@ -44,34 +40,32 @@ static inline bool rf_lease_op_is_drain(enum rf_lease_op op)
     return op == RF_LEASE_DRAIN || op == RF_LEASE_UNDRAIN;
 }
 
-/* The strings are borrowed and validated. Optional ones are NULL if absent. */
+/* A lease, as a client asks for it and a registry stores it. The strings are borrowed. */
+struct rf_lease {
+    /* Only what a registrant states. In a request `instance` may be 0, and the registry then
+     * chooses it. The health is the result of the client's own check. */
+    struct rf_member member;
+    const char *check; /* for the registries to run; optional; see core/value/check_target.h */
+    struct rf_check_settings check_settings;
+    uint32_t close_grace_s; /* how long the lease outlives a refusal after RF_LEASE_CLOSED */
+
+    /* The registry that gets the write sets these, never the client. */
+    uint32_t points;   /* what the member counts against the quota of `token` */
+    const char *token; /* the name of the writer's token; NULL without tokens */
+    bool allows_local; /* registries may check and probe `addr` even if rf_address_is_local */
+};
+
+/* The fields of the member, and then those of the lease. */
+extern const struct rf_field rf_lease_fields[];
+
 struct rf_lease_request {
     enum rf_lease_op op;
-    const char *group;
-    const char *id;
-    uint64_t instance;       /* 1..RF_LEASE_INSTANCE_MAX; 0: the client gave none */
-    uint64_t held_instance;  /* the `instance` in the result of the connection's PUT */
-    bool has_crashed;        /* for RF_LEASE_DELETE: list the member as failed instead of left */
-    const char *addr;        /* optional for RF_LEASE_DELETE, which ignores the fields below */
-    const char *check;       /* optional; see core/value/check_target.h */
-    const char *placement;   /* optional */
-    const char *hash_key;    /* optional */
-    const char *meta;        /* optional; see core/value/meta.h */
-    const char *output;      /* optional; of the client's own check, if `is_unhealthy` */
-    bool is_unhealthy;       /* the client's own check fails */
-    enum rf_failure failure; /* of that check */
-    struct rf_check_settings check_settings; /* for `check` */
-    /* Registries may check and probe `addr` even if rf_address_is_local. The registry that gets
-     * the write sets it, never the client. */
-    bool allows_local;
-    bool is_forced; /* drain even the last member, an unknown one, or without a majority */
-    bool has_weight;
-    uint32_t weight;        /* 0..RF_REPLICAS_MAX; 0 drains */
-    uint32_t ttl_s;         /* 1..RF_LEASE_TTL_S_MAX */
-    uint32_t close_grace_s; /* how long the lease outlives a refusal after RF_LEASE_CLOSED */
-    /* Set by a registry with tokens, and not by the client. */
-    const char *token; /* the name of the writer's token; NULL without tokens */
-    uint32_t points;   /* what the member counts against that token's quota */
+    /* RF_LEASE_DELETE uses only the member's `group` and `id`, and optionally its `instance` and
+     * `addr`. */
+    struct rf_lease lease;
+    uint64_t held_instance; /* the `instance` in the result of the connection's PUT */
+    bool has_crashed;       /* for RF_LEASE_DELETE: list the member as failed instead of left */
+    bool is_forced;         /* drain even the last member, an unknown one, or without a majority */
 };
 
 /*

@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
  * member.h - a member of a group: one service instance.
+ *
+ * This is the one type for a member in sources, leases, the catalog and a client's copy. To add a
+ * field, add it to the struct and to the table below it; docs/CONTRIBUTING.md has the other steps.
  */
 #ifndef RF_CORE_VALUE_MEMBER_H
 #define RF_CORE_VALUE_MEMBER_H
@@ -9,7 +12,8 @@
 #include <stdint.h>
 
 #include "core/base/error.h"
-#include "core/base/slice.h"
+#include "core/value/field.h"
+#include "core/value/source.h"
 
 #define RF_REGISTRY_GROUP "registry-group" /* the group of the registries */
 /* A registry advertises its -placement in this tag. The Go registry does not. */
@@ -32,6 +36,7 @@ enum {
     RF_REPLICAS_DEFAULT = 1000, /* if the tag is absent */
     RF_REPLICAS_GO = 10000,     /* what the Go registry and its services advertise */
     RF_OUTPUT_SIZE_MAX = 255,   /* bytes of a check's output */
+    RF_LEASE_TTL_S_MAX = 3600,
 };
 
 /* The values are those of the binary protocol. */
@@ -45,22 +50,9 @@ enum rf_member_state {
 
 enum { RF_MEMBER_STATES_COUNT = RF_MEMBER_DRAINING + 1 };
 
-/* How a member has registered. The values are those of the binary protocol. The last two are
- * external sources: a group of theirs has no other members, and the later one takes precedence. */
-enum rf_member_source {
-    RF_MEMBER_GOSSIP,
-    RF_MEMBER_LEASE,
-    RF_MEMBER_ETCD, /* by a lease that lives there, or by a key of its own */
-    RF_MEMBER_KUBERNETES,
-};
-
-enum {
-    RF_MEMBER_SOURCES_COUNT = RF_MEMBER_KUBERNETES + 1,
-    RF_EXTERNAL_SOURCES_COUNT = RF_MEMBER_SOURCES_COUNT - RF_MEMBER_ETCD,
-};
-
 /* JSON numbers are exact up to this value. */
 #define RF_FENCING_TOKEN_MAX ((UINT64_C(1) << 53) - 1)
+#define RF_LEASE_INSTANCE_MAX RF_FENCING_TOKEN_MAX
 
 /* Why a member has its state and health. The values are those of the binary protocol. */
 enum rf_member_reason {
@@ -92,51 +84,90 @@ enum { RF_FAILURES_COUNT = RF_FAILURE_NEVER_PASSED + 1 };
  * 1..RF_NAME_SIZE_MAX bytes and no control characters.
  */
 struct rf_member {
+    /* What the registrant states. The first three are required. */
     const char *id;
     const char *group;
-    const char *addr;  /* returned to clients verbatim; usually HOST:PORT */
-    uint32_t replicas; /* the weight in v1 and crc32, 1..RF_REPLICAS_MAX; may be 0 unless active */
-    enum rf_member_state state;
-    bool is_unhealthy; /* its health check fails, as last reported */
-    bool in_panic;     /* unhealthy and active, but kept in the ring by its group's panic mode */
-    enum rf_failure failure; /* if unhealthy. Only registries know it; replicas have 0. */
-
-    /* Tags for the placements of other programs. 0 or NULL if absent. */
-    uint32_t weight;       /* replaces `replicas`; up to RF_REPLICAS_MAX */
-    const char *hash_key;  /* hashed instead of `addr` */
-    const char *placement; /* the member's vote for its group's placement */
-
-    /* Rings and digests do not depend on the fields below, except that `source` ranks the vote. */
-    const char *meta;   /* see meta.h; NULL if none */
+    const char *addr;      /* returned to clients verbatim; usually HOST:PORT */
+    const char *hash_key;  /* hashed instead of `addr` by other programs' placements; optional */
+    const char *placement; /* the member's vote for its group's placement; optional */
+    const char *meta;      /* see meta.h; NULL if none */
     const char *output; /* of the failed check, or why it was drained: printable UTF-8; optional */
-    uint64_t since_ms;  /* Unix time at which it got its present state and health */
     uint64_t instance;  /* of its lease, otherwise 0 */
     uint32_t ttl_s;     /* of its lease, otherwise 0 */
-    enum rf_member_source source;
+    uint32_t weight;    /* 1..RF_REPLICAS_MAX; 0 unless the member is active */
+    /* Not 0 only if a member gossips both `weight` and `replicas`. v1 and crc32 use this one. */
+    uint32_t replicas_tag;
+    enum rf_failure failure; /* if unhealthy. Only registries know it; a client's copy has 0. */
+    /* False: `weight` is a number of points for v1 and crc32, and counts as 1 in the others. */
+    bool has_weight;
+    bool is_unhealthy; /* its health check fails, as last reported */
+
+    /* What its source and the reconciler add. */
+    bool in_panic; /* unhealthy and active, but kept in the ring by its group's panic mode */
+    enum rf_member_state state;
+    enum rf_member_source source; /* also ranks the member's vote */
     enum rf_member_reason reason;
+    uint64_t since_ms; /* Unix time at which it got its present state and health */
 };
+
+/* Where a field of a member or a lease appears under its name, without code of its own. */
+enum {
+    RF_FIELD_STATED = 1, /* in the body of a PUT and in RegisterRequest */
+    RF_FIELD_STORED = 2, /* in a stored lease: another value is a change, and not a renewal */
+    RF_FIELD_LISTED = 4, /* in member lists, in the order of the table: see rf_member_shows */
+    RF_FIELD_GIVEN = RF_FIELD_STATED | RF_FIELD_STORED,
+};
+
+#define RF_MEMBER_FIELD(name_, field, type_, ...)                                               \
+    {                                                                                           \
+        .name = (name_), .offset = offsetof(struct rf_member, field), .type = RF_FIELD_##type_, \
+        __VA_ARGS__                                                                             \
+    }
+
+/* The rows of rf_member_fields, with which rf_lease_fields begins too. */
+/* clang-format off */
+#define RF_MEMBER_FIELDS                                                                           \
+    RF_MEMBER_FIELD("id", id, TEXT, .uses = 0),                                                    \
+    RF_MEMBER_FIELD("group", group, TEXT, .tag = "group"),                                         \
+    RF_MEMBER_FIELD("addr", addr, TEXT, .uses = RF_FIELD_GIVEN, .tag = "addr"),                    \
+    RF_MEMBER_FIELD("weight", weight, U32, .uses = RF_FIELD_GIVEN, .max = RF_REPLICAS_MAX),        \
+    RF_MEMBER_FIELD("has_weight", has_weight, FLAG, .uses = RF_FIELD_STORED),                      \
+    RF_MEMBER_FIELD("replicas_tag", replicas_tag, U32, .uses = 0),                                 \
+    RF_MEMBER_FIELD("placement", placement, TEXT, .uses = RF_FIELD_GIVEN, .tag = "placement"),     \
+    RF_MEMBER_FIELD("hash_key", hash_key, TEXT, .uses = RF_FIELD_GIVEN | RF_FIELD_LISTED,          \
+                    .tag = "hash-key"),                                                            \
+    RF_MEMBER_FIELD("meta", meta, META, .uses = RF_FIELD_STORED),                                  \
+    RF_MEMBER_FIELD("unhealthy", is_unhealthy, FLAG, .uses = RF_FIELD_STORED),                     \
+    RF_MEMBER_FIELD("in_panic", in_panic, FLAG, .uses = 0),                                        \
+    RF_MEMBER_FIELD("state", state, ENUM, .max = RF_MEMBER_STATES_COUNT - 1,                       \
+                    .names = rf_member_state_names),                                               \
+    RF_MEMBER_FIELD("reason", reason, ENUM, .uses = RF_FIELD_LISTED,                               \
+                    .max = RF_MEMBER_REASONS_COUNT - 1, .names = rf_member_reason_names),          \
+    RF_MEMBER_FIELD("since_ms", since_ms, TIME, .uses = RF_FIELD_LISTED),                          \
+    RF_MEMBER_FIELD("failure", failure, ENUM, .uses = RF_FIELD_GIVEN | RF_FIELD_LISTED,            \
+                    .max = RF_FAILURES_COUNT - 1, .names = rf_failure_names),                      \
+    RF_MEMBER_FIELD("output", output, TEXT, .uses = RF_FIELD_GIVEN | RF_FIELD_LISTED),             \
+    RF_MEMBER_FIELD("source", source, ENUM, .uses = RF_FIELD_LISTED,                               \
+                    .max = RF_MEMBER_SOURCES_COUNT - 1, .names = rf_member_source_names),          \
+    RF_MEMBER_FIELD("ttl", ttl_s, U32, .uses = RF_FIELD_GIVEN | RF_FIELD_LISTED, .min = 1,         \
+                    .max = RF_LEASE_TTL_S_MAX),                                                    \
+    RF_MEMBER_FIELD("instance", instance, U64, .uses = RF_FIELD_GIVEN | RF_FIELD_LISTED, .min = 1, \
+                    .max = RF_LEASE_INSTANCE_MAX)
+/* clang-format on */
+
+enum { RF_FIELDS_MAX = 32 }; /* rows of rf_member_fields or rf_lease_fields */
+
+extern const struct rf_field rf_member_fields[];
+extern const char *const rf_member_state_names[RF_MEMBER_STATES_COUNT];
+extern const char *const rf_member_reason_names[RF_MEMBER_REASONS_COUNT];
+extern const char *const rf_failure_names[RF_FAILURES_COUNT];
+
+/* Whether lists show this RF_FIELD_LISTED field. They leave out a string or number that is not
+ * set, and the failure of a healthy member. */
+bool rf_member_shows(const struct rf_member *member, const struct rf_field *field);
 
 /* "alive", "leaving", "left", "failed" or "draining". */
 const char *rf_member_state_name(enum rf_member_state state);
-
-/* "gossip", "lease", "etcd" or "kubernetes". */
-const char *rf_member_source_name(enum rf_member_source source);
-
-static inline bool rf_source_is_external(enum rf_member_source source)
-{
-    return source >= RF_MEMBER_ETCD;
-}
-
-/* The index of an external source in an array of RF_EXTERNAL_SOURCES_COUNT, and the inverse. */
-static inline int rf_external_index(enum rf_member_source source)
-{
-    return (int)source - RF_MEMBER_ETCD;
-}
-
-static inline enum rf_member_source rf_external_source(int index)
-{
-    return (enum rf_member_source)(RF_MEMBER_ETCD + index);
-}
 
 /* "registered", "replaced", "recovered", "draining", "stopped", "crashed", "expired",
  * "check_failed" or "drained". */
@@ -190,26 +221,8 @@ static inline bool rf_member_is_in_ring(const struct rf_member *member)
  */
 int32_t rf_member_next_weight(const struct rf_member *member);
 
-/*
- * Creates a member from gossip tags. `group`, `addr` and `replicas` are tag values, or NULL if
- * absent. `replicas` defaults to RF_REPLICAS_DEFAULT and is capped at RF_REPLICAS_MAX, which sets
- * *ret_capped (may be NULL). An alive or leaving member with `replicas` 0 becomes
- * RF_MEMBER_DRAINING.
- *
- * Ownership: *ret_member borrows the strings.
- * Errors: -ENOENT no group, which is normal for a node that offers no service; -EINVAL the id,
- * group or addr is missing, empty, too long or has control characters, or `replicas` is not a
- * decimal number.
- */
-RF_NODISCARD int rf_member_from_tags(const char *id, const char *group, const char *addr,
-                                     const char *replicas, enum rf_member_state state,
-                                     struct rf_member *ret_member, bool *ret_capped,
-                                     struct rf_error *err);
-
-/*
- * Parses the `weight` tag, capped at RF_REPLICAS_MAX. Returns false if it is not a decimal number.
- */
-bool rf_member_parse_weight(const char *text, uint32_t *ret_weight);
+/* Parses a tag or label, which must have decimal digits only. Larger numbers become UINT32_MAX. */
+bool rf_member_parse_number(const char *text, uint32_t *ret_number);
 
 /* Compares all fields, including the contents of strings. */
 bool rf_member_is_equal(const struct rf_member *a, const struct rf_member *b);

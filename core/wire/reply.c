@@ -4,6 +4,7 @@
  */
 #include <errno.h>
 
+#include "core/wire/member.h"
 #include "core/wire/wire.h"
 
 enum {
@@ -11,13 +12,11 @@ enum {
     PAGE_HEAD_SIZE = 8 + 8 + 1 + 2,      /* of members or groups: version, digest, more, count */
     INFO_HEAD_SIZE = 2,                  /* count */
     WATCH_HEAD_SIZE = 3 * 8 + 1 + 1 + 2, /* instance, version, digest, snapshot, more, count */
-    MEMBER_TAIL_SIZE = 3,                /* replicas, status */
-    MEMBER_DETAILS_SIZE = 22,            /* source, reason, ttl, since, instance */
     GROUP_TAIL_SIZE = 24,                /* members, in ring, flags, version, digest */
     INFO_VALUE_HEAD_SIZE = 3,            /* type, size */
 };
 
-enum { STATE_MASK = 0x0f, GROUP_PANIC = 1, GROUP_STATE_SHIFT = 1, GROUP_FLAGS_MAX = 7 };
+enum { GROUP_PANIC = 1, GROUP_STATE_SHIFT = 1, GROUP_FLAGS_MAX = 7 };
 
 /* The first byte of a change. */
 enum { CHANGE_MEMBER = 0, CHANGE_REMOVED = 1 };
@@ -73,12 +72,6 @@ static uint8_t *put_name(uint8_t *at, struct rf_slice name)
     at[0] = (uint8_t)name.size;
     memcpy(at + 1, name.data, name.size);
     return at + 1 + name.size;
-}
-
-static uint8_t *put_name_or_none(uint8_t *at, struct rf_slice name)
-{
-    at[0] = 0;
-    return name.size > 0 ? put_name(at, name) : at + 1;
 }
 
 /* The placement follows the list's head. */
@@ -194,91 +187,6 @@ int rf_wire_owners_reply_add(struct rf_wire_list *list, const struct rf_wire_own
     return 0;
 }
 
-struct rf_wire_member rf_wire_member_of(const struct rf_member *member)
-{
-    return (struct rf_wire_member){
-        .owner = {rf_slice_text(member->id), rf_slice_text(member->addr)},
-        .replicas = (uint16_t)member->replicas,
-        .state = member->state,
-        .flags = (uint8_t)((member->is_unhealthy ? RF_WIRE_UNHEALTHY : 0) |
-                           (member->in_panic ? RF_WIRE_IN_PANIC : 0)),
-        .hash_key = rf_slice_text(member->hash_key),
-        .source = (uint8_t)member->source,
-        .reason = (uint8_t)member->reason,
-        .ttl_s = member->ttl_s,
-        .since_ms = member->since_ms,
-        .instance = member->instance,
-        .output = rf_slice_text(member->output),
-        .meta = rf_slice_text(member->meta),
-    };
-}
-
-/* Returns NULL for an empty slice. */
-static const char *load_text(char **at, struct rf_slice bytes)
-{
-    if (bytes.size == 0) {
-        return NULL;
-    }
-    char *text = memcpy(*at, bytes.data, bytes.size);
-    text[bytes.size] = '\0';
-    *at += bytes.size + 1;
-    return text;
-}
-
-struct rf_member rf_wire_member_load(const struct rf_wire_member *entry, const char *group,
-                                     struct rf_wire_member_texts *texts)
-{
-    struct rf_member member = {
-        .group = group,
-        .replicas = entry->replicas,
-        .weight = entry->replicas,
-        .state = entry->state,
-        .is_unhealthy = (entry->flags & RF_WIRE_UNHEALTHY) != 0,
-        .in_panic = (entry->flags & RF_WIRE_IN_PANIC) != 0,
-        .source = (enum rf_member_source)entry->source,
-        .reason = (enum rf_member_reason)entry->reason,
-        .ttl_s = entry->ttl_s,
-        .since_ms = entry->since_ms,
-        .instance = entry->instance,
-    };
-    char *at = texts->bytes;
-    member.id = load_text(&at, entry->owner.id);
-    member.addr = load_text(&at, entry->owner.addr);
-    member.hash_key = load_text(&at, entry->hash_key);
-    member.output = load_text(&at, entry->output);
-    member.meta = load_text(&at, entry->meta);
-    return member;
-}
-
-bool rf_wire_member_is_in_ring(const struct rf_wire_member *member)
-{
-    return rf_member_state_is_active(member->state) && member->flags != RF_WIRE_UNHEALTHY;
-}
-
-static bool is_valid_member(const struct rf_wire_member *member)
-{
-    const bool is_active = rf_member_state_is_active(member->state);
-    return (int)member->state < RF_MEMBER_STATES_COUNT && (member->replicas >= 1 || !is_active) &&
-           (member->flags == 0 || member->flags == RF_WIRE_UNHEALTHY ||
-            (member->flags == (RF_WIRE_UNHEALTHY | RF_WIRE_IN_PANIC) && is_active));
-}
-
-static void load_member_tail(const uint8_t *at, struct rf_wire_member *member)
-{
-    member->replicas = rf_load_le16(at);
-    member->state = (enum rf_member_state)(at[2] & STATE_MASK);
-    member->flags = (uint8_t)(at[2] & ~STATE_MASK);
-}
-
-static void load_member_details(const uint8_t *at, struct rf_wire_member *member)
-{
-    member->source = at[0];
-    member->reason = at[1];
-    member->ttl_s = rf_load_le32(at + 2);
-    member->since_ms = rf_load_le64(at + 6);
-    member->instance = rf_load_le64(at + 14);
-}
-
 static void load_group_tail(const uint8_t *at, struct rf_wire_group *group)
 {
     group->members_count = rf_load_le32(at);
@@ -289,51 +197,27 @@ static void load_group_tail(const uint8_t *at, struct rf_wire_group *group)
     group->digest = rf_load_le64(at + 16);
 }
 
-static size_t member_size(const struct rf_wire_member *member)
+static int add_bytes(struct rf_wire_list *list, const uint8_t *bytes, size_t size)
 {
-    return 2 + member->owner.id.size + member->owner.addr.size + MEMBER_TAIL_SIZE + 1 +
-           member->hash_key.size + MEMBER_DETAILS_SIZE + 1 + member->output.size + 2 +
-           member->meta.size;
-}
-
-static void put_member(uint8_t *at, const struct rf_wire_member *member)
-{
-    RF_ASSERT(is_valid_member(member));
-    at = put_name(put_name(at, member->owner.id), member->owner.addr);
-    rf_store_le16(at, member->replicas);
-    at[2] = (uint8_t)(member->state | member->flags);
-    at = put_name_or_none(at + MEMBER_TAIL_SIZE, member->hash_key);
-    at[0] = member->source;
-    at[1] = member->reason;
-    rf_store_le32(at + 2, member->ttl_s);
-    rf_store_le64(at + 6, member->since_ms);
-    rf_store_le64(at + 14, member->instance);
-    at = put_name_or_none(at + MEMBER_DETAILS_SIZE, member->output);
-    rf_store_le16(at, (uint16_t)member->meta.size);
-    if (member->meta.size > 0) {
-        memcpy(at + 2, member->meta.data, member->meta.size);
-    }
-}
-
-int rf_wire_members_reply_add(struct rf_wire_list *list, const struct rf_wire_member *member)
-{
-    uint8_t *at = grow(list, member_size(member));
+    uint8_t *at = grow(list, size);
     if (at == NULL) {
         return -ENOBUFS;
     }
-    put_member(at, member);
+    memcpy(at, bytes, size);
     return 0;
 }
 
-int rf_wire_watch_reply_add_member(struct rf_wire_list *list, const struct rf_wire_member *member)
+int rf_wire_members_reply_add(struct rf_wire_list *list, const struct rf_member *member)
 {
-    uint8_t *at = grow(list, 1 + member_size(member));
-    if (at == NULL) {
-        return -ENOBUFS;
-    }
-    at[0] = CHANGE_MEMBER;
-    put_member(at + 1, member);
-    return 0;
+    uint8_t record[RF_WIRE_MEMBER_SIZE_MAX];
+    return add_bytes(list, record, rf_wire_member_encode(record, member));
+}
+
+int rf_wire_watch_reply_add_member(struct rf_wire_list *list, const struct rf_member *member)
+{
+    uint8_t change[1 + RF_WIRE_MEMBER_SIZE_MAX];
+    change[0] = CHANGE_MEMBER;
+    return add_bytes(list, change, 1 + rf_wire_member_encode(change + 1, member));
 }
 
 int rf_wire_watch_reply_add_removed(struct rf_wire_list *list, struct rf_slice id)
@@ -437,64 +321,30 @@ static bool take_name(struct input *input, struct rf_slice *ret_name)
     return true;
 }
 
-static bool take_name_or_none(struct input *input, struct rf_slice *ret_name)
-{
-    if (input->at < input->end && *input->at == 0) {
-        *ret_name = rf_slice(++input->at, 0);
-        return true;
-    }
-    return take_name(input, ret_name);
-}
-
 static bool take_owner(struct input *input, void *ret_owner)
 {
     struct rf_wire_owner *ret = ret_owner;
     return take_name(input, &ret->id) && take_name(input, &ret->addr);
 }
 
-static bool take_meta(struct input *input, struct rf_slice *ret_meta)
-{
-    if (input->end - input->at < 2) {
-        return false;
-    }
-    const struct rf_slice meta = rf_slice(input->at + 2, rf_load_le16(input->at));
-    if (meta.size >= RF_META_TEXT_SIZE || meta.size > (size_t)(input->end - meta.data)) {
-        return false;
-    }
-    char text[RF_META_TEXT_SIZE];
-    char *at = text;
-    input->at = meta.data + meta.size;
-    *ret_meta = meta;
-    return memchr(meta.data, '\0', meta.size) == NULL &&
-           rf_meta_check(load_text(&at, meta), NULL) == 0;
-}
-
 static bool take_member(struct input *input, void *ret_member)
 {
     struct rf_wire_member *ret = ret_member;
-    if (!take_owner(input, &ret->owner) || input->end - input->at < MEMBER_TAIL_SIZE) {
-        return false;
-    }
-    load_member_tail(input->at, ret);
-    input->at += MEMBER_TAIL_SIZE;
-    if (!is_valid_member(ret) || !take_name_or_none(input, &ret->hash_key) ||
-        input->end - input->at < MEMBER_DETAILS_SIZE) {
-        return false;
-    }
-    load_member_details(input->at, ret);
-    input->at += MEMBER_DETAILS_SIZE;
-    return take_name_or_none(input, &ret->output) && take_meta(input, &ret->meta);
+    const size_t size =
+        rf_wire_member_decode(rf_slice(input->at, (size_t)(input->end - input->at)), ret);
+    input->at += size;
+    ret->member.group = "-"; /* a record has none */
+    return size > 0 && (int)ret->member.state < RF_MEMBER_STATES_COUNT &&
+           rf_member_check(&ret->member, NULL) == 0;
 }
 
 static bool take_change(struct input *input, void *ret_change)
 {
-    struct rf_wire_change *ret = ret_change;
+    struct rf_slice id;
     if (input->at == input->end || *input->at > CHANGE_REMOVED) {
         return false;
     }
-    *ret = (struct rf_wire_change){.is_removed = *input->at++ == CHANGE_REMOVED};
-    return ret->is_removed ? take_name(input, &ret->member.owner.id)
-                           : take_member(input, &ret->member);
+    return *input->at++ == CHANGE_REMOVED ? take_name(input, &id) : take_member(input, ret_change);
 }
 
 static bool take_group(struct input *input, void *ret_group)
@@ -575,12 +425,10 @@ static int decode_list(const struct list *list, const uint8_t *payload, size_t s
                        struct rf_error *err)
 {
     union {
-        struct rf_slice name; /* also the first field of a member or group */
         struct rf_wire_owner owner;
         struct rf_wire_member member;
         struct rf_wire_group group;
         struct rf_wire_info info;
-        struct rf_wire_change change;
     } entry;
     if (size < list->head_size) {
         return reject_head(list->name, size, err);
@@ -599,16 +447,17 @@ static int decode_list(const struct list *list, const uint8_t *payload, size_t s
     const uint8_t *first = input.at;
     struct rf_slice before = {NULL, 0};
     for (unsigned i = 0; code == 0 && i < count; i++) {
+        const struct rf_wire_cursor start = {input.at, 1};
         if (!list->take(&input, &entry)) {
             return rf_error_set(err, RF_EMALFORMED, "%s %u of %u is truncated or out of range",
                                 list->entry_name, i, count);
         }
         if (list->is_page) {
-            if (rf_slice_compare(before, entry.name) >= 0) {
+            if (rf_slice_compare(before, rf_wire_next_name(start)) >= 0) {
                 return rf_error_set(err, RF_EMALFORMED, "%s %u of %u is out of order",
                                     list->entry_name, i, count);
             }
-            before = entry.name;
+            before = rf_wire_next_name(start);
         }
     }
     if (code == 0 && input.at != input.end) {
@@ -727,7 +576,7 @@ int rf_wire_watch_reply_decode(const uint8_t *payload, size_t size, struct rf_wi
 
 static struct rf_slice next_name(struct rf_wire_cursor *cursor)
 {
-    struct rf_slice name = {cursor->at + 1, cursor->at[0]};
+    const struct rf_slice name = rf_wire_next_name(*cursor);
     cursor->at += 1 + name.size;
     return name;
 }
@@ -745,17 +594,12 @@ bool rf_wire_owners_next(struct rf_wire_cursor *owners, struct rf_wire_owner *re
 
 bool rf_wire_members_next(struct rf_wire_cursor *members, struct rf_wire_member *ret_member)
 {
-    if (!rf_wire_owners_next(members, &ret_member->owner)) {
+    if (members->left == 0) {
         return false;
     }
-    load_member_tail(members->at, ret_member);
-    members->at += MEMBER_TAIL_SIZE;
-    ret_member->hash_key = next_name(members);
-    load_member_details(members->at, ret_member);
-    members->at += MEMBER_DETAILS_SIZE;
-    ret_member->output = next_name(members);
-    ret_member->meta = rf_slice(members->at + 2, rf_load_le16(members->at));
-    members->at += 2 + ret_member->meta.size;
+    members->at +=
+        rf_wire_member_decode(rf_slice(members->at, RF_WIRE_MEMBER_SIZE_MAX), ret_member);
+    members->left--;
     return true;
 }
 
@@ -786,16 +630,18 @@ bool rf_wire_info_next(struct rf_wire_cursor *entries, struct rf_wire_info *ret_
     return true;
 }
 
-bool rf_wire_watch_next(struct rf_wire_cursor *changes, struct rf_wire_change *ret_change)
+bool rf_wire_watch_next(struct rf_wire_cursor *changes, struct rf_wire_member *ret_change)
 {
     if (changes->left == 0) {
         return false;
     }
-    *ret_change = (struct rf_wire_change){.is_removed = *changes->at++ == CHANGE_REMOVED};
-    if (ret_change->is_removed) {
-        ret_change->member.owner.id = next_name(changes);
-        changes->left--;
-        return true;
+    if (*changes->at++ == CHANGE_MEMBER) {
+        return rf_wire_members_next(changes, ret_change);
     }
-    return rf_wire_members_next(changes, &ret_change->member);
+    const struct rf_slice id = next_name(changes);
+    *(char *)mempcpy(ret_change->texts, id.data, id.size) = '\0';
+    ret_change->member = (struct rf_member){.id = ret_change->texts};
+    ret_change->is_removed = true;
+    changes->left--;
+    return true;
 }

@@ -22,29 +22,6 @@ const char *rf_wire_status_name(uint8_t status)
     return status < sizeof(names) / sizeof(names[0]) ? names[status] : "unknown status";
 }
 
-enum rf_wire_status rf_wire_status_of(int code)
-{
-    RF_ASSERT(code <= 0);
-    switch (code) {
-    case 0:
-        return RF_WIRE_OK;
-    case RF_ENOTFOUND:
-        return RF_WIRE_NOT_FOUND;
-    case RF_EMALFORMED:
-    case -EINVAL:
-        return RF_WIRE_MALFORMED;
-    case RF_EUNSUPPORTED:
-    case RF_EVERSION:
-        return RF_WIRE_UNSUPPORTED;
-    case RF_ELIMIT:
-        return RF_WIRE_TOO_LARGE;
-    case RF_EUNAVAILABLE:
-        return RF_WIRE_UNAVAILABLE;
-    default:
-        return RF_WIRE_INTERNAL;
-    }
-}
-
 int rf_wire_code_of(uint8_t status)
 {
     switch (status) {

@@ -111,6 +111,12 @@ struct rf_wire_cursor {
     uint32_t left; /* entries */
 };
 
+/* The name of the next group, or the id of the next member, in a page that has one left. */
+static inline struct rf_slice rf_wire_next_name(struct rf_wire_cursor page)
+{
+    return rf_slice(page.at + 1, page.at[0]);
+}
+
 /* ---- group versions ---- */
 
 /* A group that has a fencing token sends it as its version, with this bit set. */
@@ -137,12 +143,6 @@ static inline uint64_t rf_wire_fencing_token(uint64_t wire_version)
 
 /* "ok", "not found", ...; "unknown status". */
 const char *rf_wire_status_name(uint8_t status);
-
-/*
- * Maps 0 or a negative code to a status. RF_EMALFORMED and -EINVAL become MALFORMED, RF_ELIMIT
- * becomes TOO_LARGE, and errors that a client cannot fix become INTERNAL. No errno is ever sent.
- */
-enum rf_wire_status rf_wire_status_of(int code);
 
 /* Maps a status to 0 or an RF_E... code. INTERNAL and unknown statuses become -EREMOTEIO. */
 int rf_wire_code_of(uint8_t status);
@@ -365,44 +365,18 @@ struct rf_wire_owner {
     struct rf_slice addr; /* 1..RF_NAME_SIZE_MAX bytes */
 };
 
-/* Flags of a member. On the wire they share a byte with its state. */
-enum {
-    RF_WIRE_UNHEALTHY = 0x10,
-    RF_WIRE_IN_PANIC = 0x20, /* in the ring although unhealthy */
-};
+/* The strings of a member record or a REGISTER, with room for further fields. */
+enum { RF_WIRE_MEMBER_TEXTS_SIZE = 10 * (1 + RF_NAME_SIZE_MAX) + RF_META_TEXT_SIZE };
+enum { RF_WIRE_MEMBER_SIZE_MAX = RF_WIRE_MEMBER_TEXTS_SIZE + 64 }; /* with the numbers */
 
+/* A decoded member record. Do not copy it: the member's strings point into `texts`. */
 struct rf_wire_member {
-    struct rf_wire_owner owner;
-    uint16_t replicas; /* the weight: 1..RF_REPLICAS_MAX; may be 0 if not in the ring */
-    enum rf_member_state state;
-    struct rf_slice hash_key; /* empty: the id */
-    uint8_t flags;
-    uint8_t source; /* enum rf_member_source, or a newer value */
-    uint8_t reason; /* enum rf_member_reason, or a newer value */
-    uint32_t ttl_s;
-    uint64_t since_ms;
-    uint64_t instance;
-    struct rf_slice output; /* empty: none */
-    struct rf_slice meta;   /* as in core/value/meta.h, without the NUL; empty: none */
+    /* Resolved for its group's placement, and without `group` and `failure`. Its `source` and
+     * `reason` may have values of a later release. */
+    struct rf_member member;
+    bool is_removed; /* only in a watch; the member then has only its id */
+    char texts[RF_WIRE_MEMBER_TEXTS_SIZE];
 };
-
-/* Id, addr, hash key and output; the fixed fields; the metadata. */
-enum { RF_WIRE_MEMBER_SIZE_MAX = 4 * (1 + RF_NAME_SIZE_MAX) + 25 + 2 + RF_META_TEXT_SIZE - 1 };
-
-/* Storage for the strings of one member. */
-struct rf_wire_member_texts {
-    char bytes[RF_WIRE_MEMBER_SIZE_MAX];
-};
-
-/* Converts a decoded entry to a catalog member. Its strings are in *texts, except for `group`. */
-struct rf_member rf_wire_member_load(const struct rf_wire_member *entry, const char *group,
-                                     struct rf_wire_member_texts *texts);
-
-/* Whether the member can own keys. */
-bool rf_wire_member_is_in_ring(const struct rf_wire_member *member);
-
-/* Converts a catalog member to a list entry. Borrows its strings. */
-struct rf_wire_member rf_wire_member_of(const struct rf_member *member);
 
 struct rf_wire_group {
     struct rf_slice name;
@@ -536,7 +510,7 @@ RF_NODISCARD int rf_wire_watch_reply_begin(struct rf_wire_list *list, uint8_t *o
 RF_NODISCARD int rf_wire_owners_reply_add(struct rf_wire_list *list,
                                           const struct rf_wire_owner *owner);
 RF_NODISCARD int rf_wire_members_reply_add(struct rf_wire_list *list,
-                                           const struct rf_wire_member *member);
+                                           const struct rf_member *member);
 RF_NODISCARD int rf_wire_groups_reply_add(struct rf_wire_list *list,
                                           const struct rf_wire_group *group);
 RF_NODISCARD int rf_wire_info_reply_add_text(struct rf_wire_list *list, const char *name,
@@ -544,7 +518,7 @@ RF_NODISCARD int rf_wire_info_reply_add_text(struct rf_wire_list *list, const ch
 RF_NODISCARD int rf_wire_info_reply_add_u64(struct rf_wire_list *list, const char *name,
                                             uint64_t value);
 RF_NODISCARD int rf_wire_watch_reply_add_member(struct rf_wire_list *list,
-                                                const struct rf_wire_member *member);
+                                                const struct rf_member *member);
 RF_NODISCARD int rf_wire_watch_reply_add_removed(struct rf_wire_list *list, struct rf_slice id);
 
 /*
@@ -647,14 +621,9 @@ struct rf_wire_watch_reply {
     struct rf_wire_cursor changes;
 };
 
-/* An added or changed member, or a removed member, of which only the id is set. */
-struct rf_wire_change {
-    bool is_removed;
-    struct rf_wire_member member;
-};
-
 RF_NODISCARD int rf_wire_watch_reply_decode(const uint8_t *payload, size_t size,
                                             struct rf_wire_watch_reply *ret, struct rf_error *err);
-bool rf_wire_watch_next(struct rf_wire_cursor *changes, struct rf_wire_change *ret_change);
+/* Gives an added or changed member, or a removed member, of which only the id is set. */
+bool rf_wire_watch_next(struct rf_wire_cursor *changes, struct rf_wire_member *ret_change);
 
 #endif

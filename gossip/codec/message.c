@@ -8,31 +8,6 @@
 
 const uint8_t rf_vsn_ours[RF_VSN_SIZE] = {1, 5, 2, 2, 5, 4};
 
-static const char *const type_names[] = {
-    [RF_MESSAGE_PING] = "ping",
-    [RF_MESSAGE_INDIRECT_PING] = "indirectPing",
-    [RF_MESSAGE_ACK] = "ack",
-    [RF_MESSAGE_SUSPECT] = "suspect",
-    [RF_MESSAGE_ALIVE] = "alive",
-    [RF_MESSAGE_DEAD] = "dead",
-    [RF_MESSAGE_PUSH_PULL] = "pushPull",
-    [RF_MESSAGE_COMPOUND] = "compound",
-    [RF_MESSAGE_USER] = "user",
-    [RF_MESSAGE_COMPRESS] = "compress",
-    [RF_MESSAGE_ENCRYPT] = "encrypt",
-    [RF_MESSAGE_NACK] = "nack",
-    [RF_MESSAGE_HAS_CRC] = "hasCrc",
-    [RF_MESSAGE_ERR] = "err",
-};
-
-const char *rf_message_type_name(uint8_t type)
-{
-    if (type == RF_MESSAGE_HAS_LABEL) {
-        return "hasLabel";
-    }
-    return type < sizeof(type_names) / sizeof(type_names[0]) ? type_names[type] : NULL;
-}
-
 bool rf_vsn_is_valid(const uint8_t vsn[RF_VSN_SIZE])
 {
     return vsn[RF_VSN_PMIN] > 0 && vsn[RF_VSN_PMAX] > 0 && vsn[RF_VSN_PMIN] <= vsn[RF_VSN_PCUR] &&
@@ -44,7 +19,7 @@ bool rf_vsn_is_valid(const uint8_t vsn[RF_VSN_SIZE])
 
 #define NAME_SIZE_MAX RF_GOSSIP_NAME_SIZE_MAX
 
-static const struct rf_field ping_fields[] = {
+static const struct rf_pack_field ping_fields[] = {
     RF_FIELD(struct rf_ping, age_ms, "Age", U64, 5, .omit_empty = true),
     RF_FIELD(struct rf_ping, node, "Node", STRING, 1, .limit = NAME_SIZE_MAX),
     RF_FIELD(struct rf_ping, seq_no, "SeqNo", U32, 0),
@@ -56,7 +31,7 @@ static const struct rf_field ping_fields[] = {
              .limit = RF_META_SIZE_MAX),
 };
 
-static const struct rf_field indirect_ping_fields[] = {
+static const struct rf_pack_field indirect_ping_fields[] = {
     RF_FIELD(struct rf_indirect_ping, nack, "Nack", BOOL, 4),
     RF_FIELD(struct rf_indirect_ping, node, "Node", STRING, 3, .limit = NAME_SIZE_MAX),
     RF_FIELD(struct rf_indirect_ping, target.port, "Port", U16, 2),
@@ -68,22 +43,22 @@ static const struct rf_field indirect_ping_fields[] = {
     RF_FIELD(struct rf_indirect_ping, target, "Target", IP, 1),
 };
 
-static const struct rf_field ack_fields[] = {
+static const struct rf_pack_field ack_fields[] = {
     RF_FIELD(struct rf_ack, payload, "Payload", BYTES, 1),
     RF_FIELD(struct rf_ack, seq_no, "SeqNo", U32, 0),
 };
 
-static const struct rf_field nack_fields[] = {
+static const struct rf_pack_field nack_fields[] = {
     RF_FIELD(struct rf_nack, seq_no, "SeqNo", U32, 0),
 };
 
-static const struct rf_field suspect_fields[] = {
+static const struct rf_pack_field suspect_fields[] = {
     RF_FIELD(struct rf_suspect, from, "From", STRING, 2, .limit = NAME_SIZE_MAX),
     RF_FIELD(struct rf_suspect, incarnation, "Incarnation", U32, 0),
     RF_FIELD(struct rf_suspect, node, "Node", STRING, 1, .limit = NAME_SIZE_MAX),
 };
 
-static const struct rf_field alive_fields[] = {
+static const struct rf_pack_field alive_fields[] = {
     RF_FIELD(struct rf_alive, address, "Addr", IP, 2),
     RF_FIELD(struct rf_alive, incarnation, "Incarnation", U32, 0),
     RF_FIELD(struct rf_alive, meta, "Meta", BYTES, 4, .limit = RF_META_SIZE_MAX),
@@ -92,28 +67,28 @@ static const struct rf_field alive_fields[] = {
     RF_FIELD(struct rf_alive, vsn, "Vsn", VSN, 5),
 };
 
-static const struct rf_field dead_fields[] = {
+static const struct rf_pack_field dead_fields[] = {
     RF_FIELD(struct rf_dead, from, "From", STRING, 2, .limit = NAME_SIZE_MAX),
     RF_FIELD(struct rf_dead, incarnation, "Incarnation", U32, 0),
     RF_FIELD(struct rf_dead, node, "Node", STRING, 1, .limit = NAME_SIZE_MAX),
 };
 
-static const struct rf_field compress_fields[] = {
+static const struct rf_pack_field compress_fields[] = {
     RF_FIELD(struct rf_compress, algo, "Algo", U8, 0),
     RF_FIELD(struct rf_compress, buf, "Buf", BYTES, 1),
 };
 
-static const struct rf_field err_fields[] = {
+static const struct rf_pack_field err_fields[] = {
     RF_FIELD(struct rf_err, error, "Error", STRING, 0),
 };
 
-static const struct rf_field push_pull_header_fields[] = {
+static const struct rf_pack_field push_pull_header_fields[] = {
     RF_FIELD(struct rf_push_pull_header, join, "Join", BOOL, 2),
     RF_FIELD(struct rf_push_pull_header, nodes_count, "Nodes", I64, 0),
     RF_FIELD(struct rf_push_pull_header, user_state_size, "UserStateLen", I64, 1),
 };
 
-static const struct rf_field push_node_state_fields[] = {
+static const struct rf_pack_field push_node_state_fields[] = {
     RF_FIELD(struct rf_push_node_state, address, "Addr", IP, 1),
     RF_FIELD(struct rf_push_node_state, incarnation, "Incarnation", U32, 4),
     RF_FIELD(struct rf_push_node_state, meta, "Meta", BYTES, 3, .limit = RF_META_SIZE_MAX),
@@ -123,11 +98,11 @@ static const struct rf_field push_node_state_fields[] = {
     RF_FIELD(struct rf_push_node_state, vsn, "Vsn", VSN, 6),
 };
 
-static const struct rf_field user_msg_header_fields[] = {
+static const struct rf_pack_field user_msg_header_fields[] = {
     RF_FIELD(struct rf_user_msg_header, size, "UserMsgLen", I64, 0),
 };
 
-static const struct rf_fields message_fields[] = {
+static const struct rf_pack_fields message_fields[] = {
     [RF_MESSAGE_PING] = RF_FIELDS(ping_fields, struct rf_ping),
     [RF_MESSAGE_INDIRECT_PING] = RF_FIELDS(indirect_ping_fields, struct rf_indirect_ping),
     [RF_MESSAGE_ACK] = RF_FIELDS(ack_fields, struct rf_ack),
@@ -138,15 +113,15 @@ static const struct rf_fields message_fields[] = {
     [RF_MESSAGE_NACK] = RF_FIELDS(nack_fields, struct rf_nack),
     [RF_MESSAGE_ERR] = RF_FIELDS(err_fields, struct rf_err),
 };
-static const struct rf_fields push_pull_header_table =
+static const struct rf_pack_fields push_pull_header_table =
     RF_FIELDS(push_pull_header_fields, struct rf_push_pull_header);
-static const struct rf_fields push_node_state_table =
+static const struct rf_pack_fields push_node_state_table =
     RF_FIELDS(push_node_state_fields, struct rf_push_node_state);
-static const struct rf_fields user_msg_header_table =
+static const struct rf_pack_fields user_msg_header_table =
     RF_FIELDS(user_msg_header_fields, struct rf_user_msg_header);
 
 /* Returns the field table of a type; NULL if it is not a struct, or has its own functions. */
-static const struct rf_fields *fields_of(uint8_t type)
+static const struct rf_pack_fields *fields_of(uint8_t type)
 {
     if (type >= sizeof(message_fields) / sizeof(message_fields[0]) ||
         message_fields[type].fields == NULL) {
@@ -180,7 +155,7 @@ int rf_message_decode(struct rf_slice bytes, struct rf_message *ret_message)
         ret_message->user = rf_slice_after(bytes, 1);
         return 0;
     }
-    const struct rf_fields *fields = fields_of(bytes.data[0]);
+    const struct rf_pack_fields *fields = fields_of(bytes.data[0]);
     if (fields == NULL) {
         return RF_EUNSUPPORTED;
     }
@@ -202,7 +177,7 @@ int rf_message_encode(const struct rf_message *message, struct rf_packer *packer
     if (message->type == RF_MESSAGE_USER) {
         rf_pack_bytes(packer, message->user);
     } else {
-        const struct rf_fields *fields = fields_of((uint8_t)message->type);
+        const struct rf_pack_fields *fields = fields_of((uint8_t)message->type);
         RF_ASSERT(fields != NULL);
         rf_pack_struct(packer, fields, &message->ping);
     }
@@ -210,28 +185,6 @@ int rf_message_encode(const struct rf_message *message, struct rf_packer *packer
 }
 
 /* ---- compound ---- */
-
-static void pack_u16(struct rf_packer *packer, size_t value)
-{
-    RF_ASSERT(value <= UINT16_MAX);
-    uint8_t bytes[2] = {(uint8_t)(value >> 8), (uint8_t)value};
-    rf_pack_bytes(packer, rf_slice(bytes, sizeof(bytes)));
-}
-
-int rf_compound_encode(const struct rf_slice *parts, size_t count, struct rf_packer *packer)
-{
-    RF_ASSERT(count >= 1 && count <= RF_COMPOUND_PARTS_MAX);
-    size_t start = packer->size;
-    rf_pack_byte(packer, RF_MESSAGE_COMPOUND);
-    rf_pack_byte(packer, (uint8_t)count);
-    for (size_t i = 0; i < count; i++) {
-        pack_u16(packer, parts[i].size);
-    }
-    for (size_t i = 0; i < count; i++) {
-        rf_pack_bytes(packer, parts[i]);
-    }
-    return rf_packer_end(packer, start);
-}
 
 int rf_compound_open(struct rf_slice bytes, struct rf_compound *ret_compound)
 {

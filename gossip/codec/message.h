@@ -43,9 +43,6 @@ enum rf_message_type {
     RF_MESSAGE_HAS_LABEL = 244,
 };
 
-/* Returns "ping", "indirectPing" and so on, or NULL for an unknown type. */
-const char *rf_message_type_name(uint8_t type);
-
 /* ---- version vector ---- */
 
 /* Indexes in a Vsn: minimum, maximum and current version of memberlist (P) and of Serf (D). */
@@ -150,13 +147,6 @@ RF_NODISCARD int rf_message_decode(struct rf_slice bytes, struct rf_message *ret
 RF_NODISCARD int rf_message_encode(const struct rf_message *message, struct rf_packer *packer);
 
 /* ---- compound ---- */
-
-/*
- * Appends a compound of `count` messages, 1..RF_COMPOUND_PARTS_MAX, each of at most 65535 bytes.
- * Returns its size, which is 2 + 2 * count + the parts. Errors: -ENOBUFS.
- */
-RF_NODISCARD int rf_compound_encode(const struct rf_slice *parts, size_t count,
-                                    struct rf_packer *packer);
 
 struct rf_compound {
     struct rf_slice sizes; /* of the remaining parts, two bytes each */

@@ -106,38 +106,38 @@ bool rf_unpack_is_nil(const struct rf_unpacker *unpacker);
 
 /* ---- structs ---- */
 
-enum rf_field_kind {
-    RF_FIELD_U8,     /* uint8_t */
-    RF_FIELD_U16,    /* uint16_t */
-    RF_FIELD_U32,    /* uint32_t */
-    RF_FIELD_U64,    /* uint64_t */
-    RF_FIELD_I64,    /* uint64_t up to INT64_MAX: signed in Go, but never negative */
-    RF_FIELD_BOOL,   /* bool */
-    RF_FIELD_STRING, /* struct rf_slice of at most `limit` bytes; absent is written as empty */
-    RF_FIELD_BYTES,  /* the same; absent is written as nil */
-    RF_FIELD_IP,     /* the IP of a struct rf_address: 4 or 16 bytes, or 0 (written as nil) */
-    RF_FIELD_VSN,    /* uint8_t[6]: exactly 6 bytes, or RF_ELIMIT */
-    RF_FIELD_ARRAY,  /* struct rf_slice: the encoded array, absent for nil */
-    RF_FIELD_MAP,    /* struct rf_slice: the encoded map, absent for nil */
-    RF_FIELD_STRUCT, /* a nested struct, described by `nested` */
+enum rf_pack_field_kind {
+    RF_PACK_U8,     /* uint8_t */
+    RF_PACK_U16,    /* uint16_t */
+    RF_PACK_U32,    /* uint32_t */
+    RF_PACK_U64,    /* uint64_t */
+    RF_PACK_I64,    /* uint64_t up to INT64_MAX: signed in Go, but never negative */
+    RF_PACK_BOOL,   /* bool */
+    RF_PACK_STRING, /* struct rf_slice of at most `limit` bytes; absent is written as empty */
+    RF_PACK_BYTES,  /* the same; absent is written as nil */
+    RF_PACK_IP,     /* the IP of a struct rf_address: 4 or 16 bytes, or 0 (written as nil) */
+    RF_PACK_VSN,    /* uint8_t[6]: exactly 6 bytes, or RF_ELIMIT */
+    RF_PACK_ARRAY,  /* struct rf_slice: the encoded array, absent for nil */
+    RF_PACK_MAP,    /* struct rf_slice: the encoded map, absent for nil */
+    RF_PACK_STRUCT, /* a nested struct, described by `nested` */
 };
 
-struct rf_fields;
+struct rf_pack_fields;
 
-struct rf_field {
+struct rf_pack_field {
     const char *name;
     uint8_t name_size;
-    uint8_t kind;     /* enum rf_field_kind */
+    uint8_t kind;     /* enum rf_pack_field_kind */
     uint8_t declared; /* position when a peer sends the struct as an array */
     bool omit_empty;  /* not written when zero or empty */
     uint16_t offset;  /* in the C struct */
     uint32_t limit;   /* maximum bytes of STRING and BYTES; 0: unlimited */
-    const struct rf_fields *nested;
+    const struct rf_pack_fields *nested;
 };
 
 /* The fields of one struct, sorted by name, which is their order on the wire. */
-struct rf_fields {
-    const struct rf_field *fields;
+struct rf_pack_fields {
+    const struct rf_pack_field *fields;
     size_t count;
     size_t struct_size; /* of the C struct */
 };
@@ -145,10 +145,10 @@ struct rf_fields {
 /* RF_FIELD declares a field of `type`, and RF_FIELDS wraps an array of them. Optional settings
  * follow the position, as in RF_FIELD(struct rf_ack, payload, "Payload", BYTES, 1, .limit =
  * 100). */
-#define RF_FIELD(type, member, wire_name, field_kind, position, ...)                               \
-    {                                                                                              \
-        .name = (wire_name), .name_size = sizeof("" wire_name) - 1, .kind = RF_FIELD_##field_kind, \
-        .declared = (position), .offset = offsetof(type, member), __VA_ARGS__                      \
+#define RF_FIELD(type, member, wire_name, field_kind, position, ...)                              \
+    {                                                                                             \
+        .name = (wire_name), .name_size = sizeof("" wire_name) - 1, .kind = RF_PACK_##field_kind, \
+        .declared = (position), .offset = offsetof(type, member), __VA_ARGS__                     \
     }
 #define RF_FIELDS(array, type)                                    \
     {                                                             \
@@ -156,14 +156,15 @@ struct rf_fields {
     }
 
 /* Writes `value` as a map. rf_packer_end reports an overflow. */
-void rf_pack_struct(struct rf_packer *packer, const struct rf_fields *fields, const void *value);
+void rf_pack_struct(struct rf_packer *packer, const struct rf_pack_fields *fields,
+                    const void *value);
 
 /*
  * Zeroes `ret_value` and reads a map, an array in declared order, or nil into it. Unknown fields
  * are skipped, the last duplicate key wins, and missing fields stay zero.
  * Errors: as for the reader. After RF_ELIMIT the struct has been consumed, but must not be used.
  */
-RF_NODISCARD int rf_unpack_struct(struct rf_unpacker *unpacker, const struct rf_fields *fields,
+RF_NODISCARD int rf_unpack_struct(struct rf_unpacker *unpacker, const struct rf_pack_fields *fields,
                                   void *ret_value);
 
 /* ---- cursors over encoded arrays and maps ---- */

@@ -9,17 +9,17 @@
 enum { VSN_SIZE = 6 };
 
 /* Size of the C type of an integer field. */
-static size_t uint_size(const struct rf_field *field)
+static size_t uint_size(const struct rf_pack_field *field)
 {
     static const uint8_t sizes[] = {
-        [RF_FIELD_U8] = 1,  [RF_FIELD_U16] = 2, [RF_FIELD_U32] = 4,
-        [RF_FIELD_U64] = 8, [RF_FIELD_I64] = 8,
+        [RF_PACK_U8] = 1,  [RF_PACK_U16] = 2, [RF_PACK_U32] = 4,
+        [RF_PACK_U64] = 8, [RF_PACK_I64] = 8,
     };
-    RF_ASSERT(field->kind <= RF_FIELD_I64);
+    RF_ASSERT(field->kind <= RF_PACK_I64);
     return sizes[field->kind];
 }
 
-static uint64_t uint_get(const struct rf_field *field, const void *at)
+static uint64_t uint_get(const struct rf_pack_field *field, const void *at)
 {
     switch (uint_size(field)) {
     case 1:
@@ -33,7 +33,7 @@ static uint64_t uint_get(const struct rf_field *field, const void *at)
     }
 }
 
-static void uint_set(const struct rf_field *field, void *at, uint64_t value)
+static void uint_set(const struct rf_pack_field *field, void *at, uint64_t value)
 {
     switch (uint_size(field)) {
     case 1:
@@ -51,20 +51,20 @@ static void uint_set(const struct rf_field *field, void *at, uint64_t value)
     }
 }
 
-static uint64_t uint_max(const struct rf_field *field)
+static uint64_t uint_max(const struct rf_pack_field *field)
 {
-    return field->kind == RF_FIELD_I64 ? INT64_MAX : UINT64_MAX >> (64 - 8 * uint_size(field));
+    return field->kind == RF_PACK_I64 ? INT64_MAX : UINT64_MAX >> (64 - 8 * uint_size(field));
 }
 
 /* ---- writing ---- */
 
 /* Covers only the kinds that are used with omit_empty. */
-static bool is_empty(const struct rf_field *field, const void *at)
+static bool is_empty(const struct rf_pack_field *field, const void *at)
 {
-    if (field->kind == RF_FIELD_STRING) {
+    if (field->kind == RF_PACK_STRING) {
         return ((const struct rf_slice *)at)->size == 0;
     }
-    if (field->kind == RF_FIELD_IP) {
+    if (field->kind == RF_PACK_IP) {
         return ((const struct rf_address *)at)->ip_size == 0;
     }
     return uint_get(field, at) == 0;
@@ -79,62 +79,63 @@ static void pack_encoded(struct rf_packer *packer, const struct rf_slice *encode
     }
 }
 
-static void pack_field(struct rf_packer *packer, const struct rf_field *field, const void *at)
+static void pack_field(struct rf_packer *packer, const struct rf_pack_field *field, const void *at)
 {
     const struct rf_slice *slice = at;
     const struct rf_address *address = at;
-    switch ((enum rf_field_kind)field->kind) {
-    case RF_FIELD_U8:
-    case RF_FIELD_U16:
-    case RF_FIELD_U32:
-    case RF_FIELD_U64:
-    case RF_FIELD_I64:
+    switch ((enum rf_pack_field_kind)field->kind) {
+    case RF_PACK_U8:
+    case RF_PACK_U16:
+    case RF_PACK_U32:
+    case RF_PACK_U64:
+    case RF_PACK_I64:
         rf_pack_uint(packer, uint_get(field, at));
         break;
-    case RF_FIELD_BOOL:
+    case RF_PACK_BOOL:
         rf_pack_bool(packer, *(const bool *)at);
         break;
-    case RF_FIELD_STRING:
+    case RF_PACK_STRING:
         rf_pack_raw(packer, *slice);
         break;
-    case RF_FIELD_BYTES:
+    case RF_PACK_BYTES:
         if (slice->data == NULL) {
             rf_pack_nil(packer);
         } else {
             rf_pack_raw(packer, *slice);
         }
         break;
-    case RF_FIELD_IP:
+    case RF_PACK_IP:
         if (address->ip_size == 0) {
             rf_pack_nil(packer);
         } else {
             rf_pack_raw(packer, rf_slice(address->ip, address->ip_size));
         }
         break;
-    case RF_FIELD_VSN:
+    case RF_PACK_VSN:
         rf_pack_raw(packer, rf_slice(at, VSN_SIZE));
         break;
-    case RF_FIELD_ARRAY:
-    case RF_FIELD_MAP:
+    case RF_PACK_ARRAY:
+    case RF_PACK_MAP:
         pack_encoded(packer, slice);
         break;
-    case RF_FIELD_STRUCT:
+    case RF_PACK_STRUCT:
         rf_pack_struct(packer, field->nested, at);
         break;
     }
 }
 
-void rf_pack_struct(struct rf_packer *packer, const struct rf_fields *fields, const void *value)
+void rf_pack_struct(struct rf_packer *packer, const struct rf_pack_fields *fields,
+                    const void *value)
 {
     const uint8_t *bytes = value;
     uint32_t count = 0;
     for (size_t i = 0; i < fields->count; i++) {
-        const struct rf_field *field = &fields->fields[i];
+        const struct rf_pack_field *field = &fields->fields[i];
         count += !field->omit_empty || !is_empty(field, bytes + field->offset);
     }
     rf_pack_map(packer, count);
     for (size_t i = 0; i < fields->count; i++) {
-        const struct rf_field *field = &fields->fields[i];
+        const struct rf_pack_field *field = &fields->fields[i];
         if (field->omit_empty && is_empty(field, bytes + field->offset)) {
             continue;
         }
@@ -196,7 +197,7 @@ static int unpack_encoded(struct rf_unpacker *unpacker, bool is_map, struct rf_s
     return 0;
 }
 
-static int unpack_uint(struct rf_unpacker *unpacker, const struct rf_field *field, void *at)
+static int unpack_uint(struct rf_unpacker *unpacker, const struct rf_pack_field *field, void *at)
 {
     uint64_t number = 0;
     int rc = rf_unpack_uint(unpacker, uint_max(field), &number);
@@ -206,29 +207,29 @@ static int unpack_uint(struct rf_unpacker *unpacker, const struct rf_field *fiel
     return rc;
 }
 
-static int unpack_field(struct rf_unpacker *unpacker, const struct rf_field *field, void *at)
+static int unpack_field(struct rf_unpacker *unpacker, const struct rf_pack_field *field, void *at)
 {
-    switch ((enum rf_field_kind)field->kind) {
-    case RF_FIELD_U8:
-    case RF_FIELD_U16:
-    case RF_FIELD_U32:
-    case RF_FIELD_U64:
-    case RF_FIELD_I64:
+    switch ((enum rf_pack_field_kind)field->kind) {
+    case RF_PACK_U8:
+    case RF_PACK_U16:
+    case RF_PACK_U32:
+    case RF_PACK_U64:
+    case RF_PACK_I64:
         return unpack_uint(unpacker, field, at);
-    case RF_FIELD_BOOL:
+    case RF_PACK_BOOL:
         return rf_unpack_bool(unpacker, at);
-    case RF_FIELD_STRING:
-    case RF_FIELD_BYTES:
+    case RF_PACK_STRING:
+    case RF_PACK_BYTES:
         return rf_unpack_raw(unpacker, field->limit == 0 ? SIZE_MAX : field->limit, at);
-    case RF_FIELD_IP:
+    case RF_PACK_IP:
         return unpack_ip(unpacker, at);
-    case RF_FIELD_VSN:
+    case RF_PACK_VSN:
         return unpack_vsn(unpacker, at);
-    case RF_FIELD_ARRAY:
+    case RF_PACK_ARRAY:
         return unpack_encoded(unpacker, false, at);
-    case RF_FIELD_MAP:
+    case RF_PACK_MAP:
         return unpack_encoded(unpacker, true, at);
-    case RF_FIELD_STRUCT:
+    case RF_PACK_STRUCT:
         return rf_unpack_struct(unpacker, field->nested, at);
     }
     RF_ASSERT(false);
@@ -236,7 +237,7 @@ static int unpack_field(struct rf_unpacker *unpacker, const struct rf_field *fie
 }
 
 /* Names are short, so this loop is faster than a call of memcmp. */
-static bool has_name(const struct rf_field *field, struct rf_slice name)
+static bool has_name(const struct rf_pack_field *field, struct rf_slice name)
 {
     if (name.size != field->name_size) {
         return false;
@@ -251,13 +252,13 @@ static bool has_name(const struct rf_field *field, struct rf_slice name)
 
 /* Tries the field at `position` first: peers write fields in our order, and the push/pull of a
  * large cluster has millions of them. */
-static const struct rf_field *field_named(const struct rf_fields *fields, struct rf_slice name,
-                                          size_t position)
+static const struct rf_pack_field *field_named(const struct rf_pack_fields *fields,
+                                               struct rf_slice name, size_t position)
 {
     size_t count = fields->count;
     for (size_t i = 0; i < count; i++, position++) {
         position = position < count ? position : 0;
-        const struct rf_field *field = &fields->fields[position];
+        const struct rf_pack_field *field = &fields->fields[position];
         if (has_name(field, name)) {
             return field;
         }
@@ -265,7 +266,8 @@ static const struct rf_field *field_named(const struct rf_fields *fields, struct
     return NULL;
 }
 
-static const struct rf_field *field_declared(const struct rf_fields *fields, uint32_t position)
+static const struct rf_pack_field *field_declared(const struct rf_pack_fields *fields,
+                                                  uint32_t position)
 {
     for (size_t i = 0; i < fields->count; i++) {
         if (fields->fields[i].declared == position) {
@@ -292,7 +294,8 @@ static int open_struct(struct rf_unpacker *unpacker, bool *ret_is_array, uint32_
     return rc;
 }
 
-int rf_unpack_struct(struct rf_unpacker *unpacker, const struct rf_fields *fields, void *ret_value)
+int rf_unpack_struct(struct rf_unpacker *unpacker, const struct rf_pack_fields *fields,
+                     void *ret_value)
 {
     struct rf_unpacker at = *unpacker;
     uint8_t *bytes = ret_value;
@@ -305,7 +308,7 @@ int rf_unpack_struct(struct rf_unpacker *unpacker, const struct rf_fields *field
     }
     int result = 0;
     for (uint32_t i = 0; i < count; i++) {
-        const struct rf_field *field;
+        const struct rf_pack_field *field;
         if (is_array) {
             field = field_declared(fields, i);
         } else {

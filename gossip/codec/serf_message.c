@@ -5,57 +5,39 @@
 
 #include "core/base/assert.h"
 
-static const char *const type_names[] = {
-    [RF_SERF_LEAVE] = "leave",
-    [RF_SERF_JOIN] = "join",
-    [RF_SERF_PUSH_PULL] = "pushPull",
-    [RF_SERF_USER_EVENT] = "userEvent",
-    [RF_SERF_QUERY] = "query",
-    [RF_SERF_QUERY_RESPONSE] = "queryResponse",
-    [RF_SERF_CONFLICT_RESPONSE] = "conflictResponse",
-    [RF_SERF_KEY_REQUEST] = "keyRequest",
-    [RF_SERF_KEY_RESPONSE] = "keyResponse",
-    [RF_SERF_RELAY] = "relay",
-};
-
-const char *rf_serf_type_name(uint8_t type)
-{
-    return type < sizeof(type_names) / sizeof(type_names[0]) ? type_names[type] : NULL;
-}
-
 /* ---- the tables: wire name, kind, declared position ---- */
 
 #define NAME_SIZE_MAX RF_GOSSIP_NAME_SIZE_MAX
 
-static const struct rf_field leave_fields[] = {
+static const struct rf_pack_field leave_fields[] = {
     RF_FIELD(struct rf_serf_leave, ltime, "LTime", U64, 0),
     RF_FIELD(struct rf_serf_leave, node, "Node", STRING, 1, .limit = NAME_SIZE_MAX),
     RF_FIELD(struct rf_serf_leave, prune, "Prune", BOOL, 2),
 };
 
-static const struct rf_field join_fields[] = {
+static const struct rf_pack_field join_fields[] = {
     RF_FIELD(struct rf_serf_join, ltime, "LTime", U64, 0),
     RF_FIELD(struct rf_serf_join, node, "Node", STRING, 1, .limit = NAME_SIZE_MAX),
 };
 
-static const struct rf_field push_pull_fields[] = {
+static const struct rf_pack_field push_pull_fields[] = {
     RF_FIELD(struct rf_serf_push_pull, event_ltime, "EventLTime", U64, 3),
     RF_FIELD(struct rf_serf_push_pull, events, "Events", ARRAY, 4),
     RF_FIELD(struct rf_serf_push_pull, ltime, "LTime", U64, 0),
     RF_FIELD(struct rf_serf_push_pull, left_members, "LeftMembers", ARRAY, 2),
     RF_FIELD(struct rf_serf_push_pull, query_ltime, "QueryLTime", U64, 5),
-    RF_FIELD(struct rf_serf_push_pull, registry, "Registry", STRING, 6),
+    RF_FIELD(struct rf_serf_push_pull, registry, "Registry", STRING, 6, .omit_empty = true),
     RF_FIELD(struct rf_serf_push_pull, status_ltimes, "StatusLTimes", MAP, 1),
 };
 
-static const struct rf_field user_event_fields[] = {
+static const struct rf_pack_field user_event_fields[] = {
     RF_FIELD(struct rf_serf_user_event, cc, "CC", BOOL, 3),
     RF_FIELD(struct rf_serf_user_event, ltime, "LTime", U64, 0),
     RF_FIELD(struct rf_serf_user_event, name, "Name", STRING, 1),
     RF_FIELD(struct rf_serf_user_event, payload, "Payload", BYTES, 2),
 };
 
-static const struct rf_field query_fields[] = {
+static const struct rf_pack_field query_fields[] = {
     RF_FIELD(struct rf_serf_query, address, "Addr", IP, 2),
     RF_FIELD(struct rf_serf_query, filters, "Filters", ARRAY, 5),
     RF_FIELD(struct rf_serf_query, flags, "Flags", U32, 6),
@@ -69,7 +51,7 @@ static const struct rf_field query_fields[] = {
     RF_FIELD(struct rf_serf_query, timeout_ns, "Timeout", I64, 8),
 };
 
-static const struct rf_field query_response_fields[] = {
+static const struct rf_pack_field query_response_fields[] = {
     RF_FIELD(struct rf_serf_query_response, flags, "Flags", U32, 3),
     RF_FIELD(struct rf_serf_query_response, from, "From", STRING, 2, .limit = NAME_SIZE_MAX),
     RF_FIELD(struct rf_serf_query_response, id, "ID", U32, 1),
@@ -77,7 +59,7 @@ static const struct rf_field query_response_fields[] = {
     RF_FIELD(struct rf_serf_query_response, payload, "Payload", BYTES, 4),
 };
 
-static const struct rf_field member_fields[] = {
+static const struct rf_pack_field member_fields[] = {
     RF_FIELD(struct rf_serf_member, address, "Addr", IP, 1),
     RF_FIELD(struct rf_serf_member, delegate_cur, "DelegateCur", U8, 10),
     RF_FIELD(struct rf_serf_member, delegate_max, "DelegateMax", U8, 9),
@@ -91,11 +73,11 @@ static const struct rf_field member_fields[] = {
     RF_FIELD(struct rf_serf_member, tags, "Tags", MAP, 3),
 };
 
-static const struct rf_field key_request_fields[] = {
+static const struct rf_pack_field key_request_fields[] = {
     RF_FIELD(struct rf_serf_key_request, key, "Key", BYTES, 0),
 };
 
-static const struct rf_field key_response_fields[] = {
+static const struct rf_pack_field key_response_fields[] = {
     RF_FIELD(struct rf_serf_key_response, keys, "Keys", ARRAY, 2),
     RF_FIELD(struct rf_serf_key_response, message, "Message", STRING, 1),
     RF_FIELD(struct rf_serf_key_response, primary_key, "PrimaryKey", STRING, 3),
@@ -103,7 +85,7 @@ static const struct rf_field key_response_fields[] = {
 };
 
 /* The nested address is a view of struct rf_serf_relay, and uses its offsets. */
-static const struct rf_field relay_address_fields[] = {
+static const struct rf_pack_field relay_address_fields[] = {
     RF_FIELD(struct rf_serf_relay, dest, "IP", IP, 0),
     RF_FIELD(struct rf_serf_relay, dest.port, "Port", U16, 1),
     RF_FIELD(struct rf_serf_relay, zone, "Zone", STRING, 2),
@@ -111,38 +93,38 @@ static const struct rf_field relay_address_fields[] = {
 static_assert(offsetof(struct rf_serf_relay, dest) == 0 &&
                   offsetof(struct rf_serf_relay, zone) < offsetof(struct rf_serf_relay, dest_name),
               "reading the nested address zeroes the fields up to dest_name, and no others");
-static const struct rf_fields relay_address_table = {relay_address_fields, 3,
-                                                     offsetof(struct rf_serf_relay, dest_name)};
+static const struct rf_pack_fields relay_address_table = {
+    relay_address_fields, 3, offsetof(struct rf_serf_relay, dest_name)};
 
-static const struct rf_field relay_fields[] = {
+static const struct rf_pack_field relay_fields[] = {
     RF_FIELD(struct rf_serf_relay, dest, "DestAddr", STRUCT, 0, .nested = &relay_address_table),
     RF_FIELD(struct rf_serf_relay, dest_name, "DestName", STRING, 1, .limit = NAME_SIZE_MAX),
 };
 
-static const struct rf_field slot_fields[] = {
+static const struct rf_pack_field slot_fields[] = {
     RF_FIELD(struct rf_serf_event_slot, events, "Events", ARRAY, 1),
     RF_FIELD(struct rf_serf_event_slot, ltime, "LTime", U64, 0),
 };
-static const struct rf_fields slot_table = RF_FIELDS(slot_fields, struct rf_serf_event_slot);
+static const struct rf_pack_fields slot_table = RF_FIELDS(slot_fields, struct rf_serf_event_slot);
 
 struct event {
     struct rf_slice name;
     struct rf_slice payload;
 };
-static const struct rf_field event_fields[] = {
+static const struct rf_pack_field event_fields[] = {
     RF_FIELD(struct event, name, "Name", STRING, 0),
     RF_FIELD(struct event, payload, "Payload", BYTES, 1),
 };
-static const struct rf_fields event_table = RF_FIELDS(event_fields, struct event);
+static const struct rf_pack_fields event_table = RF_FIELDS(event_fields, struct event);
 
-static const struct rf_field filter_tag_fields[] = {
+static const struct rf_pack_field filter_tag_fields[] = {
     RF_FIELD(struct rf_serf_filter, expr, "Expr", STRING, 1),
     RF_FIELD(struct rf_serf_filter, tag, "Tag", STRING, 0),
 };
-static const struct rf_fields filter_tag_table =
+static const struct rf_pack_fields filter_tag_table =
     RF_FIELDS(filter_tag_fields, struct rf_serf_filter);
 
-static const struct rf_fields message_fields[] = {
+static const struct rf_pack_fields message_fields[] = {
     [RF_SERF_LEAVE] = RF_FIELDS(leave_fields, struct rf_serf_leave),
     [RF_SERF_JOIN] = RF_FIELDS(join_fields, struct rf_serf_join),
     [RF_SERF_PUSH_PULL] = RF_FIELDS(push_pull_fields, struct rf_serf_push_pull),
@@ -268,7 +250,6 @@ int rf_serf_message_decode(struct rf_slice bytes, struct rf_serf_message *ret_me
 int rf_serf_message_encode(const struct rf_serf_message *message, struct rf_packer *packer)
 {
     RF_ASSERT((size_t)message->type < sizeof(message_fields) / sizeof(message_fields[0]));
-    RF_ASSERT(message->type != RF_SERF_PUSH_PULL);
     size_t start = packer->size;
     rf_pack_byte(packer, (uint8_t)message->type);
     if (message->type == RF_SERF_CONFLICT_RESPONSE && message->member.is_nil) {
@@ -365,121 +346,21 @@ bool rf_serf_next_event(struct rf_cursor *cursor, struct rf_slice *ret_name,
     return true;
 }
 
-enum push_pull_part { PART_EVENTS, PART_LEFT_MEMBERS, PART_STATUS_LTIMES };
-
-static void pack_key(struct rf_packer *packer, const char *key)
+void rf_serf_pack_slot_begin(struct rf_packer *packer, uint32_t events_count)
 {
-    rf_pack_raw(packer, rf_slice_text(key));
+    rf_pack_map(packer, 2);
+    rf_pack_raw(packer, rf_slice_text("Events"));
+    rf_pack_array(packer, events_count);
 }
 
-/* Closes the open slot, whose LTime follows its events. */
-static void close_slot(struct rf_serf_push_pull_writer *writer)
+void rf_serf_pack_event(struct rf_packer *packer, struct rf_slice name, struct rf_slice payload)
 {
-    if (writer->slot_is_open) {
-        RF_ASSERT(writer->entries_left == 0);
-        pack_key(writer->packer, "LTime");
-        rf_pack_uint(writer->packer, writer->slot_ltime);
-        writer->slot_is_open = false;
-    }
+    const struct event event = {.name = name, .payload = payload};
+    rf_pack_struct(packer, &event_table, &event);
 }
 
-void rf_serf_push_pull_begin(struct rf_serf_push_pull_writer *writer, struct rf_packer *packer,
-                             uint64_t ltime, uint64_t event_ltime, uint64_t query_ltime,
-                             uint32_t slots_count, struct rf_slice registry)
+void rf_serf_pack_slot_end(struct rf_packer *packer, uint64_t ltime)
 {
-    *writer = (struct rf_serf_push_pull_writer){
-        .registry = registry,
-        .packer = packer,
-        .start = packer->size,
-        .query_ltime = query_ltime,
-        .ltime = ltime,
-        .slots_left = slots_count,
-        .part = PART_EVENTS,
-    };
-    rf_pack_byte(packer, RF_SERF_PUSH_PULL);
-    rf_pack_map(packer, registry.size > 0 ? 7 : 6);
-    pack_key(packer, "EventLTime");
-    rf_pack_uint(packer, event_ltime);
-    pack_key(packer, "Events");
-    rf_pack_array(packer, slots_count);
-}
-
-void rf_serf_push_pull_slot_nil(struct rf_serf_push_pull_writer *writer)
-{
-    close_slot(writer);
-    RF_ASSERT(writer->part == PART_EVENTS && writer->slots_left > 0);
-    writer->slots_left--;
-    rf_pack_nil(writer->packer);
-}
-
-void rf_serf_push_pull_slot(struct rf_serf_push_pull_writer *writer, uint64_t ltime,
-                            uint32_t events_count)
-{
-    close_slot(writer);
-    RF_ASSERT(writer->part == PART_EVENTS && writer->slots_left > 0);
-    writer->slots_left--;
-    writer->slot_is_open = true;
-    writer->slot_ltime = ltime;
-    writer->entries_left = events_count;
-    rf_pack_map(writer->packer, 2);
-    pack_key(writer->packer, "Events");
-    rf_pack_array(writer->packer, events_count);
-}
-
-void rf_serf_push_pull_event(struct rf_serf_push_pull_writer *writer, struct rf_slice name,
-                             struct rf_slice payload)
-{
-    RF_ASSERT(writer->slot_is_open && writer->entries_left > 0);
-    writer->entries_left--;
-    struct event event = {.name = name, .payload = payload};
-    rf_pack_struct(writer->packer, &event_table, &event);
-}
-
-void rf_serf_push_pull_left_members(struct rf_serf_push_pull_writer *writer, uint32_t count)
-{
-    close_slot(writer);
-    RF_ASSERT(writer->part == PART_EVENTS && writer->slots_left == 0);
-    writer->part = PART_LEFT_MEMBERS;
-    writer->entries_left = count;
-    pack_key(writer->packer, "LTime");
-    rf_pack_uint(writer->packer, writer->ltime);
-    pack_key(writer->packer, "LeftMembers");
-    rf_pack_array(writer->packer, count);
-}
-
-void rf_serf_push_pull_left_member(struct rf_serf_push_pull_writer *writer, struct rf_slice name)
-{
-    RF_ASSERT(writer->part == PART_LEFT_MEMBERS && writer->entries_left > 0);
-    writer->entries_left--;
-    rf_pack_raw(writer->packer, name);
-}
-
-void rf_serf_push_pull_status_ltimes(struct rf_serf_push_pull_writer *writer, uint32_t count)
-{
-    RF_ASSERT(writer->part == PART_LEFT_MEMBERS && writer->entries_left == 0);
-    writer->part = PART_STATUS_LTIMES;
-    writer->entries_left = count;
-    pack_key(writer->packer, "QueryLTime");
-    rf_pack_uint(writer->packer, writer->query_ltime);
-    if (writer->registry.size > 0) {
-        pack_key(writer->packer, "Registry");
-        rf_pack_raw(writer->packer, writer->registry);
-    }
-    pack_key(writer->packer, "StatusLTimes");
-    rf_pack_map(writer->packer, count);
-}
-
-void rf_serf_push_pull_status_ltime(struct rf_serf_push_pull_writer *writer, struct rf_slice name,
-                                    uint64_t ltime)
-{
-    RF_ASSERT(writer->part == PART_STATUS_LTIMES && writer->entries_left > 0);
-    writer->entries_left--;
-    rf_pack_raw(writer->packer, name);
-    rf_pack_uint(writer->packer, ltime);
-}
-
-int rf_serf_push_pull_end(struct rf_serf_push_pull_writer *writer)
-{
-    RF_ASSERT(writer->part == PART_STATUS_LTIMES && writer->entries_left == 0);
-    return rf_packer_end(writer->packer, writer->start);
+    rf_pack_raw(packer, rf_slice_text("LTime"));
+    rf_pack_uint(packer, ltime);
 }

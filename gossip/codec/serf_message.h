@@ -20,7 +20,6 @@
 #include "gossip/codec/msgpack.h"
 
 enum {
-    RF_USER_EVENT_SIZE_MAX = 512,       /* Serf's default UserEventSizeLimit */
     RF_USER_EVENT_SIZE_HARD_MAX = 9216, /* the highest value of UserEventSizeLimit */
     RF_QUERY_SIZE_MAX = 1024,           /* Serf's QuerySizeLimit, for our own queries */
     /* Serf's QueryResponseSizeLimit, including the relay header */
@@ -40,9 +39,6 @@ enum rf_serf_type {
     RF_SERF_RELAY = 9,
 };
 
-/* Returns "leave", "join" and so on, or NULL for an unknown type. */
-const char *rf_serf_type_name(uint8_t type);
-
 struct rf_serf_leave {
     uint64_t ltime;
     struct rf_slice node;
@@ -54,7 +50,6 @@ struct rf_serf_join {
     struct rf_slice node;
 };
 
-/* For decoding only; encode it with the rf_serf_push_pull_* functions below. */
 struct rf_serf_push_pull {
     uint64_t ltime;
     uint64_t event_ltime;
@@ -159,7 +154,7 @@ RF_NODISCARD int rf_serf_message_decode(struct rf_slice bytes, struct rf_serf_me
 
 /*
  * Appends the message with Serf's type byte, but without memberlist's user type (08), and returns
- * its size. Encoded lists and maps are copied verbatim. Not for RF_SERF_PUSH_PULL.
+ * its size. Encoded lists and maps are copied verbatim.
  * Errors: -ENOBUFS it does not fit; the packer is unchanged.
  */
 RF_NODISCARD int rf_serf_message_encode(const struct rf_serf_message *message,
@@ -187,7 +182,7 @@ RF_NODISCARD int rf_serf_filter_decode(struct rf_slice bytes, struct rf_serf_fil
 RF_NODISCARD int rf_serf_filter_encode(const struct rf_serf_filter *filter,
                                        struct rf_packer *packer);
 
-/* ---- push/pull: reading the recent events ---- */
+/* ---- the recent events of a push/pull ---- */
 
 struct rf_serf_event_slot {
     uint64_t ltime;
@@ -200,46 +195,9 @@ bool rf_serf_next_event_slot(struct rf_cursor *cursor, struct rf_serf_event_slot
 bool rf_serf_next_event(struct rf_cursor *cursor, struct rf_slice *ret_name,
                         struct rf_slice *ret_payload);
 
-/* ---- push/pull: writing ---- */
-
-/*
- * Streams a push/pull body without intermediate lists. Call the functions in wire order, which is
- * asserted:
- * - begin
- * - slots_count times: slot and its events, or slot_nil
- * - left_members(count), then count times left_member
- * - status_ltimes(count), then count times status_ltime
- * - end
- *
- * Run it with a counting packer first to get the size.
- */
-struct rf_serf_push_pull_writer {
-    struct rf_slice registry;
-    struct rf_packer *packer;
-    size_t start;
-    uint64_t query_ltime;
-    uint64_t ltime;
-    uint32_t slots_left;
-    uint32_t entries_left; /* of the open list */
-    uint64_t slot_ltime;   /* of the open slot: its LTime follows its events on the wire */
-    bool slot_is_open;
-    uint8_t part; /* private: the current section */
-};
-
-void rf_serf_push_pull_begin(struct rf_serf_push_pull_writer *writer, struct rf_packer *packer,
-                             uint64_t ltime, uint64_t event_ltime, uint64_t query_ltime,
-                             uint32_t slots_count, struct rf_slice registry);
-void rf_serf_push_pull_slot_nil(struct rf_serf_push_pull_writer *writer);
-void rf_serf_push_pull_slot(struct rf_serf_push_pull_writer *writer, uint64_t ltime,
-                            uint32_t events_count);
-void rf_serf_push_pull_event(struct rf_serf_push_pull_writer *writer, struct rf_slice name,
-                             struct rf_slice payload);
-void rf_serf_push_pull_left_members(struct rf_serf_push_pull_writer *writer, uint32_t count);
-void rf_serf_push_pull_left_member(struct rf_serf_push_pull_writer *writer, struct rf_slice name);
-void rf_serf_push_pull_status_ltimes(struct rf_serf_push_pull_writer *writer, uint32_t count);
-void rf_serf_push_pull_status_ltime(struct rf_serf_push_pull_writer *writer, struct rf_slice name,
-                                    uint64_t ltime);
-/* Returns the size of the body. Errors: -ENOBUFS; the packer is rolled back to before begin. */
-RF_NODISCARD int rf_serf_push_pull_end(struct rf_serf_push_pull_writer *writer);
+/* These append one slot to the array of events: begin, `events_count` events, end. */
+void rf_serf_pack_slot_begin(struct rf_packer *packer, uint32_t events_count);
+void rf_serf_pack_event(struct rf_packer *packer, struct rf_slice name, struct rf_slice payload);
+void rf_serf_pack_slot_end(struct rf_packer *packer, uint64_t ltime);
 
 #endif

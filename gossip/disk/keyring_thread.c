@@ -2,13 +2,13 @@
 #include "gossip/disk/keyring_thread.h"
 
 #include <errno.h>
-#include <semaphore.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "core/base/assert.h"
+#include "core/base/container.h"
 #include "gossip/disk/keyring_file.h"
 #include "gossip/disk/thread.h"
 
@@ -16,8 +16,6 @@ enum job_state { JOB_NONE, JOB_SAVE, JOB_LOAD, JOB_CHECK, JOB_DONE };
 
 struct rf_keyring_thread {
     struct rf_disk_thread thread;
-    sem_t wake;                 /* posted for each job, and at shutdown */
-    atomic_bool is_over;        /* no more jobs */
     atomic_int state;           /* enum job_state; passes ownership of the fields below */
     struct rf_keyring *keyring; /* to save, or as loaded; owned */
     int code;
@@ -26,8 +24,15 @@ struct rf_keyring_thread {
     char path[];
 };
 
-static void do_job(struct rf_keyring_thread *thread, enum job_state job)
+/* A submitted job completes even at shutdown. */
+static uint64_t work(struct rf_disk_thread *disk, bool is_last)
 {
+    (void)is_last;
+    struct rf_keyring_thread *thread = RF_CONTAINER(disk, struct rf_keyring_thread, thread);
+    const int job = atomic_load_explicit(&thread->state, memory_order_acquire);
+    if (job == JOB_NONE || job == JOB_DONE) {
+        return UINT64_MAX;
+    }
     RF_ASSERT((thread->keyring != NULL) == (job == JOB_SAVE));
     thread->err = (struct rf_error){0};
     if (job == JOB_SAVE) {
@@ -35,7 +40,6 @@ static void do_job(struct rf_keyring_thread *thread, enum job_state job)
     } else if (job == JOB_CHECK) {
         thread->code = rf_keyring_file_is_writable(thread->path) ? 0 : -EROFS;
     } else {
-        thread->keyring = NULL;
         thread->code = rf_keyring_file_load(thread->path, &thread->keyring, &thread->err);
     }
     atomic_store_explicit(&thread->state, JOB_DONE, memory_order_release);
@@ -44,35 +48,14 @@ static void do_job(struct rf_keyring_thread *thread, enum job_state job)
         (void)!write(thread->wake_fd, &one, sizeof(one)); /* fails only if already readable */
         rf_disk_thread_unlock_owner(&thread->thread);
     }
+    return UINT64_MAX;
 }
 
-static void thread_free(struct rf_keyring_thread *thread)
+static void free_state(struct rf_disk_thread *disk)
 {
+    struct rf_keyring_thread *thread = RF_CONTAINER(disk, struct rf_keyring_thread, thread);
     rf_keyring_free(thread->keyring);
-    sem_destroy(&thread->wake);
-    rf_disk_thread_fini(&thread->thread);
     free(thread);
-}
-
-static void *run(void *context)
-{
-    struct rf_keyring_thread *thread = context;
-    for (;;) {
-        while (sem_wait(&thread->wake) < 0) {
-            RF_ASSERT(errno == EINTR);
-        }
-        enum job_state job =
-            (enum job_state)atomic_load_explicit(&thread->state, memory_order_acquire);
-        if (job != JOB_NONE && job != JOB_DONE) { /* a submitted job completes even at shutdown */
-            do_job(thread, job);
-        }
-        if (atomic_load_explicit(&thread->is_over, memory_order_acquire)) {
-            if (rf_disk_thread_was_abandoned_at_end(&thread->thread)) {
-                thread_free(thread);
-            }
-            return NULL;
-        }
-    }
 }
 
 int rf_keyring_thread_new(const char *path, int wake_fd, struct rf_keyring_thread **ret_thread,
@@ -85,11 +68,9 @@ int rf_keyring_thread_new(const char *path, int wake_fd, struct rf_keyring_threa
     }
     memcpy(thread->path, path, path_size);
     thread->wake_fd = wake_fd;
-    sem_init(&thread->wake, 0, 0);
-    int code = rf_disk_thread_start(&thread->thread, "rf-keyring", run, thread);
+    thread->thread = (struct rf_disk_thread){.work = work, .free_state = free_state};
+    int code = rf_disk_thread_start(&thread->thread, "rf-keyring");
     if (code < 0) {
-        sem_destroy(&thread->wake);
-        free(thread);
         return rf_error_set(err, code, "no thread for the keyring file: %s", rf_strerror(code));
     }
     *ret_thread = thread;
@@ -98,13 +79,8 @@ int rf_keyring_thread_new(const char *path, int wake_fd, struct rf_keyring_threa
 
 void rf_keyring_thread_free(struct rf_keyring_thread *thread)
 {
-    if (thread == NULL) {
-        return;
-    }
-    atomic_store_explicit(&thread->is_over, true, memory_order_release);
-    sem_post(&thread->wake);
-    if (rf_disk_thread_end(&thread->thread)) {
-        thread_free(thread);
+    if (thread != NULL) {
+        (void)rf_disk_thread_end(&thread->thread);
     }
 }
 
@@ -112,7 +88,7 @@ static void begin(struct rf_keyring_thread *thread, enum job_state job)
 {
     RF_ASSERT(atomic_load_explicit(&thread->state, memory_order_acquire) == JOB_NONE);
     atomic_store_explicit(&thread->state, job, memory_order_release);
-    sem_post(&thread->wake);
+    rf_disk_thread_wake(&thread->thread);
 }
 
 void rf_keyring_thread_save(struct rf_keyring_thread *thread, struct rf_keyring *keyring)

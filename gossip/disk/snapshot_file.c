@@ -3,20 +3,19 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <semaphore.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/base/container.h"
+#include "core/os/file.h"
 #include "gossip/disk/thread.h"
 
 #define FILE_NAME "members.snapshot"
-#define TEMPORARY_NAME "members.snapshot.new"
 
 enum { PAUSE_MIN_MS = 1000, PAUSE_MAX_MS = 30000 };
 
@@ -25,10 +24,8 @@ struct rf_snapshot_file {
     const struct rf_log *log; /* borrowed from the owner, as are the counters */
     struct rf_gossip_counters *counters;
     struct rf_disk_thread thread;
-    struct rf_snapshot_batch *last; /* written at shutdown; set before stop_wanted */
+    struct rf_snapshot_batch *last; /* written at shutdown; set before the thread is stopped */
     /* shared between threads */
-    sem_t wake;
-    atomic_bool stop_wanted;
     atomic_bool wants_full;
     _Atomic(struct rf_snapshot_batch *) slot;
     /* owned by the writer thread */
@@ -37,7 +34,7 @@ struct rf_snapshot_file {
     uint64_t full_size; /* size of the last full snapshot */
     bool is_failing;    /* only a full snapshot is accepted */
     uint32_t pause_ms;  /* backoff after the next failure */
-    uint64_t retry_ms;  /* when to request a full snapshot */
+    uint64_t retry_ns;  /* when to request a full snapshot, or UINT64_MAX */
 };
 
 struct rf_snapshot_batch *rf_snapshot_batch_new(uint8_t *bytes, size_t size, bool is_full)
@@ -61,27 +58,10 @@ void rf_snapshot_batch_free(struct rf_snapshot_batch *batch)
 
 /* ---- writing ---- */
 
-static int write_all(int fd, const uint8_t *bytes, size_t size, uint64_t offset)
-{
-    while (size > 0) {
-        ssize_t written = pwrite(fd, bytes, size, (off_t)offset);
-        if (written < 0 && errno == EINTR) {
-            continue;
-        }
-        if (written <= 0) {
-            return written < 0 ? -errno : -EIO;
-        }
-        bytes += written;
-        size -= (size_t)written;
-        offset += (uint64_t)written;
-    }
-    return 0;
-}
-
 static int append(struct rf_snapshot_file *file, const struct rf_snapshot_batch *batch)
 {
     RF_ASSERT(file->fd >= 0 && !file->is_failing);
-    int code = write_all(file->fd, batch->bytes, batch->size, file->size);
+    int code = rf_file_write(file->fd, rf_slice(batch->bytes, batch->size));
     if (code < 0) {
         int undone = ftruncate(file->fd, (off_t)file->size);
         (void)undone; /* readers skip a truncated record */
@@ -91,34 +71,13 @@ static int append(struct rf_snapshot_file *file, const struct rf_snapshot_batch 
     return 0;
 }
 
-static int write_temporary(const struct rf_snapshot_file *file, int fd,
-                           const struct rf_snapshot_batch *batch)
-{
-    int code = write_all(fd, batch->bytes, batch->size, 0);
-    if (code == 0 && fsync(fd) < 0) {
-        code = -errno;
-    }
-    if (code == 0 && renameat(file->dir_fd, TEMPORARY_NAME, file->dir_fd, FILE_NAME) < 0) {
-        code = -errno;
-    }
-    return code;
-}
-
 /* Replaces the file atomically. */
 static int replace(struct rf_snapshot_file *file, const struct rf_snapshot_batch *batch)
 {
     RF_ASSERT(batch->is_full);
-    int fd = openat(file->dir_fd, TEMPORARY_NAME,
-                    O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600);
+    const int fd = rf_file_replace(file->dir_fd, FILE_NAME, rf_slice(batch->bytes, batch->size));
     if (fd < 0) {
-        return -errno;
-    }
-    int code = write_temporary(file, fd, batch);
-    if (code < 0) {
-        close(fd);
-        /* if this fails, the next attempt truncates it */
-        (void)unlinkat(file->dir_fd, TEMPORARY_NAME, 0);
-        return code;
+        return fd;
     }
     if (file->fd >= 0) {
         close(file->fd);
@@ -126,7 +85,7 @@ static int replace(struct rf_snapshot_file *file, const struct rf_snapshot_batch
     file->fd = fd;
     file->size = batch->size;
     file->full_size = batch->size;
-    return fsync(file->dir_fd) < 0 ? -errno : 0;
+    return 0;
 }
 
 static void failed(struct rf_snapshot_file *file, int code)
@@ -137,7 +96,7 @@ static void failed(struct rf_snapshot_file *file, int code)
            rf_strerror(code));
     file->is_failing = true;
     rf_counter_set(&file->counters->snapshot_failing, 1);
-    file->retry_ms = rf_clock_ns() / RF_MS + file->pause_ms;
+    file->retry_ns = rf_clock_ns() + file->pause_ms * RF_MS;
     file->pause_ms = 2 * file->pause_ms < PAUSE_MAX_MS ? 2 * file->pause_ms : PAUSE_MAX_MS;
 }
 
@@ -148,6 +107,7 @@ static void succeeded(struct rf_snapshot_file *file)
                (unsigned long long)file->size);
     }
     file->is_failing = false;
+    file->retry_ns = UINT64_MAX;
     rf_counter_set(&file->counters->snapshot_failing, 0);
     file->pause_ms = PAUSE_MIN_MS;
     rf_counter_set(&file->counters->snapshot_size, file->size);
@@ -177,66 +137,35 @@ static void batch_write(struct rf_snapshot_file *file, const struct rf_snapshot_
     rf_disk_thread_unlock_owner(&file->thread);
 }
 
-static void file_free(struct rf_snapshot_file *file)
+static void free_state(struct rf_disk_thread *thread)
 {
+    struct rf_snapshot_file *file = RF_CONTAINER(thread, struct rf_snapshot_file, thread);
     rf_snapshot_batch_free(atomic_load_explicit(&file->slot, memory_order_acquire));
     rf_snapshot_batch_free(file->last);
     if (file->fd >= 0) {
         close(file->fd);
     }
     close(file->dir_fd);
-    sem_destroy(&file->wake);
-    rf_disk_thread_fini(&file->thread);
     free(file);
 }
 
-/* Waits for a batch, or until it is time to request a full snapshot. */
-static void wait_for_work(struct rf_snapshot_file *file)
+static uint64_t work(struct rf_disk_thread *thread, bool is_last)
 {
-    if (!file->is_failing || file->retry_ms == UINT64_MAX) {
-        while (sem_wait(&file->wake) < 0 && errno == EINTR) {
-        }
-        return;
+    struct rf_snapshot_file *file = RF_CONTAINER(thread, struct rf_snapshot_file, thread);
+    struct rf_snapshot_batch *batch =
+        atomic_exchange_explicit(&file->slot, NULL, memory_order_acq_rel);
+    if (batch != NULL) {
+        batch_write(file, batch);
+        rf_snapshot_batch_free(batch);
     }
-    const struct timespec until = {.tv_sec = (time_t)(file->retry_ms / 1000),
-                                   .tv_nsec = (long)(file->retry_ms % 1000) * 1000000};
-    while (sem_clockwait(&file->wake, CLOCK_MONOTONIC, &until) < 0 && errno == EINTR) {
+    if (is_last && file->last != NULL && !rf_disk_thread_is_abandoned(thread)) {
+        batch_write(file, file->last);
     }
-    if (rf_clock_ns() / RF_MS >= file->retry_ms) {
-        file->retry_ms = UINT64_MAX; /* requested */
+    if (rf_clock_ns() >= file->retry_ns) {
+        file->retry_ns = UINT64_MAX;
         atomic_store_explicit(&file->wants_full, true, memory_order_relaxed);
     }
-}
-
-static void *run(void *context)
-{
-    struct rf_snapshot_file *file = context;
-    for (;;) {
-        bool is_last = atomic_load_explicit(&file->stop_wanted, memory_order_acquire);
-        struct rf_snapshot_batch *batch =
-            atomic_exchange_explicit(&file->slot, NULL, memory_order_acq_rel);
-        if (batch == NULL && is_last) {
-            batch = file->last;
-            file->last = NULL;
-        }
-        if (batch != NULL) {
-            batch_write(file, batch);
-            rf_snapshot_batch_free(batch);
-        }
-        bool is_abandoned = !rf_disk_thread_lock_owner(&file->thread);
-        if (!is_abandoned) {
-            rf_disk_thread_unlock_owner(&file->thread);
-        }
-        if (is_abandoned || (batch == NULL && is_last)) {
-            if (rf_disk_thread_was_abandoned_at_end(&file->thread)) {
-                file_free(file);
-            }
-            return NULL;
-        }
-        if (batch == NULL) {
-            wait_for_work(file);
-        }
-    }
+    return file->retry_ns;
 }
 
 /* ---- called by the gossip thread ---- */
@@ -253,14 +182,13 @@ bool rf_snapshot_file_wants_full(const struct rf_snapshot_file *file)
 
 void rf_snapshot_file_submit(struct rf_snapshot_file *file, struct rf_snapshot_batch *batch)
 {
-    RF_ASSERT(!atomic_load_explicit(&file->stop_wanted, memory_order_relaxed));
     if (batch->is_full) { /* clear it first, so that a later request is not lost */
         atomic_store_explicit(&file->wants_full, false, memory_order_relaxed);
     }
     struct rf_snapshot_batch *before =
         atomic_exchange_explicit(&file->slot, batch, memory_order_acq_rel);
     RF_ASSERT(before == NULL);
-    sem_post(&file->wake);
+    rf_disk_thread_wake(&file->thread);
 }
 
 /* ---- reading ---- */
@@ -364,27 +292,23 @@ int rf_snapshot_file_open(const struct rf_data_dir *dir, const struct rf_log *lo
     file->counters = counters;
     file->fd = -1;
     file->pause_ms = PAUSE_MIN_MS;
-    file->retry_ms = UINT64_MAX;
+    file->retry_ns = UINT64_MAX;
     atomic_init(&file->wants_full, true); /* compact and repair the file at each start */
-    sem_init(&file->wake, 0, 0);
+    file->thread = (struct rf_disk_thread){.work = work, .free_state = free_state};
     rf_snapshot_init(ret_snapshot, seed);
     int code = load(file, ret_snapshot, err);
     if (code < 0) {
-        goto fail;
+        rf_snapshot_fini(ret_snapshot);
+        free_state(&file->thread);
+        return code;
     }
-    code = rf_disk_thread_start(&file->thread, "rf-snapshot", run, file);
+    code = rf_disk_thread_start(&file->thread, "rf-snapshot");
     if (code < 0) {
-        (void)rf_error_set(err, code, "no thread for the snapshot: %s", rf_strerror(code));
-        goto fail;
+        rf_snapshot_fini(ret_snapshot);
+        return rf_error_set(err, code, "no thread for the snapshot: %s", rf_strerror(code));
     }
     *ret_file = file;
     return 0;
-fail:
-    rf_snapshot_fini(ret_snapshot);
-    close(file->dir_fd);
-    sem_destroy(&file->wake);
-    free(file);
-    return code;
 }
 
 void rf_snapshot_file_close(struct rf_snapshot_file *file, struct rf_snapshot_batch *last)
@@ -394,12 +318,8 @@ void rf_snapshot_file_close(struct rf_snapshot_file *file, struct rf_snapshot_ba
         return;
     }
     file->last = last;
-    atomic_store_explicit(&file->stop_wanted, true, memory_order_release);
-    sem_post(&file->wake);
     const struct rf_log *log = file->log;
-    if (rf_disk_thread_end(&file->thread)) {
-        file_free(file);
-    } else {
+    if (!rf_disk_thread_end(&file->thread)) {
         rf_log(log, RF_LOG_WARN,
                "snapshot_abandoned file=%s error=\"the disk has not responded for %d s: unwritten "
                "records are lost\"",

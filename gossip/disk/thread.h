@@ -11,38 +11,43 @@
 
 #include <pthread.h>
 #include <semaphore.h>
+#include <stdatomic.h>
 #include <stdbool.h>
+#include <stdint.h>
 
 #include "core/base/error.h"
 
 enum { RF_DISK_TIMEOUT_MS = 5000 }; /* an fsync on a busy disk takes a second or two */
 
-/* Embedded in the thread's state; private. */
+/* Embedded in the thread's state. The owner sets the first two fields; the others are private. */
 struct rf_disk_thread {
+    /* Does the pending work, at the start and after each wake-up. `is_last`: the owner is leaving.
+     * Returns when to be called again without a wake-up (rf_clock_ns), or UINT64_MAX. */
+    uint64_t (*work)(struct rf_disk_thread *thread, bool is_last);
+    void (*free_state)(struct rf_disk_thread *thread); /* frees the enclosing struct */
     pthread_t thread;
     pthread_mutex_t mutex;
+    sem_t wake;
     sem_t ended;
+    atomic_bool stop_wanted;
     bool is_ended;
-    bool is_abandoned;
+    atomic_bool is_abandoned; /* written under the mutex */
 };
 
-/* Starts the thread with all signals blocked. Errors: -EAGAIN. */
-RF_NODISCARD int rf_disk_thread_start(struct rf_disk_thread *thread, const char *name,
-                                      void *(*run)(void *context), void *context);
+/* Starts the thread with all signals blocked. Errors: -EAGAIN; the state has been freed. */
+RF_NODISCARD int rf_disk_thread_start(struct rf_disk_thread *thread, const char *name);
 
-/* Waits for the thread, which must have been asked to stop. True: it exited, and the caller frees
- * its state. False: it was abandoned, and the caller must not touch that state again. Threads: the
- * owner. */
-RF_NODISCARD bool rf_disk_thread_end(struct rf_disk_thread *thread);
+/* Makes the thread call `work`. */
+void rf_disk_thread_wake(struct rf_disk_thread *thread);
 
-/* Call after rf_disk_thread_end returned true, or if the thread never started. */
-void rf_disk_thread_fini(struct rf_disk_thread *thread);
+/* Stops the thread after a last call of `work`, and frees its state. Returns false if it was
+ * abandoned instead. The owner must not touch the state again in either case. */
+bool rf_disk_thread_end(struct rf_disk_thread *thread);
 
 /* For the thread itself. lock_owner returns true if the owner still exists, and keeps it from
- * leaving until the unlock. was_abandoned_at_end is the thread's last call: if it returns true, the
- * thread frees its state and calls fini. */
+ * leaving until the unlock. */
 bool rf_disk_thread_lock_owner(struct rf_disk_thread *thread);
 void rf_disk_thread_unlock_owner(struct rf_disk_thread *thread);
-bool rf_disk_thread_was_abandoned_at_end(struct rf_disk_thread *thread);
+bool rf_disk_thread_is_abandoned(const struct rf_disk_thread *thread);
 
 #endif

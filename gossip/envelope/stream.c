@@ -501,36 +501,18 @@ static int step_tail(struct rf_stream_parser *parser)
     return 1;
 }
 
-static int step(struct rf_stream_parser *parser)
-{
-    switch ((enum state)parser->state) {
-    case STATE_LABEL:
-        return step_label(parser);
-    case STATE_FIRST_BYTE:
-        return step_first_byte(parser);
-    case STATE_FRAME:
-        return step_frame(parser);
-    case STATE_TYPE:
-        return step_type(parser);
-    case STATE_COMPRESS_OPEN:
-        return step_compress_open(parser);
-    case STATE_COMPRESS_FIELDS:
-        return step_compress_fields(parser);
-    case STATE_INFLATE:
-        return step_inflate(parser);
-    case STATE_HEADER:
-        return step_header(parser);
-    case STATE_NODES:
-        return step_nodes(parser);
-    case STATE_TAIL:
-        return step_tail(parser);
-    case STATE_DONE:
-    case STATE_REFUSED:
-        break;
-    }
-    RF_ASSERT(!"a state with something to do");
-    return 0;
-}
+static int (*const steps[STATE_DONE])(struct rf_stream_parser *parser) = {
+    [STATE_LABEL] = step_label,
+    [STATE_FIRST_BYTE] = step_first_byte,
+    [STATE_FRAME] = step_frame,
+    [STATE_TYPE] = step_type,
+    [STATE_COMPRESS_OPEN] = step_compress_open,
+    [STATE_COMPRESS_FIELDS] = step_compress_fields,
+    [STATE_INFLATE] = step_inflate,
+    [STATE_HEADER] = step_header,
+    [STATE_NODES] = step_nodes,
+    [STATE_TAIL] = step_tail,
+};
 
 static int append(struct rf_stream_parser *parser, const uint8_t *data, size_t size)
 {
@@ -577,7 +559,8 @@ int rf_stream_parser_feed(struct rf_stream_parser *parser, const uint8_t *data, 
         return refuse_for_memory(parser, rc);
     }
     do {
-        rc = step(parser);
+        RF_ASSERT(parser->state < STATE_DONE);
+        rc = steps[parser->state](parser);
     } while (rc == 1 && parser->state != STATE_DONE);
     if (rc == 0 && parser->bytes_size > RF_STREAM_PLAIN_MAX + LAYERS_SIZE_MAX) {
         return malformed(parser, RF_ELIMIT);

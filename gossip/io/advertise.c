@@ -89,10 +89,14 @@ static struct rf_advertise_host clients_of(const struct rf_advertise *advertise,
     return clients;
 }
 
-/* Copies the tags, with the detected address in `addr`. */
+/* Copies the tags, with the address in `addr` if it is a detected one. Returns their size. */
 static int complete(struct rf_slice meta, const struct rf_advertise_host *clients,
                     uint8_t ret_meta[RF_META_SIZE_MAX], struct rf_error *err)
 {
+    if (!clients->is_auto) {
+        memcpy(ret_meta, meta.data, meta.size);
+        return (int)meta.size;
+    }
     char text[RF_ADDRESS_TEXT_SIZE];
     rf_address_format(&clients->address, text);
     struct rf_packer packer = rf_packer(ret_meta, RF_META_SIZE_MAX);
@@ -109,12 +113,7 @@ int rf_advertise_set_tags(struct rf_advertise *advertise, struct rf_slice meta,
                           struct rf_error *err)
 {
     const struct rf_advertise_host clients = clients_of(advertise, meta);
-    int size = (int)meta.size;
-    if (clients.is_auto) {
-        size = complete(meta, &clients, ret_meta, err);
-    } else {
-        memcpy(ret_meta, meta.data, meta.size);
-    }
+    const int size = complete(meta, &clients, ret_meta, err);
     if (size < 0) {
         return size;
     }
@@ -191,17 +190,12 @@ bool rf_advertise_poll(struct rf_advertise *advertise, const struct rf_address *
         return false;
     }
     const struct rf_slice meta = rf_slice(advertise->meta, advertise->meta_size);
-    int size = (int)meta.size;
-    if (advertise->clients.is_auto) {
-        struct rf_error err = {0};
-        size = complete(meta, &advertise->clients, ret_meta, &err);
-        if (size < 0) { /* the longer address does not fit: keep the old one */
-            rf_log(log, RF_LOG_ERROR, "address_refused error=\"%s\"", err.text);
-            *advertise = before;
-            return false;
-        }
-    } else {
-        memcpy(ret_meta, meta.data, meta.size);
+    struct rf_error err = {0};
+    const int size = complete(meta, &advertise->clients, ret_meta, &err);
+    if (size < 0) { /* the longer address does not fit: keep the old one */
+        rf_log(log, RF_LOG_ERROR, "address_refused error=\"%s\"", err.text);
+        *advertise = before;
+        return false;
     }
     *ret_meta_size = (size_t)size;
     if (has_moved) {

@@ -10,6 +10,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/os/connect.h"
 
 /* A stream reads and writes concurrently, because a peer may reject a request while it is still
  * being sent. After a reply we shut down our side and wait for the peer to close (LINGER): closing
@@ -555,22 +556,16 @@ static struct rf_stream_result connect_advance(struct rf_streams *streams, int s
 {
     struct stream *stream = &streams->slots[slot];
     RF_ASSERT(stream->state == STATE_CONNECT && !stream->is_accepted);
-    int error = 0;
-    socklen_t size = sizeof(error);
-    if (getsockopt(stream->fd, SOL_SOCKET, SO_ERROR, &error, &size) < 0) {
-        error = errno;
-    }
-    if (error != 0) {
-        return fail(streams, slot, -error, NULL); /* the code is descriptive enough */
+    const int code = rf_connect_result(stream->fd);
+    if (code < 0) { /* the code is descriptive enough */
+        return code == -EINPROGRESS ? no_result : fail(streams, slot, code, NULL);
     }
     stream->state = STATE_ACTIVE;
     return active_advance(streams, slot, 0);
 }
 
-struct rf_stream_result rf_streams_ready(struct rf_streams *streams, uint64_t now_ns, uint64_t key,
-                                         uint32_t events)
+struct rf_stream_result rf_streams_ready(struct rf_streams *streams, uint64_t key, uint32_t events)
 {
-    (void)now_ns; /* progress does not extend a deadline */
     int slot = (int)(key & UINT32_MAX);
     RF_ASSERT(slot < RF_STREAM_SLOTS);
     struct stream *stream = &streams->slots[slot];
@@ -636,27 +631,19 @@ static struct rf_stream_result connect_failed(const struct rf_output *output, in
                                      .text = text};
 }
 
-struct rf_stream_result rf_streams_connect(struct rf_streams *streams, uint64_t now_ns,
+struct rf_stream_result rf_streams_connect(struct rf_streams *streams,
                                            const struct rf_output *output)
 {
-    (void)now_ns; /* the state machine has set the deadline */
-    struct sockaddr_storage sockaddr;
-    socklen_t size = rf_address_to_sockaddr(&output->address, &sockaddr);
-    if (size == 0) {
+    if (output->address.ip_size != 4 && output->address.ip_size != 16) {
         return connect_failed(output, -EAFNOSUPPORT, "the address is neither IPv4 nor IPv6");
     }
     /* Exchanges that the state machine has abandoned stay open until they end. */
     if (streams->own_count >= RF_SWIM_EXCHANGES_MAX) {
         return connect_failed(output, RF_ELIMIT, "too many streams");
     }
-    int fd = socket(sockaddr.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    const int fd = rf_connect_start(&output->address, NULL);
     if (fd < 0) {
-        return connect_failed(output, -errno, "no socket");
-    }
-    if (connect(fd, (struct sockaddr *)&sockaddr, size) < 0 && errno != EINPROGRESS) {
-        int code = -errno;
-        close(fd);
-        return connect_failed(output, code, NULL);
+        return connect_failed(output, fd, NULL);
     }
     int slot = slot_take(streams, fd, STATE_CONNECT, EPOLLOUT);
     if (slot < 0) {

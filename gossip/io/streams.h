@@ -81,13 +81,12 @@ void rf_streams_accept(struct rf_streams *streams, uint64_t now_ns, int fd,
                        const struct rf_address *peer);
 
 /* Starts an RF_OUTPUT_EXCHANGE. An immediate failure returns DONE with slot -1. */
-struct rf_stream_result rf_streams_connect(struct rf_streams *streams, uint64_t now_ns,
+struct rf_stream_result rf_streams_connect(struct rf_streams *streams,
                                            const struct rf_output *output);
 
 /* Handles epoll `events` for `key`, which holds the slot and its generation. Ignores a stale
- * key. */
-struct rf_stream_result rf_streams_ready(struct rf_streams *streams, uint64_t now_ns, uint64_t key,
-                                         uint32_t events);
+ * key. Progress does not extend the deadline. */
+struct rf_stream_result rf_streams_ready(struct rf_streams *streams, uint64_t key, uint32_t events);
 
 /* Ends one expired stream. Repeat until the result type is NONE. */
 struct rf_stream_result rf_streams_expire(struct rf_streams *streams, uint64_t now_ns);

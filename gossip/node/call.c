@@ -11,6 +11,7 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/container.h"
+#include "core/base/thread.h"
 #include "gossip/node/member_list.h"
 
 /* Exceeds the longest input, a push/pull of the largest cluster. */
@@ -67,17 +68,6 @@ void rf_driver_wake(const struct rf_gossip *gossip)
     (void)!write(gossip->wake_fd, &one, sizeof(one)); /* fails only if already readable */
 }
 
-static bool wait_for(sem_t *semaphore, uint32_t timeout_ms)
-{
-    const struct timespec deadline = rf_clock_timespec(rf_clock_ns() + timeout_ms * RF_MS);
-    while (sem_clockwait(semaphore, CLOCK_MONOTONIC, &deadline) < 0) {
-        if (errno != EINTR) {
-            return false;
-        }
-    }
-    return true;
-}
-
 /* Timed, because other callers may keep taking the mutex while the gossip thread hangs. Uses the
  * wall clock because ThreadSanitizer does not support pthread_mutex_clocklock. */
 static bool lock_call_mutex(struct rf_gossip *gossip)
@@ -99,14 +89,15 @@ static bool call_do(struct rf_gossip *gossip, struct rf_call *call, uint32_t lat
     struct rf_call *before = atomic_exchange_explicit(&gossip->call, call, memory_order_acq_rel);
     RF_ASSERT(before == NULL);
     rf_driver_wake(gossip);
-    bool has_begun = wait_for(&call->done, CALL_TIMEOUT_MS);
+    bool has_begun = rf_semaphore_wait(&call->done, rf_clock_ns() + CALL_TIMEOUT_MS * RF_MS);
     if (!has_begun && atomic_exchange_explicit(&gossip->call, NULL, memory_order_acq_rel) == call) {
         /* Never started: drop the thread's reference. Ours remains, so nothing is freed. */
         atomic_fetch_sub_explicit(&call->refs, 1, memory_order_relaxed);
     }
     pthread_mutex_unlock(&gossip->call_mutex);
     if (has_begun && !atomic_load_explicit(&call->is_done, memory_order_acquire)) {
-        (void)wait_for(&call->done, later_ms); /* `is_done` has the result */
+        /* `is_done` has the result. */
+        (void)rf_semaphore_wait(&call->done, rf_clock_ns() + later_ms * RF_MS);
     }
     return atomic_load_explicit(&call->is_done, memory_order_acquire);
 }
@@ -186,32 +177,28 @@ void rf_driver_call_end(void *argument, int code, const struct rf_error *err)
 
 /* ---- public functions ---- */
 
-struct list_argument {
-    struct rf_gossip_members *members;
-};
-
 static int list_members(struct rf_gossip *gossip, uint64_t now_ns, void *argument,
                         struct rf_error *err)
 {
-    struct list_argument *list = argument;
+    struct rf_gossip_event **list = argument;
     (void)now_ns;
     (void)err;
-    list->members = rf_member_list_new(gossip->serf);
-    return list->members == NULL ? -ENOMEM : 0;
+    *list = rf_member_event_resync_new(gossip->serf);
+    return *list == NULL ? -ENOMEM : 0;
 }
 
 static void drop_members(void *argument)
 {
-    rf_gossip_members_free(((struct list_argument *)argument)->members);
+    rf_gossip_event_free(*(struct rf_gossip_event **)argument);
 }
 
 int rf_gossip_members(struct rf_gossip *gossip, struct rf_gossip_members **ret_members)
 {
-    struct list_argument list = {0};
+    struct rf_gossip_event *list = NULL;
     int code =
-        rf_driver_call_long(gossip, list_members, drop_members, &list, sizeof(list), 0, NULL);
+        rf_driver_call_long(gossip, list_members, drop_members, &list, sizeof(void *), 0, NULL);
     if (code == 0) {
-        *ret_members = list.members;
+        *ret_members = &list->members;
     }
     return code;
 }
@@ -273,7 +260,7 @@ int rf_gossip_leave(struct rf_gossip *gossip, uint32_t timeout_ms)
 {
     atomic_store_explicit(&gossip->leave_wanted, true, memory_order_release);
     rf_driver_wake(gossip);
-    if (!wait_for(&gossip->left, timeout_ms)) {
+    if (!rf_semaphore_wait(&gossip->left, rf_clock_ns() + timeout_ms * RF_MS)) {
         return -ETIMEDOUT;
     }
     sem_post(&gossip->left); /* wake the next waiter */

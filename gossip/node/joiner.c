@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "gossip/codec/tags.h"
@@ -208,18 +209,13 @@ void rf_joiner_count_registries(struct rf_joiner *joiner, const char *own_name)
 
 /* ---- backoff ---- */
 
-static uint64_t larger(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 /* Returns the time of the next attempt for a seed that was lost at `since_ns`. */
 static uint64_t next_after(struct rf_joiner *joiner, uint64_t since_ns)
 {
     uint64_t members = rf_serf_alive_count(joiner->serf);
-    uint64_t min_ns = larger(RF_JOIN_PAUSE_MIN_NS, members * RF_JOIN_SHARE_MIN_NS);
-    uint64_t max_ns = larger(RF_JOIN_PAUSE_MAX_NS, members * RF_JOIN_SHARE_MAX_NS);
-    uint64_t pause_ns = larger(min_ns, (joiner->now_ns - since_ns) / 8);
+    uint64_t min_ns = MAX(RF_JOIN_PAUSE_MIN_NS, members * RF_JOIN_SHARE_MIN_NS);
+    uint64_t max_ns = MAX(RF_JOIN_PAUSE_MAX_NS, members * RF_JOIN_SHARE_MAX_NS);
+    uint64_t pause_ns = MAX(min_ns, (joiner->now_ns - since_ns) / 8);
     pause_ns = pause_ns < max_ns ? pause_ns : max_ns;
     return joiner->now_ns + pause_ns * 3 / 4 + rf_random_below(&joiner->random, pause_ns / 2);
 }
@@ -230,7 +226,7 @@ static uint64_t first_after_loss(struct rf_joiner *joiner)
 {
     uint64_t spread_ns = rf_serf_alive_count(joiner->serf) * RF_JOIN_SHARE_MIN_NS;
     return joiner->now_ns + RF_JOIN_PAUSE_MIN_NS * 3 / 4 +
-           rf_random_below(&joiner->random, larger(RF_JOIN_PAUSE_MIN_NS / 2, spread_ns));
+           rf_random_below(&joiner->random, MAX(RF_JOIN_PAUSE_MIN_NS / 2, spread_ns));
 }
 
 static void seed_rest(struct rf_joiner *joiner, struct rf_seed *seed)

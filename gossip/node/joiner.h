@@ -20,7 +20,7 @@
  * gossip address, which is joined in the same attempt. The port and the last success decide which
  * protocol is tried first.
  *
- * Threads: the gossip thread only. Never blocks; see io/resolver.h.
+ * Threads: the gossip thread only. Never blocks; see core/os/resolver.h.
  */
 #ifndef RF_GOSSIP_NODE_JOINER_H
 #define RF_GOSSIP_NODE_JOINER_H
@@ -32,10 +32,10 @@
 #include "core/base/error.h"
 #include "core/base/log.h"
 #include "core/base/random.h"
+#include "core/os/resolver.h"
 #include "core/value/address.h"
 #include "gossip/base/output.h"
 #include "gossip/gossip.h"
-#include "gossip/io/resolver.h"
 #include "gossip/node/seed_count.h"
 #include "gossip/serf/serf.h"
 

@@ -12,6 +12,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/base/grow.h"
 #include "core/base/text.h"
 #include "gossip/codec/serf_message.h"
 #include "gossip/node/node.h"
@@ -68,14 +69,8 @@ static void drop_query(void *argument)
 static int note(struct rf_key_query *query, enum record_kind kind, struct rf_slice name,
                 struct rf_slice payload)
 {
-    if (query->records_count == query->records_capacity) {
-        size_t capacity = query->records_capacity == 0 ? 64 : 2 * query->records_capacity;
-        struct rf_key_record *records = realloc(query->records, capacity * sizeof(records[0]));
-        if (records == NULL) {
-            return -ENOMEM;
-        }
-        query->records = records;
-        query->records_capacity = capacity;
+    if (!RF_GROW(query->records, query->records_count, query->records_capacity)) {
+        return -ENOMEM;
     }
     struct rf_key_record record = {.kind = kind,
                                    .name_size = name.size,

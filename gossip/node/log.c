@@ -3,68 +3,24 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "core/base/clock.h"
 #include "core/base/text.h"
 
-#define WINDOW_NS UINT64_C(60000000000)
-
-/* Lines per minute. Member changes come in bursts; for most other topics one line is enough. */
-static uint32_t lines_max(enum rf_driver_topic topic)
-{
-    switch (topic) {
-    case RF_TOPIC_MEMBER:
-        return 200;
-    case RF_TOPIC_KEYS:
-        return 60;
-    case RF_TOPIC_SUSPECT:
-    case RF_TOPIC_REFUTE:
-    case RF_TOPIC_PUSH_PULL:
-    case RF_TOPIC_PAUSED:
-    case RF_TOPIC_CONFLICT:
-        return 10;
-    case RF_TOPIC_PACKET_REJECTED:
-    case RF_TOPIC_SEND_FAILED:
-    case RF_TOPIC_RECEIVE_FAILED:
-    case RF_TOPIC_STREAM_REJECTED:
-    case RF_TOPIC_ACCEPT_FAILED:
-    case RF_TOPIC_RESYNC:
-    case RF_TOPIC_OWN_CONFLICT:
-    case RF_TOPIC_ADDRESS_REUSED:
-    case RF_TOPIC_UDP_BROKEN:
-    case RF_TOPIC_LIMIT:
-    case RF_TOPICS_COUNT:
-        return 1;
-    }
-    return 1;
-}
-
-/* Returns true if a line may be logged, and the number suppressed before it in
- * *ret_suppressed_count. */
-static bool limit_allows(struct rf_driver_log_limit *limit, enum rf_driver_topic topic,
-                         uint32_t *ret_suppressed_count)
-{
-    uint64_t now_ns = rf_clock_boot_ns();
-    if (now_ns >= limit->window_end_ns) {
-        limit->window_end_ns = now_ns + WINDOW_NS;
-        limit->count = 0;
-    }
-    if (limit->count >= lines_max(topic)) {
-        limit->suppressed_count++;
-        return false;
-    }
-    limit->count++;
-    *ret_suppressed_count = limit->suppressed_count;
-    limit->suppressed_count = 0;
-    return true;
-}
+/* Lines per minute. Member changes come in bursts; for the topics not listed one line is enough. */
+static const uint32_t lines_max[RF_TOPICS_COUNT] = {
+    [RF_TOPIC_MEMBER] = 200,  [RF_TOPIC_KEYS] = 60,      [RF_TOPIC_SUSPECT] = 10,
+    [RF_TOPIC_REFUTE] = 10,   [RF_TOPIC_PUSH_PULL] = 10, [RF_TOPIC_PAUSED] = 10,
+    [RF_TOPIC_CONFLICT] = 10,
+};
 
 void rf_driver_log(struct rf_gossip *gossip, enum rf_driver_topic topic, enum rf_log_level level,
                    const char *format, ...)
 {
-    uint32_t suppressed_count = 0;
+    struct rf_log_limit *limit = &gossip->log_limits[topic];
     if (!rf_log_wants(&gossip->log, level) ||
-        !limit_allows(&gossip->log_limits[topic], topic, &suppressed_count)) {
+        !rf_log_admit(limit, rf_clock_boot_ns(), MAX(lines_max[topic], 1), 60)) {
         return;
     }
     char line[512];
@@ -72,38 +28,21 @@ void rf_driver_log(struct rf_gossip *gossip, enum rf_driver_topic topic, enum rf
     va_start(args, format);
     (void)vsnprintf(line, sizeof(line), format, args); /* truncation is acceptable */
     va_end(args);
-    if (suppressed_count > 0) {
-        rf_log(&gossip->log, level, "%s suppressed=%u", line, suppressed_count);
-    } else {
-        rf_log(&gossip->log, level, "%s", line);
-    }
+    rf_log(&gossip->log, level, "%s%s", line, limit->suffix);
 }
 
-static const char *change_name(enum rf_member_change change)
-{
-    switch (change) {
-    case RF_MEMBER_CHANGE_JOIN:
-        return "joined";
-    case RF_MEMBER_CHANGE_STATUS:
-        return "changed";
-    case RF_MEMBER_CHANGE_UPDATE:
-        return "updated";
-    case RF_MEMBER_CHANGE_LEAVE:
-        return "left";
-    case RF_MEMBER_CHANGE_FAILED:
-        return "failed";
-    case RF_MEMBER_CHANGE_REAP:
-        return "reaped";
-    }
-    return "changed";
-}
+static const char *const change_names[] = {
+    [RF_MEMBER_CHANGE_JOIN] = "joined",    [RF_MEMBER_CHANGE_STATUS] = "changed",
+    [RF_MEMBER_CHANGE_UPDATE] = "updated", [RF_MEMBER_CHANGE_LEAVE] = "left",
+    [RF_MEMBER_CHANGE_FAILED] = "failed",  [RF_MEMBER_CHANGE_REAP] = "reaped",
+};
 
 void rf_driver_log_member(struct rf_gossip *gossip, const struct rf_output *output)
 {
     char name[RF_QUOTE_SIZE];
     char address[RF_ADDRESS_TEXT_SIZE];
     rf_driver_log(gossip, RF_TOPIC_MEMBER, RF_LOG_INFO, "member_%s name=%s address=%s status=%s",
-                  change_name(output->change), rf_text_quote(output->name, name),
+                  change_names[output->change], rf_text_quote(output->name, name),
                   rf_address_format(&output->address, address),
                   rf_serf_status_name((enum rf_serf_status)output->status));
 }

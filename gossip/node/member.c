@@ -4,6 +4,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "core/base/clock.h"
 #include "core/value/meta.h"
 #include "gossip/codec/tags.h"
 #include "gossip/node/config.h"
@@ -65,12 +66,6 @@ static int force_leave_poll(struct rf_gossip *gossip, uint64_t now_ns, void *arg
     return 0;
 }
 
-static void pause_ms(unsigned ms)
-{
-    struct timespec pause = {.tv_nsec = ms * 1000000L};
-    (void)nanosleep(&pause, NULL); /* an interruption is harmless */
-}
-
 /* Waits until the intent is broadcast, and the member is gone or has had time to refute. The state
  * machine bounds the broadcast. */
 static int force_leave_wait(struct rf_gossip *gossip, struct force_leave_argument *force_leave,
@@ -88,7 +83,7 @@ static int force_leave_wait(struct rf_gossip *gossip, struct force_leave_argumen
             break;
         }
         refute_ms += force_leave->state == RF_SERF_FORCE_LEAVE_PENDING ? 0 : POLL_MS;
-        pause_ms(POLL_MS);
+        rf_clock_sleep(POLL_MS * RF_MS);
     }
     if (force_leave->state == RF_SERF_FORCE_LEAVE_TIMED_OUT) {
         return rf_error_set(err, -ETIMEDOUT,
@@ -127,9 +122,8 @@ static int announce(struct rf_gossip *gossip, uint64_t now_ns, struct rf_slice t
     }
     if (code < 0) {
         gossip->advertise = before;
-        return code;
     }
-    return 0;
+    return code;
 }
 
 /* Broadcasts `tags` with one replaced, as by rf_tags_replace. */

@@ -5,9 +5,10 @@
 #include <string.h>
 
 #include "core/base/assert.h"
+#include "core/base/container.h"
 #include "gossip/codec/tags.h"
 
-/* Sizes of the sections of a block, which are: header, members, tags, text. */
+/* Sizes of the sections of a block, which are: event, members, tags, text. */
 struct measure {
     size_t members_count;
     size_t tags_count;
@@ -22,7 +23,6 @@ struct writer {
 };
 
 static_assert(sizeof(struct rf_gossip_event) % _Alignof(struct rf_gossip_member) == 0, "aligned");
-static_assert(sizeof(struct rf_gossip_members) % _Alignof(struct rf_gossip_member) == 0, "aligned");
 static_assert(sizeof(struct rf_gossip_member) % _Alignof(struct rf_gossip_tag) == 0, "aligned");
 
 static struct rf_slice meta_of(const struct rf_serf_member_view *member)
@@ -91,24 +91,26 @@ static void write_member(struct writer *writer, const struct rf_serf_member_view
     };
 }
 
-/* Allocates the block, and points `ret_writer` at its sections. */
-static void *block_new(size_t header_size, const struct measure *measure, struct writer *ret_writer)
+/* Allocates an event for the measured members, and points `ret_writer` at its sections. */
+static struct rf_gossip_event *event_new(enum rf_gossip_event_kind kind,
+                                         const struct measure *measure, struct writer *ret_writer)
 {
     size_t members_size = measure->members_count * sizeof(struct rf_gossip_member);
     size_t tags_size = measure->tags_count * sizeof(struct rf_gossip_tag);
-    char *block = malloc(header_size + members_size + tags_size + measure->text_size);
-    if (block != NULL) {
-        char *at = block + header_size;
+    struct rf_gossip_event *event =
+        malloc(sizeof(*event) + members_size + tags_size + measure->text_size);
+    if (event != NULL) {
+        char *at = (char *)(event + 1);
         ret_writer->members = (void *)at;
         ret_writer->tags = (void *)(at + members_size);
         ret_writer->text = at + members_size + tags_size;
+        *event = (struct rf_gossip_event){.kind = kind,
+                                          .members = {measure->members_count, ret_writer->members}};
     }
-    return block;
+    return event;
 }
 
-/* Builds a block of all members. */
-static void *block_of_all(size_t header_size, const struct rf_serf *serf,
-                          struct rf_gossip_members *ret_members)
+struct rf_gossip_event *rf_member_event_resync_new(const struct rf_serf *serf)
 {
     struct measure measure = {0};
     struct rf_serf_member_view member;
@@ -117,36 +119,15 @@ static void *block_of_all(size_t header_size, const struct rf_serf *serf,
         measure_member(&measure, &member);
     }
     struct writer writer = {0};
-    void *block = block_new(header_size, &measure, &writer);
-    if (block == NULL) {
+    struct rf_gossip_event *event = event_new(RF_GOSSIP_EVENT_RESYNC, &measure, &writer);
+    if (event == NULL) {
         return NULL;
     }
-    *ret_members = (struct rf_gossip_members){measure.members_count, writer.members};
     cursor = 0;
     while (rf_serf_member_next(serf, &cursor, &member)) {
         write_member(&writer, &member);
     }
-    RF_ASSERT(writer.members == ret_members->items + ret_members->count);
-    return block;
-}
-
-struct rf_gossip_members *rf_member_list_new(const struct rf_serf *serf)
-{
-    struct rf_gossip_members members;
-    struct rf_gossip_members *list = block_of_all(sizeof(*list), serf, &members);
-    if (list != NULL) {
-        *list = members;
-    }
-    return list;
-}
-
-struct rf_gossip_event *rf_member_event_resync_new(const struct rf_serf *serf)
-{
-    struct rf_gossip_members members;
-    struct rf_gossip_event *event = block_of_all(sizeof(*event), serf, &members);
-    if (event != NULL) {
-        *event = (struct rf_gossip_event){.kind = RF_GOSSIP_EVENT_RESYNC, .members = members};
-    }
+    RF_ASSERT(writer.members == event->members.items + event->members.count);
     return event;
 }
 
@@ -154,21 +135,13 @@ struct rf_gossip_event *rf_member_event_new(enum rf_gossip_event_kind kind,
                                             const struct rf_serf_member_view *member)
 {
     struct measure measure = {0};
-    measure_member(&measure, member);
-    struct writer writer = {0};
-    struct rf_gossip_event *event = block_new(sizeof(*event), &measure, &writer);
-    if (event != NULL) {
-        *event = (struct rf_gossip_event){.kind = kind, .members = {1, writer.members}};
-        write_member(&writer, member);
+    if (member != NULL) {
+        measure_member(&measure, member);
     }
-    return event;
-}
-
-struct rf_gossip_event *rf_member_event_bare_new(enum rf_gossip_event_kind kind)
-{
-    struct rf_gossip_event *event = calloc(1, sizeof(*event));
-    if (event != NULL) {
-        event->kind = kind;
+    struct writer writer = {0};
+    struct rf_gossip_event *event = event_new(kind, &measure, &writer);
+    if (event != NULL && member != NULL) {
+        write_member(&writer, member);
     }
     return event;
 }
@@ -186,7 +159,9 @@ const char *rf_gossip_member_tag(const struct rf_gossip_member *member, const ch
 
 void rf_gossip_members_free(struct rf_gossip_members *members)
 {
-    free(members);
+    if (members != NULL) {
+        free(RF_CONTAINER(members, struct rf_gossip_event, members));
+    }
 }
 
 void rf_gossip_event_free(struct rf_gossip_event *event)

@@ -59,19 +59,6 @@ enum rf_driver_topic {
     RF_TOPICS_COUNT,
 };
 
-struct rf_driver_log_limit {
-    uint64_t window_end_ns;
-    uint32_t count; /* lines in this window */
-    uint32_t suppressed_count;
-};
-
-/* An exchange that failed immediately. It is reported after the current outputs. */
-struct rf_driver_failure {
-    uint64_t exchange_id;
-    int code;
-    const char *text;
-};
-
 /* Records waiting to be written to the snapshot file. */
 struct rf_driver_snapshot {
     struct rf_snapshot_file *file; /* NULL: no persistence */
@@ -173,8 +160,9 @@ struct rf_gossip {
     uint64_t lost_at_ns;       /* next read of the kernel's drop counter */
     uint64_t accept_resume_ns; /* UINT64_MAX: accepting is not paused */
     uint64_t resync_retry_ns;  /* retry of a failed resync allocation, or UINT64_MAX */
-    struct rf_driver_log_limit log_limits[RF_TOPICS_COUNT];
-    struct rf_driver_failure failures[RF_SWIM_EXCHANGES_MAX];
+    struct rf_log_limit log_limits[RF_TOPICS_COUNT];
+    /* Exchanges that failed immediately. They are reported after the current outputs. */
+    struct rf_stream_result failures[RF_SWIM_EXCHANGES_MAX];
     size_t failures_count;
     struct rf_lzw_workspace workspace;
     struct rf_packet packet;

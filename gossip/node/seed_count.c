@@ -2,13 +2,9 @@
 #include "gossip/node/seed_count.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
-
-static size_t larger(size_t a, size_t b)
-{
-    return a > b ? a : b;
-}
 
 static bool is_v4(const struct rf_address *address)
 {
@@ -26,11 +22,11 @@ void rf_seed_nodes_resolved(struct rf_seed_nodes *nodes, const struct rf_address
         v4_count += is_v4(&addresses[i]);
     }
     nodes->addresses_count = count > 0 ? count : nodes->addresses_count;
-    const size_t size = larger(v4_count, count - v4_count);
+    const size_t size = MAX(v4_count, count - v4_count);
     if (nodes->size <= 1 && size > 1) {
         nodes->targets_count = 0; /* it may be listed under a gossip address that is not these */
     }
-    nodes->size = larger(nodes->size, size);
+    nodes->size = MAX(nodes->size, size);
 }
 
 static size_t family_count(const struct rf_seed_nodes *nodes, bool wants_v4)
@@ -46,7 +42,7 @@ static size_t family_count(const struct rf_seed_nodes *nodes, bool wants_v4)
  * the same registry at its former address, or else the least recently seen entry. */
 static size_t find_replaced(const struct rf_seed_nodes *nodes, const struct rf_seed_target *target)
 {
-    const bool is_full = family_count(nodes, is_v4(&target->address)) >= larger(nodes->size, 1);
+    const bool is_full = family_count(nodes, is_v4(&target->address)) >= MAX(nodes->size, 1);
     size_t found = nodes->targets_count;
     for (size_t i = 0; i < nodes->targets_count; i++) {
         const struct rf_seed_target *old = &nodes->targets[i];
@@ -75,8 +71,8 @@ void rf_seed_nodes_identify(struct rf_seed_nodes *nodes, struct rf_seed_target t
 
 size_t rf_seed_nodes_unknown_count(const struct rf_seed_nodes *nodes)
 {
-    const size_t size = nodes->is_unresolved ? RF_LOOKUP_ADDRESSES_MAX : larger(nodes->size, 1);
-    return size - larger(family_count(nodes, true), family_count(nodes, false));
+    const size_t size = nodes->is_unresolved ? RF_LOOKUP_ADDRESSES_MAX : MAX(nodes->size, 1);
+    return size - MAX(family_count(nodes, true), family_count(nodes, false));
 }
 
 bool rf_seed_nodes_has(const struct rf_seed_nodes *nodes, size_t count, uint64_t registry_id)

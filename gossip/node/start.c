@@ -207,27 +207,6 @@ static int descriptors_open(struct rf_gossip *gossip, struct rf_error *err)
     return gossip->has_consumer ? rf_events_init(&gossip->events, err) : 0;
 }
 
-static int keyring_thread_start(struct rf_gossip *gossip, const struct rf_gossip_config *config,
-                                struct rf_error *err)
-{
-    if (config->keyring_file == NULL) {
-        return 0;
-    }
-    int code =
-        rf_keyring_thread_new(config->keyring_file, gossip->wake_fd, &gossip->keyring_thread, err);
-    return code < 0 ? rf_error_prefix(err, code, "gossip") : 0;
-}
-
-static int thread_start(struct rf_gossip *gossip, struct rf_error *err)
-{
-    int code = rf_thread_start(&gossip->thread, rf_driver_run, gossip);
-    if (code < 0) {
-        return rf_error_set(err, code, "gossip: no thread: %s", rf_strerror(code));
-    }
-    gossip->has_thread = true;
-    return 0;
-}
-
 static struct rf_gossip *gossip_new(const struct rf_gossip_config *config)
 {
     size_t alignment = _Alignof(struct rf_gossip);
@@ -316,7 +295,6 @@ static int start(struct rf_gossip *gossip, const struct rf_gossip_config *config
         (code = rf_joiner_init(&gossip->joiner, config->seeds, config->seeds_count, err)) < 0 ||
         (code = descriptors_open(gossip, err)) < 0 ||
         (code = rf_receiver_new(&gossip->receiver, err)) < 0 ||
-        (code = keyring_thread_start(gossip, config, err)) < 0 ||
         (code = sockets_open(gossip, config, err)) < 0 ||
         (code = advertised_set(gossip, config, err)) < 0 ||
         (code = serf_restore(gossip, config, meta, (size_t)meta_size, err)) < 0) {
@@ -325,6 +303,10 @@ static int start(struct rf_gossip *gossip, const struct rf_gossip_config *config
     gossip->fork_guard =
         (struct rf_fork_guard){.sockets = &gossip->sockets, .streams = gossip->streams};
     code = rf_fork_guard_add(&gossip->fork_guard, err);
+    if (code == 0 && config->keyring_file != NULL) {
+        code = rf_keyring_thread_new(config->keyring_file, gossip->wake_fd, &gossip->keyring_thread,
+                                     err);
+    }
     if (code < 0) {
         return rf_error_prefix(err, code, "gossip");
     }
@@ -338,7 +320,9 @@ static int start(struct rf_gossip *gossip, const struct rf_gossip_config *config
         return rf_error_set(err, code, "gossip: cannot watch the sockets: %s", rf_strerror(code));
     }
     log_started(gossip);
-    return thread_start(gossip, err);
+    code = rf_thread_start(&gossip->thread, rf_driver_run, gossip);
+    gossip->has_thread = code == 0;
+    return code < 0 ? rf_error_set(err, code, "gossip: no thread: %s", rf_strerror(code)) : 0;
 }
 
 int rf_gossip_start(const struct rf_gossip_config *config, struct rf_gossip **ret_gossip,
@@ -376,8 +360,7 @@ void rf_gossip_free(struct rf_gossip *gossip)
     rf_receiver_free(gossip->receiver);
     rf_replay_fini(&gossip->packets_replay);
     rf_replay_fini(&gossip->streams_replay);
-    rf_driver_keys_close(gossip); /* frees calls whose callers timed out */
-    rf_driver_key_queries_close(gossip);
+    rf_driver_key_queries_close(gossip); /* these two free calls whose callers timed out */
     rf_driver_keys_fini(gossip);
     rf_events_fini(&gossip->events);
     if (gossip->wake_fd >= 0) {

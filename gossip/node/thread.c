@@ -88,14 +88,12 @@ static void packet_send(struct rf_gossip *gossip, const struct rf_output *output
     rf_counter_add(&gossip->counters.packet_bytes_sent, (uint64_t)size);
 }
 
-static void exchange_begin(struct rf_gossip *gossip, uint64_t now_ns,
-                           const struct rf_output *output)
+static void exchange_begin(struct rf_gossip *gossip, const struct rf_output *output)
 {
-    struct rf_stream_result result = rf_streams_connect(gossip->streams, now_ns, output);
+    struct rf_stream_result result = rf_streams_connect(gossip->streams, output);
     if (result.type != RF_STREAM_RESULT_NONE) {
         RF_ASSERT(gossip->failures_count < RF_SWIM_EXCHANGES_MAX);
-        gossip->failures[gossip->failures_count++] =
-            (struct rf_driver_failure){result.exchange_id, result.code, result.text};
+        gossip->failures[gossip->failures_count++] = result;
     }
 }
 
@@ -106,9 +104,14 @@ static void event_stamp(const struct rf_gossip *gossip, struct rf_gossip_event *
     event->has_exchanged = gossip->has_exchanged;
 }
 
-static void event_put(struct rf_gossip *gossip, struct rf_gossip_event *event)
+/* Queues an event for the consumer, if there is one. `member` may be NULL. */
+static void event_put(struct rf_gossip *gossip, enum rf_gossip_event_kind kind,
+                      const struct rf_serf_member_view *member)
 {
-    RF_ASSERT(gossip->has_consumer);
+    if (!gossip->has_consumer) {
+        return;
+    }
+    struct rf_gossip_event *event = rf_member_event_new(kind, member);
     if (event != NULL) {
         event_stamp(gossip, event);
     }
@@ -136,10 +139,8 @@ static void member_changed(struct rf_gossip *gossip, uint64_t now_ns,
         .status = (enum rf_serf_status)output->status,
     };
     rf_joiner_member(&gossip->joiner, &member);
-    event_put(gossip,
-              rf_member_event_new(output->change == RF_MEMBER_CHANGE_REAP ? RF_GOSSIP_EVENT_REAPED
-                                                                          : RF_GOSSIP_EVENT_MEMBER,
-                                  &member));
+    const bool is_reaped = output->change == RF_MEMBER_CHANGE_REAP;
+    event_put(gossip, is_reaped ? RF_GOSSIP_EVENT_REAPED : RF_GOSSIP_EVENT_MEMBER, &member);
 }
 
 static void name_lost(struct rf_gossip *gossip, const struct rf_output *output)
@@ -150,9 +151,7 @@ static void name_lost(struct rf_gossip *gossip, const struct rf_output *output)
            gossip->name, rf_address_format(&output->address, address), output->text);
     gossip->has_lost_name = true;
     gossip->close_wanted = true;
-    if (gossip->has_consumer) {
-        event_put(gossip, rf_member_event_bare_new(RF_GOSSIP_EVENT_NAME_LOST));
-    }
+    event_put(gossip, RF_GOSSIP_EVENT_NAME_LOST, NULL);
 }
 
 static void output_do(struct rf_gossip *gossip, uint64_t now_ns, const struct rf_output *output)
@@ -163,7 +162,7 @@ static void output_do(struct rf_gossip *gossip, uint64_t now_ns, const struct rf
         packet_send(gossip, output);
         break;
     case RF_OUTPUT_EXCHANGE:
-        exchange_begin(gossip, now_ns, output);
+        exchange_begin(gossip, output);
         break;
     case RF_OUTPUT_MEMBER:
         member_changed(gossip, now_ns, output);
@@ -203,7 +202,7 @@ static void output_do(struct rf_gossip *gossip, uint64_t now_ns, const struct rf
         rf_joiner_lost(&gossip->joiner, now_ns);
         rf_driver_snapshot_lost(gossip);
         if (gossip->has_consumer) {
-            event_put(gossip, NULL);
+            rf_events_put(&gossip->events, NULL);
         }
         break;
     }
@@ -244,9 +243,7 @@ static void poll_isolation(struct rf_gossip *gossip)
     gossip->isolated_ns = isolated_ns;
     gossip->has_exchanged = has_exchanged;
     gossip->seed_registries_count = gossip->joiner.registries_count;
-    if (gossip->has_consumer) {
-        event_put(gossip, rf_member_event_bare_new(RF_GOSSIP_EVENT_ISOLATION));
-    }
+    event_put(gossip, RF_GOSSIP_EVENT_ISOLATION, NULL);
 }
 
 /* Closes the sockets. The member list stays readable. */
@@ -273,21 +270,20 @@ static void outputs_do(struct rf_gossip *gossip, uint64_t now_ns)
     if (!gossip->is_open) {
         return; /* a closed node sends nothing */
     }
-    do {
+    for (;;) {
         /* `failures` holds all exchanges that can be in flight at once, but one packet may open
          * more than that in sequence. */
         while (gossip->failures_count < RF_SWIM_EXCHANGES_MAX &&
                rf_serf_next(gossip->serf, &output)) {
             output_do(gossip, now_ns, &output);
         }
-        if (gossip->failures_count > 0) {
-            const struct rf_driver_failure failure = gossip->failures[--gossip->failures_count];
-            rf_serf_exchange_done(gossip->serf, now_ns, failure.exchange_id, failure.code,
-                                  failure.text, NULL);
-            continue;
+        if (gossip->failures_count == 0) {
+            break;
         }
-        break;
-    } while (true);
+        const struct rf_stream_result failure = gossip->failures[--gossip->failures_count];
+        rf_serf_exchange_done(gossip->serf, now_ns, failure.exchange_id, failure.code, failure.text,
+                              NULL);
+    }
     poll_isolation(gossip);
     if (gossip->close_wanted) {
         node_close(gossip);
@@ -521,40 +517,28 @@ static void event_handle(struct rf_gossip *gossip, const struct epoll_event *eve
         tcp_ready(gossip, now_ns);
     } else {
         struct rf_stream_result result =
-            rf_streams_ready(gossip->streams, now_ns, event->data.u64, event->events);
+            rf_streams_ready(gossip->streams, event->data.u64, event->events);
         stream_result(gossip, now_ns, &result);
     }
 }
 
 /* ---- timers ---- */
 
-static uint64_t earlier(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 static int timeout_ms(const struct rf_gossip *gossip)
 {
     uint64_t deadline_ns = gossip->resync_retry_ns;
     if (gossip->is_open) {
-        deadline_ns = earlier(deadline_ns, rf_serf_deadline_ns(gossip->serf));
-        deadline_ns = earlier(deadline_ns, rf_streams_deadline_ns(gossip->streams));
-        deadline_ns = earlier(deadline_ns, gossip->accept_resume_ns);
+        deadline_ns = rf_earlier(deadline_ns, rf_serf_deadline_ns(gossip->serf));
+        deadline_ns = rf_earlier(deadline_ns, rf_streams_deadline_ns(gossip->streams));
+        deadline_ns = rf_earlier(deadline_ns, gossip->accept_resume_ns);
         if (!gossip->is_leaving) {
-            deadline_ns = earlier(deadline_ns, gossip->advertise_at_ns);
-            deadline_ns = earlier(deadline_ns, rf_joiner_deadline_ns(&gossip->joiner));
+            deadline_ns = rf_earlier(deadline_ns, gossip->advertise_at_ns);
+            deadline_ns = rf_earlier(deadline_ns, rf_joiner_deadline_ns(&gossip->joiner));
         }
     }
-    deadline_ns = earlier(deadline_ns, rf_driver_snapshot_deadline_ns(gossip));
-    uint64_t now_ns = rf_clock_boot_ns();
-    if (deadline_ns == UINT64_MAX) {
-        return -1;
-    }
-    if (deadline_ns <= now_ns) {
-        return 0;
-    }
-    uint64_t wait_ms = (deadline_ns - now_ns + 999999) / 1000000; /* round up, to avoid spinning */
-    return wait_ms < 60000 ? (int)wait_ms : 60000;
+    deadline_ns = rf_earlier(deadline_ns, rf_driver_snapshot_deadline_ns(gossip));
+    const int wait_ms = rf_timeout_ms(deadline_ns, rf_clock_boot_ns());
+    return wait_ms < 60000 ? wait_ms : 60000;
 }
 
 static void leave_begin(struct rf_gossip *gossip, uint64_t now_ns)
@@ -724,13 +708,13 @@ static void consumer_serve(struct rf_gossip *gossip)
             /* the event may have been lost; a list does not imply it */
             gossip->has_sent_joined = false;
             if (gossip->has_lost_name) { /* likewise */
-                event_put(gossip, rf_member_event_bare_new(RF_GOSSIP_EVENT_NAME_LOST));
+                event_put(gossip, RF_GOSSIP_EVENT_NAME_LOST, NULL);
             }
         }
     }
     if (gossip->joiner.has_joined && !gossip->has_sent_joined) {
         gossip->has_sent_joined = true;
-        event_put(gossip, rf_member_event_bare_new(RF_GOSSIP_EVENT_JOINED));
+        event_put(gossip, RF_GOSSIP_EVENT_JOINED, NULL);
     }
     rf_events_announce(&gossip->events);
 }

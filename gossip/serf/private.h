@@ -77,7 +77,7 @@ struct rf_query_slot {
     uint64_t ltime;
     uint32_t *ids;
     uint32_t count;
-    uint32_t capacity;
+    size_t capacity;
 };
 
 /* A conflict over this node's name: query/conflict.c. */
@@ -255,7 +255,6 @@ void rf_serf_on_leave(struct rf_serf *serf, struct rf_slice name);
 void rf_serf_resync_nodes(struct rf_serf *serf);
 void rf_serf_reap(struct rf_serf *serf);
 void rf_serf_members_fini(struct rf_serf *serf);
-void rf_serf_members_check(const struct rf_serf *serf);
 
 /* member/intents.c */
 size_t rf_serf_others_alive(const struct rf_serf *serf);
@@ -280,7 +279,6 @@ bool rf_serf_leave_intent(struct rf_serf *serf, uint64_t ltime, struct rf_slice 
 int rf_serf_restore(struct rf_serf *serf, const struct rf_snapshot *snapshot);
 void rf_serf_reconnect(struct rf_serf *serf);
 void rf_serf_previous_tick(struct rf_serf *serf);
-void rf_serf_previous_check(const struct rf_serf *serf);
 
 /* member/events.c. The *_new functions return true if the message is new. */
 bool rf_serf_event_new(struct rf_serf *serf, uint64_t ltime, struct rf_slice name,
@@ -290,7 +288,6 @@ bool rf_serf_query_new(struct rf_serf *serf, uint64_t ltime, uint32_t id);
 /* Serf's default query timeout, which depends on the cluster size. */
 uint64_t rf_serf_query_timeout_ns(const struct rf_serf *serf);
 void rf_serf_events_fini(struct rf_serf *serf);
-void rf_serf_events_check(const struct rf_serf *serf);
 
 /* member/state.c */
 /* Encodes a push/pull message, which the caller frees. Errors: RF_ELIMIT, -ENOMEM. */
@@ -327,7 +324,6 @@ bool rf_serf_is_own_query(const struct rf_serf *serf, uint64_t ltime, uint32_t q
 void rf_serf_own_queries_tick(struct rf_serf *serf);
 uint64_t rf_serf_own_queries_deadline_ns(const struct rf_serf *serf);
 void rf_serf_own_queries_fini(struct rf_serf *serf);
-void rf_serf_own_queries_check(const struct rf_serf *serf);
 
 /* query/respond.c */
 /* Errors: -ENOBUFS the payload is too large, and nothing was sent. */

@@ -432,7 +432,7 @@ int rf_serf_leave(struct rf_serf *serf, uint64_t now_ns, struct rf_error *err)
     return 0;
 }
 
-/* ---- statistics and checks ---- */
+/* ---- statistics and isolation ---- */
 
 void rf_serf_get_stats(const struct rf_serf *serf, struct rf_serf_stats *ret_stats)
 {
@@ -458,17 +458,4 @@ void rf_serf_set_isolation(struct rf_serf *serf, uint64_t now_ns, struct rf_goss
     rf_serf_begin(serf, now_ns);
     rf_swim_set_isolation(serf->swim, now_ns, mode);
     rf_serf_end(serf);
-}
-
-void rf_serf_check(const struct rf_serf *serf)
-{
-    rf_swim_check(serf->swim);
-    rf_serf_members_check(serf);
-    rf_serf_previous_check(serf);
-    rf_serf_events_check(serf);
-    rf_serf_own_queries_check(serf);
-    RF_ASSERT(!rf_swim_has_events(serf->swim));
-    RF_ASSERT((serf->conflict.voters != NULL) == serf->conflict.is_running);
-    RF_ASSERT((rf_swim_self(serf->swim)->state == RF_NODE_LEFT) ==
-              (serf->leave_step >= RF_LEAVE_SWIM));
 }

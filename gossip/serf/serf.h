@@ -327,7 +327,4 @@ bool rf_serf_is_alone(const struct rf_serf *serf);
 
 void rf_serf_get_stats(const struct rf_serf *serf, struct rf_serf_stats *ret_stats);
 
-/* Asserts every invariant. O(members): for tests and debug builds. */
-void rf_serf_check(const struct rf_serf *serf);
-
 #endif

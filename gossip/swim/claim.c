@@ -46,9 +46,8 @@ struct rf_swim_claim {
 static void claim_close(struct rf_swim *swim, size_t index)
 {
     struct rf_swim_claim *claim = swim->claims[index];
-    struct rf_swim_exchange exchange;
-    (void)rf_swim_exchange_take(swim, claim->old_exchange_id, &exchange);
-    (void)rf_swim_exchange_take(swim, claim->claimant_id, &exchange);
+    (void)rf_swim_exchange_take(swim, claim->old_exchange_id, NULL);
+    (void)rf_swim_exchange_take(swim, claim->claimant_id, NULL);
     free(claim);
     swim->claims_count--;
     for (size_t i = index; i < swim->claims_count; i++) {
@@ -116,11 +115,8 @@ void rf_swim_claim(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node,
                    const struct rf_alive *alive)
 {
     RF_ASSERT(rf_slice_equal(node->link.name, alive->node));
-    struct rf_address addresses[2] = {rf_address_unmapped(&node->address),
-                                      rf_address_unmapped(&alive->address)};
-    bool is_same_address =
-        rf_address_equal(&addresses[0], &addresses[1]); /* mapped and unmapped forms */
-    if (swim->is_leaving || is_same_address || node->claim_at_ns > now_ns) {
+    if (swim->is_leaving || rf_address_is_same(&node->address, &alive->address) ||
+        node->claim_at_ns > now_ns) {
         return;
     }
     struct rf_swim_claim *claim =

@@ -33,11 +33,6 @@ void rf_swim_notice(struct rf_swim *swim, enum rf_notice notice, const struct rf
     (void)rf_swim_emit(swim, &event); /* only logged */
 }
 
-bool rf_swim_has_events(const struct rf_swim *swim)
-{
-    return swim->events.count > 0;
-}
-
 bool rf_swim_next(struct rf_swim *swim, struct rf_swim_event *ret_event)
 {
     struct rf_slice strings[RF_RECORD_STRINGS];

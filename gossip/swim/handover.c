@@ -56,7 +56,6 @@ void rf_swim_hand_over(struct rf_swim *swim, struct rf_slice intent)
 {
     RF_ASSERT(swim->is_leaving && rf_swim_has_successor(swim));
     const struct rf_swim_successor *successor = &swim->successor;
-    const struct rf_slice name = swim->self->link.name;
     /* The higher incarnation makes later copies of the leave stale. */
     struct rf_message alive = rf_swim_alive_message(swim->self);
     alive.alive.incarnation++;
@@ -64,8 +63,7 @@ void rf_swim_hand_over(struct rf_swim *swim, struct rf_slice intent)
     alive.alive.meta = rf_slice(successor->meta, successor->meta_size);
     const struct rf_message messages[] = {
         {.type = RF_MESSAGE_USER, .user = intent},
-        {.type = RF_MESSAGE_DEAD,
-         .dead = {.incarnation = swim->incarnation, .node = name, .from = name}},
+        rf_swim_dead_message(swim->self, swim->self->link.name),
         alive,
     };
     rf_swim_send_to_registries(swim, messages, sizeof(messages) / sizeof(messages[0]));

@@ -107,8 +107,7 @@ static void round_end(struct rf_swim *swim)
 {
     struct rf_swim_isolation *isolation = &swim->isolation;
     for (size_t i = 0; i < isolation->targets_count; i++) {
-        struct rf_swim_exchange exchange;
-        (void)rf_swim_exchange_take(swim, isolation->targets[i].exchange_id, &exchange);
+        (void)rf_swim_exchange_take(swim, isolation->targets[i].exchange_id, NULL);
     }
     isolation->targets_count = 0;
 }

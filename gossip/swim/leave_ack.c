@@ -43,13 +43,11 @@ static void notify(struct rf_swim *swim, const struct rf_node *node)
 {
     RF_ASSERT(swim->self->state == RF_NODE_LEFT);
     struct rf_swim_leave_ack *leave_ack = &swim->leave_ack;
-    struct rf_slice self = swim->self->link.name;
     const struct rf_message messages[] = {
         {.type = RF_MESSAGE_PING,
          .ping = rf_swim_make_ping(swim, leave_ack->seq_no, node->link.name)},
         {.type = RF_MESSAGE_USER, .user = rf_slice(leave_ack->intent, leave_ack->intent_size)},
-        {.type = RF_MESSAGE_DEAD,
-         .dead = {.incarnation = swim->self->incarnation, .node = self, .from = self}},
+        rf_swim_dead_message(swim->self, swim->self->link.name),
     };
     rf_swim_send_together(swim, node, messages, sizeof(messages) / sizeof(messages[0]));
     leave_ack->pings++;

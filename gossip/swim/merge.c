@@ -235,11 +235,6 @@ void rf_swim_sync_tick(struct rf_swim *swim, uint64_t now_ns)
     }
 }
 
-void rf_swim_sync_shift(struct rf_swim *swim, uint64_t pause_ns)
-{
-    swim->leave_deadline_ns += swim->leave_deadline_ns == UINT64_MAX ? 0 : pause_ns;
-}
-
 uint64_t rf_swim_sync_deadline_ns(const struct rf_swim *swim)
 {
     return rf_earlier(rf_earlier(swim->push_pull_at_ns, left_deadline_ns(swim)),
@@ -257,9 +252,7 @@ void rf_swim_leave(struct rf_swim *swim, uint64_t now_ns, struct rf_slice intent
     RF_ASSERT(swim->self->state == RF_NODE_ALIVE);
     swim->is_leaving = true;
     swim->move.rounds_left = 0;
-    struct rf_dead dead = {.incarnation = swim->self->incarnation,
-                           .node = swim->self->link.name,
-                           .from = swim->self->link.name};
+    const struct rf_dead dead = rf_swim_dead_message(swim->self, swim->self->link.name).dead;
     rf_swim_dead(swim, now_ns, &dead);
     RF_ASSERT(swim->self->state == RF_NODE_LEFT);
     swim->leave_deadline_ns = now_ns + timeout_ns;

@@ -202,7 +202,7 @@ struct rf_swim {
     uint64_t verify_at_ns; /* rate limit for verifying an out-of-range incarnation */
     size_t accused_next;   /* next suspect whose suspicion is rebroadcast */
 
-    /* merge.c, wildcard.c */
+    /* merge.c, wildcard.c, time.c */
     uint64_t push_pull_at_ns;
     uint64_t leave_deadline_ns; /* UINT64_MAX: not waiting */
     bool has_gossiped_leave;    /* the leave message has reached its transmit limit */
@@ -265,6 +265,8 @@ void rf_swim_queue_dead(struct rf_swim *swim, const struct rf_node *node, struct
 void rf_swim_retry_own_broadcast(struct rf_swim *swim);
 /* Returns an alive message that borrows from `node`. */
 struct rf_message rf_swim_alive_message(const struct rf_node *node);
+/* Returns a dead message that borrows from `node`. `from` is its own name for a leave. */
+struct rf_message rf_swim_dead_message(const struct rf_node *node, struct rf_slice from);
 /* Our suspect message about `node`, and whether we are one of its counted accusers. */
 struct rf_message rf_swim_accusation(const struct rf_swim *swim, const struct rf_node *node);
 bool rf_swim_is_accuser(const struct rf_swim *swim, const struct rf_node *node);
@@ -281,7 +283,8 @@ void rf_swim_gossip_tick(struct rf_swim *swim, uint64_t now_ns);
 uint64_t rf_swim_gossip_deadline_ns(const struct rf_swim *swim); /* UINT64_MAX: nothing to send */
 
 /* send/exchange.c: outgoing streams; see also swim.h */
-/* Removes an exchange and copies it out. Returns false if the id is unknown. */
+/* Removes an exchange and copies it to the optional `ret_exchange`. Returns false if the id is
+ * unknown. */
 bool rf_swim_exchange_take(struct rf_swim *swim, uint64_t exchange_id,
                            struct rf_swim_exchange *ret_exchange);
 uint64_t rf_swim_exchange_open(struct rf_swim *swim, const struct rf_swim_exchange *exchange);
@@ -305,7 +308,6 @@ void rf_swim_ping_direct(struct rf_swim *swim, const struct rf_address *address,
 void rf_swim_catch_up(struct rf_swim *swim, uint64_t now_ns, bool is_at_once);
 void rf_swim_catch_up_mismatch(struct rf_swim *swim); /* a peer reported a different node count */
 void rf_swim_catch_up_tick(struct rf_swim *swim, uint64_t now_ns);
-uint64_t rf_swim_catch_up_deadline_ns(const struct rf_swim *swim);
 
 /* send/reply.c: limits on the destination and size of replies */
 /* Returns true if a node in any state has that address, in mapped or unmapped form. */
@@ -394,7 +396,6 @@ uint64_t rf_swim_suspicions_deadline_ns(const struct rf_swim *swim);
 
 /* merge.c: push/pull, leaving and updating */
 void rf_swim_sync_tick(struct rf_swim *swim, uint64_t now_ns);
-void rf_swim_sync_shift(struct rf_swim *swim, uint64_t pause_ns);
 uint64_t rf_swim_sync_deadline_ns(const struct rf_swim *swim);
 
 /* isolation.c */

@@ -96,11 +96,8 @@ static void report_conflict(struct rf_swim *swim, uint64_t now_ns, struct rf_nod
 static void notify_dead(struct rf_swim *swim, uint64_t now_ns, struct rf_node *node)
 {
     RF_ASSERT(!rf_node_is_live(node));
-    struct rf_message message = {
-        .type = RF_MESSAGE_DEAD,
-        .dead = {.incarnation = node->incarnation,
-                 .node = node->link.name,
-                 .from = node->state == RF_NODE_LEFT ? node->link.name : swim->self->link.name}};
+    const struct rf_message message = rf_swim_dead_message(
+        node, node->state == RF_NODE_LEFT ? node->link.name : swim->self->link.name);
     if (node != swim->self && rf_swim_is_first(&node->notified_ns, now_ns)) {
         rf_swim_send_direct(swim, &node->address, &message);
     }
@@ -331,9 +328,7 @@ void rf_swim_suspicions_tick(struct rf_swim *swim, uint64_t now_ns)
     while (suspects->count > 0 && suspects->list[0]->suspicion->deadline_ns <= now_ns &&
            rf_swim_is_reached(swim, now_ns)) {
         struct rf_node *node = suspects->list[0];
-        struct rf_dead dead = {.incarnation = node->incarnation,
-                               .node = node->link.name,
-                               .from = swim->self->link.name};
+        const struct rf_dead dead = rf_swim_dead_message(node, swim->self->link.name).dead;
         swim->stats.suspicions_fired++;
         rf_swim_dead(swim, now_ns, &dead);
         RF_ASSERT(node->suspicion == NULL);

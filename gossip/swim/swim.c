@@ -391,31 +391,3 @@ void rf_swim_get_stats(const struct rf_swim *swim, struct rf_swim_stats *ret_sta
     ret_stats->queue_depth = swim->queue.count;
     ret_stats->awareness_score = swim->awareness;
 }
-
-void rf_swim_check(const struct rf_swim *swim)
-{
-    rf_node_table_check(&swim->nodes);
-    rf_broadcast_check(&swim->queue);
-    for (size_t i = 0; i < RF_SWIM_USER_QUEUES; i++) {
-        rf_broadcast_check(&swim->user_queues[i]);
-    }
-    RF_ASSERT(swim->self->incarnation == swim->incarnation);
-    RF_ASSERT(swim->self->state == (swim->is_leaving ? RF_NODE_LEFT : RF_NODE_ALIVE));
-    RF_ASSERT(swim->awareness < swim->config.awareness_max);
-    rf_suspects_check(&swim->suspects);
-    RF_ASSERT(swim->suspects.count == swim->nodes.state_counts[RF_NODE_SUSPECT]);
-    RF_ASSERT(!swim->probe.is_active ||
-              rf_node_table_find(&swim->nodes, swim->probe.node->link.name) == swim->probe.node);
-    for (size_t i = 0; i < RF_SWIM_MORE_PROBES_MAX; i++) {
-        const struct rf_swim_probe *probe = &swim->more_probes[i];
-        RF_ASSERT(!probe->is_active || i < swim->more_probes_end);
-        RF_ASSERT(!probe->is_active ||
-                  rf_node_table_find(&swim->nodes, probe->node->link.name) == probe->node);
-    }
-    size_t exchanges_count = 0;
-    for (size_t i = 0; i < RF_SWIM_EXCHANGES_MAX; i++) {
-        exchanges_count += swim->exchanges[i].purpose != RF_EXCHANGE_NONE;
-    }
-    RF_ASSERT(exchanges_count == swim->exchanges_count);
-    RF_ASSERT(swim->relays_count <= RF_SWIM_RELAYS_MAX);
-}

@@ -152,7 +152,6 @@ uint64_t rf_swim_deadline_ns(const struct rf_swim *swim);
 
 /* Pops the next event, or returns false. Its strings are valid until the next input. */
 bool rf_swim_next(struct rf_swim *swim, struct rf_swim_event *ret_event);
-bool rf_swim_has_events(const struct rf_swim *swim);
 
 /* Returns true if `address`, taken from a message, belongs to a known node. Otherwise nothing may
  * be sent there, and the refusal is counted. */
@@ -179,7 +178,6 @@ size_t rf_swim_queue_count(const struct rf_swim *swim, size_t queue_index);
 
 /* The cluster size that determines the transmit limit of user messages. */
 void rf_swim_set_members_count(struct rf_swim *swim, size_t count);
-size_t rf_swim_members_count(const struct rf_swim *swim);
 
 /* ---- streams and push/pull ---- */
 
@@ -306,8 +304,5 @@ bool rf_swim_is_self(const struct rf_swim *swim, struct rf_slice name);
 
 /* Counters and gauges. */
 void rf_swim_get_stats(const struct rf_swim *swim, struct rf_swim_stats *ret_stats);
-
-/* Asserts every invariant. O(nodes). */
-void rf_swim_check(const struct rf_swim *swim);
 
 #endif

@@ -19,7 +19,7 @@ static uint64_t due_ns(const struct rf_swim *swim)
 {
     uint64_t deadline_ns = rf_swim_probe_deadline_ns(swim);
     deadline_ns = rf_earlier(deadline_ns, rf_swim_sync_deadline_ns(swim));
-    deadline_ns = rf_earlier(deadline_ns, rf_swim_catch_up_deadline_ns(swim));
+    deadline_ns = rf_earlier(deadline_ns, swim->catch_up_at_ns);
     deadline_ns = rf_earlier(deadline_ns, rf_swim_suspicions_deadline_ns(swim));
     deadline_ns = rf_earlier(deadline_ns, rf_swim_claims_deadline_ns(swim));
     return rf_earlier(deadline_ns, rf_swim_gossip_deadline_ns(swim));
@@ -62,7 +62,7 @@ static void compensate(struct rf_swim *swim, uint64_t now_ns, uint64_t pause_ns)
     rf_swim_claims_shift(swim, pause_ns);
     rf_swim_isolation_shift(swim, pause_ns);
     rf_swim_exchanges_shift(swim, pause_ns);
-    rf_swim_sync_shift(swim, pause_ns);
+    swim->leave_deadline_ns += swim->leave_deadline_ns == UINT64_MAX ? 0 : pause_ns;
     rf_swim_awareness_add(swim, 1 + (int64_t)(pause_ns / swim->config.probe_interval_ns));
     swim->stats.pauses++;
     swim->stats.pauses_ms += pause_ns / RF_MS;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * address_index.h - an intrusive hash index (core/base/table.h) of nodes by address.
+ * address_index.h - an intrusive hash index (core/base/hash_table.h) of nodes by address.
  *
  * An IPv4 address and its IPv4-mapped form are equal here. Several nodes may share an address. The
  * hash is seeded because addresses come from the network.
@@ -14,6 +14,14 @@
 
 #include "core/base/hash_table.h"
 #include "core/value/address.h"
+
+/* As rf_address_equal, but an IPv4 address equals its IPv4-mapped form. */
+static inline bool rf_address_is_same(const struct rf_address *a, const struct rf_address *b)
+{
+    const struct rf_address first = rf_address_unmapped(a);
+    const struct rf_address second = rf_address_unmapped(b);
+    return rf_address_equal(&first, &second);
+}
 
 /* Embedded in the indexed item. The index owns its contents while the item is indexed. */
 struct rf_address_link {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * names.h - an intrusive hash table (core/base/table.h) keyed by name.
+ * names.h - an intrusive hash table (core/base/hash_table.h) keyed by name.
  *
  * Names come from the network, so the hash is seeded against hash flooding. The table imposes no
  * order, so it cannot make a run depend on memory addresses.

@@ -52,11 +52,6 @@ static void swap(struct rf_node_table *table, size_t a, size_t b)
     table->list[b]->list_index = b;
 }
 
-static bool is_up(enum rf_node_state_type state)
-{
-    return state == RF_NODE_ALIVE || state == RF_NODE_SUSPECT;
-}
-
 struct rf_node *rf_node_table_add(struct rf_node_table *table, struct rf_slice name,
                                   struct rf_random *random, int *ret_code)
 {
@@ -94,7 +89,7 @@ void rf_node_table_remove(struct rf_node_table *table, struct rf_node *node)
     swap(table, node->list_index, table->count - 1);
     table->count--;
     table->state_counts[node->state]--;
-    table->version += is_up(node->state);
+    table->version += rf_node_is_live(node);
     rf_name_table_remove(&table->names, &node->link);
     rf_address_index_remove(&table->addresses, &node->address_link);
     node_free(node);
@@ -124,8 +119,9 @@ void rf_node_table_set_state(struct rf_node_table *table, struct rf_node *node,
 {
     RF_ASSERT(table->state_counts[node->state] > 0 && table->list[node->list_index] == node);
     table->state_counts[node->state]--;
-    table->version += is_up(node->state) != is_up(state);
+    const bool was_live = rf_node_is_live(node);
     node->state = state;
+    table->version += rf_node_is_live(node) != was_live;
     node->state_change_ns = now_ns;
     table->state_counts[state]++;
 }
@@ -172,22 +168,4 @@ size_t rf_node_table_pick(const struct rf_node_table *table, struct rf_random *r
         }
     }
     return picks_count;
-}
-
-void rf_node_table_check(const struct rf_node_table *table)
-{
-    size_t state_counts[4] = {0};
-    RF_ASSERT(table->count <= table->capacity && table->count <= table->count_max);
-    RF_ASSERT(table->names.table.count == table->count);
-    RF_ASSERT(table->addresses.table.count == table->count);
-    for (size_t i = 0; i < table->count; i++) {
-        const struct rf_node *node = table->list[i];
-        RF_ASSERT(node->list_index == i);
-        RF_ASSERT(rf_node_table_find(table, node->link.name) == node);
-        RF_ASSERT(rf_node_table_at(table, &node->address, NULL) != NULL);
-        RF_ASSERT((node->suspicion != NULL) == (node->state == RF_NODE_SUSPECT));
-        RF_ASSERT((node->meta != NULL) == (node->meta_size > 0));
-        state_counts[node->state]++;
-    }
-    RF_ASSERT(memcmp(state_counts, table->state_counts, sizeof(state_counts)) == 0);
 }

@@ -110,7 +110,4 @@ size_t rf_node_table_pick(const struct rf_node_table *table, struct rf_random *r
 /* Predicate for rf_node_table_pick: the node is alive and is not `context`. */
 bool rf_node_is_alive_other(const struct rf_node *node, const void *context);
 
-/* Asserts that list, names and counts agree. O(n). */
-void rf_node_table_check(const struct rf_node_table *table);
-
 #endif

@@ -113,14 +113,3 @@ void rf_previous_nodes_shuffle(struct rf_previous_nodes *previous, struct rf_ran
         }
     }
 }
-
-void rf_previous_nodes_check(const struct rf_previous_nodes *previous)
-{
-    RF_ASSERT(previous->count == previous->names.table.count &&
-              previous->count <= RF_PREVIOUS_NODES_MAX);
-    for (size_t i = 0; i < previous->count; i++) {
-        RF_ASSERT(previous->list[i]->list_index == i);
-        RF_ASSERT(rf_previous_nodes_find(previous, previous->list[i]->link.name) ==
-                  previous->list[i]);
-    }
-}

@@ -54,7 +54,4 @@ void rf_previous_nodes_clear(struct rf_previous_nodes *previous);
 /* Shuffles the list, with the nodes that were alive first. */
 void rf_previous_nodes_shuffle(struct rf_previous_nodes *previous, struct rf_random *random);
 
-/* Asserts that list and names agree. O(n). */
-void rf_previous_nodes_check(const struct rf_previous_nodes *previous);
-
 #endif

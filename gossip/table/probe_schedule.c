@@ -2,7 +2,6 @@
 #include "gossip/table/probe_schedule.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "core/base/assert.h"
 #include "core/base/random.h"
@@ -23,11 +22,7 @@ static int compare(const void *a, const void *b)
         return left->hash < right->hash ? -1 : 1;
     }
     /* Break ties by name, which is equal on all nodes too. */
-    struct rf_slice left_name = left->node->link.name;
-    struct rf_slice right_name = right->node->link.name;
-    size_t size = left_name.size < right_name.size ? left_name.size : right_name.size;
-    int order = memcmp(left_name.data, right_name.data, size);
-    return order != 0 ? order : left_name.size < right_name.size ? -1 : 1;
+    return rf_slice_compare(left->node->link.name, right->node->link.name);
 }
 
 /* Rebuilds the circle if needed. Returns false if out of memory, or if `self` is not in it. */

@@ -101,12 +101,3 @@ void rf_suspects_shift(struct rf_suspects *suspects, uint64_t pause_ns, uint64_t
         move_up(suspects, i); /* floors of several pauses may have changed the order */
     }
 }
-
-void rf_suspects_check(const struct rf_suspects *suspects)
-{
-    for (size_t i = 0; i < suspects->count; i++) {
-        const struct rf_node *node = suspects->list[i];
-        RF_ASSERT(node->suspicion != NULL && node->suspicion->heap_index == i);
-        RF_ASSERT(i == 0 || !fires_before(node, suspects->list[(i - 1) / 2]));
-    }
-}

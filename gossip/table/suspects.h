@@ -29,7 +29,4 @@ void rf_suspects_decrease(struct rf_suspects *suspects, struct rf_node *node);
 /* Applies rf_suspicion_shift to every suspect. */
 void rf_suspects_shift(struct rf_suspects *suspects, uint64_t pause_ns, uint64_t floor_ns);
 
-/* Asserts the heap invariants. O(n). */
-void rf_suspects_check(const struct rf_suspects *suspects);
-
 #endif

@@ -78,19 +78,17 @@ static void write_states(struct rf_writer *out, const char *scope, enum rf_clust
 static void write_sources(struct rf_writer *out, const struct rf_service_context *context)
 {
     struct rf_externals externals;
-    out->has_failed |= rf_status_snapshot_read_externals(context->info->status, &externals) < 0;
-    for (int i = 0; i < RF_EXTERNAL_SOURCES_COUNT; i++) {
+    rf_status_snapshot_read_externals(context->info->status, &externals);
+    for (int i = 0; i < RF_MEMBER_SOURCES_COUNT; i++) {
         if (externals.sources[i].is_on) {
-            write_states(out, rf_member_source_name(rf_external_source(i)),
-                         context->catalog->freshness.external[i]);
+            write_states(out, rf_member_source_names[i], context->catalog->freshness.external[i]);
         }
     }
     write_family(out, RF_METRIC_regfast_source_age_seconds);
-    for (int i = 0; i < RF_EXTERNAL_SOURCES_COUNT; i++) {
+    for (int i = 0; i < RF_MEMBER_SOURCES_COUNT; i++) {
         if (externals.sources[i].is_on) {
             rf_write_format(out, "regfast_source_age_seconds{source=\"%s\"} %.3f\n",
-                            rf_member_source_name(rf_external_source(i)),
-                            (double)externals.sources[i].age_ms / 1000);
+                            rf_member_source_names[i], (double)externals.sources[i].age_ms / 1000);
         }
     }
 }
@@ -476,7 +474,7 @@ static void write_targets(struct rf_writer *out, const struct rf_group *group)
             rf_write_json(out,
                           ",\"__meta_regfast_source\":", rf_member_source_name(member->source));
             write_meta_labels(out, member->meta);
-            rf_write_format(out, ",\"__meta_regfast_weight\":\"%u\"}}", member->replicas);
+            rf_write_format(out, ",\"__meta_regfast_weight\":\"%u\"}}", member->weight);
         }
     }
 }

@@ -5,10 +5,7 @@
 #include "net/api/legacy/http.h"
 #include "net/api/monitor.h"
 #include "net/api/ui/ui.h"
-#include "net/api/v1/operations.h"
-#include "net/api/v1/proxy.h"
-#include "net/api/v1/registration.h"
-#include "net/api/v1/v1.h"
+#include "net/api/v1/handlers.h"
 #include "net/base/scan.h"
 
 /* clang-format off */

@@ -13,10 +13,13 @@
 #ifndef RF_NET_ENGINE_ENGINE_H
 #define RF_NET_ENGINE_ENGINE_H
 
+#include <errno.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/eventfd.h>
 
+#include "core/base/assert.h"
 #include "core/base/error.h"
 
 enum {
@@ -98,9 +101,6 @@ struct rf_engine {
     int wake_fd;              /* an eventfd */
     uint64_t exhausted_count; /* receives that failed because no provided buffer was free */
 };
-
-/* "uring", "epoll". */
-const char *rf_engine_kind_name(enum rf_engine_kind kind);
 
 /*
  * Tests on the running kernel which io_uring features work. *ret_features gets those enum
@@ -197,6 +197,11 @@ static inline bool rf_engine_next(struct rf_engine *engine, struct rf_event *ret
 }
 
 /* Delivers RF_EVENT_WOKEN to the engine's thread. Threads: any. */
-void rf_engine_wake(struct rf_engine *engine);
+static inline void rf_engine_wake(struct rf_engine *engine)
+{
+    const int code = eventfd_write(engine->wake_fd, 1);
+    /* EAGAIN means that the counter is saturated, so a wake-up is pending anyway. */
+    RF_ASSERT(code == 0 || errno == EAGAIN);
+}
 
 #endif

@@ -16,7 +16,9 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "core/base/alloc.h"
 #include "core/base/assert.h"
+#include "core/base/clock.h"
 
 enum {
     STATE_RECEIVING = 1 << 0, /* not paused */
@@ -187,13 +189,8 @@ static int epoll_wait_ready(struct rf_engine *base, uint64_t timeout_ns)
 {
     struct engine *engine = engine_of(base);
     RF_ASSERT(engine->ready_index == engine->ready_count);
-    int timeout_ms = -1;
-    if (engine->due != NULL || engine->accept_error != 0) {
-        timeout_ms = 0;
-    } else if (timeout_ns != UINT64_MAX) {
-        uint64_t rounded_ms = (timeout_ns + 999999) / 1000000;
-        timeout_ms = rounded_ms > INT32_MAX ? INT32_MAX : (int)rounded_ms;
-    }
+    const bool is_due = engine->due != NULL || engine->accept_error != 0;
+    const int timeout_ms = is_due ? 0 : rf_timeout_ms(timeout_ns, 0);
     int count = epoll_wait(engine->epoll_fd, engine->ready, RF_ENGINE_BATCH_MAX, timeout_ms);
     if (count < 0 && errno != EINTR) {
         return -errno;
@@ -351,11 +348,7 @@ static const struct rf_engine_ops epoll_ops = {
 
 int rf_engine_epoll_new(int listener_fd, struct rf_engine **ret_engine, struct rf_error *err)
 {
-    struct engine *engine = calloc(1, sizeof(*engine));
-    if (engine == NULL) {
-        return rf_error_set(err, -ENOMEM, "out of memory for the epoll engine (%zu bytes)",
-                            sizeof(*engine));
-    }
+    struct engine *engine = rf_alloc(sizeof(*engine));
     *engine = (struct engine){
         .base = {.ops = &epoll_ops, .wake_fd = -1}, .epoll_fd = -1, .listener_fd = listener_fd};
     int code;

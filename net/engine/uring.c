@@ -22,6 +22,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "core/base/alloc.h"
 #include "core/base/assert.h"
 #include "net/engine/uring_ring.h"
 
@@ -612,11 +613,7 @@ static const struct rf_engine_ops uring_ops = {
 int rf_engine_uring_new(int listener_fd, unsigned features, unsigned buffers_count,
                         struct rf_engine **ret_engine, struct rf_error *err)
 {
-    struct engine *engine = calloc(1, sizeof(*engine));
-    if (engine == NULL) {
-        return rf_error_set(err, -ENOMEM, "out of memory for the io_uring engine (%zu bytes)",
-                            sizeof(*engine));
-    }
+    struct engine *engine = rf_alloc(sizeof(*engine));
     engine->base = (struct rf_engine){.ops = &uring_ops, .wake_fd = -1};
     engine->ring.ring_fd = -1;
     engine->features = features;

@@ -9,6 +9,7 @@ struct lease_call {
     struct rf_writes *writes;
     struct rf_pending_write *pending;
     rf_lease_encoder *encode;
+    bool is_held;
 };
 
 static void fini(void *state)
@@ -27,14 +28,17 @@ static void resume(struct rf_rpc *call, const struct rf_service_context *context
                                           : (struct rf_write_step){.event = RF_WRITE_ENDED,
                                                                    .code = rf_code_of_error(code),
                                                                    .message = err.text};
-    if (step.event != RF_WRITE_WAITING) {
-        lease->encode(call, &lease->pending->lease, &step);
+    if (step.event != RF_WRITE_WAITING && (lease->is_held || rf_write_is_stored(&step))) {
+        lease->encode(call, &lease->pending->request, &step);
     }
     if (step.event != RF_WRITE_ENDED) {
         rf_rpc_sleep(call, context, step.wake_ns);
         return;
     }
-    if (step.code != RF_CODE_OK) {
+    if (!lease->is_held && rf_write_is_stored(&step)) {
+        call->reply.code = step.code;
+        call->reply.is_complete = true;
+    } else if (step.code != RF_CODE_OK) {
         rf_rpc_fail(call, step.code, "%s", step.message);
     }
     fini(lease); /* a write that has timed out must not be executed while the reply is sent */
@@ -71,7 +75,8 @@ void rf_rpc_run_lease(struct rf_rpc *call, const struct rf_service_context *cont
     if (lease == NULL) {
         return;
     }
-    *lease = (struct lease_call){.call = call, .writes = context->writes, .encode = encode};
+    *lease = (struct lease_call){
+        .call = call, .writes = context->writes, .encode = encode, .is_held = is_held};
     const struct rf_write_caller caller = {.watcher = call->watcher,
                                            .is_woken = &call->is_woken,
                                            .token = call->token,

@@ -8,8 +8,8 @@
 #include "net/rpc/call.h"
 #include "net/service/write/write.h"
 
-/* Writes the reply for a step other than RF_WRITE_WAITING. If the step has a code other than
- * RF_CODE_OK, the call fails afterwards, unless this has completed its reply. */
+/* Writes the reply of a write that is stored; any other fails the call. For a held lease it gets
+ * each step but RF_WRITE_WAITING, and the call fails afterwards unless the code is RF_CODE_OK. */
 typedef void rf_lease_encoder(struct rf_rpc *call, const struct rf_lease_request *request,
                               const struct rf_write_step *step);
 

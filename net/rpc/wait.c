@@ -178,21 +178,31 @@ bool rf_rpc_long_poll(struct rf_rpc *call, const struct rf_service_context *cont
     return true;
 }
 
+/* What the client of one stream has received. Zeroed except for `version`: nothing yet. */
+struct cursor {
+    struct rf_version version; /* initially the version that the client resumes from, or zero */
+    bool has_sent;
+    enum rf_cluster_state state;
+};
+
+/* Attaches a delta or a snapshot if the client is behind. */
 static const struct rf_body *attach_update(struct rf_rpc *call,
                                            const struct rf_service_context *context,
-                                           const struct rf_result *found,
+                                           const struct rf_group *group,
                                            const struct rf_body_format *format)
 {
-    struct rf_update_cursor *cursor = call->state;
-    if (!rf_update_is_due(context, found, cursor)) {
+    struct cursor *cursor = call->state;
+    const struct rf_version version = {context->info->instance, group->version};
+    if (cursor->has_sent && cursor->state == call->reply.state &&
+        rf_version_is(cursor->version, version)) {
         return NULL;
     }
-    struct rf_body_view view = rf_rpc_view(call, context, found->group);
-    view.base = rf_update_base(context, found->group, cursor->version);
+    struct rf_body_view view = rf_rpc_view(call, context, group);
+    view.base = rf_service_delta_base(context, group, cursor->version);
     const struct rf_body *body = rf_rpc_attach_body(call, context, format, &view);
     if (body != NULL) {
-        *cursor = (struct rf_update_cursor){{view.instance, body->version}, true, view.state};
-        call->is_behind = body->version != found->group->version;
+        *cursor = (struct cursor){{view.instance, body->version}, true, view.state};
+        call->is_behind = body->version != group->version;
         rf_counter_add(&context->counters->watch_pages, 1);
     }
     return body;
@@ -202,7 +212,7 @@ const struct rf_body *rf_rpc_follow(struct rf_rpc *call, const struct rf_service
                                     struct rf_slice name, struct rf_slice since,
                                     const struct rf_body_format *format)
 {
-    struct rf_update_cursor *cursor = rf_rpc_state(call, sizeof(*cursor), NULL);
+    struct cursor *cursor = rf_rpc_state(call, sizeof(*cursor), NULL);
     if (cursor == NULL) {
         return NULL;
     }
@@ -218,12 +228,14 @@ const struct rf_body *rf_rpc_follow(struct rf_rpc *call, const struct rf_service
         watch_group(call, context, name, context->now_ns + RF_STREAM_POLL_MS * RF_MS);
         return NULL;
     }
-    const struct rf_result found = rf_service_find_watched(context->catalog, name);
-    if (found.code != RF_CODE_OK) {
+    const struct rf_result found = rf_service_find(context->catalog, name, RF_NEED_MEMBERS);
+    if (found.code != RF_CODE_OK && found.code != RF_CODE_NOT_FOUND) {
         rf_rpc_fail(call, found.code, "%s", found.message);
         return NULL;
     }
     call->reply.state = found.state;
     watch_group(call, context, name, context->now_ns + RF_STREAM_POLL_MS * RF_MS);
-    return call->reply.is_complete ? NULL : attach_update(call, context, &found, format);
+    static const struct rf_group empty; /* stands for a group that does not exist yet */
+    const struct rf_group *group = found.group != NULL ? found.group : &empty;
+    return call->reply.is_complete ? NULL : attach_update(call, context, group, format);
 }

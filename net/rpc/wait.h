@@ -6,7 +6,7 @@
 #define RF_NET_RPC_WAIT_H
 
 #include "net/rpc/body.h"
-#include "net/service/update.h"
+#include "net/service/lookup.h"
 
 enum {
     /* An idle stream runs this often, to send a

@@ -315,8 +315,7 @@ void rf_connections_evict(struct rf_worker *worker)
         rf_list_append(&site->connections, &connection->in_site);
         lowest = value_of(connection) < value_of(lowest) ? connection : lowest;
     }
-    if (worker->now_ns >= worker->eviction_log_at_ns) {
-        worker->eviction_log_at_ns = worker->now_ns + RF_LOG_PAUSE_MS * RF_MS;
+    if (rf_log_admit(&worker->eviction_log, worker->now_ns, 1, RF_LOG_PAUSE_S)) {
         char text[RF_ADDRESS_TEXT_SIZE];
         rf_log(worker->config.log, RF_LOG_WARN,
                "connection_evicted from=%s text=\"%u clients are connected, the limit, and this "

@@ -219,10 +219,9 @@ static void answer(struct rf_worker *worker, struct rf_connection *connection, c
 /* Rate-limited: the node retries indefinitely, and logs our reply itself. */
 static void log_gossip(struct rf_worker *worker, const struct rf_connection *connection)
 {
-    if (worker->now_ns < worker->gossip_log_at_ns) {
+    if (!rf_log_admit(&worker->gossip_log, worker->now_ns, 1, RF_GOSSIP_LOG_PAUSE_S)) {
         return;
     }
-    worker->gossip_log_at_ns = worker->now_ns + RF_GOSSIP_LOG_PAUSE_MS * RF_MS;
     char text[RF_ADDRESS_TEXT_SIZE];
     const char *gossip = atomic_load_explicit(&worker->config.info->gossip, memory_order_acquire);
     rf_log(worker->config.log, RF_LOG_INFO,

@@ -63,6 +63,13 @@ void rf_connection_clear_dirty(struct rf_worker *worker, struct rf_connection *c
     }
 }
 
+void rf_connection_wake(void *context, struct rf_watcher *watcher)
+{
+    struct rf_worker *worker = context;
+    struct rf_connection *connection = RF_CONTAINER(watcher, struct rf_connection, peer.watcher);
+    rf_alarm_set(&worker->alarms, &connection->alarm, worker->now_ns);
+}
+
 void rf_connection_set_ring_wait(struct rf_worker *worker, struct rf_connection *connection,
                                  bool is_waiting)
 {

@@ -39,6 +39,9 @@ void rf_connection_finish_draining(struct rf_worker *worker, struct rf_connectio
 void rf_connection_mark_dirty(struct rf_worker *worker, struct rf_connection *connection);
 void rf_connection_clear_dirty(struct rf_worker *worker, struct rf_connection *connection);
 
+/* Has the protocol of the watcher's connection run in this round. `context` is the worker. */
+void rf_connection_wake(void *context, struct rf_watcher *watcher);
+
 /* Adds the connection to those that wait for a ring, or removes it. */
 void rf_connection_set_ring_wait(struct rf_worker *worker, struct rf_connection *connection,
                                  bool is_waiting);

@@ -4,13 +4,12 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "core/base/alloc.h"
+
 int rf_security_load(const struct rf_security_config *config, struct rf_security **ret_security,
                      struct rf_error *err)
 {
-    struct rf_security *security = calloc(1, sizeof(*security));
-    if (security == NULL) {
-        return rf_error_set(err, -ENOMEM, "out of memory");
-    }
+    struct rf_security *security = rf_alloc(sizeof(*security));
     atomic_init(&security->references, 1);
     security->requires_tls = config->tls.cert != NULL && !config->allows_plaintext;
     int code = config->tls.cert != NULL ? rf_tls_context_new(&config->tls, &security->tls, err) : 0;

@@ -2,15 +2,14 @@
 #include "net/server/server.h"
 
 #include <errno.h>
-#include <limits.h>
 #include <sched.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/random.h>
 #include <unistd.h>
 
+#include "core/base/alloc.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/random.h"
@@ -28,37 +27,17 @@ struct rf_server {
     enum rf_engine_kind engine_kind;
     unsigned engine_features;
     char engine_reason[RF_ERROR_TEXT_SIZE];
-    uint16_t port;
     struct rf_address address;
     unsigned workers_count;
     unsigned started_count; /* all, including the admin worker, or none */
     bool has_begun;
     int listener_fds[RF_WORKERS_MAX]; /* of the workers, then surplus ones; -1: closed */
     struct rf_worker *workers; /* [workers_count + 1]; the last one serves the admin socket */
-    const struct rf_server_counters **counters; /* one for each worker */
-    const struct rf_histogram **latencies;      /* one for each worker */
+    const struct rf_server_counters *counters[RF_WORKERS_MAX]; /* one for each worker */
+    const struct rf_histogram *latencies[RF_WORKERS_MAX];      /* one for each worker */
     struct rf_info_source info;
     struct rf_encoder *encoder;
 };
-
-static const char *const io_names[] = {"auto", "uring", "epoll"};
-
-const char *rf_io_name(enum rf_io io)
-{
-    RF_ASSERT((size_t)io < sizeof(io_names) / sizeof(io_names[0]));
-    return io_names[io];
-}
-
-int rf_io_parse(const char *name, enum rf_io *ret_io, struct rf_error *err)
-{
-    for (size_t i = 0; i < sizeof(io_names) / sizeof(io_names[0]); i++) {
-        if (strcmp(name, io_names[i]) == 0) {
-            *ret_io = (enum rf_io)i;
-            return 0;
-        }
-    }
-    return rf_error_set(err, -EINVAL, "io '%.32s': allowed are auto, uring, epoll", name);
-}
 
 int rf_busy_poll_parse(const char *text, uint32_t *ret_busy_poll_us, struct rf_error *err)
 {
@@ -83,22 +62,6 @@ int rf_busy_poll_parse(const char *text, uint32_t *ret_busy_poll_us, struct rf_e
 static bool is_uring_missing(int code)
 {
     return code == -ENOSYS || code == -EPERM || code == -EACCES || code == -EINVAL;
-}
-
-static int refuse_uring(int code, struct rf_error *err)
-{
-    (void)rf_error_prefix(err, code, "io_uring is not available");
-    if (err == NULL) {
-        return code;
-    }
-    const char *hint = "choose -io epoll";
-    if (code == -EPERM || code == -EACCES) {
-        hint = "allow it (seccomp profile, sysctl kernel.io_uring_disabled) or choose -io epoll";
-    } else if (code == -ENOSYS || code == -EINVAL) {
-        hint = "a kernel of 5.19 or newer has it, or choose -io epoll";
-    }
-    struct rf_error before = *err;
-    return rf_error_set(err, code, "%s; %s", before.text, hint);
 }
 
 static void describe_features(struct rf_server *server)
@@ -136,8 +99,14 @@ static int choose_engine(struct rf_server *server, const struct rf_server_config
         (void)snprintf(server->engine_reason, sizeof(server->engine_reason), "%s", why.text);
         return 0;
     }
-    (void)rf_error_set(err, code, "%s", why.text);
-    return is_uring_missing(code) ? refuse_uring(code, err) : code;
+    if (!is_uring_missing(code)) {
+        return rf_error_set(err, code, "%s", why.text);
+    }
+    const char *hint = code == -EPERM || code == -EACCES
+                           ? "allow it (seccomp profile, sysctl kernel.io_uring_disabled)"
+                           : "a kernel of 5.19 or newer has it,";
+    return rf_error_set(err, code, "io_uring is not available: %s; %s or choose -io epoll",
+                        why.text, hint);
 }
 
 /* ---- start ---- */
@@ -171,59 +140,34 @@ static int check_config(const struct rf_server_config *config, struct rf_error *
     return 0;
 }
 
-static char *copy_text(const char *text)
+static uint32_t or_default(uint32_t value, uint32_t default_value)
 {
-    return strdup(text == NULL ? "" : text);
+    return value == 0 ? default_value : value;
 }
 
-/* Allocates the arrays for `count` workers. */
-static int reserve(struct rf_server *server, const struct rf_server_config *config, unsigned count)
+/* Sets the part of `info` that a reload can change. */
+static void update_info(struct rf_info_source *info, const struct rf_server_config *config)
 {
-    static_assert(sizeof(struct rf_worker) % CACHE_LINE_SIZE == 0, "no two share a line");
-    server->workers = aligned_alloc(CACHE_LINE_SIZE, (count + 1) * sizeof(struct rf_worker));
-    server->counters = calloc(count, sizeof(const struct rf_server_counters *));
-    server->latencies = calloc(count, sizeof(const struct rf_histogram *));
-    server->version = copy_text(config->version);
-    server->node_id = copy_text(config->node_id);
-    if (server->workers == NULL || server->counters == NULL || server->latencies == NULL ||
-        server->version == NULL || server->node_id == NULL) {
-        return -ENOMEM;
-    }
-    for (unsigned i = 0; i < count; i++) {
-        server->counters[i] = &server->workers[i].counters;
-        server->latencies[i] = &server->workers[i].latency;
-    }
-    server->workers_count = count;
-    return 0;
+    const struct rf_tls_context *tls = config->security != NULL ? config->security->tls : NULL;
+    const struct rf_tokens *tokens = config->security != NULL ? config->security->tokens : NULL;
+    atomic_store(&info->connections_max,
+                 or_default(config->connections_max, RF_CONNECTIONS_MAX_DEFAULT));
+    atomic_store(&info->certificate_end_s, tls != NULL ? rf_tls_context_validity(tls).end_s : 0);
+    atomic_store(&info->tokens_digest, tokens != NULL ? rf_tokens_digest(tokens) : 0);
 }
 
-static uint64_t tokens_digest(const struct rf_security *security)
-{
-    return security != NULL && security->tokens != NULL ? rf_tokens_digest(security->tokens) : 0;
-}
-
-static int64_t certificate_end_s(const struct rf_security *security)
-{
-    return security != NULL && security->tls != NULL ? rf_tls_context_validity(security->tls).end_s
-                                                     : 0;
-}
-
-static void set_info(struct rf_server *server, uint32_t connections_max,
-                     const struct rf_server_config *config)
+static void set_info(struct rf_server *server, const struct rf_server_config *config)
 {
     server->info = (struct rf_info_source){
         .program_version = server->version,
         .node_id = server->node_id,
         .instance = server->info.instance,
-        .engine = rf_engine_kind_name(server->engine_kind),
+        .engine = server->engine_kind == RF_ENGINE_URING ? "uring" : "epoll",
         .engine_reason = server->engine_reason,
         .http_hosts = config->http_hosts,
         .advertise = config->advertise,
         .is_loopback = rf_address_is_loopback(&server->address),
         .started_ns = rf_clock_ns(),
-        .connections_max = connections_max,
-        .certificate_end_s = certificate_end_s(config->security),
-        .tokens_digest = tokens_digest(config->security),
         .workers_count = server->workers_count,
         .counters = server->counters,
         .latencies = server->latencies,
@@ -233,17 +177,17 @@ static void set_info(struct rf_server *server, uint32_t connections_max,
         .admin_requests = &server->workers[server->workers_count].counters.requests,
         .dns_requests = config->dns_requests,
     };
+    update_info(&server->info, config);
+    for (unsigned i = 0; i < server->workers_count; i++) {
+        server->counters[i] = &server->workers[i].counters;
+        server->latencies[i] = &server->workers[i].latency;
+    }
     size_t count = 0;
     for (int i = 0; i < RF_INFO_VIEWS_MAX; i++) {
         server->info.others[i] = config->counters[i];
         count += config->counters[i].count;
     }
     RF_ASSERT(count <= RF_INFO_OTHERS_MAX);
-}
-
-static uint32_t or_default(uint32_t value, uint32_t default_value)
-{
-    return value == 0 ? default_value : value;
 }
 
 /* With its own worker and limits, the admin socket stays usable when clients exhaust theirs. */
@@ -305,7 +249,7 @@ static int start_workers(struct rf_server *server, const struct rf_server_config
         .buffers_size_max = buffers_size_max,
     };
     memset(server->workers, 0, (server->workers_count + 1) * sizeof(struct rf_worker));
-    set_info(server, or_default(config->connections_max, RF_CONNECTIONS_MAX_DEFAULT), config);
+    set_info(server, config);
     const unsigned count = server->workers_count + (config->admin != NULL);
     for (unsigned i = 0; i < count; i++) {
         worker_config.index = i;
@@ -317,10 +261,6 @@ static int start_workers(struct rf_server *server, const struct rf_server_config
         int code = rf_worker_start(&server->workers[i], &worker_config, err);
         for (unsigned started = i; code < 0 && started > 0; started--) {
             rf_worker_cancel(&server->workers[started - 1]);
-        }
-        if (code == -EMFILE || code == -ENFILE) {
-            struct rf_error before = err == NULL ? (struct rf_error){0} : *err;
-            return rf_error_set(err, code, "%s; raise the limit of open files", before.text);
         }
         if (code < 0) {
             return code;
@@ -344,21 +284,39 @@ static int start_workers_with_fallback(struct rf_server *server,
         server->engine_kind = RF_ENGINE_EPOLL;
         server->engine_features = 0;
         (void)snprintf(server->engine_reason, sizeof(server->engine_reason), "%s", why.text);
-        return start_workers(server, config, err);
+        code = start_workers(server, config, &why);
+    }
+    if (code == -EMFILE || code == -ENFILE) {
+        return rf_error_set(err, code, "%s; raise the limit of open files", why.text);
     }
     return code < 0 ? rf_error_set(err, code, "%s", why.text) : 0;
 }
 
-/* Odd, so never 0. */
-static int choose_instance(uint64_t *ret_instance)
+/* After an error, rf_server_free undoes what was done. */
+static int start(struct rf_server *server, const struct rf_server_config *config,
+                 struct rf_error *err)
 {
-    uint64_t random;
-    if (getrandom(&random, sizeof(random), 0) !=
-        sizeof(random)) { /* a read this small is never short */
-        return -errno;
+    unsigned count = config->workers == 0 ? usable_cores() : config->workers;
+    count = count > RF_WORKERS_MAX ? RF_WORKERS_MAX : count;
+    static_assert(sizeof(struct rf_worker) % CACHE_LINE_SIZE == 0, "no two share a line");
+    server->workers = aligned_alloc(CACHE_LINE_SIZE, (count + 1) * sizeof(struct rf_worker));
+    if (server->workers == NULL) {
+        return rf_error_set(err, -ENOMEM, "out of memory for %u workers", count);
     }
-    *ret_instance = random | 1;
-    return 0;
+    server->workers_count = count;
+    int code = choose_engine(server, config, err);
+    if (code < 0) {
+        return code;
+    }
+    code = config->inherited_count > 0
+               ? rf_listeners_inherit(config->inherited_count, server->listener_fds, count, err)
+               : rf_listeners_open(config->addr, server->listener_fds, count, err);
+    if (code < 0) {
+        return code;
+    }
+    server->address = rf_socket_address(server->listener_fds[0]);
+    code = start_encoder(server, config, err);
+    return code < 0 ? code : start_workers_with_fallback(server, config, err);
 }
 
 int rf_server_start(const struct rf_server_config *config, struct rf_server **ret_server,
@@ -368,55 +326,24 @@ int rf_server_start(const struct rf_server_config *config, struct rf_server **re
     if (code < 0) {
         return code;
     }
-    struct rf_server *server = calloc(1, sizeof(*server));
-    if (server == NULL) {
-        return rf_error_set(err, -ENOMEM, "out of memory for the server (%zu bytes)",
-                            sizeof(*server));
-    }
+    struct rf_server *server = rf_alloc(sizeof(*server));
     server->log = config->log;
+    server->version = rf_strdup(config->version != NULL ? config->version : "");
+    server->node_id = rf_strdup(config->node_id != NULL ? config->node_id : "");
+    server->info.instance = rf_random_seed() | 1; /* never 0 */
     for (unsigned i = 0; i < RF_WORKERS_MAX; i++) {
         server->listener_fds[i] = i < config->inherited_count ? config->inherited_fds[i] : -1;
     }
-    code = choose_instance(&server->info.instance);
+    code = start(server, config, err);
     if (code < 0) {
-        code = rf_error_set(err, code, "cannot generate the instance id: %s", strerror(-code));
-        goto fail;
-    }
-    unsigned count = config->workers == 0 ? usable_cores() : config->workers;
-    count = count > RF_WORKERS_MAX ? RF_WORKERS_MAX : count;
-    code = reserve(server, config, count);
-    if (code < 0) {
-        code = rf_error_set(err, code, "out of memory for %u workers", count);
-        goto fail;
-    }
-    code = choose_engine(server, config, err);
-    if (code < 0) {
-        goto fail;
-    }
-    code = config->inherited_count > 0
-               ? rf_listeners_inherit(config->inherited_count, server->listener_fds, count,
-                                      &server->port, err)
-               : rf_listeners_open(config->addr, server->listener_fds, count, &server->port, err);
-    if (code < 0) {
-        goto fail;
-    }
-    struct sockaddr_storage bound = {0};
-    (void)getsockname(server->listener_fds[0], (struct sockaddr *)&bound,
-                      &(socklen_t){sizeof(bound)});
-    rf_address_from_sockaddr((const struct sockaddr *)&bound, &server->address);
-    code = start_encoder(server, config, err);
-    code = code < 0 ? code : start_workers_with_fallback(server, config, err);
-    if (code < 0) {
-        goto fail;
+        rf_server_free(server);
+        return code;
     }
     rf_log(&server->log, RF_LOG_DEBUG,
            "listening addr=%s port=%u workers=%u engine=%s reason=\"%s\"", config->addr,
-           server->port, count, rf_server_engine_name(server), server->engine_reason);
+           server->address.port, server->workers_count, server->info.engine, server->engine_reason);
     *ret_server = server;
     return 0;
-fail:
-    rf_server_free(server);
-    return code;
 }
 
 void rf_server_begin(struct rf_server *server)
@@ -435,10 +362,7 @@ const int *rf_server_listeners(const struct rf_server *server)
 
 void rf_server_reconfigure(struct rf_server *server, const struct rf_server_config *config)
 {
-    atomic_store(&server->info.connections_max,
-                 or_default(config->connections_max, RF_CONNECTIONS_MAX_DEFAULT));
-    atomic_store(&server->info.certificate_end_s, certificate_end_s(config->security));
-    atomic_store(&server->info.tokens_digest, tokens_digest(config->security));
+    update_info(&server->info, config);
     for (unsigned i = 0; i < server->started_count && i < server->workers_count; i++) {
         atomic_store(&server->workers[i].busy_poll_us, config->busy_poll_us);
         rf_security_offer(&server->workers[i].security, config->security);
@@ -463,7 +387,7 @@ const struct rf_address *rf_server_address(const struct rf_server *server)
 
 uint16_t rf_server_port(const struct rf_server *server)
 {
-    return server->port;
+    return server->address.port;
 }
 
 void rf_server_set_gossip(struct rf_server *server, const char *address)
@@ -476,25 +400,9 @@ void rf_server_set_leaving(struct rf_server *server)
     atomic_store_explicit(&server->info.is_leaving, true, memory_order_relaxed);
 }
 
-const char *rf_server_engine_name(const struct rf_server *server)
+const struct rf_info_source *rf_server_info(const struct rf_server *server)
 {
-    return rf_engine_kind_name(server->engine_kind);
-}
-
-const char *rf_server_engine_reason(const struct rf_server *server)
-{
-    return server->engine_reason;
-}
-
-unsigned rf_server_workers_count(const struct rf_server *server)
-{
-    return server->workers_count;
-}
-
-const struct rf_server_counters *rf_server_counters(const struct rf_server *server, unsigned index)
-{
-    RF_ASSERT(index < server->workers_count);
-    return server->counters[index];
+    return &server->info;
 }
 
 void rf_server_notify(struct rf_server *server)
@@ -540,8 +448,6 @@ void rf_server_free(struct rf_server *server)
     }
     (void)rf_server_stop(server, 0); /* a caller that needs the count stops it first */
     free(server->workers);
-    free(server->counters);
-    free(server->latencies);
     free(server->version);
     free(server->node_id);
     free(server);

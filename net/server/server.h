@@ -53,10 +53,6 @@ enum rf_io {
     RF_IO_EPOLL,
 };
 
-/* The names are "auto", "uring" and "epoll". Errors of the parser: -EINVAL. */
-const char *rf_io_name(enum rf_io io);
-RF_NODISCARD int rf_io_parse(const char *name, enum rf_io *ret_io, struct rf_error *err);
-
 struct rf_server_config {
     const char
         *addr; /* "HOST:PORT"; an empty host means all IPv4 addresses, port 0 any free port */
@@ -150,14 +146,8 @@ void rf_server_set_gossip(struct rf_server *server, const char *address);
  * served. */
 void rf_server_set_leaving(struct rf_server *server);
 
-/* "uring" or "epoll", and the reason for that choice. Lifetime: the server's. */
-const char *rf_server_engine_name(const struct rf_server *server);
-const char *rf_server_engine_reason(const struct rf_server *server);
-
-unsigned rf_server_workers_count(const struct rf_server *server);
-
-/* The counters of worker `index`. Lifetime: the server's. Threads: any may read. */
-const struct rf_server_counters *rf_server_counters(const struct rf_server *server, unsigned index);
+/* The engine, the workers and their counters. Lifetime: the server's. Threads: any may read. */
+const struct rf_info_source *rf_server_info(const struct rf_server *server);
 
 /* Notifies the workers that have watchers of a new catalog. Never blocks. Threads: any, but not
  * during or after rf_server_stop. */

@@ -53,8 +53,8 @@ enum {
     RF_FIRST_BYTES_AT_STOP_MS = 250,
     RF_HANDSHAKE_AT_STOP_MS = 1000, /* and this long for the client's next step of a handshake */
     /* Minimum interval, per worker, between repeats of a log line. */
-    RF_LOG_PAUSE_MS = 10 * 1000,
-    RF_GOSSIP_LOG_PAUSE_MS = 600 * 1000, /* the same for joins on the client port */
+    RF_LOG_PAUSE_S = 10,
+    RF_GOSSIP_LOG_PAUSE_S = 600, /* the same for joins on the client port */
 };
 
 enum rf_timer_kind {
@@ -187,15 +187,15 @@ struct rf_worker {
     struct rf_ring_waits ring_waits;
     struct rf_alarms ring_waiters; /* used as a set: a list link would not fit a connection */
     uint64_t ring_wakes_count;
-    size_t batch_answered;       /* requests answered in the current batch */
-    size_t round_answered;       /* and in the current round */
-    uint64_t accept_at_ns;       /* when to resume accepting; UINT64_MAX: not paused */
-    uint64_t log_at_ns;          /* earliest next log line about accepting */
-    uint64_t gossip_log_at_ns;   /* earliest next log line about a join on this port */
-    uint64_t tls_log_at_ns;      /* earliest next log line about a failed handshake */
-    uint64_t eviction_log_at_ns; /* and about an eviction */
-    uint64_t partial_scan_ns;    /* earliest next scan for partial requests */
-    uint64_t drain_end_ns;       /* while stopping: new requests are served until then */
+    size_t batch_answered;            /* requests answered in the current batch */
+    size_t round_answered;            /* and in the current round */
+    uint64_t accept_at_ns;            /* when to resume accepting; UINT64_MAX: not paused */
+    struct rf_log_limit accept_log;   /* limits the log lines about accepting */
+    struct rf_log_limit gossip_log;   /* about a join on this port */
+    struct rf_log_limit tls_log;      /* about a failed handshake */
+    struct rf_log_limit eviction_log; /* and about an eviction */
+    uint64_t partial_scan_ns;         /* earliest next scan for partial requests */
+    uint64_t drain_end_ns;            /* while stopping: new requests are served until then */
     bool is_stopping;
     bool has_accepted; /* since the start of this round */
 

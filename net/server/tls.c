@@ -43,8 +43,7 @@ static void run_out_of_memory(struct rf_worker *worker, struct rf_connection *co
 static void log_failure(struct rf_worker *worker, const struct rf_connection *connection,
                         const char *reason)
 {
-    if (worker->now_ns >= worker->tls_log_at_ns) {
-        worker->tls_log_at_ns = worker->now_ns + RF_LOG_PAUSE_MS * RF_MS;
+    if (rf_log_admit(&worker->tls_log, worker->now_ns, 1, RF_LOG_PAUSE_S)) {
         char text[RF_ADDRESS_TEXT_SIZE];
         rf_log(worker->config.log, RF_LOG_WARN, "tls_handshake_failed from=%s error=\"%s\"",
                rf_address_format(&connection->address, text), reason);

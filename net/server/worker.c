@@ -11,6 +11,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "core/base/alloc.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/thread.h"
@@ -31,11 +32,7 @@ enum {
 /* Rate-limits the log lines about accepting. */
 static bool may_log(struct rf_worker *worker)
 {
-    if (worker->now_ns < worker->log_at_ns) {
-        return false;
-    }
-    worker->log_at_ns = worker->now_ns + (uint64_t)RF_LOG_PAUSE_MS * RF_MS;
-    return true;
+    return rf_log_admit(&worker->accept_log, worker->now_ns, 1, RF_LOG_PAUSE_S);
 }
 
 /* ---- accepting ---- */
@@ -153,13 +150,6 @@ static void empty_surplus_listeners(struct rf_worker *worker)
 
 /* ---- the loop ---- */
 
-static void on_body_encoded(void *context, struct rf_watcher *watcher)
-{
-    struct rf_worker *worker = context;
-    struct rf_connection *connection = RF_CONTAINER(watcher, struct rf_connection, peer.watcher);
-    rf_alarm_set(&worker->alarms, &connection->alarm, worker->now_ns);
-}
-
 static void adopt_security(struct rf_worker *worker)
 {
     struct rf_security *previous;
@@ -186,8 +176,8 @@ static void on_woken(struct rf_worker *worker)
     }
     atomic_store_explicit(&worker->woken_ns, worker->now_ns, memory_order_relaxed);
     rf_watches_published(&worker->watches);
-    rf_worker_collect_writes(worker);
-    rf_encoder_collect(&worker->encoder, on_body_encoded, worker);
+    rf_writes_collect(&worker->writes, rf_connection_wake, worker);
+    rf_encoder_collect(&worker->encoder, rf_connection_wake, worker);
     rf_connections_wake_ring_waiters(worker);
 }
 
@@ -413,16 +403,8 @@ static int set_up(struct rf_worker *worker, struct rf_error *err)
     }
     const bool has_tokens = config->security != NULL && config->security->tokens != NULL;
     worker->authorizer.log = config->log;
-    worker->authorizer.hasher = has_tokens ? rf_token_hasher_new() : NULL;
-    if (!has_tokens || worker->authorizer.hasher != NULL) {
-        worker->writes.inbox = rf_write_inbox_new(worker->engine->wake_fd);
-    }
-    if (worker->writes.inbox == NULL) {
-        rf_token_hasher_free(worker->authorizer.hasher);
-        rf_reader_fini(&worker->reader);
-        rf_engine_free(worker->engine);
-        return rf_error_set(err, -ENOMEM, "out of memory");
-    }
+    worker->authorizer.hasher = has_tokens ? RF_MUST(rf_token_hasher_new()) : NULL;
+    worker->writes.inbox = rf_write_inbox_new(worker->engine->wake_fd);
     worker->pool.size_max = config->buffers_size_max;
     worker->timers[RF_TIMER_DETECT].timeout_ns = (uint64_t)config->detect_timeout_ms * RF_MS;
     worker->timers[RF_TIMER_IDLE].timeout_ns = (uint64_t)config->idle_timeout_ms * RF_MS;

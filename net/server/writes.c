@@ -8,23 +8,8 @@
 
 #include <errno.h>
 
+#include "net/server/lifecycle.h"
 #include "net/transport/tcp.h"
-
-static struct rf_connection *connection_of(struct rf_watcher *watcher)
-{
-    return RF_CONTAINER(watcher, struct rf_connection, peer.watcher);
-}
-
-static void wake(void *context, struct rf_watcher *watcher)
-{
-    struct rf_worker *worker = context;
-    rf_alarm_set(&worker->alarms, &connection_of(watcher)->alarm, worker->now_ns);
-}
-
-void rf_worker_collect_writes(struct rf_worker *worker)
-{
-    rf_writes_collect(&worker->writes, wake, worker);
-}
 
 /* Whether the protocol has seen the socket's bytes up to the offset `end`. With TLS, all overhead
  * counts as unseen while the connection is blocked, so the answer may be late but never early. */
@@ -42,7 +27,8 @@ static bool has_processed(const struct rf_connection *connection, uint32_t end)
 static int check(struct rf_pending_write *pending)
 {
     struct rf_write_origin *origin = &pending->origin;
-    const struct rf_connection *connection = connection_of(origin->watcher);
+    const struct rf_connection *connection =
+        RF_CONTAINER(origin->watcher, struct rf_connection, peer.watcher);
     if (origin->has_input_end && !has_processed(connection, origin->input_end)) {
         return RF_EMORE;
     }
@@ -60,12 +46,12 @@ static int check(struct rf_pending_write *pending)
         return RF_EMORE;
     }
     /* A reply has been sent since the last submission. A live host has acknowledged it. */
-    if (pending->lease.op == RF_LEASE_RENEW && tcp.acked == origin->acked &&
+    if (pending->request.op == RF_LEASE_RENEW && tcp.acked == origin->acked &&
         !pending->needs_recheck) {
         return -EAGAIN;
     }
-    if (pending->lease.op == RF_LEASE_PUT && origin->is_held) {
-        rf_tcp_set_user_timeout(connection->socket.fd, pending->lease.ttl_s * 1000);
+    if (pending->request.op == RF_LEASE_PUT && origin->is_held) {
+        rf_tcp_set_user_timeout(connection->socket.fd, pending->request.lease.member.ttl_s * 1000);
     }
     origin->acked = tcp.acked;
     return 0;
@@ -82,7 +68,7 @@ void rf_worker_submit_writes(struct rf_worker *worker)
             rf_writes_submit(&worker->writes, pending);
         } else if (code != RF_EMORE) {
             rf_writes_drop(&worker->writes, pending, code);
-            wake(worker, pending->origin.watcher);
+            rf_connection_wake(worker, pending->origin.watcher);
         }
     }
 }

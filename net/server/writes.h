@@ -1,14 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
- * writes.h - submits a worker's writes, and resumes their connections when they are done.
+ * writes.h - submits a worker's writes.
  */
 #ifndef RF_NET_SERVER_WRITES_H
 #define RF_NET_SERVER_WRITES_H
 
 #include "net/server/state.h"
-
-/* Call it after a wake-up. */
-void rf_worker_collect_writes(struct rf_worker *worker);
 
 /* Submits the staged writes whose clients are still connected. Call it once per round, after the
  * protocols have run. Cost: one system call per write. */

@@ -2,20 +2,20 @@
 #include "net/service/history.h"
 
 #include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <xxhash.h>
 
-#include "core/base/hash_table.h"
+#include "core/base/alloc.h"
 #include "core/base/list.h"
-#include "core/base/random.h"
+#include "core/base/map.h"
 #include "core/base/text.h"
 #include "core/security/tokens.h"
 
 enum { SCAN_MAX = 10000 }; /* bounds the time for which a reader holds the lock */
 
 struct group {
-    struct rf_hash_table_link by_name;
+    struct rf_map_key key;
     struct rf_list entries; /* never empty */
     size_t count;
     char name[];
@@ -35,10 +35,9 @@ struct entry {
 struct rf_history {
     pthread_mutex_t lock; /* the writer needs it only for changes */
     struct rf_list entries;
-    struct rf_hash_table groups;
+    struct rf_map groups;
     struct rf_history_span span;
     uint64_t version;
-    uint64_t hash_seed;
     size_t size;
     bool is_resumed;
 };
@@ -94,28 +93,9 @@ static struct entry *entry_new(struct rf_change change)
 
 static struct group *find_group(const struct rf_history *history, struct rf_slice name)
 {
-    struct rf_hash_table_link *link = rf_hash_table_find(
-        &history->groups, XXH3_64bits_withSeed(name.data, name.size, history->hash_seed));
-    for (; link != NULL; link = rf_hash_table_next(link)) {
-        struct group *group = RF_CONTAINER(link, struct group, by_name);
-        if (rf_slice_equal_text(name, group->name)) {
-            return group;
-        }
-    }
-    return NULL;
-}
-
-static struct group *get_group(struct rf_history *history, const char *name)
-{
-    const size_t size = strlen(name);
-    struct group *group = find_group(history, rf_slice(name, size));
-    if (group == NULL && rf_hash_table_reserve(&history->groups) &&
-        (group = calloc(1, sizeof(*group) + size + 1)) != NULL) {
-        memcpy(group->name, name, size);
-        rf_hash_table_insert(&history->groups, &group->by_name,
-                             XXH3_64bits_withSeed(name, size, history->hash_seed));
-    }
-    return group;
+    char text[RF_NAME_SIZE_MAX + 1];
+    (void)snprintf(text, sizeof(text), "%.*s", (int)name.size, (const char *)name.data);
+    return strlen(text) == name.size ? rf_map_find(&history->groups, text, NULL) : NULL;
 }
 
 static void drop(struct rf_history *history, struct entry *entry)
@@ -126,8 +106,7 @@ static void drop(struct rf_history *history, struct entry *entry)
     history->size -= entry->size;
     release(entry);
     if (--group->count == 0) {
-        rf_hash_table_remove(&history->groups, &group->by_name);
-        free(group);
+        rf_map_delete(&history->groups, group);
     }
 }
 
@@ -151,7 +130,9 @@ static bool append(struct rf_history *history, const struct rf_change *change)
 {
     struct entry *entry = entry_new(*change);
     lock(history);
-    struct group *group = entry != NULL ? get_group(history, change->group) : NULL;
+    struct group *group = entry != NULL ? rf_map_get(&history->groups, offsetof(struct group, name),
+                                                     change->group, NULL)
+                                        : NULL;
     if (group == NULL) {
         raise_since(&history->span, change->at_ms);
         free(entry);
@@ -189,11 +170,8 @@ void rf_history_restore_span(struct rf_history *history, const struct rf_history
 
 struct rf_history *rf_history_new(void)
 {
-    struct rf_history *history = calloc(1, sizeof(*history));
-    if (history != NULL) {
-        (void)pthread_mutex_init(&history->lock, NULL); /* cannot fail without attributes */
-        history->hash_seed = rf_random_seed();          /* no output depends on it */
-    }
+    struct rf_history *history = rf_alloc(sizeof(*history));
+    (void)pthread_mutex_init(&history->lock, NULL); /* cannot fail without attributes */
     return history;
 }
 
@@ -205,7 +183,7 @@ void rf_history_free(struct rf_history *history)
     while (history->entries.first != NULL) {
         drop(history, RF_CONTAINER(history->entries.first, struct entry, in_history));
     }
-    rf_hash_table_fini(&history->groups);
+    rf_map_fini(&history->groups);
     (void)pthread_mutex_destroy(&history->lock);
     free(history);
 }
@@ -217,7 +195,7 @@ static struct rf_member_summary summary_of(const struct rf_member *member)
     return member == NULL ? (struct rf_member_summary){0}
                           : (struct rf_member_summary){.addr = member->addr,
                                                        .hash_key = member->hash_key,
-                                                       .weight = member->replicas,
+                                                       .weight = member->weight,
                                                        .state = member->state,
                                                        .is_unhealthy = member->is_unhealthy,
                                                        .in_ring = rf_member_is_in_ring(member)};
@@ -266,8 +244,7 @@ static const char *reason_of(const struct rf_member *before, const struct rf_mem
     if (before->in_panic != after->in_panic) {
         return after->in_panic ? "panic" : "panic_ended";
     }
-    return before->replicas != after->replicas ||
-                   !rf_text_is_equal(before->hash_key, after->hash_key)
+    return before->weight != after->weight || !rf_text_is_equal(before->hash_key, after->hash_key)
                ? "updated"
                : NULL;
 }
@@ -302,26 +279,19 @@ static void add_group(struct rf_history *history, const struct rf_group *before,
     }
 }
 
-struct resumption {
-    struct rf_history *history;
-    const struct rf_catalog *catalog;
-    uint64_t now_ms;
-};
-
 /* Notes that a ring differs from the saved one, so that nobody undoes changes across that. */
-static void resume_group(struct rf_hash_table_link *link, void *context)
+static void resume_group(struct rf_history *history, const struct group *group,
+                         const struct rf_catalog *catalog, uint64_t now_ms)
 {
-    const struct resumption *resumption = context;
-    const struct group *group = RF_CONTAINER(link, struct group, by_name);
     const struct entry *last = RF_CONTAINER(group->entries.last, struct entry, in_group);
-    const struct rf_change change = {.at_ms = resumption->now_ms,
-                                     .group = group->name,
-                                     .reason = "registry_restarted",
-                                     .ring_before = last->change.ring_after,
-                                     .ring_after = ring_of(rf_catalog_group(
-                                         resumption->catalog, group->name, strlen(group->name)))};
+    const struct rf_change change = {
+        .at_ms = now_ms,
+        .group = group->name,
+        .reason = "registry_restarted",
+        .ring_before = last->change.ring_after,
+        .ring_after = ring_of(rf_catalog_group(catalog, group->name, strlen(group->name)))};
     if (change.ring_before.digest != change.ring_after.digest) {
-        (void)append(resumption->history, &change);
+        (void)append(history, &change);
     }
 }
 
@@ -352,8 +322,9 @@ bool rf_history_add(struct rf_history *history, const struct rf_catalog *before,
     } else if (state >= (history->span.until_ms != 0 ? RF_CLUSTER_UNAVAILABLE : RF_CLUSTER_STALE)) {
         return false; /* members that are only being loaded have not changed */
     } else {
-        rf_hash_table_visit(&history->groups, resume_group,
-                            &(struct resumption){history, after, now_ms});
+        RF_MAP_EACH(group, &history->groups, struct group) {
+            resume_group(history, group, after, now_ms);
+        }
     }
     lock(history);
     history->is_resumed = true;

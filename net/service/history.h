@@ -73,7 +73,6 @@ static inline struct rf_history_gap rf_history_gap_at(const struct rf_history_sp
 
 struct rf_history;
 
-/* NULL: out of memory. */
 struct rf_history *rf_history_new(void);
 void rf_history_free(struct rf_history *history); /* accepts NULL */
 

@@ -159,13 +159,11 @@ static void add_externals(struct rows *rows, const struct rf_info_source *info,
                           const struct rf_catalog *catalog)
 {
     struct rf_externals externals;
-    if (rf_status_snapshot_read_externals(info->status, &externals) < 0) {
-        return;
-    }
-    char names[ROW_NAME_SIZE] = "gossip,lease";
-    for (int i = 0; i < RF_EXTERNAL_SOURCES_COUNT; i++) {
+    rf_status_snapshot_read_externals(info->status, &externals);
+    char names[RF_MEMBER_SOURCES_COUNT * ROW_NAME_SIZE] = "gossip,lease";
+    for (int i = 0; i < RF_MEMBER_SOURCES_COUNT; i++) {
         const struct rf_external_status *status = &externals.sources[i];
-        const char *name = rf_member_source_name(rf_external_source(i));
+        const char *name = rf_member_source_names[i];
         if (!status->is_on) {
             continue;
         }

@@ -15,12 +15,12 @@ static const char *const messages[RF_FRESHNESS_STATES_COUNT] = {
                                "registry, or check -registries",
 };
 
-#define IS_AWAY "; retry on another registry, or run regfast doctor"
+#define MESSAGE(value, name, server, ...)                      \
+    [value] = "this registry is not synchronized with " server \
+              "; retry on another registry, or run regfast doctor",
 
-static const char *const external_messages[RF_EXTERNAL_SOURCES_COUNT] = {
-    "this registry is not synchronized with etcd" IS_AWAY,
-    "this registry is not synchronized with the Kubernetes API server" IS_AWAY,
-};
+static const char *const external_messages[RF_MEMBER_SOURCES_COUNT] = {
+    RF_EXTERNAL_SOURCES(MESSAGE)};
 
 /* Why a group, NULL if unknown, has this state. NULL: it is current or alone. */
 static const char *message_of(enum rf_cluster_state state, const struct rf_group *group)
@@ -32,13 +32,13 @@ static const char *message_of(enum rf_cluster_state state, const struct rf_group
     return rf_group_is_partial(group)
                ? "the group's ring is too large for this registry; use smaller weights, or raise "
                  "-max-ring-memory"
-               : external_messages[rf_external_index(group->source)];
+               : external_messages[group->source];
 }
 
 /* The message of an external source that is in `state` or a worse one, or NULL. */
 static const char *external_message(const struct rf_catalog *catalog, enum rf_cluster_state state)
 {
-    for (int i = 0; i < RF_EXTERNAL_SOURCES_COUNT; i++) {
+    for (int i = 0; i < RF_MEMBER_SOURCES_COUNT; i++) {
         if (catalog->freshness.external[i] >= state) {
             return external_messages[i];
         }

@@ -23,6 +23,7 @@
 #include "net/service/code.h"
 #include "net/service/context.h"
 #include "net/service/mark.h"
+#include "net/service/version.h"
 
 enum { RF_OWNERS_DEFAULT = 2 }; /* primary and backup */
 
@@ -128,6 +129,15 @@ const char *rf_service_unready_reason(const struct rf_service_context *context);
 
 /* Whether the registry is still waiting for its first join, within `wait_ns` of its start. */
 bool rf_service_is_starting(const struct rf_service_context *context, uint64_t wait_ns);
+
+/* The version after which a client that has `known` needs the changes; 0: it needs a snapshot. */
+static inline uint64_t rf_service_delta_base(const struct rf_service_context *context,
+                                             const struct rf_group *group, struct rf_version known)
+{
+    const bool has_delta =
+        known.instance == context->info->instance && rf_group_has_delta_since(group, known.number);
+    return has_delta ? known.number : 0;
+}
 
 /* Hashes a key with the group's placement, and counts the lookup. */
 static inline uint64_t rf_service_hash(const struct rf_service_context *context,

@@ -67,9 +67,7 @@ const struct rf_member *rf_member_list_next(struct rf_member_list *list)
 
 bool rf_group_has_match(const struct rf_group *group, const struct rf_member_filter *filter)
 {
-    struct rf_tree_cursor cursor = rf_group_members(group, rf_slice_text(""), 0);
-    const struct rf_member *member;
-    while ((member = rf_group_next(&cursor)) != NULL) {
+    RF_GROUP_EACH(member, group) {
         if (rf_member_filter_matches(filter, member)) {
             return true;
         }

@@ -1,19 +1,22 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/service/status.h"
 
+#include <pthread.h>
 #include <stdalign.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/alloc.h"
 #include "core/base/text.h"
 #include "core/security/tokens.h"
 #include "core/sync/publish.h"
 
 struct rf_status_snapshot {
     struct rf_publisher drains;
-    struct rf_publisher survey;
-    struct rf_publisher externals;
     struct rf_history *history;
+    pthread_mutex_t lock; /* held only to copy one of the next two */
+    struct rf_registry_digests digests;
+    struct rf_externals externals;
 };
 
 struct drain_list {
@@ -22,48 +25,9 @@ struct drain_list {
     struct rf_drain drains[]; /* followed by their strings */
 };
 
-struct blob {
-    struct rf_published published;
-    unsigned char bytes[];
-};
-
-static void blob_free(struct rf_published *published)
+static void drain_list_free(struct rf_published *published)
 {
     free(published);
-}
-
-static struct blob *blob_new(size_t size)
-{
-    struct blob *blob = calloc(1, sizeof(*blob) + size);
-    if (blob != NULL) {
-        blob->published.free = blob_free;
-    }
-    return blob;
-}
-
-static void publish_blob(struct rf_publisher *publisher, const void *value, size_t size)
-{
-    struct blob *blob = blob_new(size);
-    if (blob != NULL) {
-        memcpy(blob->bytes, value, size);
-        rf_publish(publisher, &blob->published);
-    }
-    (void)rf_publisher_reclaim(publisher); /* a value that is being read is freed by a later call */
-}
-
-/* Reads are rare, so workers keep no reader for them. */
-static int read_blob(struct rf_publisher *publisher, void *ret_value, size_t size)
-{
-    struct rf_reader reader;
-    int code = rf_reader_init(&reader, publisher);
-    if (code < 0) {
-        return code;
-    }
-    const struct blob *blob = (const struct blob *)rf_reader_enter(&reader);
-    memcpy(ret_value, blob->bytes, size);
-    rf_reader_leave(&reader);
-    rf_reader_fini(&reader);
-    return 0;
 }
 
 static struct drain_list *drain_list_new(const struct rf_drain *drains, size_t count)
@@ -77,7 +41,7 @@ static struct drain_list *drain_list_new(const struct rf_drain *drains, size_t c
     if (list == NULL) {
         return NULL;
     }
-    list->published.free = blob_free;
+    list->published.free = drain_list_free;
     list->count = count;
     char *at = (char *)(list->drains + count);
     for (size_t i = 0; i < count; i++) {
@@ -92,24 +56,11 @@ static struct drain_list *drain_list_new(const struct rf_drain *drains, size_t c
 struct rf_status_snapshot *rf_status_snapshot_new(void)
 {
     struct rf_status_snapshot *status =
-        aligned_alloc(alignof(struct rf_status_snapshot), sizeof(*status));
-    struct rf_history *history = rf_history_new();
-    struct drain_list *drains = drain_list_new(NULL, 0);
-    struct blob *survey = blob_new(sizeof(struct rf_survey));
-    struct blob *externals = blob_new(sizeof(struct rf_externals));
-    if (status == NULL || history == NULL || drains == NULL || survey == NULL ||
-        externals == NULL) {
-        free(status);
-        rf_history_free(history);
-        free(drains);
-        free(survey);
-        free(externals);
-        return NULL;
-    }
-    status->history = history;
-    rf_publisher_init(&status->drains, &drains->published);
-    rf_publisher_init(&status->survey, &survey->published);
-    rf_publisher_init(&status->externals, &externals->published);
+        RF_MUST(aligned_alloc(alignof(struct rf_status_snapshot), sizeof(*status)));
+    memset(status, 0, sizeof(*status));
+    rf_publisher_init(&status->drains, &RF_MUST(drain_list_new(NULL, 0))->published);
+    status->history = rf_history_new();
+    (void)pthread_mutex_init(&status->lock, NULL); /* cannot fail without attributes */
     return status;
 }
 
@@ -118,8 +69,7 @@ void rf_status_snapshot_free(struct rf_status_snapshot *status)
     if (status != NULL) {
         rf_history_free(status->history);
         rf_publisher_fini(&status->drains);
-        rf_publisher_fini(&status->survey);
-        rf_publisher_fini(&status->externals);
+        (void)pthread_mutex_destroy(&status->lock);
         free(status);
     }
 }
@@ -140,23 +90,30 @@ bool rf_status_snapshot_set_drains(struct rf_status_snapshot *status, const stru
     return list != NULL;
 }
 
-void rf_status_snapshot_set_survey(struct rf_status_snapshot *status,
-                                   const struct rf_survey *survey)
+static void copy(struct rf_status_snapshot *status, void *to, const void *from, size_t size)
 {
-    publish_blob(&status->survey, survey, sizeof(*survey));
+    (void)pthread_mutex_lock(&status->lock);
+    memcpy(to, from, size);
+    (void)pthread_mutex_unlock(&status->lock);
+}
+
+void rf_status_snapshot_set_digests(struct rf_status_snapshot *status,
+                                    const struct rf_registry_digests *digests)
+{
+    copy(status, &status->digests, digests, sizeof(*digests));
 }
 
 void rf_status_snapshot_set_externals(struct rf_status_snapshot *status,
                                       const struct rf_externals *externals)
 {
-    publish_blob(&status->externals, externals, sizeof(*externals));
+    copy(status, &status->externals, externals, sizeof(*externals));
 }
 
 int rf_status_snapshot_read_drains(struct rf_status_snapshot *status, struct rf_slice readable,
                                    void (*visit)(void *context, const struct rf_drain *drain),
                                    void *context)
 {
-    struct rf_reader reader;
+    struct rf_reader reader; /* reads are rare, so workers keep none for them */
     const int code = status != NULL ? rf_reader_init(&reader, &status->drains) : 0;
     if (status == NULL || code < 0) {
         return code;
@@ -173,19 +130,20 @@ int rf_status_snapshot_read_drains(struct rf_status_snapshot *status, struct rf_
     return 0;
 }
 
-int rf_status_snapshot_read_survey(struct rf_status_snapshot *status, struct rf_survey *ret_survey)
+void rf_status_snapshot_read_digests(struct rf_status_snapshot *status,
+                                     struct rf_registry_digests *ret_digests)
 {
-    if (status == NULL) {
-        *ret_survey = (struct rf_survey){0};
-        return 0;
+    *ret_digests = (struct rf_registry_digests){0};
+    if (status != NULL) {
+        copy(status, ret_digests, &status->digests, sizeof(*ret_digests));
     }
-    return read_blob(&status->survey, ret_survey, sizeof(*ret_survey));
 }
 
-int rf_status_snapshot_read_externals(struct rf_status_snapshot *status,
-                                      struct rf_externals *ret_externals)
+void rf_status_snapshot_read_externals(struct rf_status_snapshot *status,
+                                       struct rf_externals *ret_externals)
 {
     *ret_externals = (struct rf_externals){0};
-    return status != NULL ? read_blob(&status->externals, ret_externals, sizeof(*ret_externals))
-                          : 0;
+    if (status != NULL) {
+        copy(status, ret_externals, &status->externals, sizeof(*ret_externals));
+    }
 }

@@ -9,60 +9,46 @@
 #include <stddef.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "core/base/assert.h"
-#include "core/value/address.h"
+#include "core/base/clock.h"
 
 enum { STATE_ESTABLISHED = 1 }; /* <netinet/tcp.h> has it, but conflicts with <linux/tcp.h> */
 
-static int set_option(int fd, int level, int option, int value)
+int rf_socket_set(int fd, int level, int option, int value)
 {
     return setsockopt(fd, level, option, &value, sizeof(value)) < 0 ? -errno : 0;
 }
 
-/* Accepted sockets inherit these options, which saves system calls per connection. */
-static int set_inherited(int fd)
+struct rf_address rf_socket_address(int fd)
 {
-    int code = set_option(fd, IPPROTO_TCP, TCP_NODELAY, 1);
-    code = code == 0 ? set_option(fd, SOL_SOCKET, SO_KEEPALIVE, 1) : code;
-    code =
-        code == 0 ? set_option(fd, IPPROTO_TCP, TCP_KEEPIDLE, RF_LISTENER_KEEPALIVE_IDLE_S) : code;
-    code = code == 0 ? set_option(fd, IPPROTO_TCP, TCP_KEEPINTVL, RF_LISTENER_KEEPALIVE_INTERVAL_S)
-                     : code;
-    code =
-        code == 0 ? set_option(fd, IPPROTO_TCP, TCP_KEEPCNT, RF_LISTENER_KEEPALIVE_PROBES) : code;
-    return code == 0 ? set_option(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, RF_LISTENER_UNSENT_MAX)
-                     : code;
+    struct sockaddr_storage sockaddr = {0};
+    struct rf_address address;
+    (void)getsockname(fd, (struct sockaddr *)&sockaddr, &(socklen_t){sizeof(sockaddr)});
+    rf_address_from_sockaddr((const struct sockaddr *)&sockaddr, &address);
+    return address;
 }
 
-/*
- * Opens a listening socket. The first one listens exclusively, and gets SO_REUSEPORT only
- * afterwards. So it fails if any other process has the port. With SO_REUSEPORT from the start, a
- * second registry of the same user would silently take half of the connections. Binding is not
- * enough: SO_REUSEADDR lets two sockets bind until one listens.
- */
-static int open_listening(const struct rf_address *address, bool is_first)
+int rf_socket_bind(const struct rf_address *address, int type, int (*prepare)(int fd))
 {
     struct sockaddr_storage sockaddr;
-    socklen_t size = rf_address_to_sockaddr(address, &sockaddr);
-    int fd = socket(sockaddr.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    const socklen_t size = rf_address_to_sockaddr(address, &sockaddr);
+    const int fd = socket(sockaddr.ss_family, type | SOCK_CLOEXEC, 0);
     if (fd < 0) {
         return -errno;
     }
-    int code = set_option(fd, SOL_SOCKET, SO_REUSEADDR, 1); /* for TIME_WAIT */
+    /* For TIME_WAIT. With UDP it would let a second registry take the port without an error. */
+    int code = type == SOCK_STREAM ? rf_socket_set(fd, SOL_SOCKET, SO_REUSEADDR, 1) : 0;
     if (code == 0 && sockaddr.ss_family == AF_INET6) {
         /* "[::]" includes IPv4, regardless of net.ipv6.bindv6only. */
-        code = set_option(fd, IPPROTO_IPV6, IPV6_V6ONLY, 0);
+        code = rf_socket_set(fd, IPPROTO_IPV6, IPV6_V6ONLY, 0);
     }
-    code = code == 0 ? set_inherited(fd) : code;
-    code = code == 0 && !is_first ? set_option(fd, SOL_SOCKET, SO_REUSEPORT, 1) : code;
+    code = code == 0 && prepare != NULL ? prepare(fd) : code;
     if (code == 0 && (bind(fd, (const struct sockaddr *)&sockaddr, size) < 0 ||
-                      listen(fd, RF_LISTENER_BACKLOG) < 0)) {
+                      (type == SOCK_STREAM && listen(fd, RF_LISTENER_BACKLOG) < 0))) {
         code = -errno;
     }
-    code = code == 0 && is_first ? set_option(fd, SOL_SOCKET, SO_REUSEPORT, 1) : code;
     if (code < 0) {
         (void)close(fd);
         return code;
@@ -70,47 +56,86 @@ static int open_listening(const struct rf_address *address, bool is_first)
     return fd;
 }
 
-/* Retries while a previous process still holds the port. */
-static int open_first(const struct rf_address *address)
+int rf_socket_explain(int code, const char *option, struct rf_error *err)
 {
-    int fd = open_listening(address, true);
-    for (int waited_ms = 0; fd == -EADDRINUSE && waited_ms < RF_LISTENER_IN_USE_MS;
-         waited_ms += RF_LISTENER_RETRY_MS) {
-        const struct timespec pause = {.tv_nsec = RF_LISTENER_RETRY_MS * 1000000L};
-        (void)nanosleep(&pause, NULL); /* EINTR is harmless */
-        fd = open_listening(address, true);
+    const char *why;
+    if (code == -EADDRINUSE) {
+        why = "the port is in use: stop the program that uses it, or";
+    } else if (code == -EADDRNOTAVAIL) {
+        why = "this host does not have that address:";
+    } else if (code == -EACCES) {
+        why = "ports below 1024 need the capability CAP_NET_BIND_SERVICE:";
+    } else if (code == -EMFILE || code == -ENFILE) {
+        return rf_error_set(err, code, "too many open files: raise the limit");
+    } else {
+        return rf_error_set(err, code, "%s", strerror(-code));
     }
-    return fd;
+    return rf_error_set(err, code, "%s choose another %s", why, option);
 }
 
-static struct rf_address bound_address(int fd)
+/* Accepted sockets inherit these options, which saves system calls per connection. */
+static int set_inherited(int fd)
 {
-    struct sockaddr_storage sockaddr;
-    socklen_t size = sizeof(sockaddr);
-    struct rf_address address;
-    int code = getsockname(fd, (struct sockaddr *)&sockaddr, &size);
-    RF_ASSERT(code == 0);
-    rf_address_from_sockaddr((const struct sockaddr *)&sockaddr, &address);
-    return address;
+    int code = rf_socket_set(fd, IPPROTO_TCP, TCP_NODELAY, 1);
+    code = code == 0 ? rf_socket_set(fd, SOL_SOCKET, SO_KEEPALIVE, 1) : code;
+    code = code == 0 ? rf_socket_set(fd, IPPROTO_TCP, TCP_KEEPIDLE, RF_LISTENER_KEEPALIVE_IDLE_S)
+                     : code;
+    code = code == 0
+               ? rf_socket_set(fd, IPPROTO_TCP, TCP_KEEPINTVL, RF_LISTENER_KEEPALIVE_INTERVAL_S)
+               : code;
+    code = code == 0 ? rf_socket_set(fd, IPPROTO_TCP, TCP_KEEPCNT, RF_LISTENER_KEEPALIVE_PROBES)
+                     : code;
+    return code == 0 ? rf_socket_set(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, RF_LISTENER_UNSENT_MAX)
+                     : code;
+}
+
+static int set_shared(int fd)
+{
+    const int code = set_inherited(fd);
+    return code == 0 ? rf_socket_set(fd, SOL_SOCKET, SO_REUSEPORT, 1) : code;
+}
+
+/*
+ * The first socket listens exclusively, and gets SO_REUSEPORT only afterwards. So it fails if any
+ * other process has the port. With SO_REUSEPORT from the start, a second registry of the same user
+ * would silently take half of the connections. Binding is not enough: SO_REUSEADDR lets two sockets
+ * bind until one listens. It retries while a previous process still holds the port.
+ */
+static int open_first(const struct rf_address *address)
+{
+    int fd = rf_socket_bind(address, SOCK_STREAM, set_inherited);
+    for (int waited_ms = 0; fd == -EADDRINUSE && waited_ms < RF_LISTENER_IN_USE_MS;
+         waited_ms += RF_LISTENER_RETRY_MS) {
+        rf_clock_sleep(RF_LISTENER_RETRY_MS * RF_MS);
+        fd = rf_socket_bind(address, SOCK_STREAM, set_inherited);
+    }
+    const int code = fd < 0 ? 0 : rf_socket_set(fd, SOL_SOCKET, SO_REUSEPORT, 1);
+    if (code < 0) {
+        (void)close(fd);
+    }
+    return code < 0 ? code : fd;
 }
 
 static int refuse(int code, const char *addr, struct rf_error *err)
 {
-    const char *why = strerror(-code);
-    if (code == -EADDRINUSE) {
-        why = "the port is in use: stop the program that uses it, or choose another -addr";
-    } else if (code == -EADDRNOTAVAIL) {
-        why = "this host does not have that address: choose another -addr";
-    } else if (code == -EACCES) {
-        why = "ports below 1024 need privileges: choose another -addr";
-    } else if (code == -EMFILE || code == -ENFILE) {
-        why = "too many open files: raise the limit";
-    }
-    return rf_error_set(err, code, "cannot listen on %s: %s", addr, why);
+    return rf_error_prefix(err, rf_socket_explain(code, "-addr", err), "cannot listen on %s", addr);
 }
 
-int rf_listeners_open(const char *addr, int *fds, unsigned count, uint16_t *ret_port,
-                      struct rf_error *err)
+/* Opens the sockets `first` to `count` - 1, on the port of fds[0]. */
+static int open_others(int *fds, unsigned first, unsigned count)
+{
+    const struct rf_address address = rf_socket_address(fds[0]);
+    for (unsigned i = first; i < count; i++) {
+        const int fd = rf_socket_bind(&address, SOCK_STREAM, set_shared);
+        if (fd < 0) {
+            return fd;
+        }
+        fds[i] = fd;
+    }
+    return 0;
+}
+
+int rf_listeners_open(const char *addr, int *fds, unsigned count, struct rf_error *err)
 {
     RF_ASSERT(count >= 1);
     struct rf_host_port host_port;
@@ -123,21 +148,12 @@ int rf_listeners_open(const char *addr, int *fds, unsigned count, uint16_t *ret_
     if (code < 0) {
         return rf_error_prefix(err, code, "cannot listen on %s", addr);
     }
-    unsigned opened = 0;
-    for (; opened < count; opened++) {
-        int fd = opened == 0 ? open_first(&address) : open_listening(&address, false);
-        if (fd < 0) {
-            while (opened > 0) {
-                (void)close(fds[--opened]);
-                fds[opened] = -1;
-            }
-            return refuse(fd, addr, err);
-        }
-        fds[opened] = fd;
-        address.port = bound_address(fd).port; /* resolves port 0 */
+    code = open_first(&address);
+    if (code >= 0) {
+        fds[0] = code;
+        code = open_others(fds, 1, count);
     }
-    *ret_port = address.port;
-    return 0;
+    return code < 0 ? refuse(code, addr, err) : 0;
 }
 
 /* Steers new connections to the first `count` sockets of the port. The filter outlives the process,
@@ -154,30 +170,24 @@ static void steer(int fd, unsigned count)
     (void)setsockopt(fd, SOL_SOCKET, SO_ATTACH_REUSEPORT_CBPF, &program, sizeof(program));
 }
 
-int rf_listeners_inherit(unsigned inherited_count, int *fds, unsigned count, uint16_t *ret_port,
-                         struct rf_error *err)
+int rf_listeners_inherit(unsigned inherited_count, int *fds, unsigned count, struct rf_error *err)
 {
     RF_ASSERT(inherited_count >= 1 && count >= 1);
-    const struct rf_address address = bound_address(fds[0]);
     for (unsigned i = 0; i < inherited_count; i++) {
         /* The previous process may have used another engine, or other options. */
         (void)fcntl(fds[i], F_SETFL, i < count ? 0 : O_NONBLOCK);
         (void)set_inherited(fds[i]);
     }
-    for (unsigned i = inherited_count; i < count; i++) {
-        int fd = open_listening(&address, false);
-        if (fd < 0) {
-            char text[RF_ADDRESS_TEXT_SIZE];
-            return refuse(fd, rf_address_format(&address, text), err);
-        }
-        fds[i] = fd;
+    const int code = open_others(fds, inherited_count, count);
+    if (code < 0) {
+        const struct rf_address address = rf_socket_address(fds[0]);
+        char text[RF_ADDRESS_TEXT_SIZE];
+        return refuse(code, rf_address_format(&address, text), err);
     }
     steer(fds[0], count);
     if (inherited_count > count) {
-        const struct timespec pause = {.tv_nsec = RF_LISTENER_HANDSHAKE_MS * 1000000L};
-        (void)nanosleep(&pause, NULL); /* EINTR is harmless */
+        rf_clock_sleep(RF_LISTENER_HANDSHAKE_MS * RF_MS);
     }
-    *ret_port = address.port;
     return 0;
 }
 
@@ -198,11 +208,11 @@ bool rf_tcp_bytes(int fd, struct rf_tcp_bytes *ret_bytes)
 
 void rf_tcp_set_user_timeout(int fd, unsigned timeout_ms)
 {
-    (void)set_option(fd, IPPROTO_TCP, TCP_USER_TIMEOUT,
-                     (int)timeout_ms); /* fails only if it is closed */
+    (void)rf_socket_set(fd, IPPROTO_TCP, TCP_USER_TIMEOUT,
+                        (int)timeout_ms); /* fails only if it is closed */
 }
 
 void rf_tcp_ack_now(int fd)
 {
-    (void)set_option(fd, IPPROTO_TCP, TCP_QUICKACK, 1); /* fails only if it is closed */
+    (void)rf_socket_set(fd, IPPROTO_TCP, TCP_QUICKACK, 1); /* fails only if it is closed */
 }

@@ -9,6 +9,7 @@
 #include <stdint.h>
 
 #include "core/base/error.h"
+#include "core/value/address.h"
 
 enum {
     /* Per worker. The kernel caps it at net.core.somaxconn, 4096 by default. */
@@ -28,15 +29,28 @@ enum {
     RF_LISTENER_HANDSHAKE_MS = 100,
 };
 
+/* Sets an integer option. Returns 0 or -errno. */
+int rf_socket_set(int fd, int level, int option, int value);
+
+/* The address that a socket is bound to; empty if it has none. */
+struct rf_address rf_socket_address(int fd);
+
+/* Returns a bound socket, which listens if `type` is SOCK_STREAM, or -errno. `prepare` may be NULL,
+ * or set options first and return 0 or -errno. */
+RF_NODISCARD int rf_socket_bind(const struct rf_address *address, int type, int (*prepare)(int fd));
+
+/* Describes an error of rf_socket_bind for the address that `option` gives. Returns `code`. */
+int rf_socket_explain(int code, const char *option, struct rf_error *err);
+
 /*
  * Opens `count` listening sockets on "HOST:PORT". The kernel balances connections across them. The
  * port is never shared with another process.
  *
- * Ownership: the caller closes the descriptors; after a failure they are -1.
+ * Ownership: the caller closes the descriptors, also after an error.
  * Errors:    -EINVAL, -EHOSTUNREACH a bad address; -EADDRINUSE, -EACCES and others from bind.
  * Cost:      may block to resolve a host name, and for RF_LISTENER_IN_USE_MS if the port is in use.
  */
-RF_NODISCARD int rf_listeners_open(const char *addr, int *fds, unsigned count, uint16_t *ret_port,
+RF_NODISCARD int rf_listeners_open(const char *addr, int *fds, unsigned count,
                                    struct rf_error *err);
 
 /*
@@ -49,7 +63,7 @@ RF_NODISCARD int rf_listeners_open(const char *addr, int *fds, unsigned count, u
  * Cost:      blocks for RF_LISTENER_HANDSHAKE_MS if there is a surplus.
  */
 RF_NODISCARD int rf_listeners_inherit(unsigned inherited_count, int *fds, unsigned count,
-                                      uint16_t *ret_port, struct rf_error *err);
+                                      struct rf_error *err);
 
 /* The kernel's totals for a connection, modulo 2^32. A FIN counts as one byte. */
 struct rf_tcp_bytes {

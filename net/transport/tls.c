@@ -12,6 +12,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 
+#include "core/base/alloc.h"
 #include "core/security/secret_file.h"
 #include "core/security/secure_dir.h"
 
@@ -78,17 +79,15 @@ static long bio_control(BIO *bio, int command, long number, void *pointer)
     return command == BIO_CTRL_FLUSH;
 }
 
-/* Never freed: sessions outlive their context. NULL: out of memory. */
+/* Never freed: sessions outlive their context. */
 static BIO_METHOD *bio_method;
 
 static void create_bio_method(void)
 {
-    bio_method = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "regfast");
-    if (bio_method != NULL) { /* these only store a pointer */
-        (void)BIO_meth_set_read_ex(bio_method, bio_read);
-        (void)BIO_meth_set_write_ex(bio_method, bio_write);
-        (void)BIO_meth_set_ctrl(bio_method, bio_control);
-    }
+    bio_method = RF_MUST(BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "regfast"));
+    (void)BIO_meth_set_read_ex(bio_method, bio_read); /* these only store a pointer */
+    (void)BIO_meth_set_write_ex(bio_method, bio_write);
+    (void)BIO_meth_set_ctrl(bio_method, bio_control);
 }
 
 /* ---- the context ---- */
@@ -224,10 +223,7 @@ int rf_tls_context_new(const struct rf_tls_config *config, struct rf_tls_context
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     (void)pthread_once(&once, create_bio_method);
-    struct rf_tls_context *context = bio_method != NULL ? malloc(sizeof(*context)) : NULL;
-    if (context == NULL) {
-        return rf_error_set(err, -ENOMEM, "out of memory");
-    }
+    struct rf_tls_context *context = rf_alloc(sizeof(*context));
     ERR_clear_error();
     *context = (struct rf_tls_context){.ssl = SSL_CTX_new(TLS_server_method()),
                                        .validity = {INT64_MIN, INT64_MAX}};

@@ -18,19 +18,6 @@ enum {
     LOCK_TRIES_MAX = 100, /* a try fails only if another process unlinks the lock just then */
 };
 
-#define LOCK_SUFFIX ".lock"
-
-struct lock_path {
-    char text[RF_UNIX_PATH_SIZE_MAX + sizeof(LOCK_SUFFIX)];
-};
-
-static struct lock_path lock_path_of(const char *path)
-{
-    struct lock_path lock_path;
-    (void)snprintf(lock_path.text, sizeof(lock_path.text), "%s" LOCK_SUFFIX, path);
-    return lock_path;
-}
-
 static int fail(struct rf_error *err, const char *path, const char *what)
 {
     int code = -errno;
@@ -63,21 +50,20 @@ static bool is_file_at(int fd, const char *path)
 }
 
 /* Returns the descriptor that holds the lock. */
-static int lock(const char *path, struct rf_error *err)
+static int lock(const char *path, const char *lock_path, struct rf_error *err)
 {
-    struct lock_path lock_path = lock_path_of(path);
     for (int i = 0; i < LOCK_TRIES_MAX; i++) {
-        int fd = open(lock_path.text, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
+        int fd = open(lock_path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
         if (fd < 0) {
-            return fail(err, lock_path.text, "cannot open");
+            return fail(err, lock_path, "cannot open");
         }
         if (flock(fd, LOCK_EX | LOCK_NB) < 0) {
-            int code = errno == EWOULDBLOCK ? fail_in_use(err, path)
-                                            : fail(err, lock_path.text, "cannot lock");
+            int code =
+                errno == EWOULDBLOCK ? fail_in_use(err, path) : fail(err, lock_path, "cannot lock");
             (void)close(fd);
             return code;
         }
-        if (is_file_at(fd, lock_path.text)) {
+        if (is_file_at(fd, lock_path)) {
             return fd;
         }
         (void)close(fd); /* its previous owner has unlinked it: retry */
@@ -85,13 +71,12 @@ static int lock(const char *path, struct rf_error *err)
     return rf_error_set(err, -EAGAIN, "admin socket '%s': cannot get its lock; retry", path);
 }
 
-static void unlock(int lock_fd, const char *path)
+static void unlock(const struct rf_unix_listener *listener)
 {
-    struct lock_path lock_path = lock_path_of(path);
-    if (is_file_at(lock_fd, lock_path.text)) {
-        (void)unlink(lock_path.text); /* a leftover lock file is harmless */
+    if (is_file_at(listener->lock_fd, listener->lock_path)) {
+        (void)unlink(listener->lock_path); /* a leftover lock file is harmless */
     }
-    (void)close(lock_fd);
+    (void)close(listener->lock_fd);
 }
 
 /* ---- the socket ---- */
@@ -162,7 +147,8 @@ int rf_unix_listener_open(const char *path, struct rf_unix_listener *ret_listene
     }
     struct rf_unix_listener made = {.fd = -1};
     memcpy(made.path, path, size + 1);
-    made.lock_fd = lock(path, err);
+    (void)snprintf(made.lock_path, sizeof(made.lock_path), "%s.lock", path);
+    made.lock_fd = lock(path, made.lock_path, err);
     if (made.lock_fd < 0) {
         return made.lock_fd;
     }
@@ -171,7 +157,7 @@ int rf_unix_listener_open(const char *path, struct rf_unix_listener *ret_listene
         code = listen_at(&made, err);
     }
     if (code < 0) {
-        unlock(made.lock_fd, path);
+        unlock(&made);
         return code;
     }
     *ret_listener = made;
@@ -186,7 +172,7 @@ void rf_unix_listener_close(struct rf_unix_listener *listener)
         (void)unlink(listener->path); /* the next start replaces a leftover */
     }
     (void)close(listener->fd);
-    unlock(listener->lock_fd, listener->path);
+    unlock(listener);
 }
 
 struct ucred rf_unix_peer(int fd)

@@ -24,6 +24,7 @@ struct rf_unix_listener {
     dev_t device;
     ino_t inode; /* of the socket file, so that a replacement is never removed */
     char path[RF_UNIX_PATH_SIZE_MAX + 1];
+    char lock_path[RF_UNIX_PATH_SIZE_MAX + sizeof(".lock")];
 };
 
 /*

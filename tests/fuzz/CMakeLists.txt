@@ -15,31 +15,31 @@ set(serf_message_inputs ${vectors_dir})
 # libFuzzer sees new branches because the code counts them, and that makes it two to three times slower.
 # So the fuzzers have a library of their own, of the directories that they reach, and no other test counts.
 if(RF_FUZZ)
-    foreach(directory core gossip net client tools/common tools/regfast/import tools/registry/source/lease/state
-            tests/support)
+    foreach(directory core gossip net client tools/common tests/support)
         file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/${directory}/*.c)
         list(APPEND counting_sources ${sources})
     endforeach()
-    list(APPEND counting_sources ${PROJECT_SOURCE_DIR}/tools/registry/source/lease/frame.c)
+    list(FILTER counting_sources EXCLUDE REGEX "/net/(outbound|peer|source|store)/")
+    list(APPEND counting_sources ${PROJECT_SOURCE_DIR}/net/peer/frame.c)
     foreach(name slice groups reflector)
-        list(APPEND counting_sources ${PROJECT_SOURCE_DIR}/tools/registry/source/kubernetes/${name}.c)
+        list(APPEND counting_sources ${PROJECT_SOURCE_DIR}/net/source/kubernetes/${name}.c)
     endforeach()
     foreach(name frames layout seals store)
-        list(APPEND counting_sources ${PROJECT_SOURCE_DIR}/tools/registry/source/etcd/${name}.c)
+        list(APPEND counting_sources ${PROJECT_SOURCE_DIR}/net/source/etcd/${name}.c)
     endforeach()
     list(FILTER counting_sources EXCLUDE REGEX
-         "/(gossip/node|net/engine|net/server|client/examples|common/check)/|/(failed|import|common/http)\\.c$")
+         "/(gossip/node|net/engine|net/server|client/examples)/|/failed\\.c$")
     add_library(rf_counting STATIC ${counting_sources})
     set_target_properties(rf_counting PROPERTIES EXPORT_COMPILE_COMMANDS OFF) # clang-tidy reads each source once
     target_compile_options(rf_counting PUBLIC -fsanitize=fuzzer-no-link)
     target_compile_definitions(rf_counting PRIVATE RF_TESTS_DIR="${PROJECT_SOURCE_DIR}/tests")
     target_link_libraries(rf_counting PUBLIC PkgConfig::CK PkgConfig::XXHASH PkgConfig::SSL PkgConfig::CRYPTO PkgConfig::ZLIB
-                          PkgConfig::URING PkgConfig::JANSSON PkgConfig::NGHTTP2 PkgConfig::YAML rf_generated
-                          rf_peer_generated Threads::Threads m resolv)
+                          PkgConfig::URING PkgConfig::JANSSON PkgConfig::NGHTTP2 rf_generated
+                          rf_rules_generated rf_sources_generated Threads::Threads m resolv)
 endif()
 
 add_library(rf_replay STATIC replay_main.c)
-target_link_libraries(rf_replay PUBLIC rf_test_support rf_import rf_registry rf_client rf_net rf_gossip rf_core
+target_link_libraries(rf_replay PUBLIC rf_test_support rf_registry rf_client rf_net rf_gossip rf_core
                       Threads::Threads m)
 
 file(GLOB fuzz_sources CONFIGURE_DEPENDS fuzz_*.c)

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 
 #include "core/base/assert.h"
-#include "core/wire/lease.h"
+#include "core/wire/member.h"
 #include "net/protocol/binary/binary.h"
 #include "tests/support/sample_catalog.h"
 #include "tests/support/sample_writes.h"

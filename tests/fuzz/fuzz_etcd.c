@@ -7,8 +7,8 @@
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
-#include "tools/registry/source/etcd/frames.h"
-#include "tools/registry/source/etcd/seals.h"
+#include "net/source/etcd/frames.h"
+#include "net/source/etcd/seals.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -26,14 +26,12 @@ static bool publish(void *context, const struct rf_source_group *group)
         highest = group->fencing_token;
     }
     for (size_t i = 0; i < group->count; i++) {
-        const struct rf_source_member *reported = &group->members[i];
-        struct rf_member member;
+        const struct rf_member *reported = &group->members[i];
+        struct rf_member member = *reported;
         struct rf_placement_spec spec;
-        RF_ASSERT(rf_member_from_tags(reported->id, group->name, reported->addr, reported->replicas,
-                                      reported->state, &member, NULL, NULL) == 0);
+        member.group = group->name;
+        member.state = member.weight == 0 ? RF_MEMBER_DRAINING : member.state;
         RF_ASSERT(rf_placement_spec_parse(reported->placement, &spec, NULL) == 0);
-        member.hash_key = reported->hash_key;
-        member.meta = reported->meta;
         RF_ASSERT(rf_member_check(&member, NULL) == 0);
         for (size_t j = 0; j < i; j++) {
             RF_ASSERT(strcmp(group->members[j].id, reported->id) != 0);

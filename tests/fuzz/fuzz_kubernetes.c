@@ -6,7 +6,7 @@
  */
 #include "core/base/assert.h"
 #include "core/base/clock.h"
-#include "tools/registry/source/kubernetes/reflector.h"
+#include "net/source/kubernetes/reflector.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -14,12 +14,12 @@ static bool put(struct rf_kubernetes_context *context, const struct rf_source_gr
 {
     RF_ASSERT(context->size <= context->size_max && (group->is_claimed || group->count == 0));
     for (size_t i = 0; i < group->count; i++) {
-        const struct rf_source_member *reported = &group->members[i];
+        const struct rf_member *reported = &group->members[i];
         RF_ASSERT(i == 0 || strcmp(reported[-1].id, reported->id) < 0);
-        struct rf_member member;
-        RF_ASSERT(rf_member_from_tags(reported->id, group->name, reported->addr, reported->replicas,
-                                      reported->state, &member, NULL, NULL) == 0);
-        member.meta = reported->meta;
+        struct rf_member member = *reported;
+        member.group = group->name;
+        member.placement = NULL; /* the reconciler ignores a bad one, and caps the weight */
+        member.weight = member.weight < RF_REPLICAS_MAX ? member.weight : RF_REPLICAS_MAX;
         RF_ASSERT(rf_member_check(&member, NULL) == 0);
     }
     return true;

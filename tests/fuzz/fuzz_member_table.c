@@ -48,12 +48,12 @@ static void put_known(struct rf_member_table *table, struct input *input)
         .id = id,
         .group = group,
         .addr = addr,
-        .replicas = next_byte(input) % REPLICAS_MAX + 1U,
+        .weight = next_byte(input) % REPLICAS_MAX + 1U,
         .state = (enum rf_member_state)(next_byte(input) % 5),
     };
     if (member.state > RF_MEMBER_FAILED) {
         member.state = RF_MEMBER_DRAINING;
-        member.replicas = 0;
+        member.weight = 0;
     }
     const int code = rf_member_table_put(table, &member, NULL);
     RF_ASSERT(code == 0 || code == 1);
@@ -67,11 +67,14 @@ static void put_gossiped(struct rf_member_table *table, struct input *input)
     for (int i = 0; i < 4; i++) {
         next_text(input, texts[i]);
     }
-    if (rf_member_from_tags(texts[0], texts[1], texts[2], texts[3], RF_MEMBER_ALIVE, &member, NULL,
-                            NULL) == 0) {
-        RF_ASSERT(rf_member_check(&member, NULL) == 0);
-        if (member.replicas > REPLICAS_MAX) {
-            member.replicas = REPLICAS_MAX;
+    member = (struct rf_member){.id = texts[0], .group = texts[1], .addr = texts[2]};
+    if (!rf_member_parse_number(texts[3], &member.weight)) {
+        return;
+    }
+    member.state = member.weight == 0 ? RF_MEMBER_DRAINING : RF_MEMBER_ALIVE;
+    if (rf_member_check(&member, NULL) == 0) {
+        if (member.weight > REPLICAS_MAX) {
+            member.weight = REPLICAS_MAX;
         }
         const int code = rf_member_table_put(table, &member, NULL);
         RF_ASSERT(code == 0 || code == 1);
@@ -167,7 +170,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         step(table, &input, held);
     }
     const struct rf_member last = {
-        .id = "last", .group = "last", .addr = "h:1", .replicas = 1, .state = RF_MEMBER_FAILED};
+        .id = "last", .group = "last", .addr = "h:1", .weight = 1, .state = RF_MEMBER_FAILED};
     const int put_code = rf_member_table_put(table, &last, NULL);
     RF_ASSERT(put_code >= 0);
     struct rf_catalog *catalog = commit(table);

@@ -12,8 +12,8 @@
 #include "core/base/clock.h"
 #include "core/base/text.h"
 #include "core/catalog/lease_request.h"
-#include "tools/registry/source/lease/frame.h"
-#include "tools/registry/source/lease/state/drains.h"
+#include "core/lease/drains.h"
+#include "net/peer/frame.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -46,7 +46,9 @@ static void check_view(struct rf_leases *leases)
 {
     struct rf_lease_view view;
     for (; rf_leases_peek_change(leases, &view); rf_leases_consume_change(leases)) {
-        RF_ASSERT(view.lease == NULL || rf_lease_request_check(view.lease, NULL) == 0);
+        RF_ASSERT(view.lease == NULL ||
+                  rf_lease_request_check(&(struct rf_lease_request){.lease = *view.lease}, NULL) ==
+                      0);
     }
     const struct rf_leases_status status = rf_leases_status(leases);
     RF_ASSERT(status.size >= 1 && status.size <= RF_LEASES_SIZE_MAX);
@@ -124,8 +126,10 @@ static void run(struct cluster *cluster, enum command command, struct rf_slice b
         rf_leases_tick(cluster->registry, cluster->time);
         rf_leases_tick(cluster->third, cluster->time);
     } else if (command == CHECK) {
-        const struct rf_lease_request lease = {
-            .group = "web", .id = "a", .instance = number / 4, .addr = "10.0.0.1:80"};
+        const struct rf_lease lease = {.member.group = "web",
+                                       .member.id = "a",
+                                       .member.instance = number / 4,
+                                       .member.addr = "10.0.0.1:80"};
         const struct rf_lease_check_result result = {.state =
                                                          (enum rf_lease_check_state)(number % 4),
                                                      .has_passed = number % 4 == 0,
@@ -139,12 +143,12 @@ static void run(struct cluster *cluster, enum command command, struct rf_slice b
     } else {
         const struct rf_lease_request request = {.op = command == PUT ? RF_LEASE_PUT
                                                                       : RF_LEASE_DELETE,
-                                                 .group = "web",
-                                                 .id = "a",
-                                                 .instance = number % 8,
-                                                 .addr = "10.0.0.1:80",
-                                                 .check = "tcp",
-                                                 .ttl_s = 1 + number};
+                                                 .lease.member.group = "web",
+                                                 .lease.member.id = "a",
+                                                 .lease.member.instance = number % 8,
+                                                 .lease.member.addr = "10.0.0.1:80",
+                                                 .lease.check = "tcp",
+                                                 .lease.member.ttl_s = 1 + number};
         struct rf_lease_result result;
         uint64_t version;
         const int code =

@@ -36,7 +36,7 @@ static uint64_t digest_with(const struct rf_replica *replica, struct rf_wire_cur
                             const struct rf_wire_watch_head *head)
 {
     struct rf_member_table *table = NULL;
-    struct rf_wire_change change;
+    struct rf_wire_member change;
     struct rf_placement_spec spec;
     char placement[RF_NAME_SIZE_MAX + 1] = {0};
     memcpy(placement, head->placement.data, head->placement.size);
@@ -52,26 +52,12 @@ static uint64_t digest_with(const struct rf_replica *replica, struct rf_wire_cur
         RF_ASSERT(code >= 0);
     }
     while (rf_wire_watch_next(&changes, &change)) {
-        char id[RF_NAME_SIZE_MAX + 1] = {0};
-        char addr[RF_NAME_SIZE_MAX + 1] = {0};
-        memcpy(id, change.member.owner.id.data, change.member.owner.id.size);
         if (change.is_removed) {
-            (void)rf_member_table_remove(table, "web", id);
+            (void)rf_member_table_remove(table, "web", change.member.id);
             continue;
         }
-        memcpy(addr, change.member.owner.addr.data, change.member.owner.addr.size);
-        char hash_key[RF_NAME_SIZE_MAX + 1] = {0};
-        memcpy(hash_key, change.member.hash_key.data, change.member.hash_key.size);
-        const struct rf_member member = {.id = id,
-                                         .group = "web",
-                                         .addr = addr,
-                                         .replicas = change.member.replicas,
-                                         .state = change.member.state,
-                                         .is_unhealthy =
-                                             (change.member.flags & RF_WIRE_UNHEALTHY) != 0,
-                                         .in_panic = (change.member.flags & RF_WIRE_IN_PANIC) != 0,
-                                         .weight = change.member.replicas,
-                                         .hash_key = hash_key[0] != '\0' ? hash_key : NULL};
+        struct rf_member member = change.member;
+        member.group = "web";
         code = rf_member_table_put(table, &member, NULL);
         RF_ASSERT(code >= 0 || code == -EINVAL || code == RF_ELIMIT);
     }
@@ -111,9 +97,9 @@ static void check_view(struct rf_replica *replica, struct regfast_reader *reader
 /* Very large weights add no coverage and are slow. */
 static bool is_light(struct rf_wire_cursor changes)
 {
-    struct rf_wire_change change;
+    struct rf_wire_member change;
     while (rf_wire_watch_next(&changes, &change)) {
-        if (!change.is_removed && change.member.replicas > REPLICAS_MAX) {
+        if (!change.is_removed && change.member.weight > REPLICAS_MAX) {
             return false;
         }
     }

@@ -11,6 +11,7 @@
 #include "core/base/assert.h"
 #include "gossip/envelope/packet.h"
 #include "gossip/serf/private.h"
+#include "tests/support/gossip_check.h"
 #include "tests/support/message_rules.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

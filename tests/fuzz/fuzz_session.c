@@ -153,7 +153,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         switch (step % 8) {
         case 0:
             if (count == COUNT_MAX) { /* its reply is never delivered */
-                require(rf_session_authenticate(&session, "token", NULL) == 0);
+                require(rf_session_authenticate(&session, "token", NULL, NULL) == 0);
             } else {
                 ask(step / 8);
             }

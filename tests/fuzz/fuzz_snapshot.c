@@ -11,6 +11,7 @@
 #include "core/value/bytes.h"
 #include "core/value/crc32.h"
 #include "gossip/serf/serf.h"
+#include "tests/support/gossip_check.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

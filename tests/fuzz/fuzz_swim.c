@@ -9,6 +9,7 @@
 #include "core/base/assert.h"
 #include "gossip/codec/serf_message.h"
 #include "gossip/swim/private.h"
+#include "tests/support/gossip_check.h"
 #include "tests/support/message_rules.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

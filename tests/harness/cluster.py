@@ -77,6 +77,16 @@ class Registry(Process):
         self.secure = next((secure for secure in cluster.secures
                             if any(f"{secure.dir}/" in str(option) for option in options)
                             and self.started.get("tls") == "on"), None)
+        if not host and self.started["addr"].startswith("127.0.0.1:"):
+            self._reserve_port()
+
+    def _reserve_port(self):
+        """All tests share 127.0.0.1, so the kernel could give the port to another test while this registry is down."""
+        reservation = self.cluster.enter(socket.socket())
+        for option in socket.SO_REUSEADDR, socket.SO_REUSEPORT:
+            reservation.setsockopt(socket.SOL_SOCKET, option, 1)
+        with contextlib.suppress(OSError):  # a registry of another user does not share its port
+            reservation.bind((self.ip, self.port))
 
     def again(self, *options):
         """After it has ended: a new Registry with the same id, addresses and options, and these in addition."""
@@ -201,7 +211,8 @@ class Cluster:
         with self._cleanup:
             running = [registry for registry in self._registries if registry.running()]
             for registry in running:
-                registry.send_signal(signal.SIGCONT)
+                if registry.is_paused:
+                    registry.send_signal(signal.SIGCONT)
                 registry.send_signal(signal.SIGTERM)
             for registry in running:
                 code = registry.wait()

@@ -98,6 +98,18 @@ def run(*command, code=0, env=None, **options):
     return result
 
 
+def lease_holder(service, registries):
+    """Waits until a `regfast register -lease` has joined and keeps one connection. Returns the registry at its other end."""
+    need("ss")
+    service.wait_for("joined group")
+
+    def connected():
+        peers = [line.split()[3] for line in run("ss", "-Htnp", "state", "established").stdout.splitlines()
+                 if f"pid={service.pid}," in line]
+        return len(peers) == 1 and next(registry for registry in registries if registry.addr == peers[0])
+    return until(connected, "one registry holds the lease")
+
+
 def refuses(code, text, *command, **options):
     """The program ends with `code`, no output, and one line on standard error that has `text`. Returns that line."""
     __tracebackhide__ = True
@@ -119,6 +131,7 @@ class Process:
             defaults = {"stdin": subprocess.DEVNULL, "stdout": output, "stderr": log, "start_new_session": True}
             self.popen = subprocess.Popen(**popen_arguments(command, env), **defaults | options)
         self.pid = self.popen.pid
+        self.is_paused = False
 
     def output(self):
         """Standard output so far."""
@@ -130,6 +143,11 @@ class Process:
 
     def running(self):
         return self.popen.poll() is None
+
+    def cpu_wait(self, *names):
+        """The seconds for which the threads with these names have been runnable without getting a CPU."""
+        threads = [path for path in Path(f"/proc/{self.pid}/task").iterdir() if (path / "comm").read_text().strip() in names]
+        return sum(int((path / "schedstat").read_text().split()[1]) for path in threads) / 1e9
 
     def wait_for(self, pattern, seconds=TIMEOUT_S):
         """Waits for a regular expression in either output, and returns the match. Fails if the program ends first."""
@@ -143,6 +161,8 @@ class Process:
         return until(search, f"{self.name} prints {pattern!r}", seconds)
 
     def send_signal(self, number):
+        if number in (signal.SIGSTOP, signal.SIGCONT):
+            self.is_paused = number == signal.SIGSTOP
         self.popen.send_signal(number)
 
     def terminate(self):

@@ -40,7 +40,8 @@ set_tests_properties(driver.nomem PROPERTIES TIMEOUT 300 LABELS driver)
 rf_interop_program(test_register)
 add_test(NAME driver.register COMMAND test_register $<TARGET_FILE:registry>
                                       $<TARGET_FILE:regfast_program>)
-set_tests_properties(driver.register PROPERTIES TIMEOUT 300 LABELS driver COST 60)
+set_tests_properties(driver.register PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 300 LABELS driver
+                                                COST 60)
 
 rf_interop_program(test_restart)
 add_test(NAME driver.restart COMMAND test_restart $<TARGET_FILE:registry>

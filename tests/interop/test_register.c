@@ -31,6 +31,15 @@
 
 static const char *registry_program;
 static const char *regfast_program;
+static bool has_skipped;
+
+/* Skips the scenario. cmocka's exit code ignores a skip, so main reports it to ctest. */
+static void skip_scenario(const char *reason)
+{
+    print_message("skipped: %s\n", reason);
+    has_skipped = true;
+    skip();
+}
 
 /* Options that are right, for a registry at `registries`. Lifetime: static, the next call's. */
 static struct regfast_register_options options_for(const char *registries)
@@ -744,8 +753,7 @@ SCENARIO(a_registry_is_found_by_ipv6)
         close(fd);
     }
     if (!has_ipv6) {
-        print_message("skipped: this machine has no IPv6\n");
-        return;
+        skip_scenario("this machine has no IPv6");
     }
     snprintf(gossip, sizeof(gossip), "[::1]:%u", fixture_port_of_all());
     snprintf(addr, sizeof(addr), "[::1]:%u", fixture_port_of_all());
@@ -763,8 +771,7 @@ SCENARIO(a_registry_that_advertises_loopback_is_joined_where_it_answered)
 {
     struct rf_address machine;
     if (rf_own_address(NULL, true, &machine) == RF_OWN_LOOPBACK) {
-        print_message("skipped: this machine has no address but loopback\n");
-        return;
+        skip_scenario("this machine has no address but loopback");
     }
     char bind[RF_ADDRESS_TEXT_SIZE];
     char addr[RF_ADDRESS_TEXT_SIZE];
@@ -903,5 +910,6 @@ int main(int argc, char **argv)
         scenario_test(a_registry_that_advertises_loopback_is_joined_where_it_answered),
         scenario_test(a_port_of_another_program_is_named_with_what_would_be_right),
     };
-    return cmocka_run_group_tests(tests, NULL, NULL);
+    const int failures_count = cmocka_run_group_tests(tests, NULL, NULL);
+    return failures_count == 0 && has_skipped ? 77 : failures_count;
 }

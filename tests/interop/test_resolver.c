@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "gossip/io/resolver.h"
+#include "core/os/resolver.h"
 
 #include <errno.h>
 #include <poll.h>

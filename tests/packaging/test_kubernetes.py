@@ -149,7 +149,7 @@ def test_the_guide_a_rolling_update_and_loss_of_all_registries(cluster, sandbox,
         node.kubectl("rollout status --timeout=5m statefulset/regfast statefulset/cache")
         for group in ("registry-group", "cache.default"):
             eventually(lambda: ask("members", group).stdout.count("\talive\thealthy\tyes\t") == 3)
-        eventually(lambda: ask("verify").returncode == 0)
+        eventually(lambda: ask("doctor", "-agreement").returncode == 0)
         assert set(node.kubectl("get pods -o jsonpath={..restartCount}").split()) == {"0"}
 
     def owners():

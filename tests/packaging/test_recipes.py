@@ -32,7 +32,7 @@ def test_no_program_calls_what_a_static_glibc_cannot_do(build):
     assert re.findall(r" (getpw\w+|getgr[nge]\w+|getservby\w+|initgroups|iconv_open)", symbols) == []
     # That file loads libcurl, which the static programs link instead.
     assert run("grep", "-rlw", "--include=*.[ch]", "dlopen", "core", "gossip", "net", "client", "bench", "tools",
-               cwd=TOP).stdout == "tools/common/curl.c\n"
+               cwd=TOP).stdout == "net/outbound/curl.c\n"
 
 
 @pytest.mark.parametrize("ip", ["10.0.0.9", "fd00::9"])

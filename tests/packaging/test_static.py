@@ -55,7 +55,7 @@ def test_both_processors_form_one_cluster_by_name(cluster, unpack):
         owners.add(host.run(regfast, "-s", ip, "match", "web", *(f"schlüssel-{n}" for n in range(20000))).stdout)
         assert '"id"' in host.run("curl", "-fsS", "--noproxy", "*", f"{ip}:9800/v1/match/web/alice").stdout
     assert len(owners) == 1
-    host.run(regfast, "-s", ADDRESSES["in-hosts"], "verify")
+    host.run(regfast, "-s", ADDRESSES["in-hosts"], "doctor", "-agreement")
     for registry in registries:
         registry.stop()
 

@@ -1,7 +1,11 @@
 # SPDX-License-Identifier: MIT
 """The cluster fixture notices a crash that its test did not look at."""
+import signal
+import socket
+from unittest import mock
+
 import pytest
-from harness import Cluster
+from harness import Cluster, until
 
 
 def test_a_crash_in_the_background_fails_and_shows_the_log(build, tmp_path, capsys):
@@ -14,3 +18,24 @@ def test_a_program_that_still_runs_is_killed(build, tmp_path):
     with Cluster(build, "auto", tmp_path) as cluster:
         program = cluster.start("sleep", "600")
     assert not program.running()
+
+
+@pytest.mark.parametrize("is_paused", [False, True])
+def test_only_a_paused_registry_is_resumed_before_it_is_stopped(build, tmp_path, is_paused):
+    with Cluster(build, "auto", tmp_path) as cluster:
+        registry = cluster.registry()
+        if is_paused:
+            registry.send_signal(signal.SIGSTOP)
+        registry.send_signal = mock.Mock(wraps=registry.send_signal)
+    assert (mock.call(signal.SIGCONT) in registry.send_signal.mock_calls) == is_paused
+    assert registry.wait() == 0
+
+
+@pytest.mark.both_engines
+def test_the_port_of_a_stopped_registry_stays_reserved_and_refuses_connections(cluster):
+    registry = cluster.registry()
+    registry.stop()
+    with socket.socket() as other, pytest.raises(OSError, match="in use"):
+        other.bind((registry.ip, registry.port))
+    until(lambda: "Connection refused" in registry.regfast("ping", code=4).stderr)
+    assert registry.again().request("GET", "/livez").status == 200

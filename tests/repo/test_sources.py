@@ -68,6 +68,14 @@ def test_a_plain_cmake_build_installs_working_programs(tmp_path):
         run(tmp_path / "usr/bin" / program, "-version")
 
 
+def test_the_library_has_no_allocation_that_aborts():
+    """core/lease and core/reconcile are not part of libregfast."""
+    for path in (path for top in ("core", "gossip", "client") for path in (TOP / top).rglob("*.[ch]")):
+        if path.parent not in (TOP / "core/lease", TOP / "core/reconcile"):
+            assert '"core/base/alloc.h"' not in path.read_text(encoding="utf-8"), path
+
+
 def test_only_the_service_layer_interprets_the_cluster_state():
+    """The sources report the state, and no API or protocol reads it."""
     for path in (TOP / "net").rglob("*.[ch]"):
-        assert path.parent.name == "service" or "RF_CLUSTER_" not in path.read_text(encoding="utf-8"), path
+        assert path.parent.name == "service" or path.is_relative_to(TOP / "net/source") or "RF_CLUSTER_" not in path.read_text(encoding="utf-8"), path

@@ -3,6 +3,7 @@
 file(GLOB sim_sources CONFIGURE_DEPENDS cluster/*.c scenario/*.c)
 add_library(rf_sim STATIC ${sim_sources} plot.c report.c run.c watch.c)
 target_link_libraries(rf_sim PUBLIC rf_test_support rf_bench rf_gossip rf_core PkgConfig::JANSSON m)
+target_compile_definitions(rf_sim PUBLIC RF_REPORT_SCRIPT="${PROJECT_SOURCE_DIR}/bench/scripts/report.py")
 # Programs that link it have their allocations counted: cluster/alloc.c.
 target_link_options(rf_sim INTERFACE LINKER:--wrap=malloc LINKER:--wrap=calloc LINKER:--wrap=realloc
                     LINKER:--wrap=free)

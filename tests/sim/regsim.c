@@ -10,8 +10,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "bench/fixture/gnuplot.h"
 #include "bench/report/environment.h"
+#include "bench/report/report.h"
 #include "tests/sim/scenario/scenario.h"
 #include "tools/common/options.h"
 #include "tools/common/standard_fds.h"
@@ -186,8 +186,8 @@ static double processor_s(void)
 static int run_scenario(const struct rf_scenario *scenario, const char *command)
 {
     struct rf_error err = {0};
-    if (arguments.plot != NULL && rf_bench_gnuplot_check(arguments.plot, &err) < 0) {
-        (void)fprintf(stderr, "regsim: %s\n", err.text);
+    if (arguments.plot != NULL &&
+        !rf_bench_report_run(RF_REPORT_SCRIPT, "check", "none", arguments.plot, NULL)) {
         return EXIT_FAILED;
     }
     struct rf_run run = {

@@ -138,7 +138,7 @@ void rf_curve_add(struct rf_curve *curve, double x, double y)
 {
     curve->points = grown(curve->points, curve->points_count, &curve->points_capacity,
                           sizeof(curve->points[0]));
-    curve->points[curve->points_count++] = (struct rf_bench_point){x, y};
+    curve->points[curve->points_count++] = (struct rf_point){x, y};
 }
 
 void rf_report_distribution(struct rf_report *report, const char *panel, const char *x_title,

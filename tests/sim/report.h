@@ -10,7 +10,6 @@
 #include <stdint.h>
 #include <stdio.h>
 
-#include "bench/report/chart.h"
 #include "core/base/error.h"
 
 enum { RF_REPORT_TEXT_SIZE = 96 };
@@ -53,13 +52,17 @@ bool rf_row_passes(const struct rf_row *row);
 
 /* ---- curves ---- */
 
+struct rf_point {
+    double x, y;
+};
+
 struct rf_curve {
     char panel[RF_REPORT_TEXT_SIZE]; /* curves of one panel share axes */
     char x_title[RF_REPORT_TEXT_SIZE];
     char y_title[RF_REPORT_TEXT_SIZE];
     char name[RF_REPORT_TEXT_SIZE];
     bool is_log; /* both axes; a panel uses the value of its first curve */
-    struct rf_bench_point *points;
+    struct rf_point *points;
     size_t points_count;
     size_t points_capacity;
 };
@@ -116,8 +119,8 @@ RF_NODISCARD int rf_report_print(const struct rf_report *report, const struct rf
  * -ENOMEM. */
 RF_NODISCARD int rf_report_json(const struct rf_report *report, const struct rf_report_head *head,
                                 FILE *out, struct rf_error *err);
-/* plot.c: draws the curves into the SVG file `path`. Errors: -EINVAL there is no curve; those of
- * rf_bench_gnuplot_draw. */
+/* plot.c: draws the curves into the SVG file `path`. Errors: -EIO, after the
+ * reason was printed. */
 RF_NODISCARD int rf_report_plot(const struct rf_report *report, const struct rf_report_head *head,
                                 const char *path, struct rf_error *err);
 

@@ -106,9 +106,9 @@ static void expect_success(int code, const struct rf_error *err)
 static void check_address(const struct rf_member *member)
 {
     char wanted[64];
-    const int size = snprintf(wanted, sizeof(wanted), "%s.%u:", member->id, member->replicas);
+    const int size = snprintf(wanted, sizeof(wanted), "%s.%u:", member->id, member->weight);
     if (size <= 0 || strncmp(member->addr, wanted, (size_t)size) != 0) {
-        fail("member '%s' of weight %u has the address '%s'", member->id, member->replicas,
+        fail("member '%s' of weight %u has the address '%s'", member->id, member->weight,
              member->addr);
     }
 }
@@ -183,9 +183,8 @@ static const struct rf_member *slow_owner(const struct rf_catalog *catalog,
         if (!rf_member_is_in_ring(member)) {
             continue;
         }
-        rf_placement_points(catalog->default_spec.placement, member->id, 0, member->replicas,
-                            points);
-        for (uint32_t j = 0; j < member->replicas; j++) {
+        rf_placement_points(catalog->default_spec.placement, member->id, 0, member->weight, points);
+        for (uint32_t j = 0; j < member->weight; j++) {
             if (owner == NULL || points[j] - hash < owner_distance) {
                 owner = member;
                 owner_distance = points[j] - hash;
@@ -299,7 +298,7 @@ static void change_one(struct rf_member_table *table, struct rf_random *random, 
         .id = id,
         .group = group_names[group_index],
         .addr = addr,
-        .replicas = replicas,
+        .weight = replicas,
         .state = state <= RF_MEMBER_FAILED ? (enum rf_member_state)state : RF_MEMBER_ALIVE,
     };
     expect_success(rf_member_table_put(table, &member, &err), &err);

@@ -58,6 +58,7 @@ static struct regfast_client *client_new(void)
 
 enum {
     READERS = 2,
+    STATES_COUNT = REGFAST_WATCH_ALONE + 1,
     READ_PAUSE_MS = 5,
     AGE_STALE_MS = 5000, /* all registries are away for longer than that at times, in long runs */
     EQUAL_MS = 2000, /* after the churn; in short runs, beside other tests, it is only reported */
@@ -68,7 +69,7 @@ enum {
 struct reader {
     struct regfast_watch *watch;
     pthread_t thread;
-    struct rf_histogram *ages[3]; /* by state, in ns */
+    struct rf_histogram *ages[STATES_COUNT]; /* by state, in ns */
     uint64_t first_key;
     uint64_t answers, empty, strange;
 };
@@ -159,7 +160,7 @@ static void readers_begin(struct reader readers[READERS], struct regfast_watch *
     atomic_store(&is_reading, true);
     for (int i = 0; i < READERS; i++) {
         readers[i] = (struct reader){.watch = watch, .first_key = (uint64_t)i << 40};
-        for (int state = 0; state < 3; state++) {
+        for (int state = 0; state < STATES_COUNT; state++) {
             readers[i].ages[state] = histogram_new();
         }
         assert_int_equal(pthread_create(&readers[i].thread, NULL, read_on, &readers[i]), 0);
@@ -172,7 +173,7 @@ static void readers_end(struct reader readers[READERS])
     atomic_store(&is_reading, false);
     for (int i = 0; i < READERS; i++) {
         assert_int_equal(pthread_join(readers[i].thread, NULL), 0);
-        for (int state = 0; state < 3 && i > 0; state++) {
+        for (int state = 0; state < STATES_COUNT && i > 0; state++) {
             rf_histogram_merge(readers[0].ages[state], readers[i].ages[state]);
             free(readers[i].ages[state]);
         }
@@ -236,11 +237,12 @@ static void print_local(const struct reader *reader, const struct regfast_watch_
         (unsigned long long)status->resyncs, (unsigned long long)status->refused,
         (unsigned long long)counts->versions);
     uint64_t count = 0;
-    for (int state = 0; state < 3; state++) {
+    for (int state = 0; state < STATES_COUNT; state++) {
         count += rf_histogram_count(reader->ages[state]);
     }
     print_ages("live", reader->ages[REGFAST_WATCH_LIVE], count);
     print_ages("stale", reader->ages[REGFAST_WATCH_STALE], count);
+    print_ages("alone", reader->ages[REGFAST_WATCH_ALONE], count);
 }
 
 SCENARIO(every_local_answer_is_what_a_registry_answered)
@@ -286,7 +288,7 @@ SCENARIO(every_local_answer_is_what_a_registry_answered)
     assert_int_equal(status.resyncs, 0);
     assert_true(counts.equal > 9 * counts.unknown && status.updates > 2);
     assert_true(seconds < LONG_SECONDS || equal_ms <= EQUAL_MS);
-    for (int state = 0; state < 3; state++) {
+    for (int state = 0; state < STATES_COUNT; state++) {
         free(readers[0].ages[state]);
     }
     regfast_close(client);

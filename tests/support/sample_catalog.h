@@ -23,7 +23,7 @@ static inline void sample_put(struct rf_member_table *table, const char *group, 
 {
     struct rf_error err;
     const struct rf_member member = {
-        .id = id, .group = group, .addr = addr, .replicas = replicas, .state = state};
+        .id = id, .group = group, .addr = addr, .weight = replicas, .state = state};
     if (rf_member_table_put(table, &member, &err) < 0) {
         fprintf(stderr, "sample: %s\n", err.text);
         abort();

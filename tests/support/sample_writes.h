@@ -15,18 +15,19 @@
  * at its first renewal. */
 static inline void sample_execute(struct rf_pending_write *pending)
 {
-    const struct rf_lease_request *lease = &pending->lease;
-    const char kind = lease->id[0];
-    RF_ASSERT(rf_lease_request_check(lease, NULL) == 0);
-    if (kind == 'x' || (kind == 'r' && lease->op == RF_LEASE_RENEW)) {
+    const struct rf_lease_request *request = &pending->request;
+    const char kind = request->lease.member.id[0];
+    RF_ASSERT(rf_lease_request_check(request, NULL) == 0);
+    if (kind == 'x' || (kind == 'r' && request->op == RF_LEASE_RENEW)) {
         (void)rf_error_set(&pending->result, -EIDRM, "deleted");
         return;
     }
     if (kind == 's') {
         (void)rf_error_set(&pending->result, -EEXIST, "standby");
     }
-    pending->lease_result = (struct rf_lease_result){lease->instance == 0 ? 7 : lease->instance,
-                                                     lease->ttl_s, kind != 'u', true};
+    pending->lease_result = (struct rf_lease_result){
+        request->lease.member.instance == 0 ? 7 : request->lease.member.instance,
+        request->lease.member.ttl_s, kind != 'u', true};
 }
 
 /* Executes all staged writes. `wake` is called for each that is done. */

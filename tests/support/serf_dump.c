@@ -7,6 +7,7 @@
 
 #include "gossip/codec/tags.h"
 #include "gossip/envelope/compress.h"
+#include "tests/support/gossip_codec.h"
 
 enum { PATH_SIZE = 256 };
 

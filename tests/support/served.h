@@ -34,7 +34,7 @@ static inline void served_put(struct served *served, const char *group, const ch
 {
     struct rf_error err;
     struct rf_member member = {
-        .id = id, .group = group, .addr = addr, .replicas = replicas, .state = state};
+        .id = id, .group = group, .addr = addr, .weight = replicas, .state = state};
     served_check(rf_member_table_put(served->table, &member, &err), &err);
 }
 
@@ -106,6 +106,15 @@ static inline void served_stop(struct served *served)
     rf_server_free(served->server);
     rf_publisher_fini(&served->publisher);
     rf_member_table_free(served->table);
+}
+
+/* Parses a test's argument: "auto", "uring" or "epoll". Returns false for any other. */
+static inline bool served_parse_io(const char *name, enum rf_io *ret_io)
+{
+    *ret_io = strcmp(name, "uring") == 0   ? RF_IO_URING
+              : strcmp(name, "epoll") == 0 ? RF_IO_EPOLL
+                                           : RF_IO_AUTO;
+    return *ret_io != RF_IO_AUTO || strcmp(name, "auto") == 0;
 }
 
 #endif

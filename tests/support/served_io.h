@@ -21,7 +21,7 @@ static inline void served_choose_io(int argc, char **argv)
 {
     static struct served served;
     struct rf_error err;
-    if (argc != 2 || rf_io_parse(argv[1], &served_io, &err) < 0) {
+    if (argc != 2 || !served_parse_io(argv[1], &served_io)) {
         fprintf(stderr, "usage: %s uring|epoll\n", argv[0]);
         exit(2);
     }

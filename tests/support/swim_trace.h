@@ -18,6 +18,8 @@
 
 #include "gossip/envelope/packet.h"
 #include "gossip/swim/private.h"
+#include "tests/support/gossip_check.h"
+#include "tests/support/gossip_codec.h"
 
 #define MS UINT64_C(1000000)
 

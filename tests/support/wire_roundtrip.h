@@ -11,7 +11,7 @@
 
 #include <stdlib.h>
 
-#include "core/wire/lease.h"
+#include "core/wire/member.h"
 
 /* Not to be taken for any code of a decoder. */
 enum { WIRE_ROUNDTRIP_DIFFERS = 1 };
@@ -53,7 +53,7 @@ static inline long wire_lease_request_again(const struct rf_wire_header *header,
         return code;
     }
     const size_t size = rf_wire_lease_request_encode(frame, request.op, header->request_id,
-                                                     &request.lease, request.is_held);
+                                                     &request.request, request.is_held);
     return wire_copy_frame(frame, size, out, out_size);
 }
 
@@ -175,7 +175,7 @@ static inline long wire_members_again(const struct rf_wire_header *header, const
                                            reply.digest, reply.placement);
     }
     while (code == 0 && rf_wire_members_next(&reply.members, &member)) {
-        code = rf_wire_members_reply_add(&list, &member);
+        code = rf_wire_members_reply_add(&list, &member.member);
     }
     return code < 0 ? code : (long)rf_wire_list_end(&list, reply.more);
 }
@@ -239,14 +239,15 @@ static inline long wire_watch_again(const struct rf_wire_header *header, const u
 {
     struct rf_wire_watch_reply reply;
     struct rf_wire_list list;
-    struct rf_wire_change change;
+    struct rf_wire_member change;
     int code = rf_wire_watch_reply_decode(payload, header->payload_size, &reply, NULL);
     if (code == 0) {
         code = rf_wire_watch_reply_begin(&list, out, out_size, header->request_id, &reply.head);
     }
     while (code == 0 && rf_wire_watch_next(&reply.changes, &change)) {
-        code = change.is_removed ? rf_wire_watch_reply_add_removed(&list, change.member.owner.id)
-                                 : rf_wire_watch_reply_add_member(&list, &change.member);
+        code = change.is_removed
+                   ? rf_wire_watch_reply_add_removed(&list, rf_slice_text(change.member.id))
+                   : rf_wire_watch_reply_add_member(&list, &change.member);
     }
     return code < 0 ? code : (long)rf_wire_list_end(&list, reply.more);
 }

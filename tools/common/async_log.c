@@ -10,10 +10,11 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
+#include "core/base/alloc.h"
 #include "core/base/assert.h"
+#include "core/base/clock.h"
 #include "core/base/sanitizer.h"
 #include "core/base/text.h"
 #include "core/base/thread.h"
@@ -95,13 +96,10 @@ static size_t format(const struct rf_async_log *log, enum rf_log_level level, co
     if (log->is_journal) {
         return (size_t)snprintf(text, LOG_LINE_SIZE, "%s%s", priorities[level], line);
     }
-    struct timespec now;
-    struct tm parts;
-    (void)clock_gettime(CLOCK_REALTIME, &now); /* cannot fail for this clock */
-    (void)gmtime_r(&now.tv_sec, &parts);
-    size_t used = strftime(text, LOG_LINE_SIZE, "%Y-%m-%dT%H:%M:%S", &parts);
-    return used + (size_t)snprintf(text + used, LOG_LINE_SIZE - used, ".%03ldZ %s %s",
-                                   now.tv_nsec / 1000000, rf_log_level_name(level), line);
+    char time[RF_TIME_TEXT_SIZE];
+    return (size_t)snprintf(text, LOG_LINE_SIZE, "%s %s %s",
+                            rf_clock_format(rf_clock_wall_ns() / RF_MS, time),
+                            rf_log_level_name(level), line);
 }
 
 static bool report_dropped(struct rf_async_log *log, uint64_t count)
@@ -160,10 +158,7 @@ static void *run(void *context)
 
 int rf_async_log_start(int fd, struct rf_async_log **ret_log, struct rf_error *err)
 {
-    struct rf_async_log *log = calloc(1, sizeof(*log));
-    if (log == NULL) {
-        return rf_error_set(err, -ENOMEM, "out of memory for the log");
-    }
+    struct rf_async_log *log = rf_alloc(sizeof(*log));
     log->fd = fd;
     log->is_journal = is_journal(fd);
     log->filling = &log->buffers[0];

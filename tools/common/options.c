@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/alloc.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
@@ -413,10 +414,7 @@ static int assign(const struct rf_options *options, const struct rf_option *opti
                   const char *value, struct rf_options_given *given, struct rf_error *err)
 {
     if (given->values == NULL) {
-        given->values = calloc(options->count, sizeof(given->values[0]));
-        if (given->values == NULL) {
-            return rf_error_set(err, -ENOMEM, "out of memory");
-        }
+        given->values = rf_alloc(options->count * sizeof(given->values[0]));
         given->count = options->count;
     }
     struct rf_option_value *slot = &given->values[option - options->table];
@@ -425,10 +423,7 @@ static int assign(const struct rf_options *options, const struct rf_option *opti
     if (slot->text != NULL && !appends && !is_text_list) {
         return refuse_repeated(option, slot->line, err);
     }
-    char *text;
-    if (asprintf(&text, "%s%s%s", appends ? slot->text : "", appends ? "," : "", value) < 0) {
-        return rf_error_set(err, -ENOMEM, "out of memory");
-    }
+    char *text = rf_asprintf("%s%s%s", appends ? slot->text : "", appends ? "," : "", value);
     const int code = rf_options_set(option, is_text_list ? value : text, err);
     if (code < 0) {
         free(text);
@@ -467,9 +462,8 @@ int rf_options_assign(const struct rf_options *options, const struct rf_option *
     size_t size;
     int code;
     while ((code = rf_entries_next(&entries, &entry, &size, err)) == 1) {
-        char *pair = strndup(entry, size);
-        code = pair == NULL ? rf_error_set(err, -ENOMEM, "out of memory")
-                            : assign_nested(options, option, pair, given, err);
+        char *pair = RF_MUST(strndup(entry, size));
+        code = assign_nested(options, option, pair, given, err);
         free(pair);
         if (code < 0) {
             return code;

@@ -95,13 +95,13 @@ static inline const char *rf_options_given_text(const struct rf_options_given *g
  * Applies the defaults, then parses argv[1] onwards. Moves the positional arguments to the front of
  * `argv`, in order, and returns their number. Finalize `given` afterwards, also after an error.
  *
- * Errors: -EINVAL, with a message such as "unknown option '-adr', perhaps -addr"; -ENOMEM. An
+ * Errors: -EINVAL, with a message such as "unknown option '-adr', perhaps -addr". An
  * invalid default in the table aborts the process.
  */
 RF_NODISCARD int rf_options_parse(const struct rf_options *options, int argc, char **argv,
                                   struct rf_options_given *given, struct rf_error *err);
 
-/* Handles one -name=value, as rf_options_parse does. Errors: -EINVAL, -ENOMEM. */
+/* Handles one -name=value, as rf_options_parse does. Errors: -EINVAL. */
 RF_NODISCARD int rf_options_assign(const struct rf_options *options, const struct rf_option *option,
                                    const char *value, struct rf_options_given *given,
                                    struct rf_error *err);

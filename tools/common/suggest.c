@@ -2,13 +2,9 @@
 #include "tools/common/suggest.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 enum { NAME_SIZE_MAX = 64 /* longer input is not a typo */ };
-
-static size_t smaller(size_t a, size_t b)
-{
-    return a < b ? a : b;
-}
 
 /* Optimal string alignment distance. Both strings have at most NAME_SIZE_MAX bytes. */
 static size_t distance(const char *a, const char *b)
@@ -25,9 +21,9 @@ static size_t distance(const char *a, const char *b)
         row[0] = i;
         for (size_t j = 1; j <= b_size; j++) {
             size_t best = above[j - 1] + (a[i - 1] != b[j - 1] ? 1 : 0);
-            best = smaller(best, 1 + smaller(above[j], row[j - 1]));
+            best = MIN(best, 1 + MIN(above[j], row[j - 1]));
             if (i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1]) {
-                best = smaller(best, 1 + rows[(i - 2) % 3][j - 2]);
+                best = MIN(best, 1 + rows[(i - 2) % 3][j - 2]);
             }
             row[j] = best;
         }

@@ -1,18 +1,17 @@
 /* SPDX-License-Identifier: MIT */
 #include "tools/common/table.h"
 
-#include <errno.h>
 #include <stdarg.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/alloc.h"
 #include "core/base/assert.h"
 #include "core/base/text.h"
 #include "tools/common/terminal.h"
 
 enum {
-    CELLS_MIN = 64,
     GAP = 2,            /* spaces between columns */
     TEXT_WIDTH_MIN = 9, /* shorter abbreviations are unrecognizable */
     PROSE_WIDTH_MIN = 20,
@@ -22,48 +21,17 @@ static const char ellipsis[] = "\xe2\x80\xa6"; /* U+2026 */
 
 /* ---- filling ---- */
 
-static bool reserve(struct rf_table *table)
-{
-    if (table->count < table->capacity) {
-        return true;
-    }
-    size_t capacity = table->capacity == 0 ? (size_t)CELLS_MIN : 2 * table->capacity;
-    char **cells = reallocarray(table->cells, capacity, sizeof(cells[0]));
-    if (cells == NULL) {
-        return false;
-    }
-    table->cells = cells;
-    table->capacity = capacity;
-    return true;
-}
-
 void rf_table_add(struct rf_table *table, const char *format, ...)
 {
     va_list args;
     char *text = NULL;
     va_start(args, format);
+    RF_MUST_GROW(table->cells, table->count, table->capacity);
     /* Escape control characters: names and keys are untrusted. */
-    char *cell =
-        reserve(table) && vasprintf(&text, format, args) >= 0 ? rf_text_escape(text, "") : NULL;
+    table->cells[table->count++] =
+        RF_MUST(vasprintf(&text, format, args) < 0 ? NULL : rf_text_escape(text, ""));
     va_end(args);
     free(text);
-    if (cell != NULL) {
-        table->cells[table->count++] = cell;
-    } else {
-        table->has_failed = true;
-    }
-}
-
-static void empty(struct rf_table *table)
-{
-    for (size_t i = 0; i < table->count; i++) {
-        free(table->cells[i]);
-    }
-    free(table->cells);
-    table->cells = NULL;
-    table->count = 0;
-    table->capacity = 0;
-    table->has_failed = false;
 }
 
 /* ---- widths ---- */
@@ -312,18 +280,21 @@ static void print_tab_separated(const struct rf_table *table, FILE *stream)
     }
 }
 
-bool rf_table_print(struct rf_table *table, FILE *stream)
+void rf_table_print(struct rf_table *table, FILE *stream)
 {
     RF_ASSERT(table->columns_count >= 1 && table->columns_count <= RF_COLUMNS_MAX);
-    RF_ASSERT(table->has_failed || table->count % table->columns_count == 0);
-    const struct rf_terminal terminal =
-        table->is_plain ? (struct rf_terminal){0} : rf_terminal(stream);
-    bool has_memory = !table->has_failed;
-    if (has_memory && table->is_list && !terminal.is_tty) {
+    RF_ASSERT(table->count % table->columns_count == 0);
+    const struct rf_terminal terminal = rf_terminal(stream);
+    if (table->is_list && !terminal.is_tty) {
         print_tab_separated(table, stream);
-    } else if (has_memory) {
+    } else {
         print_aligned(table, &terminal, stream);
     }
-    empty(table);
-    return has_memory;
+    for (size_t i = 0; i < table->count; i++) {
+        free(table->cells[i]);
+    }
+    free(table->cells);
+    table->cells = NULL;
+    table->count = 0;
+    table->capacity = 0;
 }

@@ -39,25 +39,23 @@ struct rf_table {
     const struct rf_column *columns;
     size_t columns_count;
     bool is_list;                  /* tab-separated and without a header, unless on a terminal */
-    bool is_plain;                 /* no width limit and no colours, even on a terminal */
     char **cells;                  /* private: row by row */
     size_t count;                  /* of cells; read only */
     size_t capacity;               /* private */
-    bool has_failed;               /* private: out of memory */
     bool has_header;               /* private: the header was printed */
     size_t widths[RF_COLUMNS_MAX]; /* private: of the rows printed so far */
 };
 
 #define RF_TABLE(array) .columns = (array), .columns_count = sizeof(array) / sizeof((array)[0])
 
-/* Appends a cell, in row-major order. It may be empty. */
+/* Appends a cell, in row-major order. It may be empty. Aborts if memory runs out. */
 void rf_table_add(struct rf_table *table, const char *format, ...) RF_PRINTF(2, 3);
 
 /*
  * Prints and frees the rows, which must be complete. Rows added later continue under the same
- * header. Returns false, and prints nothing, if memory ran out.
+ * header.
  */
-RF_NODISCARD bool rf_table_print(struct rf_table *table, FILE *stream);
+void rf_table_print(struct rf_table *table, FILE *stream);
 
 /* Prints text wrapped at `width`. Continuation lines are indented by `indent`. No final newline. */
 void rf_table_print_prose(const char *text, size_t width, size_t indent, FILE *stream);

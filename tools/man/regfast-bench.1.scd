@@ -21,6 +21,11 @@ A registry:
 *load*
 	Sends match requests to a registry. Compares each answer with a ring that it builds from the group's members.
 	With *-ca* _FILE_ it connects with TLS, and with *-token-file* _FILE_ it sends a token, as *regfast*(1) does.
+	*-protocol* _registry-grpc_ or _registry-http_ selects another protocol. With *-pid* _PID_ it also measures the CPU
+	time of a server on this host, and with *-idle* _N_ its memory.
+
+	Only the binary protocol follows a group that changes. With gRPC and HTTP, answers from a changed group count as
+	wrong. So do HTTP answers with more fields than _id_ and _addr_, such as a fencing token. Use *-check=false* then.
 
 *members*
 	Adds a group of many fake members to a running registry and answers the registry's probes for all of them. Stop it
@@ -87,16 +92,17 @@ for a second, every request of that second counts as slow. Use it to measure lat
 *regfast bench* _BENCHMARK_ *--help* lists the options of a benchmark. Every report has:
 
 *-json*
-	Prints an object with _version_, _command_, _environment_ (the host, the build, _warnings_), _results_ and _ratios_.
+	Prints an object with _version_, _command_, _environment_ (the host, the build, _warnings_) and _results_.
 	A result has _name_ (such as ceiling, registry, registry-grpc, nginx), _engine_ (uring, epoll or null), _connections_, _depth_, _threads_,
 	_requests_per_second_, _p50_us_, _p99_us_, _p999_us_, _max_us_, _errors_, _tls_ (the negotiated group and cipher suite, or null) and more.
+	Entry _i_ of _quantiles_us_ is the latency that one in 10^(_i_/12) requests reaches.
 	Results of *compare* have _requests_per_cpu_second_, _server_cpus_, _server_busy_poll_, _idle_kib_ and _idle_bytes_each_.
 
 	A result of *ring* has _members_, _replicas_, _method_, _ns_single_, _ns_batch_, _bytes_per_point_, _build_ms_, _add_ms_,
 	_memcpy_ms_ and _max_over_mean_.
 
-	A result of *scale* has _row_, _name_, _unit_, the medians _regfast_ and _etcd_, _ratio_, the target _ratio_max_ or
-	_regfast_max_, _met_, _regfast_rounds_ and _etcd_rounds_. Only *load*, *ceiling* and *compare* have _ratios_.
+	A result of *scale* has _row_, _name_, _title_, _unit_, the medians _regfast_ and _etcd_, _ratio_, the target _ratio_max_ or
+	_regfast_max_, _met_, _regfast_rounds_ and _etcd_rounds_. Only *compare* has _ratios_.
 
 *-csv*
 	Prints one result per line, after a header. Not for *scale*, *ring* and *local*.
@@ -112,6 +118,9 @@ for a second, every request of that second counts as slow. Use it to measure lat
 
 The benchmarks are one program, _libexec/regfast/bench_, beside the _bin_ that has *regfast*. A system may have it in a
 package of its own. *regfast bench* says if it is not installed.
+
+Two scripts beside it need _/usr/bin/python3_, version 3.9 or later. _compare.py_ is *compare*, and _report.py_ makes the
+tables, CSV and plots. The other benchmarks run without Python if they have *-json* and no *-plot*.
 
 # EXIT STATUS
 

@@ -105,6 +105,10 @@ In a pipe, lists are tab-separated and have no header.
 	Exits with 0 if there is no problem, 1 if there is one, and 4 if no registry answers. A token needs the grants monitor
 	and read:\*; without them, the exit status is 5 instead of 0.
 
+	With -agreement it only prints which registries agree with the majority, which differ and in what group, and which do
+	not answer. It then exits with 0 if all agree, 1 if some differ, and 4 if some do not answer. With the grant monitor it
+	also shows PLACEMENT, and exits with 1 if their tokens files differ.
+
 *explain* GROUP KEY
 	Prints the owner of a key, the member that would take over, and their shares of all keys. The result is computed from
 	the member list; the command fails if the registry's answer differs.
@@ -120,17 +124,11 @@ In a pipe, lists are tab-separated and have no header.
 	The next weights that members have announced count as changes too. Without an option, it shows what the handovers in
 	progress will move.
 
-*import* FILE
-	Reads a configuration of nginx, HAProxy or twemproxy. Prints each upstream, backend or pool, which keys would move, and
-	the commands that register its servers. If the file leaves that open, it prints what it does not know. Nothing is
-	changed. Includes of nginx are followed; variables, templates and conditions are not evaluated. Exits with 1 if a line
-	was not understood, and with 3 if the file has no pool.
-
-*verify*
-	Queries every registry that the first one knows. Prints which agree with the majority, which differ and in what group,
-	and which do not answer. Exits with 0 if all agree, 1 if some differ, and 4 if some do not answer. After a partition,
-	run it on each side. With the grant monitor it also shows PLACEMENT, and exits with 1 if the registries have different
-	tokens files.
+*import* -servers LIST FILE
+	Each line of FILE is KEY<TAB>SERVER, as logged by nginx or HAProxy; see docs/guides/migration.md. The FILE - is standard
+	input. Tries the placements, and prints the best with the number of keys that agree, and then the commands that register
+	the servers. In these, replace GROUP and HOST:PORT if they occur. Nothing is changed. If a key disagrees, or if there
+	are fewer than 50 distinct keys or 5 for each server, it prints likely causes instead and exits with 1.
 
 *info*
 	Prints the registry's version, settings and counters. registry -list-metrics describes the counters. A token needs the
@@ -220,8 +218,8 @@ Options take one dash or two, before or after the command. *--* ends the options
 ## Common options
 
 *-registries*, *-s* HOST:PORT,...
-	Registries to contact, in order. A host without a port means 9800. May be repeated, or set by REGFAST\_REGISTRIES.
-	Default: 127.0.0.1:9800.
+	Registries to contact: in order, but for a lease in random order. A host without a port means 9800. May be repeated, or
+	set by REGFAST\_REGISTRIES. Default: 127.0.0.1:9800.
 
 *-ca* FILE
 	CA certificates, such as the ca.pem of regfast secure, or the word system. Turns on TLS. Default: REGFAST\_CA.
@@ -365,7 +363,10 @@ Options take one dash or two, before or after the command. *--* ends the options
 *-grace* DURATION
 	Time that the program gets to exit before it is killed. Default: 5s.
 
-## Options of doctor and verify
+## Options of doctor
+
+*-agreement*
+	Only check that all registries give the same answers.
 
 *-wait* DURATION
 	Retry for up to this long while there is a problem. Default: 5s.
@@ -398,11 +399,16 @@ Options take one dash or two, before or after the command. *--* ends the options
 
 ## Options of import
 
-*-format* PROGRAM
-	Format of the file: nginx, haproxy or twemproxy. Default: detected.
+*-placement* PLACEMENT
+	Try only this placement, such as ketama:fnv1a\_64:tag=::.
 
-*-haproxy-version* VERSION
-	Version of the HAProxy that runs with this file, such as 3.0.11. Releases differ in where they place keys.
+*-servers* LIST
+	All servers, in the proxy's order: SERVER[=WEIGHT][@HASH\_KEY],... Write each SERVER as in FILE. WEIGHT is 0 for a
+	backup or a server that is down. HASH\_KEY is the text of nginx's server line, the id in HAProxy, or the name in
+	twemproxy.
+
+*-group* GROUP
+	The group in the printed commands.
 
 ## Options of drain and undrain and force-leave and cluster-size and panic-threshold and keyring
 
@@ -447,7 +453,7 @@ Options take one dash or two, before or after the command. *--* ends the options
 	Success.
 
 *1*
-	Failure, described on standard error. For *verify*: the registries differ. For *doctor*: it has printed a
+	Failure, described on standard error. For *doctor -agreement*: the registries differ. For *doctor*: it has printed a
 	problem.
 
 *2*
@@ -457,7 +463,7 @@ Options take one dash or two, before or after the command. *--* ends the options
 	No such group or member, or the group has no member in its ring.
 
 *4*
-	No registry is available. For *verify*: at least one is not.
+	No registry is available. For *doctor -agreement*: at least one is not.
 
 *5*
 	Access is refused: the token is missing or unknown or lacks a grant, or TLS has failed. Every registry was tried.

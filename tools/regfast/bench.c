@@ -16,10 +16,10 @@
 #include "tools/regfast/commands.h"
 
 /* Described in the command's help in commands.c. */
-static const char *const benchmarks[] = {"load",    "ceiling", "compare", "scale",
-                                         "members", "respond", "ring",    "local"};
+const char *const rf_cli_benchmarks[] = {"load",    "ceiling", "compare", "scale", "members",
+                                         "respond", "ring",    "local",   NULL};
 
-enum { BENCHMARKS_COUNT = sizeof(benchmarks) / sizeof(benchmarks[0]) };
+enum { BENCHMARKS_COUNT = sizeof(rf_cli_benchmarks) / sizeof(char *) - 1 };
 
 static void find_program(char ret_path[PATH_MAX])
 {
@@ -56,7 +56,7 @@ static int start(char **arguments)
 
 static int fail_unknown(const char *name)
 {
-    const char *meant = rf_suggest(name, benchmarks, BENCHMARKS_COUNT, sizeof(benchmarks[0]));
+    const char *meant = rf_suggest(name, rf_cli_benchmarks, BENCHMARKS_COUNT, sizeof(char *));
     const char *quoted = RF_QUOTED(name);
     return meant != NULL
                ? rf_cli_fail(-EINVAL, "unknown benchmark %s; did you mean '%s'?", quoted, meant)
@@ -80,18 +80,9 @@ int rf_cli_bench(const struct cli_options *options)
         arguments[1] = help_option;
     }
     for (size_t i = 0; i < BENCHMARKS_COUNT; i++) {
-        if (strcmp(benchmarks[i], arguments[0]) == 0) {
+        if (strcmp(rf_cli_benchmarks[i], arguments[0]) == 0) {
             return start(arguments);
         }
     }
     return fail_unknown(arguments[0]);
-}
-
-void rf_cli_print_benchmarks(const char *prefix)
-{
-    for (size_t i = 0; i < BENCHMARKS_COUNT; i++) {
-        if (strncmp(benchmarks[i], prefix, strlen(prefix)) == 0) {
-            printf("%s\n", benchmarks[i]);
-        }
-    }
 }

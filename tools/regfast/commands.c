@@ -164,17 +164,26 @@ static const struct cli_command commands[] = {
                 "\n"
                 "Exits with 0 if there is no problem, 1 if there is one, and 4 if no registry\n"
                 "answers. A token needs the grants monitor and read:*; without them, the exit\n"
-                "status is 5 instead of 0.",
+                "status is 5 instead of 0.\n"
+                "\n"
+                "With -agreement it only prints which registries agree with the majority, which\n"
+                "differ and in what group, and which do not answer. It then exits with 0 if all\n"
+                "agree, 1 if some differ, and 4 if some do not answer. With the grant monitor it\n"
+                "also shows PLACEMENT, and exits with 1 if their tokens files differ.",
         .example = "$ regfast doctor\n"
                    "warning   Registry 'r2' has a clock that is 90 s ahead of that of 'r1'.\n"
                    "          Synchronize its clock.\n"
                    "          10.0.0.2# timedatectl set-ntp true\n"
                    "          Runbook: RegfastClockSkew\n"
                    "\n"
-                   "Critical: 0. Warnings: 1. Registries that answer: 3 of 3.",
+                   "Critical: 0. Warnings: 1. Registries that answer: 3 of 3.\n"
+                   "$ regfast doctor -agreement\n"
+                   "REGISTRY  ADDR           STATE  VERSION  PLACEMENT  DIGEST            VERDICT\n"
+                   "r1        10.0.0.1:9800  alive       12  v1         5af0c3d2b1e49687  agrees\n"
+                   "r2        10.0.0.2:9800  alive       14  v1         5af0c3d2b1e49687  agrees",
         .run = rf_cli_doctor,
         .section = CLI_SECTION_DIAGNOSE,
-        .scope = CLI_SCOPE_QUERY | CLI_SCOPE_VERIFY,
+        .scope = CLI_SCOPE_QUERY | CLI_SCOPE_DOCTOR,
     },
     {
         .name = "explain",
@@ -239,44 +248,25 @@ static const struct cli_command commands[] = {
     },
     {
         .name = "import",
-        .arguments = "FILE",
-        .summary = "plan a migration from nginx, HAProxy or twemproxy",
-        .help = "Reads a configuration of nginx, HAProxy or twemproxy. Prints each upstream,\n"
-                "backend or pool, which keys would move, and the commands that register its\n"
-                "servers. If the file leaves that open, it prints what it does not know.\n"
-                "Nothing is changed. Includes of nginx are followed; variables, templates and\n"
-                "conditions are not evaluated. Exits with 1 if a line was not understood, and\n"
-                "with 3 if the file has no pool.",
-        .example = "$ regfast import nginx.conf\n"
-                   "upstream cache (nginx.conf:12): hash $request_uri consistent\n"
-                   "No key moves. With another placement about 44 % would.\n"
-                   "The key is the value of '$request_uri'.\n"
-                   "SERVER       ADDR         HASH_KEY     WEIGHT  STATE\n"
-                   "10.0.0.7     10.0.0.7:80  10.0.0.7          1  up\n"
-                   "10.0.0.8:81  10.0.0.8:81  10.0.0.8:81       2  up\n"
-                   "regfast register -group cache -id 10.0.0.7 -addr 10.0.0.7:80 ...",
+        .arguments = "-servers LIST FILE",
+        .summary = "find the placement that a proxy uses, from its log",
+        .help = "Each line of FILE is KEY<TAB>SERVER, as logged by nginx or HAProxy; see\n"
+                "docs/guides/migration.md. The FILE - is standard input. Tries the placements,\n"
+                "and prints the best with the number of keys that agree, and then the commands\n"
+                "that register the servers. In these, replace GROUP and HOST:PORT if they occur.\n"
+                "Nothing is changed. If a key disagrees, or if there are fewer than 50 distinct\n"
+                "keys or 5 for each server, it prints likely causes instead and exits with 1.",
+        .example = "$ regfast import -group web -servers a:80,b:80=2 keys.log\n"
+                   "Lines read: 900. Without a key or a server: 0. Distinct keys: 300.\n"
+                   "Best placement: nginx. 300 of 300 keys agree; no others were checked.\n"
+                   "The sample cannot tell it from nginx:binary_addr.\n"
+                   "regfast register -group web -id a:80 -addr a:80 -placement nginx -weight 1\n"
+                   "regfast register -group web -id b:80 -addr b:80 -placement nginx -weight 2",
         .run = rf_cli_import,
         .arguments_min = 1,
         .arguments_max = 1,
         .section = CLI_SECTION_DIAGNOSE,
         .scope = CLI_SCOPE_IMPORT,
-    },
-    {
-        .name = "verify",
-        .arguments = "",
-        .summary = "check that all registries give the same answers",
-        .help = "Queries every registry that the first one knows. Prints which agree with the\n"
-                "majority, which differ and in what group, and which do not answer. Exits with\n"
-                "0 if all agree, 1 if some differ, and 4 if some do not answer. After a\n"
-                "partition, run it on each side. With the grant monitor it also shows PLACEMENT,\n"
-                "and exits with 1 if the registries have different tokens files.",
-        .example = "$ regfast verify\n"
-                   "REGISTRY  ADDR           STATE  VERSION  PLACEMENT  DIGEST            VERDICT\n"
-                   "r1        10.0.0.1:9800  alive       12  v1         5af0c3d2b1e49687  agrees\n"
-                   "r2        10.0.0.2:9800  alive       14  v1         5af0c3d2b1e49687  agrees",
-        .run = rf_cli_verify,
-        .section = CLI_SECTION_DIAGNOSE,
-        .scope = CLI_SCOPE_QUERY | CLI_SCOPE_VERIFY,
     },
     {
         .name = "info",
@@ -485,7 +475,6 @@ struct cli_options rf_cli_values = {
 
 static const char *const state_choices[] = {
     "alive", "leaving", "draining", "drained", "healthy", "unhealthy", "failed", "left", NULL};
-static const char *const format_choices[] = {"nginx", "haproxy", "twemproxy", NULL};
 static const char *const encryption_choices[] = {"accept", "send", "require", NULL};
 static const char *const profile_choices[] = {"lan", "wan", "local", NULL};
 
@@ -632,13 +621,15 @@ static const struct rf_option table[] = {
     {"next-owner", NULL,
      "Also print the owner of each key once all members have their next weights, or - if none.",
      RF_OPTION_FLAG, .scope = CLI_SCOPE_MATCH, .flag = &rf_cli_values.next_owner},
-    {"format", "PROGRAM", "Format of the file: nginx, haproxy or twemproxy. Default: detected.",
-     RF_OPTION_CHOICE, .choices = format_choices, .scope = CLI_SCOPE_IMPORT,
-     .text = &rf_cli_values.format},
-    {"haproxy-version", "VERSION",
-     "Version of the HAProxy that runs with this file, such as 3.0.11. Releases differ in where "
-     "they place keys.",
-     RF_OPTION_TEXT, .scope = CLI_SCOPE_IMPORT, .text = &rf_cli_values.haproxy_version},
+    {"placement", "PLACEMENT", "Try only this placement, such as ketama:fnv1a_64:tag=::.",
+     RF_OPTION_TEXT, .scope = CLI_SCOPE_IMPORT, .text = &rf_cli_values.registration.placement},
+    {"servers", "LIST",
+     "All servers, in the proxy's order: SERVER[=WEIGHT][@HASH_KEY],... Write each SERVER as in "
+     "FILE. WEIGHT is 0 for a backup or a server that is down. HASH_KEY is the text of nginx's "
+     "server line, the id in HAProxy, or the name in twemproxy.",
+     RF_OPTION_TEXT, .scope = CLI_SCOPE_IMPORT, .text = &rf_cli_values.servers},
+    {"group", "GROUP", "The group in the printed commands.", RF_OPTION_TEXT,
+     .scope = CLI_SCOPE_IMPORT, .text = &rf_cli_values.registration.group},
     {"hosts", "HOST,...",
      "IP addresses and host names of the registries, for clients such as curl and browsers. The "
      "certificate always has loopback and registry-group.regfast. Default for renew: as before.",
@@ -652,8 +643,10 @@ static const struct rf_option table[] = {
     {"relay-factor", "N", "Number of other nodes that relay each response, against packet loss.",
      RF_OPTION_NUMBER, .max = 5, .scope = CLI_SCOPE_KEYRING, .default_value = "0",
      .number = &rf_cli_values.relay},
+    {"agreement", NULL, "Only check that all registries give the same answers.", RF_OPTION_FLAG,
+     .scope = CLI_SCOPE_DOCTOR, .flag = &rf_cli_values.agreement},
     {"wait", "DURATION", "Retry for up to this long while there is a problem.", RF_OPTION_DURATION,
-     .max = 3600 * 1000, .scope = CLI_SCOPE_VERIFY, .default_value = "5s",
+     .max = 3600 * 1000, .scope = CLI_SCOPE_DOCTOR, .default_value = "5s",
      .number = &rf_cli_values.wait_ms},
     {"remove", "ID", "A member to remove. May be repeated.", RF_OPTION_TEXT_LIST,
      .scope = CLI_SCOPE_WHAT_IF, .list = &rf_cli_values.remove},
@@ -665,8 +658,8 @@ static const struct rf_option table[] = {
     {"weight", "ID=N", "Change the weight of a member. May be repeated.", RF_OPTION_TEXT_LIST,
      .scope = CLI_SCOPE_WHAT_IF, .list = &rf_cli_values.weight},
     {"registries", "HOST:PORT,...",
-     "Registries to contact, in order. A host without a port means 9800. May be repeated, or set "
-     "by REGFAST_REGISTRIES.",
+     "Registries to contact: in order, but for a lease in random order. A host without a port "
+     "means 9800. May be repeated, or set by REGFAST_REGISTRIES.",
      RF_OPTION_HOST_PORTS, .short_name = "s", .port_default = CLI_PORT_DEFAULT,
      .scope = CLI_SCOPE_QUERY | CLI_SCOPE_REGISTER | CLI_SCOPE_COMMON,
      .default_value = CLI_SERVER_DEFAULT, .text = &rf_cli_values.server,

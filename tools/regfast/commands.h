@@ -19,7 +19,7 @@ enum {
     CLI_SCOPE_FORCE_LEAVE = 8,
     CLI_SCOPE_KEYRING = 16,
     CLI_SCOPE_WHAT_IF = 32,
-    CLI_SCOPE_VERIFY = 64,
+    CLI_SCOPE_DOCTOR = 64,
     CLI_SCOPE_FILTER = 256, /* lists of members and groups */
     CLI_SCOPE_EXPLAIN = 512,
     CLI_SCOPE_COMMON = 1024, /* not a command: options shown in the general help */
@@ -68,15 +68,13 @@ struct cli_program {
 
 extern const struct cli_program rf_cli_program;
 extern struct cli_options rf_cli_values;
+extern const char *const rf_cli_benchmarks[]; /* their names; NULL-terminated */
 
 /* Returns NULL for an unknown command. */
 const struct cli_command *rf_cli_find_command(const struct cli_program *program, const char *name);
 
 /* Reports an unknown command and suggests a similar one. Returns CLI_USAGE. */
 int rf_cli_fail_command(const struct cli_program *program, const char *name);
-
-/* Prints the benchmark names that start with `prefix`, one per line. */
-void rf_cli_print_benchmarks(const char *prefix);
 
 /* Prints the help of `command`, or the list of commands if it is NULL. */
 void rf_cli_print_help(const struct cli_program *program, const struct cli_command *command);

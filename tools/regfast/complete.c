@@ -75,6 +75,13 @@ static void read_word(struct input *input, const char *word)
 
 /* ---- candidates ---- */
 
+static void print_word(const char *head, const char *prefix, const char *word)
+{
+    if (is_prefix(prefix, word)) {
+        rf_cli_print("%s%s\n", head, word);
+    }
+}
+
 /* The description is the first clause of `help`. */
 static void print_described(const char *dashes, const char *name, const char *help)
 {
@@ -132,9 +139,7 @@ static void print_groups(const struct input *input, const char *head, const char
     struct regfast_group_list *list;
     if (client != NULL && regfast_groups(client, &list, NULL, 0) == 0) {
         for (size_t i = 0; i < list->count; i++) {
-            if (is_prefix(prefix, list->groups[i].name)) {
-                rf_cli_print("%s%s\n", head, list->groups[i].name);
-            }
+            print_word(head, prefix, list->groups[i].name);
         }
         regfast_group_list_free(list);
     }
@@ -147,31 +152,17 @@ static void print_members(const struct input *input, const char *head, const cha
     struct regfast_member_list *list;
     if (client != NULL && regfast_members(client, input->group, &list, NULL, 0) == 0) {
         for (size_t i = 0; i < list->count; i++) {
-            if (is_prefix(prefix, list->members[i].id)) {
-                rf_cli_print("%s%s\n", head, list->members[i].id);
-            }
+            print_word(head, prefix, list->members[i].id);
         }
         regfast_member_list_free(list);
     }
     regfast_close(client);
 }
 
-static void print_placements(const char *head, const char *prefix)
-{
-    for (int i = 0; i < RF_PLACEMENTS_COUNT; i++) {
-        const char *name = rf_placement_name((enum rf_placement)i);
-        if (is_prefix(prefix, name)) {
-            printf("%s%s\n", head, name);
-        }
-    }
-}
-
 static void print_words(const char *const *words, const char *head, const char *prefix)
 {
     for (size_t i = 0; words != NULL && words[i] != NULL; i++) {
-        if (is_prefix(prefix, words[i])) {
-            printf("%s%s\n", head, words[i]);
-        }
+        print_word(head, prefix, words[i]);
     }
 }
 
@@ -188,13 +179,15 @@ static void print_kind(const struct input *input, const char *kind, const char *
     } else if (strcmp(kind, "FILE") == 0 || strcmp(kind, "PATH") == 0) {
         printf("\tfiles\n");
     } else if (strcmp(kind, "PLACEMENT") == 0) {
-        print_placements(head, prefix);
+        for (int i = 0; i < RF_PLACEMENTS_COUNT; i++) {
+            print_word(head, prefix, rf_placement_name((enum rf_placement)i));
+        }
     } else if (strcmp(kind, "CHECK") == 0) {
         print_words(checks, head, prefix);
     } else if (strcmp(kind, "COMMAND") == 0) {
         print_commands(input->program, prefix);
     } else if (strcmp(kind, "BENCHMARK") == 0) {
-        rf_cli_print_benchmarks(prefix);
+        print_words(rf_cli_benchmarks, head, prefix);
     }
 }
 
@@ -214,9 +207,7 @@ static void print_alternatives(const char *usage, const char *prefix)
         int size = (int)strcspn(usage, " ");
         char word[WORD_SIZE];
         (void)snprintf(word, sizeof(word), "%.*s", size, usage);
-        if (is_prefix(prefix, word)) {
-            printf("%s\n", word);
-        }
+        print_word("", prefix, word);
         const char *bar = strstr(usage, " | ");
         usage = bar != NULL ? bar + 3 : NULL;
     }
@@ -253,8 +244,8 @@ static void print_candidates(const struct input *input, const char *word)
         print_values(input, input->open_option, "", word);
     } else if (!input->has_options_ended && word[0] == '-' && strchr(word, '=') != NULL) {
         const struct rf_option *option = rf_options_find(input->program->options, word, &value);
-        char *head = strndup(word, (size_t)(value - word));
-        if (option != NULL && head != NULL) {
+        char *head = RF_MUST(strndup(word, (size_t)(value - word)));
+        if (option != NULL) {
             print_values(input, option, head, value);
         }
         free(head);

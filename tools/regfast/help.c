@@ -32,7 +32,7 @@ static void print_options(const struct cli_program *program, uint32_t scope)
         }
     }
     printf("\nOptions:\n");
-    (void)rf_cli_print_table(&table); /* on failure, still print the rest */
+    rf_table_print(&table, stdout);
 }
 
 static void print_section(const struct cli_program *program, enum cli_section section,
@@ -46,7 +46,7 @@ static void print_section(const struct cli_program *program, enum cli_section se
         }
     }
     printf("\n%s:\n", title);
-    (void)rf_cli_print_table(&table); /* on failure, still print the rest */
+    rf_table_print(&table, stdout);
 }
 
 static void print_commands(const struct cli_program *program)

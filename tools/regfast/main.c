@@ -208,9 +208,8 @@ static void warn_unless_current(int status)
         (state != REGFAST_CLUSTER_ALONE && state != REGFAST_CLUSTER_STALE)) {
         return;
     }
-    (void)fflush(stdout); /* keep the order of the two streams */
-    (void)fprintf(
-        stderr, "regfast: warning: %s\n",
+    (void)rf_cli_fail(
+        0, "warning: %s",
         state == REGFAST_CLUSTER_ALONE
             ? "the registry is alone: it hears no majority of the registries, and may miss members"
             : "the answer is stale: no registry is synchronized with the cluster or the group's "
@@ -226,15 +225,10 @@ static int run_command(const struct cli_command *command, int arguments_count, c
         read_registries_variable() != CLI_OK) {
         return CLI_USAGE;
     }
-    if ((command->scope & CLI_SCOPE_REGISTER) != 0) {
-        const int status = take_key(&rf_cli_values.registration) != CLI_OK ||
-                                   read_lease() != CLI_OK || read_own_weight() != CLI_OK ||
-                                   read_meta() != CLI_OK
-                               ? CLI_USAGE
-                               : set_seeds();
-        if (status != CLI_OK) {
-            return status;
-        }
+    if ((command->scope & CLI_SCOPE_REGISTER) != 0 &&
+        (take_key(&rf_cli_values.registration) != CLI_OK || read_lease() != CLI_OK ||
+         read_own_weight() != CLI_OK || read_meta() != CLI_OK || set_seeds() != CLI_OK)) {
+        return CLI_USAGE;
     }
     if ((command->scope & CLI_SCOPE_FILTER) != 0 && read_filter() != CLI_OK) {
         return CLI_USAGE;
@@ -333,6 +327,7 @@ static int run(int argc, char **argv)
 int main(int argc, char **argv)
 {
     rf_standard_fds_hold();
+    json_set_alloc_funcs(rf_alloc, free);
     int status = run(argc, argv);
     if (fflush(stdout) != 0 || ferror(stdout)) {
         int code = rf_cli_fail(-EIO, "cannot write to standard output: %s", strerror(errno));

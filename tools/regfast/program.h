@@ -2,7 +2,8 @@
  *
  * program.h - what the commands of regfast share: options, output and exit codes.
  *
- * Write errors on standard output are checked once, in main.
+ * Write errors on standard output are checked once, in main. The commands abort if memory runs out,
+ * also in jansson. State that lasts for a whole command may be static, and is then not freed.
  */
 #ifndef RF_TOOLS_REGFAST_PROGRAM_H
 #define RF_TOOLS_REGFAST_PROGRAM_H
@@ -12,6 +13,7 @@
 #include <stdint.h>
 
 #include "client/regfast.h"
+#include "core/base/alloc.h"
 #include "core/base/error.h"
 #include "core/value/check_target.h"
 #include "core/value/member_filter.h"
@@ -64,12 +66,9 @@ struct cli_options {
     uint32_t grace_ms;
     bool restart;
     const char *stop_signal;
-    /* match, with registration.placement */
+    /* match and import, with registration.placement */
     const char *servers;
     bool next_owner;
-    /* import */
-    const char *format;
-    const char *haproxy_version;
     /* lists */
     bool all;
     struct rf_option_list states;
@@ -89,7 +88,8 @@ struct cli_options {
     uint32_t days;
     /* force-leave */
     bool prune;
-    /* verify */
+    /* doctor */
+    bool agreement;
     uint64_t wait_ms;
     /* what-if */
     struct rf_option_list remove;
@@ -101,14 +101,15 @@ struct cli_options {
 typedef int cli_run(const struct cli_options *options);
 
 cli_run rf_cli_match, rf_cli_owners, rf_cli_members, rf_cli_groups, rf_cli_info, rf_cli_ping,
-    rf_cli_explain, rf_cli_what_if, rf_cli_verify, rf_cli_doctor, rf_cli_complete, rf_cli_watch,
-    rf_cli_register, rf_cli_force_leave, rf_cli_cluster_size, rf_cli_keyring, rf_cli_help,
-    rf_cli_overview, rf_cli_import, rf_cli_run, rf_cli_bench, rf_cli_secure;
+    rf_cli_explain, rf_cli_what_if, rf_cli_doctor, rf_cli_complete, rf_cli_watch, rf_cli_register,
+    rf_cli_force_leave, rf_cli_cluster_size, rf_cli_keyring, rf_cli_help, rf_cli_overview,
+    rf_cli_import, rf_cli_run, rf_cli_bench, rf_cli_secure;
 
-cli_run rf_cli_drain, rf_cli_undrain, rf_cli_history, rf_cli_explain_at, rf_cli_panic_threshold;
+cli_run rf_cli_drain, rf_cli_undrain, rf_cli_history, rf_cli_explain_at, rf_cli_panic_threshold,
+    rf_cli_keyring_rotate;
 
 /*
- * POSTs `request` to `path` on the admin socket, and takes it (NULL: out of memory). Returns CLI_OK
+ * POSTs `request` to `path` on the admin socket, and takes it. Returns CLI_OK
  * and an object in *ret_result, which the caller releases; or another exit code, after printing the
  * error.
  */
@@ -123,9 +124,6 @@ void rf_cli_print(const char *format, ...) RF_PRINTF(1, 2);
  */
 int rf_cli_fail(int code, const char *format, ...) RF_PRINTF(2, 3);
 
-/* Prints to standard output. Returns an exit code, as cli_run does. */
-int rf_cli_print_table(struct rf_table *table);
-
 /* ASCII only, because terminals interpret some non-ASCII control characters. */
 #define CLI_JSON_FLAGS (JSON_COMPACT | JSON_ENSURE_ASCII)
 
@@ -135,11 +133,24 @@ json_t *rf_cli_json_text(const void *text, size_t size);
 /* 16 hexadecimal digits, because a JSON number may be a double and lose the low bits. */
 json_t *rf_cli_json_digest(uint64_t digest);
 
-/* Adds the field fencing_token, unless `token` is 0. Returns `object`, which may be NULL. */
+/* Adds the field fencing_token, unless `token` is 0. Returns `object`. */
 json_t *rf_cli_json_with_token(json_t *object, uint64_t token);
 
 json_t *rf_cli_json_name(const char *name);
+json_t *rf_cli_json_owner(const char *id, const char *addr);
 json_t *rf_cli_json_member(const struct regfast_member *member);
+
+/* A string field of an object, or `fallback`; an integer field, or 0. */
+static inline const char *rf_cli_field(const json_t *object, const char *key, const char *fallback)
+{
+    const char *text = json_string_value(json_object_get(object, key));
+    return text != NULL ? text : fallback;
+}
+
+static inline json_int_t rf_cli_number(const json_t *object, const char *key)
+{
+    return json_integer_value(json_object_get(object, key));
+}
 
 /* The HEALTH column: "-" for a member that has left or failed. */
 const char *rf_cli_health(const struct regfast_member *member);
@@ -151,7 +162,7 @@ void rf_cli_add_meta(struct rf_table *table, const struct regfast_member *member
 /* Adds one cell: on a terminal the age of a Unix time, such as "5m"; for a script the time. */
 void rf_cli_add_since(struct rf_table *table, uint64_t since_ms);
 
-/* Prints the document on one line and frees it. NULL is reported as out of memory. */
+/* Prints the document on one line and frees it. Returns an exit code, as cli_run does. */
 int rf_cli_print_json(json_t *document);
 
 #endif

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "core/base/alloc.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
@@ -70,10 +71,7 @@ static int set_seeds(struct rf_registry_config *config, struct rf_error *err)
     if (config->registries == NULL) {
         return 0;
     }
-    config->seeds_text = strdup(config->registries);
-    if (config->seeds_text == NULL) {
-        return rf_error_set(err, -ENOMEM, "option -registries: out of memory");
-    }
+    config->seeds_text = rf_strdup(config->registries);
     int count = rf_entries_split(config->seeds_text, RF_GOSSIP_SEEDS_MAX, config->seeds, err);
     if (count < 0) {
         return rf_error_prefix(err, count, "option -registries");
@@ -84,18 +82,13 @@ static int set_seeds(struct rf_registry_config *config, struct rf_error *err)
 }
 
 /* Appends the default port to -addr, which the option parser has validated. */
-static int set_addr(struct rf_registry_config *config, struct rf_error *err)
+static void set_addr(struct rf_registry_config *config)
 {
     struct rf_host_port host_port;
-    if (rf_host_port_parse_bind(config->server.addr, 0, &host_port, NULL) == 0) {
-        return 0;
+    if (rf_host_port_parse_bind(config->server.addr, 0, &host_port, NULL) < 0) {
+        config->addr_text = rf_asprintf("%s:%d", config->server.addr, RF_REGISTRY_PORT_DEFAULT);
+        config->server.addr = config->addr_text;
     }
-    if (asprintf(&config->addr_text, "%s:%d", config->server.addr, RF_REGISTRY_PORT_DEFAULT) < 0) {
-        config->addr_text = NULL;
-        return rf_error_set(err, -ENOMEM, "option -addr: out of memory");
-    }
-    config->server.addr = config->addr_text;
-    return 0;
 }
 
 /* Whether binding `host` also binds `other`. An empty host and [::] cover both IPv4 and IPv6. */
@@ -124,17 +117,12 @@ static int check_ports(const struct rf_registry_config *config, struct rf_error 
     return ret;
 }
 
-static int set_admin(struct rf_registry_config *config, struct rf_error *err)
+static void set_admin(struct rf_registry_config *config)
 {
-    if (config->admin != NULL || config->data_dir == NULL) {
-        return 0;
+    if (config->admin == NULL && config->data_dir != NULL) {
+        config->admin_text = rf_asprintf("%s/admin.sock", config->data_dir);
+        config->admin = config->admin_text;
     }
-    if (asprintf(&config->admin_text, "%s/admin.sock", config->data_dir) < 0) {
-        config->admin_text = NULL;
-        return rf_error_set(err, -ENOMEM, "option -data-dir: out of memory");
-    }
-    config->admin = config->admin_text;
-    return 0;
 }
 
 static int set_limits(struct rf_registry_config *config, struct rf_error *err)
@@ -195,12 +183,14 @@ int rf_registry_config_init(struct rf_registry_config *config, int argc, char **
         return ret;
     }
     const struct rf_gossip_config *gossip = &config->gossip;
-    if ((ret = set_addr(config, err)) < 0 || (ret = check_ports(config, err)) < 0 ||
+    set_addr(config);
+    set_admin(config);
+    if ((ret = check_ports(config, err)) < 0 ||
         (ret = rf_placement_spec_parse(config->placement, &config->spec, err)) < 0 ||
         (ret = set_limits(config, err)) < 0 ||
         (ret = rf_etcd_options_parse(&config->etcd, err)) < 0 ||
         (ret = rf_gossip_settings_check(&gossip->settings, gossip->profile, err)) < 0 ||
-        (ret = set_admin(config, err)) < 0 || (ret = set_id(config, err)) < 0 ||
+        (ret = set_id(config, err)) < 0 ||
         (ret = rf_security_options_apply(&config->security_options, &config->security,
                                          &config->gossip, err)) < 0 ||
         (ret = rf_kubernetes_options_apply(&config->kubernetes, err)) < 0 ||

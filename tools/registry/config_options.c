@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT */
 #include "tools/registry/config_options.h"
 
+#include "core/lease/leases.h"
 #include "core/security/secure_dir.h"
 #include "net/server/dns/sockets.h"
-#include "tools/registry/source/lease/state/leases.h"
 
 enum {
     MIB_MAX = 1024 * 1024,             /* 1 TiB; more is probably a typo */

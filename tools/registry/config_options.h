@@ -15,10 +15,10 @@
 #include "core/value/address.h"
 #include "gossip/gossip.h"
 #include "net/server/server.h"
+#include "net/source/etcd/options.h"
+#include "net/source/kubernetes/options.h"
 #include "tools/registry/config_security.h"
 #include "tools/registry/config_sources.h"
-#include "tools/registry/source/etcd/options.h"
-#include "tools/registry/source/kubernetes/options.h"
 
 enum {
     RF_REGISTRY_PORT_DEFAULT = 9800,

@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "core/base/alloc.h"
 #include "core/base/text.h"
 #include "core/security/secret_file.h"
 #include "core/security/secure_dir.h"
@@ -56,14 +57,10 @@ static int set_secure_paths(struct rf_security_options *options,
                             "into " RF_SECURE_KEYRING " in that directory");
     }
     for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
-        if (*files[i].path != NULL) {
-            continue;
+        if (*files[i].path == NULL) {
+            options->secure_paths[i] = rf_asprintf("%s/%s", options->secure_dir, files[i].name);
+            *files[i].path = options->secure_paths[i];
         }
-        if (asprintf(&options->secure_paths[i], "%s/%s", options->secure_dir, files[i].name) < 0) {
-            options->secure_paths[i] = NULL;
-            return rf_error_set(err, -ENOMEM, "option -secure-dir: out of memory");
-        }
-        *files[i].path = options->secure_paths[i];
     }
     return 0;
 }

@@ -14,6 +14,7 @@
 
 #include "core/base/clock.h"
 #include "core/base/log.h"
+#include "net/transport/tcp.h"
 #include "tools/common/standard_fds.h"
 #include "tools/registry/exposure.h"
 #include "tools/registry/metrics.h"
@@ -53,7 +54,7 @@ static void warn_insecure(const struct rf_registry *registry)
     struct rf_registry_ports ports = {.clients = *rf_server_address(registry->server),
                                       .gossip = *rf_gossip_bound(registry->gossip)};
     if (registry->dns != NULL) {
-        ports.dns = rf_dns_sockets_address(&registry->dns_sockets);
+        ports.dns = rf_socket_address(registry->dns_sockets.tcp);
     }
     rf_exposure_warn(&registry->config, registry->security, &ports, &registry->log);
 }
@@ -193,8 +194,9 @@ static void log_started(const struct rf_registry *registry)
            RF_VERSION, config->gossip.name, config->server.addr, rf_server_port(registry->server),
            registry->advertised, rf_address_format(rf_gossip_bound(registry->gossip), bound),
            registry->gossip_addresses[registry->gossip_address_index], config->gossip.seeds_count,
-           RF_PLACEMENT_SPEC_TEXT(config->spec), rf_server_engine_name(registry->server),
-           rf_server_engine_reason(registry->server), rf_server_workers_count(registry->server),
+           RF_PLACEMENT_SPEC_TEXT(config->spec), rf_server_info(registry->server)->engine,
+           rf_server_info(registry->server)->engine_reason,
+           rf_server_info(registry->server)->workers_count,
            registry->security->tls != NULL ? "on" : "off");
 }
 
@@ -247,14 +249,9 @@ static void poll_threads(struct rf_registry *registry)
         rf_registry_follow_address(registry, &status);
     }
     if (registry->watchdog.limit_ms > 0) {
-        const struct rf_watchdog_thread threads[] = {
+        const struct rf_loop_progress threads[] = {
             {"gossip", gossip_answers ? rf_clock_ns() : 0},
-            {"reconciler", rf_reconciler_thread_moved_ns(registry->reconciler)},
-            {"dns", registry->dns != NULL ? rf_dns_server_heartbeat_ns(registry->dns) : UINT64_MAX},
-            {"peers", rf_lease_source_moved_ns(registry->leases, RF_THREAD_STREAMS)},
-            {"checks", rf_lease_source_moved_ns(registry->leases, RF_THREAD_CHECKS)},
-            {"etcd", rf_etcd_source_moved_ns(registry->etcd)},
-            {"kubernetes", rf_kubernetes_source_moved_ns(registry->kubernetes)},
+            rf_loop_slowest(),
             {"worker", rf_server_heartbeat(registry->server)},
         };
         rf_watchdog_tick(&registry->watchdog, threads, sizeof(threads) / sizeof(threads[0]));

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: MIT */
 #include "tools/registry/metrics.h"
 
+#include "core/reconcile/reconciler.h"
 #include "net/api/dns/counters.h"
+#include "net/peer/shared.h"
 #include "net/service/counters.h"
+#include "net/source/gossip_metrics.h"
+#include "net/source/thread.h"
 #include "tools/registry/process_metrics.h"
-#include "tools/registry/reconcile/reconciler.h"
-#include "tools/registry/source/gossip_metrics.h"
-#include "tools/registry/source/lease/shared.h"
 
 static void print_series(FILE *stream, enum rf_metric family, const struct rf_counter_info *rows,
                          size_t count)
@@ -28,6 +29,7 @@ void rf_registry_print_metrics(FILE *stream)
                       family->help);
         print_series(stream, i, rf_server_counters_info, RF_SERVER_COUNTERS_COUNT);
         print_series(stream, i, rf_dns_counters_info, RF_DNS_COUNTERS_COUNT);
+        print_series(stream, i, rf_source_file_counters_info, RF_EXTERNAL_SOURCES_COUNT);
         print_series(stream, i, rf_reconciler_counters_info, RF_RECONCILER_COUNTERS_COUNT);
         print_series(stream, i, rf_lease_counters_info, RF_LEASE_COUNTERS_COUNT);
         print_series(stream, i, gossip.info, RF_GOSSIP_METRICS_COUNT);

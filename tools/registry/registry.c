@@ -9,7 +9,8 @@
 #include "client/calls/find_gossip.h"
 #include "core/base/clock.h"
 #include "core/value/member.h"
-#include "tools/registry/source/lease/frame.h"
+#include "net/peer/frame.h"
+#include "net/transport/tcp.h"
 
 enum {
     /* During a restart new clients wait for this and the hand-over; a libregfast call allows 3 s.
@@ -23,6 +24,29 @@ enum {
 };
 
 static_assert((int)RF_STORE_SOCKETS_MAX == (int)RF_WORKERS_MAX, "a socket for each worker");
+
+#define DRIVER(value, name, ...) [value] = &rf_##name##_driver,
+static const struct rf_driver *const drivers[RF_MEMBER_SOURCES_COUNT] = {
+    RF_EXTERNAL_SOURCES(DRIVER)};
+
+/* Loops over the external sources that are open, and whose driver has this function. */
+#define EXTERNAL_EACH(i, registry, function)                      \
+    for (int i = 0; (i) < RF_MEMBER_SOURCES_COUNT; (i)++)         \
+        if (drivers[i] != NULL && drivers[i]->function != NULL && \
+            (registry)->externals[i].state != NULL)
+
+static const void *options_of(const struct rf_registry_config *config, int source)
+{
+    const void *const options[RF_MEMBER_SOURCES_COUNT] = {
+        [RF_MEMBER_ETCD] = &config->etcd, [RF_MEMBER_KUBERNETES] = &config->kubernetes};
+    return options[source];
+}
+
+/* The most descriptors that an external source opens. 0: it is off, or not external. */
+static unsigned count_source_fds(const struct rf_registry_config *config, int source)
+{
+    return drivers[source] != NULL ? drivers[source]->count_fds(options_of(config, source)) : 0;
+}
 
 /* DNS connections get at most an eighth of the descriptors. */
 static unsigned limit_dns_connections(void)
@@ -39,15 +63,16 @@ uint32_t rf_registry_limit_connections(const struct rf_registry_config *config)
     const uint64_t workers = config->server.workers != 0 ? config->server.workers
                                                          : (uint64_t)sysconf(_SC_NPROCESSORS_ONLN);
     const uint64_t of_dns = config->dns != NULL ? RF_DNS_FDS + limit_dns_connections() : 0;
-    const uint64_t always_open = FDS_ALWAYS_OPEN + workers * FDS_OF_WORKER + of_dns +
-                                 rf_kubernetes_source_fds(&config->kubernetes);
+    uint64_t always_open = FDS_ALWAYS_OPEN + workers * FDS_OF_WORKER + of_dns;
+    for (int i = 0; i < RF_MEMBER_SOURCES_COUNT; i++) {
+        always_open += count_source_fds(config, i);
+    }
     struct rlimit limit;
     if (getrlimit(RLIMIT_NOFILE, &limit) < 0 || limit.rlim_cur == RLIM_INFINITY) {
         return config->server.connections_max;
     }
     const uint64_t left = limit.rlim_cur > always_open ? limit.rlim_cur - always_open : 2;
-    const uint64_t wanted = FDS_KEPT + (config->allow_leases ? RF_LEASE_SOURCE_FDS_MAX : 0) +
-                            (config->etcd.urls != NULL ? RF_ETCD_SOURCE_FDS_MAX : 0);
+    const uint64_t wanted = FDS_KEPT + (config->allow_leases ? RF_LEASE_SOURCE_FDS_MAX : 0);
     const uint64_t kept = left / 2 < wanted ? left / 2 : wanted;
     return left - kept < config->server.connections_max ? (uint32_t)(left - kept)
                                                         : config->server.connections_max;
@@ -86,6 +111,7 @@ static int start_server(struct rf_registry *registry, struct rf_error *err)
                                   .counters = &registry->process_metrics.counters,
                                   .count = RF_PROCESS_COUNTERS_COUNT};
     server_config.counters[4] = rf_lease_source_counters(registry->leases);
+    server_config.counters[5] = rf_reconciler_thread_file_counters(registry->reconciler);
     int ret = rf_server_start(&server_config, &registry->server, err);
     if (ret < 0) {
         return ret;
@@ -123,7 +149,7 @@ static int start_dns(struct rf_registry *registry, struct rf_error *err)
     if (ret == 0) {
         const int fds[] = {config.sockets.tcp, config.sockets.udp};
         rf_store_put(&registry->notify, &registry->dns_stored, fds, 2);
-        const struct rf_address bound = rf_dns_sockets_address(&config.sockets);
+        const struct rf_address bound = rf_socket_address(config.sockets.tcp);
         char text[RF_ADDRESS_TEXT_SIZE];
         rf_log(&registry->log, RF_LOG_INFO, "dns addr=%s connections_max=%u",
                rf_address_format(&bound, text), config.connections_max);
@@ -181,7 +207,7 @@ static int start_gossip(struct rf_registry *registry, struct rf_error *err)
     }
     rf_registry_follow_address(registry, &status);
     rf_reconciler_thread_set_notify(registry->reconciler, notify_server, registry->server);
-    struct rf_source *sources[4] = {
+    struct rf_source *sources[RF_MEMBER_SOURCES_COUNT] = {
         rf_gossip_source_attach(&registry->gossip_source, registry->gossip),
     };
     ret = rf_lease_source_start(registry->leases, &registry->gossip_source, &sources[1], err);
@@ -189,11 +215,8 @@ static int start_gossip(struct rf_registry *registry, struct rf_error *err)
         return ret;
     }
     size_t count = 2;
-    if (registry->etcd != NULL) {
-        sources[count++] = rf_etcd_source_interface(registry->etcd);
-    }
-    if (registry->kubernetes != NULL) {
-        sources[count++] = rf_kubernetes_source_interface(registry->kubernetes);
+    EXTERNAL_EACH(i, registry, open) {
+        sources[count++] = registry->externals[i].source;
     }
     return rf_reconciler_thread_start(registry->reconciler, sources, count, err);
 }
@@ -222,18 +245,23 @@ static int open_leases(struct rf_registry *registry, struct rf_error *err)
     return rf_lease_source_new(&leases, &registry->leases, err);
 }
 
-static int open_etcd(struct rf_registry *registry, struct rf_error *err)
+static int open_externals(struct rf_registry *registry, struct rf_error *err)
 {
-    const struct rf_etcd_source_config etcd = {
-        .options = &registry->config.etcd,
-        .placement = registry->config.spec,
-        .data_dir_fd = registry->data_dir.fd,
-        .log = registry->log,
-    };
-    const int ret = rf_etcd_source_new(&etcd, &registry->etcd, err);
-    return ret < 0 ? ret
-                   : rf_etcd_leases_new(registry->leases, registry->config.gossip.name,
-                                        &registry->etcd_leases, err);
+    int code = 0;
+    for (int i = 0; code == 0 && i < RF_MEMBER_SOURCES_COUNT; i++) {
+        const struct rf_driver_config config = {
+            .options = options_of(&registry->config, i),
+            .registry = registry->config.gossip.name,
+            .placement = registry->config.spec,
+            .leases = registry->leases,
+            .data_dir_fd = registry->data_dir.fd,
+            .log = registry->log,
+        };
+        if (count_source_fds(&registry->config, i) > 0) {
+            code = drivers[i]->open(&config, &registry->externals[i], err);
+        }
+    }
+    return code;
 }
 
 /* Failing to open the socket is fatal only if -admin was given explicitly. */
@@ -255,6 +283,15 @@ static int open_admin(struct rf_registry *registry, struct rf_error *err)
     return code < 0 ? rf_error_set(err, code, "%s", why.text) : 0;
 }
 
+static bool are_sources_settled(const struct rf_registry *registry)
+{
+    bool are_settled = rf_lease_source_is_settled(registry->leases);
+    EXTERNAL_EACH(i, registry, is_settled) {
+        are_settled &= drivers[i]->is_settled(registry->externals[i].state);
+    }
+    return are_settled;
+}
+
 /*
  * Delays serving briefly until the catalog is synchronized, instead of answering "unavailable".
  * This applies to clients queued during a restart, and to a single registry, whose clients have no
@@ -266,9 +303,7 @@ static void wait_for_members(const struct rf_registry *registry)
         return;
     }
     const uint64_t end_ns = rf_clock_ns() + MEMBERS_WAIT_MS * RF_MS;
-    while (!(rf_lease_source_is_settled(registry->leases) &&
-             rf_etcd_source_is_settled(registry->etcd)) &&
-           rf_clock_ns() < end_ns) {
+    while (!are_sources_settled(registry) && rf_clock_ns() < end_ns) {
         (void)poll(NULL, 0, 1);
     }
 }
@@ -278,7 +313,7 @@ int rf_registry_begin_serving(struct rf_registry *registry, struct rf_error *err
     wait_for_members(registry);
     rf_server_begin(registry->server);
     rf_store_put(&registry->notify, &registry->listeners, rf_server_listeners(registry->server),
-                 rf_server_workers_count(registry->server));
+                 rf_server_info(registry->server)->workers_count);
     return registry->config.dns != NULL ? start_dns(registry, err) : 0;
 }
 
@@ -300,15 +335,11 @@ int rf_registry_start(struct rf_registry *registry, struct rf_error *err)
     if (ret == 0) {
         ret = open_leases(registry, err);
     }
-    if (ret == 0 && registry->config.kubernetes.server != NULL) {
-        ret = rf_kubernetes_source_start(&registry->config.kubernetes, registry->data_dir.fd,
-                                         &registry->log, &registry->kubernetes, err);
+    if (ret == 0) {
+        ret = open_externals(registry, err);
     }
     if (ret == 0) {
         ret = open_admin(registry, err);
-    }
-    if (ret == 0 && registry->config.etcd.urls != NULL) {
-        ret = open_etcd(registry, err);
     }
     if (ret == 0) {
         ret = start_server(registry, err);
@@ -319,9 +350,8 @@ int rf_registry_start(struct rf_registry *registry, struct rf_error *err)
     if (ret == 0) {
         ret = start_gossip(registry, err);
     }
-    if (ret == 0 && registry->etcd != NULL) {
-        ret =
-            rf_etcd_source_start(registry->etcd, rf_etcd_leases_writer(registry->etcd_leases), err);
+    EXTERNAL_EACH(i, registry, start) {
+        ret = ret < 0 ? ret : drivers[i]->start(registry->externals[i].state, err);
     }
     if (ret == 0 && registry->admin != NULL) {
         ret = rf_admin_start(registry->admin, registry->gossip, registry->leases, err);
@@ -334,20 +364,22 @@ void rf_registry_fini(struct rf_registry *registry)
     if (registry->reconciler != NULL) {
         rf_reconciler_thread_set_notify(registry->reconciler, NULL, NULL);
     }
-    rf_etcd_source_stop(registry->etcd);
+    EXTERNAL_EACH(i, registry, stop) {
+        drivers[i]->stop(registry->externals[i].state);
+    }
     rf_server_free(registry->server);
     rf_admin_free(registry->admin);
     rf_dns_server_free(registry->dns);
     if (registry->reconciler != NULL) {
         rf_reconciler_thread_stop(registry->reconciler);
     }
-    rf_kubernetes_source_free(registry->kubernetes);
     rf_lease_source_stop(registry->leases);
     rf_gossip_source_fini(&registry->gossip_source);
     rf_gossip_free(registry->gossip);
     rf_lease_source_free(registry->leases);
-    rf_etcd_leases_free(registry->etcd_leases);
-    rf_etcd_source_free(registry->etcd);
+    EXTERNAL_EACH(i, registry, free) {
+        drivers[i]->free(registry->externals[i].state);
+    }
     rf_reconciler_thread_free(registry->reconciler);
     rf_security_release(registry->security);
     rf_data_dir_close(&registry->data_dir);

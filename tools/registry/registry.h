@@ -8,17 +8,15 @@
 #include "gossip/gossip.h"
 #include "net/server/dns/server.h"
 #include "net/server/server.h"
+#include "net/source/driver.h"
+#include "net/source/gossip.h"
+#include "net/source/lease/source.h"
+#include "net/source/thread.h"
 #include "tools/common/async_log.h"
 #include "tools/registry/admin/admin.h"
 #include "tools/registry/certificate.h"
 #include "tools/registry/config.h"
 #include "tools/registry/process_metrics.h"
-#include "tools/registry/reconcile/thread.h"
-#include "tools/registry/source/etcd/lease/leases.h"
-#include "tools/registry/source/etcd/source.h"
-#include "tools/registry/source/gossip.h"
-#include "tools/registry/source/kubernetes/source.h"
-#include "tools/registry/source/lease/source.h"
 #include "tools/registry/systemd/store.h"
 #include "tools/registry/systemd/watchdog.h"
 
@@ -42,15 +40,13 @@ struct rf_registry {
     struct rf_server *server;
     struct rf_dns_sockets dns_sockets; /* with -dns: open until the process ends */
     struct rf_dns_server *dns;
-    struct rf_etcd_source *etcd; /* NULL without -etcd */
-    struct rf_etcd_leases *etcd_leases;
     struct rf_gossip *gossip;
     struct rf_gossip_source gossip_source;
     struct rf_lease_source *leases;
-    struct rf_kubernetes_source *kubernetes;   /* NULL without -kubernetes */
-    struct rf_data_dir data_dir;               /* open only with -data-dir */
-    struct rf_admin *admin;                    /* NULL without an admin socket */
-    char advertised[RF_REGISTRY_ADDRESS_SIZE]; /* the client address */
+    struct rf_external externals[RF_MEMBER_SOURCES_COUNT]; /* zeroed if the source is off */
+    struct rf_data_dir data_dir;                           /* open only with -data-dir */
+    struct rf_admin *admin;                                /* NULL without an admin socket */
+    char advertised[RF_REGISTRY_ADDRESS_SIZE];             /* the client address */
     /* The advertised gossip address, double-buffered because the workers read it concurrently. */
     char gossip_addresses[2][RF_ADDRESS_TEXT_SIZE];
     unsigned gossip_address_index;

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "core/base/assert.h"
+#include "core/base/grow.h"
 #include "gossip/serf/private.h"
 
 /* ---- user events ---- */
@@ -60,10 +61,21 @@ static bool has_event(const struct rf_event_slot *slot, struct rf_slice name,
     return false;
 }
 
-/* Returns true if `ltime` is older than the buffers reach. */
-static bool is_too_old(uint64_t clock, uint64_t ltime)
+/* Advances `clock` past `ltime`. Returns false, and counts a drop, if that time is out of range,
+ * below `ltime_min`, or older than the buffers reach. */
+static bool witness(struct rf_serf *serf, uint64_t *clock, uint64_t ltime_min, uint64_t ltime)
 {
-    return clock > RF_SERF_EVENT_SLOTS && ltime < clock - RF_SERF_EVENT_SLOTS;
+    if (rf_ltime_is_out_of_range(*clock, ltime)) {
+        serf->stats.serf_dropped_out_of_range++;
+        return false;
+    }
+    rf_clock_witness(clock, ltime);
+    if (ltime < ltime_min ||
+        (*clock > RF_SERF_EVENT_SLOTS && ltime < *clock - RF_SERF_EVENT_SLOTS)) {
+        serf->stats.serf_dropped_old++;
+        return false;
+    }
+    return true;
 }
 
 static struct rf_event *event_make(struct rf_slice name, struct rf_slice payload)
@@ -86,13 +98,7 @@ static struct rf_event *event_make(struct rf_slice name, struct rf_slice payload
 bool rf_serf_event_new(struct rf_serf *serf, uint64_t ltime, struct rf_slice name,
                        struct rf_slice payload)
 {
-    if (rf_ltime_is_out_of_range(serf->event_time, ltime)) {
-        serf->stats.serf_dropped_out_of_range++;
-        return false;
-    }
-    rf_clock_witness(&serf->event_time, ltime);
-    if (ltime < serf->event_time_min || is_too_old(serf->event_time, ltime)) {
-        serf->stats.serf_dropped_old++;
+    if (!witness(serf, &serf->event_time, serf->event_time_min, ltime)) {
         return false;
     }
     if (name.size + payload.size > RF_USER_EVENT_SIZE_HARD_MAX) {
@@ -133,21 +139,6 @@ bool rf_serf_event_new(struct rf_serf *serf, uint64_t ltime, struct rf_slice nam
 
 /* ---- queries ---- */
 
-static bool ids_reserve(struct rf_query_slot *slot)
-{
-    if (slot->count < slot->capacity) {
-        return true;
-    }
-    uint32_t capacity = slot->capacity == 0 ? 4 : 2 * slot->capacity;
-    uint32_t *ids = realloc(slot->ids, capacity * sizeof(ids[0]));
-    if (ids == NULL) {
-        return false;
-    }
-    slot->ids = ids;
-    slot->capacity = capacity;
-    return true;
-}
-
 size_t rf_serf_queries_kept(const struct rf_serf *serf)
 {
     size_t count = 0;
@@ -167,13 +158,7 @@ uint64_t rf_serf_query_timeout_ns(const struct rf_serf *serf)
 
 bool rf_serf_query_new(struct rf_serf *serf, uint64_t ltime, uint32_t id)
 {
-    if (rf_ltime_is_out_of_range(serf->query_time, ltime)) {
-        serf->stats.serf_dropped_out_of_range++;
-        return false;
-    }
-    rf_clock_witness(&serf->query_time, ltime);
-    if (ltime < serf->query_time_min || is_too_old(serf->query_time, ltime)) {
-        serf->stats.serf_dropped_old++;
+    if (!witness(serf, &serf->query_time, serf->query_time_min, ltime)) {
         return false;
     }
     if (serf->query_slots == NULL) {
@@ -198,7 +183,7 @@ bool rf_serf_query_new(struct rf_serf *serf, uint64_t ltime, uint32_t id)
         serf->stats.serf_dropped_limit++;
         return false;
     }
-    if (!ids_reserve(slot)) {
+    if (!RF_GROW(slot->ids, slot->count, slot->capacity)) {
         serf->stats.serf_dropped_memory++;
         return false;
     }
@@ -219,25 +204,4 @@ void rf_serf_events_fini(struct rf_serf *serf)
     }
     free(serf->event_slots);
     free(serf->query_slots);
-}
-
-void rf_serf_events_check(const struct rf_serf *serf)
-{
-    size_t bytes = 0;
-    for (size_t i = 0; i < RF_SERF_EVENT_SLOTS && serf->event_slots != NULL; i++) {
-        const struct rf_event_slot *slot = &serf->event_slots[i];
-        uint32_t count = 0;
-        for (const struct rf_event *event = slot->first; event != NULL; event = event->next) {
-            bytes += event_size(event);
-            count++;
-        }
-        RF_ASSERT(count == slot->count && count <= RF_SERF_SLOT_EVENTS_MAX);
-        RF_ASSERT(count == 0 || slot->ltime % RF_SERF_EVENT_SLOTS == i);
-        RF_ASSERT(count == 0 || slot->ltime <= serf->event_time);
-    }
-    RF_ASSERT(bytes == serf->event_bytes);
-    RF_ASSERT(bytes <= RF_SERF_EVENT_BYTES_MAX);
-    for (size_t i = 0; i < RF_SERF_EVENT_SLOTS && serf->query_slots != NULL; i++) {
-        RF_ASSERT(serf->query_slots[i].count <= RF_SERF_SLOT_EVENTS_MAX);
-    }
 }

@@ -405,21 +405,3 @@ void rf_serf_members_fini(struct rf_serf *serf)
     rf_name_table_fini(&serf->members);
     rf_serf_recent_fini(serf);
 }
-
-void rf_serf_members_check(const struct rf_serf *serf)
-{
-    size_t counts[5] = {0};
-    RF_ASSERT(serf->members.table.count <= serf->config.members_max);
-    RF_ASSERT(serf->intents.table.count <= serf->config.intents_max);
-    for (size_t i = 0; i < serf->members.table.count; i++) {
-        const struct rf_member_entry *member = serf->members_list[i];
-        RF_ASSERT(member->list_index == i);
-        RF_ASSERT(rf_serf_member(serf, member->link.name) == member);
-        RF_ASSERT(rf_name_table_find(&serf->intents, member->link.name) == NULL);
-        RF_ASSERT(member->status_ltime == 0 || member->status_ltime <= serf->member_time);
-        RF_ASSERT(!member->is_old || !rf_member_entry_is_live(member));
-        counts[member->status]++;
-    }
-    RF_ASSERT(memcmp(counts, serf->status_counts, sizeof(counts)) == 0);
-    RF_ASSERT(rf_swim_members_count(serf->swim) == serf->members.table.count - serf->old_count);
-}

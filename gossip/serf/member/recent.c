@@ -67,30 +67,21 @@ bool rf_serf_recent_take(struct rf_serf *serf, struct rf_slice name, bool *ret_i
     return true;
 }
 
-static void expire(struct rf_hash_table_link *link, void *context)
-{
-    struct rf_serf *serf = context;
-    struct rf_intent *intent = RF_CONTAINER(link, struct rf_intent, link.link);
-    RF_ASSERT(intent->at_ns <= serf->now_ns);
-    if (serf->now_ns - intent->at_ns > serf->config.recent_intent_ns) {
-        rf_name_table_remove(&serf->intents, &intent->link);
-        free(intent);
-    }
-}
-
 void rf_serf_recent_expire(struct rf_serf *serf)
 {
-    rf_hash_table_visit(&serf->intents.table, expire, serf);
-}
-
-static void release(struct rf_hash_table_link *link, void *context)
-{
-    (void)context;
-    free(RF_CONTAINER(link, struct rf_intent, link.link));
+    RF_HASH_TABLE_EACH(intent, &serf->intents.table, struct rf_intent, link.link) {
+        RF_ASSERT(intent->at_ns <= serf->now_ns);
+        if (serf->now_ns - intent->at_ns > serf->config.recent_intent_ns) {
+            rf_name_table_remove(&serf->intents, &intent->link);
+            free(intent);
+        }
+    }
 }
 
 void rf_serf_recent_fini(struct rf_serf *serf)
 {
-    rf_hash_table_visit(&serf->intents.table, release, NULL);
+    RF_HASH_TABLE_EACH(intent, &serf->intents.table, struct rf_intent, link.link) {
+        free(intent);
+    }
     rf_name_table_fini(&serf->intents);
 }

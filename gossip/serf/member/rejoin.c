@@ -57,14 +57,6 @@ void rf_serf_previous_tick(struct rf_serf *serf)
     }
 }
 
-void rf_serf_previous_check(const struct rf_serf *serf)
-{
-    rf_previous_nodes_check(&serf->previous);
-    for (size_t i = 0; i < serf->previous.count; i++) {
-        RF_ASSERT(rf_serf_member(serf, serf->previous.list[i]->link.name) == NULL);
-    }
-}
-
 /* ---- saving ---- */
 
 void rf_serf_get_clocks(const struct rf_serf *serf, struct rf_snapshot_clocks *ret_clocks,

@@ -12,22 +12,9 @@
  * them are old, and all peers know their end. So each push/pull carries the next so many. */
 enum { OLD_MEMBERS_MAX = 128 };
 
-/* ---- local state ---- */
+enum { STATE_OVERHEAD_MAX = 512 }; /* besides the lists: keys, clocks and this node's name */
 
-static void pack_events(const struct rf_serf *serf, struct rf_serf_push_pull_writer *writer)
-{
-    for (size_t i = 0; i < RF_SERF_EVENT_SLOTS && serf->event_slots != NULL; i++) {
-        const struct rf_event_slot *slot = &serf->event_slots[i];
-        if (slot->first == NULL) {
-            continue; /* empty slots need not be sent as nil */
-        }
-        rf_serf_push_pull_slot(writer, slot->ltime, slot->count);
-        for (const struct rf_event *event = slot->first; event != NULL; event = event->next) {
-            rf_serf_push_pull_event(writer, rf_slice(event->bytes, event->name_size),
-                                    rf_slice(event->bytes + event->name_size, event->payload_size));
-        }
-    }
-}
+/* ---- local state ---- */
 
 static uint32_t used_slots(const struct rf_serf *serf)
 {
@@ -36,6 +23,23 @@ static uint32_t used_slots(const struct rf_serf *serf)
         count += serf->event_slots[i].first != NULL;
     }
     return count;
+}
+
+static void pack_events(const struct rf_serf *serf, struct rf_packer *packer)
+{
+    rf_pack_array(packer, used_slots(serf));
+    for (size_t i = 0; i < RF_SERF_EVENT_SLOTS && serf->event_slots != NULL; i++) {
+        const struct rf_event_slot *slot = &serf->event_slots[i];
+        if (slot->first == NULL) {
+            continue; /* empty slots need not be sent as nil */
+        }
+        rf_serf_pack_slot_begin(packer, slot->count);
+        for (const struct rf_event *event = slot->first; event != NULL; event = event->next) {
+            rf_serf_pack_event(packer, rf_slice(event->bytes, event->name_size),
+                               rf_slice(event->bytes + event->name_size, event->payload_size));
+        }
+        rf_serf_pack_slot_end(packer, slot->ltime);
+    }
 }
 
 /*
@@ -90,68 +94,96 @@ static void rotate_old_members(struct rf_serf *serf)
 
 /* Deviation from Serf: a left member that has since sent a join intent is not listed as left. The
  * receiver would infer a leave after the join, and keep the member in status leaving for good. */
-static int pack_state(const struct rf_serf *serf, struct rf_packer *packer)
+static void pack_left_members(const struct rf_serf *serf, struct rf_packer *packer)
 {
-    const struct rf_node *self = rf_swim_self(serf->swim);
-    struct rf_serf_push_pull_writer writer;
-    rf_serf_push_pull_begin(&writer, packer, serf->member_time, serf->event_time, serf->query_time,
-                            used_slots(serf),
-                            rf_node_is_peer(self) ? self->link.name : rf_slice(NULL, 0));
-    pack_events(serf, &writer);
     const struct rf_member_entry *member;
     uint32_t count = 0;
-    uint32_t left_count = 0;
-    for (struct sent_cursor cursor = {0}; (member = next_sent(serf, &cursor)) != NULL; count++) {
-        left_count += rf_member_entry_has_left(member);
+    for (struct sent_cursor cursor = {0}; (member = next_sent(serf, &cursor)) != NULL;) {
+        count += rf_member_entry_has_left(member);
     }
-    rf_serf_push_pull_left_members(&writer, left_count);
+    rf_pack_array(packer, count);
     for (struct sent_cursor cursor = {0}; (member = next_sent(serf, &cursor)) != NULL;) {
         if (rf_member_entry_has_left(member)) {
-            rf_serf_push_pull_left_member(&writer, member->link.name);
+            rf_pack_raw(packer, member->link.name);
         }
     }
-    rf_serf_push_pull_status_ltimes(&writer, count);
+}
+
+static void pack_status_ltimes(const struct rf_serf *serf, struct rf_packer *packer)
+{
+    const size_t recent_count = serf->members.table.count - serf->old_count;
+    rf_pack_map(packer, (uint32_t)(old_sent_count(serf) + recent_count));
+    const struct rf_member_entry *member;
     for (struct sent_cursor cursor = {0}; (member = next_sent(serf, &cursor)) != NULL;) {
-        rf_serf_push_pull_status_ltime(&writer, member->link.name,
-                                       status_ltime_to_send(serf, member));
+        rf_pack_raw(packer, member->link.name);
+        rf_pack_uint(packer, status_ltime_to_send(serf, member));
     }
-    return rf_serf_push_pull_end(&writer);
+}
+
+/* Appends one list, and returns its bytes. */
+static struct rf_slice pack_list(const struct rf_serf *serf, struct rf_packer *packer,
+                                 void (*pack)(const struct rf_serf *serf, struct rf_packer *packer))
+{
+    const size_t start = packer->size;
+    pack(serf, packer);
+    return rf_slice_after(rf_packer_slice(packer), start);
+}
+
+/* Appends the three lists, and then the state that contains them. Returns the state's bytes. */
+static struct rf_slice pack_state(const struct rf_serf *serf, struct rf_packer *packer)
+{
+    const struct rf_node *self = rf_swim_self(serf->swim);
+    struct rf_serf_message message = {
+        .type = RF_SERF_PUSH_PULL,
+        .push_pull = {.ltime = serf->member_time,
+                      .event_ltime = serf->event_time,
+                      .query_ltime = serf->query_time,
+                      .registry = rf_node_is_peer(self) ? self->link.name : rf_slice(NULL, 0)}};
+    message.push_pull.events = pack_list(serf, packer, pack_events);
+    message.push_pull.left_members = pack_list(serf, packer, pack_left_members);
+    message.push_pull.status_ltimes = pack_list(serf, packer, pack_status_ltimes);
+    const size_t start = packer->size;
+    const int size = rf_serf_message_encode(&message, packer);
+    RF_ASSERT(size > 0);
+    return rf_slice_after(rf_packer_slice(packer), start);
 }
 
 /* Each part is encoded twice: once to measure it, then into a buffer of that size. */
 int rf_serf_make_push_pull(struct rf_serf *serf, bool join, uint8_t **ret_bytes, size_t *ret_size)
 {
     struct rf_packer counter = rf_packer_counting();
-    int state_size = pack_state(serf, &counter);
-    if (state_size < 0 || state_size > RF_USER_STATE_SIZE_MAX) {
+    pack_events(serf, &counter);
+    pack_left_members(serf, &counter);
+    pack_status_ltimes(serf, &counter);
+    const size_t state_size_max = counter.size + STATE_OVERHEAD_MAX;
+    if (state_size_max > RF_USER_STATE_SIZE_MAX) {
         serf->stats.serf_dropped_limit++;
         return RF_ELIMIT;
     }
-    uint8_t *state = malloc((size_t)state_size);
-    if (state == NULL) {
+    uint8_t *buffer = malloc(counter.size + state_size_max);
+    if (buffer == NULL) {
         goto fail;
     }
-    struct rf_packer packer = rf_packer(state, (size_t)state_size);
-    int code = pack_state(serf, &packer);
-    RF_ASSERT(code == state_size);
+    struct rf_packer packer = rf_packer(buffer, counter.size + state_size_max);
+    const struct rf_slice state = pack_state(serf, &packer);
 
     counter = rf_packer_counting();
-    code = rf_swim_state_encode(serf->swim, join, rf_packer_slice(&packer), &counter);
+    const int code = rf_swim_state_encode(serf->swim, join, state, &counter);
     RF_ASSERT(code > 0);
     uint8_t *bytes = malloc((size_t)code);
     if (bytes == NULL) {
         goto fail;
     }
     struct rf_packer message = rf_packer(bytes, (size_t)code);
-    int size = rf_swim_state_encode(serf->swim, join, rf_packer_slice(&packer), &message);
+    int size = rf_swim_state_encode(serf->swim, join, state, &message);
     RF_ASSERT(size == code);
-    free(state);
+    free(buffer);
     rotate_old_members(serf);
     *ret_bytes = bytes;
     *ret_size = (size_t)size;
     return 0;
 fail:
-    free(state);
+    free(buffer);
     serf->stats.serf_dropped_memory++;
     return -ENOMEM;
 }

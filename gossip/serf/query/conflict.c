@@ -27,21 +27,6 @@ enum {
     AGE_QUERY_DELAY = 2,    /* probe intervals after the vote, for the smaller address */
 };
 
-/* An IPv4 address equals its IPv4-mapped form here. */
-static bool is_same_address(const struct rf_address *a, const struct rf_address *b)
-{
-    static const uint8_t mapped[12] = {[10] = 0xff, [11] = 0xff};
-    const struct rf_address *both[2] = {a, b};
-    const uint8_t *ips[2];
-    size_t sizes[2];
-    for (int i = 0; i < 2; i++) {
-        bool is_mapped = both[i]->ip_size == 16 && memcmp(both[i]->ip, mapped, sizeof(mapped)) == 0;
-        ips[i] = both[i]->ip + (is_mapped ? sizeof(mapped) : 0);
-        sizes[i] = is_mapped ? 4 : both[i]->ip_size;
-    }
-    return a->port == b->port && sizes[0] == sizes[1] && memcmp(ips[0], ips[1], sizes[0]) == 0;
-}
-
 /* ---- comparing ages ---- */
 
 static uint64_t age_ms(const struct rf_serf *serf)
@@ -276,7 +261,7 @@ void rf_serf_on_vote(struct rf_serf *serf, const struct rf_serf_query_response *
     }
     if (!message.member.is_nil) { /* nil: the voter knows neither node */
         bool is_for_us =
-            is_same_address(&message.member.address, &rf_swim_self(serf->swim)->address);
+            rf_address_is_same(&message.member.address, &rf_swim_self(serf->swim)->address);
         conflict->votes_for_us += is_for_us;
         conflict->votes_for_others += !is_for_us;
     }
@@ -322,7 +307,7 @@ uint64_t rf_serf_answer_age(struct rf_serf *serf, const struct rf_ping *ping)
     if (ping->age_ms == 0) {
         return 0;
     }
-    if (!is_same_address(&ping->source, &conflict->rival)) {
+    if (!rf_address_is_same(&ping->source, &conflict->rival)) {
         rf_serf_on_conflict(serf, rf_swim_self(serf->swim)->link.name,
                             &ping->source); /* a new conflict */
     }
@@ -330,7 +315,7 @@ uint64_t rf_serf_answer_age(struct rf_serf *serf, const struct rf_ping *ping)
         return 0; /* a waiting node has no claim to the name */
     }
     uint64_t own_ms = is_majority(conflict, conflict->votes_for_us) ? UINT64_MAX : age_ms(serf);
-    if (!is_same_address(&ping->source, &conflict->rival)) {
+    if (!rf_address_is_same(&ping->source, &conflict->rival)) {
         return own_ms; /* another conflict is being resolved */
     }
     conflict->is_asked = true;

@@ -201,14 +201,3 @@ void rf_serf_own_queries_fini(struct rf_serf *serf)
         free(serf->own_queries[i].responders);
     }
 }
-
-void rf_serf_own_queries_check(const struct rf_serf *serf)
-{
-    for (size_t i = 0; i < RF_SERF_OWN_QUERIES_MAX; i++) {
-        const struct rf_own_query *own_query = &serf->own_queries[i];
-        RF_ASSERT((own_query->responders != NULL) == (own_query->id != 0));
-        RF_ASSERT(own_query->id <= serf->own_query_id);
-        RF_ASSERT(2 * own_query->responders_count <= own_query->responders_capacity);
-        RF_ASSERT(own_query->answers_count <= own_query->responders_count);
-    }
-}

@@ -43,8 +43,7 @@ struct rf_swim_probe *rf_swim_probe_slot(struct rf_swim *swim)
 void rf_swim_probe_end(struct rf_swim *swim, struct rf_swim_probe *probe)
 {
     RF_ASSERT(probe->is_active);
-    struct rf_swim_exchange exchange;
-    (void)rf_swim_exchange_take(swim, probe->exchange_id, &exchange);
+    (void)rf_swim_exchange_take(swim, probe->exchange_id, NULL);
     probe->is_active = false;
     while (swim->more_probes_end > 0 && !swim->more_probes[swim->more_probes_end - 1].is_active) {
         swim->more_probes_end--;

@@ -33,6 +33,13 @@ struct rf_message rf_swim_alive_message(const struct rf_node *node)
     return message;
 }
 
+struct rf_message rf_swim_dead_message(const struct rf_node *node, struct rf_slice from)
+{
+    return (struct rf_message){
+        .type = RF_MESSAGE_DEAD,
+        .dead = {.incarnation = node->incarnation, .node = node->link.name, .from = from}};
+}
+
 struct rf_message rf_swim_accusation(const struct rf_swim *swim, const struct rf_node *node)
 {
     return (struct rf_message){.type = RF_MESSAGE_SUSPECT,
@@ -61,9 +68,7 @@ void rf_swim_queue_alive(struct rf_swim *swim, const struct rf_node *node)
 void rf_swim_queue_dead(struct rf_swim *swim, const struct rf_node *node, struct rf_slice from)
 {
     RF_ASSERT(node != swim->self || swim->is_leaving);
-    struct rf_message message = {
-        .type = RF_MESSAGE_DEAD,
-        .dead = {.incarnation = node->incarnation, .node = node->link.name, .from = from}};
+    const struct rf_message message = rf_swim_dead_message(node, from);
     rf_swim_queue_broadcast(swim, node, &message,
                             node == swim->self ? RF_BROADCAST_LEAVE : RF_BROADCAST_QUIET);
 }

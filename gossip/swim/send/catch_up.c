@@ -84,8 +84,3 @@ void rf_swim_catch_up_mismatch(struct rf_swim *swim)
 {
     swim->catch_up_rechecks = CATCH_UP_RECHECKS;
 }
-
-uint64_t rf_swim_catch_up_deadline_ns(const struct rf_swim *swim)
-{
-    return swim->catch_up_at_ns;
-}

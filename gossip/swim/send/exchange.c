@@ -29,7 +29,9 @@ bool rf_swim_exchange_take(struct rf_swim *swim, uint64_t exchange_id,
         struct rf_swim_exchange *slot = &swim->exchanges[i];
         if (slot->purpose != RF_EXCHANGE_NONE && slot->id == exchange_id) {
             RF_ASSERT(swim->exchanges_count > 0);
-            *ret_exchange = *slot;
+            if (ret_exchange != NULL) {
+                *ret_exchange = *slot;
+            }
             *slot = (struct rf_swim_exchange){0};
             swim->exchanges_count--;
             return true;
@@ -55,8 +57,7 @@ void rf_swim_exchanges_tick(struct rf_swim *swim, uint64_t now_ns)
     for (size_t i = 0; i < RF_SWIM_EXCHANGES_MAX && swim->exchanges_count > 0; i++) {
         const struct rf_swim_exchange *slot = &swim->exchanges[i];
         if (slot->purpose == RF_EXCHANGE_PING && slot->deadline_ns <= now_ns) {
-            struct rf_swim_exchange expired;
-            (void)rf_swim_exchange_take(swim, slot->id, &expired);
+            (void)rf_swim_exchange_take(swim, slot->id, NULL);
         }
     }
 }

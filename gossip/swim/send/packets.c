@@ -204,11 +204,6 @@ void rf_swim_set_members_count(struct rf_swim *swim, size_t count)
     swim->user_members_count = count;
 }
 
-size_t rf_swim_members_count(const struct rf_swim *swim)
-{
-    return swim->user_members_count;
-}
-
 struct gossip_context {
     const struct rf_swim *swim;
     uint64_t now_ns;
@@ -247,10 +242,7 @@ static void prefer_recent(struct rf_swim *swim, uint64_t now_ns, struct rf_node 
  * node of another cluster by now, so it is sent only what it needs in order to refute. */
 static void send_dead(struct rf_swim *swim, const struct rf_node *node)
 {
-    const struct rf_message message = {.type = RF_MESSAGE_DEAD,
-                                       .dead = {.incarnation = node->incarnation,
-                                                .node = node->link.name,
-                                                .from = swim->self->link.name}};
+    const struct rf_message message = rf_swim_dead_message(node, swim->self->link.name);
     rf_swim_send_together(swim, node, &message, 1);
 }
 

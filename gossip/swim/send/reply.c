@@ -29,9 +29,7 @@ static const struct rf_address *choose(const struct rf_swim *swim, const struct 
     if (claimed->ip_size == 0 || claimed->port == 0 || rf_address_is_wildcard(claimed)) {
         return from;
     }
-    struct rf_address addresses[2] = {rf_address_unmapped(from), rf_address_unmapped(claimed)};
-    bool is_trusted =
-        rf_address_equal(&addresses[0], &addresses[1]) || rf_swim_is_member_address(swim, claimed);
+    bool is_trusted = rf_address_is_same(from, claimed) || rf_swim_is_member_address(swim, claimed);
     return is_trusted ? claimed : from;
 }
 

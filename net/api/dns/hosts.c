@@ -86,7 +86,7 @@ static uint32_t service_weight(const struct rf_dns_hosts *hosts, const struct rf
                                size_t i)
 {
     const uint32_t entry = hosts->lists[RF_DNS_HOSTS_SERVICE][i];
-    return rf_group_member_at(group, hosts->entries[entry].member_index)->replicas;
+    return rf_group_member_at(group, hosts->entries[entry].member_index)->weight;
 }
 
 /*

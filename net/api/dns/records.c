@@ -91,7 +91,7 @@ static struct target add_service(struct rf_dns_reply *reply, const struct rf_mem
         return (struct target){0};
     }
     uint8_t data[SRV_TARGET_AT + RF_DNS_NAME_SIZE_MAX] = {0};
-    const uint32_t weight = member->replicas * weight_factor;
+    const uint32_t weight = member->weight * weight_factor;
     rf_store_be16(data + SRV_WEIGHT_AT, weight < UINT16_MAX ? (uint16_t)weight : UINT16_MAX);
     rf_store_be16(data + SRV_PORT_AT, host.address.port);
     const size_t size = SRV_TARGET_AT + rf_dns_host_encode(&host, data + SRV_TARGET_AT);

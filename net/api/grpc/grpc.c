@@ -7,10 +7,7 @@
 #include <regfast.pb-c.h>
 
 #include "core/base/clock.h"
-#include "net/api/grpc/lease.h"
-#include "net/api/grpc/operations.h"
-#include "net/api/grpc/registry.h"
-#include "net/api/grpc/standard.h"
+#include "net/api/grpc/methods.h"
 #include "net/base/scan.h"
 #include "net/rpc/wait.h"
 

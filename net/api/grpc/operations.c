@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "net/api/grpc/operations.h"
+#include "net/api/grpc/methods.h"
 
 #include <regfast.pb-c.h>
 
@@ -20,31 +20,28 @@ static void encode_result(struct rf_rpc *call, const struct rf_lease_request *re
                           const struct rf_write_step *step)
 {
     (void)request;
-    if (step->code == RF_CODE_OK || step->code == RF_CODE_UNCONFIRMED) {
-        Regfast__V1__DrainResponse response = REGFAST__V1__DRAIN_RESPONSE__INIT;
-        response.confirmed = step->code == RF_CODE_OK;
-        rf_protobuf_add(call, &response.base);
-        call->reply.code = step->code;
-        call->reply.is_complete = true;
-    }
+    Regfast__V1__DrainResponse response = REGFAST__V1__DRAIN_RESPONSE__INIT;
+    response.confirmed = step->code == RF_CODE_OK;
+    rf_protobuf_add(call, &response.base);
 }
 
 static void run_drain(struct rf_rpc *call, const struct rf_service_context *context,
                       const Regfast__V1__DrainRequest *message, enum rf_lease_op op)
 {
-    struct rf_lease_request drain = {.op = op, .is_forced = message->force != 0};
-    struct rf_lease_text group, id, reason;
+    struct rf_lease_draft draft;
+    struct rf_member *member = rf_lease_draft_init(&draft, op);
+    draft.request.is_forced = message->force != 0;
     struct rf_error err = {0};
-    if (rf_lease_text_copy("group", rf_protobuf_bytes(message->group), &group, &drain.group, &err) <
-            0 ||
-        rf_lease_text_copy("id", rf_protobuf_bytes(message->id), &id, &drain.id, &err) < 0 ||
+    if (rf_lease_draft_copy(&draft, "group", rf_protobuf_bytes(message->group), &member->group,
+                            &err) < 0 ||
+        rf_lease_draft_copy(&draft, "id", rf_protobuf_bytes(message->id), &member->id, &err) < 0 ||
         (op == RF_LEASE_DRAIN && message->reason.len > 0 &&
-         rf_lease_text_copy("reason", rf_protobuf_bytes(message->reason), &reason, &drain.output,
-                            &err) < 0)) {
+         rf_lease_draft_copy(&draft, "reason", rf_protobuf_bytes(message->reason), &member->output,
+                             &err) < 0)) {
         rf_rpc_fail_error(call, &err);
         return;
     }
-    rf_rpc_run_lease(call, context, &drain, false, encode_result);
+    rf_rpc_run_lease(call, context, &draft.request, false, encode_result);
 }
 
 void rf_grpc_drain(struct rf_rpc *call, const struct rf_service_context *context,

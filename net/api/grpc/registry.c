@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: MIT */
-#include "net/api/grpc/registry.h"
+#include "net/api/grpc/methods.h"
 
 #include <inttypes.h>
 #include <r.pb-c.h>
 #include <regfast.pb-c.h>
 #include <stdio.h>
 
+#include "core/lease/field.h"
 #include "core/value/meta.h"
 #include "net/api/find.h"
 #include "net/api/legacy/find.h"
@@ -212,7 +213,7 @@ static void write_version(struct rf_writer *out, const struct rf_body_view *view
 struct member_message {
     Regfast__V1__Member item;
     struct names names;
-    struct rf_protobuf_name hash_key, output;
+    struct rf_protobuf_name texts[RF_FIELDS_MAX];
     struct rf_meta_strings meta;
     Regfast__V1__Member__MetaEntry entries[RF_META_PAIRS_MAX];
     Regfast__V1__Member__MetaEntry *pointers[RF_META_PAIRS_MAX];
@@ -231,6 +232,19 @@ static void fill_meta(struct member_message *message, const char *meta)
     message->item.meta = message->pointers;
 }
 
+static void fill_field(struct member_message *message, const struct rf_member *member,
+                       const struct rf_field *field)
+{
+    const struct rf_field place = rf_message_field(message->item.base.descriptor, field);
+    if (field->type == RF_FIELD_TEXT || field->type == RF_FIELD_ENUM) {
+        const ProtobufCBinaryData text = rf_protobuf_name(
+            rf_field_text(field, member), &message->texts[field - rf_member_fields]);
+        memcpy((char *)&message->item + place.offset, &text, sizeof(text));
+    } else {
+        rf_field_set_number(&place, &message->item, rf_field_number(field, member));
+    }
+}
+
 /* `group` is NULL for a message without a share. */
 static void fill_member(struct member_message *message, const struct rf_member *member,
                         const struct rf_group *group)
@@ -242,7 +256,7 @@ static void fill_member(struct member_message *message, const struct rf_member *
     item->state = rf_protobuf_text(rf_member_state_name(member->state));
     item->health = rf_protobuf_text(rf_member_health_name(member->is_unhealthy));
     item->in_ring = rf_member_is_in_ring(member);
-    item->weight = member->replicas;
+    item->weight = member->weight;
     const int32_t next_weight = rf_member_next_weight(member);
     if (next_weight != RF_NO_NEXT_WEIGHT) {
         item->announced_case = REGFAST__V1__MEMBER__ANNOUNCED_NEXT_WEIGHT;
@@ -252,20 +266,11 @@ static void fill_member(struct member_message *message, const struct rf_member *
         item->known_case = REGFAST__V1__MEMBER__KNOWN_SHARE;
         item->share = (double)rf_group_share(group, member);
     }
-    if (member->hash_key != NULL) {
-        item->hash_key = rf_protobuf_name(member->hash_key, &message->hash_key);
+    RF_FIELD_EACH(field, rf_member_fields, RF_FIELD_LISTED) {
+        if (rf_member_shows(member, field)) {
+            fill_field(message, member, field);
+        }
     }
-    item->source = rf_protobuf_text(rf_member_source_name(member->source));
-    item->reason = rf_protobuf_text(rf_member_reason_name(member->reason));
-    item->since_ms = member->since_ms;
-    if (member->is_unhealthy) {
-        item->failure = rf_protobuf_text(rf_failure_name(member->failure));
-    }
-    if (member->output != NULL) {
-        item->output = rf_protobuf_name(member->output, &message->output);
-    }
-    item->ttl = member->ttl_s;
-    item->instance = member->instance;
     fill_meta(message, member->meta);
 }
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "net/api/grpc/standard.h"
+#include "net/api/grpc/methods.h"
 
 #include <health.pb-c.h>
 #include <r.pb-c.h>
@@ -12,6 +12,9 @@
 #include "net/service/lookup.h"
 
 #define HEALTH(name) GRPC__HEALTH__V1__HEALTH_CHECK_RESPONSE__SERVING_STATUS__##name
+
+/* Poll interval of Health.Watch. A registry takes a second or more to leave. */
+enum { HEALTH_POLL_MS = 500 };
 
 /* Embedded by the build. */
 extern const struct rf_slice rf_r_descriptors, rf_regfast_descriptors, rf_health_descriptors;
@@ -69,7 +72,7 @@ void rf_grpc_health_watch(struct rf_rpc *call, const struct rf_service_context *
         *sent_status = response.status;
         rf_protobuf_add(call, &response.base);
     }
-    rf_rpc_sleep(call, context, context->now_ns + RF_HEALTH_POLL_MS * RF_MS);
+    rf_rpc_sleep(call, context, context->now_ns + HEALTH_POLL_MS * RF_MS);
 }
 
 /* ---- reflection ---- */

@@ -57,13 +57,13 @@ static void write_traffic(struct rf_writer *out, const struct rf_info_source *in
 static void write_sources(struct rf_writer *out, const struct rf_service_context *context)
 {
     struct rf_externals externals;
-    out->has_failed |= rf_status_snapshot_read_externals(context->info->status, &externals) < 0;
+    rf_status_snapshot_read_externals(context->info->status, &externals);
     rf_write(out, ",\"sources\":[");
-    for (int i = 0; i < RF_EXTERNAL_SOURCES_COUNT; i++) {
+    for (int i = 0; i < RF_MEMBER_SOURCES_COUNT; i++) {
         const struct rf_external_status *status = &externals.sources[i];
         if (status->is_on) {
             rf_write_comma(out);
-            rf_write_json(out, "{\"name\":", rf_member_source_name(rf_external_source(i)));
+            rf_write_json(out, "{\"name\":", rf_member_source_names[i]);
             rf_write_json(
                 out, ",\"state\":", rf_cluster_state_name(context->catalog->freshness.external[i]));
             rf_write_json(out, ",\"error\":", status->error);
@@ -125,35 +125,32 @@ void rf_ui_ring(const struct rf_request *request)
     }
 }
 
-static void write_answer(struct rf_writer *out, const struct rf_survey_answer *answer)
+static void write_registry(struct rf_writer *out, const struct rf_registry_digest *item)
 {
     rf_write_comma(out);
-    rf_write_json(out, "{\"id\":", answer->id);
-    rf_write_json(out, ",\"addr\":", answer->addr);
-    if (answer->error.text[0] != '\0') {
-        rf_write_json(out, ",\"error\":", answer->error.text);
+    rf_write_json(out, "{\"id\":", item->id);
+    rf_write_json(out, ",\"addr\":", item->addr);
+    if (item->error.text[0] != '\0') {
+        rf_write_json(out, ",\"error\":", item->error.text);
     } else {
-        rf_write_format(out, ",\"digest\":\"%016" PRIx64 "\"", answer->digest);
+        rf_write_format(out, ",\"digest\":\"%016" PRIx64 "\"", item->digest);
     }
     rf_write(out, "}");
 }
 
 void rf_ui_registries(const struct rf_request *request)
 {
-    struct rf_survey survey;
-    if (rf_status_snapshot_read_survey(request->context->info->status, &survey) < 0) {
-        rf_rpc_fail_memory(request->call);
-        return;
-    }
+    struct rf_registry_digests digests;
+    rf_status_snapshot_read_digests(request->context->info->status, &digests);
     struct rf_writer *out = rf_request_reply_json(request);
-    if (survey.count == 0) {
+    if (digests.count == 0) {
         rf_write(out, "{\"age_ms\":null");
     } else {
-        rf_write_format(out, "{\"age_ms\":%" PRIu64, age_ms(request, survey.at_ns));
+        rf_write_format(out, "{\"age_ms\":%" PRIu64, age_ms(request, digests.at_ns));
     }
     rf_write(out, ",\"registries\":[");
-    for (size_t i = 0; i < survey.count; i++) {
-        write_answer(out, &survey.answers[i]);
+    for (size_t i = 0; i < digests.count; i++) {
+        write_registry(out, &digests.items[i]);
     }
-    rf_write_format(out, "],\"omitted\":%zu}\n", survey.omitted_count);
+    rf_write_format(out, "],\"omitted\":%zu}\n", digests.omitted_count);
 }

@@ -6,7 +6,7 @@
 const REGISTRY_GROUP = "registry-group";
 const POLL_MS = 1000;
 const TIMEOUT_MS = 5000;
-const SURVEY_AGE_MS_MAX = 25000; // an older survey was made for an earlier visitor
+const DIGESTS_AGE_MS_MAX = 25000; // older digests are not compared
 const CHART_MS = 60000;
 const COLORS_COUNT = 10;
 const SHARE_MIN = 0.004; // a thinner arc cannot be seen, so such members share one
@@ -67,9 +67,9 @@ const view = {
 };
 
 // An answer may be an error: then it has a `message`.
-// `status` and `survey` stay null without the grant monitor.
+// `status` and `digests` stay null without the grant monitor.
 const noData = () => ({
-  status: null, catalog: null, changes: null, survey: null,
+  status: null, catalog: null, changes: null, digests: null,
   group: null, ring: null, answer: null, preview: null, history: null,
   drains: [],
   problems: new Map(), // name of a group -> its unhealthy and failed members
@@ -222,11 +222,11 @@ async function loadRegistry() {
   const failure = answers.find((answer) => answer.message && !isRefusal(answer));
   if (failure) throw new Error(failure.message);
   if (isRefusal(answers[0])) return Object.assign(data, noData(), { refusal: answers[0] });
-  const [{ changes, now }, status, survey] = answers.map((answer) => isRefusal(answer) ? null : answer);
+  const [{ changes, now }, status, digests] = answers.map((answer) => isRefusal(answer) ? null : answer);
   const clockOffset = Date.parse(now) - Date.now();
   const catalog = await renew(status && data.catalog, [status?.version], () => ask(["groups"]));
   if (status) recordTraffic(data.status, status);
-  Object.assign(data, { status, changes, survey, catalog, clockOffset, drains: drains.drains ?? [], offlineSince: null, refusal: null });
+  Object.assign(data, { status, changes, digests, catalog, clockOffset, drains: drains.drains ?? [], offlineSince: null, refusal: null });
   sortGroups();
   await loadProblems();
 }
@@ -537,8 +537,8 @@ function drawTraffic() {
 }
 
 function drawRegistries() {
-  const { age_ms, registries, omitted } = data.survey;
-  if (data.offlineSince || !registries.length || age_ms > SURVEY_AGE_MS_MAX) {
+  const { age_ms, registries, omitted } = data.digests;
+  if (data.offlineSince || !registries.length || age_ms > DIGESTS_AGE_MS_MAX) {
     fill("agreement", badge("", data.offlineSince ? "unknown" : "asking…"));
     return fill("registries", firstRows("registries", registries, ({ id, addr }) => row([bold(name(id)), note(name(addr))])));
   }
@@ -557,7 +557,7 @@ function drawRegistries() {
     firstRows("registries", [...new Set([own, ...differing, ...silent, ...registries])],
       (other) => row([bold(name(other.id)), note(name(other.error ?? other.addr))], verdict(other))),
     omitted && row([note(`Not asked: ${omitted} more.`)]),
-    differing.length && row([note("This is normal for some seconds after a change. If it lasts, run “regfast verify”.")]));
+    differing.length && row([note("This is normal for some seconds after a change. If it lasts, run “regfast doctor -agreement”.")]));
 }
 
 // ---- problems, drains and history ----
@@ -685,7 +685,7 @@ function drawStatus() {
 
 function draw() {
   const focused = document.activeElement;
-  const isMonitor = Boolean(data.status && data.survey);
+  const isMonitor = Boolean(data.status && data.digests);
   drawContact();
   drawSignIn();
   if (isMonitor) drawStatus();

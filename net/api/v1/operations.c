@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "net/api/v1/operations.h"
+#include "net/api/v1/handlers.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -37,51 +37,44 @@ static int read_drain(json_t *body, struct rf_lease_draft *draft, struct rf_erro
         rf_text_clean(err->text);
         return -EINVAL;
     }
-    draft->lease.is_forced = force != 0;
+    draft->request.is_forced = force != 0;
     return reason[0] == '\0' ? 0
-                             : rf_lease_text_copy("reason", rf_slice_text(reason), &draft->output,
-                                                  &draft->lease.output, err);
+                             : rf_lease_draft_copy(draft, "reason", rf_slice_text(reason),
+                                                   &draft->request.lease.member.output, err);
 }
 
 static void encode_result(struct rf_rpc *call, const struct rf_lease_request *request,
                           const struct rf_write_step *step)
 {
-    if (step->code != RF_CODE_OK && step->code != RF_CODE_UNCONFIRMED) {
-        return;
-    }
     struct rf_writer *out =
         rf_rpc_reply(call, step->code == RF_CODE_OK ? 200 : 202, "application/json");
-    rf_write_json(out, "{\"group\":", request->group);
-    rf_write_json(out, ",\"id\":", request->id);
+    rf_write_json(out, "{\"group\":", request->lease.member.group);
+    rf_write_json(out, ",\"id\":", request->lease.member.id);
     rf_write(out, request->op == RF_LEASE_DRAIN ? ",\"drained\":true" : ",\"drained\":false");
     write_optional(out, ",\"message\":", step->message);
     rf_write(out, "}\n");
-    call->reply.code = step->code;
-    call->reply.is_complete = true;
 }
 
 void rf_v1_drain(const struct rf_request *request)
 {
     struct rf_rpc *call = request->call;
     struct rf_lease_draft draft;
-    struct rf_lease_request *drain = &draft.lease;
-    *drain = (struct rf_lease_request){
-        .op = call->request.method == RF_HTTP_DELETE ? RF_LEASE_UNDRAIN : RF_LEASE_DRAIN};
+    struct rf_member *member = rf_lease_draft_init(
+        &draft, call->request.method == RF_HTTP_DELETE ? RF_LEASE_UNDRAIN : RF_LEASE_DRAIN);
     json_t *body = NULL;
-    if (drain->op == RF_LEASE_DRAIN && rf_writer_size(&call->request.body) > 0 &&
+    if (draft.request.op == RF_LEASE_DRAIN && rf_writer_size(&call->request.body) > 0 &&
         (body = rf_request_json(request, JSON_REJECT_DUPLICATES, "{\"reason\":\"new disk\"}")) ==
             NULL) {
         return;
     }
     struct rf_error err = {0};
-    if (rf_lease_text_copy("group", rf_request_param(request, "group"), &draft.group, &drain->group,
-                           &err) < 0 ||
-        rf_lease_text_copy("id", rf_request_param(request, "id"), &draft.id, &drain->id, &err) <
-            0 ||
+    if (rf_lease_draft_copy(&draft, "group", rf_request_param(request, "group"), &member->group,
+                            &err) < 0 ||
+        rf_lease_draft_copy(&draft, "id", rf_request_param(request, "id"), &member->id, &err) < 0 ||
         (body != NULL && read_drain(body, &draft, &err) < 0)) {
         rf_rpc_fail_error(call, &err);
     } else {
-        rf_rpc_run_lease(call, request->context, drain, false, encode_result);
+        rf_rpc_run_lease(call, request->context, &draft.request, false, encode_result);
     }
     json_decref(body);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "net/api/v1/proxy.h"
+#include "net/api/v1/handlers.h"
 
 #include <errno.h>
 #include <stdio.h>

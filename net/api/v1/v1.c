@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "net/api/v1/v1.h"
+#include "net/api/v1/handlers.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -41,29 +41,27 @@ static void write_meta(struct rf_writer *out, const char *meta)
     rf_write(out, "}");
 }
 
-static void write_details(struct rf_writer *out, const struct rf_member *member)
+/* A time is written as text, under its name without "_ms". */
+static void write_field(struct rf_writer *out, const struct rf_member *member,
+                        const struct rf_field *field)
 {
-    char since[RF_TIME_TEXT_SIZE];
-    rf_write_json(out, ",\"reason\":", rf_member_reason_name(member->reason));
-    rf_write_json(out, ",\"since\":", rf_clock_format(member->since_ms, since));
-    if (member->is_unhealthy) {
-        rf_write_json(out, ",\"failure\":", rf_failure_name(member->failure));
+    char text[RF_TIME_TEXT_SIZE];
+    rf_write(out, ",\"");
+    rf_write_bytes(out, field->name, strlen(field->name) - (field->type == RF_FIELD_TIME ? 3 : 0));
+    if (field->type == RF_FIELD_TIME) {
+        rf_write_json(out, "\":", rf_clock_format(rf_field_number(field, member), text));
+    } else if (field->type == RF_FIELD_TEXT || field->type == RF_FIELD_ENUM) {
+        rf_write_json(out, "\":", rf_field_text(field, member));
+    } else {
+        rf_write_format(out, "\":%" PRIu64, rf_field_number(field, member));
     }
-    if (member->output != NULL) {
-        rf_write_json(out, ",\"output\":", member->output);
-    }
-    rf_write_json(out, ",\"source\":", rf_member_source_name(member->source));
-    if (member->ttl_s != 0) {
-        rf_write_format(out, ",\"ttl\":%u,\"instance\":%" PRIu64, member->ttl_s, member->instance);
-    }
-    write_meta(out, member->meta);
 }
 
 /* Leaves the object open. */
 static void begin_member(struct rf_writer *out, const struct rf_member *member)
 {
     char weight[RF_DECIMAL_SIZE];
-    (void)rf_decimal(weight, member->replicas);
+    (void)rf_decimal(weight, member->weight);
     begin_owner(out, member);
     rf_write_json(out, ",\"state\":", rf_member_state_name(member->state));
     rf_write_json(out, ",\"health\":", rf_member_health_name(member->is_unhealthy));
@@ -74,10 +72,12 @@ static void begin_member(struct rf_writer *out, const struct rf_member *member)
     if (next_weight != RF_NO_NEXT_WEIGHT) {
         rf_write_format(out, ",\"next_weight\":%d", next_weight);
     }
-    if (member->hash_key != NULL) {
-        rf_write_json(out, ",\"hash_key\":", member->hash_key);
+    RF_FIELD_EACH(field, rf_member_fields, RF_FIELD_LISTED) {
+        if (rf_member_shows(member, field)) {
+            write_field(out, member, field);
+        }
     }
-    write_details(out, member);
+    write_meta(out, member->meta);
 }
 
 static void write_share(struct rf_writer *out, const struct rf_group *group,
@@ -488,7 +488,7 @@ void rf_v1_group(const struct rf_request *request)
     view.filter = filter;
     struct rf_version since;
     if (wants_delta && rf_version_parse(rf_request_query(request, "since"), &since)) {
-        view.base = rf_update_base(context, group, since);
+        view.base = rf_service_delta_base(context, group, since);
     }
     rf_rpc_reply_body(call, context, "application/json", wants_delta ? &update : &list, &view);
 }

@@ -25,9 +25,9 @@ struct leases {
     bool is_woken;
 };
 
-static enum rf_method method_of(const struct rf_lease_request *lease)
+static enum rf_method method_of(const struct rf_lease_request *request)
 {
-    return lease->op == RF_LEASE_DELETE ? RF_METHOD_DEREGISTER : RF_METHOD_REGISTER;
+    return request->op == RF_LEASE_DELETE ? RF_METHOD_DEREGISTER : RF_METHOD_REGISTER;
 }
 
 static size_t encode(uint8_t *out, enum rf_wire_op op, uint32_t request_id,
@@ -55,7 +55,7 @@ static size_t encode(uint8_t *out, enum rf_wire_op op, uint32_t request_id,
 
 static void end_call(struct leases *leases, struct call *call, enum rf_code code)
 {
-    rf_requests_count(leases->requests, RF_VIA_BINARY, method_of(&call->pending->lease), code, 1);
+    rf_requests_count(leases->requests, RF_VIA_BINARY, method_of(&call->pending->request), code, 1);
     rf_service_end_write(leases->writes, call->pending, false);
     rf_list_remove(&leases->calls, &call->link);
     leases->count--;
@@ -65,49 +65,58 @@ static void end_call(struct leases *leases, struct call *call, enum rf_code code
 /* The code of a call that ends without a last reply. */
 static enum rf_code code_of_open(const struct call *call)
 {
-    return call->pending->lease.op == RF_LEASE_RENEW ? RF_CODE_OK : RF_CODE_CANCELLED;
+    return call->pending->request.op == RF_LEASE_RENEW ? RF_CODE_OK : RF_CODE_CANCELLED;
 }
 
 /* The call that holds this member's lease, or NULL. */
-static struct call *find_held(const struct leases *leases, const struct rf_lease_request *lease)
+static struct call *find_held(const struct leases *leases, const struct rf_lease_request *request)
 {
     RF_LIST_EACH(call, &leases->calls, struct call, link) {
-        const struct rf_lease_request *held = &call->pending->lease;
-        if (call->is_held && strcmp(held->id, lease->id) == 0 &&
-            strcmp(held->group, lease->group) == 0) {
+        const struct rf_lease_request *held = &call->pending->request;
+        if (call->is_held && strcmp(held->lease.member.id, request->lease.member.id) == 0 &&
+            strcmp(held->lease.member.group, request->lease.member.group) == 0) {
             return call;
         }
     }
     return NULL;
 }
 
-static int add_call(struct leases *leases, struct rf_peer *peer,
-                    const struct rf_service_context *context,
-                    const struct rf_wire_lease_request *request, uint32_t request_id,
-                    struct rf_error *err)
+/* Creates the state at the first write. NULL: out of memory. */
+static struct leases *leases_of(struct rf_peer *peer, const struct rf_service_context *context)
 {
-    struct call *call = malloc(sizeof(*call));
+    if (peer->state == NULL && (peer->state = malloc(sizeof(struct leases))) != NULL) {
+        *(struct leases *)peer->state = (struct leases){.writes = context->writes,
+                                                        .requests = &context->counters->requests,
+                                                        .wake_ns = UINT64_MAX};
+    }
+    return peer->state;
+}
+
+static int start(struct rf_peer *peer, const struct rf_service_context *context,
+                 const struct rf_wire_lease_request *decoded, uint32_t request_id,
+                 struct rf_error *err)
+{
+    struct leases *leases = leases_of(peer, context);
+    struct call *call = leases != NULL ? malloc(sizeof(*call)) : NULL;
     if (call == NULL) {
         return rf_error_set(err, -ENOMEM, "out of memory for a write; retry on another registry");
     }
-    *call = (struct call){.op = request->op, .request_id = request_id, .is_held = request->is_held};
+    *call = (struct call){.op = decoded->op, .request_id = request_id, .is_held = decoded->is_held};
     const struct rf_write_caller caller = {.watcher = &peer->watcher,
                                            .is_woken = &leases->is_woken,
                                            .token = peer->token,
-                                           .is_held = request->is_held};
-    const int code = rf_service_start_lease(context, &caller, &request->lease, &call->pending, err);
+                                           .is_held = decoded->is_held};
+    const int code =
+        rf_service_start_lease(context, &caller, &decoded->request, &call->pending, err);
     if (code < 0) {
         free(call);
         return code;
     }
-    struct call *replaced = request->is_held ? find_held(leases, &request->lease) : NULL;
+    struct call *replaced = decoded->is_held ? find_held(leases, &decoded->request) : NULL;
     if (replaced != NULL) {
         end_call(leases, replaced, code_of_open(replaced));
     }
-    rf_list_append(&leases->calls, &call->link);
-    if (++leases->count > RF_BINARY_LEASES_MAX) {
-        leases->count--;
-        rf_list_remove(&leases->calls, &call->link);
+    if (leases->count == RF_BINARY_LEASES_MAX) {
         rf_service_end_write(leases->writes, call->pending, false);
         free(call);
         return rf_error_set(err, RF_ELIMIT,
@@ -115,42 +124,26 @@ static int add_call(struct leases *leases, struct rf_peer *peer,
                             "writes; use another connection",
                             RF_BINARY_LEASES_MAX);
     }
+    rf_list_append(&leases->calls, &call->link);
+    leases->count++;
     leases->wake_ns = rf_earlier(leases->wake_ns, context->now_ns + RF_WRITE_TIMEOUT_MS * RF_MS);
     return 0;
 }
 
-static int start(struct rf_peer *peer, const struct rf_service_context *context,
-                 const struct rf_wire_lease_request *request, uint32_t request_id,
-                 struct rf_error *err)
-{
-    if (peer->state == NULL) {
-        struct leases *leases = malloc(sizeof(*leases));
-        if (leases == NULL) {
-            return rf_error_set(err, -ENOMEM,
-                                "out of memory for a write; retry on another registry");
-        }
-        *leases = (struct leases){.writes = context->writes,
-                                  .requests = &context->counters->requests,
-                                  .wake_ns = UINT64_MAX};
-        peer->state = leases;
-    }
-    return add_call(peer->state, peer, context, request, request_id, err);
-}
-
 size_t rf_binary_lease_start(struct rf_peer *peer, const struct rf_service_context *context,
-                             const struct rf_wire_lease_request *request, uint32_t request_id,
+                             const struct rf_wire_lease_request *decoded, uint32_t request_id,
                              uint8_t out[RF_WIRE_LEASE_REPLY_SIZE_MAX])
 {
     struct rf_error err = {0};
-    const int code = start(peer, context, request, request_id, &err);
+    const int code = start(peer, context, decoded, request_id, &err);
     if (code == 0) {
         return 0;
     }
     const struct rf_write_step step = {
         .event = RF_WRITE_ENDED, .code = rf_code_of_error(code), .message = err.text};
-    rf_requests_count(&context->counters->requests, RF_VIA_BINARY, method_of(&request->lease),
+    rf_requests_count(&context->counters->requests, RF_VIA_BINARY, method_of(&decoded->request),
                       step.code, 1);
-    return encode(out, request->op, request_id, &step);
+    return encode(out, decoded->op, request_id, &step);
 }
 
 bool rf_binary_leases_step(struct rf_peer *peer, const struct rf_service_context *context,

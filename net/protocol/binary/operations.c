@@ -52,8 +52,7 @@ enum answer rf_binary_answer_members(struct run *run, const struct request *requ
     }
     struct rf_tree_cursor cursor = rf_group_members(group, members.after, 0);
     for (const struct rf_member *member; code == 0 && (member = rf_group_next(&cursor)) != NULL;) {
-        const struct rf_wire_member entry = rf_wire_member_of(member);
-        code = rf_wire_members_reply_add(&list, &entry);
+        code = rf_wire_members_reply_add(&list, member);
     }
     return end_page(run, &list, code < 0);
 }

@@ -55,13 +55,12 @@ static int add_members(struct rf_watch_cursor *cursor, struct rf_wire_list *list
     struct rf_tree_cursor members =
         rf_group_members(group, rf_slice(cursor->after, cursor->after_size), cursor->base);
     for (const struct rf_member *member; (member = rf_group_next(&members)) != NULL;) {
-        const struct rf_wire_member entry = rf_wire_member_of(member);
-        code = rf_wire_watch_reply_add_member(list, &entry);
+        code = rf_wire_watch_reply_add_member(list, member);
         if (code < 0) {
             break;
         }
-        cursor->after_size = (uint8_t)entry.owner.id.size;
-        memcpy(cursor->after, entry.owner.id.data, entry.owner.id.size);
+        cursor->after_size = (uint8_t)strlen(member->id);
+        memcpy(cursor->after, member->id, cursor->after_size);
     }
     return code;
 }

@@ -2,15 +2,13 @@
 #include "net/server/dns/server.h"
 
 #include <errno.h>
-#include <poll.h>
-#include <stdatomic.h>
 #include <stdlib.h>
 #include <sys/epoll.h>
-#include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "core/base/alloc.h"
 #include "core/base/clock.h"
-#include "core/base/thread.h"
+#include "core/os/loop.h"
 #include "net/server/dns/tcp.h"
 #include "net/server/dns/udp.h"
 
@@ -19,13 +17,11 @@ enum { SLEEP_MS_MAX = 1000, FIRST_QUERY_AT_STOP_MS = 250 };
 enum { STOP, DATAGRAMS, CONNECTIONS, LISTENER, POLLED_COUNT };
 
 struct rf_dns_server {
-    pthread_t thread;
-    int stop; /* an eventfd */
+    struct rf_loop loop; /* it is woken only to stop */
     int listener;
     uint64_t accept_again_ns;
     uint64_t accepted_ns;
     uint64_t retry_ns; /* earliest next retry of the queries that wait for rings */
-    _Atomic(uint64_t) progress_ns;
     struct rf_dns_source source;
     struct rf_dns_tcp tcp;
     struct rf_dns_udp udp;
@@ -54,12 +50,11 @@ static void wait_for_work(struct rf_dns_server *server, struct pollfd polled[POL
     const uint64_t until_ns =
         rf_earlier(rf_dns_tcp_expire(&server->tcp, now_ns),
                    is_paused ? server->accept_again_ns : now_ns + SLEEP_MS_MAX * RF_MS);
-    const int timeout_ms = has_waiting(server) ? 1 : (int)((until_ns - now_ns) / RF_MS) + 1;
-    polled[STOP] = (struct pollfd){server->stop, POLLIN, 0};
     polled[DATAGRAMS] = (struct pollfd){server->udp.fd, POLLIN, 0};
     polled[CONNECTIONS] = (struct pollfd){server->tcp.epoll, POLLIN, 0};
     polled[LISTENER] = (struct pollfd){is_paused ? -1 : server->listener, POLLIN, 0};
-    (void)poll(polled, POLLED_COUNT, timeout_ms); /* if it fails, nothing is ready */
+    rf_loop_wait(&server->loop, polled, POLLED_COUNT,
+                 has_waiting(server) ? now_ns + RF_MS : until_ns);
 }
 
 static void end_connections(struct rf_dns_server *server)
@@ -69,7 +64,7 @@ static void end_connections(struct rf_dns_server *server)
     while ((now_ns = rf_clock_ns()) < end_ns &&
            rf_dns_tcp_expire(&server->tcp, now_ns) != UINT64_MAX) {
         struct pollfd polled = {server->tcp.epoll, POLLIN, 0};
-        (void)poll(&polled, 1, (int)((end_ns - now_ns) / RF_MS) + 1);
+        (void)poll(&polled, 1, rf_timeout_ms(end_ns, now_ns));
         rf_dns_tcp_serve(&server->tcp, now_ns);
     }
     while (has_waiting(server)) { /* for RF_DNS_RING_WAIT_MS at most */
@@ -83,12 +78,12 @@ static void end_connections(struct rf_dns_server *server)
 static void *run(void *context)
 {
     struct rf_dns_server *server = context;
-    (void)pthread_setname_np(pthread_self(), "rf-dns"); /* only for ps and top */
     for (;;) {
         struct pollfd polled[POLLED_COUNT];
         wait_for_work(server, polled);
         const uint64_t now_ns = rf_clock_ns();
-        atomic_store_explicit(&server->progress_ns, now_ns, memory_order_relaxed);
+        /* This only records progress. Queries from before a stop are answered first. */
+        (void)rf_loop_continues(&server->loop);
         rf_reader_await_renewal(&server->source.reader, now_ns);
         server->source.now_ns = now_ns;
         struct rf_security *previous;
@@ -129,19 +124,20 @@ static int init(struct rf_dns_server *server, const struct rf_dns_server_config 
     server->tcp.source = &server->source;
     server->tcp.connections_max = config->connections_max;
     server->tcp.epoll = epoll_create1(EPOLL_CLOEXEC);
-    server->stop = server->tcp.epoll < 0 ? -1 : eventfd(0, EFD_CLOEXEC);
-    const int code = server->stop < 0 ? -errno : rf_dns_sockets_prepare(&config->sockets);
+    int code = server->tcp.epoll < 0 ? -errno : rf_loop_open(&server->loop, NULL);
+    code = code < 0 ? code : rf_dns_sockets_prepare(&config->sockets);
     return code < 0 ? code : rf_reader_init(&server->source.reader, config->publisher);
 }
 
-static void release(struct rf_dns_server *server)
+void rf_dns_server_free(struct rf_dns_server *server)
 {
+    if (server == NULL) {
+        return;
+    }
+    rf_loop_close(&server->loop);
     rf_reader_fini(&server->source.reader);
     rf_security_slot_fini(&server->source.security);
     rf_dns_cache_fini(&server->source.cache);
-    if (server->stop >= 0) {
-        (void)close(server->stop);
-    }
     if (server->tcp.epoll >= 0) {
         (void)close(server->tcp.epoll);
     }
@@ -152,14 +148,11 @@ int rf_dns_server_start(const struct rf_dns_server_config *config,
                         struct rf_dns_server **ret_server, struct rf_error *err)
 {
     RF_ASSERT(config->connections_max >= 1);
-    struct rf_dns_server *server = calloc(1, sizeof(*server));
-    if (server == NULL) {
-        return rf_error_set(err, -ENOMEM, "cannot start DNS: out of memory");
-    }
+    struct rf_dns_server *server = rf_alloc(sizeof(*server));
     int code = init(server, config);
-    code = code < 0 ? code : rf_thread_start(&server->thread, run, server);
+    code = code < 0 ? code : rf_loop_start(&server->loop, "dns", run, server, NULL);
     if (code < 0) {
-        release(server);
+        rf_dns_server_free(server);
         return rf_error_set(err, code, "cannot start DNS: %s", rf_strerror(code));
     }
     *ret_server = server;
@@ -169,18 +162,4 @@ int rf_dns_server_start(const struct rf_dns_server_config *config,
 void rf_dns_server_reload(struct rf_dns_server *server, struct rf_security *security)
 {
     rf_security_offer(&server->source.security, security);
-}
-
-uint64_t rf_dns_server_heartbeat_ns(struct rf_dns_server *server)
-{
-    return atomic_load_explicit(&server->progress_ns, memory_order_relaxed);
-}
-
-void rf_dns_server_free(struct rf_dns_server *server)
-{
-    if (server != NULL) {
-        (void)eventfd_write(server->stop, 1); /* cannot fail: it is the only write */
-        (void)pthread_join(server->thread, NULL);
-        release(server);
-    }
 }

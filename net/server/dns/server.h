@@ -39,9 +39,6 @@ RF_NODISCARD int rf_dns_server_start(const struct rf_dns_server_config *config,
 /* Applies new tokens to all later queries. Threads: any. */
 void rf_dns_server_reload(struct rf_dns_server *server, struct rf_security *security);
 
-/* When the thread last ran its loop, which it does at least once a second. Threads: any. */
-uint64_t rf_dns_server_heartbeat_ns(struct rf_dns_server *server);
-
 /* Ends the thread and closes the connections. A new client gets 250 ms to send its query. Anything
  * queued in the two sockets stays for the next server. Accepts NULL. */
 void rf_dns_server_free(struct rf_dns_server *server);

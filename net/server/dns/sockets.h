@@ -27,6 +27,4 @@ RF_NODISCARD int rf_dns_sockets_open(const char *addr, struct rf_dns_sockets *re
 /* Sets the options that the server needs; another process may have opened the sockets. */
 RF_NODISCARD int rf_dns_sockets_prepare(const struct rf_dns_sockets *sockets);
 
-struct rf_address rf_dns_sockets_address(const struct rf_dns_sockets *sockets);
-
 #endif

@@ -7,6 +7,7 @@
 #include <sys/eventfd.h>
 #include <xxhash.h>
 
+#include "core/base/alloc.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/random.h"
@@ -300,10 +301,7 @@ static void free_stopped(struct rf_encoder *encoder)
 int rf_encoder_start(struct rf_publisher *publisher, uint64_t instance, uint64_t size_max,
                      struct rf_encoder **ret_encoder, struct rf_error *err)
 {
-    struct rf_encoder *encoder = calloc(1, sizeof(*encoder));
-    if (encoder == NULL) {
-        return rf_error_set(err, -ENOMEM, "out of memory for the encoder thread");
-    }
+    struct rf_encoder *encoder = rf_alloc(sizeof(*encoder));
     encoder->instance = instance;
     encoder->hash_seed = rf_random_seed();
     encoder->size_max = size_max;

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
 #include "core/catalog/lease_request.h"
@@ -12,28 +13,50 @@
 
 enum { ACK_RETRIES_PER_HEARTBEAT = 4 };
 
-int rf_lease_text_copy(const char *name, struct rf_slice value, struct rf_lease_text *space,
-                       const char **ret_text, struct rf_error *err)
+struct rf_member *rf_lease_draft_init(struct rf_lease_draft *draft, enum rf_lease_op op)
+{
+    draft->request = (struct rf_lease_request){.op = op};
+    draft->texts_count = 0;
+    return &draft->request.lease.member;
+}
+
+int rf_lease_draft_copy(struct rf_lease_draft *draft, const char *name, struct rf_slice value,
+                        const char **ret_text, struct rf_error *err)
 {
     if (value.size > RF_NAME_SIZE_MAX) {
         return rf_error_set(err, -EINVAL, "%s has %zu bytes, allowed 1..%d", name, value.size,
                             RF_NAME_SIZE_MAX);
     }
-    *(char *)mempcpy(space->text, value.data, value.size) = '\0';
-    if (strlen(space->text) != value.size) {
+    RF_ASSERT(draft->texts_count < RF_FIELDS_MAX);
+    char *text = draft->texts[draft->texts_count++];
+    *(char *)mempcpy(text, value.data, value.size) = '\0';
+    if (strlen(text) != value.size) {
         return rf_error_set(err, -EINVAL, "%s has a NUL: only printable characters are allowed",
                             name);
     }
-    *ret_text = space->text;
+    *ret_text = text;
     return 0;
 }
 
-int rf_lease_failure_parse(struct rf_slice name, enum rf_failure *ret_failure, struct rf_error *err)
+int rf_lease_draft_set(struct rf_lease_draft *draft, const struct rf_field *field,
+                       struct rf_slice value, struct rf_error *err)
 {
-    return rf_failure_parse(name, ret_failure)
-               ? 0
-               : rf_error_set(err, -EINVAL, "failure %s: expected error, timeout or never_passed",
-                              RF_SCAN_QUOTED(name));
+    if (field->type == RF_FIELD_TEXT) {
+        const char *text = NULL;
+        const int code = rf_lease_draft_copy(draft, field->name, value, &text, err);
+        rf_field_set_text(field, &draft->request.lease, text);
+        return code;
+    }
+    if (rf_field_set_named(field, &draft->request.lease, value)) {
+        return 0;
+    }
+    char names[RF_ERROR_TEXT_SIZE];
+    char *at = stpcpy(names, field->names[0]);
+    for (uint64_t i = 1; i <= field->max; i++) {
+        at = stpcpy(stpcpy(at, i < field->max ? ", " : " or "), field->names[i]);
+    }
+    return rf_error_set(err, -EINVAL, "%s %s: expected %s", field->name, RF_SCAN_QUOTED(value),
+                        names);
 }
 
 /* ---- the phases of a write ---- */
@@ -72,12 +95,12 @@ void rf_writes_drop(struct rf_writes *writes, struct rf_pending_write *pending, 
 /* Disposes of a write whose caller has gone, and which the consumer does not have. */
 static void dispose(struct rf_pending_write *pending)
 {
-    struct rf_lease_request *lease = &pending->lease;
-    if (pending->origin.is_client_closed && lease->op == RF_LEASE_PUT) {
-        lease->held_instance = pending->lease_result.instance;
+    struct rf_lease_request *request = &pending->request;
+    if (pending->origin.is_client_closed && request->op == RF_LEASE_PUT) {
+        request->held_instance = pending->lease_result.instance;
     }
-    if (pending->origin.is_client_closed && lease->held_instance != 0) {
-        lease->op = RF_LEASE_CLOSED;
+    if (pending->origin.is_client_closed && request->held_instance != 0) {
+        request->op = RF_LEASE_CLOSED;
         rf_pending_write_submit(pending, NULL);
     } else {
         rf_pending_write_free(pending);
@@ -124,17 +147,17 @@ void rf_service_end_write(struct rf_writes *writes, struct rf_pending_write *pen
     dispose(pending);
 }
 
-/* `lease` is NULL for an admin request. NULL: -ENOMEM. */
+/* `request` is NULL for an admin request. NULL: -ENOMEM. */
 static struct rf_pending_write *start(const struct rf_service_context *context,
                                       const struct rf_write_caller *caller,
-                                      const struct rf_lease_request *lease, struct rf_error *err)
+                                      const struct rf_lease_request *request, struct rf_error *err)
 {
     if (rf_buffer_pool_is_low(context->pool)) {
         (void)rf_error_set(err, -ENOMEM, RF_LOW_BUFFERS_TEXT);
         return NULL;
     }
-    struct rf_pending_write *pending =
-        rf_pending_write_new(lease == NULL ? context->info->admin : context->info->writes, lease);
+    struct rf_pending_write *pending = rf_pending_write_new(
+        request == NULL ? context->info->admin : context->info->writes, request);
     if (pending == NULL) {
         (void)rf_error_set(err, -ENOMEM,
                            "pending writes and held connections have reached their limit of %d "
@@ -145,7 +168,7 @@ static struct rf_pending_write *start(const struct rf_service_context *context,
     pending->origin = (struct rf_write_origin){
         .watcher = caller->watcher,
         .is_woken = caller->is_woken,
-        .is_held = caller->is_held && lease != NULL && lease->op == RF_LEASE_PUT,
+        .is_held = caller->is_held && request != NULL && request->op == RF_LEASE_PUT,
         .timeout_ms = caller->timeout_ms,
         .staged_ns = context->now_ns,
     };
@@ -175,15 +198,16 @@ static struct rf_write_step ended(enum rf_code code, const char *message)
 static int check_target(const struct rf_lease_request *request, struct rf_error *err)
 {
     struct rf_host_port service;
-    if (request->op == RF_LEASE_DELETE || request->check == NULL || request->allows_local ||
-        rf_host_port_parse(request->addr, 0, &service, NULL) < 0 ||
+    if (request->op == RF_LEASE_DELETE || request->lease.check == NULL ||
+        request->lease.allows_local ||
+        rf_host_port_parse(request->lease.member.addr, 0, &service, NULL) < 0 ||
         !rf_host_is_local_ip(service.host)) {
         return 0;
     }
     return rf_error_set(err, -EINVAL,
                         "addr %s is a loopback or link-local address, which a remote client cannot "
                         "have checked; use another, or start the registry with -allow-local-checks",
-                        RF_QUOTED(request->addr));
+                        RF_QUOTED(request->lease.member.addr));
 }
 
 static enum rf_access access_of(const struct rf_lease_request *request)
@@ -196,14 +220,15 @@ int rf_service_start_lease(const struct rf_service_context *context,
                            const struct rf_lease_request *request,
                            struct rf_pending_write **ret_pending, struct rf_error *err)
 {
-    const int code = rf_authorize(context, caller->token, access_of(request),
-                                  rf_slice_text(request->group != NULL ? request->group : ""), err);
+    const int code = rf_authorize(
+        context, caller->token, access_of(request),
+        rf_slice_text(request->lease.member.group != NULL ? request->lease.member.group : ""), err);
     if (code < 0) {
         return code;
     }
     struct rf_lease_request lease = *request;
-    lease.allows_local = context->info->writes->allows_local || context->principal.is_admin ||
-                         rf_address_is_loopback(&context->principal.address);
+    lease.lease.allows_local = context->info->writes->allows_local || context->principal.is_admin ||
+                               rf_address_is_loopback(&context->principal.address);
     if (rf_lease_request_check(&lease, err) < 0 || check_target(&lease, err) < 0) {
         return -EINVAL;
     }
@@ -215,8 +240,8 @@ int rf_service_reauthorize_lease(const struct rf_service_context *context,
                                  const struct rf_token *token,
                                  const struct rf_pending_write *pending, struct rf_error *err)
 {
-    return rf_authorize(context, token, access_of(&pending->lease),
-                        rf_slice_text(pending->lease.group), err);
+    return rf_authorize(context, token, access_of(&pending->request),
+                        rf_slice_text(pending->request.lease.member.group), err);
 }
 
 static struct rf_write_step result_of(const struct rf_pending_write *pending)
@@ -232,8 +257,8 @@ static struct rf_write_step result_of(const struct rf_pending_write *pending)
         step = ended(RF_CODE_UNCONFIRMED, "stored, but not confirmed by a majority of the "
                                           "registries; send it to the next registry too");
     }
-    const bool is_delete = pending->lease.op == RF_LEASE_DELETE;
-    step.instance = is_delete ? pending->lease.instance : result->instance;
+    const bool is_delete = pending->request.op == RF_LEASE_DELETE;
+    step.instance = is_delete ? pending->request.lease.member.instance : result->instance;
     step.ttl_s = is_delete ? 0 : result->ttl_s;
     return step;
 }
@@ -243,11 +268,12 @@ static struct rf_write_step take_result(const struct rf_service_context *context
                                         struct rf_pending_write *pending)
 {
     struct rf_write_origin *origin = &pending->origin;
-    struct rf_lease_request *lease = &pending->lease;
-    const bool is_renewal = lease->op == RF_LEASE_RENEW;
+    struct rf_lease_request *request = &pending->request;
+    const bool is_renewal = request->op == RF_LEASE_RENEW;
     struct rf_write_step step = result_of(pending);
     /* Another connection may have changed the TTL. The client knows only its own. */
-    const uint64_t ttl_s = step.ttl_s == 0 ? lease->ttl_s : rf_earlier(step.ttl_s, lease->ttl_s);
+    const uint64_t ttl_s = step.ttl_s == 0 ? request->lease.member.ttl_s
+                                           : rf_earlier(step.ttl_s, request->lease.member.ttl_s);
     uint64_t interval_ns =
         rf_earlier(ttl_s * RF_S / RF_HEARTBEATS_PER_TTL, RF_HEARTBEAT_MS_MAX * RF_MS);
     if (is_renewal && pending->result.code == -EAGAIN) {
@@ -261,8 +287,8 @@ static struct rf_write_step take_result(const struct rf_service_context *context
         step.event = RF_WRITE_RENEWED;
     } else {
         step.event = RF_WRITE_REGISTERED;
-        lease->op = RF_LEASE_RENEW;
-        lease->held_instance = step.instance;
+        request->op = RF_LEASE_RENEW;
+        request->held_instance = step.instance;
         origin->timeout_ms = 0;
     }
     origin->phase = RF_WRITE_IDLE;

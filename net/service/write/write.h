@@ -52,29 +52,33 @@ struct rf_write_step {
     uint32_t ttl_s;      /* of the stored lease; 0: none */
 };
 
-/* ---- for handlers ---- */
+static inline bool rf_write_is_stored(const struct rf_write_step *step)
+{
+    return step->code == RF_CODE_OK || step->code == RF_CODE_UNCONFIRMED;
+}
 
-/* Storage for a string field of a lease request. */
-struct rf_lease_text {
-    char text[RF_NAME_SIZE_MAX + 1];
-};
+/* ---- for handlers ---- */
 
 /* A request that is being parsed, with the storage for its strings. */
 struct rf_lease_draft {
-    struct rf_lease_request lease;
-    struct rf_lease_text group, id, addr, check, placement, hash_key, output;
+    struct rf_lease_request request;
+    size_t texts_count;
+    char texts[RF_FIELDS_MAX][RF_NAME_SIZE_MAX + 1];
     char meta[RF_META_TEXT_SIZE];
 };
 
-/* Copies `value` into `space`, and points *ret_text to it. Errors: -EINVAL it is too long or
- * contains a NUL. */
-RF_NODISCARD int rf_lease_text_copy(const char *name, struct rf_slice value,
-                                    struct rf_lease_text *space, const char **ret_text,
-                                    struct rf_error *err);
+/* Starts a request without fields, and returns its member. */
+struct rf_member *rf_lease_draft_init(struct rf_lease_draft *draft, enum rf_lease_op op);
 
-/* Parses the field `failure`. Errors: -EINVAL. */
-RF_NODISCARD int rf_lease_failure_parse(struct rf_slice name, enum rf_failure *ret_failure,
-                                        struct rf_error *err);
+/* Copies `value` into the draft, and points *ret_text to it. Errors: -EINVAL it is too long or
+ * contains a NUL. */
+RF_NODISCARD int rf_lease_draft_copy(struct rf_lease_draft *draft, const char *name,
+                                     struct rf_slice value, const char **ret_text,
+                                     struct rf_error *err);
+
+/* Sets a string or an enumeration of rf_lease_fields. Errors: -EINVAL. */
+RF_NODISCARD int rf_lease_draft_set(struct rf_lease_draft *draft, const struct rf_field *field,
+                                    struct rf_slice value, struct rf_error *err);
 
 /*
  * Authorizes, validates, copies and stages a PUT, DELETE, DRAIN or UNDRAIN.

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <sys/eventfd.h>
 
+#include "core/base/alloc.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
 
@@ -54,12 +55,10 @@ static struct rf_pending_write *pop_all(_Atomic(struct rf_pending_write *) *stac
 
 struct rf_write_inbox *rf_write_inbox_new(int wake_fd)
 {
-    struct rf_write_inbox *inbox = calloc(1, sizeof(*inbox));
-    if (inbox != NULL) {
-        atomic_init(&inbox->refs, 1);
-        (void)pthread_mutex_init(&inbox->lock, NULL); /* cannot fail without attributes */
-        inbox->wake_fd = wake_fd;
-    }
+    struct rf_write_inbox *inbox = rf_alloc(sizeof(*inbox));
+    atomic_init(&inbox->refs, 1);
+    (void)pthread_mutex_init(&inbox->lock, NULL); /* cannot fail without attributes */
+    inbox->wake_fd = wake_fd;
     return inbox;
 }
 
@@ -95,15 +94,11 @@ void rf_write_inbox_close(struct rf_write_inbox *inbox)
 /* ---- writes ---- */
 
 struct rf_pending_write *rf_pending_write_new(struct rf_write_queue *queue,
-                                              const struct rf_lease_request *lease)
+                                              const struct rf_lease_request *request)
 {
-    struct rf_lease_request copy = lease == NULL ? (struct rf_lease_request){0} : *lease;
-    const char **const texts[] = {&copy.group,     &copy.id,       &copy.addr, &copy.check,
-                                  &copy.placement, &copy.hash_key, &copy.meta, &copy.output};
-    size_t size = sizeof(struct rf_pending_write);
-    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
-        size += rf_text_size(*texts[i]);
-    }
+    struct rf_lease_request copy = request == NULL ? (struct rf_lease_request){0} : *request;
+    const size_t size =
+        sizeof(struct rf_pending_write) + rf_fields_size(rf_lease_fields, &copy.lease);
     const bool is_allowed =
         atomic_fetch_add(&queue->pending_size, size) + size <= RF_PENDING_WRITES_SIZE_MAX;
     struct rf_pending_write *pending = is_allowed ? calloc(1, size) : NULL;
@@ -112,13 +107,9 @@ struct rf_pending_write *rf_pending_write_new(struct rf_write_queue *queue,
         return NULL;
     }
     char *at = pending->strings;
-    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
-        *texts[i] = rf_text_put(&at, *texts[i]);
-    }
-    if (lease != NULL) {
-        pending->lease = copy;
-    }
-    pending->is_lease = lease != NULL;
+    rf_fields_put(rf_lease_fields, &copy.lease, &at);
+    pending->request = copy;
+    pending->is_lease = request != NULL;
     pending->queue = queue;
     pending->size = (uint32_t)size;
     return pending;

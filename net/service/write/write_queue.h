@@ -72,8 +72,8 @@ struct rf_write_origin {
 };
 
 struct rf_pending_write {
-    union {                            /* each queue carries one kind */
-        struct rf_lease_request lease; /* validated; the write owns the strings */
+    union {                              /* each queue carries one kind */
+        struct rf_lease_request request; /* validated; the write owns the strings */
         struct rf_admin_request admin;
     };
 
@@ -130,7 +130,7 @@ void rf_pending_write_complete(struct rf_pending_write *pending);
 
 /* ---- for workers ---- */
 
-/* `wake_fd` is an eventfd, borrowed until rf_write_inbox_close. NULL: out of memory. */
+/* `wake_fd` is an eventfd, borrowed until rf_write_inbox_close. */
 struct rf_write_inbox *rf_write_inbox_new(int wake_fd);
 
 /* Appends the writes that have returned to `writes`, oldest first. */
@@ -142,7 +142,7 @@ void rf_write_inbox_close(struct rf_write_inbox *inbox);
 /* Returns a write with a copy of `lease`, or a zeroed admin request if that is NULL. Returns NULL
  * at RF_PENDING_WRITES_SIZE_MAX or when out of memory. */
 struct rf_pending_write *rf_pending_write_new(struct rf_write_queue *queue,
-                                              const struct rf_lease_request *lease);
+                                              const struct rf_lease_request *request);
 void rf_pending_write_free(struct rf_pending_write *pending);
 
 /* Passes the write to the consumer. It returns through `inbox`; if that is NULL, it is freed on

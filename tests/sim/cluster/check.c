@@ -11,6 +11,7 @@
 
 #include "core/base/assert.h"
 #include "tests/sim/cluster/private.h"
+#include "tests/support/gossip_check.h"
 
 enum {
     ROUND_ROBIN_EVERY = 8,   /* events per round-robin check, which costs two cache misses */

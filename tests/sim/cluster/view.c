@@ -9,6 +9,7 @@
 #include "core/catalog/digest.h"
 #include "gossip/codec/tags.h"
 #include "tests/sim/cluster/private.h"
+#include "tests/support/gossip_check.h"
 
 size_t rf_sim_index(const struct rf_sim *sim, const char *name, size_t name_size)
 {
@@ -119,11 +120,14 @@ uint64_t rf_sim_digest(const struct rf_sim *sim, size_t index)
         char group[64];
         char addr[64];
         char replicas[64];
-        struct rf_member member;
-        if (is_in_ring(entry) &&
-            rf_member_from_tags(entry->name, tag_text(meta, "group", group),
-                                tag_text(meta, "addr", addr), tag_text(meta, "replicas", replicas),
-                                RF_MEMBER_ALIVE, &member, NULL, NULL) == 0) {
+        const char *weight = tag_text(meta, "replicas", replicas);
+        struct rf_member member = {.id = entry->name,
+                                   .group = tag_text(meta, "group", group),
+                                   .addr = tag_text(meta, "addr", addr),
+                                   .weight = RF_REPLICAS_DEFAULT};
+        const bool is_valid = weight == NULL || rf_member_parse_number(weight, &member.weight);
+        member.state = member.weight == 0 ? RF_MEMBER_DRAINING : RF_MEMBER_ALIVE;
+        if (is_in_ring(entry) && is_valid && rf_member_check(&member, NULL) == 0) {
             sum += rf_digest_member(&member);
         }
     }

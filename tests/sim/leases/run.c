@@ -187,12 +187,12 @@ static void start(struct run *run, int slot, bool has_file, bool is_renamed)
     RF_ASSERT(registry->leases != NULL);
     for (int member = 0; member <= MEMBERS_MAX && registry->has_file; member++) {
         const struct entry *saved = &registry->saved_ring[member];
-        const struct rf_lease_request fields = {.group = "web",
-                                                .id = ids[member],
-                                                .addr = saved->addr,
-                                                .instance = saved->instance,
-                                                .weight = saved->weight,
-                                                .ttl_s = member < MEMBERS_MAX ? TTL_MS / 1000 : 0};
+        const struct rf_lease fields = {.member.group = "web",
+                                        .member.id = ids[member],
+                                        .member.addr = saved->addr,
+                                        .member.instance = saved->instance,
+                                        .member.weight = saved->weight,
+                                        .member.ttl_s = member < MEMBERS_MAX ? TTL_MS / 1000 : 0};
         RF_ASSERT(!saved->is_running ||
                   rf_leases_restore(registry->leases, &fields, RF_REASON_REGISTERED, 1) == 0);
     }
@@ -241,9 +241,9 @@ static void follow_view(struct run *run, int slot)
         struct entry *entry = &registry->ring[view.id[0] - 'a'];
         *entry = (struct entry){.is_running = is_running, .is_unhealthy = view.is_unhealthy};
         if (is_running) {
-            entry->instance = view.lease->instance;
-            entry->weight = view.lease->weight;
-            (void)snprintf(entry->addr, sizeof(entry->addr), "%s", view.lease->addr);
+            entry->instance = view.lease->member.instance;
+            entry->weight = view.lease->member.weight;
+            (void)snprintf(entry->addr, sizeof(entry->addr), "%s", view.lease->member.addr);
         }
     }
     uint32_t ttl_s = 0;
@@ -271,12 +271,12 @@ static void save(struct world *world, int slot)
 }
 
 struct found_check {
-    struct rf_lease_request lease;
+    struct rf_lease lease;
     struct rf_lease_check_result result;
     bool is_suspect;
 };
 
-static void take_check(void *context, const struct rf_lease_request *lease,
+static void take_check(void *context, const struct rf_lease *lease,
                        const struct rf_lease_check_result *own, bool is_suspect)
 {
     *(struct found_check *)context = (struct found_check){*lease, *own, is_suspect};
@@ -289,13 +289,13 @@ static void check(struct world *world, int slot)
     struct found_check found = {0};
     rf_leases_visit_checks(registry->leases, take_check, &found);
     struct rf_lease_check_result *result = &found.result;
-    if (registry->check.instance != found.lease.instance) {
-        registry->check.instance = found.lease.instance;
+    if (registry->check.instance != found.lease.member.instance) {
+        registry->check.instance = found.lease.member.instance;
         registry->check.started_ms = world->now_ms;
         registry->check.failures = found.is_suspect;
     }
     const int age_ms = world->now_ms - registry->check.started_ms;
-    if (found.lease.instance == 0 || age_ms < 0) {
+    if (found.lease.member.instance == 0 || age_ms < 0) {
         return;
     }
     if (world_answers(world, slot, 0)) {
@@ -317,15 +317,15 @@ static struct rf_lease_request request_of(const struct process *process, enum rf
 {
     return (struct rf_lease_request){
         .op = op,
-        .group = "web",
-        .id = ids[process->member],
-        .instance = process->instance,
+        .lease.member.group = "web",
+        .lease.member.id = ids[process->member],
+        .lease.member.instance = process->instance,
         .held_instance = op == RF_LEASE_PUT ? 0 : process->held_instance,
-        .addr = process->addr,
-        .check = process->member == 0 ? "tcp" : NULL,
-        .has_weight = true,
-        .weight = op == RF_LEASE_RENEW ? process->held_weight : process->weight,
-        .ttl_s = TTL_MS / 1000,
+        .lease.member.addr = process->addr,
+        .lease.check = process->member == 0 ? "tcp" : NULL,
+        .lease.member.has_weight = true,
+        .lease.member.weight = op == RF_LEASE_RENEW ? process->held_weight : process->weight,
+        .lease.member.ttl_s = TTL_MS / 1000,
     };
 }
 
@@ -496,8 +496,11 @@ static void write_others(struct rf_leases *leases, enum rf_lease_op op, long cou
     for (long i = 0; i < count; i++) {
         char id[24];
         (void)snprintf(id, sizeof(id), "%ld", i);
-        const struct rf_lease_request request = {
-            .op = op, .group = "other", .id = id, .addr = "10.0.1.1:80", .ttl_s = 300};
+        const struct rf_lease_request request = {.op = op,
+                                                 .lease.member.group = "other",
+                                                 .lease.member.id = id,
+                                                 .lease.member.addr = "10.0.1.1:80",
+                                                 .lease.member.ttl_s = 300};
         struct rf_lease_result result;
         uint64_t version;
         RF_ASSERT(rf_leases_write(leases, &request, NULL, NULL, &result, &version, NULL) == 0);

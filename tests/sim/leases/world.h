@@ -23,7 +23,7 @@
 #ifndef RF_TESTS_SIM_LEASES_WORLD_H
 #define RF_TESTS_SIM_LEASES_WORLD_H
 
-#include "tools/registry/source/lease/state/leases.h"
+#include "core/lease/leases.h"
 
 enum {
     SLOTS_MAX = 5,

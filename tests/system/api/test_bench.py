@@ -74,8 +74,8 @@ def test_the_baseline_is_the_program_that_is_named(cluster):
     other = cluster.dir / "other"
     other.write_text(f'#!/bin/sh\ntouch "$0.ran"\nexec "{cluster.build.registry}" "$@"\n')
     other.chmod(0o700)
-    report = report_of(compare(cluster, "-baseline", other, "-peers=false", "-protocols", "binary,grpc,http"))
+    report = report_of(compare(cluster, "-baseline", other, "-peers=false", "-tls", "-protocols", "binary,grpc,http"))
     assert other.with_suffix(".ran").exists()
     assert {(ratio["name"], ratio["over"]) for ratio in report["ratios"]
             if "baseline" in ratio["over"] and ratio["engine"] == ratio["over_engine"] == "epoll"} == \
-        {("registry", "baseline"), ("registry-grpc", "baseline-grpc"), ("registry-http", "baseline-http")}
+        {(f"registry{protocol}{tls}", f"baseline{protocol}{tls}") for protocol in ("", "-grpc", "-http") for tls in ("", "-tls")}

@@ -286,7 +286,9 @@ def start_on_a_host(cluster, *options):
 
 
 def put(registry, name, addr, **fields):
-    return registry.request("PUT", f"/v1/groups/web/members/{name}", {"addr": addr, "ttl": 600, **fields})
+    """Repeats an unconfirmed write. A registry waits only 100 ms for its peers, which may still be connecting."""
+    request = "PUT", f"/v1/groups/web/members/{name}", {"addr": addr, "ttl": 600, **fields}
+    return until(lambda: (reply := registry.request(*request)).status != 202 and reply, "the write is confirmed or refused")
 
 
 def was_reached(listener):

@@ -232,14 +232,13 @@ def test_the_command_goes_on_to_the_next_registry(cluster, registry):
     assert marks(registry) == [("a", None)]
 
 
-@pytest.mark.parametrize("tags, text", [((), "a Go registry"), (("-tag=peer-version=1",), "a registry of an older release")])
 @pytest.mark.embedded_only("those registries do not list a group in etcd")
-def test_it_is_refused_beside_a_registry_that_could_not_see_it(cluster, registry, tags, text):
+def test_it_is_refused_beside_a_registry_that_could_not_see_it(cluster, registry):
     assert put(registry, "c") == drain(registry, "c")[0] == 200
-    other = cluster.serf("old", "-tag=group=registry-group", "-tag=addr=127.0.0.1:1", "-tag=replicas=10000", *tags,
+    other = cluster.serf("old", "-tag=group=registry-group", "-tag=addr=127.0.0.1:1", "-tag=replicas=10000",
                          f"-join={registry.gossip}")
     registry.await_state("registry-group", "old", "alive")
-    assert f"{text} is alive" in registry.regfast("drain", "web", "a", "-force", code=1).stderr
+    assert "a Go registry is alive" in registry.regfast("drain", "web", "a", "-force", code=1).stderr
     registry.regfast("undrain", "web", "c")
     other.send_signal(signal.SIGINT)
     until(lambda: drain(registry, "a")[0] == 200, "the other has left")

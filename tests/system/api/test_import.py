@@ -13,9 +13,10 @@ import threading
 import pytest
 from harness import TOP, need, until
 
-SAMPLES = TOP / "tests/fuzz/corpus/import"
 CHANCE = random.Random(1)
 VECTORS = TOP / "tests/vectors/import"
+GUIDE = (TOP / "docs/guides/migration.md").read_text()
+PATHS = [f"/{CHANCE.getrandbits(40):x}/{i}.png" for i in range(300)]
 KEYS = ["".join(CHANCE.choices("abcdefgh0123:/{}é€", k=1 + i % 40)) for i in range(int(os.getenv("RF_KEYS", "200")))]
 
 
@@ -38,16 +39,30 @@ class Case:
         assert (run.returncode, run.stderr) == (0, "")
         return sum(line != f"{key}\t{owner}" for line, key, owner in zip(run.stdout.splitlines(), keys, owners, strict=True))
 
-    def read(self, path, problems=(), version="2.6.12"):
-        """The pools of a file. `problems` has the line of each problem, and a part of its text."""
-        run = self.regfast("import", "-json", *(["-haproxy-version", version] if version else []), path)
-        answer = json.loads(run.stdout)
-        assert run.stderr.splitlines() == ["regfast: {file}:{line}: {text}".format(**p) for p in answer["problems"]]
-        assert [problem["line"] for problem in answer["problems"]] == [line for line, _ in problems], run.stderr
-        for problem, (_, text) in zip(answer["problems"], problems):
-            assert text in problem["text"]
-        assert run.returncode == (1 if problems else 0)
-        return answer["pools"]
+    def sample(self, placement, servers, keys=PATHS):
+        """The lines that a proxy with this placement would log."""
+        return self.cluster.regfast("match", "-placement", placement, "-servers", servers, "-", input="\n".join(keys)).stdout
+
+    def measure(self, servers, text, *options, code=0):
+        """The report of import, with its standard error as "causes"."""
+        run = self.cluster.regfast("import", "-json", "-servers", servers, *options, "-", input=text, code=code)
+        report = json.loads(run.stdout)
+        assert bool(report["commands"]) == (code == 0) == (run.stderr == "")
+        return report | {"causes": run.stderr}
+
+    def check_commands(self, servers, path, group="cache"):
+        """Imports a log, runs the printed commands in a shell, and compares the group's owners with the log."""
+        registry = self.cluster.registry()
+        text = self.cluster.regfast("import", "-group", group, "-servers", servers, path).stdout
+        commands = re.findall("(?m)^regfast (register .*)", text.replace("HOST:PORT", "10.9.9.9:1"))
+        for command in commands:
+            self.cluster.start("sh", "-c", f"exec {self.cluster.build.regfast} {command} -registries {registry.gossip}")
+        for _, _, _, _, name, *_ in map(shlex.split, commands):
+            registry.await_state(group, name, "alive")
+        keys, owners = zip(*(line.split("\t") for line in path.read_text().splitlines() if "\t" in line and line[0] != "#"))
+        lines = registry.regfast("match", group, "-", input="\n".join(keys)).stdout.splitlines()
+        assert [line.split("\t")[1] for line in lines] == list(owners)
+        return registry, re.search(r"Best placement: (\S+)\. ", text)[1]
 
 
 class TestLists(Case):
@@ -93,166 +108,104 @@ class TestLists(Case):
             assert text in run.stderr
 
 
-class TestFiles(Case):
-    def check_sample(self, name, rule, servers, problems, share=0):
-        pools = self.read(SAMPLES / name, problems)
-        assert [(pool["name"], pool["moves_share"]) for pool in pools] == \
-            [("cache", share), ("broken", None), ("modulo", 0.375), ("turns", None)]
-        assert pools[0]["placement"] == rule
-        assert ["{addr} {hash_key} {weight} {state}".format(**server) for server in pools[0]["servers"]] == servers
-
-    def test_nginx_is_read_past_its_mistakes(self):
-        self.check_sample(
-            "nginx.conf", "nginx",
-            ["10.0.0.9:80 10.0.0.9:80 1 backup", "10.0.0.1:80 10.0.0.1 2 up", "[::1]:81 [::1]:81 1 down",
-             "unix:/run/a.sock unix:/run/a.sock 1 up"],
-            [(16, "variable"), (17, "weight 'x'"), (18, "template"), (19, "'server'"), (19, "'c:80'"), (21, "shuffle")])
-
-    def test_haproxy_is_read_past_its_mistakes(self):
-        self.check_sample(
-            "haproxy.cfg", "haproxy:djb2:avalanche",
-            ["${A}:80 2 2 up", "10.0.0.2:80 1 0 down", "web.example:80 4 2 up", "web.example:80 5 2 up",
-             "10.0.0.3:80 6 2 backup"],
-            [(16, "sha1"), (17, ".if"), (18, "variable"), (20, "twice")], share=None)
-
-    def test_twemproxy_is_read_past_its_mistakes(self):
-        self.check_sample(
-            "nutcracker.yml", "ketama:fnv1a_64:tag={}",
-            ["10.0.0.1:11211 10.0.0.1:11211 2 up", "10.0.0.2:6379 second 1 up", "/run/a.sock /run/a.sock: 1 up"],
-            [(11, "YAML"), (13, "sha1"), (15, "HOST:PORT:WEIGHT"), (16, "template")])
-
-    def test_includes_are_followed_but_not_in_a_circle(self):
-        self.write("sites/a.conf", "upstream a { include servers; }\ninclude main;")
-        self.write("servers", "server a:1; server b:1;")
-        os.mkfifo(self.directory / "pipe")
-        path = self.write("main", "include sites/*.conf; include sites/*.none;\n\ninclude gone;\ninclude pipe;\ninclude no/*;")
-        [pool] = self.read(path, [(2, "includes itself"), (3, "No such file"), (4, "not a regular file"), (5, "directory")])
-        assert (pool["file"], len(pool["servers"])) == (f"{self.directory}/sites/a.conf", 2)
-
-    def test_shared_points_move_only_if_ids_sort_otherwise_than_lines(self):
-        path = self.write("ties", """upstream a { hash $uri consistent; server 10.0.0.1; server unix:10.0.0.1; }
-                                     upstream b { hash $uri consistent; server unix:10.0.0.1; server 10.0.0.1; }""")
-        assert [pool["moves_share"] for pool in self.read(path)] == [0, 1]
-
-    def test_weights_too_great_for_a_member_are_scaled_down(self):
-        path = self.write("heavy", "a:\n  servers: ['::1:1:100000', '::2:1:1']\n"
-                                   "b:\n  servers: ['a:1:1000001', 'b:1:1000000']")
-        pool, _ = self.read(path, [(3, "65535")])
-        assert ([server["weight"] for server in pool["servers"]], pool["moves_share"]) == ([50000, 1], 0)
+class TestSamples(Case):
+    THREE = "a:80,b:80=2,c:80"
 
     def test_the_example_of_the_help_is_true(self):
-        path = self.write("nginx.conf", "\n" * 11 + """upstream cache {
-            hash $request_uri consistent; server 10.0.0.7; server 10.0.0.8:81 weight=2; }""")
-        printed = self.regfast("import", path).stdout.replace(str(path), path.name)
-        example = re.search(r"(?s)\$ regfast import nginx.conf\n(.*?) \.\.\.\n", self.regfast("help", "import").stdout)[1]
-        assert printed.startswith(example) and "regfast register" in example
+        self.write("keys.log", self.sample("nginx", "a:80,b:80=2") * 3)
+        command, printed = re.search(r"(?s)\$ regfast (import .*?) keys.log\n(.*-weight 2)", self.regfast("help", "import").stdout).groups()
+        assert self.regfast(*command.split(), self.directory / "keys.log").stdout.split() == printed.split()
 
-    def test_what_is_no_configuration_is_refused(self):
+    @pytest.mark.parametrize("placement", [
+        "v1", "crc32", "nginx", "ketama", "ketama:one_at_a_time", "ketama:fnv1a_64:tag={}", "ketama:npm", "ketama_plain",
+        "ring_hash", "uhashring", "haproxy", "haproxy:djb2", "haproxy_3.0:wt6:avalanche", "haproxy_addr", "haproxy_addr_port:crc32"])
+    def test_each_placement_is_found(self, placement):
+        servers = ",".join(f"10.0.0.{i}:80" for i in range(1, 8))  # npm rounds differently for seven
+        keys = [f"{path}{{{i * 7919}}}{path}" for i, path in enumerate(PATHS * 8)]
+        report = self.measure(servers, self.sample(placement, servers, keys))
+        assert (report["placement"], report["keys"], report["agree"]) == (placement, 2400, 2400)
+
+    def test_placements_that_the_sample_cannot_tell_apart_are_named(self):
+        text = self.sample("ketama", self.THREE)
+        assert self.measure(self.THREE, text)["ties"] == ["ketama:tag={}", "ketama:npm"]
+        report = self.measure(self.THREE, text, "-placement", "ketama:npm")
+        assert report["ties"] == [] and "-placement ketama:npm " in report["commands"][0]
+
+    def test_a_wrong_list_does_not_agree(self):
+        text = self.sample("haproxy", self.THREE)
+        for servers, cause in [("a:80,b:80,c:80", "weight"), ("c:80,b:80=2,a:80", "order"), ("a:80,b:80=2", "'c:80' of line"),
+                               (self.THREE + ",d:80", "'d:80' has 0 keys"), ("a:80,b:80=500,c:80", "nginx was not tried")]:
+            report = self.measure(servers, text, code=1)
+            assert report["agree"] < report["keys"] == 300 and cause in report["causes"], servers
+
+    def test_a_key_with_two_servers_does_not_agree(self):
+        text = self.sample("nginx", self.THREE)
+        report = self.measure(self.THREE, "/x\ta:80\n/x\tb:80\n/x\ta:80\n" + text, code=1)
+        assert (report["placement"], report["agree"], report["keys"]) == ("nginx", 300, 301)
+        assert "'/x' went to both 'a:80' and 'b:80'" in report["causes"]
+
+    def test_too_few_keys_prove_nothing(self):
+        for servers, keys, cause in [(self.THREE, PATHS[:49] * 9, "49 distinct keys"), ("a:80,b:80=0", PATHS, "Only one server"),
+                                     ("a:80=400,b:80", PATHS, "each needs at least 5")]:
+            report = self.measure(servers, self.sample("nginx", servers, keys), code=1)
+            assert report["agree"] == report["keys"] and cause in report["causes"]
+        report = self.measure(self.THREE, "/x a:80\n", code=1)
+        assert "a tab" in report["causes"] and (report["placement"], report["ties"]) == (None, [])
+
+    def test_retries_count_for_the_first_server_and_lines_without_one_are_skipped(self):
+        text = self.sample("nginx", self.THREE).replace("a:80\n", "a:80, c:80\n").replace("b:80\n", "b:80\r\n")
+        report = self.measure(self.THREE, "# key\tserver\n/a\t-\n/b\t\n/c\t-:-\n/d\t<NOSRV>\n-\ta:80\n\ta:80\nStarted.\n" + text.strip())
+        assert (report["lines"], report["skipped"], report["agree"]) == (308, 8, 300)
+
+    def test_only_the_beginning_of_a_huge_file_is_read_and_claimed(self):
+        path = self.write("log", self.sample("nginx", self.THREE, map(str, range(100_000))) + "/x\td:80\n")
+        printed = self.cluster.regfast("import", "-placement", "nginx", "-servers", self.THREE, path).stdout
+        assert "Lines read: 100000, the beginning of the file." in printed and "100000 of 100000 keys" in printed
+
+    def test_mistakes_are_named(self):
         for arguments, code, text in [
-            ([self.directory / "gone"], 1, "No such file"), ([self.directory], 1, "Is a directory"), (["/dev/zero"], 1, "16 MiB"),
-            (["/dev/null"], 3, "no upstream"), (["-format", "haproxy", SAMPLES / "nginx.conf"], 3, "no backend"),
-            (["-haproxy-version", "3", SAMPLES / "haproxy.cfg"], 2, "such as 3.0.11"),
+            ("-servers a /gone", 1, "No such file"), ("-servers a /", 1, "Is a directory"), ("-servers a /dev/zero", 1, "KEY<TAB>SERVER"),
+            ("/dev/null", 2, "-servers is missing"), ("-servers a,a /dev/null", 2, "twice"), ("-servers a -placement x -", 2, "nginx"),
+            (f"-servers a -group {'g' * 256} -", 2, "255"),
         ]:
-            run = self.regfast("import", *arguments)
+            run = self.regfast("import", *arguments.split())
             assert (run.returncode, run.stdout) == (code, ""), arguments
             assert text in run.stderr
 
 
-class TestVerdicts(Case):
-    SERVERS = "server a 10.0.0.1:80\nserver b 10.0.0.2:80\n"
-
-    def backend(self, lines, version="2.6.12"):
-        [pool] = self.read(self.write("file", f"backend b\nbalance uri\nhash-type consistent\n{lines}\n"), version=version)
-        return pool
-
-    def upstream(self, lines):
-        [pool] = self.read(self.write("file", f"upstream u {{ {lines} }}"))
-        return pool
-
-    @staticmethod
-    def assert_doubt(pool, text):
-        assert pool["moves_share"] is None and pool["verdict"].startswith("Keys may move") and text in pool["verdict"], pool
-
-    def test_the_version_of_haproxy_decides(self):
-        for versions, placement in ("1.8 2.9.15 3.2.7 3.3 3.4.0", "haproxy"), ("3.0.0 3.0.11-1+deb13u4 3.1.8 3.2.6", "haproxy_3.0"):
-            for version in versions.split():
-                pool = self.backend(self.SERVERS, version)
-                assert (pool["placement"], pool["moves_share"]) == (placement, 0), version
-        for version, text in (None, "-haproxy-version"), ("3.2", "three numbers"), ("3.0.20", "Compare"), ("4.0.1", "Compare"):
-            self.assert_doubt(self.backend(self.SERVERS, version), text)
-        for lines in "server a 10.0.0.1:80", "default-server hash-key addr\n" + self.SERVERS:
-            assert self.backend(lines, None)["moves_share"] == 0
-
-    def test_haproxy_settings_that_are_not_understood_are_named(self):
-        for lines, text in {
-            "balance hdr(Host) use_domain_only": "use_domain_only", "balance hash src": "hash src",
-            "balance hash path,sha1": "sha1", "server c web.example:80": "several addresses",
-            "server c web.example:80 resolvers r": "DNS supplies", "server-template t 3 _web._tcp.example": "DNS supplies",
-            "server c 10.0.0.3": "port of '10.0.0.3'", "server c *:80": "'*:80'", 'server c "${C}:80"': "${C}",
-            "server c 10.0.0.3:80 agent-check": "agent of 'c'", "load-server-state-from-file global": "state file",
-            "hash-balance-factor 150": "busy", "hash-preserve-affinity maxconn": "busy", "stick on src": "sessions",
-            "balance roundrobin\ncookie S insert": "sessions", "server c 10.0.0.3:80 hash-key addr": "differ",
-            "default-server hash-key other": "'other'", "default-server hash-key addr\nserver c /run/c": "no IP address",
-            "default-server hash-key addr\nserver c 10.0.0.1:81": "'c' and 'a' share", "server c 10.0.0.3:80 id 1048578": "share",
-            "default-server backup": "only backup", "http-request set-path /a": "line 4",
-            "balance hdr(Key)\nhttp-request set-header key a": "line 5",
-        }.items():
-            self.assert_doubt(self.backend(f"{lines}\n{self.SERVERS}"), text)
-        self.assert_doubt(self.backend(self.SERVERS + "frontend f\nhttp-request normalize-uri path-merge-slashes"), "line 7")
-        assert self.backend(self.SERVERS + "http-request set-header Key a")["moves_share"] == 0
-        assert "no fixed server" in self.backend("mode tcp\n" + self.SERVERS)["verdict"]
-        assert self.backend(self.SERVERS + "server c web.example:80 backup\nserver d other:80 disabled")["moves_share"] == 0
-
-    def test_nginx_settings_that_are_not_understood_are_named(self):
-        servers = "server 10.0.0.1; server 10.0.0.2;"
-        for lines, text in {
-            "hash $shard consistent;": "'$shard'", "hash $host$binary_remote_addr consistent;": "'$binary_remote_addr'",
-            "hash $uri consistent; server web.example resolve;": "several addresses",
-            "hash $uri consistent; server 10.0.0.3 max_conns=9;": "busy", "sticky cookie s;": "sticky",
-        }.items():
-            self.assert_doubt(self.upstream(lines + servers), text)
-        self.assert_doubt(self.read(VECTORS / "one-name.conf")[0], "'multi.test:8080'")
-        pool = self.upstream(f"hash ${{host}}:$arg_id consistent; {servers} server 10.0.0.3 weight=50 down;")
-        assert 0.2 < pool["moves_share"] < 0.7 and "after 20 points" in pool["verdict"]
-
-
 class TestCommands(Case):
-    """The printed commands run in a shell, and the group that they form is asked."""
+    FOUR = "s1,s2,s3,s4"
+    RECORDED = {  # the list that describes the configuration, the placement, and what the proxy cuts from a key
+        "addr-port": ("s1@10.0.0.1:80,s2=3@10.0.0.1:81,s3=2@[2001:db8::3]:80,s4@[2001:DB8:0::3]:81", "haproxy_addr_port:djb2:avalanche"),
+        "binary-address": ("10.0.0.1:80,10.0.0.2:80,10.0.0.3:80", "nginx:binary_addr"),
+        "domain-only": (FOUR, "haproxy", r"www\.|\.example"),
+        "haproxy-3.0": (FOUR, "haproxy_3.0"),
+        "haproxy-3.2": ("s1=256,s2=100@70000,s3=200", "haproxy"),
+        "hash-key": ("s1@10.0.0.1:80,s2@10.0.0.2:80,s3@10.0.0.3:80,s4@10.0.0.4:80", "haproxy_addr"),
+        "header-comma": (FOUR, "haproxy", ",[^\t]*"),
+        "source": (FOUR, "haproxy:source:avalanche"),
+        "source-ipv6": ("s1@10.0.0.1:80,s2=2@[2001:db8::2]:80,s3@[2001:db8::3]:80", "haproxy_addr:source"),
+        "track": ("s1,s2=0,s3,s4", "haproxy"),
+    }
 
-    def register(self, *arguments):
-        registry = self.cluster.registry()
-        text = self.cluster.regfast("import", *arguments).stdout
-        commands = re.findall("(?m)^regfast (register .*)", text)
-        for command in commands:
-            self.cluster.start("sh", "-c", f"exec {self.cluster.build.regfast} {command} -registries {registry.gossip}")
-        for _, _, group, _, name, *_ in map(shlex.split, commands):
-            registry.await_state(group, name, "alive")
-        return registry, " ".join(text.split())
-
-    @pytest.mark.parametrize("name", sorted(path.stem for path in VECTORS.glob("*.tsv")))
+    @pytest.mark.parametrize("name", RECORDED)
     def test_the_group_has_the_recorded_owners(self, name):
-        head, *rows = [line.split("\t") for line in (VECTORS / f"{name}.tsv").read_text().splitlines()]
-        [path] = VECTORS.glob(f"{name}.c*")
-        registry, text = self.register(*(["-haproxy-version", head[1].split()[-1]] if "HAProxy" in head[1] else []), path)
-        assert "No key moves" in text
-        keys = [key.split(",")[0] if "up to its first comma" in text else key for key, _ in rows]
-        lines = registry.regfast("match", text.split()[1], "-", input="\n".join(keys)).stdout.splitlines()
-        assert [line.split("\t")[1] for line in lines] == [owner for _, owner in rows]
+        servers, placement, *unhashed = self.RECORDED[name]
+        text = re.sub("".join(unhashed), "", (VECTORS / f"{name}.tsv").read_text())
+        assert self.check_commands(servers, self.write("log", text))[1] == placement
 
-    def test_names_are_quoted_and_ids_are_unique(self):
-        registry, _ = self.register("-format", "twemproxy", self.write("file", """a:
-          hash_tag: "{}"
-          servers: ["10.0.0.1:1:2 it's;*", "::1:2:1"]\nb:
-          servers: ["10.0.0.1:3:1 it's;*"]"""))
-        assert {(name, m["addr"], m["hash_key"], m["weight"]) for group in "ab" for name, m in registry.members(group).items()} == {
-            ("a-it's;*", "10.0.0.1:1", "it's;*", 2), ("a-::1:2", "[::1]:2", "::1:2", 1), ("b-it's;*", "10.0.0.1:3", "it's;*", 1)}
-        assert registry.get("/v1/groups/a")["placement"] == "ketama:fnv1a_64:tag={}"
+    @pytest.mark.parametrize("name", ["domain-only", "hash-src", "header-comma", "track"])
+    def test_no_commands_are_printed_if_the_key_or_the_servers_are_not_what_they_seem(self, name):
+        report = self.measure(self.FOUR, (VECTORS / f"{name}.tsv").read_text(), code=1)
+        assert report["agree"] < report["keys"] == 60 and "balance hash src" in report["causes"]
 
-    def test_only_servers_that_get_keys_have_a_command(self):
-        [pool] = self.read(self.write("file", "upstream u { server 10.0.0.1 down; server 10.0.0.2 backup; server unix:/a; }"))
-        assert [server["command"] for server in pool["servers"]] == \
-            [None, None, "regfast register -group u -id unix:/a -addr HOST:PORT -placement nginx -hash-key unix:/a -weight 1"]
-        assert "Where a command has HOST:PORT" in pool["notes"][-1]
+    def test_names_are_quoted_and_only_servers_with_a_weight_are_registered(self):
+        servers = "10.0.0.1:1=2@it's;*,[::1]:2,$(x) `y`,down:1=0"
+        keys = [f"{path}{{{i * 7919}}}" for i, path in enumerate(PATHS)]
+        registry, placement = self.check_commands(servers, self.write("log", self.sample("ketama:murmur:tag={}", servers, keys)), "a;b")
+        assert {(name, m["addr"], m["hash_key"], m["weight"]) for name, m in registry.members("a;b").items()} == {
+            ("10.0.0.1:1", "10.0.0.1:1", "it's;*", 2), ("[::1]:2", "[::1]:2", "[::1]:2", 1), ("$(x) `y`", "10.9.9.9:1", "$(x) `y`", 1)}
+        assert placement == "ketama:murmur:tag={}"
 
 
 class Cache(socketserver.StreamRequestHandler):
@@ -265,21 +218,21 @@ class Cache(socketserver.StreamRequestHandler):
 
 @pytest.mark.full
 class TestPrograms(Case):
-    """Each program runs with a file. What import makes of that file must give the program's owners."""
+    """Each program runs, and import must find a placement that gives its owners."""
 
     def start(self, program, *arguments):
         need(program)
         self.program = self.cluster.start(program, *arguments)
 
-    def ask(self, pool, request, end, pattern):
+    def ask(self, pool, request, end, pattern, keys=KEYS):
         """Sends a request for each key to the pool's socket, and returns what `pattern` finds in the replies."""
         with socket.socket(socket.AF_UNIX) as peer, peer.makefile("rb") as replies:
-            until(lambda: peer.connect_ex(f"{self.directory}/{pool['name']}") == 0 or not self.program.running(),
+            until(lambda: peer.connect_ex(f"{self.directory}/{pool}") == 0 or not self.program.running(),
                   "the program listens")
             assert self.program.running(), self.program.log()
             peer.settimeout(60)
             lines = []
-            for key in KEYS:
+            for key in keys:
                 peer.sendall((request % key).encode())
                 while (line := replies.readline()) not in (end, b""):
                     lines.append(line.decode().strip())
@@ -288,34 +241,88 @@ class TestPrograms(Case):
     def ask_http(self, pool):
         return self.ask(pool, "HEAD / HTTP/1.1\r\nHost: a\r\nKey: %s\r\n\r\n", b"\r\n", "^owner: (.*)")
 
-    def check(self, pool, field, owners):
-        servers = [f"{s[field]}={s['weight']}@{s['hash_key']}" for s in pool["servers"] if s["state"] == "up"]
-        assert pool["moves_share"] == 0
-        assert self.differences(pool["placement"], servers, KEYS, owners) == 0, pool["placement"]
+    def check(self, placement, servers, owners):
+        assert self.differences(placement, servers.split(","), KEYS, owners) == 0, placement
+        text = "".join(f"{key}\t{owner}\n" for key, owner in zip(KEYS, owners))
+        if "tag=::" not in placement:
+            report = json.loads(self.regfast("import", "-json", "-servers", servers, "-", text=text).stdout)
+            assert placement in (report["placement"], *report["ties"]) and report["agree"] == len(set(KEYS))
 
-    def test_nginx(self):
+    def request_paths(self, pool, query=""):
+        self.ask(pool, f"HEAD %s{query} HTTP/1.1\r\nHost: a\r\n\r\n", b"\r\n", "", PATHS)
+
+    @staticmethod
+    def recipe(language):
+        return re.findall(rf"(?s)```{language}\n(.*?)```", GUIDE)
+
+    def nginx(self, http):
         paths = " ".join(f"{kind}_temp_path {self.directory};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
         path = self.write("file", f"""
             daemon off; master_process off; pid {self.directory}/pid; events {{}}
             http {{
-                access_log off; keepalive_requests 1000000; {paths}
-                upstream pool {{  # the servers need not answer: nginx says which one it tried
-                    server 127.0.0.9:1 backup;
-                    hash $http_key consistent;
-                    server 127.0.0.1:1 max_fails=0;
-                    server 127.0.0.1:1 max_fails=0 weight=2;
-                    server 127.0.0.2 max_fails=0 weight=3;
-                    server 127.0.0.3:1 down;
-                    server unix:/nonexistent:1 max_fails=0;
-                }}
-                server {{
-                    listen unix:{self.directory}/pool;
-                    location / {{ proxy_pass http://pool; proxy_next_upstream off; add_header owner $upstream_addr always; }}
-                }}
+                keepalive_requests 1000000; {paths} {http}
             }}""")
         self.start("nginx", "-e", "stderr", "-g", "error_log stderr emerg;", "-c", path)
-        [pool] = self.read(path)
-        self.check(pool, "addr", self.ask_http(pool))
+
+    def test_nginx(self):
+        self.nginx(f"""
+            access_log off;
+            upstream pool {{  # the servers need not answer: nginx says which one it tried
+                server 127.0.0.9:1 backup;
+                hash $http_key consistent;
+                server 127.0.0.1:1 max_fails=0;
+                server 127.0.0.1:1 max_fails=0 weight=2;
+                server 127.0.0.2 max_fails=0 weight=3;
+                server 127.0.0.3:1 down;
+                server unix:/nonexistent:1 max_fails=0;
+            }}
+            server {{
+                listen unix:{self.directory}/pool;
+                location / {{ proxy_pass http://pool; proxy_next_upstream off; add_header owner $upstream_addr always; }}
+            }}""")
+        self.check("nginx", "127.0.0.1:1=2,127.0.0.2:80=3@127.0.0.2,127.0.0.3:1=0,unix:/nonexistent:1", self.ask_http("pool"))
+
+    def test_nginx_with_the_log_format_of_the_guide(self):
+        log = self.directory / "keys.log"
+        self.nginx(self.recipe("nginx")[0].replace("/var/log/nginx/keys.log", str(log)) + f"""
+            upstream pool {{  # no server answers, so nginx tries and logs them all
+                hash $request_uri consistent;
+                server 127.0.0.1:1 max_fails=0; server 127.0.0.2:1 max_fails=0 weight=2; server [::1]:1 max_fails=0;
+                server 127.0.0.3:1 down;
+            }}
+            server {{ listen unix:{self.directory}/pool; location / {{ proxy_pass http://pool; }} }}""")
+        self.request_paths("pool", '?q="é\\')
+        until(lambda: log.read_text().count("\n") == len(PATHS), "all requests are logged")
+        servers = "127.0.0.1:1,127.0.0.2:1=2,[::1]:1,127.0.0.3:1=0"
+        assert log.read_text().count(", ") == 2 * len(PATHS) and self.measure(servers, log.read_text())["agree"] == len(PATHS)
+        assert self.check_commands(servers, self.write("first", re.sub(", .*", "", log.read_text())))[1] == "nginx"
+
+    @pytest.mark.parametrize("balance, key", [("uri", "%HP"), ("uri whole", "%HU"), ("hdr(Key)", "%[var(txn.key)]")])
+    def test_haproxy_with_the_log_format_of_the_guide(self, balance, key):
+        assert key in GUIDE
+        log = self.directory / "keys.log"
+        path = self.write("file", f"""
+            global
+                maxconn 100
+            listen pool
+                mode http
+                bind {self.directory}/pool
+                retries 0
+                balance {balance}
+                hash-type consistent
+                http-request set-var(txn.key) req.hdr(Key,1)
+                {self.recipe("haproxy")[0].replace("%HP", key)}
+                server a 127.0.0.1:1
+                server b 127.0.0.2:1 backup
+                server c 127.0.0.3:1 weight 2 id 7
+                server d 127.0.0.4:1 disabled
+                server e 127.0.0.5:1\n""")
+        need("haproxy")
+        self.start("sh", "-c", f"exec haproxy -db -f {path} > {log}")
+        for name in PATHS:  # no server answers, so HAProxy closes each connection
+            self.ask("pool", f"HEAD %s?q=1 HTTP/1.1\r\nHost: a\r\nKey: {name}, b\r\n\r\n", b"\r\n", "", [name])
+        until(lambda: log.read_text().count("\t") == len(PATHS), "all requests are logged")
+        self.check_commands("127.0.0.1:1,127.0.0.2:1=0,127.0.0.3:1=2@7,127.0.0.4:1=0,127.0.0.5:1", log)
 
     def test_haproxy_with_each_hash(self):
         hashes = ["", *(name + more for name in ("sdbm", "djb2", "wt6", "crc32") for more in ("", " avalanche"))]
@@ -343,8 +350,10 @@ class TestPrograms(Case):
                 server f {end}\n""" for i, name in enumerate(hashes)))
         self.start("haproxy", "-db", "-f", path)
         version = re.search(r"version (\S+)", subprocess.getoutput("haproxy -v"))[1]
-        for pool, _ in zip(self.read(path, version=version), hashes, strict=True):
-            self.check(pool, "name", self.ask_http(pool))
+        is_3_0 = (3, 0) <= tuple(map(int, re.findall(r"\d+", version)[:3])) < (3, 2, 7)
+        for i, name in enumerate(hashes):
+            placement = ":".join(["haproxy_3.0" if is_3_0 else "haproxy", *name.replace("sdbm avalanche", "").split()])
+            self.check(placement, "a=2,b=0,t2,t3,t4,c=5@3,d=0,e=2@2000000000,f=2", self.ask_http(f"pool{i}"))
 
     def cache(self, path=None):
         server = (socketserver.ThreadingUnixStreamServer(path, Cache) if path else
@@ -357,11 +366,27 @@ class TestPrograms(Case):
     def test_twemproxy_with_each_hash(self):
         hashes = "md5 fnv1a_64 fnv1_64 fnv1a_32 fnv1_32 murmur crc32a crc32 crc16 hsieh jenkins one_at_a_time".split()
         settings = [f"hash: {name}" for name in hashes] + ['hash_tag: "{}"', 'hash_tag: "::"']
-        servers = [f"{self.cache()}:1", f"{self.cache()}:3 named", f"{self.cache()}:2 old:11211", f"{self.cache()}:1 /odd",
-                   self.cache(f"{self.directory}/cache") + ":2"]
+        a, b, c, d, unix = *(self.cache() for _ in range(4)), self.cache(f"{self.directory}/cache")
+        servers = [f"{a}:1", f"{b}:3 named", f"{c}:2 old:11211", f"{d}:1 /odd", f"{unix}:2"]
         path = self.write("file", "".join(f"pool{i}:\n  listen: {self.directory}/pool{i}\n  {setting}\n  servers:\n" +
                                           "".join(f"   - {server}\n" for server in servers) for i, setting in enumerate(settings)))
         # Its statistics need a port. A cache holds this one on 127.0.0.1, so it is free on another address.
         self.start("nutcracker", "-c", path, "-a", "127.0.9.9", "-s", servers[0].split(":")[1])
-        for pool, _ in zip(self.read(path), settings, strict=True):
-            self.check(pool, "addr", self.ask(pool, "get %s\r\n", b"END\r\n", "^VALUE .*\n(.*)"))
+        placements = [f"ketama:{name}".removesuffix(":md5") for name in hashes] + ["ketama:fnv1a_64:tag={}", "ketama:fnv1a_64:tag=::"]
+        for i, placement in enumerate(placements):
+            self.check(placement, f"{a},{b}=3@named,{c}=2@old:11211:11211,{d}@/odd:11211,{unix}=2@{unix}:",
+                       self.ask(f"pool{i}", "get %s\r\n", b"END\r\n", "^VALUE .*\n(.*)"))
+
+    def test_twemproxy_with_the_key_lists_of_the_guide(self):
+        need("redis-server")
+        port = self.cache().split(":")[1]  # held on 127.0.0.1, so it is free on other addresses
+        a, b = (f"127.0.9.{i}:{port}" for i in (1, 2))
+        for server in a, b:
+            self.cluster.start("redis-server", "--bind", server.split(":")[0], "--port", port, "--save", "", "--dir", self.directory)
+            until(lambda server=server: subprocess.getoutput(f"redis-cli -u redis://{server} ping") == "PONG", "Redis answers")
+        path = self.write("file", f"pool:\n  listen: {self.directory}/pool\n  redis: true\n  servers:\n   - {a}:1\n   - {b}:2 cache1\n")
+        self.start("nutcracker", "-c", path, "-a", "127.0.9.9", "-s", port)
+        self.ask("pool", "*3\r\n$3\r\nSET\r\n$8\r\n%s\r\n$1\r\nv\r\n", b"+OK\r\n", "", [f"{CHANCE.getrandbits(32):08x}" for _ in PATHS])
+        script = self.recipe("sh")[1].replace("10.0.0.11:6379", a).replace("10.0.0.12:6379", b)
+        subprocess.run(["sh", "-ec", script], cwd=self.directory, check=True)
+        assert self.check_commands(f"{a},{b}=2@cache1", self.directory / "keys.log")[1] == "ketama:fnv1a_64"

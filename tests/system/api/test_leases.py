@@ -8,13 +8,14 @@ import signal
 import socket
 import struct
 import sys
+import time
 import threading
 from pathlib import Path
 
 import pytest
 import raw
 from channels import V1, Status
-from harness import TOP, Cluster, need, refuses, run, until
+from harness import TIMEOUT_S, TOP, Cluster, lease_holder, need, refuses, run, until
 
 pytestmark = pytest.mark.both_backends
 
@@ -482,14 +483,35 @@ def test_register_names_the_missing_option(build, reader):
     refuses(2, "whole seconds", *command, "-lease", "-ttl", "1500ms")
 
 
-def test_register_passes_registries_that_do_not_confirm(cluster, registry, minority, reader, backend):
+def test_register_passes_registries_that_do_not_confirm(cluster, minority, reader, backend):
     name = f"passing-{backend}"
     silent = cluster.enter(socket.create_server(("127.0.0.1", 0)))
-    registries = [NOBODY, reader, f"127.0.0.1:{silent.getsockname()[1]}", registry.gossip, minority, registry]
+    silent.settimeout(TIMEOUT_S)
+    registry = cluster.registry(*WRITE, "-addr", f"{cluster.ip}:0")
+    registry.stop()  # the order is random, so it returns only after a whole round
+    registries = [NOBODY, reader, f"127.0.0.1:{silent.getsockname()[1]}", reader.gossip, minority, registry]
     service = leased(cluster, registries, name, "-meta", "a=b", "-weight", "7", "-ttl", "600s", addr=":1")
+    with silent.accept()[0]:
+        await_member([minority], name, state="alive")
+    cluster.enter(silent.accept()[0])
+    registry = registry.again()
     await_member([minority, registry], name, state="alive", addr=NOBODY, meta={"a": "b"}, weight=7, ttl=600)
     service.stop()
     await_member([registry], name, state="left", reason="stopped")
+
+
+def test_register_retries_with_jitter(cluster):
+    """Without jitter, every pause after the first few would be a third of the TTL."""
+    listener = cluster.enter(socket.create_server(("127.0.0.1", 0)))
+    listener.settimeout(TIMEOUT_S)
+    leased(cluster, [f"127.0.0.1:{listener.getsockname()[1]}"], "retrying", "-ttl", "1s")
+    times = []
+
+    def has_three_short_pauses():
+        listener.accept()[0].close()
+        times.append(time.monotonic())
+        return sum(b - a < 0.28 for a, b in zip(times[4:], times[5:])) >= 3
+    until(has_three_short_pauses)
 
 
 def test_register_waits_as_a_standby_and_ends_when_it_is_deleted(cluster, registry):
@@ -517,10 +539,12 @@ def test_register_reports_its_own_check(cluster, registry):
 
 @pytest.mark.realtime
 def test_no_key_moves_while_register_fails_over(cluster):
-    first, second, third = registries = start_cluster(cluster)
+    registries = start_cluster(cluster)
     listening = cluster.enter(socket.create_server(("127.0.0.1", 0)))
     service = leased(cluster, registries, "moving", "-ttl", "6s", addr=f"127.0.0.1:{listening.getsockname()[1]}")
     await_member(registries, "moving", state="alive")
+    first = lease_holder(service, registries)
+    second, third = (registry for registry in registries if registry is not first)
     before = third.members("web")
     put(first, "orphan", group="db", ttl=6)
     pause(first)

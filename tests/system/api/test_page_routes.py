@@ -12,7 +12,7 @@ def registry(cluster):
     return cluster.registry("-workers", "2")
 
 
-def survey(registry):
+def digests(registry):
     return registry.get("/v1/registries")["registries"]
 
 
@@ -47,24 +47,24 @@ def test_ring_and_changes_follow_the_members(registry):
 
 
 def test_registries_report_their_digests_until_they_leave(cluster, registry):
-    until(lambda: [answer["id"] for answer in survey(registry)] == ["registry-1"], "it lists itself")
+    until(lambda: [answer["id"] for answer in digests(registry)] == ["registry-1"], "it lists itself")
     other = cluster.registry(join=registry, name="other")
     until(lambda: len(other.states("registry-group")) == 2, "the registries meet")
     digest = other.get("/v1/groups")["digest"]
-    until(lambda: survey(registry) == [{"id": "registry-1", "addr": registry.addr, "digest": digest},
-                                       {"id": "other", "addr": other.addr, "digest": digest}], "both agree")
+    until(lambda: digests(registry) == [{"id": "registry-1", "addr": registry.addr, "digest": digest},
+                                        {"id": "other", "addr": other.addr, "digest": digest}], "both agree")
     other.stop()
-    until(lambda: len(survey(registry)) == 1, "the other one is not listed")
+    until(lambda: len(digests(registry)) == 1, "the other one is not listed")
 
 
 def test_an_address_of_another_registry_is_no_agreement(cluster, registry):
     cluster.registry("-registries", registry.gossip, "-advertise", registry.addr, name="other")
     error = f"{registry.addr} leads to the registry 'registry-1'; check -advertise"
-    until(lambda: survey(registry)[1:] == [{"id": "other", "addr": registry.addr, "error": error}], "the error")
+    until(lambda: digests(registry)[1:] == [{"id": "other", "addr": registry.addr, "error": error}], "the error")
 
 
 def test_a_registry_without_a_peer_stream_is_no_agreement(cluster, registry):
     other = cluster.registry(join=registry, name="other")
-    until(lambda: ["digest" in answer for answer in survey(registry)] == [True, True], "the registries meet")
+    until(lambda: ["digest" in answer for answer in digests(registry)] == [True, True], "the registries meet")
     other.kill()
-    until(lambda: ["error" in answer for answer in survey(registry)] == [False, True], "the error")
+    until(lambda: ["error" in answer for answer in digests(registry)] == [False, True], "the error")

@@ -12,10 +12,18 @@ from protocols import EVENTS, PUT_BODY, V1, Client, proto
 
 pytestmark = [pytest.mark.threads, pytest.mark.both_backends]
 
+BINARY_UNCONFIRMED = 2
+GRPC_CONFIRMED = b"\x28\x01"  # the last field of a LeaseResponse
+
+
+def write(registry, token, method, group, member, body=None):
+    """Repeats an unconfirmed write. A registry waits only 100 ms for its peers, which a busy machine may exceed."""
+    request = method, f"/v1/groups/{group}/members/{member}", body, registry.secure.header(token)
+    return until(lambda: (reply := registry.request(*request)).status != 202 and reply, "the write is confirmed or refused")
+
 
 def put(registry, token, group, member, **fields):
-    return registry.request("PUT", f"/v1/groups/{group}/members/{member}", {"addr": "10.0.0.1:80", "ttl": 3600} | fields,
-                            registry.secure.header(token))
+    return write(registry, token, "PUT", group, member, {"addr": "10.0.0.1:80", "ttl": 3600} | fields)
 
 
 def start(cluster, *options, count=1, **tokens):
@@ -40,22 +48,41 @@ class Streams:
         path = f"/v1/groups/web/members/{prefix}"
         self.members = {f"{prefix}-{number}" for number in range(1, 5)}
         version = registry.get("/v1/groups/registry-group")["version"]
-        self.poll = client.start_http1("GET", f"/v1/groups/registry-group?since={version}&wait=10m")
-        self.http1 = [client.start_http1("GET", "/v1/groups/web", b"", EVENTS),
-                      client.start_http1("PUT", path + "-1", PUT_BODY, EVENTS)]
-        self.http2 = [client.start_http2("GET", "/v1/groups/web", b"", EVENTS),
-                      client.start_http2("PUT", path + "-2", PUT_BODY, EVENTS)]
-        self.grpc = [client.start_http2(*client.grpc_request(V1 + "Watch", proto("web"))),
-                     client.start_http2(*client.grpc_request(V1 + "Hold", proto("web", prefix + "-3", "10.0.0.9:80")))]
-        self.binary = [client.start_binary(), client.start_binary()]
-        assert self.binary[0].ask(protocols.WATCH, protocols.binary_watch("web")).code == "ok"
-        assert self.binary[1].ask(protocols.REGISTER, protocols.binary_put("web", prefix + "-4", is_held=True)).code == "ok"
-        for connection in self.poll, *self.http1, *self.http2, *self.grpc, *self.binary:
-            cluster.defer(connection.close)
-        for connection in self.http1:
-            assert connection.next() == "200"
-        for connection in *self.http2, *self.grpc:
+
+        def own(connection):
+            return cluster.enter(contextlib.closing(connection))
+
+        # The next four functions return False for an unconfirmed lease, which the registry does not hold.
+        def over_http1(*request):
+            connection = own(client.start_http1(*request, EVENTS))
+            status = connection.next()
+            assert status in ("200", "202")
+            return status == "200" and connection
+
+        def over_http2(*request):
+            connection = own(client.start_http2(*request, EVENTS))
+            connection.read_until(lambda: connection.events or connection.received(1))
+            status = connection.next() if connection.events else connection.replies[1][0][":status"]
+            assert status in ("200", "202")
+            return status == "200" and connection
+
+        def over_grpc(method, message):
+            connection = own(client.start_http2(*client.grpc_request(V1 + method, message)))
             connection.read_until(lambda: connection.received(1))
+            return (method == "Watch" or connection.received(1).endswith(GRPC_CONFIRMED)) and connection
+
+        def over_binary(op, payload):
+            connection = own(client.start_binary())
+            outcome = connection.ask(op, payload)
+            assert outcome.code == "ok"
+            return (op == protocols.WATCH or outcome.data[0] != BINARY_UNCONFIRMED) and connection
+
+        self.poll = own(client.start_http1("GET", f"/v1/groups/registry-group?since={version}&wait=10m"))
+        self.http1 = [over_http1("GET", "/v1/groups/web", b""), until(lambda: over_http1("PUT", path + "-1", PUT_BODY))]
+        self.http2 = [over_http2("GET", "/v1/groups/web", b""), until(lambda: over_http2("PUT", path + "-2", PUT_BODY))]
+        self.grpc = [over_grpc("Watch", proto("web")), until(lambda: over_grpc("Hold", proto("web", prefix + "-3", "10.0.0.9:80")))]
+        self.binary = [over_binary(protocols.WATCH, protocols.binary_watch("web")),
+                       until(lambda: over_binary(protocols.REGISTER, protocols.binary_put("web", prefix + "-4", is_held=True)))]
         assert self.members <= registry.alive("web")
 
     def await_end(self, index, code):
@@ -156,7 +183,7 @@ def test_revocation_ends_leases_at_a_registry_that_is_stale(cluster):
     assert registry.request("GET", "/v1/groups").body.count(b'"cluster_state":"stale"') > 0
 
 
-@pytest.mark.parametrize("index, grant", enumerate(["read", "register"]))
+@pytest.mark.parametrize("index, grant", [(0, "read"), (1, "register")])
 def test_losing_one_grant_ends_only_what_needs_it(cluster, index, grant):
     registry = start(cluster, app="read:web register:web")
     streams = streams_of(cluster, registry, "app")
@@ -211,7 +238,7 @@ def test_a_quota_of_members_holds_across_groups_and_registries(cluster):
     client = Client(a.connect, a.secure.token("app"))
     assert client.grpc(V1 + "Register", proto("x", "4", "10.0.0.1:80")).code == "grpc 8"
     assert b"quota" in client.binary(protocols.REGISTER, protocols.binary_put("x", "4")).data
-    assert a.request("DELETE", "/v1/groups/y/members/2", headers=a.secure.header("app")).status == 200
+    assert write(a, "app", "DELETE", "y", "2").status == 200
     b.await_state("y", "2", "left")
     assert put(b, "app", "x", "4", ttl=1).status == 200
     until(lambda: "4" in a.members("x"))

@@ -169,6 +169,13 @@ def test_only_a_put_that_makes_one_ring_too_large_is_refused(cluster):
     assert registry.get("/v1/groups/w") == before
 
 
+def test_an_unhealthy_member_is_refused_if_the_ring_has_no_room_for_its_recovery(cluster):
+    registry = start(cluster, "-max-ring-memory", "1MiB")
+    assert lease(registry, "w", "a", weight=50000).status == 200
+    assert lease(registry, "w", "b", weight=40000, healthy=False).status == 429
+    assert lease(registry, "w", "b", weight=20000, healthy=False).status == 200
+
+
 def test_registries_leave_out_the_same_members_whenever_they_came(cluster):
     first = start(cluster, "-max-ring-memory", "1MiB")
     services = {}

@@ -147,6 +147,8 @@ def test_output_that_cannot_be_written_is_an_error(bench, arguments):
     *(("duration", ["load", "--duration", value]) for value in ("0", "1", " 1s", "0x1s")),
     ("cpu", ["load", "--cpu", "1,x"]),
     ("connections", ["load", "--connections", "0"]),
+    ("-pid", ["load", "--idle", "5"]),
+    ("no process 5000000", ["load", "--pid", "5000000"]),  # above the largest pid_max
     ("csv", ["load", "--csv", "--json"]),
     ("'memor'", ["scale", "--rows", "rest,memor"]),
     ("members", ["scale", "--members", "0"]),
@@ -184,9 +186,12 @@ def test_a_moved_installation_finds_its_programs(build, engines, tmp_path):
     moved = (tmp_path / "prefix").rename(tmp_path / "moved here")
     linked = tmp_path / "linked"
     linked.symlink_to(moved / "bin/regfast")
-    assert {path.name for path in (moved / "libexec/regfast").iterdir()} == {"bench", "grpc_peer.go"}
+    assert {path.name for path in (moved / "libexec/regfast").iterdir()} == {"bench", "compare.py", "report.py", "grpc_peer.go"}
     measured(run(linked, "bench", "compare", *SHORT_OWN_SERVER, "--rounds", "1", "--grid", "1x1", "--members", "5",
                  "--peers=false", "--json").stdout, 2 * len(engines))
+
+    (moved / "libexec/regfast/compare.py").write_text("#!/missing/python3\n")
+    refuses(1, "apt install python3", linked, "bench", "compare", "-json")
 
     shutil.rmtree(moved / "libexec")
     assert run(linked, "bench").stdout.endswith("\nThe benchmarks are not installed.\n")

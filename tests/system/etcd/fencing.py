@@ -126,11 +126,15 @@ class Gate:
     """
 
     WATCH = rb"^\0.{4}\x0a.\x0a\x08regfast/"
+    LIST = rb"^\0.{4}\x0a\x08regfast/\x12\x08regfast0"
 
     def __init__(self, cluster, node, pattern):
         self._node, self._pattern = node, pattern
         self._held, self._released = threading.Event(), threading.Event()
         self.is_frozen = False  # then that call's connection carries nothing more
+        self.drops = None  # a pattern; a connection whose client sends it carries nothing more
+        self.lists_count = 0
+        self._clients = []
         self._listener = socket.create_server((cluster.ip, 0))
         self.url = f"http://{cluster.ip}:{self._listener.getsockname()[1]}"
         threading.Thread(target=self._accept, daemon=True).start()
@@ -142,6 +146,13 @@ class Gate:
 
     def release(self):
         self._released.set()
+
+    def disconnect_and_hold_again(self):
+        self._released.clear()
+        self._held.clear()
+        for client in list(self._clients):
+            with contextlib.suppress(OSError):
+                client.shutdown(socket.SHUT_RDWR)
 
     def _accept(self):
         with self._listener, contextlib.suppress(OSError):
@@ -167,20 +178,32 @@ class Gate:
                 if header[3] == 0:
                     return start, payload
 
+    def _is_dropped(self, client, data):
+        """If the data matches `drops`, waits until the client closes the connection."""
+        pattern = self.drops
+        is_dropped = pattern and re.search(pattern, data)
+        while is_dropped and client.recv(65536):
+            pass
+        return is_dropped
+
     def _forward(self, client):
         with client, contextlib.suppress(OSError):
+            self._clients.append(client)
             start, request = self._read_request(client)
             is_held = re.search(self._pattern, request, re.DOTALL) and not self._held.is_set()
             if is_held:
                 self._held.set()
                 self._released.wait()
             with socket.create_connection((self._node.ip, self._node.port)) as server, selectors.DefaultSelector() as selector:
+                if self._is_dropped(client, request):
+                    return
                 server.sendall(start)
+                self.lists_count += bool(re.search(self.LIST, request, re.DOTALL))
                 selector.register(client, selectors.EVENT_READ, server)
                 selector.register(server, selectors.EVENT_READ, client)
                 while True:
                     for ready, _ in selector.select():
-                        if not (data := ready.fileobj.recv(65536)):
+                        if not (data := ready.fileobj.recv(65536)) or (ready.fileobj is client and self._is_dropped(client, data)):
                             return
                         if not (is_held and self.is_frozen):
                             ready.data.sendall(data)

@@ -182,6 +182,51 @@ def test_a_watch_from_the_future(cluster):
     await_token(registry, "a")
 
 
+def test_the_watch_resumes_after_a_write_has_timed_out(cluster):
+    etcd = cluster.etcd()
+    gate = Gate(cluster, etcd.nodes[0], Gate.WATCH)
+    gate.release()
+    registry = cluster.registry("-etcd", gate.url)
+    etcd.put(key("a"), endpoint())
+    await_token(registry, "a")
+    lists_count = gate.lists_count
+    gate.drops = rb"regfast/seals/web"
+    etcd.put(key("b"), endpoint())
+    registry.wait_for("seal_failed .*no response")
+    gate.drops = None
+    etcd.put(key("c"), endpoint())
+    await_token(registry, "a", "b", "c")
+    until(lambda: not is_stale(registry))
+    assert gate.lists_count == lists_count > 0
+
+
+@pytest.mark.parametrize("event", ["nothing", "compaction", "restore"])
+def test_a_watch_resumes_only_in_the_same_history(cluster, event):
+    """The restored etcd passes the registry's revision before the watch reaches it."""
+    etcd = cluster.etcd()
+    snapshot = etcd.save()
+    gate = Gate(cluster, etcd.nodes[0], Gate.WATCH)
+    gate.release()
+    registry = cluster.registry("-etcd", gate.url)
+    etcd.put_all({key("a"): endpoint(), key("b"): endpoint()})
+    await_token(registry, "a", "b")
+    lists_count, revision = gate.lists_count, etcd.revision()
+    gate.disconnect_and_hold_again()
+    gate.await_call()
+    if event == "restore":
+        etcd.restore(snapshot)
+        while etcd.put(key("a"), endpoint()) <= revision:
+            pass
+    else:
+        etcd.delete(key("b"))
+    last = etcd.put(key("c"), endpoint())
+    if event == "compaction":
+        etcd.compact(last)
+    gate.release()
+    await_token(registry, "a", "c")
+    assert event != "nothing" or gate.lists_count == lists_count
+
+
 def test_a_full_quota(cluster):
     """etcd 3.4.23: puts fail, and so do seals, while deletions work."""
     etcd = sealed(cluster, cluster.etcd(1, "--quota-backend-bytes", 1 << 20))

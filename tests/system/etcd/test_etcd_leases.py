@@ -7,7 +7,7 @@ import socket
 
 import pytest
 from fencing import Gate, await_agreement, await_token, enable_auth, endpoint, is_stale, key
-from harness import until
+from harness import lease_holder, until
 
 NOBODY = "127.0.0.1:1"
 WRITE = ("-allow-leases", "-workers", "1", "-gossip-option", "leave-propagate=1ms")
@@ -305,7 +305,8 @@ def test_a_result_follows_its_lease_and_survives_the_registries(cluster, store):
 def test_a_killed_registry_moves_no_key(cluster, store):
     a, b = store.registry(), store.registry()
     listener = cluster.enter(socket.create_server(("127.0.0.1", 0)))
-    register(cluster, [a, b], "it", "5s", f"127.0.0.1:{listener.getsockname()[1]}")
+    if lease_holder(register(cluster, [a, b], "it", "5s", f"127.0.0.1:{listener.getsockname()[1]}"), [a, b]) is b:
+        a, b = b, a
     token = await_token(b, "it")
     a.kill()
     assert put(b, "clock", "db", ttl=6) == 200
@@ -415,7 +416,7 @@ def test_a_cluster_in_which_only_some_registries_have_etcd(cluster, store):
     assert len({each.regfast("match", "both", *range(100)).stdout for each in (old, new)}) == 1
     assert put(new, "a", instance=1) == put(new, "c") == 200
     await_token(new, "a", "c")
-    assert put(old, "b", instance=1) == 200
+    assert until(lambda: (status := put(old, "b", instance=1)) != 202 and status) == 200
     assert (old.alive("web"), new.alive("web")) == ({"a", "b"}, {"a", "c"})
     until(lambda: "'b'" in new.regfast("doctor", code=None).stdout, "doctor names the member that is left out")
     old.stop()

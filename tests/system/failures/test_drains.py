@@ -18,6 +18,7 @@ def three(cluster, request):
     return registries
 
 
+@pytest.mark.realtime  # a peer acknowledges the mark shortly before it publishes it
 @pytest.mark.parametrize("three", [False, True], indirect=True)
 def test_a_drain_outlasts_the_crash_of_each_registry(three):
     three[0].regfast("drain", "web", "a", "-reason", "new disk")

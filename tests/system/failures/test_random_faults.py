@@ -448,6 +448,6 @@ def test_short(cluster, stalls, settings):
     check(cluster, stalls, settings(seconds=120, seed=3))
 
 
-@pytest.mark.full
+@pytest.mark.long
 def test_long(cluster, stalls, settings):
     check(cluster, stalls, settings(seconds=1800))

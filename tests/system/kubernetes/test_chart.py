@@ -130,7 +130,7 @@ def test_its_pods_form_a_cluster_and_read_their_groups(cluster, plane, family, a
             until(lambda: plane.host.run("curl", "-fsg", "--noproxy", "*", url, code=None).returncode == 0, url)
         until(lambda: all(with_port(ip, 9800) in ask(name, "members", "registry-group").stdout for ip in ips.values()))
         assert ask(name, "match", f"web.{namespace}", "key", code=0).stdout == f"key\t{address}\t{with_port(address, 80)}\n"
-    until(lambda: ask("regfast-0", "verify").returncode == 0)
+    until(lambda: ask("regfast-0", "doctor", "-agreement").returncode == 0)
     for registry in registries:
         assert "source_failed" not in registry.log()
         registry.stop()

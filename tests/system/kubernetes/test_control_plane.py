@@ -139,19 +139,23 @@ def test_a_terminating_pod_loses_its_keys_within_100_ms(plane, registries, stall
         connection.request("GET", f"/v1/match/{GROUP}/key")
         return json.loads(connection.getresponse().read())["id"]
 
+    def cpu_wait():
+        """`stalls` measures with a thread that mostly sleeps. Threads that compute wait much longer for a CPU."""
+        return registries[0].cpu_wait("rf-kubernetes", "rf-reconciler")
+
     after_event, after_deletion = [], []
     with contextlib.closing(Slices(plane)) as slices, contextlib.closing(connect(registries[0])) as connection:
         for _ in range(20):
-            pod, deleted = owner(), time.monotonic()
+            pod, waited_before, deleted = owner(), cpu_wait(), time.monotonic()
             plane.call("DELETE", f"{PODS}/{pod}")
             while owner() == pod:
                 assert time.monotonic() < deleted + 60
                 time.sleep(0.001)
-            moved = time.monotonic()
+            moved, waited = time.monotonic(), cpu_wait() - waited_before
             event = until(lambda: slices.terminating.get(pod))
             after_event.append(moved - event)
             after_deletion.append(moved - deleted)
-            assert moved - event - stalls.between(event, moved) < 0.1
+            assert moved - event - max(waited, stalls.between(event, moved)) < 0.1
             until(lambda: pod not in registries[0].members(GROUP))
     print(f"\nuntil a lookup gives another pod: from the event {summary(after_event)}; from DELETE {summary(after_deletion)}")
 

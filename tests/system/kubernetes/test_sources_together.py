@@ -107,7 +107,7 @@ def test_a_source_that_is_away_shows_its_age_everywhere(cluster):
     until(lambda: re.search(r"no contact with etcd for \d+ s: .", findings(registry).get("source", "")))
     [source] = registry.get("/v1/status")["sources"]
     assert (source["name"], source["state"]) == ("etcd", "stale") and source["age_ms"] > 5000 and source["error"]
-    assert re.search(rf"{registry.id}\s+etcd\s+stale\s+\d+\s+\d+s", registry.regfast("verify").stdout)
+    assert re.search(rf"{registry.id}\s+etcd\s+stale\s+\d+\s+\d+s", registry.regfast("doctor", "-agreement").stdout)
 
     etcd.start()
     until(lambda: registry.request("GET", "/v1/match/none/k").status == 404)

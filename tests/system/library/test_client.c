@@ -215,7 +215,7 @@ static void client_info_says_what_the_document_promises(void **state)
     assert_string_equal(find_info(list, "program_version")->text, RF_VERSION);
     assert_int_equal(find_info(list, "version")->number, catalog->version);
     assert_string_equal(find_info(list, "digest")->text, digest);
-    assert_string_equal(find_info(list, "engine")->text, rf_server_engine_name(served.server));
+    assert_string_equal(find_info(list, "engine")->text, rf_server_info(served.server)->engine);
     assert_string_equal(find_info(list, "placement")->text, "v1");
     assert_int_equal(find_info(list, "members")->type, REGFAST_INFO_U64);
     assert_int_equal(find_info(list, "members")->number, 5);
@@ -379,7 +379,7 @@ static void client_lists_are_of_one_version_while_the_group_changes(void **state
 int main(int argc, char **argv)
 {
     struct rf_error err;
-    if (argc != 2 || rf_io_parse(argv[1], &io, &err) < 0) {
+    if (argc != 2 || !served_parse_io(argv[1], &io)) {
         fprintf(stderr, "usage: test_client uring|epoll\n");
         return 2;
     }

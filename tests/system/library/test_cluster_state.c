@@ -74,7 +74,7 @@ static void answered_by(const char *group, const struct served *served)
 
 static uint64_t connections_count(const struct served *served)
 {
-    return rf_counter_get(&rf_server_counters(served->server, 0)->connections_accepted);
+    return rf_counter_get(&rf_server_info(served->server)->counters[0]->connections_accepted);
 }
 
 static void isolated_registry_is_left_for_a_better_one(void **state)

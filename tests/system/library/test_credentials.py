@@ -114,7 +114,7 @@ def test_a_token_that_reads_one_group_is_enough(build, cluster, secure, registry
     for command in (("match", "shop", "alice"), ("members", "shop"), ("explain", "shop", "alice"), ()):
         assert "shop-1" in cluster.regfast(*options, *command).stdout
     assert registry.addr in cluster.regfast(*options, "ping").stdout
-    assert "agrees" in cluster.regfast(*options, "verify").stdout
+    assert "agrees" in cluster.regfast(*options, "doctor", "-agreement").stdout
     until(lambda: cluster.regfast("complete", "--", *options, "members", "sh").stdout == "shop\n")  # it waits only 300 ms
     refuses(5, "monitor", build.regfast, *options, "info")
 
@@ -212,6 +212,8 @@ def test_a_token_is_sent_in_plaintext_only_to_loopback(cluster, secure, plaintex
         result = cluster.regfast("-s", host.ip, *command, host=host, env=env, code=5)
         assert "in plaintext only to loopback; set the CA file" in result.stderr
         assert cluster.enter(listener.accept()[0]).recv(100) == b""
+    assert "in plaintext only to loopback" in cluster.regfast("-s", host.ip, "history", "shop", host=host, env=env, code=5).stderr
+    cluster.regfast("-s", f"127.0.0.1:1,{plaintext.addr}", "history", "registry-group", env=env)
 
 
 @several_registries

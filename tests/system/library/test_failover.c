@@ -192,21 +192,16 @@ static void registries_are_found_by_name_and_those_without_address_are_passed_ov
     regfast_close(client);
 }
 
-static void options_of_older_programs_are_taken_and_nonsense_is_not(void **state)
+static void options_that_are_too_short_or_nonsense_are_refused(void **state)
 {
     (void)state;
-    struct regfast_options options = {.size = 16, .background = 77}; /* beyond what it says */
-    assert_int_equal(regfast_open("h:1", &options, &client, error, sizeof(error)), 0);
-    regfast_close(client);
-    options.size = sizeof(options);
+    struct regfast_options options = {.size = sizeof(options), .background = 77};
     assert_int_equal(regfast_open("h:1", &options, &client, error, sizeof(error)), -EINVAL);
     assert_string_equal(error, "option background 77: allowed 0, 1");
     for (size_t size = 0; size < sizeof(options); size++) {
         options.size = size;
         options.background = 0;
-        if (size != 16) {
-            assert_int_equal(regfast_open("h:1", &options, &client, error, sizeof(error)), -EINVAL);
-        }
+        assert_int_equal(regfast_open("h:1", &options, &client, error, sizeof(error)), -EINVAL);
     }
 }
 
@@ -756,7 +751,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(calls_during_rolling_restarts_are_all_answered),
         cmocka_unit_test(clients_begin_with_any_registry_or_in_order),
         cmocka_unit_test(registries_are_found_by_name_and_those_without_address_are_passed_over),
-        cmocka_unit_test(options_of_older_programs_are_taken_and_nonsense_is_not),
+        cmocka_unit_test(options_that_are_too_short_or_nonsense_are_refused),
         cmocka_unit_test(submitted_requests_are_each_answered_once),
         cmocka_unit_test(submitted_requests_go_elsewhere_when_their_registry_ends),
         cmocka_unit_test(submitted_requests_mix_with_calls_that_wait),

@@ -59,7 +59,7 @@ static void publish(const char *id, uint32_t weight, int next_weight, enum rf_me
     struct rf_member member = {.id = id,
                                .group = "cache",
                                .addr = "10.0.0.1:80",
-                               .replicas = weight,
+                               .weight = weight,
                                .state = state,
                                .since_ms = ++since_ms};
     assert_int_equal(rf_meta_add_next_weight(NULL, next_weight, meta, &member.meta, NULL), 0);

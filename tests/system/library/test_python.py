@@ -367,6 +367,43 @@ def test_a_lease_follows_its_registration_and_ends_with_its_process(regfast, clu
         until(lambda: registry.members("web")["a"]["reason"] == "crashed", "the worker does not hold the lease")
 
 
+@pytest.mark.both_backends
+def test_a_lease_sends_each_new_output_of_an_unhealthy_member(regfast, cluster):
+    registry = cluster.registry("-allow-leases")
+    with regfast.register("web", id="a", addr=NOBODY, registries=registry.addr, lease=True, ttl=600, drain=0) as registration:
+        for outputs in ["disk full"], ["no database"], [""], [f"error {number}" for number in range(100)]:
+            for output in outputs:
+                registration.set_healthy(False, output)
+            until(lambda: registry.members("web")["a"].get("output", "") == output, f"the output is {output!r}")
+
+
+@pytest.mark.both_backends
+def test_changes_in_quick_succession_keep_the_connection_of_a_lease(regfast, cluster):
+    """A closed connection is taken for a crash, because the member's address refuses connections."""
+    registry = cluster.registry("-allow-leases")
+    until(lambda: registry.request("DELETE", "/v1/groups/web/members/none").status == 200, "it confirms writes")
+    with regfast.register("web", id="a", addr=NOBODY, registries=registry.addr, lease=True, ttl=600, drain=0) as registration:
+        for number in range(30):
+            registration.set_healthy(True)
+            time.sleep(number % 3 / 10_000)  # so that the first change is sometimes in flight
+            registration.set_healthy(False, f"error {number}")
+            until(lambda: registry.members("web")["a"].get("output") == f"error {number}", "the second change is listed")
+        registration.set_healthy(True)
+    assert registry.members("web")["a"]["reason"] == "stopped"
+    assert "member_crashed" not in registry.log()
+
+
+def test_leases_with_the_same_list_start_at_different_registries(regfast, cluster):
+    registries = [cluster.registry("-allow-leases") for _ in range(2)]  # they are not one cluster
+    for registry in registries:
+        until(lambda: registry.request("DELETE", "/v1/groups/web/members/none").status == 200, "it confirms writes")
+    with contextlib.ExitStack() as stack:
+        for number in range(30):
+            stack.enter_context(regfast.register("web", id=f"m{number}", addr=NOBODY, lease=True, drain=0,
+                                                 registries=",".join(registry.addr for registry in registries)))
+        until(lambda: all(registry.members("web") for registry in registries), "both hold leases")
+
+
 @in_event_loop
 async def test_a_restart_of_the_registry_changes_no_member(regfast, registry, register, watch_web):
     async with watch_web() as web, register("a"):

@@ -538,8 +538,8 @@ static void pretend_to_send(int fd, enum manner manner)
                                             .digest = 42,
                                             .is_snapshot = true,
                                             .placement = RF_SLICE("v1")};
-    const struct rf_wire_member member = {
-        .owner = {RF_SLICE("web-1"), RF_SLICE("a:1")}, .replicas = 1, .state = RF_MEMBER_ALIVE};
+    const struct rf_member member = {
+        .id = "web-1", .addr = "a:1", .weight = 1, .state = RF_MEMBER_ALIVE};
     struct rf_wire_watch_head empty = head;
     empty.digest = 0;
     if (rf_wire_watch_reply_begin(&list, out, sizeof(out), 0,

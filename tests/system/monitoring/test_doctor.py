@@ -230,14 +230,19 @@ def test_groups_worst_first(cluster):
     registry.await_state(odd, "-a", "alive")
 
 
-def test_a_group_is_down_although_its_members_keep_changing(cluster):
+@pytest.mark.parametrize("large_members", [0, 500], ids=["one page", "many pages"])
+def test_a_group_is_down_although_its_members_keep_changing(cluster, large_members):
     registry = cluster.registry("-allow-leases")
+    for number in range(large_members):
+        put(registry, "web", f"large-{number}", weight=0, meta={f"key{i}": "x" * 240 for i in range(15)})
+    put(registry, "workers", 0, weight=0)  # it is checked after web
     put(registry, "web", 0, weight=0)
     process = cluster.start(cluster.build.regfast, "doctor", "-s", registry.addr, "-wait", "2s", "-timeout", "20s")
     for number in itertools.takewhile(lambda _: process.running(), itertools.count()):
         put(registry, "web", number + 1, weight=0)
         registry.request("DELETE", f"/v1/groups/web/members/{number}")
     assert process.wait() == 1 and "critical  Group 'web' is down" in process.output()
+    assert "critical  Group 'workers' is down" in process.output()
 
 
 def test_no_alarm_under_churn(cluster):

@@ -15,22 +15,20 @@
 
 enum { VERSION = 3 };
 
-static const struct rf_wire_member members[] = {
-    {.owner = {RF_SLICE("one"), RF_SLICE("10.0.0.1:80")},
-     .replicas = 100,
-     .state = RF_MEMBER_ALIVE},
-    {.owner = {RF_SLICE("two"), RF_SLICE("10.0.0.2:80")},
-     .replicas = 100,
-     .state = RF_MEMBER_ALIVE},
+static const struct rf_member members[] = {
+    {.id = "one", .addr = "10.0.0.1:80", .weight = 100, .state = RF_MEMBER_ALIVE},
+    {.id = "two", .addr = "10.0.0.2:80", .weight = 100, .state = RF_MEMBER_ALIVE},
 };
+
+#define OWNER(i) \
+    (&(struct rf_wire_owner){rf_slice_text(members[i].id), rf_slice_text(members[i].addr)})
 
 static size_t answer(const struct rf_wire_header *header, uint8_t *out, size_t size)
 {
     struct rf_wire_list list;
     int code;
     if (header->op == RF_WIRE_MATCH) {
-        return rf_wire_match_reply_encode(out, size, header->request_id, VERSION,
-                                          &members[0].owner);
+        return rf_wire_match_reply_encode(out, size, header->request_id, VERSION, OWNER(0));
     }
     if (header->op == RF_WIRE_INFO) {
         code = rf_wire_info_reply_begin(&list, out, size, header->request_id);
@@ -40,7 +38,7 @@ static size_t answer(const struct rf_wire_header *header, uint8_t *out, size_t s
         code = rf_wire_owners_reply_begin(&list, out, size, RF_WIRE_OWNERS, header->request_id,
                                           VERSION);
         for (size_t i = 0; code == 0 && i < 2; i++) {
-            code = rf_wire_owners_reply_add(&list, &members[i].owner);
+            code = rf_wire_owners_reply_add(&list, OWNER(i));
         }
     } else {
         RF_ASSERT(header->op == RF_WIRE_MEMBERS);

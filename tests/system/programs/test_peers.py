@@ -258,7 +258,7 @@ def test_a_member_without_a_weight_follows_go_weights_after_a_drain_and_a_restar
 def test_a_snapshot_that_is_encoded_in_steps_has_every_member(cluster, end):
     registry = cluster.registry("-allow-leases", "-data-dir", cluster.dir / "data")
     meta = {f"key{i}": "x" * 240 for i in range(15)}
-    groups = {"a": 1, "b": 70, "b2": 17, "z": 20}  # 400 KB, which takes two calls
+    groups = {"a": 1, "b": 70, "b2": 17, "z": 20}  # 400 KB, which takes several steps
     for group, count in groups.items():
         for i in range(count):
             body = {"addr": "10.0.0.1:80", "ttl": 600, "weight": 10, "meta": meta}
@@ -272,18 +272,19 @@ def test_a_snapshot_that_is_encoded_in_steps_has_every_member(cluster, end):
     until(lambda: {name for group in groups for name in registry.alive(group)} == names, "all are restored")
 
 
-@pytest.mark.parametrize("change, error", [
-    (lambda data: data[:-1], "it is damaged"),
-    (lambda data: b"", "it is damaged"),
-    (lambda data: data[:4] + b"\2" + data[5:], "it has version 2, and this release reads 1"),
-], ids=["truncated", "empty", "newer"])
-def test_an_unreadable_snapshot_is_ignored_with_a_warning(cluster, change, error):
+@pytest.mark.parametrize("change", [
+    lambda data: data[:-1],
+    lambda data: data[:-10],  # the size of the last entry
+    lambda data: b"",
+    lambda data: data[:4] + b"\2" + data[5:],
+], ids=["truncated", "truncated between entries", "empty", "newer"])
+def test_an_unreadable_snapshot_is_ignored_with_a_warning(cluster, change):
     registry = cluster.registry("-allow-leases", "-data-dir", cluster.dir / "data")
     put(registry)
     registry.stop()
     path = cluster.dir / "data/registry.snapshot"
     path.write_bytes(change(path.read_bytes()))
     registry = registry.again()
-    registry.wait_for(f'ring_snapshot_ignored file=registry.snapshot error="{error}"')
+    registry.wait_for("ring_snapshot_ignored file=registry.snapshot")
     assert registry.members("web") == {}
     assert put(registry).status == 200

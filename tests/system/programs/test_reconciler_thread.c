@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "tools/registry/reconcile/thread.h"
+#include "net/source/thread.h"
 
 #include <pthread.h>
 #include <setjmp.h>
@@ -16,8 +16,8 @@
 #include "core/base/clock.h"
 #include "core/base/random.h"
 #include "core/catalog/catalog.h"
+#include "net/source/gossip.h"
 #include "tests/system/programs/fake_gossip.h"
-#include "tools/registry/source/gossip.h"
 
 enum {
     WAIT_MS = 20 * 1000,

@@ -73,49 +73,49 @@ def start_pair(cluster, *options_of_b):
     return a, b
 
 
-def test_verify_succeeds_if_all_agree(cluster):
+def test_agreement_succeeds_if_all_agree(cluster):
     _, b = start_pair(cluster)
     register(b, 1, 10)
-    result = b.regfast("verify", "-wait", "50s")
+    result = b.regfast("doctor", "-agreement", "-wait", "50s")
     assert (result.stdout.count("agrees\n"), result.stderr) == (2, "")
-    report = ask(b, "verify", "-wait", "50s")
+    report = ask(b, "doctor", "-agreement", "-wait", "50s")
     assert report["equal"] and (report["agree"], report["differ"], report["unavailable"]) == (2, 0, 0)
     assert [row["id"] for row in report["registries"]] == ["a", "b"] and report["differences"] == []
     assert report["registries"][0]["digest"] == report["registries"][1]["digest"]
     assert all(row["placement"] == "v1" and row["version"] > 0 for row in report["registries"])
 
 
-def test_verify_asks_a_named_registry_that_the_others_do_not_list(cluster):
+def test_agreement_asks_a_named_registry_that_the_others_do_not_list(cluster):
     a, _ = start_pair(cluster)
     apart = cluster.registry(*LOCAL, name="c")
-    until(lambda: re.search("(?m)^c .* differs$", cluster.regfast("-s", f"{a.addr},{apart.addr}", "verify", "-wait", 0, code=1).stdout))
+    until(lambda: re.search("(?m)^c .* differs$", cluster.regfast("-s", f"{a.addr},{apart.addr}", "doctor", "-agreement", "-wait", 0, code=1).stdout))
 
 
-def test_verify_names_a_registry_that_does_not_answer(cluster):
+def test_agreement_names_a_registry_that_does_not_answer(cluster):
     def unavailable(*options):  # while updates are in flight, the exit code may be another one
-        return until(lambda: (result := a.regfast("verify", "-wait", 0, *options, code=None)).returncode == 4 and result)
+        return until(lambda: (result := a.regfast("doctor", "-agreement", "-wait", 0, *options, code=None)).returncode == 4 and result)
 
     a, b = start_pair(cluster)
     c = cluster.registry(*LOCAL, "-addr", f"{cluster.ip}:0", name="c", join=b)
     a.await_alive("a", "b", "c")
     c.kill()
     result = unavailable()
-    assert re.search("(?m)^regfast: verify: 1 of 3 registries do not answer: 'c': .*Connection refused", result.stderr)
+    assert re.search("(?m)^regfast: doctor: 1 of 3 registries do not answer: 'c': .*Connection refused", result.stderr)
     assert re.search("(?m)^c .* no answer$", result.stdout)
     report = json.loads(unavailable("-json").stdout)
     assert (report["equal"], report["unavailable"], report["registries"][2]["verdict"]) == (False, 1, "no answer")
     assert "Connection refused" in report["registries"][2]["error"]
-    cluster.regfast("-s", "127.0.0.1:1", "verify", "-wait", 0, code=4)
+    cluster.regfast("-s", "127.0.0.1:1", "doctor", "-agreement", "-wait", 0, code=4)
 
 
-def test_verify_names_a_registry_with_another_placement(cluster):
+def test_agreement_names_a_registry_with_another_placement(cluster):
     a, _ = start_pair(cluster, "-placement", "crc32")
-    result = a.regfast("verify", "-wait", 0, code=1)
-    assert "regfast: verify: 1 of 2 registries differ from the majority" in result.stderr
+    result = a.regfast("doctor", "-agreement", "-wait", 0, code=1)
+    assert "regfast: doctor: 1 of 2 registries differ from the majority" in result.stderr
     assert re.search("(?m)^b .* crc32 .* differs$", result.stdout)
 
 
-def test_verify_names_the_group_that_differs(cluster):
+def test_agreement_names_the_group_that_differs(cluster):
     c = cluster.registry(*LOCAL, name="c")  # a cluster of its own; a and b know it only by a stand-in
     register(c, 1, 10)
     a, b = start_pair(cluster)
@@ -124,11 +124,11 @@ def test_verify_names_the_group_that_differs(cluster):
     for registry in (a, b):
         registry.await_alive("a", "b", "c")
         registry.await_alive("web-2", group="web")
-    report = ask(b, "verify", "-wait", 0, code=1)
+    report = ask(b, "doctor", "-agreement", "-wait", 0, code=1)
     assert report["differ"] == 1 and [row["verdict"] for row in report["registries"]] == ["agrees", "agrees", "differs"]
     assert [(row["registry"], row["group"]) for row in report["differences"]] == [("c", "registry-group"), ("c", "web")]
     assert report["differences"][0]["digest"] != report["differences"][0]["majority_digest"]
-    assert re.search("(?m)^c +web +[0-9a-f]{16}  [0-9a-f]{16}$", b.regfast("verify", "-wait", 0, code=1).stdout)
+    assert re.search("(?m)^c +web +[0-9a-f]{16}  [0-9a-f]{16}$", b.regfast("doctor", "-agreement", "-wait", 0, code=1).stdout)
 
 
 @pytest.mark.parametrize("options", [(), ("-encrypt", "pUqJrVyVRj5jsiYEkM/tFQ==")], ids=["plain", "encrypted"])
@@ -263,7 +263,7 @@ def test_terminal_controls_in_names_are_escaped(cluster):
     service = registry.service(name, "a", f"{name}:80")
     assert r"web\xc2\x9b2J\xe2\x80\xaegnp" in registry.regfast("groups").stdout
     for command in ("groups", f"members {name}", f"match {name} k", f"match nope{name} k", f"explain {name} k",
-                    f"explain {name} k -verbose", f"what-if {name} -remove a", f"owners {name} k 1", "verify"):
+                    f"explain {name} k -verbose", f"what-if {name} -remove a", f"owners {name} k 1", "doctor -agreement"):
         for form in ((), ("-json",)):
             result = registry.regfast(*command.split(" "), *form, code=None)
             assert (result.stdout + result.stderr).isascii(), result

@@ -33,9 +33,9 @@ static int receive(int fd, void *data, size_t size)
 static void print_page(const struct rf_wire_watch_reply *page)
 {
     struct rf_wire_cursor changes = page->changes;
-    struct rf_wire_change change;
+    struct rf_wire_member change;
     while (rf_wire_watch_next(&changes, &change)) {
-        const struct rf_slice id = change.member.owner.id;
+        const struct rf_slice id = rf_slice_text(change.member.id);
         if (change.is_removed) {
             printf("%.*s removed\n", (int)id.size, (const char *)id.data);
         } else {

@@ -14,7 +14,7 @@ int main(int argc, char **argv)
     struct rf_error err;
     enum rf_io io;
     char byte;
-    if (argc != 2 || rf_io_parse(argv[1], &io, &err) < 0) {
+    if (argc != 2 || !served_parse_io(argv[1], &io)) {
         fprintf(stderr, "usage: serve auto|uring|epoll\n");
         return 2;
     }

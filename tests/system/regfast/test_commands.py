@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from harness import TOP, run
 
-COMMANDS = "match owners members groups info ping explain what-if import watch verify run register force-leave keyring".split()
+COMMANDS = "match owners members groups info ping explain what-if import watch doctor run register force-leave keyring".split()
 NO_GROUP = "{addr} has no group 'nowhere'; its groups are 'gone' and 'web'"
 EMPTY_RING = "group 'gone' has no member in its ring; regfast members gone shows their states"
 

@@ -146,7 +146,7 @@ def test_a_badly_copied_directory_is_refused_at_a_start_check_and_reload(cluster
         assert "-secure-dir '" in message and words in message
 
 
-def test_verify_finds_a_registry_that_missed_a_revocation(cluster, secure):
+def test_agreement_finds_a_registry_that_missed_a_revocation(cluster, secure):
     def digest():
         return hashlib.sha256(secure.tokens.read_bytes()).hexdigest()[:16]
 
@@ -158,7 +158,7 @@ def test_verify_finds_a_registry_that_missed_a_revocation(cluster, secure):
     secure.run("revoke", "shop")
     a.reload()
     expected = f"'a' and 'b' have different tokens files, whose SHA-256 begins with {digest()} and {old}; copy"
-    until(lambda: expected in a.regfast("verify", "-wait", "0s", code=1).stderr)
-    assert not json.loads(a.regfast("verify", "-wait", "0s", "-json", code=1).stdout)["equal"]
+    until(lambda: expected in a.regfast("doctor", "-agreement", "-wait", "0s", code=1).stderr)
+    assert not json.loads(a.regfast("doctor", "-agreement", "-wait", "0s", "-json", code=1).stdout)["equal"]
     b.reload()
-    until(lambda: a.regfast("verify", code=None).returncode == 0)
+    until(lambda: a.regfast("doctor", "-agreement", code=None).returncode == 0)

@@ -131,7 +131,7 @@ static void server_waits_for_a_reader_that_takes_bytes_however_few(void **state)
 /* Read without a connection, for which there may be no room. */
 static const struct rf_server_counters *counters_of_first(void)
 {
-    return rf_server_counters(server.server, 0);
+    return rf_server_info(server.server)->counters[0];
 }
 
 static bool first_counts(const struct rf_counter *counter, uint64_t value)
@@ -415,8 +415,8 @@ static void server_closes_who_does_not_name_a_protocol_in_time(void **state)
 static uint64_t waits(void)
 {
     uint64_t sum = 0;
-    for (unsigned i = 0; i < rf_server_workers_count(server.server); i++) {
-        const struct rf_server_counters *counters = rf_server_counters(server.server, i);
+    for (unsigned i = 0; i < rf_server_info(server.server)->workers_count; i++) {
+        const struct rf_server_counters *counters = rf_server_info(server.server)->counters[i];
         sum += rf_counter_get(&counters->waits_spun) + rf_counter_get(&counters->waits_blocked);
     }
     return sum;

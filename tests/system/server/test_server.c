@@ -22,9 +22,9 @@ static size_t ping_frame(uint8_t *out, size_t out_size, uint32_t request_id, siz
 static void server_answers_on_the_engine_that_was_asked_for(void **state)
 {
     (void)state;
-    assert_string_equal(rf_server_engine_name(server.server),
+    assert_string_equal(rf_server_info(server.server)->engine,
                         test_io == RF_IO_EPOLL ? "epoll" : "uring");
-    assert_int_equal(rf_server_workers_count(server.server), 2);
+    assert_int_equal(rf_server_info(server.server)->workers_count, 2);
     int fd = test_connect(&server);
     assert_int_equal(test_match(fd, "web", "alice"), RF_WIRE_OK);
     assert_int_equal(test_match(fd, "nobody", "alice"), RF_WIRE_NOT_FOUND);

@@ -263,8 +263,8 @@ static void listeners_all_get_connections(void **state)
     int clients[COUNT];
     unsigned accepted[LISTENERS] = {0};
     struct rf_error err;
-    uint16_t port;
-    assert_int_equal(rf_listeners_open("127.0.0.1:0", fds, LISTENERS, &port, &err), 0);
+    assert_int_equal(rf_listeners_open("127.0.0.1:0", fds, LISTENERS, &err), 0);
+    const uint16_t port = rf_socket_address(fds[0]).port;
     struct sockaddr_in address = {
         .sin_family = AF_INET, .sin_port = htons(port), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     for (int i = 0; i < COUNT; i++) {
@@ -336,8 +336,8 @@ static int start_without_io_uring(int error)
     if (!is_missing && error != ENOMEM) {
         return code == -error ? 0 : 2;
     }
-    if (code < 0 || strcmp(rf_server_engine_name(server.server), "epoll") != 0 ||
-        strstr(rf_server_engine_reason(server.server), strerror(error)) == NULL) {
+    if (code < 0 || strcmp(rf_server_info(server.server)->engine, "epoll") != 0 ||
+        strstr(rf_server_info(server.server)->engine_reason, strerror(error)) == NULL) {
         fprintf(stderr, "auto: %s\n", err.text);
         return 3;
     }
@@ -372,26 +372,11 @@ static void server_without_io_uring_falls_back_or_says_what_to_do(void **state)
     }
 }
 
-static void io_names_parse_to_themselves(void **state)
-{
-    (void)state;
-    const enum rf_io all[] = {RF_IO_AUTO, RF_IO_URING, RF_IO_EPOLL};
-    struct rf_error err;
-    enum rf_io io;
-    for (size_t i = 0; i < 3; i++) {
-        assert_int_equal(rf_io_parse(rf_io_name(all[i]), &io, &err), 0);
-        assert_int_equal(io, all[i]);
-    }
-    assert_int_equal(rf_io_parse("kqueue", &io, &err), -EINVAL);
-    assert_string_equal(err.text, "io 'kqueue': allowed are auto, uring, epoll");
-}
-
 int main(int argc, char **argv)
 {
     test_choose_engine(argc, argv);
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(server_without_io_uring_falls_back_or_says_what_to_do),
-        cmocka_unit_test(io_names_parse_to_themselves),
         cmocka_unit_test(listeners_all_get_connections),
         WITH_SERVER(server_stop_answers_all_that_had_been_received),
         WITH_SERVER(server_stop_under_load_ends_and_loses_no_reply),

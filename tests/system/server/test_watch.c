@@ -99,17 +99,12 @@ static uint64_t page_digest(const struct rf_wire_watch_reply *reply, const char 
 {
     uint64_t sum = 0;
     struct rf_wire_cursor changes = reply->changes;
-    struct rf_wire_change change_of;
+    struct rf_wire_member change_of;
     while (rf_wire_watch_next(&changes, &change_of)) {
-        char id[RF_NAME_SIZE_MAX + 1] = {0};
-        char addr[RF_NAME_SIZE_MAX + 1] = {0};
-        const struct rf_wire_member *member = &change_of.member;
+        struct rf_member *member = &change_of.member;
         assert_false(change_of.is_removed);
-        memcpy(id, member->owner.id.data, member->owner.id.size);
-        memcpy(addr, member->owner.addr.data, member->owner.addr.size);
-        const struct rf_member as_member = {
-            .id = id, .group = group, .addr = addr, .replicas = member->replicas};
-        sum += member->state <= RF_MEMBER_LEAVING ? rf_digest_member(&as_member) : 0;
+        member->group = group;
+        sum += member->state <= RF_MEMBER_LEAVING ? rf_digest_member(member) : 0;
     }
     return sum;
 }
@@ -134,7 +129,7 @@ static void watcher_is_told_at_once_and_then_what_changes(void **state)
     assert_int_equal(rf_member_table_remove(table, "web", "web-9"), 1);
     publish();
     reply = take_page(fd, 1);
-    struct rf_wire_change gone;
+    struct rf_wire_member gone;
     assert_int_equal(reply.count, 1);
     assert_true(rf_wire_watch_next(&reply.changes, &gone));
     assert_true(gone.is_removed);

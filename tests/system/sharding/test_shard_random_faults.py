@@ -18,7 +18,7 @@ from harness import until
 from shard_history import check, new_amount
 from shard_lab import FENCE, Router, Store, await_ring, start_worker
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.long
 
 KEYS = [f"key-{number}" for number in range(6)]
 WORKERS = [f"w{number}" for number in range(1, 7)]

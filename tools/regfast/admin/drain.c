@@ -29,7 +29,7 @@ static int send_request(const struct cli_api *api, void *context, struct rf_erro
     return status == 202 ? rf_error_set(err, REGFAST_EUNAVAILABLE, "unconfirmed") : status;
 }
 
-static int print_drains(const json_t *drains)
+static void print_drains(const json_t *drains)
 {
     static const struct rf_column columns[] = {
         {"GROUP", RF_TEXT}, {"MEMBER", RF_TEXT}, {"SINCE", RF_VERBATIM}, {"REASON", RF_PROSE}};
@@ -41,7 +41,7 @@ static int print_drains(const json_t *drains)
         rf_table_add(&table, "%s", rf_cli_field(drain, "since", "-"));
         rf_table_add(&table, "%s", rf_cli_field(drain, "reason", "-"));
     }
-    return rf_cli_print_table(&table);
+    rf_table_print(&table, stdout);
 }
 
 static int list(const struct cli_options *options)
@@ -60,9 +60,9 @@ static int list(const struct cli_options *options)
     if (options->json) {
         return rf_cli_print_json(exchange.result);
     }
-    const int status = print_drains(json_object_get(exchange.result, "drains"));
+    print_drains(json_object_get(exchange.result, "drains"));
     json_decref(exchange.result);
-    return status;
+    return CLI_OK;
 }
 
 static int report(const struct cli_options *options, bool is_drain, json_t *result,
@@ -112,8 +112,8 @@ int rf_cli_drain(const struct cli_options *options)
         return rf_cli_fail(-EINVAL, "-reason %s: only printable characters are allowed",
                            RF_QUOTED(options->reason));
     }
-    json_t *body = json_pack("{s:s*, s:b}", "reason", options->reason, "force", options->force);
-    return body != NULL ? change(options, body) : rf_cli_fail(-ENOMEM, "out of memory");
+    return change(options,
+                  json_pack("{s:s*, s:b}", "reason", options->reason, "force", options->force));
 }
 
 int rf_cli_undrain(const struct cli_options *options)

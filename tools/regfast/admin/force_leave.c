@@ -21,9 +21,9 @@ int rf_cli_force_leave(const struct cli_options *options)
     }
     static const struct rf_column columns[] = {{"MEMBER", RF_TEXT}, {"STATE", RF_STATE}};
     struct rf_table table = {RF_TABLE(columns), .is_list = true};
-    const char *state = json_string_value(json_object_get(result, "state"));
     rf_table_add(&table, "%s", options->arguments[0]);
-    rf_table_add(&table, "%s", state != NULL ? state : "?");
+    rf_table_add(&table, "%s", rf_cli_field(result, "state", "?"));
     json_decref(result);
-    return rf_cli_print_table(&table);
+    rf_table_print(&table, stdout);
+    return CLI_OK;
 }

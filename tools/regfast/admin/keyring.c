@@ -7,7 +7,6 @@
 
 #include "tools/common/table.h"
 #include "tools/regfast/admin/keyring_api.h"
-#include "tools/regfast/admin/rotate.h"
 
 static int print_keys(const json_t *result)
 {
@@ -18,11 +17,14 @@ static int print_keys(const json_t *result)
     json_t *key;
     json_array_foreach(json_object_get(result, "keys"), i, key)
     {
-        rf_table_add(&table, "%s", rf_json_text(key, "fingerprint"));
-        rf_table_add(&table, "%lld", rf_json_number(key, "nodes"));
-        rf_table_add(&table, "%lld", rf_json_number(key, "primary"));
+        rf_table_add(&table, "%s", rf_cli_field(key, "fingerprint", "?"));
+        rf_table_add(&table, "%lld", rf_cli_number(key, "nodes"));
+        rf_table_add(&table, "%lld", rf_cli_number(key, "primary"));
     }
-    return table.count > 0 ? rf_cli_print_table(&table) : CLI_OK;
+    if (table.count > 0) {
+        rf_table_print(&table, stdout);
+    }
+    return CLI_OK;
 }
 
 static int run(const struct cli_options *options, const char *operation, const char *key)

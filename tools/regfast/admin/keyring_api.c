@@ -10,10 +10,10 @@ static void print_messages(const json_t *result)
     json_t *node;
     json_array_foreach(json_object_get(result, "nodes"), i, node)
     {
-        const char *state = rf_json_text(node, "state");
-        const char *message = rf_json_text(node, "message");
+        const char *state = rf_cli_field(node, "state", "?");
+        const char *message = rf_cli_field(node, "message", "?");
         if (strcmp(state, "done") != 0 || message[0] != '\0') {
-            (void)rf_cli_fail(-EIO, "node '%s': %s%s%s", rf_json_text(node, "name"), state,
+            (void)rf_cli_fail(-EIO, "node '%s': %s%s%s", rf_cli_field(node, "name", "?"), state,
                               message[0] != '\0' ? ": " : "", message);
         }
     }
@@ -26,7 +26,7 @@ int rf_cli_keyring_ask(const struct cli_options *options, const char *operation,
     (void)snprintf(path, sizeof(path), "/v1/admin/keyring/%s", operation);
     json_t *request =
         json_pack("{s:I, s:b}", "relay", (json_int_t)options->relay, "force", options->force);
-    if (request != NULL && key != NULL) {
+    if (key != NULL) {
         (void)json_object_set_new(request, "key", rf_cli_json_name(key));
     }
     *ret_result = NULL;
@@ -35,9 +35,9 @@ int rf_cli_keyring_ask(const struct cli_options *options, const char *operation,
         return status;
     }
     print_messages(*ret_result);
-    const json_int_t nodes = rf_json_number(*ret_result, "nodes_count");
-    const json_int_t answers = rf_json_number(*ret_result, "answers_count");
-    const json_int_t errors = rf_json_number(*ret_result, "errors_count");
+    const json_int_t nodes = rf_cli_number(*ret_result, "nodes_count");
+    const json_int_t answers = rf_cli_number(*ret_result, "answers_count");
+    const json_int_t errors = rf_cli_number(*ret_result, "errors_count");
     if (errors > 0 || answers < nodes) {
         return rf_cli_fail(-EIO, "keyring %s: %lld of %lld nodes responded, %lld with an error",
                            operation, answers, nodes, errors);

@@ -15,15 +15,4 @@
 int rf_cli_keyring_ask(const struct cli_options *options, const char *operation, const char *key,
                        json_t **ret_result);
 
-static inline json_int_t rf_json_number(const json_t *object, const char *name)
-{
-    return json_integer_value(json_object_get(object, name));
-}
-
-static inline const char *rf_json_text(const json_t *object, const char *name)
-{
-    const char *text = json_string_value(json_object_get(object, name));
-    return text != NULL ? text : "?";
-}
-
 #endif

@@ -1,6 +1,7 @@
-/* SPDX-License-Identifier: MIT */
-#include "tools/regfast/admin/rotate.h"
-
+/* SPDX-License-Identifier: MIT
+ *
+ * rotate.c - regfast keyring rotate: replaces the gossip key, by gossip or by file.
+ */
 #include <errno.h>
 #include <limits.h>
 #include <openssl/rand.h>
@@ -37,7 +38,7 @@ static int change(const struct cli_options *options, const char *operation, cons
 {
     json_t *result;
     const int status = rf_cli_keyring_ask(options, operation, key, &result);
-    *ret_nodes_count = rf_json_number(result, "nodes_count");
+    *ret_nodes_count = rf_cli_number(result, "nodes_count");
     json_decref(result);
     return status;
 }
@@ -50,8 +51,8 @@ static int remove_others(const struct cli_options *options, const char *kept)
     const json_t *keys = json_object_get(list, "keys");
     for (size_t i = 0; status == CLI_OK && i < json_array_size(keys); i++) {
         const json_t *key = json_array_get(keys, i);
-        const char *fingerprint = rf_json_text(key, "fingerprint");
-        if (kept != NULL ? strcmp(fingerprint, kept) == 0 : rf_json_number(key, "primary") > 0) {
+        const char *fingerprint = rf_cli_field(key, "fingerprint", "?");
+        if (kept != NULL ? strcmp(fingerprint, kept) == 0 : rf_cli_number(key, "primary") > 0) {
             continue;
         }
         json_int_t count;
@@ -113,8 +114,8 @@ static bool has_keyring(const json_t *node, const struct rf_keyring *keyring)
 
 static int check_node(const json_t *node, const char *path, const struct rf_keyring *keyring)
 {
-    const char *name = rf_json_text(node, "name");
-    const char *store = rf_json_text(node, "keyring");
+    const char *name = rf_cli_field(node, "name", "?");
+    const char *store = rf_cli_field(node, "keyring", "?");
     if (strcmp(store, rf_key_store_names[RF_KEY_STORE_MEMORY]) == 0) {
         return rf_cli_fail(-EIO,
                            "node '%s' has its key from -encrypt or REGFAST_ENCRYPT, and cannot "
@@ -146,12 +147,12 @@ static int verify(const struct cli_options *options, const char *path,
         const int checked = check_node(json_array_get(nodes, i), path, keyring);
         status = checked != CLI_OK ? checked : status;
     }
-    if (status == CLI_OK && rf_json_number(list, "failed_members_count") > 0 && !options->force) {
+    if (status == CLI_OK && rf_cli_number(list, "failed_members_count") > 0 && !options->force) {
         status = rf_cli_fail(-EIO,
                              "member '%s' has failed (%lld in all), and would miss the change: "
                              "wait for it, remove it with regfast force-leave, or add -force",
-                             rf_json_text(list, "failed_member"),
-                             rf_json_number(list, "failed_members_count"));
+                             rf_cli_field(list, "failed_member", "?"),
+                             rf_cli_number(list, "failed_members_count"));
     }
     json_decref(list);
     return status;

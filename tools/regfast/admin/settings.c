@@ -34,11 +34,12 @@ int rf_cli_cluster_size(const struct cli_options *options)
     static const struct rf_column columns[] = {
         {"SIZE", RF_NUMBER}, {"HEARD", RF_NUMBER}, {"CONNECTED", RF_NUMBER}};
     struct rf_table table = {RF_TABLE(columns), .is_list = true};
-    rf_table_add(&table, "%lld", json_integer_value(json_object_get(result, "size")));
-    rf_table_add(&table, "%lld", json_integer_value(json_object_get(result, "heard")));
-    rf_table_add(&table, "%lld", json_integer_value(json_object_get(result, "connected")));
+    rf_table_add(&table, "%lld", rf_cli_number(result, "size"));
+    rf_table_add(&table, "%lld", rf_cli_number(result, "heard"));
+    rf_table_add(&table, "%lld", rf_cli_number(result, "connected"));
     json_decref(result);
-    return rf_cli_print_table(&table);
+    rf_table_print(&table, stdout);
+    return CLI_OK;
 }
 
 int rf_cli_panic_threshold(const struct cli_options *options)
@@ -61,9 +62,9 @@ int rf_cli_panic_threshold(const struct cli_options *options)
     if (status != CLI_OK) {
         return status;
     }
-    const long long percent = json_integer_value(json_object_get(result, "percent"));
-    const long long size = json_integer_value(json_object_get(result, "size"));
-    const long long heard = json_integer_value(json_object_get(result, "heard"));
+    const long long percent = rf_cli_number(result, "percent");
+    const long long size = rf_cli_number(result, "size");
+    const long long heard = rf_cli_number(result, "heard");
     if (heard < size) {
         (void)rf_cli_fail(0,
                           "warning: this registry hears %lld of %lld registries; the others may "

@@ -2,6 +2,7 @@
  *
  * check_groups.c - what doctor concludes from the members of each group.
  */
+#include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -33,9 +34,11 @@ struct scan {
     /* A request has failed. Further ones could each take the entire timeout. */
     const struct cli_registry *silent;
     char error[REGFAST_ERROR_SIZE];
+    size_t changing_count; /* of the member lists that changed faster than they could be read */
 };
 
-/* Returns NULL if the registry does not have the group, or if `scan->silent` is set. */
+/* Returns NULL if the registry does not have the group, if `scan->silent` is set, or if the list
+ * keeps changing, which increases `scan->changing_count`. */
 static struct regfast_member_list *fetch(struct scan *scan, const struct cli_registry *registry,
                                          const char *group)
 {
@@ -43,7 +46,8 @@ static struct regfast_member_list *fetch(struct scan *scan, const struct cli_reg
     if (scan->silent == NULL) {
         const int code =
             regfast_members(registry->client, group, &list, scan->error, sizeof(scan->error));
-        scan->silent = code < 0 && code != REGFAST_ENOTFOUND ? registry : NULL;
+        scan->changing_count += code == -EAGAIN;
+        scan->silent = code < 0 && code != REGFAST_ENOTFOUND && code != -EAGAIN ? registry : NULL;
     }
     return list;
 }
@@ -121,14 +125,16 @@ static void compare_group(void *context, const struct cli_registry *registry, co
         scan->compared_count++ >= GROUPS_MAX) {
         return;
     }
+    const size_t changing_count = scan->changing_count;
     struct regfast_member_list *lists[] = {fetch(scan, registry, group),
                                            fetch(scan, scan->cluster->reference, group)};
     if (lists[0] != NULL && lists[1] != NULL &&
         strcmp(lists[0]->placement, lists[1]->placement) != 0) {
         report_difference(scan, registry, group, NULL, "its placement");
     }
+    const bool are_read = scan->silent == NULL && scan->changing_count == changing_count;
     size_t count = 0;
-    for (size_t side = 0; side < 2 && scan->silent == NULL; side++) {
+    for (size_t side = 0; side < 2 && are_read; side++) {
         for (size_t i = 0; lists[side] != NULL && i < lists[side]->count; i++) {
             const struct regfast_member *member = &lists[side]->members[i];
             if (member->in_ring && !has_in_ring(lists[1 - side], member) &&
@@ -329,10 +335,9 @@ static void check_ring(const struct scan *scan, const char *group, struct rf_pla
 static void check_shares(const struct scan *scan, const char *group,
                          const struct regfast_member_list *list)
 {
-    struct rf_weighted_member *members = calloc(2 * list->count + 1, sizeof(*members));
-    scan->findings->has_failed |= members == NULL;
+    struct rf_weighted_member *members = rf_alloc(2 * list->count * sizeof(*members));
     size_t count = 0;
-    for (size_t i = 0; members != NULL && i < list->count; i++) {
+    for (size_t i = 0; i < list->count; i++) {
         const struct regfast_member *member = &list->members[i];
         if (member->in_ring) {
             members[count++] =
@@ -383,6 +388,23 @@ static bool was_reported(const struct cli_findings *earlier, const char *group)
     return is_found;
 }
 
+/* In a crash loop, a list of several pages can change faster than it is read. The group's entry in
+ * the list of groups still shows an outage. */
+static void check_changing_group(const struct scan *scan, const struct regfast_group *group)
+{
+    if (group->in_ring_count == 0 || group->panic) {
+        report(scan, group->name,
+               (struct cli_finding){.severity = CLI_CRITICAL,
+                                    .check = group->panic ? CLI_CHECK_PANIC : CLI_CHECK_GROUP_DOWN,
+                                    .problem = CLI_TEXT("is %s, and its members keep changing",
+                                                        group->panic ? "in panic mode" : "down"),
+                                    .advice = "The history tells which members change, and why.",
+                                    .command = CLI_TEXT("regfast history %s%s",
+                                                        dashes_for(group->name, ""),
+                                                        CLI_WORD(group->name))});
+    }
+}
+
 static void check_each_group(struct scan *scan)
 {
     size_t counts[2] = {0}; /* of the groups without and with members out of the ring */
@@ -395,6 +417,7 @@ static void check_each_group(struct scan *scan)
             scan->skipped_count++;
             continue;
         }
+        const size_t changing_count = scan->changing_count;
         struct regfast_member_list *list =
             scan->earlier == NULL || was_reported(scan->earlier, group->name)
                 ? fetch(scan, scan->source, group->name)
@@ -403,6 +426,8 @@ static void check_each_group(struct scan *scan)
             check_members(scan, group->name, list);
             check_shares(scan, group->name, list);
             check_token(scan, group->name, list);
+        } else if (scan->changing_count > changing_count) {
+            check_changing_group(scan, group);
         }
         regfast_member_list_free(list);
     }
@@ -451,20 +476,23 @@ static void check_coverage(const struct scan *scan)
                                  .command =
                                      "regfast secure token cluster operator 'read:*' monitor"});
     }
-    if (scan->silent != NULL || scan->skipped_count > 0) {
+    const char *failure = scan->silent != NULL ? scan->error
+                          : scan->changing_count > 0
+                              ? "a member list kept changing while it was read"
+                              : NULL;
+    if (failure != NULL || scan->skipped_count > 0) {
         rf_cli_findings_add(
             scan->findings,
-            (struct cli_finding){.severity = scan->silent != NULL ? CLI_WARNING : CLI_NOTICE,
-                                 .check = CLI_CHECK_COVERAGE,
-                                 .subject = "",
-                                 .problem =
-                                     scan->silent != NULL
-                                         ? CLI_TEXT("Not all groups were checked: %s.", scan->error)
-                                         : CLI_TEXT("The members of %zu groups were not checked, "
-                                                    "because there are so many.",
-                                                    scan->skipped_count),
-                                 .advice = "This lists the state of all groups.",
-                                 .command = "regfast groups -all"});
+            (struct cli_finding){
+                .severity = failure != NULL ? CLI_WARNING : CLI_NOTICE,
+                .check = CLI_CHECK_COVERAGE,
+                .subject = "",
+                .problem = failure != NULL ? CLI_TEXT("Not all groups were checked: %s.", failure)
+                                           : CLI_TEXT("The members of %zu groups were not checked, "
+                                                      "because there are so many.",
+                                                      scan->skipped_count),
+                .advice = "This lists the state of all groups.",
+                .command = "regfast groups -all"});
     }
 }
 
@@ -485,5 +513,5 @@ bool rf_cli_check_groups(const struct cli_cluster *cluster, const struct cli_fin
     check_each_group(&scan);
     check_lost_groups(&scan);
     check_coverage(&scan);
-    return scan.silent == NULL;
+    return scan.silent == NULL && scan.changing_count == 0;
 }

@@ -9,9 +9,11 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "client/connection/credentials.h"
 #include "core/base/clock.h"
+#include "core/value/source.h"
 #include "tools/regfast/cluster/checks.h"
 
 enum {
@@ -285,7 +287,7 @@ static void check_ignored(const struct round *round, const struct cli_registry *
 
 static void check_sources(const struct round *round, const struct cli_registry *registry)
 {
-    for (enum regfast_source i = REGFAST_SOURCE_ETCD; i <= REGFAST_SOURCE_KUBERNETES; i++) {
+    for (enum regfast_source i = 0; i < (int)RF_MEMBER_SOURCES_COUNT; i++) {
         const char *source = regfast_source_name(i);
         const char *state = rf_cli_info_text(registry, CLI_TEXT("%s_state", source));
         const char *error = rf_cli_info_text(registry, CLI_TEXT("%s_error", source));
@@ -478,11 +480,6 @@ static void check_settings(const struct round *round)
     }
 }
 
-static uint64_t greater(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 void rf_cli_check_registries(const struct cli_cluster *cluster, const char *stopped_id,
                              struct cli_findings *findings)
 {
@@ -491,9 +488,9 @@ void rf_cli_check_registries(const struct cli_cluster *cluster, const char *stop
         const struct cli_registry *registry = &cluster->registries[i];
         if (has_status(registry)) {
             round.answered_count++;
-            round.size = greater(round.size, rf_cli_info_number(registry, "cluster_size"));
+            round.size = MAX(round.size, rf_cli_info_number(registry, "cluster_size"));
             round.connected_max =
-                greater(round.connected_max, rf_cli_info_number(registry, "registries_connected"));
+                MAX(round.connected_max, rf_cli_info_number(registry, "registries_connected"));
         }
     }
     for (size_t i = 0; i < cluster->count; i++) {

@@ -13,8 +13,14 @@ void rf_cli_check_registries(const struct cli_cluster *cluster, const char *stop
                              struct cli_findings *findings);
 
 /* Fetches members, and judges groups. With `earlier`, only those that it has findings about.
- * Returns false if a registry has failed to send them. */
+ * Returns false if a member list could not be read. */
 bool rf_cli_check_groups(const struct cli_cluster *cluster, const struct cli_findings *earlier,
                          struct cli_findings *findings);
+
+/* Whether all registries of a queried cluster answer, with equal digests and tokens files. */
+bool rf_cli_all_agree(const struct cli_cluster *cluster);
+
+/* Prints the tables of -agreement, or their JSON. Returns an exit code, as cli_run does. */
+int rf_cli_report_agreement(const struct cli_cluster *cluster);
 
 #endif

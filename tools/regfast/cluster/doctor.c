@@ -5,8 +5,6 @@
  * It works in rounds, until one finds no problem or -wait is over. So a restart or a change that is
  * still propagating raises no alarm, and a healthy cluster takes one round.
  */
-#include <errno.h>
-
 #include "core/base/clock.h"
 #include "tools/regfast/cluster/checks.h"
 
@@ -65,6 +63,9 @@ static int run_round(struct doctor *doctor)
         return status;
     }
     rf_cli_cluster_query(cluster);
+    if (cluster->options->agreement) {
+        return CLI_OK;
+    }
     const struct cli_findings *earlier = doctor->has_baseline ? &doctor->findings : NULL;
     struct cli_findings findings = {0};
     check_seeds(doctor, &findings);
@@ -74,7 +75,13 @@ static int run_round(struct doctor *doctor)
     doctor->has_baseline = is_complete;
     rf_cli_findings_clear(&doctor->findings);
     doctor->findings = findings;
-    return findings.has_failed ? rf_cli_fail(-ENOMEM, "out of memory for the findings") : CLI_OK;
+    return CLI_OK;
+}
+
+static bool has_problem(const struct doctor *doctor)
+{
+    return doctor->cluster.options->agreement ? !rf_cli_all_agree(&doctor->cluster)
+                                              : rf_cli_findings_have_problem(&doctor->findings);
 }
 
 /* The first round may take all of -wait in timeouts. Findings that must last get it once more. */
@@ -84,7 +91,7 @@ static int run_rounds(struct doctor *doctor)
     const uint64_t end_ns = rf_clock_ns() + wait_ns;
     int status = run_round(doctor);
     const uint64_t lasting_end_ns = rf_clock_ns() + wait_ns;
-    while (status == CLI_OK && rf_cli_findings_have_problem(&doctor->findings) &&
+    while (status == CLI_OK && has_problem(doctor) &&
            rf_clock_ns() <
                (rf_cli_findings_must_last(&doctor->findings) ? lasting_end_ns : end_ns)) {
         rf_clock_sleep(ROUND_INTERVAL_MS * RF_MS);
@@ -96,6 +103,9 @@ static int run_rounds(struct doctor *doctor)
 static int print(const struct doctor *doctor)
 {
     const struct cli_findings *findings = &doctor->findings;
+    if (doctor->cluster.options->agreement) {
+        return rf_cli_report_agreement(&doctor->cluster);
+    }
     if (!doctor->cluster.options->json) {
         rf_cli_findings_print(findings, &doctor->cluster);
     } else if (rf_cli_findings_print_json(findings, &doctor->cluster) != CLI_OK) {

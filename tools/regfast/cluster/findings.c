@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/base/grow.h"
 #include "core/base/text.h"
 #include "core/value/address.h"
 #include "tools/common/terminal.h"
@@ -13,11 +12,6 @@
 enum {
     PRINTED_PER_CHECK_MAX = 10,
     INDENT = 10, /* the width of the severity's column */
-};
-
-struct cli_stored_finding {
-    struct cli_finding finding; /* its `host` has no port */
-    char *texts;                /* holds all the strings */
 };
 
 static const char *const severity_names[] = {"critical", "warning", "notice"};
@@ -60,30 +54,24 @@ const char *rf_cli_shell_word(char word[CLI_TEXT_SIZE], const char *name)
 
 void rf_cli_findings_add(struct cli_findings *findings, struct cli_finding finding)
 {
-    struct cli_stored_finding item = {.finding = finding};
     struct rf_host_port parsed;
     if (finding.host != NULL &&
         rf_host_port_parse(finding.host, CLI_PORT_DEFAULT, &parsed, NULL) == 0) {
-        item.finding.host = parsed.host;
+        finding.host = parsed.host;
     }
-    item.finding.member = finding.member != NULL ? finding.member : "";
-    const char **texts[] = {&item.finding.subject, &item.finding.member,  &item.finding.problem,
-                            &item.finding.advice,  &item.finding.command, &item.finding.host};
+    finding.member = finding.member != NULL ? finding.member : "";
+    const char **texts[] = {&finding.subject, &finding.member,  &finding.problem,
+                            &finding.advice,  &finding.command, &finding.host};
     size_t size = 0;
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
         size += rf_text_size(*texts[i]);
     }
-    item.texts =
-        RF_GROW(findings->items, findings->count, findings->capacity) ? malloc(size) : NULL;
-    if (item.texts == NULL) {
-        findings->has_failed = true;
-        return;
-    }
-    char *at = item.texts;
+    char *at = finding.texts = rf_alloc(size);
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
         *texts[i] = rf_text_put(&at, *texts[i]);
     }
-    findings->items[findings->count++] = item;
+    RF_MUST_GROW(findings->items, findings->count, findings->capacity);
+    findings->items[findings->count++] = finding;
 }
 
 static int compare_topics(const struct cli_finding *a, const struct cli_finding *b)
@@ -96,8 +84,8 @@ static int compare_topics(const struct cli_finding *a, const struct cli_finding 
 
 static int compare(const void *left, const void *right)
 {
-    const struct cli_finding *a = &((const struct cli_stored_finding *)left)->finding;
-    const struct cli_finding *b = &((const struct cli_stored_finding *)right)->finding;
+    const struct cli_finding *a = left;
+    const struct cli_finding *b = right;
     const int order = compare_topics(a, b);
     return order != 0 ? order : strcmp(a->member, b->member);
 }
@@ -106,8 +94,8 @@ void rf_cli_findings_settle(struct cli_findings *findings, const struct cli_find
 {
     size_t kept_count = 0;
     for (size_t i = 0; i < findings->count; i++) {
-        const struct cli_stored_finding *item = &findings->items[i];
-        if (earlier == NULL || !checks[item->finding.check].must_last ||
+        const struct cli_finding *item = &findings->items[i];
+        if (earlier == NULL || !checks[item->check].must_last ||
             (earlier->count > 0 &&
              bsearch(item, earlier->items, earlier->count, sizeof(*item), compare) != NULL)) {
             findings->items[kept_count++] = *item;
@@ -123,14 +111,14 @@ void rf_cli_findings_settle(struct cli_findings *findings, const struct cli_find
 
 bool rf_cli_findings_have_problem(const struct cli_findings *findings)
 {
-    return findings->count > 0 && findings->items[0].finding.severity != CLI_NOTICE &&
-           findings->items[0].finding.check != CLI_CHECK_GRANTS;
+    return findings->count > 0 && findings->items[0].severity != CLI_NOTICE &&
+           findings->items[0].check != CLI_CHECK_GRANTS;
 }
 
 bool rf_cli_findings_must_last(const struct cli_findings *findings)
 {
     for (size_t i = 0; i < findings->count; i++) {
-        const struct cli_finding *finding = &findings->items[i].finding;
+        const struct cli_finding *finding = &findings->items[i];
         if (finding->severity != CLI_NOTICE && checks[finding->check].must_last) {
             return true;
         }
@@ -142,7 +130,7 @@ bool rf_cli_findings_have(const struct cli_findings *findings, enum cli_check ch
                           const char *subject)
 {
     for (size_t i = 0; i < findings->count; i++) {
-        const struct cli_finding *finding = &findings->items[i].finding;
+        const struct cli_finding *finding = &findings->items[i];
         if (finding->check == check &&
             (subject == NULL || strcmp(finding->subject, subject) == 0)) {
             return true;
@@ -164,8 +152,7 @@ void rf_cli_findings_clear(struct cli_findings *findings)
 
 static bool is_repetition(const struct cli_findings *findings, size_t index)
 {
-    return index > 0 && compare_topics(&findings->items[index - 1].finding,
-                                       &findings->items[index].finding) == 0;
+    return index > 0 && compare_topics(&findings->items[index - 1], &findings->items[index]) == 0;
 }
 
 /* Only a terminal gets line breaks within a text, so that scripts can search for it. */
@@ -182,9 +169,8 @@ static void print_line(const char *label, const char *text)
     free(escaped);
 }
 
-static void print_finding(const struct cli_stored_finding *item)
+static void print_finding(const struct cli_finding *finding)
 {
-    const struct cli_finding *finding = &item->finding;
     print_line(severity_names[finding->severity], finding->problem);
     print_line("", finding->advice);
     rf_cli_print("%*s%s%s %s\n", INDENT, "", finding->host != NULL ? finding->host : "",
@@ -206,7 +192,7 @@ void rf_cli_findings_print(const struct cli_findings *findings, const struct cli
     size_t by_severity[CLI_NOTICE + 1] = {0};
     size_t omitted_count = 0;
     for (size_t i = 0; i < findings->count; i++) {
-        const struct cli_finding *finding = &findings->items[i].finding;
+        const struct cli_finding *finding = &findings->items[i];
         if (is_repetition(findings, i)) {
             continue;
         }
@@ -232,9 +218,8 @@ void rf_cli_findings_print(const struct cli_findings *findings, const struct cli
                  answered_count, cluster->count);
 }
 
-static json_t *json_finding(const struct cli_stored_finding *item)
+static json_t *json_finding(const struct cli_finding *finding)
 {
-    const struct cli_finding *finding = &item->finding;
     return json_pack(
         "{s:s, s:s, s:o, s:o, s:o, s:o, s:o, s:s?}", "severity", severity_names[finding->severity],
         "check", checks[finding->check].name, "subject", rf_cli_json_name(finding->subject),
@@ -261,8 +246,7 @@ int rf_cli_findings_print_json(const struct cli_findings *findings,
             (void)json_array_append_new(list, json_finding(&findings->items[i]));
         }
     }
-    const enum cli_severity worst =
-        findings->count > 0 ? findings->items[0].finding.severity : CLI_NOTICE;
+    const enum cli_severity worst = findings->count > 0 ? findings->items[0].severity : CLI_NOTICE;
     return rf_cli_print_json(json_pack("{s:s, s:o, s:o}", "status",
                                        worst == CLI_NOTICE ? "ok" : severity_names[worst],
                                        "registries", registries, "findings", list));

@@ -59,14 +59,14 @@ struct cli_finding {
     const char *advice;
     const char *command; /* for a shell */
     const char *host;    /* a client address of the host on which to run it; NULL: here */
+    char *texts;         /* private: holds all the strings of a stored finding */
 };
 
 /* Zero it, and free it with rf_cli_findings_clear. */
 struct cli_findings {
-    struct cli_stored_finding *items; /* private */
+    struct cli_finding *items; /* private; their `host` has no port */
     size_t count;
     size_t capacity;
-    bool has_failed; /* out of memory */
 };
 
 enum { CLI_TEXT_SIZE = 2304 }; /* a sentence with two quoted names of the maximum size */

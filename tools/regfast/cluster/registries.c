@@ -1,14 +1,12 @@
 /* SPDX-License-Identifier: MIT */
 #include "tools/regfast/cluster/registries.h"
 
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "client/connection/credentials.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
-#include "core/base/grow.h"
 #include "core/base/thread.h"
 #include "core/value/entries.h"
 #include "tools/regfast/print/failure.h"
@@ -35,17 +33,15 @@ bool rf_cli_cluster_has(const struct cli_cluster *cluster, const char *id)
     return false;
 }
 
-static int add_listed(struct cli_cluster *cluster, const struct regfast_member_list *list,
-                      const char *listed_by)
+static void add_listed(struct cli_cluster *cluster, const struct regfast_member_list *list,
+                       const char *listed_by)
 {
     for (size_t i = 0; i < list->count; i++) {
         const struct regfast_member *member = &list->members[i];
         if (member->state == REGFAST_MEMBER_LEFT || rf_cli_cluster_has(cluster, member->id)) {
             continue;
         }
-        if (!RF_GROW(cluster->registries, cluster->count, cluster->capacity)) {
-            return rf_cli_fail(-ENOMEM, "out of memory for %zu registries", list->count);
-        }
+        RF_MUST_GROW(cluster->registries, cluster->count, cluster->capacity);
         struct cli_registry *registry = &cluster->registries[cluster->count++];
         *registry = (struct cli_registry){.state = member->state, .listed_by = listed_by};
         (void)snprintf(registry->id, sizeof(registry->id), "%s", member->id); /* names fit */
@@ -53,23 +49,19 @@ static int add_listed(struct cli_cluster *cluster, const struct regfast_member_l
         registry->code =
             open_registry(cluster->options, member->addr, &registry->client, registry->error);
     }
-    return CLI_OK;
 }
 
-static int read_seeds(struct cli_cluster *cluster)
+static void read_seeds(struct cli_cluster *cluster)
 {
     struct rf_entries entries = rf_entries(cluster->options->server);
     const char *entry;
     size_t size;
     while (rf_entries_next(&entries, &entry, &size, NULL) == 1) {
-        if (!RF_GROW(cluster->seeds, cluster->seeds_count, cluster->seeds_capacity)) {
-            return rf_cli_fail(-ENOMEM, "out of memory for -registries");
-        }
+        RF_MUST_GROW(cluster->seeds, cluster->seeds_count, cluster->seeds_capacity);
         struct cli_seed *seed = &cluster->seeds[cluster->seeds_count++];
         *seed = (struct cli_seed){.options = cluster->options};
         (void)snprintf(seed->addr, sizeof(seed->addr), "%.*s", (int)size, entry);
     }
-    return CLI_OK;
 }
 
 static void *ask_seed(void *context)
@@ -88,20 +80,20 @@ static void *ask_seed(void *context)
 int rf_cli_cluster_discover(struct cli_cluster *cluster)
 {
     rf_cli_cluster_clear(cluster);
-    int status = read_seeds(cluster);
+    read_seeds(cluster);
     rf_thread_each(ask_seed, cluster->seeds, cluster->seeds_count, sizeof(cluster->seeds[0]));
     const struct cli_seed *failed = NULL; /* a refusal says more than silence */
-    for (size_t i = 0; status == CLI_OK && i < cluster->seeds_count; i++) {
+    for (size_t i = 0; i < cluster->seeds_count; i++) {
         const struct cli_seed *seed = &cluster->seeds[i];
         if (seed->list != NULL) {
-            status = add_listed(cluster, seed->list, seed->addr);
+            add_listed(cluster, seed->list, seed->addr);
         } else if (failed == NULL || (rf_is_refusal(seed->code) && !rf_is_refusal(failed->code))) {
             failed = seed;
         }
     }
-    return status == CLI_OK && cluster->count == 0 && failed != NULL
+    return cluster->count == 0 && failed != NULL
                ? rf_cli_fail_call(cluster->options, NULL, failed->code, failed->error)
-               : status;
+               : CLI_OK;
 }
 
 void rf_cli_cluster_clear(struct cli_cluster *cluster)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * registries.h - queries all registries at once and compares their answers, for verify and doctor.
+ * registries.h - queries all registries at once and compares their answers, for doctor.
  *
  * The most common catalog digest is the reference; in a tie, the first in the list wins. Where a
  * digest differs, the group digests locate the difference.

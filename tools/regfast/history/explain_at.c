@@ -37,11 +37,6 @@ static bool is_in_ring(const json_t *member)
     return json_is_true(json_object_get(member, "in_ring"));
 }
 
-static uint32_t weight_of(const json_t *member)
-{
-    return (uint32_t)json_integer_value(json_object_get(member, "weight"));
-}
-
 /* ---- going back ---- */
 
 static bool has_digest(const struct search *search, const struct past *past, const char *digest)
@@ -55,7 +50,7 @@ static bool has_digest(const struct search *search, const struct past *past, con
                                         .id = id,
                                         .addr = rf_cli_field(member, "addr", ""),
                                         .hash_key = rf_cli_field(member, "hash_key", NULL),
-                                        .replicas = weight_of(member)};
+                                        .weight = (uint32_t)rf_cli_number(member, "weight")};
         if (is_in_ring(member) && rf_member_check(&value, NULL) < 0) {
             return false;
         }
@@ -161,18 +156,16 @@ static int find_owner(const struct past *past, const char *key, const char **ret
                       struct rf_error *err)
 {
     struct rf_weighted_member *members =
-        calloc(json_object_size(past->members) + 1, sizeof(*members));
-    if (members == NULL) {
-        return rf_error_set(err, -ENOMEM, "out of memory");
-    }
+        rf_alloc(json_object_size(past->members) * sizeof(*members));
     size_t count = 0;
     const char *id;
     json_t *member;
     json_object_foreach(past->members, id, member)
     {
         if (is_in_ring(member)) {
-            members[count++] = (struct rf_weighted_member){
-                id, rf_cli_field(member, "hash_key", NULL), weight_of(member)};
+            members[count++] =
+                (struct rf_weighted_member){id, rf_cli_field(member, "hash_key", NULL),
+                                            (uint32_t)rf_cli_number(member, "weight")};
         }
     }
     qsort(members, count, sizeof(*members), compare_ids);

@@ -66,7 +66,7 @@ static void add_gap(struct rf_table *table, const json_t *gap)
 }
 
 /* Oldest first, as in a log. The times have one format, so they compare as text. */
-static int print_changes(const json_t *changes, const json_t *gaps)
+static void print_changes(const json_t *changes, const json_t *gaps)
 {
     static const struct rf_column columns[] = {{"TIME", RF_VERBATIM},    {"MEMBER", RF_TEXT},
                                                {"ADDR", RF_TEXT},        {"STATE", RF_STATE},
@@ -94,7 +94,7 @@ static int print_changes(const json_t *changes, const json_t *gaps)
     for (; next < json_array_size(gaps); next++) {
         add_gap(&table, json_array_get(gaps, next));
     }
-    return rf_cli_print_table(&table);
+    rf_table_print(&table, stdout);
 }
 
 /* Tells a mistyped name from a quiet group. Returns an exit code. */
@@ -143,7 +143,7 @@ int rf_cli_history(const struct cli_options *options)
     if (status == CLI_OK && json_array_size(changes) == 0) {
         (void)rf_cli_fail(0, "no changes since %s", rf_cli_field(fetch.history, "since", "-"));
     } else if (status == CLI_OK) {
-        status = print_changes(changes, json_object_get(fetch.history, "gaps"));
+        print_changes(changes, json_object_get(fetch.history, "gaps"));
     }
     json_decref(fetch.history);
     return status;

@@ -10,6 +10,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "core/os/connect.h"
+
 enum {
     CONNECT_MS = 100,
     ANSWER_MS = 200,
@@ -21,24 +23,6 @@ enum {
 
 /* A ping (type 0) for any node name: {"SeqNo": 1, "Node": ""} in MessagePack. */
 static const char ping[] = "\x00\x82\xa5SeqNo\x01\xa4Node\xa0";
-
-/* Returns 0 or an errno. */
-static int connect_to(int fd, const struct rf_address *address)
-{
-    struct sockaddr_storage peer;
-    socklen_t size = rf_address_to_sockaddr(address, &peer);
-    if (connect(fd, (const struct sockaddr *)&peer, size) < 0 && errno != EINPROGRESS) {
-        return errno;
-    }
-    struct pollfd pollfd = {.fd = fd, .events = POLLOUT};
-    int code = ETIMEDOUT;
-    socklen_t code_size = sizeof(code);
-    if (poll(&pollfd, 1, CONNECT_MS) == 1) {
-        (void)getsockopt(fd, SOL_SOCKET, SO_ERROR, &code,
-                         &code_size); /* cannot fail for a valid socket */
-    }
-    return code;
-}
 
 static bool speaks_gossip(int fd)
 {
@@ -58,18 +42,17 @@ enum cli_listener rf_cli_find_listener(const struct rf_host_port *host_port)
     if (rf_host_port_resolve(host_port, &address, 1, NULL) < 0) {
         return CLI_LISTENER_UNKNOWN;
     }
-    int fd = socket(address.ip_size == 4 ? AF_INET : AF_INET6,
-                    SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    if (fd < 0) {
-        return CLI_LISTENER_UNKNOWN;
+    const int fd = rf_connect_start(&address, NULL);
+    int code = fd;
+    bool is_gossip = false;
+    if (fd >= 0) {
+        (void)poll(&(struct pollfd){.fd = fd, .events = POLLOUT}, 1, CONNECT_MS);
+        code = rf_connect_result(fd);
+        is_gossip = code == 0 && speaks_gossip(fd);
+        (void)close(fd);
     }
-    enum cli_listener listener = CLI_LISTENER_UNKNOWN;
-    int code = connect_to(fd, &address);
-    if (code == ECONNREFUSED) {
-        listener = CLI_LISTENER_NONE;
-    } else if (code == 0 && speaks_gossip(fd)) {
-        listener = CLI_LISTENER_GOSSIP;
+    if (code == -ECONNREFUSED) {
+        return CLI_LISTENER_NONE;
     }
-    (void)close(fd);
-    return listener;
+    return is_gossip ? CLI_LISTENER_GOSSIP : CLI_LISTENER_UNKNOWN;
 }

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/replica/member_list.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
 #include "core/value/meta.h"
@@ -19,9 +20,9 @@
 static void RF_PRINTF(2, 0) print_escaped(FILE *stream, const char *format, va_list args)
 {
     char *text = NULL;
-    char *escaped = vasprintf(&text, format, args) < 0 ? NULL : rf_text_escape(text, "\n\t");
-    (void)fputs(escaped != NULL ? escaped : "(out of memory)\n",
-                stream); /* main checks for errors */
+    char *escaped =
+        RF_MUST(vasprintf(&text, format, args) < 0 ? NULL : rf_text_escape(text, "\n\t"));
+    (void)fputs(escaped, stream); /* main checks for errors */
     free(escaped);
     free(text);
 }
@@ -64,10 +65,10 @@ json_t *rf_cli_json_text(const void *text, size_t size)
 {
     static const char replacement[] = "\xef\xbf\xbd"; /* U+FFFD */
     json_t *string = json_stringn(text, size);
-    char *again = string == NULL ? malloc(3 * size + 1) : NULL;
-    if (again == NULL) {
+    if (string != NULL) {
         return string;
     }
+    char *again = rf_alloc(3 * size);
     size_t used = 0;
     for (size_t i = 0; i < size; i++) {
         unsigned char byte = ((const unsigned char *)text)[i];
@@ -90,10 +91,8 @@ json_t *rf_cli_json_digest(uint64_t digest)
 
 json_t *rf_cli_json_with_token(json_t *object, uint64_t token)
 {
-    if (token != 0 &&
-        json_object_set_new(object, "fencing_token", json_integer((json_int_t)token)) < 0) {
-        json_decref(object);
-        return NULL;
+    if (token != 0) {
+        (void)json_object_set_new(object, "fencing_token", json_integer((json_int_t)token));
     }
     return object;
 }
@@ -103,36 +102,50 @@ json_t *rf_cli_json_name(const char *name)
     return rf_cli_json_text(name, strlen(name));
 }
 
-static json_t *json_meta(const struct regfast_member *member)
+json_t *rf_cli_json_owner(const char *id, const char *addr)
 {
-    json_t *meta = json_object();
-    for (size_t i = 0; i < member->meta_count; i++) {
-        if (json_object_set_new(meta, member->meta[i].key, json_string(member->meta[i].value)) <
-            0) {
-            json_decref(meta);
-            return NULL;
-        }
+    return json_pack("{s:o, s:o}", "id", rf_cli_json_name(id), "addr", rf_cli_json_name(addr));
+}
+
+/* As in the HTTP API, a time is text, under its name without "_ms". */
+static void set_field(json_t *object, const struct rf_member *member, const struct rf_field *field)
+{
+    char text[RF_TIME_TEXT_SIZE];
+    if (field->type == RF_FIELD_TIME) {
+        (void)json_object_setn_new(
+            object, field->name, strlen(field->name) - 3,
+            json_string(rf_clock_format(rf_field_number(field, member), text)));
+    } else if (field->type == RF_FIELD_TEXT || field->type == RF_FIELD_ENUM) {
+        (void)json_object_set_new(object, field->name,
+                                  rf_cli_json_name(rf_field_text(field, member)));
+    } else {
+        (void)json_object_set_new(object, field->name,
+                                  json_integer((json_int_t)rf_field_number(field, member)));
     }
-    return meta;
 }
 
 json_t *rf_cli_json_member(const struct regfast_member *member)
 {
-    char since[RF_TIME_TEXT_SIZE];
-    const bool is_leased = member->ttl_s != 0;
-    json_t *hash_key = member->hash_key != NULL ? rf_cli_json_name(member->hash_key) : NULL;
-    json_t *output = member->output != NULL ? rf_cli_json_name(member->output) : NULL;
-    return json_pack(
-        "{s:o, s:o, s:I, s:o*, s:s, s:s, s:b, s:o*, s:s, s:s, s:o*, s:s, s:o*, s:o*, s:o}", "id",
-        rf_cli_json_name(member->id), "addr", rf_cli_json_name(member->addr), "weight",
-        (json_int_t)member->weight, "next_weight",
-        member->next_weight >= 0 ? json_integer(member->next_weight) : NULL, "state",
-        regfast_member_state_name(member->state), "health", regfast_health_name(member->health),
-        "in_ring", member->in_ring, "hash_key", hash_key, "reason",
-        regfast_reason_name(member->reason), "since", rf_clock_format(member->since_ms, since),
-        "output", output, "source", regfast_source_name(member->source), "ttl",
-        is_leased ? json_integer(member->ttl_s) : NULL, "instance",
-        is_leased ? json_integer((json_int_t)member->instance) : NULL, "meta", json_meta(member));
+    json_t *object = json_pack("{s:o, s:o, s:I, s:o*, s:s, s:s, s:b}", "id",
+                               rf_cli_json_name(member->id), "addr", rf_cli_json_name(member->addr),
+                               "weight", (json_int_t)member->weight, "next_weight",
+                               member->next_weight >= 0 ? json_integer(member->next_weight) : NULL,
+                               "state", regfast_member_state_name(member->state), "health",
+                               regfast_health_name(member->health), "in_ring", member->in_ring);
+    struct rf_member fields = rf_member_from_public(member);
+    fields.is_unhealthy = false; /* the binary protocol does not carry the kind of failure */
+    RF_FIELD_EACH(field, rf_member_fields, RF_FIELD_LISTED) {
+        if (rf_member_shows(&fields, field)) {
+            set_field(object, &fields, field);
+        }
+    }
+    json_t *meta = json_object();
+    for (size_t i = 0; i < member->meta_count; i++) {
+        (void)json_object_set_new(meta, member->meta[i].key,
+                                  rf_cli_json_name(member->meta[i].value));
+    }
+    (void)json_object_set_new(object, "meta", meta);
+    return object;
 }
 
 void rf_cli_add_reason(struct rf_table *table, const struct regfast_member *member)
@@ -186,21 +199,10 @@ void rf_cli_add_since(struct rf_table *table, uint64_t since_ms)
 int rf_cli_print_json(json_t *document)
 {
     if (document == NULL) {
-        return rf_cli_fail(-ENOMEM, "out of memory for the JSON output");
-    }
-    int code = json_dumpf(document, stdout, CLI_JSON_FLAGS);
-    json_decref(document);
-    if (code < 0) {
         return rf_cli_fail(-EIO, "cannot print the result as JSON");
     }
+    (void)json_dumpf(document, stdout, CLI_JSON_FLAGS); /* main checks for errors */
+    json_decref(document);
     (void)putchar('\n');
     return CLI_OK;
-}
-
-int rf_cli_print_table(struct rf_table *table)
-{
-    size_t rows = table->count / table->columns_count;
-    return rf_table_print(table, stdout)
-               ? CLI_OK
-               : rf_cli_fail(-ENOMEM, "out of memory for a table of %zu rows", rows);
 }

@@ -8,10 +8,9 @@
 #include <string.h>
 #include <sys/un.h>
 
-#include "client/connection/credentials.h"
+#include "client/connection/client.h"
 #include "core/base/clock.h"
-#include "core/value/entries.h"
-#include "tools/common/http.h"
+#include "net/outbound/http.h"
 
 enum { RETRY_MS = 10 };
 
@@ -58,6 +57,22 @@ static int call_socket(const struct cli_options *options, struct rf_http_call ca
     return code < 0 ? rf_error_prefix(err, code, "admin socket '%s'", options->admin) : code;
 }
 
+/* libcurl is given only addresses that the library's rule for tokens has accepted. */
+static int call_plaintext(const struct cli_api *api, struct rf_http_call call, char **ret_body,
+                          struct rf_error *err)
+{
+    struct rf_address addresses[RF_LOOKUP_ADDRESSES_MAX];
+    char text[RF_ADDRESS_TEXT_SIZE];
+    const int count = rf_host_port_resolve(&api->address, addresses, RF_LOOKUP_ADDRESSES_MAX, err);
+    int code = count < 0 ? count : -ECONNREFUSED;
+    for (int i = 0; i < count && code == -ECONNREFUSED; i++) {
+        call.address = rf_address_format(&addresses[i], text);
+        code = rf_credentials_check_plaintext(api->credentials, &addresses[i], err);
+        code = code < 0 ? code : rf_http_call(&call, ret_body, err);
+    }
+    return code;
+}
+
 static int call_port(const struct cli_api *api, struct rf_http_call call, char **ret_body,
                      struct rf_error *err)
 {
@@ -69,11 +84,10 @@ static int call_port(const struct cli_api *api, struct rf_http_call call, char *
     if (credentials->tls != NULL) {
         call.server_name =
             credentials->server_name[0] != '\0' ? credentials->server_name : api->address.host;
-    } else if (call.token != NULL && !rf_entry_is_loopback(api->name)) {
-        return rf_error_set(err, REGFAST_ETLS,
-                            "%s: a token is sent only over TLS or to loopback; set -ca", api->name);
     }
-    const int code = rf_http_call(&call, ret_body, err);
+    const int code = credentials->tls == NULL && call.token != NULL
+                         ? call_plaintext(api, call, ret_body, err)
+                         : rf_http_call(&call, ret_body, err);
     return code < 0 ? rf_error_prefix(err, code == RF_ETLS ? code : REGFAST_EUNAVAILABLE, "%s",
                                       api->name)
                     : code;
@@ -126,10 +140,7 @@ int rf_cli_api_call(const struct cli_api *api, const char *method, const char *p
     if (status < 0) {
         return status;
     }
-    char *json = body != NULL ? json_dumps(body, JSON_COMPACT) : NULL;
-    if (body != NULL && json == NULL) {
-        return rf_error_set(err, -ENOMEM, "out of memory");
-    }
+    char *json = body != NULL ? RF_MUST(json_dumps(body, JSON_COMPACT)) : NULL;
     const struct rf_http_call call = {.method = method, .path = path, .json = json};
     char *text = NULL;
     status = api->credentials == NULL ? call_socket(api->options, call, &text, err)
@@ -151,31 +162,6 @@ int rf_cli_api_call(const struct cli_api *api, const char *method, const char *p
 
 /* ---- choosing a registry ---- */
 
-static int try_registries(struct cli_api *api, cli_attempt *attempt, void *context,
-                          struct rf_error *err)
-{
-    struct rf_entries entries = rf_entries(api->options->server);
-    const char *entry;
-    size_t size;
-    int code = REGFAST_EUNAVAILABLE;
-    struct rf_error refusal = {0}; /* it says more than a later registry that is down */
-    while ((code == REGFAST_EUNAVAILABLE || rf_is_refusal(code)) &&
-           rf_entries_next(&entries, &entry, &size, NULL) == 1) {
-        (void)snprintf(api->name, sizeof(api->name), "%.*s", (int)size, entry);
-        code = rf_host_port_parse(api->name, CLI_PORT_DEFAULT, &api->address, err);
-        if (code == 0) {
-            (void)rf_host_port_format(&api->address, api->name);
-            code = attempt(api, context, err);
-        }
-        refusal = rf_is_refusal(code) ? *err : refusal;
-    }
-    if (code == REGFAST_EUNAVAILABLE && refusal.code != 0) {
-        *err = refusal;
-        return refusal.code;
-    }
-    return code;
-}
-
 int rf_cli_api_try(const struct cli_options *options, bool may_use_admin, cli_attempt *attempt,
                    void *context, struct rf_error *err)
 {
@@ -183,14 +169,25 @@ int rf_cli_api_try(const struct cli_options *options, bool may_use_admin, cli_at
     if (may_use_admin && options->admin != NULL) {
         return attempt(&api, context, err);
     }
-    const struct rf_credentials_options given = RF_CREDENTIALS_OPTIONS(&options->connection);
-    struct rf_credentials credentials = {0};
-    api.credentials = &credentials;
-    const int code = rf_credentials_init(&credentials, &given, err) < 0
-                         ? -EINVAL
-                         : try_registries(&api, attempt, context, err);
-    rf_credentials_fini(&credentials);
-    return code;
+    struct rf_registries *registries = &options->client->registries;
+    api.credentials = &options->client->credentials;
+    struct rf_error refusal = {0}; /* it says more than a later registry that is down */
+    for (size_t i = 0; i < registries->count; i++) {
+        struct rf_registry *registry = rf_registries_next(registries);
+        api.address = registry->host_port;
+        (void)rf_host_port_format(&api.address, api.name);
+        const int code = attempt(&api, context, err);
+        if (code != REGFAST_EUNAVAILABLE && !rf_is_refusal(code)) {
+            return code;
+        }
+        refusal = rf_is_refusal(code) ? *err : refusal;
+        rf_registries_failed(registries, registry, 0, rf_clock_ns());
+    }
+    if (refusal.code != 0) {
+        *err = refusal;
+        return refusal.code;
+    }
+    return REGFAST_EUNAVAILABLE;
 }
 
 int rf_cli_admin_post(const struct cli_options *options, const char *path, json_t *request,
@@ -203,8 +200,6 @@ int rf_cli_admin_post(const struct cli_options *options, const char *path, json_
             &err, -EINVAL,
             "this command needs a registry's admin socket: give -admin PATH, or set REGFAST_ADMIN; "
             "the socket is admin.sock in the registry's -data-dir");
-    } else if (request == NULL) {
-        code = rf_error_set(&err, -ENOMEM, "out of memory");
     } else {
         code = rf_cli_api_call(&(struct cli_api){.options = options}, "POST", path, request,
                                ret_result, &err);

@@ -29,8 +29,8 @@ RF_NODISCARD int rf_cli_api_call(const struct cli_api *api, const char *method, 
 
 /*
  * Calls `attempt` for the admin socket if `may_use_admin` and there is one. Otherwise calls it for
- * each registry, until one gives a result that another could not improve.
- * Returns the last result of `attempt`, or -EINVAL if the credentials cannot be read.
+ * each registry of options->client, until one gives a result that another could not improve.
+ * Returns the last result of `attempt`; an earlier refusal replaces "unavailable".
  */
 typedef int cli_attempt(const struct cli_api *api, void *context, struct rf_error *err);
 RF_NODISCARD int rf_cli_api_try(const struct cli_options *options, bool may_use_admin,
@@ -38,12 +38,5 @@ RF_NODISCARD int rf_cli_api_try(const struct cli_options *options, bool may_use_
 
 /* Percent-encodes a group or id. Returns an exit code, after printing an error about `what`. */
 int rf_cli_escape(const char *what, const char *name, char ret_text[CLI_ESCAPED_SIZE]);
-
-/* A string field of an object, or `fallback`. */
-static inline const char *rf_cli_field(const json_t *object, const char *key, const char *fallback)
-{
-    const char *text = json_string_value(json_object_get(object, key));
-    return text != NULL ? text : fallback;
-}
 
 #endif

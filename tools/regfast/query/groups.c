@@ -2,7 +2,6 @@
  *
  * groups.c - regfast groups, and regfast without a command, which also lists the members.
  */
-#include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -27,7 +26,7 @@ struct entry {
 };
 
 /* The groups that match the filter. */
-struct survey {
+struct selection {
     struct regfast_group_list *groups;
     struct entry *entries;
     size_t count;
@@ -74,13 +73,7 @@ static int compare_entries(const void *a, const void *b)
     return strverscmp(x->group->name, y->group->name);
 }
 
-static void free_entry(struct entry *entry)
-{
-    rf_cli_listing_fini(&entry->listing);
-    regfast_member_list_free(entry->list);
-}
-
-static int add_group(struct survey *survey, const struct cli_options *options,
+static int add_group(struct selection *selection, const struct cli_options *options,
                      const struct regfast_group *group, bool needs_members)
 {
     struct entry entry = {.group = group};
@@ -93,51 +86,41 @@ static int add_group(struct survey *survey, const struct cli_options *options,
             return code == REGFAST_ENOTFOUND ? CLI_OK
                                              : rf_cli_fail_call(options, NULL, code, error);
         }
-        const int status = rf_cli_listing_init(&entry.listing, options, entry.list);
-        if (status != CLI_OK || (is_filtered && entry.listing.count == 0)) {
-            free_entry(&entry);
-            return status;
+        rf_cli_listing_init(&entry.listing, options, entry.list);
+        if (is_filtered && entry.listing.count == 0) {
+            rf_cli_listing_fini(&entry.listing);
+            regfast_member_list_free(entry.list);
+            return CLI_OK;
         }
         find_problems(&entry);
     }
-    survey->entries[survey->count++] = entry;
+    selection->entries[selection->count++] = entry;
     return CLI_OK;
 }
 
 /* Sorts worst first; with -json by name, as in the APIs. After an error it has some groups. */
-static int add_groups(struct survey *survey, const struct cli_options *options, bool needs_members)
+static int add_groups(struct selection *selection, const struct cli_options *options,
+                      bool needs_members)
 {
-    survey->count = 0;
-    survey->entries = calloc(survey->groups->count + 1, sizeof(survey->entries[0]));
-    if (survey->entries == NULL) {
-        return rf_cli_fail(-ENOMEM, "out of memory for %zu groups", survey->groups->count);
-    }
+    selection->count = 0;
+    selection->entries = rf_alloc(selection->groups->count * sizeof(selection->entries[0]));
     int status = CLI_OK;
-    for (size_t i = 0; status == CLI_OK && i < survey->groups->count; i++) {
-        status = add_group(survey, options, &survey->groups->groups[i], needs_members);
+    for (size_t i = 0; status == CLI_OK && i < selection->groups->count; i++) {
+        status = add_group(selection, options, &selection->groups->groups[i], needs_members);
     }
     if (!options->json) {
-        qsort(survey->entries, survey->count, sizeof(survey->entries[0]), compare_entries);
+        qsort(selection->entries, selection->count, sizeof(selection->entries[0]), compare_entries);
     }
     return status;
 }
 
-static void free_survey(struct survey *survey)
-{
-    for (size_t i = 0; i < survey->count; i++) {
-        free_entry(&survey->entries[i]);
-    }
-    free(survey->entries);
-    regfast_group_list_free(survey->groups);
-}
-
 /* ---- groups ---- */
 
-static int print_groups_json(const struct survey *survey)
+static int print_groups_json(const struct selection *selection)
 {
     json_t *groups = json_array();
-    for (size_t i = 0; i < survey->count; i++) {
-        const struct entry *entry = &survey->entries[i];
+    for (size_t i = 0; i < selection->count; i++) {
+        const struct entry *entry = &selection->entries[i];
         const struct regfast_group *group = entry->group;
         (void)json_array_append_new(
             groups,
@@ -154,8 +137,8 @@ static int print_groups_json(const struct survey *survey)
                 group->fencing_token));
     }
     return rf_cli_print_json(
-        json_pack("{s:I, s:o, s:o}", "version", (json_int_t)survey->groups->version, "digest",
-                  rf_cli_json_digest(survey->groups->digest), "groups", groups));
+        json_pack("{s:I, s:o, s:o}", "version", (json_int_t)selection->groups->version, "digest",
+                  rf_cli_json_digest(selection->groups->digest), "groups", groups));
 }
 
 /* Adds the cells REASON and AGE. `member` may be NULL. */
@@ -170,7 +153,7 @@ static void add_cause(struct rf_table *table, const struct regfast_member *membe
     }
 }
 
-static int print_groups_for_scripts(const struct survey *survey)
+static void print_groups_for_scripts(const struct selection *selection)
 {
     static const struct rf_column columns[] = {{"NAME", RF_TEXT},        {"MEMBERS", RF_NUMBER},
                                                {"IN RING", RF_NUMBER},   {"VERSION", RF_NUMBER},
@@ -178,8 +161,8 @@ static int print_groups_for_scripts(const struct survey *survey)
                                                {"UNHEALTHY", RF_NUMBER}, {"FAILED", RF_NUMBER},
                                                {"REASON", RF_MESSAGE},   {"SINCE", RF_VERBATIM}};
     struct rf_table table = {RF_TABLE(columns), .is_list = true};
-    for (size_t i = 0; i < survey->count; i++) {
-        const struct entry *entry = &survey->entries[i];
+    for (size_t i = 0; i < selection->count; i++) {
+        const struct entry *entry = &selection->entries[i];
         const struct regfast_group *group = entry->group;
         rf_table_add(&table, "%s", group->name);
         rf_table_add(&table, "%" PRIu32, group->members_count);
@@ -191,21 +174,22 @@ static int print_groups_for_scripts(const struct survey *survey)
         rf_table_add(&table, "%zu", entry->failed_count);
         add_cause(&table, entry->problem);
     }
-    return rf_cli_print_table(&table);
+    rf_table_print(&table, stdout);
 }
 
-static int print_groups_for_terminal(const struct cli_options *options, const struct survey *survey)
+static void print_groups_for_terminal(const struct cli_options *options,
+                                      const struct selection *selection)
 {
     static const struct rf_column columns[] = {{"GROUP", RF_TEXT},       {"IN RING", RF_NUMBER},
                                                {"UNHEALTHY", RF_FAULTS}, {"FAILED", RF_FAULTS},
                                                {"PLACEMENT", RF_TEXT},   {"REASON", RF_MESSAGE},
                                                {"AGE", RF_NUMBER}};
     struct rf_table table = {RF_TABLE(columns)};
-    const bool has_problems = survey->count > 0 && survey->entries[0].problem != NULL;
+    const bool has_problems = selection->count > 0 && selection->entries[0].problem != NULL;
     table.columns_count -= has_problems ? 0 : 2;
     size_t hidden_count = 0;
-    for (size_t i = 0; i < survey->count; i++) {
-        const struct entry *entry = &survey->entries[i];
+    for (size_t i = 0; i < selection->count; i++) {
+        const struct entry *entry = &selection->entries[i];
         const struct regfast_group *group = entry->group;
         if (group->in_ring_count == 0 && entry->problem == NULL && !options->all &&
             !rf_member_filter_is_set(&options->filter)) {
@@ -226,40 +210,38 @@ static int print_groups_for_terminal(const struct cli_options *options, const st
             add_cause(&table, entry->problem);
         }
     }
-    int status = rf_cli_print_table(&table);
+    rf_table_print(&table, stdout);
     if (hidden_count > 0) {
         printf("\n-all shows %zu more whose members have all left.\n", hidden_count);
     }
-    return status;
 }
 
 int rf_cli_groups(const struct cli_options *options)
 {
     char error[REGFAST_ERROR_SIZE];
-    struct regfast_group_list *groups;
-    int code = regfast_groups(options->client, &groups, error, sizeof(error));
+    static struct selection selection;
+    int code = regfast_groups(options->client, &selection.groups, error, sizeof(error));
     if (code < 0) {
         return rf_cli_fail_call(options, NULL, code, error);
     }
-    struct survey survey = {.groups = groups};
-    int status = add_groups(&survey, options, false);
+    int status = add_groups(&selection, options, false);
     if (status == CLI_OK && options->json) {
-        status = print_groups_json(&survey);
+        status = print_groups_json(&selection);
+    } else if (status == CLI_OK && rf_terminal(stdout).is_tty) {
+        print_groups_for_terminal(options, &selection);
     } else if (status == CLI_OK) {
-        status = rf_terminal(stdout).is_tty ? print_groups_for_terminal(options, &survey)
-                                            : print_groups_for_scripts(&survey);
+        print_groups_for_scripts(&selection);
     }
-    free_survey(&survey);
     return status;
 }
 
 /* ---- groups with their members ---- */
 
-static int print_overview_json(const struct cli_options *options, const struct survey *survey)
+static int print_overview_json(const struct cli_options *options, const struct selection *selection)
 {
     json_t *groups = json_array();
-    for (size_t i = 0; i < survey->count; i++) {
-        const struct entry *entry = &survey->entries[i];
+    for (size_t i = 0; i < selection->count; i++) {
+        const struct entry *entry = &selection->entries[i];
         (void)json_array_append_new(
             groups, json_pack("{s:o, s:o, s:o}", "name", rf_cli_json_name(entry->group->name),
                               "omitted", rf_cli_json_omitted(&entry->listing), "members",
@@ -270,14 +252,14 @@ static int print_overview_json(const struct cli_options *options, const struct s
 }
 
 /* The last rank that the overview shows. */
-static enum cli_rank last_rank(const struct cli_options *options, const struct survey *survey)
+static enum cli_rank last_rank(const struct cli_options *options, const struct selection *selection)
 {
     if (options->all || rf_member_filter_is_set(&options->filter) || !rf_terminal(stdout).is_tty) {
         return CLI_RANK_LEFT;
     }
     size_t rows_count = 0;
-    for (size_t i = 0; i < survey->count; i++) {
-        const struct cli_listing *listing = &survey->entries[i].listing;
+    for (size_t i = 0; i < selection->count; i++) {
+        const struct cli_listing *listing = &selection->entries[i].listing;
         rows_count += listing->count + listing->counts.omitted[CLI_RANK_LEFT] -
                       listing->counts.matching[CLI_RANK_LEFT];
     }
@@ -305,20 +287,22 @@ static void add_members(struct rf_table *table, const struct entry *entry, enum 
     }
 }
 
-static int print_overview(const struct cli_options *options, const struct survey *survey)
+static void print_overview(const struct cli_options *options, const struct selection *selection)
 {
     static const struct rf_column columns[] = {
         {"GROUP", RF_TEXT},   {"MEMBER", RF_TEXT},    {"ADDR", RF_TEXT}, {"STATE", RF_STATE},
         {"HEALTH", RF_STATE}, {"REASON", RF_MESSAGE}, {"AGE", RF_NUMBER}};
     struct rf_table table = {RF_TABLE(columns), .is_list = true};
     struct cli_counts counts = {0};
-    const enum cli_rank last = last_rank(options, survey);
-    for (size_t i = 0; i < survey->count; i++) {
-        add_members(&table, &survey->entries[i], last, &counts);
+    const enum cli_rank last = last_rank(options, selection);
+    for (size_t i = 0; i < selection->count; i++) {
+        add_members(&table, &selection->entries[i], last, &counts);
     }
-    const int status = survey->count > 0 ? rf_cli_print_table(&table) : CLI_OK;
+    if (selection->count > 0) {
+        rf_table_print(&table, stdout);
+    }
     rf_cli_print_omitted(&counts);
-    const struct regfast_group_list *groups = survey->groups;
+    const struct regfast_group_list *groups = selection->groups;
     const bool has_services =
         groups->count > 1 ||
         (groups->count == 1 && strcmp(groups->groups[0].name, CLI_REGISTRY_GROUP) != 0);
@@ -326,14 +310,13 @@ static int print_overview(const struct cli_options *options, const struct survey
         printf("\nNo service is registered. To register one, see: regfast help register\n"
                "After a registry restart, running services rejoin within a minute.\n");
     }
-    return status;
 }
 
 int rf_cli_overview(const struct cli_options *options)
 {
     char error[REGFAST_ERROR_SIZE];
-    struct regfast_group_list *groups;
-    int code = regfast_groups(options->client, &groups, error, sizeof(error));
+    static struct selection selection;
+    int code = regfast_groups(options->client, &selection.groups, error, sizeof(error));
     if (code < 0) {
         if (!options->json) {
             rf_cli_print_help(options->program, NULL);
@@ -341,14 +324,11 @@ int rf_cli_overview(const struct cli_options *options)
         }
         return rf_cli_fail_call(options, NULL, code, error);
     }
-    struct survey survey = {.groups = groups};
-    int status = add_groups(&survey, options, true);
+    int status = add_groups(&selection, options, true);
     if (options->json) {
-        status = status == CLI_OK ? print_overview_json(options, &survey) : status;
-    } else if (status == CLI_OK || survey.count > 0) { /* a partial table is still useful */
-        const int printed = print_overview(options, &survey);
-        status = status == CLI_OK ? printed : status;
+        status = status == CLI_OK ? print_overview_json(options, &selection) : status;
+    } else if (status == CLI_OK || selection.count > 0) { /* a partial table is still useful */
+        print_overview(options, &selection);
     }
-    free_survey(&survey);
     return status;
 }

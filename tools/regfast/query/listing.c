@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "tools/regfast/query/listing.h"
 
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -75,14 +74,11 @@ static size_t limit_of(const struct cli_options *options, enum cli_rank rank)
     return !options->json && rf_terminal(stdout).is_tty ? RUNNING_SHOWN_MAX : SIZE_MAX;
 }
 
-int rf_cli_listing_init(struct cli_listing *listing, const struct cli_options *options,
-                        const struct regfast_member_list *list)
+void rf_cli_listing_init(struct cli_listing *listing, const struct cli_options *options,
+                         const struct regfast_member_list *list)
 {
-    const struct regfast_member **members = calloc(list->count + 1, sizeof(const void *));
+    const struct regfast_member **members = rf_alloc(list->count * sizeof(const void *));
     *listing = (struct cli_listing){.members = members};
-    if (members == NULL) {
-        return rf_cli_fail(-ENOMEM, "out of memory for %zu members", list->count);
-    }
     size_t count = 0;
     for (size_t i = 0; i < list->count; i++) {
         if (rf_cli_matches(&options->filter, &list->members[i])) {
@@ -103,7 +99,6 @@ int rf_cli_listing_init(struct cli_listing *listing, const struct cli_options *o
     if (options->json) {
         qsort((void *)members, listing->count, sizeof(const void *), compare_ids);
     }
-    return CLI_OK;
 }
 
 void rf_cli_listing_fini(struct cli_listing *listing)

@@ -38,10 +38,9 @@ bool rf_cli_matches(const struct rf_member_filter *filter, const struct regfast_
  * limited as in the APIs, and a terminal also gets a limited number of alive and draining ones.
  * They are sorted by rank; then departed members newest first, and the others in natural order
  * (web-2 before web-10). With -json they are sorted by id, as in the APIs.
- * Returns an exit code, as cli_run does. rf_cli_listing_fini is needed in any case.
  */
-int rf_cli_listing_init(struct cli_listing *listing, const struct cli_options *options,
-                        const struct regfast_member_list *list);
+void rf_cli_listing_init(struct cli_listing *listing, const struct cli_options *options,
+                         const struct regfast_member_list *list);
 void rf_cli_listing_fini(struct cli_listing *listing);
 
 json_t *rf_cli_json_listing(const struct cli_listing *listing);

@@ -12,10 +12,10 @@
 
 #include "tools/common/table.h"
 #include "tools/common/terminal.h"
-#include "tools/regfast/import/list.h"
 #include "tools/regfast/print/failure.h"
 #include "tools/regfast/program.h"
 #include "tools/regfast/ring/group.h"
+#include "tools/regfast/ring/servers.h"
 
 enum { BATCH_MAX = 4096 }; /* keys; enough for several requests */
 
@@ -29,9 +29,8 @@ static const struct rf_column server_columns[] = {{"KEY", RF_TEXT}, {"SERVER", R
 struct batch {
     const struct cli_options *options;
     const char *group;
-    struct rf_ring *ring; /* built from -servers; otherwise NULL */
-    struct rf_placement_spec spec;
-    struct cli_ring listed; /* these two: with -next-owner */
+    struct cli_servers servers; /* zero without -servers */
+    struct cli_ring listed;     /* these two: with -next-owner */
     struct cli_next_ring next;
     json_t *matches;       /* NULL without -json */
     bool is_terminal;      /* standard output is a terminal */
@@ -51,13 +50,6 @@ static const struct regfast_member *find_next_owner(const struct batch *batch,
     }
     const uint64_t hash = rf_placement_spec_hash(batch->listed.spec, key->data, key->size);
     return rf_cli_ring_find(&batch->listed, rf_ring_member(ring, rf_ring_owner(ring, hash))->id);
-}
-
-static json_t *json_next_owner(const struct regfast_member *next)
-{
-    return next == NULL ? json_null()
-                        : json_pack("{s:o, s:o}", "id", rf_cli_json_name(next->id), "addr",
-                                    rf_cli_json_name(next->addr));
 }
 
 static void print_match(struct batch *batch, size_t index)
@@ -90,15 +82,15 @@ static void print_match(struct batch *batch, size_t index)
             json_pack("{s:o, s:o, s:o, s:I, s:o*}", "key", rf_cli_json_text(key->data, key->size),
                       "id", rf_cli_json_name(owner->id), "addr", rf_cli_json_name(owner->addr),
                       "version", (json_int_t)owner->version, "next_owner",
-                      wants_next ? json_next_owner(next) : NULL),
+                      next != NULL ? rf_cli_json_owner(next->id, next->addr)
+                      : wants_next ? json_null()
+                                   : NULL),
             owner->fencing_token));
 }
 
 static void print_server(struct batch *batch, const struct regfast_key *key)
 {
-    uint16_t slot =
-        rf_ring_owner(batch->ring, rf_placement_spec_hash(batch->spec, key->data, key->size));
-    const char *server = rf_ring_member(batch->ring, slot)->id;
+    const char *server = rf_cli_servers_owner(&batch->servers, key->data, key->size);
     if (batch->is_terminal) {
         rf_table_add(&batch->table, "%.*s", (int)key->size, (const char *)key->data);
         rf_table_add(&batch->table, "%s", server);
@@ -112,20 +104,12 @@ static void print_server(struct batch *batch, const struct regfast_key *key)
     }
 }
 
-static void drop_keys(struct batch *batch)
-{
-    for (size_t i = 0; i < batch->count; i++) {
-        free((void *)batch->keys[i].data); /* allocated by add_key */
-    }
-    batch->count = 0;
-}
-
 /* Looks up the batched keys and prints the results. */
 static int flush(struct batch *batch)
 {
     char error[REGFAST_ERROR_SIZE];
     int code = 0;
-    if (batch->ring != NULL) {
+    if (batch->servers.placed.ring != NULL) {
         for (size_t i = 0; i < batch->count; i++) {
             print_server(batch, &batch->keys[i]);
         }
@@ -136,15 +120,18 @@ static int flush(struct batch *batch)
             print_match(batch, i);
         }
     }
-    drop_keys(batch);
+    for (size_t i = 0; i < batch->count; i++) {
+        free((void *)batch->keys[i].data); /* allocated by add_key */
+    }
+    batch->count = 0;
     if (code < 0) {
         return rf_cli_fail_call(batch->options, batch->group, code, error);
     }
-    int status = batch->table.count > 0 ? rf_cli_print_table(&batch->table) : CLI_OK;
-    if (ferror(stdout) != 0) { /* stop now, because standard input may be endless */
-        return CLI_FAILED;     /* main reports the error */
+    if (batch->table.count > 0) {
+        rf_table_print(&batch->table, stdout);
     }
-    return status;
+    /* Stop now, because standard input may be endless. main reports the error. */
+    return ferror(stdout) != 0 ? CLI_FAILED : CLI_OK;
 }
 
 static int add_key(struct batch *batch, const char *key, size_t size)
@@ -152,10 +139,7 @@ static int add_key(struct batch *batch, const char *key, size_t size)
     if (size > REGFAST_KEY_SIZE_MAX) {
         return rf_cli_fail(-EINVAL, "key of %zu bytes: allowed 0..%d", size, REGFAST_KEY_SIZE_MAX);
     }
-    char *copy = malloc(size > 0 ? size : 1);
-    if (copy == NULL) {
-        return rf_cli_fail(-ENOMEM, "out of memory for a key of %zu bytes", size);
-    }
+    char *copy = rf_alloc(size);
     memcpy(copy, key, size);
     batch->keys[batch->count++] = (struct regfast_key){copy, size};
     return batch->count == BATCH_MAX ? flush(batch) : CLI_OK;
@@ -164,10 +148,7 @@ static int add_key(struct batch *batch, const char *key, size_t size)
 /* Each line is a key, even an empty one. An overlong line is only measured, not stored. */
 static int add_lines(struct batch *batch)
 {
-    char *line = malloc(REGFAST_KEY_SIZE_MAX);
-    if (line == NULL) {
-        return rf_cli_fail(-ENOMEM, "out of memory for a line of standard input");
-    }
+    static char line[REGFAST_KEY_SIZE_MAX];
     size_t size = 0;
     int status = CLI_OK;
     int byte = 0;
@@ -187,7 +168,6 @@ static int add_lines(struct batch *batch)
     } else if (status == CLI_OK && size > 0) {
         status = add_key(batch, line, size); /* the last line may lack its newline */
     }
-    free(line);
     return status;
 }
 
@@ -235,6 +215,7 @@ static int match_group(struct batch *batch)
 static int match_servers(struct batch *batch)
 {
     const struct cli_options *options = batch->options;
+    struct rf_placement_spec spec;
     struct rf_error err;
     if (options->next_owner) {
         return rf_cli_fail(-EINVAL, "match: -next-owner needs a group; leave out -servers");
@@ -242,34 +223,26 @@ static int match_servers(struct batch *batch)
     if (options->registration.placement == NULL) {
         return rf_cli_fail(-EINVAL, "match: -servers needs -placement, for example nginx");
     }
-    if (rf_placement_spec_parse(options->registration.placement, &batch->spec, &err) < 0) {
+    if (rf_placement_spec_parse(options->registration.placement, &spec, &err) < 0) {
         return rf_cli_fail(err.code, "%s", err.text);
     }
-    if (rf_server_list_build(batch->spec, options->servers, &batch->ring, &err) < 0) {
+    if (rf_cli_servers_init(&batch->servers, spec, options->servers, &err) < 0) {
         return rf_cli_fail(err.code, "option -servers: %s", err.text);
     }
     batch->table = (struct rf_table){RF_TABLE(server_columns)};
     int status = match_all(batch, options->arguments_count, options->arguments);
     if (status == CLI_OK && options->json) {
-        status = rf_cli_print_json(json_pack("{s:s, s:O}", "placement",
-                                             RF_PLACEMENT_SPEC_TEXT(batch->spec), "matches",
-                                             batch->matches));
+        status = rf_cli_print_json(json_pack(
+            "{s:s, s:O}", "placement", RF_PLACEMENT_SPEC_TEXT(spec), "matches", batch->matches));
     }
     return status;
 }
 
 int rf_cli_match(const struct cli_options *options)
 {
-    static struct batch storage; /* too large for the stack */
-    struct batch *batch = &storage;
-    batch->options = options;
-    batch->is_terminal = !options->json && rf_terminal(stdout).is_tty;
-    batch->matches = options->json ? json_array() : NULL;
-    int status = options->servers != NULL ? match_servers(batch) : match_group(batch);
-    rf_ring_free(batch->ring);
-    rf_cli_next_ring_free(&batch->next);
-    rf_cli_ring_free(&batch->listed);
-    drop_keys(batch);
-    json_decref(batch->matches);
-    return status;
+    static struct batch batch;
+    batch.options = options;
+    batch.is_terminal = !options->json && rf_terminal(stdout).is_tty;
+    batch.matches = options->json ? json_array() : NULL;
+    return options->servers != NULL ? match_servers(&batch) : match_group(&batch);
 }

@@ -24,16 +24,15 @@ static int print_owners(const struct regfast_owner *owners, int count)
         rf_table_add(&table, "%s", owners[i].id);
         rf_table_add(&table, "%s", owners[i].addr);
     }
-    return rf_cli_print_table(&table);
+    rf_table_print(&table, stdout);
+    return CLI_OK;
 }
 
 static int print_owners_json(char **arguments, const struct regfast_owner *owners, int count)
 {
     json_t *list = json_array();
     for (int i = 0; i < count; i++) {
-        (void)json_array_append_new(list,
-                                    json_pack("{s:o, s:o}", "id", rf_cli_json_name(owners[i].id),
-                                              "addr", rf_cli_json_name(owners[i].addr)));
+        (void)json_array_append_new(list, rf_cli_json_owner(owners[i].id, owners[i].addr));
     }
     return rf_cli_print_json(rf_cli_json_with_token(
         json_pack("{s:o, s:o, s:I, s:o}", "group", rf_cli_json_name(arguments[0]), "key",
@@ -50,21 +49,14 @@ int rf_cli_owners(const struct cli_options *options)
     if (rf_options_parse_number("N", arguments[2], 1, REGFAST_OWNERS_MAX, &count, &err) < 0) {
         return rf_cli_fail(-EINVAL, "owners: %s", err.text);
     }
-    char error[REGFAST_ERROR_SIZE] = "out of memory";
-    struct regfast_owner *owners = calloc(count, sizeof(*owners));
-    int got = owners == NULL
-                  ? -ENOMEM
-                  : regfast_owners(options->client, arguments[0], arguments[1],
+    char error[REGFAST_ERROR_SIZE];
+    static struct regfast_owner owners[REGFAST_OWNERS_MAX];
+    const int got = regfast_owners(options->client, arguments[0], arguments[1],
                                    strlen(arguments[1]), count, owners, error, sizeof(error));
-    int status = CLI_OK;
     if (got < 0) {
-        status = rf_cli_fail_call(options, arguments[0], got, error);
-    } else {
-        status =
-            options->json ? print_owners_json(arguments, owners, got) : print_owners(owners, got);
+        return rf_cli_fail_call(options, arguments[0], got, error);
     }
-    free(owners);
-    return status;
+    return options->json ? print_owners_json(arguments, owners, got) : print_owners(owners, got);
 }
 
 /* ---- members ---- */
@@ -101,9 +93,11 @@ static int print_members(const struct cli_listing *listing)
             rf_cli_add_meta(&table, member);
         }
     }
-    const int status = listing->count > 0 ? rf_cli_print_table(&table) : CLI_OK;
+    if (listing->count > 0) {
+        rf_table_print(&table, stdout);
+    }
     rf_cli_print_omitted(&listing->counts);
-    return status;
+    return CLI_OK;
 }
 
 static int print_members_json(const char *group, const struct regfast_member_list *list,
@@ -126,11 +120,9 @@ int rf_cli_members(const struct cli_options *options)
         return rf_cli_fail_call(options, options->arguments[0], code, error);
     }
     struct cli_listing listing;
-    int status = rf_cli_listing_init(&listing, options, list);
-    if (status == CLI_OK) {
-        status = options->json ? print_members_json(options->arguments[0], list, &listing)
-                               : print_members(&listing);
-    }
+    rf_cli_listing_init(&listing, options, list);
+    const int status = options->json ? print_members_json(options->arguments[0], list, &listing)
+                                     : print_members(&listing);
     rf_cli_listing_fini(&listing);
     regfast_member_list_free(list);
     return status;
@@ -151,7 +143,8 @@ static int print_info(const struct regfast_info_list *list)
             rf_table_add(&table, "%" PRIu64, entry->number);
         }
     }
-    return rf_cli_print_table(&table);
+    rf_table_print(&table, stdout);
+    return CLI_OK;
 }
 
 static int print_info_json(const struct regfast_info_list *list)
@@ -223,5 +216,6 @@ int rf_cli_ping(const struct cli_options *options)
     struct rf_table table = {RF_TABLE(columns), .is_list = true};
     rf_table_add(&table, "%s", regfast_server(options->client));
     rf_table_add(&table, "%" PRIu64 " us", time_ns / 1000);
-    return rf_cli_print_table(&table);
+    rf_table_print(&table, stdout);
+    return CLI_OK;
 }

@@ -14,6 +14,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "client/replica/member_list.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
 #include "tools/common/table.h"
@@ -52,8 +53,8 @@ static void format_time(char ret_text[RF_TIME_TEXT_SIZE])
 }
 
 /* Adds a table row. A terminal gets the local time without a date. */
-static int add_change(struct watcher *watcher, const char *change,
-                      const struct regfast_member *member)
+static void add_change(struct watcher *watcher, const char *change,
+                       const struct regfast_member *member)
 {
     char text[RF_TIME_TEXT_SIZE];
     format_time(text);
@@ -75,7 +76,6 @@ static int add_change(struct watcher *watcher, const char *change,
         rf_cli_add_reason(table, member);
         rf_cli_add_meta(table, member);
     }
-    return CLI_OK;
 }
 
 /* `was` is NULL for a new member. */
@@ -89,7 +89,8 @@ static int print_change(struct watcher *watcher, const struct regfast_watch_stat
         return CLI_OK;
     }
     if (!watcher->options->json) {
-        return add_change(watcher, change, member);
+        add_change(watcher, change, member);
+        return CLI_OK;
     }
     format_time(text);
     return rf_cli_print_json(rf_cli_json_with_token(
@@ -112,9 +113,8 @@ static int print_state(const struct watcher *watcher, const struct regfast_watch
                       rf_cli_json_name(watcher->group), "server", status->server, "age_ms",
                       (json_int_t)status->age_ms, "why", rf_cli_json_name(why)));
     }
-    (void)fflush(stdout); /* keep the order of the two streams */
-    (void)fprintf(stderr, "regfast: watch '%s': %s%s%s\n", watcher->group, state,
-                  why[0] != '\0' ? ": " : "", why);
+    (void)rf_cli_fail(0, "watch '%s': %s%s%s", watcher->group, state, why[0] != '\0' ? ": " : "",
+                      why);
     return CLI_OK;
 }
 
@@ -134,22 +134,27 @@ static bool has_equal_meta(const struct regfast_member *a, const struct regfast_
  * a failover is no change. */
 static bool is_equal(const struct regfast_member *a, const struct regfast_member *b)
 {
-    return strcmp(a->addr, b->addr) == 0 && a->weight == b->weight &&
-           a->next_weight == b->next_weight && a->state == b->state && a->health == b->health &&
-           a->in_ring == b->in_ring && rf_text_is_equal(a->hash_key, b->hash_key) &&
-           a->source == b->source && a->instance == b->instance &&
-           rf_text_is_equal(a->output, b->output) && has_equal_meta(a, b);
+    const struct rf_member before = rf_member_from_public(a);
+    struct rf_member after = rf_member_from_public(b);
+    after.since_ms = before.since_ms;
+    after.reason = before.reason;
+    after.ttl_s = before.ttl_s;
+    return rf_member_is_equal(&before, &after) && a->next_weight == b->next_weight &&
+           has_equal_meta(a, b);
 }
 
 static int print_present(struct watcher *watcher, const struct regfast_watch_status *status,
                          const struct regfast_member_list *list)
 {
     struct cli_listing listing;
-    int code = rf_cli_listing_init(&listing, watcher->options, list);
+    rf_cli_listing_init(&listing, watcher->options, list);
+    int code = CLI_OK;
     for (size_t i = 0; code == CLI_OK && i < listing.count; i++) {
         code = print_change(watcher, status, "present", listing.members[i], NULL);
     }
-    code = code == CLI_OK && watcher->table.count > 0 ? rf_cli_print_table(&watcher->table) : code;
+    if (watcher->table.count > 0) {
+        rf_table_print(&watcher->table, stdout);
+    }
     if (code == CLI_OK && list->count > 0) {
         rf_cli_print_omitted(&listing.counts);
     }
@@ -181,7 +186,10 @@ static int print_changes(struct watcher *watcher, const struct regfast_watch_sta
         old_at += order <= 0 ? 1 : 0;
         new_at += order >= 0 ? 1 : 0;
     }
-    return code == CLI_OK && watcher->table.count > 0 ? rf_cli_print_table(&watcher->table) : code;
+    if (watcher->table.count > 0) {
+        rf_table_print(&watcher->table, stdout);
+    }
+    return code;
 }
 
 static int handle_update(struct watcher *watcher, const struct regfast_watch_status *status)

@@ -159,15 +159,12 @@ static int compare_naturally(const void *a, const void *b, void *ring)
 }
 
 /* The owner and its successor, or all members. */
-static int print_shares(const struct explanation *explanation, bool wants_all)
+static void print_shares(const struct explanation *explanation, bool wants_all)
 {
     static const struct rf_column columns[] = {
         {"MEMBER", RF_TEXT}, {"ADDR", RF_TEXT}, {"WEIGHT", RF_NUMBER}, {"SHARE", RF_NUMBER}};
     const struct cli_ring *ring = &explanation->ring;
-    size_t *indexes = calloc(ring->members_count, sizeof(indexes[0]));
-    if (indexes == NULL) {
-        return rf_cli_fail(-ENOMEM, "out of memory for %zu members", ring->members_count);
-    }
+    size_t *indexes = rf_alloc(ring->members_count * sizeof(indexes[0]));
     size_t count = 0;
     for (size_t i = 0; i < ring->members_count; i++) {
         if (wants_all || ring->in_ring[i] == owner_at(explanation, 0) ||
@@ -182,11 +179,10 @@ static int print_shares(const struct explanation *explanation, bool wants_all)
     }
     free(indexes);
     (void)putchar('\n');
-    const int status = rf_cli_print_table(&table);
+    rf_table_print(&table, stdout);
     if (count < ring->members_count) {
         printf("%zu more in the ring; -all shows them\n", ring->members_count - count);
     }
-    return status;
 }
 
 /* "alice -> web-1 (alive), next web-3" */
@@ -230,12 +226,8 @@ static int print_text(const struct cli_options *options, const struct explanatio
     if (options->verbose) {
         print_ring(explanation);
     }
-    return print_shares(explanation, options->all);
-}
-
-static json_t *json_owner(const char *id, const char *addr)
-{
-    return json_pack("{s:o, s:o}", "id", rf_cli_json_name(id), "addr", rf_cli_json_name(addr));
+    print_shares(explanation, options->all);
+    return CLI_OK;
 }
 
 static json_t *json_shares(const struct explanation *explanation)
@@ -263,11 +255,12 @@ static int print_json(const struct explanation *explanation)
     json_t *owners = json_array();
     for (size_t i = 0; i < explanation->owners_count; i++) {
         const struct regfast_member *member = owner_at(explanation, i);
-        (void)json_array_append_new(owners, json_owner(member->id, member->addr));
+        (void)json_array_append_new(owners, rf_cli_json_owner(member->id, member->addr));
     }
-    json_t *successor = explanation->successor != NULL
-                            ? json_owner(explanation->successor->id, explanation->successor->addr)
-                            : json_null();
+    json_t *successor =
+        explanation->successor != NULL
+            ? rf_cli_json_owner(explanation->successor->id, explanation->successor->addr)
+            : json_null();
     return rf_cli_print_json(rf_cli_json_with_token(
         json_pack("{s:o, s:o, s:s, s:I, s:s, s:I, s:I, s:s, s:{s:I, s:I, s:I}, s:{s:s, s:I}, s:o, "
                   "s:o, s:o, "
@@ -280,7 +273,7 @@ static int print_json(const struct explanation *explanation)
                   "points", (json_int_t)location->line_points, "point", "hash", point, "number",
                   (json_int_t)location->number, "owners", owners, "takes_over", successor, "shares",
                   json_shares(explanation), "registry", "agrees", registry_agrees(explanation),
-                  "owner", json_owner(explanation->match.id, explanation->match.addr)),
+                  "owner", rf_cli_json_owner(explanation->match.id, explanation->match.addr)),
         ring->list->fencing_token));
 }
 

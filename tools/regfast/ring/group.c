@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "tools/regfast/ring/group.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -10,34 +9,17 @@
 #include "core/value/member.h"
 #include "tools/regfast/print/failure.h"
 
-static int query(struct regfast_client *client, struct cli_ring *ring, char *error,
-                 size_t error_size)
+int rf_cli_ring_load(const struct cli_options *options, const char *group, struct cli_ring *ring)
 {
-    struct rf_error err;
-    int code = regfast_members(client, ring->group, &ring->list, error, error_size);
+    char error[REGFAST_ERROR_SIZE];
+    *ring = (struct cli_ring){.group = group};
+    int code = regfast_members(options->client, group, &ring->list, error, sizeof(error));
     if (code < 0) {
-        return code;
+        return rf_cli_fail_call(options, group, code, error);
     }
-    ring->server = strdup(regfast_server(client));
-    if (ring->server == NULL) {
-        (void)snprintf(error, error_size, "out of memory");
-        return -ENOMEM;
-    }
-    if (rf_placement_spec_parse(ring->list->placement, &ring->spec, &err) < 0) {
-        (void)snprintf(error, error_size, "%s: %s", ring->server, err.text);
-        return -EPROTO; /* not a usage error */
-    }
-    return 0;
-}
-
-static int build(struct cli_ring *ring, char *error, size_t error_size)
-{
-    ring->in_ring = calloc(ring->list->count + 1, sizeof(const void *));
-    ring->members = calloc(ring->list->count + 1, sizeof(ring->members[0]));
-    if (ring->in_ring == NULL || ring->members == NULL) {
-        (void)snprintf(error, error_size, "out of memory for %zu members", ring->list->count);
-        return -ENOMEM;
-    }
+    ring->server = rf_strdup(regfast_server(options->client));
+    ring->in_ring = rf_alloc(ring->list->count * sizeof(const void *));
+    ring->members = rf_alloc(ring->list->count * sizeof(ring->members[0]));
     for (size_t i = 0; i < ring->list->count; i++) {
         const struct regfast_member *member = &ring->list->members[i];
         if (member->in_ring) {
@@ -47,27 +29,11 @@ static int build(struct cli_ring *ring, char *error, size_t error_size)
         }
     }
     struct rf_error err;
-    int code =
-        rf_weighted_ring_init(ring->spec, ring->members, ring->members_count, &ring->placed, &err);
-    if (code < 0) {
-        (void)snprintf(error, error_size, "%s: %s", ring->server, err.text);
-    }
-    return code;
-}
-
-int rf_cli_ring_load(const struct cli_options *options, const char *group,
-                     struct cli_ring *ret_ring)
-{
-    char error[REGFAST_ERROR_SIZE];
-    struct cli_ring ring = {.group = group};
-    int code = query(options->client, &ring, error, sizeof(error));
-    code = code < 0 ? code : build(&ring, error, sizeof(error));
-    if (code < 0) {
-        rf_cli_ring_free(&ring);
-        return rf_cli_fail_call(options, group, code, error);
-    }
-    *ret_ring = ring;
-    return CLI_OK;
+    code = rf_placement_spec_parse(ring->list->placement, &ring->spec, &err) < 0
+               ? -EPROTO /* not a usage error */
+               : rf_weighted_ring_init(ring->spec, ring->members, ring->members_count,
+                                       &ring->placed, &err);
+    return code < 0 ? rf_cli_fail(code, "%s: %s", ring->server, err.text) : CLI_OK;
 }
 
 void rf_cli_ring_free(struct cli_ring *ring)
@@ -94,17 +60,12 @@ static struct rf_ring_candidate candidate_of(const struct regfast_member *member
 }
 
 int rf_cli_next_ring_build(const struct cli_ring *ring, const struct rf_weighted_member *changes,
-                           size_t changes_count, struct cli_next_ring *ret_next)
+                           size_t changes_count, struct cli_next_ring *next)
 {
     const struct regfast_member_list *list = ring->list;
-    const size_t most = list->count + changes_count + 1;
-    struct rf_ring_candidate *candidates = calloc(most, sizeof(candidates[0]));
-    struct cli_next_ring next = {.members = calloc(most, sizeof(next.members[0]))};
-    if (candidates == NULL || next.members == NULL) {
-        free(candidates);
-        free(next.members);
-        return rf_cli_fail(-ENOMEM, "out of memory for %zu members", most);
-    }
+    const size_t most = list->count + changes_count;
+    struct rf_ring_candidate *candidates = rf_alloc(most * sizeof(candidates[0]));
+    next->members = rf_alloc(most * sizeof(next->members[0]));
     size_t count = 0;
     for (; count < list->count; count++) {
         candidates[count] = candidate_of(&list->members[count]);
@@ -116,24 +77,13 @@ int rf_cli_next_ring_build(const struct cli_ring *ring, const struct rf_weighted
         candidate->member = changes[i];
         candidate->is_unhealthy &= candidate->is_in_ring;
     }
-    next.members_count = rf_ring_candidates_select(candidates, count, next.members);
+    next->members_count = rf_ring_candidates_select(candidates, count, next->members);
     free(candidates);
     struct rf_error err;
     const int code =
-        rf_weighted_ring_init(ring->spec, next.members, next.members_count, &next.placed, &err);
-    if (code < 0) {
-        free(next.members);
-        return rf_cli_fail(code, "group '%s' after the change: %s", ring->group, err.text);
-    }
-    *ret_next = next;
-    return CLI_OK;
-}
-
-void rf_cli_next_ring_free(struct cli_next_ring *next)
-{
-    rf_weighted_ring_fini(&next->placed);
-    free(next->members);
-    *next = (struct cli_next_ring){0};
+        rf_weighted_ring_init(ring->spec, next->members, next->members_count, &next->placed, &err);
+    return code < 0 ? rf_cli_fail(code, "group '%s' after the change: %s", ring->group, err.text)
+                    : CLI_OK;
 }
 
 const struct regfast_member *rf_cli_ring_find(const struct cli_ring *ring, const char *id)

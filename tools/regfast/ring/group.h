@@ -8,7 +8,7 @@
 #include "core/catalog/weighted.h"
 #include "tools/regfast/program.h"
 
-/* Free with rf_cli_ring_free. */
+/* Free with rf_cli_ring_free, also after a failure. */
 struct cli_ring {
     const char *group; /* borrowed */
     struct rf_placement_spec spec;
@@ -20,15 +20,11 @@ struct cli_ring {
     struct rf_weighted_ring placed; /* built from `members` */
 };
 
-/*
- * Fetches the group and builds its ring. Returns an exit code. Unless that is CLI_OK, the reason
- * has been printed and there is nothing to free.
- */
-int rf_cli_ring_load(const struct cli_options *options, const char *group,
-                     struct cli_ring *ret_ring);
+/* Fetches the group and builds its ring. Returns an exit code, as cli_run does. */
+int rf_cli_ring_load(const struct cli_options *options, const char *group, struct cli_ring *ring);
 void rf_cli_ring_free(struct cli_ring *ring);
 
-/* A ring after changes. Free with rf_cli_next_ring_free. */
+/* A ring after changes. Lives until the process exits. */
 struct cli_next_ring {
     struct rf_weighted_member *members; /* unordered; they borrow their strings */
     size_t members_count;
@@ -37,11 +33,10 @@ struct cli_next_ring {
 
 /*
  * Builds the ring in which all members have their next weights. `changes` override those, and may
- * add members, which are healthy. Returns an exit code, as rf_cli_ring_load.
+ * add members, which are healthy. Returns an exit code, as cli_run does.
  */
 int rf_cli_next_ring_build(const struct cli_ring *ring, const struct rf_weighted_member *changes,
-                           size_t changes_count, struct cli_next_ring *ret_next);
-void rf_cli_next_ring_free(struct cli_next_ring *next);
+                           size_t changes_count, struct cli_next_ring *next);
 
 /* Finds a member, in the ring or not. Returns NULL if there is none. */
 const struct regfast_member *rf_cli_ring_find(const struct cli_ring *ring, const char *id);

@@ -14,14 +14,6 @@
 
 enum { ROWS_SHOWN_MAX = 10 /* in each table, without -all */ };
 
-/* One -remove, -add or -weight. */
-struct change {
-    char *id;             /* owned */
-    uint32_t weight;      /* after the change; 0: not in the ring */
-    bool has_weight;      /* -add gave a weight */
-    const char *hash_key; /* borrowed; NULL: the id */
-};
-
 /* A member before and after. */
 struct row {
     const char *id;
@@ -31,7 +23,9 @@ struct row {
 
 struct plan {
     struct cli_ring ring;
-    struct change *changes;
+    /* From -remove, -weight and -add. The weight is 0 for -remove, and for -add until it is known.
+     */
+    struct rf_weighted_member changes[3 * RF_OPTION_LIST_MAX];
     size_t changes_count;
     struct cli_next_ring after;
     struct rf_ring_move *moves;
@@ -40,18 +34,6 @@ struct plan {
     size_t rows_count;
 };
 
-static void end(struct plan *plan)
-{
-    for (size_t i = 0; i < plan->changes_count; i++) {
-        free(plan->changes[i].id);
-    }
-    free(plan->changes);
-    free(plan->moves);
-    free(plan->rows);
-    rf_cli_next_ring_free(&plan->after);
-    rf_cli_ring_free(&plan->ring);
-}
-
 static int fail_usage(const char *option, const char *text, const char *why)
 {
     return rf_cli_fail(-EINVAL, "what-if: -%s '%s': %s", option, text, why);
@@ -59,33 +41,19 @@ static int fail_usage(const char *option, const char *text, const char *why)
 
 /* ---- parsing the changes ---- */
 
-static struct change *find_change(struct plan *plan, const char *id, size_t id_size)
-{
-    for (size_t i = 0; i < plan->changes_count; i++) {
-        if (strlen(plan->changes[i].id) == id_size &&
-            memcmp(plan->changes[i].id, id, id_size) == 0) {
-            return &plan->changes[i];
-        }
-    }
-    return NULL;
-}
-
 static int add_change(struct plan *plan, const char *option, const char *text, size_t id_size,
-                      const struct change *change)
+                      struct rf_weighted_member change)
 {
     if (id_size == 0 || id_size > RF_NAME_SIZE_MAX) {
         return fail_usage(option, text, "expected an ID of 1 to 255 bytes");
     }
-    if (find_change(plan, text, id_size) != NULL) {
-        return fail_usage(option, text, "this member is named twice");
+    change.id = RF_MUST(strndup(text, id_size));
+    plan->changes[plan->changes_count++] = change;
+    for (size_t i = 0; i + 1 < plan->changes_count; i++) {
+        if (strcmp(plan->changes[i].id, change.id) == 0) {
+            return fail_usage(option, text, "this member is named twice");
+        }
     }
-    struct change *added = &plan->changes[plan->changes_count];
-    *added = *change;
-    added->id = strndup(text, id_size);
-    if (added->id == NULL) {
-        return rf_cli_fail(-ENOMEM, "out of memory for member '%s'", text);
-    }
-    plan->changes_count++;
     return CLI_OK;
 }
 
@@ -108,8 +76,7 @@ static int add_added(struct plan *plan, const char *text)
     const char *at = strrchr(text, '@');
     const char *end = at != NULL ? at : text + strlen(text);
     const char *colon = memrchr(text, ':', (size_t)(end - text));
-    struct change change = {.has_weight = colon != NULL,
-                            .hash_key = at != NULL && at[1] != '\0' ? at + 1 : NULL};
+    struct rf_weighted_member change = {.hash_key = at != NULL && at[1] != '\0' ? at + 1 : NULL};
     if (colon != NULL) {
         char weight[REGFAST_NAME_SIZE];
         (void)snprintf(weight, sizeof(weight), "%.*s", (int)(end - colon - 1), colon + 1);
@@ -118,20 +85,20 @@ static int add_added(struct plan *plan, const char *text)
             return status;
         }
     }
-    return add_change(plan, "add", text, (size_t)((colon != NULL ? colon : end) - text), &change);
+    return add_change(plan, "add", text, (size_t)((colon != NULL ? colon : end) - text), change);
 }
 
 /* ID=N. */
 static int add_weighted(struct plan *plan, const char *text)
 {
     const char *equals = strrchr(text, '=');
-    struct change change = {.has_weight = true};
+    struct rf_weighted_member change = {0};
     if (equals == NULL) {
         return fail_usage("weight", text, "expected ID=N");
     }
     int status = parse_weight("weight", equals + 1, &change.weight);
     return status != CLI_OK ? status
-                            : add_change(plan, "weight", text, (size_t)(equals - text), &change);
+                            : add_change(plan, "weight", text, (size_t)(equals - text), change);
 }
 
 /* ---- validating the changes ---- */
@@ -165,30 +132,24 @@ static uint32_t default_weight(const struct cli_ring *ring)
     return 2 * count > ring->members_count ? RF_REPLICAS_GO : RF_REPLICAS_DEFAULT;
 }
 
-static int check_absent(const struct plan *plan, struct change *change)
+static int check_absent(const struct plan *plan, struct rf_weighted_member *change)
 {
     const struct regfast_member *member = rf_cli_ring_find(&plan->ring, change->id);
-    if (!change->has_weight) {
-        change->weight = default_weight(&plan->ring);
-    }
-    if (member == NULL) {
-        return CLI_OK;
-    }
-    if (member->in_ring) {
+    if (member != NULL && member->in_ring) {
         return rf_cli_fail(
             -EEXIST,
             "group '%s': member '%s' is already in the ring; -weight %s=N changes its weight",
             plan->ring.group, change->id, change->id);
     }
-    if (!change->has_weight &&
-        member->weight > 0) { /* rejoins with its old weight, unless it was draining */
-        change->weight = member->weight;
+    if (change->weight == 0) { /* it rejoins with its old weight, unless it was draining */
+        change->weight =
+            member != NULL && member->weight > 0 ? member->weight : default_weight(&plan->ring);
     }
     return CLI_OK;
 }
 
 /* A known member keeps its hash key. A new one needs one, unless the placement hashes ids. */
-static int check_hash_key(const struct plan *plan, struct change *change)
+static int check_hash_key(const struct plan *plan, struct rf_weighted_member *change)
 {
     const struct regfast_member *member = rf_cli_ring_find(&plan->ring, change->id);
     const char *placement = plan->ring.list->placement;
@@ -219,7 +180,7 @@ static int read_changes(struct plan *plan, const struct cli_options *options)
     int status = CLI_OK;
     for (size_t i = 0; status == CLI_OK && i < removed->count; i++) {
         const char *text = removed->texts[i];
-        status = add_change(plan, "remove", text, strlen(text), &(struct change){0});
+        status = add_change(plan, "remove", text, strlen(text), (struct rf_weighted_member){0});
     }
     for (size_t i = 0; status == CLI_OK && i < weighted->count; i++) {
         status = add_weighted(plan, weighted->texts[i]);
@@ -262,17 +223,8 @@ static int make_after(struct plan *plan)
                            "-remove ID, -add ID[:WEIGHT] or -weight ID=N",
                            plan->ring.group);
     }
-    struct rf_weighted_member *changes = calloc(plan->changes_count + 1, sizeof(changes[0]));
-    if (changes == NULL) {
-        return rf_cli_fail(-ENOMEM, "out of memory for %zu changes", plan->changes_count);
-    }
-    for (size_t i = 0; i < plan->changes_count; i++) {
-        const struct change *change = &plan->changes[i];
-        changes[i] = (struct rf_weighted_member){change->id, change->hash_key, change->weight};
-    }
     const int status =
-        rf_cli_next_ring_build(&plan->ring, changes, plan->changes_count, &plan->after);
-    free(changes);
+        rf_cli_next_ring_build(&plan->ring, plan->changes, plan->changes_count, &plan->after);
     struct rf_error err;
     if (status == CLI_OK && rf_ring_diff(plan->ring.placed.ring, plan->after.placed.ring,
                                          &plan->moves, &plan->moves_count, &err) < 0) {
@@ -311,19 +263,14 @@ static void add_rows(struct plan *plan, bool is_after)
     }
 }
 
-static int make_rows(struct plan *plan)
+static void make_rows(struct plan *plan)
 {
-    size_t most = plan->ring.members_count + plan->after.members_count + 1;
-    plan->rows = calloc(most, sizeof(plan->rows[0]));
-    if (plan->rows == NULL) {
-        return rf_cli_fail(-ENOMEM, "out of memory for the shares of %zu members",
-                           plan->after.members_count);
-    }
+    size_t most = plan->ring.members_count + plan->after.members_count;
+    plan->rows = rf_alloc(most * sizeof(plan->rows[0]));
     /* The rows of the first ring are sorted, because a registry lists members by id. */
     add_rows(plan, false);
     add_rows(plan, true);
     qsort(plan->rows, plan->rows_count, sizeof(plan->rows[0]), compare_rows);
-    return CLI_OK;
 }
 
 /* ---- printing ---- */
@@ -348,7 +295,7 @@ static const char *id_or_none(const struct rf_ring *ring, uint16_t slot)
     return id != NULL ? id : "(none)";
 }
 
-static int print_moves(const struct plan *plan, size_t rows_max)
+static void print_moves(const struct plan *plan, size_t rows_max)
 {
     static const struct rf_column columns[] = {
         {"FROM", RF_TEXT}, {"TO", RF_TEXT}, {"KEYS", RF_NUMBER}};
@@ -363,12 +310,11 @@ static int print_moves(const struct plan *plan, size_t rows_max)
         rest -= move->positions;
     }
     (void)putchar('\n');
-    int status = rf_cli_print_table(&table);
+    rf_table_print(&table, stdout);
     if (shown < plan->moves_count) {
         printf("%zu more, together %.1f %%; -all shows them\n", plan->moves_count - shown,
                100 * rf_cli_share(rest));
     }
-    return status;
 }
 
 static void add_weight_and_share(struct rf_table *table, uint32_t weight,
@@ -402,7 +348,7 @@ static int compare_changes(const void *a, const void *b)
 }
 
 /* Reorders the rows. */
-static int print_rows(struct plan *plan, size_t rows_max)
+static void print_rows(struct plan *plan, size_t rows_max)
 {
     static const struct rf_column columns[] = {{"MEMBER", RF_TEXT},
                                                {"WEIGHT", RF_NUMBER},
@@ -420,19 +366,21 @@ static int print_rows(struct plan *plan, size_t rows_max)
         add_weight_and_share(&table, row->weight_after, row->after);
     }
     (void)putchar('\n');
-    const int status = rf_cli_print_table(&table);
+    rf_table_print(&table, stdout);
     if (shown < plan->rows_count) {
         printf("%zu more with smaller changes; -all shows them\n", plan->rows_count - shown);
     }
-    return status;
 }
 
 static int print_text(struct plan *plan, size_t rows_max)
 {
     rf_cli_print("%.1f %% of the keys of '%s' move.\n", 100 * rf_cli_share(sum_of(plan)),
                  plan->ring.group);
-    int status = plan->moves_count > 0 ? print_moves(plan, rows_max) : CLI_OK;
-    return status == CLI_OK ? print_rows(plan, rows_max) : status;
+    if (plan->moves_count > 0) {
+        print_moves(plan, rows_max);
+    }
+    print_rows(plan, rows_max);
+    return CLI_OK;
 }
 
 static json_t *json_id(const char *id)
@@ -484,21 +432,16 @@ static int print_json(const struct plan *plan)
 
 int rf_cli_what_if(const struct cli_options *options)
 {
-    size_t most = options->remove.count + options->add.count + options->weight.count;
-    struct plan plan = {.changes = calloc(most + 1, sizeof(plan.changes[0]))};
-    if (plan.changes == NULL) {
-        return rf_cli_fail(-ENOMEM, "out of memory for %zu changes", most);
-    }
+    static struct plan plan;
     int status = read_changes(&plan, options);
     status =
         status == CLI_OK ? rf_cli_ring_load(options, options->arguments[0], &plan.ring) : status;
     status = status == CLI_OK ? check_changes(&plan, options) : status;
     status = status == CLI_OK ? make_after(&plan) : status;
-    status = status == CLI_OK ? make_rows(&plan) : status;
-    if (status == CLI_OK) {
-        status = options->json ? print_json(&plan)
-                               : print_text(&plan, options->all ? SIZE_MAX : ROWS_SHOWN_MAX);
+    if (status != CLI_OK) {
+        return status;
     }
-    end(&plan);
-    return status;
+    make_rows(&plan);
+    return options->json ? print_json(&plan)
+                         : print_text(&plan, options->all ? SIZE_MAX : ROWS_SHOWN_MAX);
 }

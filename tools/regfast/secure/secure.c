@@ -206,11 +206,8 @@ static int write_tokens(const char *dir, struct rf_slice before, const char *aft
                         struct rf_error *err)
 {
     const bool lacks_newline = before.size > 0 && before.data[before.size - 1] != '\n';
-    char *text;
-    if (asprintf(&text, "%.*s%s%s", (int)before.size, (const char *)before.data,
-                 lacks_newline ? "\n" : "", after) < 0) {
-        return rf_error_set(err, -ENOMEM, "out of memory");
-    }
+    char *text = rf_asprintf("%.*s%s%s", (int)before.size, (const char *)before.data,
+                             lacks_newline ? "\n" : "", after);
     const bool is_blank = text[strspn(text, " \t\r\n")] == '\0'; /* a registry would refuse it */
     const int code = rf_directory_write(dir, RF_DIR_TOKENS, RF_MODE_REPLACE,
                                         rf_slice_text(is_blank ? tokens_head : text), err);
@@ -240,10 +237,7 @@ static int format_line(char **words, int count, const char *token, char **ret_li
                        struct rf_error *err)
 {
     size_t size;
-    FILE *line = open_memstream(ret_line, &size);
-    if (line == NULL) {
-        return rf_error_set(err, -ENOMEM, "out of memory");
-    }
+    FILE *line = RF_MUST(open_memstream(ret_line, &size));
     int code = 0;
     for (int i = 0; code == 0 && i < count; i++) {
         if (words[i][0] == '\0' || words[i][0] == '#' || strpbrk(words[i], " \t\r\n") != NULL) {
@@ -361,11 +355,7 @@ static int run(const struct operation *operation, const struct cli_options *opti
     char *text = NULL;
     size_t size;
     struct rf_error err = {0};
-    struct report report = {.files = json_array(), .text = open_memstream(&text, &size)};
-    if (report.text == NULL) {
-        json_decref(report.files);
-        return rf_cli_fail(-ENOMEM, "out of memory");
-    }
+    struct report report = {.files = json_array(), .text = RF_MUST(open_memstream(&text, &size))};
     const int code = operation->run(options, options->arguments[1], &report, &err);
     (void)fclose(report.text);
     int status = CLI_OK;

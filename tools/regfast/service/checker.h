@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: MIT
  *
- * checker.h - runs the health check of -check: a network check (tools/common/check) or a shell
+ * checker.h - runs the health check of -check: a network check (net/outbound/check) or a shell
  * command.
  */
 #ifndef RF_TOOLS_REGFAST_SERVICE_CHECKER_H
 #define RF_TOOLS_REGFAST_SERVICE_CHECKER_H
 
-#include "tools/common/check/check.h"
+#include "net/outbound/check/check.h"
 #include "tools/regfast/program.h"
 #include "tools/regfast/service/process_tree.h"
 

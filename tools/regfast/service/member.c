@@ -21,13 +21,12 @@ static void print_joined(const struct cli_member *member)
         json_t *document = json_pack("{s:b, s:o, s:o, s:o}", "joined", 1, "group",
                                      rf_cli_json_name(options->group), "id",
                                      rf_cli_json_name(options->id), "addr", rf_cli_json_name(addr));
-        text = json_dumps(document, CLI_JSON_FLAGS);
+        text = RF_MUST(json_dumps(document, CLI_JSON_FLAGS));
         json_decref(document);
-    } else if (asprintf(&text, "joined group '%s' as '%s' for %s", options->group, options->id,
-                        addr) < 0) {
-        text = NULL;
+    } else {
+        text = rf_asprintf("joined group '%s' as '%s' for %s", options->group, options->id, addr);
     }
-    rf_async_log_put(member->console->out, text == NULL ? "joined" : text); /* out of memory */
+    rf_async_log_put(member->console->out, text);
     free(text);
 }
 

@@ -5,7 +5,7 @@
 #ifndef RF_TOOLS_REGFAST_SERVICE_PORT_H
 #define RF_TOOLS_REGFAST_SERVICE_PORT_H
 
-#include "tools/common/check/check.h"
+#include "net/outbound/check/check.h"
 
 struct cli_port {
     struct rf_host_port endpoint;

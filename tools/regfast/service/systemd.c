@@ -11,6 +11,7 @@
 #include <sys/time.h>
 #include <unistd.h>
 
+#include "core/base/alloc.h"
 #include "tools/common/options.h"
 
 enum {
@@ -89,10 +90,7 @@ int rf_cli_systemd_init(struct cli_systemd *systemd, struct rf_error *err)
     while (environ[count] != NULL) {
         count++;
     }
-    systemd->environment = calloc(count + 1, sizeof(environ[0]));
-    if (systemd->environment == NULL) {
-        return rf_error_set(err, -ENOMEM, "out of memory for the environment");
-    }
+    systemd->environment = rf_alloc((count + 1) * sizeof(environ[0]));
     memcpy(systemd->environment, environ, count * sizeof(environ[0]));
     int code = 0;
     if (number_in("LISTEN_PID") == getpid()) {

@@ -32,7 +32,7 @@ struct cli_systemd {
 /*
  * Takes the variables out of this process's environment, and the sockets out of what it passes to
  * other children, such as check commands. Call it before any thread starts.
- * Errors: -ENOMEM; -EBADF LISTEN_FDS names a closed descriptor; those of socket and bind.
+ * Errors: -EBADF LISTEN_FDS names a closed descriptor; those of socket and bind.
  */
 RF_NODISCARD int rf_cli_systemd_init(struct cli_systemd *systemd, struct rf_error *err);
 

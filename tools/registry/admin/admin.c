@@ -2,16 +2,12 @@
 #include "tools/registry/admin/admin.h"
 
 #include <errno.h>
-#include <poll.h>
-#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
-#include <sys/eventfd.h>
-#include <unistd.h>
 
-#include "core/base/assert.h"
+#include "core/base/alloc.h"
 #include "core/base/text.h"
+#include "core/os/loop.h"
 #include "net/service/code.h"
 #include "net/transport/unix.h"
 #include "tools/registry/admin/execute.h"
@@ -21,10 +17,9 @@ struct rf_admin {
     struct rf_write_queue queue;
     struct rf_list taken; /* from the queue, and not executed yet */
     struct rf_log log;
-    struct rf_gossip *gossip; /* NULL: the thread is not running */
+    struct rf_gossip *gossip;
     struct rf_lease_source *leases;
-    pthread_t thread;
-    atomic_bool is_stopping;
+    struct rf_loop loop;
 };
 
 /* Removes and returns the oldest request, or NULL. */
@@ -68,17 +63,15 @@ static void execute(const struct rf_admin *admin, struct rf_pending_write *pendi
 static void *run(void *context)
 {
     struct rf_admin *admin = context;
-    while (!atomic_load(&admin->is_stopping)) {
+    while (rf_loop_continues(&admin->loop)) {
         struct rf_pending_write *pending = take_next(admin);
         if (pending != NULL) {
             if (!rf_pending_write_is_abandoned(pending)) {
                 execute(admin, pending);
             }
             rf_pending_write_complete(pending);
-        } else { /* after a failure of either call the loop just runs again */
-            eventfd_t count;
-            (void)poll(&(struct pollfd){.fd = admin->queue.wake_fd, .events = POLLIN}, 1, -1);
-            (void)eventfd_read(admin->queue.wake_fd, &count);
+        } else {
+            rf_loop_wait(&admin->loop, &(struct pollfd){0}, 1, UINT64_MAX);
         }
     }
     return NULL;
@@ -87,19 +80,14 @@ static void *run(void *context)
 int rf_admin_new(const char *path, const struct rf_log *log, struct rf_admin **ret_admin,
                  struct rf_error *err)
 {
-    struct rf_admin *admin = calloc(1, sizeof(*admin));
-    if (admin == NULL) {
-        return rf_error_set(err, -ENOMEM, "admin socket: out of memory");
-    }
+    struct rf_admin *admin = rf_alloc(sizeof(*admin));
     admin->log = *log;
-    admin->queue.wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    const int code = admin->queue.wake_fd < 0
-                         ? rf_error_set(err, -errno, "admin socket: eventfd: %s", strerror(errno))
-                         : rf_unix_listener_open(path, &admin->listener, err);
+    admin->loop.may_block = true;
+    int code = rf_loop_open(&admin->loop, err);
+    admin->queue.wake_fd = admin->loop.wake_fd;
+    code = code < 0 ? code : rf_unix_listener_open(path, &admin->listener, err);
     if (code < 0) {
-        if (admin->queue.wake_fd >= 0) {
-            (void)close(admin->queue.wake_fd);
-        }
+        rf_loop_close(&admin->loop);
         free(admin);
         return code;
     }
@@ -122,13 +110,7 @@ int rf_admin_start(struct rf_admin *admin, struct rf_gossip *gossip, struct rf_l
 {
     admin->gossip = gossip;
     admin->leases = leases;
-    const int code = pthread_create(&admin->thread, NULL, run, admin);
-    if (code != 0) {
-        admin->gossip = NULL;
-        return rf_error_set(err, -code, "admin thread: %s", strerror(code));
-    }
-    (void)pthread_setname_np(admin->thread, "rf-admin"); /* cosmetic */
-    return 0;
+    return rf_loop_start(&admin->loop, "admin", run, admin, err);
 }
 
 void rf_admin_free(struct rf_admin *admin)
@@ -137,16 +119,11 @@ void rf_admin_free(struct rf_admin *admin)
         return;
     }
     rf_unix_listener_close(&admin->listener);
-    if (admin->gossip != NULL) {
-        atomic_store(&admin->is_stopping, true);
-        (void)eventfd_write(admin->queue.wake_fd, 1); /* fails only if it is already signalled */
-        const int code = pthread_join(admin->thread, NULL);
-        RF_ASSERT(code == 0);
-    }
+    rf_loop_stop(&admin->loop);
     for (struct rf_pending_write *pending; (pending = take_next(admin)) != NULL;) {
         (void)rf_error_set(&pending->result, -ESHUTDOWN, "this registry is shutting down");
         rf_pending_write_complete(pending);
     }
-    (void)close(admin->queue.wake_fd);
+    rf_loop_close(&admin->loop);
     free(admin);
 }

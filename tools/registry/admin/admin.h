@@ -12,7 +12,7 @@
 #include "core/base/log.h"
 #include "gossip/gossip.h"
 #include "net/service/write/write_queue.h"
-#include "tools/registry/source/lease/source.h"
+#include "net/source/lease/source.h"
 
 struct rf_admin; /* private */
 

@@ -7,7 +7,7 @@
 
 #include "gossip/gossip.h"
 #include "net/service/write/write_queue.h"
-#include "tools/registry/source/lease/source.h"
+#include "net/source/lease/source.h"
 
 /*
  * Sets *ret_response to the result as JSON (docs/reference/admin-api.md), which the caller frees.

@@ -12,10 +12,10 @@ void rf_watchdog_init(struct rf_watchdog *watchdog, const struct rf_notify *noti
     };
 }
 
-void rf_watchdog_tick(struct rf_watchdog *watchdog, const struct rf_watchdog_thread *threads,
+void rf_watchdog_tick(struct rf_watchdog *watchdog, const struct rf_loop_progress *threads,
                       size_t count)
 {
-    const struct rf_watchdog_thread *slowest = &threads[0];
+    const struct rf_loop_progress *slowest = &threads[0];
     for (size_t i = 1; i < count; i++) {
         slowest = threads[i].progress_ns < slowest->progress_ns ? &threads[i] : slowest;
     }

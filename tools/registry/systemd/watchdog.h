@@ -6,6 +6,7 @@
 #ifndef RF_TOOLS_REGISTRY_SYSTEMD_WATCHDOG_H
 #define RF_TOOLS_REGISTRY_SYSTEMD_WATCHDOG_H
 
+#include "core/os/loop.h"
 #include "tools/registry/systemd/notify.h"
 
 struct rf_watchdog {
@@ -15,15 +16,10 @@ struct rf_watchdog {
     bool has_logged;
 };
 
-struct rf_watchdog_thread {
-    const char *name;
-    uint64_t progress_ns; /* time of its latest progress */
-};
-
 void rf_watchdog_init(struct rf_watchdog *watchdog, const struct rf_notify *notify);
 
 /* Call about once a second. Logs a thread that has made no progress for half of the limit. */
-void rf_watchdog_tick(struct rf_watchdog *watchdog, const struct rf_watchdog_thread *threads,
+void rf_watchdog_tick(struct rf_watchdog *watchdog, const struct rf_loop_progress *threads,
                       size_t count);
 
 #endif

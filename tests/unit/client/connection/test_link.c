@@ -36,18 +36,23 @@ static void link_of_a_child_sends_though_that_of_its_parent_was_full(void **stat
 {
     (void)state;
     static const uint8_t data[64 * 1024];
+    struct rf_session session;
+    rf_session_init(&session, 1);
     struct rf_host_port host_port = {.host = "127.0.0.1"};
     int fds[2];
     assert_int_equal(rf_link_init(&link_, &plaintext, UINT64_C(60000000000), &err), 0);
     assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, fds), 0);
     assert_int_equal(rf_link_adopt(&link_, fds[0], &err), 0);
-    while (rf_link_send(&link_, data, sizeof(data)) > 0) {
-    }
+    do {
+        assert_int_equal(rf_session_request(&session, data, sizeof(data), &session, &err), 0);
+    } while (rf_link_flush(&link_, &session, &err) == 1);
     assert_true(link_.is_waiting_to_send);
     assert_int_equal(rf_link_after_fork(&link_, &err), 0);
     int listener = listen_on_loopback(&host_port.port);
     connect_link(&host_port);
-    assert_int_equal(rf_link_send(&link_, data, 1), 1);
+    assert_int_equal(rf_session_begin(&session, 0, &err), 0);
+    assert_int_equal(rf_link_flush(&link_, &session, &err), 1);
+    rf_session_fini(&session);
     rf_link_fini(&link_);
     (void)close(listener);
     (void)close(fds[1]);

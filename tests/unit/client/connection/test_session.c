@@ -221,6 +221,32 @@ static void session_replies_come_in_order_however_they_are_cut(void **state)
     (void)state;
 }
 
+static void session_returns_every_reply_to_the_last_lease_request(void **state)
+{
+    (void)state;
+    struct rf_lease_request request = {0};
+    request.op = RF_LEASE_DELETE;
+    request.lease.member.group = "web";
+    request.lease.member.id = "a";
+    struct rf_session_event event;
+    assert_int_equal(rf_session_lease(&session, &request, &err), 0);
+    assert_int_equal(rf_session_lease(&session, &request, &err), 0);
+    assert_int_equal(rf_session_authenticate(&session, "new", &tokens[0], &err), 0);
+    assert_int_equal(rf_session_authenticate(&session, "old", NULL, &err), 0);
+    put_frame(RF_WIRE_DEREGISTER, 1, "", 0);
+    put_error(RF_WIRE_AUTH, RF_WIRE_UNAUTHENTICATED, 2, "unknown token");
+    put_frame(RF_WIRE_DEREGISTER, 0, "", 0);
+    put_frame(RF_WIRE_AUTH, 3, "", 0);
+    put_frame(RF_WIRE_DEREGISTER, 1, "", 0);
+    receive_all();
+    for (int i = 0; i < 3; i++) {
+        assert_int_equal(next(&event), 1);
+        assert_int_equal(event.type, i == 1 ? RF_SESSION_REPLY : RF_SESSION_UPDATE);
+        assert_int_equal(event.header.request_id, i == 1 ? 2 : 1);
+    }
+    assert_int_equal(next(&event), 0);
+}
+
 static void session_drops_replies_to_canceled_requests(void **state)
 {
     (void)state;
@@ -525,6 +551,8 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(session_replies_come_in_order_however_they_are_cut, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(session_returns_every_reply_to_the_last_lease_request,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(session_drops_replies_to_canceled_requests, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(session_allocates_for_large_replies_only_when_they_come,

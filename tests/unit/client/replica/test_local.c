@@ -55,7 +55,7 @@ static int tear_down(void **state)
 static void put(const char *id, const char *addr, uint32_t replicas, enum rf_member_state state)
 {
     const struct rf_member member = {
-        .id = id, .group = "web", .addr = addr, .replicas = replicas, .state = state};
+        .id = id, .group = "web", .addr = addr, .weight = replicas, .state = state};
     assert_true(rf_member_table_put(table, &member, NULL) >= 0);
 }
 
@@ -225,7 +225,7 @@ static int wanted_of(uint64_t key, double factor)
         factor * (double)(sum_of_loads() + 1) / (double)rf_ring_points_count(group->ring);
     for (size_t i = 0; i < count; i++) {
         const struct rf_member *member = rf_group_slot(group, slots[i]);
-        if ((double)loads[number_of(member->id)] < each * member->replicas) {
+        if ((double)loads[number_of(member->id)] < each * member->weight) {
             return number_of(member->id);
         }
     }
@@ -247,7 +247,7 @@ static void begin(uint64_t key, double factor)
     const struct rf_group *group = group_now();
     struct rf_member member = {0};
     assert_true(rf_member_table_find(table, "web", owner.id, &member));
-    const double share = (double)member.replicas / (double)rf_ring_points_count(group->ring);
+    const double share = (double)member.weight / (double)rf_ring_points_count(group->ring);
     assert_true((double)loads[wanted] <=
                 ceil(factor * (double)sum_of_loads() * share * (1 + 1e-12)));
 }

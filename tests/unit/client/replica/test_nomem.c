@@ -33,7 +33,7 @@ static struct regfast_reader *reader;
 static void describe(int number, char id[16], struct rf_member *ret_member)
 {
     (void)snprintf(id, 16, "m%d", number);
-    *ret_member = (struct rf_member){.id = id, .group = "web", .addr = "h:1", .replicas = 5};
+    *ret_member = (struct rf_member){.id = id, .group = "web", .addr = "h:1", .weight = 5};
 }
 
 /* The snapshot, in two pages. */
@@ -59,8 +59,7 @@ static int transmit(const struct oracle *oracle)
         assert_int_equal(rf_wire_watch_reply_begin(&list, frame, sizeof(frame), 1, &head), 0);
         for (int i = part; i < oracle->count; i += 2) {
             describe(i, id, &member);
-            const struct rf_wire_member entry = {
-                .owner = {rf_slice_text(id), rf_slice_text(member.addr)}, .replicas = 5};
+            const struct rf_member entry = {.id = id, .addr = member.addr, .weight = 5};
             if (i != oracle->without) {
                 assert_int_equal(rf_wire_watch_reply_add_member(&list, &entry), 0);
             }

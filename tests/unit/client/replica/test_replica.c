@@ -94,7 +94,7 @@ static void put(struct server *server, int number, uint32_t replicas, enum rf_me
     (void)snprintf(addr, sizeof(addr), "10.0.0.%d:80%s", number,
                    number % 5 == 0 ? ".and.so.on.and.so.on.and.so.on" : "");
     const struct rf_member member = {
-        .id = id, .group = "web", .addr = addr, .replicas = replicas, .state = state};
+        .id = id, .group = "web", .addr = addr, .weight = replicas, .state = state};
     assert_true(rf_member_table_put(server->table, &member, NULL) >= 0);
 }
 
@@ -154,7 +154,7 @@ static int take_page(uint32_t count_max)
         return 0;
     }
     struct rf_wire_watch_reply page = page_left;
-    struct rf_wire_change change;
+    struct rf_wire_member change;
     has_page_left = page.changes.left > count_max;
     if (has_page_left) {
         page.changes.left = count_max;
@@ -227,7 +227,7 @@ static void assert_published(const struct server *server)
     for (size_t i = 0; group != NULL && i < list->count; i++) {
         assert_string_equal(list->members[i].id, rf_group_member_at(group, i)->id);
         assert_string_equal(list->members[i].addr, rf_group_member_at(group, i)->addr);
-        assert_int_equal(list->members[i].weight, rf_group_member_at(group, i)->replicas);
+        assert_int_equal(list->members[i].weight, rf_group_member_at(group, i)->weight);
         assert_int_equal(list->members[i].state, rf_group_member_at(group, i)->state);
     }
     regfast_member_list_free(list);
@@ -706,7 +706,7 @@ static void entire_group_may_be_replaced_by_another_of_the_largest_size(void **s
             char id[16];
             (void)snprintf(id, sizeof(id), "m%d", round * MANY + i);
             const struct rf_member member = {
-                .id = id, .group = "web", .addr = "h:1", .replicas = 1, .state = RF_MEMBER_ALIVE};
+                .id = id, .group = "web", .addr = "h:1", .weight = 1, .state = RF_MEMBER_ALIVE};
             assert_int_equal(rf_member_table_put(servers[round].table, &member, NULL), 1);
         }
         commit(&servers[round]);
@@ -742,8 +742,7 @@ static void update_over_a_limit_leaves_the_old_answers(void **state)
         for (int j = 0; j < 1000; j++) {
             char id[16];
             (void)snprintf(id, sizeof(id), "%d", i * 1000 + j);
-            const struct rf_wire_member member = {.owner = {rf_slice_text(id), RF_SLICE("h:1")},
-                                                  .replicas = RF_REPLICAS_MAX};
+            const struct rf_member member = {.id = id, .addr = "h:1", .weight = RF_REPLICAS_MAX};
             assert_int_equal(rf_wire_watch_reply_add_member(&list, &member), 0);
         }
         size_t size = rf_wire_list_end(&list, true);

@@ -87,7 +87,7 @@ static void put_since(unsigned number, uint32_t weight, uint64_t since_ms)
     const struct rf_member member = {.id = id,
                                      .group = "web",
                                      .addr = addr,
-                                     .replicas = weight,
+                                     .weight = weight,
                                      .since_ms = since_ms,
                                      .state = weight > 0 ? RF_MEMBER_ALIVE : RF_MEMBER_LEFT};
     assert_true(rf_member_table_put(table, &member, NULL) >= 0);

@@ -80,21 +80,7 @@ static void finds_what_is_in_it_through_any_history(void **state)
     rf_hash_table_fini(&table);
 }
 
-struct visit {
-    struct rf_hash_table *table;
-    size_t seen_count;
-};
-
-static void remove_odd(struct rf_hash_table_link *link, void *context)
-{
-    struct visit *visit = context;
-    visit->seen_count++;
-    if (RF_CONTAINER(link, struct thing, link)->key % 2 == 1) {
-        rf_hash_table_remove(visit->table, link);
-    }
-}
-
-static void a_visit_sees_each_thing_once_and_may_remove_it(void **state)
+static void a_loop_sees_each_thing_once_and_may_remove_it(void **state)
 {
     (void)state;
     struct rf_hash_table table = {0};
@@ -103,9 +89,14 @@ static void a_visit_sees_each_thing_once_and_may_remove_it(void **state)
         assert_true(rf_hash_table_reserve(&table));
         rf_hash_table_insert(&table, &things[key].link, hash_of(key));
     }
-    struct visit visit = {&table, 0};
-    rf_hash_table_visit(&table, remove_odd, &visit);
-    assert_int_equal(visit.seen_count, THINGS);
+    size_t seen_count = 0;
+    RF_HASH_TABLE_EACH(thing, &table, struct thing, link) {
+        seen_count++;
+        if (thing->key % 2 == 1) {
+            rf_hash_table_remove(&table, &thing->link);
+        }
+    }
+    assert_int_equal(seen_count, THINGS);
     assert_int_equal(table.count, THINGS / 2);
     assert_non_null(find(&table, 2));
     assert_null(find(&table, 3));
@@ -117,7 +108,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(an_empty_table_finds_nothing),
         cmocka_unit_test(finds_what_is_in_it_through_any_history),
-        cmocka_unit_test(a_visit_sees_each_thing_once_and_may_remove_it),
+        cmocka_unit_test(a_loop_sees_each_thing_once_and_may_remove_it),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

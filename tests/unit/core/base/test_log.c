@@ -9,6 +9,8 @@
 
 #include <cmocka.h>
 
+#include "core/base/clock.h"
+
 static void keep_line(void *context, enum rf_log_level level, const char *line)
 {
     (void)level;
@@ -35,11 +37,26 @@ static void log_lines_above_the_level_are_not_written(void **state)
     assert_string_equal(kept, "alone");
 }
 
+static void a_limit_admits_some_lines_per_period_and_counts_the_others(void **state)
+{
+    (void)state;
+    struct rf_log_limit limit = {0};
+    for (int i = 0; i < 5; i++) {
+        assert_int_equal(rf_log_admit(&limit, 5 * RF_S, 2, 10), i < 2);
+    }
+    assert_false(rf_log_admit(&limit, 15 * RF_S - 1, 2, 10));
+    assert_true(rf_log_admit(&limit, 15 * RF_S, 2, 10));
+    assert_string_equal(limit.suffix, " suppressed=4");
+    assert_true(rf_log_admit(&limit, 15 * RF_S, 2, 10));
+    assert_string_equal(limit.suffix, "");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(log_lines_stay_one_line_whatever_is_in_them),
         cmocka_unit_test(log_lines_above_the_level_are_not_written),
+        cmocka_unit_test(a_limit_admits_some_lines_per_period_and_counts_the_others),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

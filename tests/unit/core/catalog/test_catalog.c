@@ -22,7 +22,7 @@ static int put(const char *group, const char *id, const char *addr, uint32_t rep
                enum rf_member_state state)
 {
     const struct rf_member member = {
-        .id = id, .group = group, .addr = addr, .replicas = replicas, .state = state};
+        .id = id, .group = group, .addr = addr, .weight = replicas, .state = state};
     return rf_member_table_put(table, &member, NULL);
 }
 
@@ -316,9 +316,9 @@ static void bad_members_are_refused_and_nobody_else_is(void **state)
     assert_int_equal(put("web", "b", "", 1, RF_MEMBER_ALIVE), -EINVAL);
     assert_int_equal(put("web", "b", "h:1", 0, RF_MEMBER_ALIVE), -EINVAL);
     const struct rf_member heavy = {
-        .id = "b", .group = "web", .addr = "h:1", .replicas = RF_REPLICAS_MAX + 1};
+        .id = "b", .group = "web", .addr = "h:1", .weight = RF_REPLICAS_MAX + 1};
     assert_int_equal(rf_member_table_put(table, &heavy, &err), -EINVAL);
-    assert_string_equal(err.text, "member 'b': replicas 65536: allowed 1..65535");
+    assert_string_equal(err.text, "member 'b': weight 65536: allowed 1..65535");
     struct rf_catalog *catalog = commit();
     assert_string_equal(show(catalog, text, sizeof(text)), "web: a");
     rf_catalog_free(catalog);

@@ -39,7 +39,7 @@ static struct view view_of(const struct rf_group *group)
     for (size_t i = 0; i < group->members_count; i++) {
         int number = number_of(rf_group_member_at(group, i)->id);
         view.is_known[number] = true;
-        view.replicas[number] = rf_group_member_at(group, i)->replicas;
+        view.replicas[number] = rf_group_member_at(group, i)->weight;
         view.state[number] = rf_group_member_at(group, i)->state;
     }
     return view;
@@ -60,7 +60,7 @@ static void bring_up_to_date(struct view *view, const struct rf_group *group)
     for (const struct rf_member *member; (member = rf_group_next(&cursor)) != NULL;) {
         int number = number_of(member->id);
         view->is_known[number] = true;
-        view->replicas[number] = member->replicas;
+        view->replicas[number] = member->weight;
         view->state[number] = member->state;
     }
     view->version = group->version;
@@ -79,7 +79,7 @@ static void change_something(struct rf_member_table *changed, struct rf_random *
         .id = id,
         .group = rf_random_below(random, 8) == 0 ? "db" : "web",
         .addr = "10.0.0.1:80",
-        .replicas = 1 + (uint32_t)rf_random_below(random, 3),
+        .weight = 1 + (uint32_t)rf_random_below(random, 3),
         .state = (enum rf_member_state)rf_random_below(random, 4),
     };
     assert_true(rf_member_table_put(changed, &member, NULL) >= 0);
@@ -132,7 +132,7 @@ static void what_has_changed_brings_any_earlier_view_up_to_date(void **state)
 static void put(const char *id)
 {
     const struct rf_member member = {
-        .id = id, .group = "web", .addr = "10.0.0.1:80", .replicas = 1, .state = RF_MEMBER_ALIVE};
+        .id = id, .group = "web", .addr = "10.0.0.1:80", .weight = 1, .state = RF_MEMBER_ALIVE};
     assert_int_equal(rf_member_table_put(table, &member, NULL), 1);
 }
 

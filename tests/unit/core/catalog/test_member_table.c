@@ -49,7 +49,7 @@ static struct rf_member member_of(const struct model_member *member)
     return (struct rf_member){.id = member->id,
                               .group = group_names[member->group],
                               .addr = member->addr,
-                              .replicas = member->replicas,
+                              .weight = member->replicas,
                               .state = member->state};
 }
 
@@ -141,7 +141,7 @@ static void check_group(const struct model *model, int group_index, const struct
         assert_string_equal(member->id, wanted->id);
         assert_string_equal(member->group, group_names[group_index]);
         assert_string_equal(member->addr, wanted->addr);
-        assert_int_equal(member->replicas, wanted->replicas);
+        assert_int_equal(member->weight, wanted->replicas);
         assert_int_equal(member->state, wanted->state);
         if (wanted->state == RF_MEMBER_ALIVE || wanted->state == RF_MEMBER_LEAVING) {
             in_ring[in_ring_count++] =
@@ -260,7 +260,7 @@ static void put_number(struct rf_member_table *table, uint32_t number, const cha
     const struct rf_member member = {.id = id,
                                      .group = group_names[number % GROUPS_COUNT],
                                      .addr = addr,
-                                     .replicas = number % 17 + 1,
+                                     .weight = number % 17 + 1,
                                      .state = RF_MEMBER_ALIVE};
     (void)snprintf(id, sizeof(id), "%u", number);
     assert_true(rf_member_table_put(table, &member, NULL) >= 0);
@@ -331,7 +331,7 @@ static int put(struct rf_member_table *table, const char *group, const char *id,
                enum rf_member_state state, struct rf_error *err)
 {
     const struct rf_member member = {
-        .id = id, .group = group, .addr = "h:1", .replicas = replicas, .state = state};
+        .id = id, .group = group, .addr = "h:1", .weight = replicas, .state = state};
     const int code = rf_member_table_check_put(table, &member, err);
     return code < 0 ? code : rf_member_table_put(table, &member, err);
 }

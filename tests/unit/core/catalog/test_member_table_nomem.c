@@ -27,7 +27,7 @@ static void put_again(struct rf_member_table *table, const char *group, uint32_t
     char id[16];
     (void)snprintf(id, sizeof(id), "%u", id_number);
     const struct rf_member member = {
-        .id = id, .group = group, .addr = addr, .replicas = replicas, .state = RF_MEMBER_ALIVE};
+        .id = id, .group = group, .addr = addr, .weight = replicas, .state = RF_MEMBER_ALIVE};
     const size_t count = rf_member_table_members_count(table);
     int code = rf_member_table_put(table, &member, NULL);
     check_code(code);
@@ -118,7 +118,7 @@ static void put_alive(struct rf_member_table *table, const char *group, const ch
                       const char *addr)
 {
     const struct rf_member member = {
-        .id = id, .group = group, .addr = addr, .replicas = 10, .state = RF_MEMBER_ALIVE};
+        .id = id, .group = group, .addr = addr, .weight = 10, .state = RF_MEMBER_ALIVE};
     assert_int_equal(rf_member_table_put(table, &member, NULL), 1);
 }
 

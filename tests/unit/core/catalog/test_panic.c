@@ -34,7 +34,7 @@ static bool commit(struct rf_member_table *table, const char *word, char ring[ME
             .id = (char[]){(char)('0' + i), '\0'},
             .group = "web",
             .addr = "10.0.0.1:80",
-            .replicas = word[i] == 'd' ? 0 : 10,
+            .weight = word[i] == 'd' ? 0 : 10,
             .state = word[i] == 'd' ? RF_MEMBER_DRAINING : RF_MEMBER_ALIVE,
             .is_unhealthy = failure != NULL,
             .failure = failure != NULL ? (enum rf_failure)(failure - failures) : RF_FAILURE_ERROR,

@@ -65,8 +65,9 @@ static int put(const char *id, const char *placement, uint32_t weight)
     const struct rf_member member = {.id = id,
                                      .group = "web",
                                      .addr = id,
-                                     .replicas = 10,
-                                     .weight = weight,
+                                     .weight = weight > 0 ? weight : 10,
+                                     .has_weight = weight > 0,
+                                     .replicas_tag = weight > 0 ? 10 : 0,
                                      .placement = placement};
     return rf_member_table_put(table, &member, &err);
 }
@@ -133,9 +134,10 @@ static void assert_ring_as_built(const struct rf_group *group)
     size_t count = 0;
     for (const struct rf_member *m = oracle; m < oracle + IDS; m++) {
         if (m->id != NULL && m->state == RF_MEMBER_ALIVE) {
-            const struct rf_weighted_member by_id = {m->id, NULL, m->replicas};
+            const struct rf_weighted_member by_id = {
+                m->id, NULL, m->replicas_tag > 0 ? m->replicas_tag : m->weight};
             const struct rf_weighted_member by_hash_key = {
-                m->id, m->hash_key != NULL ? m->hash_key : m->addr, m->weight > 0 ? m->weight : 1};
+                m->id, m->hash_key != NULL ? m->hash_key : m->addr, m->has_weight ? m->weight : 1};
             members[count++] = rf_placement_is_by_id(group->spec.placement) ? by_id : by_hash_key;
         }
     }
@@ -177,8 +179,11 @@ static void change(struct rf_random *random, size_t i, const char *spec)
         member->hash_key = points[rf_random_below(random, 6)];
     }
     member->state = what == 1 ? RF_MEMBER_FAILED : what == 2 ? RF_MEMBER_DRAINING : RF_MEMBER_ALIVE;
-    member->replicas = what == 2 ? 0 : 50 + (uint32_t)rf_random_below(random, 3);
-    member->weight = (uint32_t)rf_random_below(random, 3);
+    const uint32_t replicas = what == 2 ? 0 : 50 + (uint32_t)rf_random_below(random, 3);
+    const uint32_t weight = (uint32_t)rf_random_below(random, 3);
+    member->has_weight = replicas > 0 && weight > 0;
+    member->weight = member->has_weight ? weight : replicas;
+    member->replicas_tag = member->has_weight ? replicas : 0;
     member->placement = spec != NULL ? spec : rules[rf_random_below(random, RULES)];
     assert_true(rf_member_table_put(table, member, NULL) >= 0);
 }
@@ -244,8 +249,9 @@ static void digest_covers_spec_weight_and_hash_key(void **state)
     struct rf_member member = {.id = "a",
                                .group = "web",
                                .addr = "10.0.0.1:80",
-                               .replicas = 1000,
+                               .replicas_tag = 1000,
                                .weight = 2,
+                               .has_weight = true,
                                .hash_key = "cache1:80",
                                .placement = "nginx"};
     assert_int_equal(rf_member_table_put(table, &member, NULL), 1);
@@ -281,7 +287,7 @@ static void vote_for_a_ring_that_is_too_large_is_refused(void **state)
         assert_int_equal(put(id, NULL, 400), 1);
     }
     struct rf_member vote = {
-        .id = "a", .group = "web", .addr = "a", .replicas = 10, .placement = "nginx"};
+        .id = "a", .group = "web", .addr = "a", .weight = 10, .placement = "nginx"};
     for (int i = 0; i < 550; i++) { /* one vote short of a majority */
         char id[16];
         (void)snprintf(id, sizeof(id), "%d", i);

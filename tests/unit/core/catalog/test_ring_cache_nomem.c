@@ -45,7 +45,7 @@ static int tear_down(void **state)
 
 static void put(const char *group, const char *id, uint32_t replicas)
 {
-    const struct rf_member member = {.id = id, .group = group, .addr = "h:1", .replicas = replicas};
+    const struct rf_member member = {.id = id, .group = group, .addr = "h:1", .weight = replicas};
     assert_true(rf_member_table_put(table, &member, NULL) >= 0);
 }
 
@@ -114,7 +114,7 @@ static void a_ring_is_built_on_request_without_a_new_version(void **state)
     look_up("web");
     assert_int_equal(catalog->version, 1);
     assert_int_equal(group_of("web")->version, 1);
-    assert_in_range(catalog->rings_size, 12000, 14000);
+    assert_uint_in_range(catalog->rings_size, 12000, 14000);
     rf_group_request(group_of("web")); /* by a reader that was late */
     assert_true(update().is_answered);
     rf_group_request(group_of("web"));
@@ -140,7 +140,7 @@ static void the_least_recently_used_ring_is_evicted(void **state)
         put("c", "2", 30000); /* growth evicts too */
         settle();
         assert_true(group_of("a")->ring == NULL && group_of("c")->ring != NULL);
-        assert_in_range(catalog->rings_size, 1, 1 << 20);
+        assert_uint_in_range(catalog->rings_size, 1, 1 << 20);
         (void)tear_down(NULL);
     }
 }
@@ -301,7 +301,7 @@ static void the_rings_of_a_single_group_keep_the_budget(void **state)
     look_up("web");
     finish(job);
     settle();
-    assert_in_range(catalog->rings_size, 1, 1 << 20);
+    assert_uint_in_range(catalog->rings_size, 1, 1 << 20);
 }
 
 static void an_old_job_does_not_bring_back_members(void **state)
@@ -374,7 +374,7 @@ static void many_rings_are_evicted_in_the_order_of_their_use(void **state)
             kept += kept == i && group_of(small[i])->ring != NULL;
             assert_true(i < kept || group_of(small[i])->ring == NULL);
         }
-        assert_in_range(kept, 1, kept_before - 1);
+        assert_uint_in_range(kept, 1, kept_before - 1);
         kept_before = kept;
     }
 }
@@ -394,7 +394,7 @@ static void change(struct rf_random *random, size_t g)
         .id = ids[i],
         .group = names[g],
         .addr = ids[rf_random_below(random, IDS)],
-        .replicas = 20 + (uint32_t)rf_random_below(random, 3) * 20,
+        .weight = 20 + (uint32_t)rf_random_below(random, 3) * 20,
         .state = what == 1 ? RF_MEMBER_FAILED : RF_MEMBER_ALIVE,
         .is_unhealthy = what == 2,
         .source = what == 3 ? RF_MEMBER_LEASE : RF_MEMBER_GOSSIP,

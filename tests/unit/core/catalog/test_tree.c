@@ -142,7 +142,7 @@ static void a_change_touches_the_items_of_one_leaf(void **state)
     struct rf_tree *old = rf_tree_retain(now.tree);
     retains_count = 0;
     put(&now, KEYS / 2, 2);
-    assert_in_range(retains_count, 1, 33);
+    assert_uint_in_range(retains_count, 1, 33);
     rf_tree_release(old, &owner);
     rf_tree_release(now.tree, &owner);
 }

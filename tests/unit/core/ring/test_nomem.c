@@ -78,7 +78,7 @@ static void ring_patch_without_memory_says_so_and_leaves_nothing(void **state)
     static const uint16_t small = 2;
     /* The ring, its page and its overlay, two each for the points that go and come, two to work in.
      */
-    assert_in_range(fail_update(&small, 1, &members[4], 1), 9, 10);
+    assert_uint_in_range(fail_update(&small, 1, &members[4], 1), 9, 10);
 }
 
 static void ring_diff_without_memory_says_so_and_leaves_nothing(void **state)

@@ -402,7 +402,7 @@ static void owners_cost_far_less_than_the_ring_whatever_the_weights(void **state
         uint16_t slots[COUNT];
         size_t work = 0;
         assert_int_equal(rf_ring_owners_counted(ring, count << 56, count, slots, &work), count);
-        assert_in_range(work, count, rf_ring_points_count(ring) / 20);
+        assert_uint_in_range(work, count, rf_ring_points_count(ring) / 20);
     }
     rf_ring_free(ring);
 }

@@ -138,11 +138,12 @@ static void assert_next_owner(struct rf_wire_cursor *owners, const char *id, con
     assert_owner(&owner, id, addr);
 }
 
-static void assert_member(const struct rf_wire_member *member, const char *id, const char *addr,
+static void assert_member(const struct rf_member *member, const char *id, const char *addr,
                           uint16_t replicas, enum rf_member_state state)
 {
-    assert_owner(&member->owner, id, addr);
-    assert_int_equal(member->replicas, replicas);
+    assert_string_equal(member->id, id);
+    assert_string_equal(member->addr, addr);
+    assert_int_equal(member->weight, replicas);
     assert_int_equal(member->state, state);
 }
 
@@ -161,8 +162,8 @@ static void wire_document_preface_is_ours(void **state)
     memcpy(other, rf_wire_preface, sizeof(other));
     other[4] = 2;
     assert_int_equal(rf_wire_preface_check(other, sizeof(other), &err), RF_EVERSION);
-    size_t size = rf_wire_error_encode(out, sizeof(out), RF_WIRE_NONE,
-                                       rf_wire_status_of(RF_EVERSION), 0, err.text);
+    size_t size =
+        rf_wire_error_encode(out, sizeof(out), RF_WIRE_NONE, RF_WIRE_UNSUPPORTED, 0, err.text);
     assert_frame(find("version.reply"), out, size);
 }
 
@@ -195,8 +196,8 @@ static void wire_document_match_is_read_and_written(void **state)
     payload = open_frame("not_found.reply", RF_WIRE_MATCH, RF_WIRE_NOT_FOUND, 8, &size);
     assert_text(rf_slice(payload, size), "no group 'wbe'");
     assert_frame(find("not_found.reply"), out,
-                 rf_wire_error_encode(out, sizeof(out), RF_WIRE_MATCH,
-                                      rf_wire_status_of(RF_ENOTFOUND), 8, "no group 'wbe'"));
+                 rf_wire_error_encode(out, sizeof(out), RF_WIRE_MATCH, RF_WIRE_NOT_FOUND, 8,
+                                      "no group 'wbe'"));
 }
 
 static void wire_document_match_many_is_read_and_written(void **state)
@@ -270,12 +271,11 @@ static void wire_document_members_is_read_and_written(void **state)
     assert_true(reply.more);
     assert_int_equal(reply.count, 2);
     assert_true(rf_wire_members_next(&reply.members, &member));
-    assert_member(&member, "web-2", "10.0.0.2:80", 1000, RF_MEMBER_ALIVE);
+    assert_member(&member.member, "web-2", "10.0.0.2:80", 1000, RF_MEMBER_ALIVE);
     assert_true(rf_wire_members_next(&reply.members, &member));
-    assert_member(&member, "web-3", "[::1]:80", 65535, RF_MEMBER_FAILED);
-    assert_text(member.hash_key, "b");
-    struct rf_wire_member_texts texts;
-    const struct rf_member loaded = rf_wire_member_load(&member, "web", &texts);
+    assert_member(&member.member, "web-3", "[::1]:80", 65535, RF_MEMBER_FAILED);
+    assert_string_equal(member.member.hash_key, "b");
+    const struct rf_member loaded = member.member;
     assert_true(loaded.source == RF_MEMBER_LEASE && loaded.reason == RF_REASON_CRASHED);
     assert_true(loaded.ttl_s == 30 && loaded.since_ms == 1767225600000 && loaded.instance == 7);
     assert_string_equal(loaded.output, "no");
@@ -289,9 +289,8 @@ static void a_weight_of_nothing_is_taken_of_members_out_of_the_ring_only(void **
     (void)state;
     for (int i = 0; i < RF_MEMBER_STATES_COUNT; i++) {
         uint8_t out[VECTOR_SIZE_MAX];
-        struct rf_wire_member member = {.owner = {text("web-2"), text("10.0.0.2:80")},
-                                        .replicas = 1,
-                                        .state = (enum rf_member_state)i};
+        struct rf_member member = {
+            .id = "web-2", .addr = "10.0.0.2:80", .weight = 1, .state = (enum rf_member_state)i};
         struct rf_wire_members_reply reply;
         struct rf_wire_list list;
         assert_int_equal(
@@ -310,7 +309,7 @@ static void only_defined_combinations_of_state_and_flags_are_accepted(void **sta
     (void)state;
     static const uint8_t valid[] = {0, 1, 2, 3, 4, 0x10, 0x11, 0x12, 0x13, 0x14, 0x30, 0x31};
     uint8_t out[VECTOR_SIZE_MAX];
-    struct rf_wire_member member = {.owner = {text("a"), text("h:1")}, .replicas = 1};
+    struct rf_member member = {.id = "a", .addr = "h:1", .weight = 1};
     struct rf_wire_list list;
     assert_int_equal(rf_wire_members_reply_begin(&list, out, sizeof(out), 4, 42, 1, text("v1")), 0);
     assert_int_equal(rf_wire_members_reply_add(&list, &member), 0);
@@ -322,9 +321,12 @@ static void only_defined_combinations_of_state_and_flags_are_accepted(void **sta
                                                       size - RF_WIRE_HEADER_SIZE, &reply, NULL);
         assert_int_equal(code, memchr(valid, status, sizeof(valid)) != NULL ? 0 : RF_EMALFORMED);
         if (code == 0) {
-            assert_true(rf_wire_members_next(&reply.members, &member));
-            assert_int_equal(member.state | member.flags, status);
-            assert_int_equal(rf_wire_member_is_in_ring(&member), status < 2 || status >= 0x30);
+            struct rf_wire_member read;
+            assert_true(rf_wire_members_next(&reply.members, &read));
+            assert_int_equal(read.member.state | read.member.is_unhealthy << 4 |
+                                 read.member.in_panic << 5,
+                             status);
+            assert_int_equal(rf_member_is_in_ring(&read.member), status < 2 || status >= 0x30);
         }
     }
 }
@@ -355,14 +357,16 @@ static void metadata_of_a_member_must_be_canonical(void **state)
                                               RF_SLICE("a=1\n\0"), RF_SLICE("a=\xff\n")};
     for (size_t i = 0; i < sizeof(invalid) / sizeof(invalid[0]); i++) {
         uint8_t out[VECTOR_SIZE_MAX];
-        const struct rf_wire_member member = {
-            .owner = {text("a"), text("h:1")}, .replicas = 1, .meta = invalid[i]};
+        const struct rf_member member = {
+            .id = "a", .addr = "h:1", .weight = 1, .meta = &"........"[8 - invalid[i].size]};
         struct rf_wire_list list;
         struct rf_wire_members_reply reply;
         assert_int_equal(rf_wire_members_reply_begin(&list, out, sizeof(out), 4, 42, 1, text("v1")),
                          0);
         assert_int_equal(rf_wire_members_reply_add(&list, &member), 0);
         const size_t size = rf_wire_list_end(&list, false) - RF_WIRE_HEADER_SIZE;
+        memcpy(out + RF_WIRE_HEADER_SIZE + size - invalid[i].size, invalid[i].data,
+               invalid[i].size);
         assert_int_equal(
             rf_wire_members_reply_decode(out + RF_WIRE_HEADER_SIZE, size, &reply, NULL),
             RF_EMALFORMED);
@@ -374,21 +378,23 @@ static void wire_document_leases_are_read_and_written(void **state)
     (void)state;
     size_t size;
     struct rf_wire_lease_request request;
-    const struct rf_lease_request *lease = &request.lease;
+    const struct rf_lease_request *lease = &request.request;
     const uint8_t *payload = open_frame("register.request", RF_WIRE_REGISTER, RF_WIRE_OK, 9, &size);
     assert_int_equal(rf_wire_lease_request_decode(RF_WIRE_REGISTER, payload, size, &request, NULL),
                      0);
-    assert_true(request.is_held && lease->has_weight && !lease->is_unhealthy);
-    assert_true(lease->weight == 1000 && lease->ttl_s == 30 && lease->instance == 1767225600000);
-    assert_string_equal(lease->check, "tcp");
-    assert_string_equal(lease->meta, "zone=a\n");
-    assert_null(lease->placement);
+    assert_true(request.is_held && lease->lease.member.has_weight &&
+                !lease->lease.member.is_unhealthy);
+    assert_true(lease->lease.member.weight == 1000 && lease->lease.member.ttl_s == 30 &&
+                lease->lease.member.instance == 1767225600000);
+    assert_string_equal(lease->lease.check, "tcp");
+    assert_string_equal(lease->lease.member.meta, "zone=a\n");
+    assert_null(lease->lease.member.placement);
 
     payload = open_frame("deregister.request", RF_WIRE_DEREGISTER, RF_WIRE_OK, 10, &size);
     assert_int_equal(
         rf_wire_lease_request_decode(RF_WIRE_DEREGISTER, payload, size, &request, NULL), 0);
-    assert_true(lease->op == RF_LEASE_DELETE && lease->addr == NULL);
-    assert_string_equal(lease->id, "web-1");
+    assert_true(lease->op == RF_LEASE_DELETE && lease->lease.member.addr == NULL);
+    assert_string_equal(lease->lease.member.id, "web-1");
 
     struct rf_wire_lease_reply reply;
     payload = open_frame("register.reply", RF_WIRE_REGISTER, RF_WIRE_OK, 9, &size);
@@ -408,7 +414,7 @@ static void wire_document_watch_is_read_and_written(void **state)
     assert_int_equal(request.version, 41);
 
     struct rf_wire_watch_reply reply;
-    struct rf_wire_change change;
+    struct rf_wire_member change;
     payload = open_frame("watch.reply", RF_WIRE_WATCH, RF_WIRE_OK, 8, &size);
     assert_int_equal(rf_wire_watch_reply_decode(payload, size, &reply, NULL), 0);
     assert_int_equal(reply.head.instance, 0xcafebabe);
@@ -419,7 +425,7 @@ static void wire_document_watch_is_read_and_written(void **state)
     assert_int_equal(reply.count, 2);
     assert_true(rf_wire_watch_next(&reply.changes, &change));
     assert_true(change.is_removed);
-    assert_text(change.member.owner.id, "web-1");
+    assert_string_equal(change.member.id, "web-1");
     assert_true(rf_wire_watch_next(&reply.changes, &change));
     assert_false(change.is_removed);
     assert_member(&change.member, "web-2", "10.0.0.2:80", 1000, RF_MEMBER_ALIVE);
@@ -638,8 +644,8 @@ static void wire_replies_that_could_mislead_a_client_are_refused(void **state)
         assert_int_equal(
             rf_wire_members_reply_begin(&list, out, sizeof(out), 1, 1, 1, rf_slice("v1", 2)), 0);
         for (size_t j = 0; j < 2; j++) {
-            struct rf_wire_member member = {
-                .owner = {text(ids[i][j]), text("x")}, .replicas = 1, .state = RF_MEMBER_LEFT};
+            struct rf_member member = {
+                .id = ids[i][j], .addr = "x", .weight = 1, .state = RF_MEMBER_LEFT};
             assert_int_equal(rf_wire_members_reply_add(&list, &member), 0);
         }
         size_t size = rf_wire_list_end(&list, false);
@@ -825,15 +831,17 @@ static void wire_error_texts_are_cut_at_their_limit(void **state)
     assert_int_equal(rf_wire_error_encode(out, 100, 99, RF_WIRE_UNSUPPORTED, 7, long_text), 0);
 }
 
-static void wire_statuses_and_codes_translate_both_ways(void **state)
+static void wire_statuses_translate_to_codes(void **state)
 {
     (void)state;
-    for (uint8_t status = RF_WIRE_OK; status <= RF_WIRE_UNAVAILABLE; status++) {
-        assert_int_equal(rf_wire_status_of(rf_wire_code_of(status)), status);
-    }
+    assert_int_equal(rf_wire_code_of(RF_WIRE_OK), 0);
+    assert_int_equal(rf_wire_code_of(RF_WIRE_NOT_FOUND), RF_ENOTFOUND);
+    assert_int_equal(rf_wire_code_of(RF_WIRE_MALFORMED), RF_EMALFORMED);
+    assert_int_equal(rf_wire_code_of(RF_WIRE_UNSUPPORTED), RF_EUNSUPPORTED);
+    assert_int_equal(rf_wire_code_of(RF_WIRE_TOO_LARGE), RF_ELIMIT);
+    assert_int_equal(rf_wire_code_of(RF_WIRE_UNAVAILABLE), RF_EUNAVAILABLE);
     assert_int_equal(rf_wire_code_of(RF_WIRE_INTERNAL), -EREMOTEIO);
     assert_int_equal(rf_wire_code_of(200), -EREMOTEIO);
-    assert_int_equal(rf_wire_status_of(-ENOMEM), RF_WIRE_INTERNAL);
     assert_string_equal(rf_wire_status_name(RF_WIRE_INTERNAL), "internal");
     assert_int_equal(rf_wire_code_of(RF_WIRE_STALE), 0);
     assert_string_equal(rf_wire_status_name(RF_WIRE_STALE), "stale");
@@ -889,7 +897,7 @@ int main(void)
         cmocka_unit_test(wire_entry_encoded_beforehand_makes_the_same_lists),
         cmocka_unit_test(wire_largest_messages_fit_their_frames),
         cmocka_unit_test(wire_error_texts_are_cut_at_their_limit),
-        cmocka_unit_test(wire_statuses_and_codes_translate_both_ways),
+        cmocka_unit_test(wire_statuses_translate_to_codes),
         cmocka_unit_test(wire_random_bytes_after_a_good_header_never_mislead),
     };
     return cmocka_run_group_tests(tests, read_document, NULL);

@@ -15,6 +15,7 @@
 #include "gossip/codec/serf_message.h"
 #include "gossip/codec/tags.h"
 #include "gossip/envelope/compress.h"
+#include "tests/support/gossip_codec.h"
 #include "tests/support/serf_dump.h"
 #include "tests/support/vectors.h"
 
@@ -149,11 +150,10 @@ static int rewrite_push_pull(struct rf_slice bytes, struct rf_packer *packer)
     if (rc < 0) {
         return rc;
     }
-    const struct rf_serf_push_pull *push_pull = &message.push_pull;
-    struct rf_cursor slots = rf_cursor_array(push_pull->events);
-    struct rf_serf_push_pull_writer writer;
-    rf_serf_push_pull_begin(&writer, packer, push_pull->ltime, push_pull->event_ltime,
-                            push_pull->query_ltime, slots.count, rf_slice(NULL, 0));
+    static uint8_t events_bytes[1 << 16];
+    struct rf_packer list = rf_packer(events_bytes, sizeof(events_bytes));
+    struct rf_cursor slots = rf_cursor_array(message.push_pull.events);
+    rf_pack_array(&list, slots.count);
     struct rf_serf_event_slot slot;
     uint32_t next = 0;
     uint32_t index;
@@ -161,30 +161,22 @@ static int rewrite_push_pull(struct rf_slice bytes, struct rf_packer *packer)
     struct rf_slice payload;
     while (rf_serf_next_event_slot(&slots, &slot, &index)) {
         for (; next < index; next++) {
-            rf_serf_push_pull_slot_nil(&writer);
+            rf_pack_nil(&list);
         }
         next++;
         struct rf_cursor events = rf_cursor_array(slot.events);
-        rf_serf_push_pull_slot(&writer, slot.ltime, events.count);
+        rf_serf_pack_slot_begin(&list, events.count);
         while (rf_serf_next_event(&events, &name, &payload)) {
-            rf_serf_push_pull_event(&writer, name, payload);
+            rf_serf_pack_event(&list, name, payload);
         }
+        rf_serf_pack_slot_end(&list, slot.ltime);
     }
     for (; next < slots.count; next++) {
-        rf_serf_push_pull_slot_nil(&writer);
+        rf_pack_nil(&list);
     }
-    struct rf_cursor left = rf_cursor_array(push_pull->left_members);
-    rf_serf_push_pull_left_members(&writer, left.count);
-    while (rf_cursor_next_raw(&left, &name)) {
-        rf_serf_push_pull_left_member(&writer, name);
-    }
-    struct rf_cursor status = rf_cursor_map(push_pull->status_ltimes);
-    rf_serf_push_pull_status_ltimes(&writer, status.count);
-    uint64_t ltime;
-    while (rf_cursor_next_uint(&status, &name, &ltime)) {
-        rf_serf_push_pull_status_ltime(&writer, name, ltime);
-    }
-    return rf_serf_push_pull_end(&writer);
+    assert_false(list.is_full);
+    message.push_pull.events = rf_packer_slice(&list);
+    return rf_serf_message_encode(&message, packer);
 }
 
 /* ---- families ---- */

@@ -14,6 +14,7 @@
 
 #include "core/value/crc32.h"
 #include "gossip/serf/private.h"
+#include "tests/support/gossip_check.h"
 
 #define S UINT64_C(1000000000)
 #define HOUR (3600 * S)

@@ -13,6 +13,7 @@
 
 #include "gossip/envelope/compress.h"
 #include "gossip/envelope/packet.h"
+#include "tests/support/gossip_codec.h"
 #include "tests/support/vectors.h"
 
 static struct rf_packet packet;

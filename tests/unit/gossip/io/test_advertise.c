@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * test_place.c - what stands for a host that was not given, and when that changes.
+ * test_advertise.c - the address that is advertised if no host is given, and when it changes.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * test_settings.c - the table of timers: profiles, ranges, and what does not go together.
+ * test_config.c - the table of timers: profiles, ranges, and what does not go together.
  */
 #include <errno.h>
 #include <setjmp.h>

@@ -13,6 +13,7 @@
 
 #include "gossip/envelope/stream.h"
 #include "gossip/serf/private.h"
+#include "tests/support/gossip_check.h"
 
 #define MS UINT64_C(1000000)
 #define S UINT64_C(1000000000)

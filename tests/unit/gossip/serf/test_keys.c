@@ -15,6 +15,7 @@
 #include "gossip/envelope/keyring.h"
 #include "gossip/serf/private.h"
 #include "gossip/swim/private.h"
+#include "tests/support/gossip_check.h"
 
 #define S UINT64_C(1000000000)
 

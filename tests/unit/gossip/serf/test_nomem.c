@@ -13,6 +13,7 @@
 
 #include "gossip/serf/private.h"
 #include "tests/support/failing_alloc.h"
+#include "tests/support/gossip_check.h"
 
 #define S UINT64_C(1000000000)
 
@@ -130,13 +131,17 @@ static void what_a_node_says_is_known_of_the_member_when_there_is_memory_again(v
 static size_t make_state(uint8_t *bytes, size_t size)
 {
     struct rf_packer packer = rf_packer(bytes, size);
-    struct rf_serf_push_pull_writer writer;
-    rf_serf_push_pull_begin(&writer, &packer, 40, 1, 1, 0, rf_slice(NULL, 0));
-    rf_serf_push_pull_left_members(&writer, 1);
-    rf_serf_push_pull_left_member(&writer, rf_slice_text("a"));
-    rf_serf_push_pull_status_ltimes(&writer, 1);
-    rf_serf_push_pull_status_ltime(&writer, rf_slice_text("a"), 9);
-    assert_true(rf_serf_push_pull_end(&writer) > 0);
+    const struct rf_serf_message message = {
+        .type = RF_SERF_PUSH_PULL,
+        .push_pull = {.ltime = 40,
+                      .event_ltime = 1,
+                      .query_ltime = 1,
+                      .left_members = RF_SLICE("\x91\xa1"
+                                               "a"), /* ["a"] */
+                      .status_ltimes = RF_SLICE("\x81\xa1"
+                                                "a"
+                                                "\x09")}}; /* {"a": 9} */
+    assert_true(rf_serf_message_encode(&message, &packer) > 0);
     return packer.size;
 }
 

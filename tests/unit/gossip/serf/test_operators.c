@@ -16,6 +16,7 @@
 #include "gossip/envelope/packet.h"
 #include "gossip/serf/private.h"
 #include "gossip/swim/private.h"
+#include "tests/support/gossip_check.h"
 
 #define S UINT64_C(1000000000)
 #define MS UINT64_C(1000000)

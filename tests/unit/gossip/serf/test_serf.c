@@ -14,6 +14,7 @@
 #include <cmocka.h>
 
 #include "gossip/serf/private.h"
+#include "tests/support/gossip_check.h"
 
 #define S UINT64_C(1000000000)
 
@@ -945,19 +946,28 @@ static void hear_state(struct rf_slice user_state)
     (void)drain(RF_OUTPUT_PACKET);
 }
 
+static void hear_push_pull(struct rf_serf_push_pull push_pull)
+{
+    static uint8_t bytes[RF_USER_STATE_SIZE_MAX / 4];
+    struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
+    const struct rf_serf_message message = {.type = RF_SERF_PUSH_PULL, .push_pull = push_pull};
+    assert_true(rf_serf_message_encode(&message, &packer) > 0);
+    hear_state(rf_packer_slice(&packer));
+}
+
 /* It may be faster than the intent, which comes later and says nothing new then. */
 static void a_leave_of_ours_that_a_push_pull_brings_is_refuted_once(void **state)
 {
     (void)state;
     uint8_t bytes[256];
     struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
-    struct rf_serf_push_pull_writer writer;
-    rf_serf_push_pull_begin(&writer, &packer, 31, 1, 1, 0, rf_slice(NULL, 0));
-    rf_serf_push_pull_left_members(&writer, 0);
-    rf_serf_push_pull_status_ltimes(&writer, 1);
-    rf_serf_push_pull_status_ltime(&writer, rf_slice_text("me"), 30);
-    assert_true(rf_serf_push_pull_end(&writer) > 0);
-    hear_state(rf_packer_slice(&packer));
+    rf_pack_map(&packer, 1);
+    rf_pack_raw(&packer, rf_slice_text("me"));
+    rf_pack_uint(&packer, 30);
+    hear_push_pull((struct rf_serf_push_pull){.ltime = 31,
+                                              .event_ltime = 1,
+                                              .query_ltime = 1,
+                                              .status_ltimes = rf_packer_slice(&packer)});
     assert_int_equal(serf->stats.refuted_leaves, 1);
     assert_true(rf_serf_member(serf, rf_slice_text("me"))->status_ltime > 30);
     hear_intent(true, "me", 30);
@@ -971,16 +981,14 @@ static void a_push_pull_brings_no_more_events_than_fit(void **state)
     enum { EVENTS_MAX = RF_SERF_EVENT_SLOTS * RF_SERF_SLOT_EVENTS_MAX, COUNT = EVENTS_MAX + 10 };
     static uint8_t bytes[COUNT * 32];
     struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
-    struct rf_serf_push_pull_writer writer;
-    rf_serf_push_pull_begin(&writer, &packer, 1, 1, 1, 1, rf_slice(NULL, 0));
-    rf_serf_push_pull_slot(&writer, 7, COUNT);
+    rf_pack_array(&packer, 1);
+    rf_serf_pack_slot_begin(&packer, COUNT);
     for (int i = 0; i < COUNT; i++) {
-        rf_serf_push_pull_event(&writer, rf_slice_text("e"), rf_slice(NULL, 0));
+        rf_serf_pack_event(&packer, rf_slice_text("e"), rf_slice(NULL, 0));
     }
-    rf_serf_push_pull_left_members(&writer, 0);
-    rf_serf_push_pull_status_ltimes(&writer, 0);
-    assert_true(rf_serf_push_pull_end(&writer) > 0);
-    hear_state(rf_packer_slice(&packer));
+    rf_serf_pack_slot_end(&packer, 7);
+    hear_push_pull((struct rf_serf_push_pull){
+        .ltime = 1, .event_ltime = 1, .query_ltime = 1, .events = rf_packer_slice(&packer)});
     assert_int_equal(serf->stats.duplicates, EVENTS_MAX - 1);
     assert_int_equal(serf->stats.serf_dropped_limit, 1);
 }
@@ -994,16 +1002,15 @@ static void a_push_pull_with_more_left_members_than_are_remembered_is_not_taken(
     hear_alive("a", 1);
     for (uint32_t count = 3; count >= 2; count--) {
         struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
-        struct rf_serf_push_pull_writer writer;
         serf->config.members_max = 2;
-        rf_serf_push_pull_begin(&writer, &packer, 1, 1, 1, 0, rf_slice(NULL, 0));
-        rf_serf_push_pull_left_members(&writer, count);
+        rf_pack_array(&packer, count);
         for (uint32_t i = 0; i < count; i++) {
-            rf_serf_push_pull_left_member(&writer, rf_slice_text(names[i]));
+            rf_pack_raw(&packer, rf_slice_text(names[i]));
         }
-        rf_serf_push_pull_status_ltimes(&writer, 0);
-        assert_true(rf_serf_push_pull_end(&writer) > 0);
-        hear_state(rf_packer_slice(&packer));
+        hear_push_pull((struct rf_serf_push_pull){.ltime = 1,
+                                                  .event_ltime = 1,
+                                                  .query_ltime = 1,
+                                                  .left_members = rf_packer_slice(&packer)});
         assert_int_equal(status("a"), count == 3 ? RF_SERF_ALIVE : RF_SERF_LEAVING);
         assert_int_equal(serf->stats.serf_dropped_limit, 1);
     }
@@ -1020,16 +1027,21 @@ static void a_push_pull_with_a_name_that_is_too_long_tells_of_the_others(void **
     const struct rf_slice too_long = rf_slice(name, sizeof(name));
     hear_alive("a", 1);
     struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
-    struct rf_serf_push_pull_writer writer;
-    rf_serf_push_pull_begin(&writer, &packer, 40, 50, 60, 0, rf_slice(NULL, 0));
-    rf_serf_push_pull_left_members(&writer, 2);
-    rf_serf_push_pull_left_member(&writer, too_long);
-    rf_serf_push_pull_left_member(&writer, rf_slice_text("a"));
-    rf_serf_push_pull_status_ltimes(&writer, 2);
-    rf_serf_push_pull_status_ltime(&writer, too_long, 9);
-    rf_serf_push_pull_status_ltime(&writer, rf_slice_text("b"), 8);
-    assert_true(rf_serf_push_pull_end(&writer) > 0);
-    hear_state(rf_packer_slice(&packer));
+    rf_pack_array(&packer, 2);
+    rf_pack_raw(&packer, too_long);
+    rf_pack_raw(&packer, rf_slice_text("a"));
+    const struct rf_slice left = rf_packer_slice(&packer);
+    rf_pack_map(&packer, 2);
+    rf_pack_raw(&packer, too_long);
+    rf_pack_uint(&packer, 9);
+    rf_pack_raw(&packer, rf_slice_text("b"));
+    rf_pack_uint(&packer, 8);
+    hear_push_pull((struct rf_serf_push_pull){
+        .ltime = 40,
+        .event_ltime = 50,
+        .query_ltime = 60,
+        .left_members = left,
+        .status_ltimes = rf_slice_after(rf_packer_slice(&packer), left.size)});
     assert_int_equal(serf->member_time, 40);
     assert_int_equal(serf->event_time, 50);
     assert_int_equal(serf->query_time, 60);

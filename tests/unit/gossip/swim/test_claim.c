@@ -14,6 +14,7 @@
 #include <string.h>
 
 #include "gossip/swim/private.h"
+#include "tests/support/gossip_check.h"
 
 #define MS UINT64_C(1000000)
 

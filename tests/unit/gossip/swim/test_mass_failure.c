@@ -3,6 +3,7 @@
  * test_mass_failure.c - many nodes have died at once: while probes fail, more begin; those that are
  * alive are asked and told first.
  */
+#include "tests/support/gossip_check.h"
 #include "tests/support/swim_trace.h"
 
 enum { OTHERS = 20 };

@@ -13,6 +13,7 @@
 
 #include "gossip/swim/private.h"
 #include "tests/support/failing_alloc.h"
+#include "tests/support/gossip_check.h"
 
 #define S UINT64_C(1000000000)
 

@@ -12,6 +12,7 @@
 
 #include "core/base/random.h"
 #include "gossip/table/suspects.h"
+#include "tests/support/gossip_check.h"
 
 enum { NODES = 100, STEPS = 20000 };
 

@@ -226,10 +226,10 @@ static void a_proxy_is_refused_only_where_another_registry_may_know_better(void 
         {{.alone_s = RF_WAIT_S_MAX}, "regfast-stale: alone\r\nRegfast-Id: web-", "Regfast-Id: a"},
         {{.current_s = 0}, "this registry is stale", "Regfast-Id: a"},
         {{.is_unavailable = true}, " 503 ", "Regfast-Id: a"},
-        {{.current_s = RF_WAIT_S_MAX, .external = {RF_CLUSTER_STALE}},
+        {{.current_s = RF_WAIT_S_MAX, .external[RF_MEMBER_ETCD] = RF_CLUSTER_STALE},
          "no-store",
          "regfast-stale: 1\r\nRegfast-Id: a"},
-        {{.external = {RF_CLUSTER_STALE}}, " 503 ", " 503 "},
+        {{.external[RF_MEMBER_ETCD] = RF_CLUSTER_STALE}, " 503 ", " 503 "},
     };
     join("etcd", "a");
     rf_member_table_set_origin(table, "etcd", (struct rf_group_origin){.source = RF_MEMBER_ETCD});
@@ -271,7 +271,7 @@ static void one_member_is_returned_with_its_details(void **state)
     const struct rf_member member = {.id = "web-1",
                                      .group = "db",
                                      .addr = "h:1",
-                                     .replicas = 1,
+                                     .weight = 1,
                                      .is_unhealthy = true,
                                      .meta = "a.b=\"\nzone=\n",
                                      .output = "refused",

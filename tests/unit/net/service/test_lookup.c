@@ -60,16 +60,16 @@ static void each_group_waits_for_the_longest_ttl_of_its_running_members(void **s
 {
     (void)state;
     static const struct rf_member members[] = {
-        {.id = "a", .group = "short", .addr = "h:1", .replicas = 1, .ttl_s = 5},
+        {.id = "a", .group = "short", .addr = "h:1", .weight = 1, .ttl_s = 5},
         {.id = "b",
          .group = "short",
          .addr = "h:1",
-         .replicas = 1,
+         .weight = 1,
          .state = RF_MEMBER_FAILED,
          .ttl_s = 50},
-        {.id = "a", .group = "medium", .addr = "h:1", .replicas = 1, .ttl_s = 1},
-        {.id = "b", .group = "medium", .addr = "h:1", .replicas = 1, .ttl_s = 10},
-        {.id = "a", .group = "long", .addr = "h:1", .replicas = 1, .ttl_s = 3600},
+        {.id = "a", .group = "medium", .addr = "h:1", .weight = 1, .ttl_s = 1},
+        {.id = "b", .group = "medium", .addr = "h:1", .weight = 1, .ttl_s = 10},
+        {.id = "a", .group = "long", .addr = "h:1", .weight = 1, .ttl_s = 3600},
     };
     struct rf_member_table *table = sample_member_table();
     for (size_t i = 0; i < sizeof(members) / sizeof(members[0]); i++) {

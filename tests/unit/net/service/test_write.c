@@ -56,7 +56,10 @@ static int tear_down(void **state)
 /* A submitted PUT, which no delay of this test sends back for a recheck. */
 static struct rf_pending_write *submit_held(void)
 {
-    const struct rf_lease_request request = {.group = "web", .id = "a", .addr = "h:1", .ttl_s = 3};
+    const struct rf_lease_request request = {.lease.member.group = "web",
+                                             .lease.member.id = "a",
+                                             .lease.member.addr = "h:1",
+                                             .lease.member.ttl_s = 3};
     const struct rf_write_caller caller = {.watcher = &watcher, .is_held = true};
     struct rf_pending_write *pending = NULL;
     assert_int_equal(rf_service_start_lease(&context, &caller, &request, &pending, NULL), 0);
@@ -102,7 +105,7 @@ static void a_close_during_the_put_follows_it_with_its_instance(void **state)
     rf_pending_write_complete(pending);
     rf_writes_collect(&writes, count_wake, NULL);
     assert_ptr_equal(take(), pending);
-    assert_true(pending->lease.op == RF_LEASE_CLOSED && pending->lease.held_instance == 7);
+    assert_true(pending->request.op == RF_LEASE_CLOSED && pending->request.held_instance == 7);
     assert_false(rf_pending_write_is_abandoned(pending));
     rf_pending_write_complete(pending);
     assert_int_equal(wakes_count, 0);

@@ -10,10 +10,10 @@
 
 #include <cmocka.h>
 
+#include "core/reconcile/reconciler.h"
 #include "net/service/counters.h"
 #include "net/service/info.h"
-#include "tools/registry/reconcile/reconciler.h"
-#include "tools/registry/source/gossip_metrics.h"
+#include "net/source/gossip_metrics.h"
 
 static struct rf_gossip_metrics metrics;
 

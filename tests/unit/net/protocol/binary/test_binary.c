@@ -482,9 +482,11 @@ static void binary_members_come_in_pages_and_all_of_them(void **state)
         assert_int_equal(reply.version, group->version);
         assert_int_equal(reply.digest, group->digest);
         while (rf_wire_members_next(&reply.members, &member)) {
-            assert_owner(&member.owner, rf_group_member_at(group, seen));
-            assert_int_equal(member.replicas, rf_group_member_at(group, seen)->replicas);
-            assert_int_equal(member.state, rf_group_member_at(group, seen)->state);
+            const struct rf_wire_owner owner = {rf_slice_text(member.member.id),
+                                                rf_slice_text(member.member.addr)};
+            assert_owner(&owner, rf_group_member_at(group, seen));
+            assert_int_equal(member.member.weight, rf_group_member_at(group, seen)->weight);
+            assert_int_equal(member.member.state, rf_group_member_at(group, seen)->state);
             seen++;
         }
         assert_true(seen > 0);

@@ -81,7 +81,7 @@ static void put(int number, uint32_t replicas, enum rf_member_state state)
     char id[ID_SIZE + 1];
     id_of(number, id);
     const struct rf_member member = {
-        .id = id, .group = "web", .addr = "10.0.0.1:80", .replicas = replicas, .state = state};
+        .id = id, .group = "web", .addr = "10.0.0.1:80", .weight = replicas, .state = state};
     assert_true(rf_member_table_put(table, &member, NULL) >= 0);
 }
 
@@ -122,7 +122,7 @@ static uint64_t digest_of(const struct told *told)
             char id[ID_SIZE + 1];
             id_of(i, id);
             const struct rf_member member = {
-                .id = id, .group = "web", .addr = "10.0.0.1:80", .replicas = told->replicas[i]};
+                .id = id, .group = "web", .addr = "10.0.0.1:80", .weight = told->replicas[i]};
             sum += rf_digest_member(&member);
         }
     }
@@ -138,7 +138,7 @@ static void assert_told_everything(void)
         const struct rf_member *member = rf_group_member_at(group, i);
         int number = number_of(rf_slice_text(member->id));
         truth.is_known[number] = true;
-        truth.replicas[number] = member->replicas;
+        truth.replicas[number] = member->weight;
         truth.state[number] = member->state;
     }
     for (int i = 0; i < IDS; i++) {
@@ -154,16 +154,16 @@ static void assert_told_everything(void)
 static void apply(const struct rf_wire_watch_reply *page)
 {
     struct rf_wire_cursor changes = page->changes;
-    struct rf_wire_change change;
+    struct rf_wire_member change;
     if (page->head.is_snapshot) {
         watcher.wholes++;
         watcher.restarts += watcher.is_more;
         memset(&watcher.told, 0, sizeof(watcher.told));
     }
     while (rf_wire_watch_next(&changes, &change)) {
-        int number = number_of(change.member.owner.id);
+        int number = number_of(rf_slice_text(change.member.id));
         watcher.told.is_known[number] = !change.is_removed;
-        watcher.told.replicas[number] = change.is_removed ? 0 : change.member.replicas;
+        watcher.told.replicas[number] = change.is_removed ? 0 : change.member.weight;
         watcher.told.state[number] = change.is_removed ? RF_MEMBER_ALIVE : change.member.state;
     }
     watcher.head = page->head;

@@ -1,0 +1,486 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * cluster.c - tracks the cluster size, the majority, and how current this registry is.
+ *
+ * A peer is "heard" if its heartbeat arrived in the last 3 s, and "connected" if the heartbeat was
+ * not relayed. Each peer's latest heartbeat is stored in the copy of that peer's lease table.
+ *
+ * This registry's state is decided for each member, using the member's "wait": its TTL, clamped to
+ * 3..60 s. The registry is "current" if it has heard a majority for that long. Otherwise it is
+ * "alone" if members have been able to reach it for that long, and "stale" if not. leases.h has the
+ * details.
+ */
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "core/lease/private.h"
+
+#define WAIT_MIN_NS (RF_WAIT_S_MIN * RF_S)
+#define WAIT_MAX_NS (RF_WAIT_S_MAX * RF_S)
+
+static void mark_checked(struct rf_leases *leases)
+{
+    RF_LIST_EACH(member, &leases->checked, struct rf_lease_member, checked.link) {
+        rf_lease_link_set(&leases->dirty, &member->dirty, true);
+    }
+}
+
+/* ---- the size ---- */
+
+uint32_t rf_lease_cluster_size(const struct rf_leases *leases)
+{
+    const struct rf_lease_settings *settings = &leases->settings;
+    return settings->size.stamp != 0 ? settings->size.value
+                                     : MAX(leases->size_estimate, settings->size_estimate);
+}
+
+static void set_size(struct rf_leases *leases, uint32_t size)
+{
+    leases->settings.size.value = size;
+    leases->settings.size.stamp = rf_lease_stamp(leases);
+}
+
+static bool is_accounted_for(const struct rf_lease_size *size, uint64_t run)
+{
+    for (size_t i = 0; i < RF_LEASES_LEFT_RUNS_MAX; i++) {
+        if (size->left_runs[i] == run) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool has_heartbeat(const struct rf_leases *leases, const struct rf_lease_table *table)
+{
+    return (int64_t)leases->time.now_ns - table->heartbeat_ns < (int64_t)RF_LEASES_SILENCE_NS;
+}
+
+static bool is_direct(const struct rf_leases *leases, const struct rf_lease_table *table)
+{
+    return table->streams_count > 0 && table->direct_heartbeat != 0 &&
+           leases->time.now_ns - table->direct_ns < RF_LEASES_SILENCE_NS;
+}
+
+/* Adopts the newest cluster size that a connected peer reports. A peer that is not connected yet is
+ * skipped. It sends its size before its first heartbeat, but counts toward the majority only after
+ * that heartbeat. Adopting a larger size in between could cost this registry its majority. */
+static void adopt_sizes(struct rf_leases *leases)
+{
+    struct rf_lease_settings *settings = &leases->settings;
+    uint32_t estimate = 0;
+    for (size_t i = 0; i < leases->tables_count; i++) {
+        const struct rf_lease_table *table = leases->tables[i];
+        if (!is_direct(leases, table)) {
+            continue;
+        }
+        estimate = MAX(estimate, table->size_estimate);
+        if (table->size.stamp > settings->size.stamp ||
+            (table->size.stamp == settings->size.stamp &&
+             table->size.value > settings->size.value)) {
+            settings->size = table->size;
+        }
+    }
+    settings->size_estimate = estimate != 0 ? estimate : settings->size_estimate;
+}
+
+/* Lowers the cluster size by one for each peer that has shut down cleanly, once this registry has
+ * heard a majority for 3 s. Several registries see the same shutdown, so `left_runs` records which
+ * peers have already been subtracted. */
+static void lower_size(struct rf_leases *leases)
+{
+    struct rf_lease_size *size = &leases->settings.size;
+    for (size_t i = 0; leases->majority_ns >= WAIT_MIN_NS && i < leases->tables_count; i++) {
+        const struct rf_lease_table *table = leases->tables[i];
+        if (table->has_left && table->was_connected && has_heartbeat(leases, table) &&
+            !is_accounted_for(size, table->run)) {
+            set_size(leases, MAX(rf_lease_cluster_size(leases) - 1, 1));
+            memmove(&size->left_runs[1], &size->left_runs[0],
+                    sizeof(size->left_runs) - sizeof(size->left_runs[0]));
+            size->left_runs[0] = table->run;
+        }
+    }
+}
+
+/* Raises the cluster size to the number of connected registries. If the size is only an estimate
+ * and is greater than 1, it becomes the stored setting once that many registries are connected. */
+static void raise_size(struct rf_leases *leases)
+{
+    const uint32_t connected = (uint32_t)rf_earlier(leases->connected_count, RF_LEASES_SIZE_MAX);
+    const uint32_t size = rf_lease_cluster_size(leases);
+    if (connected > size || (connected == size && size > 1 && leases->settings.size.stamp == 0)) {
+        set_size(leases, connected);
+    }
+}
+
+int rf_leases_set_size(struct rf_leases *leases, uint32_t size, struct rf_error *err)
+{
+    if (size < leases->connected_count || size > RF_LEASES_SIZE_MAX) {
+        return rf_error_set(err, -EINVAL,
+                            "cluster size %u: allowed are %u (the registries that are connected "
+                            "now) to %d",
+                            size, leases->connected_count, RF_LEASES_SIZE_MAX);
+    }
+    set_size(leases, size);
+    rf_lease_update(leases);
+    return 0;
+}
+
+void rf_leases_set_panic_threshold(struct rf_leases *leases, uint32_t percent)
+{
+    RF_ASSERT(percent <= 100);
+    leases->settings.panic_threshold =
+        (struct rf_lease_panic_threshold){percent, rf_lease_stamp(leases)};
+    for (size_t i = 0; i < RF_LEASES_STREAMS_MAX; i++) {
+        leases->streams[i].wants_status = true;
+    }
+}
+
+/* ---- who is heard ---- */
+
+/* Whether a registry with the same name has a newer table. Just after a registry restarts, its old
+ * and its new table both have recent heartbeats, but the registry must be counted only once. */
+static bool is_superseded(const struct rf_leases *leases, const struct rf_lease_table *table)
+{
+    for (size_t i = 0; i < leases->tables_count; i++) {
+        const struct rf_lease_table *other = leases->tables[i];
+        const bool is_later = other->heartbeat_ns != table->heartbeat_ns
+                                  ? other->heartbeat_ns > table->heartbeat_ns
+                                  : other->run > table->run;
+        if ((is_later || other == leases->own) && strcmp(other->name, table->name) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void count_registries(struct rf_leases *leases)
+{
+    bool is_changed = false;
+    leases->heard_count = leases->connected_count = 1;
+    for (size_t i = 0; i < leases->tables_count; i++) {
+        struct rf_lease_table *table = leases->tables[i];
+        if (table == leases->own) {
+            continue;
+        }
+        const bool is_heard = has_heartbeat(leases, table) && !table->has_left &&
+                              !is_accounted_for(&leases->settings.size, table->run) &&
+                              !is_superseded(leases, table);
+        const bool is_responsive = is_heard && (int64_t)leases->time.now_ns - table->heartbeat_ns <
+                                                   (int64_t)RF_LEASES_SILENCE_NS / 2;
+        is_changed |= is_heard != table->is_heard || is_responsive != table->is_responsive;
+        table->is_responsive = is_responsive;
+        table->is_heard = is_heard;
+        table->is_connected = is_heard && is_direct(leases, table);
+        table->was_connected |= table->is_connected;
+        leases->heard_count += is_heard;
+        leases->connected_count += table->is_connected;
+    }
+    if (is_changed) {
+        mark_checked(leases);
+    }
+}
+
+/* ---- current, alone, stale ---- */
+
+static bool holds_renewed_lease(const struct rf_leases *leases)
+{
+    return leases->own_leases_count > 0 && leases->has_renewal;
+}
+
+static bool holds_failures(const struct rf_leases *leases)
+{
+    const bool is_alone_by_leases =
+        !leases->has_majority && leases->alone_ns >= WAIT_MIN_NS && holds_renewed_lease(leases);
+    return (rf_lease_cluster_size(leases) > 1 || leases->gossip.has_go_registry) &&
+           leases->gossip.services_count > 0 && !is_alone_by_leases;
+}
+
+/* Whether lease renewals or gossip show that members can reach this registry. Also returns true if
+ * the cluster is known to have no running members. */
+static bool hears_members(const struct rf_leases *leases)
+{
+    const struct rf_leases_gossip *gossip = &leases->gossip;
+    if (holds_renewed_lease(leases) || (gossip->services_count > 0 && !gossip->is_isolated)) {
+        return true;
+    }
+    return (gossip->has_exchanged || rf_lease_cluster_size(leases) == 1) &&
+           gossip->services_count == 0 && leases->running_count == 0;
+}
+
+static void reset_waits(struct rf_leases *leases)
+{
+    leases->majority_ns = leases->alone_ns = 0;
+    leases->has_majority = leases->has_renewal = false;
+}
+
+static void update_majority(struct rf_leases *leases)
+{
+    const uint32_t size = rf_lease_cluster_size(leases);
+    /* Registries of the legacy Go implementation are not counted in the cluster size. So only
+     * gossip can show that this registry is cut off from them. */
+    const bool is_isolated = size == 1 && leases->gossip.is_isolated &&
+                             leases->gossip.has_go_registry && leases->gossip.services_count > 0;
+    /* A majority also requires that this registry has joined the cluster. Normally that means that
+     * gossip has exchanged state with another node, which never happens if all other registries are
+     * permanently gone. So with a cluster size of 1, the registry also counts as joined once
+     * members have been able to reach it for 3 s. */
+    const bool has_joined = leases->gossip.has_exchanged || (size == 1 && leases->was_alone);
+    const bool has_majority = 2 * leases->heard_count > size && has_joined && !is_isolated;
+    if (!has_majority && leases->has_majority) {
+        reset_waits(leases);
+    }
+    if (has_majority && !leases->had_majority && size == 1 && !leases->has_snapshot) {
+        leases->majority_ns = WAIT_MAX_NS;
+    }
+    for (size_t i = 0; has_majority && !leases->has_majority && i < RF_LEASES_STREAMS_MAX; i++) {
+        /* This registry has just gained a majority. Resetting the cursor sends the peer a heartbeat
+         * at once. The reply says how long the peer has heard a majority. This registry adopts that
+         * time if it exceeds its own, and so becomes current sooner. */
+        leases->own->cursors[i].heartbeat = 0;
+    }
+    leases->has_majority = has_majority;
+    leases->had_majority |= has_majority;
+    if (!hears_members(leases)) {
+        leases->alone_ns = 0;
+    }
+}
+
+/* Whether any running member has a wait above `low_s` and at most `high_s`. A member's wait is its
+ * TTL, clamped to RF_WAIT_S_MIN..RF_WAIT_S_MAX. */
+static bool has_wait(const struct rf_leases *leases, uint32_t low_s, uint32_t high_s)
+{
+    for (uint32_t wait_s = low_s + 1; wait_s <= high_s; wait_s++) {
+        if (leases->waits[wait_s] > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void update_trust(struct rf_leases *leases)
+{
+    const bool is_alone = leases->alone_ns >= WAIT_MIN_NS;
+    const bool is_cut_off = !leases->has_majority && !is_alone;
+    const uint32_t trusted_s =
+        MAX((uint32_t)(leases->majority_ns / RF_S), (uint32_t)(leases->alone_ns / RF_S));
+    if (is_cut_off != leases->is_cut_off) {
+        mark_checked(leases);
+    }
+    if (has_wait(leases, leases->trusted_s, trusted_s) || is_cut_off != leases->is_cut_off) {
+        RF_LIST_EACH(member, &leases->kept, struct rf_lease_member, kept.link) {
+            rf_lease_link_set(&leases->dirty, &member->dirty, true);
+        }
+    }
+    leases->trusted_s = trusted_s;
+    leases->is_cut_off = is_cut_off;
+    leases->was_alone |= is_alone;
+}
+
+void rf_lease_update(struct rf_leases *leases)
+{
+    rf_lease_tables_age(leases);
+    /* A registry that is shutting down does not change the cluster size. It saves the size for its
+     * next start, and that size must still count this registry. */
+    if (!leases->own->has_left) {
+        adopt_sizes(leases);
+        lower_size(leases);
+    }
+    count_registries(leases);
+    if (!leases->own->has_left) {
+        raise_size(leases);
+    }
+    update_majority(leases);
+    update_trust(leases);
+    rf_lease_merge(leases);
+}
+
+void rf_leases_tick(struct rf_leases *leases, struct rf_lease_time time)
+{
+    RF_ASSERT(time.now_ns >= leases->time.now_ns);
+    const uint64_t elapsed_ns = time.now_ns - leases->time.now_ns;
+    leases->time = time;
+    leases->incomplete_ns -= rf_earlier(leases->incomplete_ns, elapsed_ns);
+    if (elapsed_ns >= RF_LEASES_SILENCE_NS) { /* this process was paused */
+        reset_waits(leases);
+    } else {
+        leases->alone_ns = rf_earlier(leases->alone_ns + elapsed_ns, WAIT_MAX_NS);
+        leases->majority_ns =
+            leases->has_majority ? rf_earlier(leases->majority_ns + elapsed_ns, WAIT_MAX_NS) : 0;
+    }
+    rf_lease_timers_run(leases);
+    rf_lease_update(leases);
+}
+
+void rf_leases_set_gossip(struct rf_leases *leases, const struct rf_leases_gossip *gossip)
+{
+    leases->gossip = *gossip;
+    leases->has_gossip = true;
+    const uint32_t estimate = (uint32_t)rf_earlier(
+        1 + (uint64_t)MAX(gossip->seeds_count, gossip->peers_count), RF_LEASES_SIZE_MAX);
+    if (!leases->had_majority) {
+        leases->size_estimate = estimate;
+    } else if (estimate < leases->size_estimate && gossip->seeds_count >= gossip->peers_count) {
+        /* Once this registry has had a majority, the estimate may only drop. It drops when the
+         * -registries option turns out to name fewer regfast registries than first assumed. */
+        leases->size_estimate = estimate;
+    }
+    rf_lease_update(leases);
+}
+
+/* Rounds `elapsed_ns` to seconds, so that the status changes only when the time reaches a running
+ * member's wait. The result is 1 s less than the shortest wait that is not reached yet, or
+ * RF_WAIT_S_MAX if all are reached. For example, with waits of 10 s and 30 s, any time from 10 s to
+ * 29 s gives 29. A time below RF_WAIT_S_MIN gives 0. */
+static uint8_t round_wait(const struct rf_leases *leases, uint64_t elapsed_ns)
+{
+    uint32_t wait_s = (uint32_t)(elapsed_ns / RF_S);
+    if (wait_s < RF_WAIT_S_MIN) {
+        return 0;
+    }
+    while (wait_s < RF_WAIT_S_MAX && leases->waits[wait_s + 1] == 0) {
+        wait_s++;
+    }
+    return (uint8_t)wait_s;
+}
+
+static uint32_t count_differing(const struct rf_leases *leases)
+{
+    uint32_t count = 0;
+    for (size_t i = 0; i < leases->tables_count; i++) {
+        const struct rf_lease_table *table = leases->tables[i];
+        count += table->is_connected &&
+                 leases->time.now_ns - table->agreed_ns > RF_LEASES_DIFFERING_S * RF_S;
+    }
+    return count;
+}
+
+struct rf_leases_status rf_leases_status(const struct rf_leases *leases)
+{
+    const uint8_t current_s = round_wait(leases, leases->majority_ns);
+    const uint8_t alone_s = round_wait(leases, leases->alone_ns);
+    return (struct rf_leases_status){
+        .freshness =
+            {
+                .current_s = current_s,
+                .alone_s = alone_s > current_s ? alone_s : 0,
+                .is_unavailable = !leases->has_snapshot && !leases->had_majority &&
+                                  !leases->was_alone && leases->connected_count == 1,
+                .may_lack_groups = leases->allows_leases && leases->incomplete_ns > 0,
+                .is_warming_up = leases->incomplete_ns > 0,
+            },
+        .has_majority = leases->has_majority,
+        .holds_failures = holds_failures(leases),
+        .size = rf_lease_cluster_size(leases),
+        .heard_count = leases->heard_count,
+        .connected_count = leases->connected_count,
+        .differing_count = count_differing(leases),
+        .own_count = leases->own_leases_count,
+        .tables_count = leases->tables_count,
+        .drains_version = leases->drains.version,
+        .settings = leases->settings,
+    };
+}
+
+struct rf_lease_confirmation rf_leases_confirmation(const struct rf_leases *leases,
+                                                    uint64_t version)
+{
+    bool is_complete = true;
+    uint32_t count = 1;
+    for (size_t i = 0; i < leases->tables_count; i++) {
+        const struct rf_lease_table *table = leases->tables[i];
+        const bool has_it = table->acked_version >= version;
+        is_complete &= has_it || !table->is_connected;
+        count += has_it && table->is_heard &&
+                 table->acked_heartbeat + RF_LEASES_SILENCE_MS > leases->time.now_ns / RF_MS;
+    }
+    return (struct rf_lease_confirmation){is_complete, 2 * count > rf_lease_cluster_size(leases)};
+}
+
+void rf_leases_set_digest(struct rf_leases *leases, uint64_t digest)
+{
+    leases->digest = digest;
+}
+
+bool rf_leases_peer_digest(const struct rf_leases *leases, const char *name, uint64_t *ret_digest)
+{
+    for (size_t i = 0; i < leases->tables_count; i++) {
+        if (leases->tables[i]->is_connected && strcmp(leases->tables[i]->name, name) == 0) {
+            *ret_digest = leases->tables[i]->digest;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- start and end ---- */
+
+struct rf_leases *rf_leases_new(const struct rf_leases_config *config, struct rf_lease_time time)
+{
+    struct rf_leases *leases = calloc(1, sizeof(*leases));
+    if (leases == NULL) {
+        return NULL;
+    }
+    leases->time = time;
+    struct rf_lease_table *own = leases->own = rf_lease_table_get(leases, config->run);
+    if (own == NULL) {
+        free(leases);
+        return NULL;
+    }
+    (void)snprintf(own->name, sizeof(own->name), "%s", config->name);
+    own->is_complete = own->is_heard = true;
+    leases->timers_step = time.now_ns / (RF_LEASES_TICK_MS * RF_MS);
+    leases->settings = config->settings;
+    leases->stamp = config->settings.size.stamp > config->settings.panic_threshold.stamp
+                        ? config->settings.size.stamp
+                        : config->settings.panic_threshold.stamp;
+    /* Assume the largest cluster until gossip reports, so that no majority is assumed too early. */
+    leases->size_estimate = RF_LEASES_SIZE_MAX;
+    leases->allows_leases = config->allows_leases;
+    leases->incomplete_ns = config->is_first_start ? 0 : RF_LEASES_INCOMPLETE_S * RF_S;
+    rf_lease_update(leases);
+    return leases;
+}
+
+int rf_leases_restore(struct rf_leases *leases, const struct rf_lease *member,
+                      enum rf_member_reason reason, uint64_t since_ms)
+{
+    leases->has_snapshot = true;
+    const struct rf_lease_value value = {.fields = *member, .reason = reason, .since_ms = since_ms};
+    struct rf_lease_member *kept =
+        rf_lease_member_get(leases, member->member.group, member->member.id);
+    struct rf_lease_record *record = kept != NULL ? rf_lease_record_new(kept, &value) : NULL;
+    if (record == NULL) {
+        return -ENOMEM;
+    }
+    rf_lease_keep(leases, record);
+    return 0;
+}
+
+uint64_t rf_leases_leave(struct rf_leases *leases)
+{
+    leases->own->has_left = true;
+    return ++leases->own->version;
+}
+
+void rf_leases_free(struct rf_leases *leases)
+{
+    if (leases == NULL) {
+        return;
+    }
+    leases->own = NULL;
+    while (leases->tables_count > 0) {
+        rf_lease_table_drop(leases, 0);
+    }
+    RF_MAP_EACH(member, &leases->members, struct rf_lease_member) {
+        rf_lease_record_unref(member->listed);
+        rf_lease_record_unref(member->failed);
+    }
+    rf_map_fini(&leases->members);
+    rf_map_fini(&leases->groups);
+    rf_map_fini(&leases->accounts.by_token);
+    rf_map_fini(&leases->drains.by_name);
+    free(leases);
+}

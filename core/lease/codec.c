@@ -1,0 +1,132 @@
+/* SPDX-License-Identifier: MIT */
+#include "core/lease/codec.h"
+
+#include <pthread.h>
+#include <string.h>
+
+#include "core/base/text.h"
+#include "core/lease/field.h"
+
+bool rf_lease_is_name(const char *text)
+{
+    return text[0] != '\0' && strlen(text) <= RF_NAME_SIZE_MAX && rf_text_is_printable(text);
+}
+
+/* record_fields[i] describes the field of the protobuf message Record that has the same name as
+ * rf_lease_fields[i]. If Record has no such field, record_fields[i].name is NULL. */
+static struct rf_field record_fields[RF_FIELDS_MAX];
+static pthread_once_t record_fields_once = PTHREAD_ONCE_INIT;
+
+static void find_record_fields(void)
+{
+    RF_FIELD_EACH(field, rf_lease_fields, 0) {
+        record_fields[field - rf_lease_fields] =
+            rf_message_field(&rf_peer__record__descriptor, field);
+    }
+}
+
+RfPeer__Record rf_lease_fields_encode(const struct rf_lease *lease)
+{
+    (void)pthread_once(&record_fields_once, find_record_fields);
+    RfPeer__Record record = RF_PEER__RECORD__INIT;
+    RF_FIELD_EACH(field, rf_lease_fields, 0) {
+        const struct rf_field *place = &record_fields[field - rf_lease_fields];
+        if (place->name != NULL && rf_field_is_string(field)) {
+            rf_field_set_text(place, &record, rf_to_field(rf_field_text(field, lease)));
+        } else if (place->name != NULL) {
+            rf_field_set_number(place, &record, rf_field_number(field, lease));
+        }
+    }
+    return record;
+}
+
+struct rf_lease rf_lease_fields_decode(const RfPeer__Record *record)
+{
+    (void)pthread_once(&record_fields_once, find_record_fields);
+    struct rf_lease lease = {0};
+    RF_FIELD_EACH(field, rf_lease_fields, 0) {
+        const struct rf_field *place = &record_fields[field - rf_lease_fields];
+        if (place->name != NULL && rf_field_is_string(field)) {
+            rf_field_set_text(field, &lease, rf_from_field(rf_field_text(place, record)));
+        } else if (place->name != NULL &&
+                   (field->type != RF_FIELD_ENUM || rf_field_number(place, record) <= field->max)) {
+            rf_field_set_number(field, &lease, rf_field_number(place, record));
+        }
+    }
+    lease.member.group = record->group; /* an empty `group` or `id` must not become NULL */
+    lease.member.id = record->id;
+    return lease;
+}
+
+enum rf_member_reason rf_lease_reason_decode(const RfPeer__Record *record,
+                                             enum rf_member_reason fallback)
+{
+    return record->reason < RF_MEMBER_REASONS_COUNT ? (enum rf_member_reason)record->reason
+                                                    : fallback;
+}
+
+RfPeer__Size rf_lease_size_encode(struct rf_lease_size *size)
+{
+    RfPeer__Size message = RF_PEER__SIZE__INIT;
+    message.value = size->value;
+    message.stamp = size->stamp;
+    message.left_runs = size->left_runs;
+    while (message.n_left_runs < RF_LEASES_LEFT_RUNS_MAX &&
+           size->left_runs[message.n_left_runs] != 0) {
+        message.n_left_runs++;
+    }
+    return message;
+}
+
+struct rf_lease_size rf_lease_size_decode(const RfPeer__Size *message)
+{
+    if (message == NULL || message->value == 0 || message->value > RF_LEASES_SIZE_MAX ||
+        message->stamp >= RF_LEASE_NUMBER_MAX) {
+        return (struct rf_lease_size){0};
+    }
+    struct rf_lease_size size = {.value = message->value, .stamp = message->stamp};
+    for (size_t i = 0; i < message->n_left_runs && i < RF_LEASES_LEFT_RUNS_MAX; i++) {
+        size.left_runs[i] = message->left_runs[i];
+    }
+    return size;
+}
+
+RfPeer__PanicThreshold rf_lease_panic_threshold_encode(struct rf_lease_panic_threshold threshold)
+{
+    RfPeer__PanicThreshold message = RF_PEER__PANIC_THRESHOLD__INIT;
+    message.percent = threshold.percent;
+    message.stamp = threshold.stamp;
+    return message;
+}
+
+struct rf_lease_panic_threshold
+rf_lease_panic_threshold_decode(const RfPeer__PanicThreshold *message)
+{
+    return message == NULL || message->percent > 100 || message->stamp >= RF_LEASE_NUMBER_MAX
+               ? (struct rf_lease_panic_threshold){0}
+               : (struct rf_lease_panic_threshold){message->percent, message->stamp};
+}
+
+RfPeer__Drain rf_drain_record_encode(const struct rf_drain_record *record)
+{
+    RfPeer__Drain message = RF_PEER__DRAIN__INIT;
+    message.group = rf_to_field(record->drain.group);
+    message.id = rf_to_field(record->drain.id);
+    message.reason = rf_to_field(record->drain.reason);
+    message.since_ms = record->drain.since_ms;
+    message.is_lifted = record->drain.is_lifted;
+    message.stamp = record->stamp;
+    message.remaining_ms = record->remaining_ms;
+    return message;
+}
+
+struct rf_drain_record rf_drain_record_decode(const RfPeer__Drain *message)
+{
+    return (struct rf_drain_record){.drain = {.group = message->group,
+                                              .id = message->id,
+                                              .reason = rf_from_field(message->reason),
+                                              .since_ms = message->since_ms,
+                                              .is_lifted = message->is_lifted},
+                                    .stamp = message->stamp,
+                                    .remaining_ms = message->remaining_ms};
+}

@@ -1,0 +1,45 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * codec.h - converts records and settings to and from the messages of peer.proto.
+ */
+#ifndef RF_CORE_LEASE_CODEC_H
+#define RF_CORE_LEASE_CODEC_H
+
+#include <peer.pb-c.h>
+
+#include "core/lease/leases.h"
+
+/* Whether an untrusted string is valid as a name or a check output: 1..255 printable bytes. */
+bool rf_lease_is_name(const char *text);
+
+/* The returned message borrows the strings of `lease`. */
+RfPeer__Record rf_lease_fields_encode(const struct rf_lease *lease);
+
+/* The result borrows the strings of `record`. The fields are not validated, except that an unknown
+ * value of an enumeration becomes 0. */
+struct rf_lease rf_lease_fields_decode(const RfPeer__Record *record);
+
+/* Returns the reason of a record, or `fallback` if this release does not know that reason. */
+enum rf_member_reason rf_lease_reason_decode(const RfPeer__Record *record,
+                                             enum rf_member_reason fallback);
+
+/* The message borrows from `size`. */
+RfPeer__Size rf_lease_size_encode(struct rf_lease_size *size);
+
+/* If `message` is NULL or has a value out of range, the result is zeroed, which means "not set". */
+struct rf_lease_size rf_lease_size_decode(const RfPeer__Size *message);
+
+RfPeer__PanicThreshold rf_lease_panic_threshold_encode(struct rf_lease_panic_threshold threshold);
+
+/* If `message` is NULL or has a value out of range, the result is zeroed, which means "not set". */
+struct rf_lease_panic_threshold
+rf_lease_panic_threshold_decode(const RfPeer__PanicThreshold *message);
+
+/* Each result borrows the strings of the argument. A decoded record is not validated. */
+RfPeer__Drain rf_drain_record_encode(const struct rf_drain_record *record);
+struct rf_drain_record rf_drain_record_decode(const RfPeer__Drain *message);
+
+/* Untrusted clock values and version numbers must be below this, so that sums cannot overflow. */
+#define RF_LEASE_NUMBER_MAX (UINT64_C(1) << 62)
+
+#endif

@@ -1,0 +1,354 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * private.h - the data structures of the lease state machine.
+ *
+ * Each run (lifetime of a registry process) writes its local table, and copies the tables of other
+ * runs. If a copy is too old to update, a complete new copy, a "snapshot", replaces it. A table
+ * holds the leases of "instances" (processes of members), and "tombstones", which delete leases.
+ * Merging all tables gives the "view", whose members are "listed".
+ *
+ * A peer is "heard" if its heartbeat arrived in the last 3 s, and "connected" if the heartbeat was
+ * not relayed. A member's "wait" is its TTL, clamped to 3..60 s. This registry is "stale" until it
+ * has heard a majority of the registries for the whole wait, or until members have been able to
+ * reach it for that long. leases.h has the details.
+ *
+ * A lease "lapses" when the registry that wrote it has been silent for the lease's TTL plus 3 s. A
+ * member is "kept" if it stays listed without a live lease, because this registry is stale.
+ */
+#ifndef RF_CORE_LEASE_PRIVATE_H
+#define RF_CORE_LEASE_PRIVATE_H
+
+#include "core/base/clock.h"
+#include "core/base/list.h"
+#include "core/base/map.h"
+#include "core/lease/leases.h"
+#include "core/lease/quota.h"
+
+#define RF_LEASES_SILENCE_NS (RF_LEASES_SILENCE_MS * RF_MS)
+
+enum {
+    /* A table is created when a peer mentions its run, which can be before the run's first
+     * heartbeat arrives. The 32 extra slots hold such tables, so that they do not evict tables that
+     * have a heartbeat. */
+    RF_LEASE_TABLES_MAX = RF_LEASES_RUNS_MAX + 32,
+    RF_LEASE_TIMER_SLOTS = 1024, /* each slot of the timing wheel covers RF_LEASES_TICK_MS */
+};
+
+/* These values are sent to peers. */
+enum rf_lease_kind { RF_RECORD_LEASE, RF_RECORD_TOMBSTONE, RF_RECORD_CHECK };
+
+/* The part of a record that is copied to peers. */
+struct rf_lease_value {
+    enum rf_lease_kind kind;
+    /* Besides the group and the id, a tombstone sets at most `instance` or `addr`. A check result
+     * sets `instance`, `addr`, `output` and `failure`. */
+    struct rf_lease fields;
+    uint64_t stamp;
+    uint64_t since_ms;
+    /* In a tombstone, RF_REASON_EXPIRED means that the lease's access token was revoked.
+     * RF_REASON_CRASHED means that the DELETE reported a crash. */
+    enum rf_member_reason reason;
+    bool is_numbered; /* the client chose the instance number */
+    /* The lease or check result no longer applies. The record remains for a while, so that peers
+     * learn of its end, and so that a lease's member can be listed as left or failed. */
+    bool is_ended;
+    /* Used in leases. The registry that wrote the lease has not yet seen the health check pass. */
+    bool awaits_check;
+    /* Used in check results. The check has passed, so registries may clear `awaits_check` in their
+     * leases of this instance. */
+    bool has_passed;
+    uint8_t failures; /* in a check result: an enum rf_lease_check_state */
+};
+
+struct rf_lease_record {
+    struct rf_lease_value value;
+    struct rf_lease_member *member;
+    struct rf_lease_record *next; /* the member's next record, from any table */
+    /* NULL if the record is in no table, and exists only because the view refers to it. */
+    struct rf_lease_table *table;
+    /* The record's position in the sequence of changes to its table. When a snapshot begins to
+     * arrive, the existing records get version 0. Those that still have version 0 at the end of the
+     * snapshot are removed. */
+    uint64_t version;
+    size_t log_index;
+    /* For a local lease that has not ended, this is its expiry time. For any other record, it is
+     * the time at which the record is purged. 0 means never. */
+    uint64_t deadline_ns;
+    uint64_t renewed_ns; /* when a local lease was last renewed */
+    /* The member's address refused a connection, so this local lease expires as crashed. */
+    bool is_refused;
+    struct rf_list *timer_slot; /* NULL: no timer */
+    struct rf_list_link timer;
+    unsigned refs; /* the table and the view each hold a reference */
+    char texts[];
+};
+
+struct rf_lease_log_entry {
+    uint64_t version;
+    struct rf_lease_record *record; /* NULL if the record has a newer version, or was removed */
+};
+
+/* How much of one table the peer of one stream already has. */
+struct rf_lease_cursor {
+    uint64_t version;
+    /* The table's version when this registry began to send a snapshot to the peer. */
+    uint64_t snapshot_version;
+    uint64_t heartbeat;
+    /* The peer gets the table directly from the registry that writes it, so this registry does not
+     * relay the table to that peer. */
+    bool is_direct;
+};
+
+struct rf_lease_table {
+    uint64_t run;
+    char name[RF_NAME_SIZE_MAX + 1];
+    uint64_t version;
+    /* Records up to this version may have been purged. A peer whose copy of the table is older may
+     * have missed deletions, so it needs a snapshot. */
+    uint64_t floor;
+    bool is_complete; /* false until the first copy, or a later snapshot, has fully arrived */
+    bool has_left;
+
+    /* The records, in order of version. A record that gets a new version is appended again, and its
+     * old entry is cleared. Appending it again never allocates memory: the capacity is at least
+     * twice the number of records, so removing the cleared entries always makes room. */
+    struct rf_lease_log_entry *log;
+    size_t log_count;
+    size_t log_capacity;
+    size_t records_count;
+
+    uint64_t heartbeat; /* the latest heartbeat's number; 0: none */
+    /* The time of the latest heartbeat on the local clock. It is negative if the heartbeat was sent
+     * before this host booted. */
+    int64_t heartbeat_ns;
+    uint32_t lapsed_s; /* how long the table's registry has been silent, minus 3 s; at least 0 */
+    uint32_t ttl_max_s;
+    uint64_t ttls[RF_LEASE_TTL_S_MAX / 64 + 1]; /* a bit for each TTL seen in the table */
+    /* The table is not dropped before this time. The time is extended when a record with a later
+     * deadline is stored. It is also extended when a peer mentions the table while `is_complete` is
+     * false. */
+    uint64_t keep_until_ns;
+    bool is_heard;
+    /* The table's registry has sent a heartbeat within the last 1.5 s. Health checks are
+     * distributed only among such registries. */
+    bool is_responsive;
+
+    /* The following fields describe the direct streams to the registry that writes this table, and
+     * what that peer has sent on them. */
+    unsigned streams_count;
+    bool is_connected;
+    bool was_connected;
+    uint64_t direct_heartbeat;
+    uint64_t direct_ns;
+    uint64_t loading_ns;    /* when a part of a snapshot last arrived directly; 0: never */
+    uint64_t acked_version; /* the version of the local table that the peer has */
+    /* The number of this registry's latest heartbeat that the peer has acknowledged. A heartbeat's
+     * number is its send time in ms, plus 1. */
+    uint64_t acked_heartbeat;
+    struct rf_lease_size size;
+    uint32_t size_estimate;
+    uint64_t digest;
+    /* The last time at which the peer's catalog digest (`digest`) equalled the local one. It is
+     * reset to the current time when the first stream to the peer opens. */
+    uint64_t agreed_ns;
+    uint64_t drains_version; /* the latest version of the peer's drain marks received here */
+
+    struct rf_lease_cursor cursors[RF_LEASES_STREAMS_MAX];
+};
+
+struct rf_lease_group {
+    struct rf_map_key key;
+    size_t members_count;
+    uint32_t ttl_s; /* the longest TTL seen in the group; 0: none */
+    char name[];
+};
+
+/* Links a member into one of the lists in struct rf_leases. */
+struct rf_lease_link {
+    struct rf_list_link link;
+    bool is_linked;
+};
+
+struct rf_lease_member {
+    struct rf_map_key key;
+    struct rf_lease_group *group;
+    struct rf_lease_record *records;
+
+    /* The result of the last merge. */
+    struct rf_lease_record *listed; /* NULL: not listed */
+    struct rf_lease_record *failed; /* the check result that made the member unhealthy, or NULL */
+    /* The kind of failure that `failed` reports. If the member's health check has not passed yet,
+     * this is RF_FAILURE_NEVER_PASSED instead, even if `failed` is NULL. */
+    enum rf_failure failure;
+    enum rf_member_state state;
+    enum rf_member_reason reason;
+    uint64_t since_ms;
+
+    struct rf_lease_charge charge;
+
+    struct rf_lease_link dirty, changed, kept, checked;
+    char id[];
+};
+
+struct rf_lease_stream {
+    struct rf_lease_table *table; /* the peer's table; NULL: the stream is closed */
+    uint64_t received_ns;
+    uint64_t status_ns;      /* when the last status was sent */
+    uint64_t drains_version; /* the version of the local drain marks sent to the peer */
+    bool has_status;         /* the peer has sent its table versions */
+    bool wants_status;
+    /* The last status message told the peer that all pending changes had been sent. */
+    bool was_caught_up;
+};
+
+struct rf_drain_map {
+    /* Holds the drain marks, including lifted marks that are not yet purged. */
+    struct rf_map by_name;
+    struct rf_list by_version;
+    uint64_t version;
+    size_t marks_count;
+};
+
+struct rf_leases {
+    struct rf_lease_time time;
+    uint64_t stamp; /* hybrid logical clock */
+    uint64_t digest;
+
+    struct rf_lease_table *own;
+    struct rf_lease_table *tables[RF_LEASE_TABLES_MAX];
+    size_t tables_count;
+    size_t own_leases_count; /* local leases that have not ended */
+    size_t own_tombstones_count;
+    struct rf_lease_stream streams[RF_LEASES_STREAMS_MAX];
+
+    struct rf_map groups;
+    struct rf_map members;
+    struct rf_lease_accounts accounts;
+    struct rf_list dirty;   /* members to merge */
+    struct rf_list changed; /* members whose view has changed */
+    struct rf_list kept;    /* members that are listed as running without a live lease */
+    struct rf_list checked; /* running members with a health check, except those in `kept` */
+    uint64_t checks_version;
+    size_t running_count;
+    /* waits[n] is the number of running members whose wait (clamped TTL) is n seconds. */
+    size_t waits[RF_WAIT_S_MAX + 1];
+
+    struct rf_list timers[RF_LEASE_TIMER_SLOTS];
+    uint64_t timers_step; /* the last step of the wheel that was processed */
+
+    struct rf_drain_map drains;
+    struct rf_leases_gossip gossip;
+    struct rf_lease_settings settings;
+    uint32_t size_estimate; /* the cluster size as estimated from -registries and gossip */
+    uint32_t heard_count;
+    uint32_t connected_count;
+    bool allows_leases; /* this registry or a peer has -allow-leases */
+    /* rf_leases_set_gossip has been called. Until then, `size_estimate` is RF_LEASES_SIZE_MAX, so
+     * that this registry does not assume a majority too early. */
+    bool has_gossip;
+    bool has_snapshot; /* members were restored from the file registry.snapshot at the start */
+    bool has_majority;
+    bool had_majority; /* `has_majority` was true at some time in this run */
+    bool was_alone;    /* `alone_ns` has reached 3 s at some time in this run */
+    bool has_renewal;  /* a PUT or RENEW succeeded since the last pause or loss of the majority */
+    /* This registry hears no majority, and `alone_ns` is below 3 s. The registry's own network may
+     * be at fault, so check results do not change the health of members. */
+    bool is_cut_off;
+    /* The greater of `majority_ns` and `alone_ns`, in seconds. If this is less than a member's TTL
+     * (clamped to 3..60 s), the registry may have missed a renewal. The member then stays listed
+     * when its leases expire. */
+    uint32_t trusted_s;
+    uint64_t majority_ns; /* how long a majority has been heard, up to RF_WAIT_S_MAX */
+    /* How long members have been able to reach this registry, up to RF_WAIT_S_MAX. It is reset to 0
+     * when they cannot, when the majority is lost, and after this process pauses for 3 s or
+     * more. */
+    uint64_t alone_ns;
+    /* The remaining warm-up time after a restart. Until it reaches 0, this registry may not know
+     * all groups yet. */
+    uint64_t incomplete_ns;
+};
+
+/* ---- records.c: members, tables and their records ---- */
+
+/* Returns the next value of the hybrid logical clock (Kulkarni and others, 2014). */
+uint64_t rf_lease_stamp(struct rf_leases *leases);
+
+void rf_lease_link_set(struct rf_list *list, struct rf_lease_link *link, bool is_linked);
+
+struct rf_lease_member *rf_lease_member_find(const struct rf_leases *leases, const char *group,
+                                             const char *id);
+
+/* Finds or adds a member, and queues it for merging. rf_lease_merge frees the member if it is still
+ * unused by then. Returns NULL if out of memory. */
+struct rf_lease_member *rf_lease_member_get(struct rf_leases *leases, const char *group,
+                                            const char *id);
+void rf_lease_member_free_if_unused(struct rf_leases *leases, struct rf_lease_member *member);
+
+/* Creates a record of `member` from `value`, with one reference. Returns NULL if out of memory. */
+struct rf_lease_record *rf_lease_record_new(struct rf_lease_member *member,
+                                            const struct rf_lease_value *value);
+void rf_lease_record_unref(struct rf_lease_record *record); /* accepts NULL */
+
+/* The record of `table` that `value` would replace, or NULL. */
+struct rf_lease_record *rf_lease_record_find(const struct rf_lease_member *member,
+                                             const struct rf_lease_table *table,
+                                             const struct rf_lease_value *value);
+
+/* Stores a copy of `value` under `version`, which must be greater than the table's version. If out
+ * of memory, it returns NULL and changes nothing. */
+struct rf_lease_record *rf_lease_record_put(struct rf_leases *leases, struct rf_lease_table *table,
+                                            const struct rf_lease_value *value, uint64_t version,
+                                            uint64_t deadline_ns);
+void rf_lease_record_remove(struct rf_leases *leases, struct rf_lease_record *record);
+void rf_lease_record_set_deadline(struct rf_leases *leases, struct rf_lease_record *record,
+                                  uint64_t deadline_ns);
+
+/* Gives a new version to a local record that was changed in place, so that peers copy it again. */
+void rf_lease_record_republish(struct rf_leases *leases, struct rf_lease_record *record);
+
+/* Sets `is_ended` in a lease or check result of the local table. The record is purged
+ * RF_LEASES_DEPARTED_S seconds later. */
+void rf_lease_record_end(struct rf_leases *leases, struct rf_lease_record *record,
+                         enum rf_member_reason reason, uint64_t since_ms);
+
+/* Ends or purges the records whose deadline has passed. */
+void rf_lease_timers_run(struct rf_leases *leases);
+
+struct rf_lease_table *rf_lease_table_find(const struct rf_leases *leases, uint64_t run);
+
+/* Finds or adds a table. If the table is incomplete, it is retained for at least 10 s after this
+ * call. Returns NULL if out of memory. */
+struct rf_lease_table *rf_lease_table_get(struct rf_leases *leases, uint64_t run);
+void rf_lease_table_drop(struct rf_leases *leases, size_t index);
+
+/* Lets the leases of silent registries lapse, and drops the tables that are no longer needed. */
+void rf_lease_tables_age(struct rf_leases *leases);
+
+/* ---- merge.c: the view ---- */
+
+/* Returns the oldest tombstone that deletes `lease`, or NULL. */
+const struct rf_lease_record *rf_lease_tombstone(const struct rf_lease_member *member,
+                                                 const struct rf_lease_value *lease);
+
+/* Whether a record is a lease that has not ended, lapsed or been deleted. */
+bool rf_lease_is_live(const struct rf_lease_record *record);
+
+/* Whether lease `a` takes precedence over lease `b`. The greater instance number wins, then the
+ * greater stamp, then the greater run number. Returns true if `b` is NULL. */
+bool rf_lease_is_greater(const struct rf_lease_record *a, const struct rf_lease_record *b);
+
+/* Updates the view of all dirty members. Cannot fail. */
+void rf_lease_merge(struct rf_leases *leases);
+
+/* Adds the member of `record` to the view as running, although it has no live lease. A later merge
+ * decides when to remove it. Takes over the caller's reference to `record`. */
+void rf_lease_keep(struct rf_leases *leases, struct rf_lease_record *record);
+
+/* ---- cluster.c: majority, size and freshness ---- */
+
+uint32_t rf_lease_cluster_size(const struct rf_leases *leases);
+
+/* Recomputes all derived state, including the view. Call it after every input. */
+void rf_lease_update(struct rf_leases *leases);
+
+#endif

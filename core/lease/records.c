@@ -1,0 +1,440 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * records.c - stores the lease tables, their records and the records' deadlines.
+ *
+ * Each registry process writes one lease table, and copies the tables of the others. A record is a
+ * lease, a tombstone (a deletion) or a health check result. "Merging" a member recomputes its
+ * listed state from its records in all tables. private.h has the data structures.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/base/text.h"
+#include "core/lease/private.h"
+
+/* A table that is not fully copied yet is retained for this time after a peer mentioned it.
+ * Dropping the table would lose its `cursors`, which record how much of the table each peer has. An
+ * empty table is retained for this time after its registry's last heartbeat has timed out. */
+enum { TABLE_KEEP_S = 10 };
+
+uint64_t rf_lease_stamp(struct rf_leases *leases)
+{
+    leases->stamp = leases->time.wall_us > leases->stamp ? leases->time.wall_us : leases->stamp + 1;
+    return leases->stamp;
+}
+
+void rf_lease_link_set(struct rf_list *list, struct rf_lease_link *link, bool is_linked)
+{
+    if (is_linked && !link->is_linked) {
+        rf_list_append(list, &link->link);
+    } else if (!is_linked && link->is_linked) {
+        rf_list_remove(list, &link->link);
+    }
+    link->is_linked = is_linked;
+}
+
+/* ---- groups and members ---- */
+
+struct rf_lease_member *rf_lease_member_find(const struct rf_leases *leases, const char *group,
+                                             const char *id)
+{
+    return rf_map_find(&leases->members, id, group);
+}
+
+static struct rf_lease_member *add_member(struct rf_leases *leases, const char *group,
+                                          const char *id)
+{
+    struct rf_lease_member *member =
+        rf_map_add(&leases->members, offsetof(struct rf_lease_member, id), id, group);
+    if (member == NULL) {
+        return NULL;
+    }
+    member->group = rf_map_get(&leases->groups, offsetof(struct rf_lease_group, name), group, NULL);
+    if (member->group == NULL) {
+        rf_map_delete(&leases->members, member);
+        return NULL;
+    }
+    member->group->members_count++;
+    return member;
+}
+
+struct rf_lease_member *rf_lease_member_get(struct rf_leases *leases, const char *group,
+                                            const char *id)
+{
+    struct rf_lease_member *member = rf_lease_member_find(leases, group, id);
+    member = member != NULL ? member : add_member(leases, group, id);
+    if (member != NULL) {
+        rf_lease_link_set(&leases->dirty, &member->dirty, true);
+    }
+    return member;
+}
+
+void rf_lease_member_free_if_unused(struct rf_leases *leases, struct rf_lease_member *member)
+{
+    if (member->records != NULL || member->listed != NULL || member->dirty.is_linked ||
+        member->changed.is_linked) {
+        return;
+    }
+    if (--member->group->members_count == 0) {
+        rf_map_delete(&leases->groups, member->group);
+    }
+    rf_map_delete(&leases->members, member);
+}
+
+/* ---- the log of a table ---- */
+
+static void compact_log(struct rf_lease_table *table)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < table->log_count; i++) {
+        if (table->log[i].record != NULL) {
+            table->log[i].record->log_index = count;
+            table->log[count++] = table->log[i];
+        }
+    }
+    table->log_count = count;
+}
+
+static bool reserve_log(struct rf_lease_table *table)
+{
+    const size_t needed = 2 * (table->records_count + 1);
+    if (table->log_capacity >= needed) {
+        return true;
+    }
+    struct rf_lease_log_entry *log = realloc(table->log, 2 * needed * sizeof(*log));
+    if (log == NULL) {
+        return false;
+    }
+    table->log = log;
+    table->log_capacity = 2 * needed;
+    return true;
+}
+
+static void append_to_log(struct rf_lease_record *record, uint64_t version)
+{
+    struct rf_lease_table *table = record->table;
+    RF_ASSERT(version > table->version);
+    if (table->log_count == table->log_capacity) {
+        compact_log(table);
+    }
+    record->version = table->version = version;
+    record->log_index = table->log_count++;
+    table->log[record->log_index] = (struct rf_lease_log_entry){version, record};
+}
+
+/* ---- records ---- */
+
+struct rf_lease_record *rf_lease_record_new(struct rf_lease_member *member,
+                                            const struct rf_lease_value *value)
+{
+    struct rf_lease fields = value->fields;
+    /* The group and the id are not copied: records point to the strings in `member`. */
+    fields.member.group = fields.member.id = NULL;
+    const size_t size = rf_fields_size(rf_lease_fields, &fields);
+    struct rf_lease_record *record = malloc(sizeof(*record) + size);
+    if (record == NULL) {
+        return NULL;
+    }
+    *record = (struct rf_lease_record){.value = *value, .member = member, .refs = 1};
+    char *at = record->texts;
+    rf_fields_put(rf_lease_fields, &fields, &at);
+    fields.member.group = member->group->name;
+    fields.member.id = member->id;
+    record->value.fields = fields;
+    if (fields.member.ttl_s > member->group->ttl_s) {
+        member->group->ttl_s = fields.member.ttl_s;
+    }
+    return record;
+}
+
+void rf_lease_record_unref(struct rf_lease_record *record)
+{
+    if (record != NULL && --record->refs == 0) {
+        free(record);
+    }
+}
+
+static bool has_same_key(const struct rf_lease_value *a, const struct rf_lease_value *b)
+{
+    if (a->kind != b->kind) {
+        return false;
+    }
+    return a->kind == RF_RECORD_CHECK ||
+           (a->fields.member.instance == b->fields.member.instance &&
+            (a->fields.member.instance != 0 ||
+             rf_text_is_equal(a->fields.member.addr, b->fields.member.addr)));
+}
+
+struct rf_lease_record *rf_lease_record_find(const struct rf_lease_member *member,
+                                             const struct rf_lease_table *table,
+                                             const struct rf_lease_value *value)
+{
+    struct rf_lease_record *record = member != NULL ? member->records : NULL;
+    while (record != NULL && !(record->table == table && has_same_key(&record->value, value))) {
+        record = record->next;
+    }
+    return record;
+}
+
+static bool is_own_lease(const struct rf_leases *leases, const struct rf_lease_record *record)
+{
+    return record->table == leases->own && record->value.kind == RF_RECORD_LEASE &&
+           !record->value.is_ended;
+}
+
+static bool is_own_tombstone(const struct rf_leases *leases, const struct rf_lease_record *record)
+{
+    return record->table == leases->own && record->value.kind == RF_RECORD_TOMBSTONE;
+}
+
+void rf_lease_record_set_deadline(struct rf_leases *leases, struct rf_lease_record *record,
+                                  uint64_t deadline_ns)
+{
+    if (record->timer_slot != NULL) {
+        rf_list_remove(record->timer_slot, &record->timer);
+        record->timer_slot = NULL;
+    }
+    record->deadline_ns = deadline_ns;
+    if (deadline_ns != 0) {
+        RF_ASSERT(deadline_ns >= leases->time.now_ns);
+        const uint64_t step = deadline_ns / (RF_LEASES_TICK_MS * RF_MS) + 1;
+        record->timer_slot = &leases->timers[step % RF_LEASE_TIMER_SLOTS];
+        rf_list_append(record->timer_slot, &record->timer);
+    }
+}
+
+void rf_lease_record_remove(struct rf_leases *leases, struct rf_lease_record *record)
+{
+    struct rf_lease_record **link = &record->member->records;
+    while (*link != record) {
+        link = &(*link)->next;
+    }
+    *link = record->next;
+    leases->own_leases_count -= is_own_lease(leases, record);
+    leases->own_tombstones_count -= is_own_tombstone(leases, record);
+    record->table->log[record->log_index].record = NULL;
+    record->table->records_count--;
+    record->table = NULL;
+    rf_lease_record_set_deadline(leases, record, 0);
+    rf_lease_link_set(&leases->dirty, &record->member->dirty, true);
+    rf_lease_record_unref(record);
+}
+
+struct rf_lease_record *rf_lease_record_put(struct rf_leases *leases, struct rf_lease_table *table,
+                                            const struct rf_lease_value *value, uint64_t version,
+                                            uint64_t deadline_ns)
+{
+    struct rf_lease_member *member =
+        rf_lease_member_get(leases, value->fields.member.group, value->fields.member.id);
+    struct rf_lease_record *record =
+        member != NULL && reserve_log(table) ? rf_lease_record_new(member, value) : NULL;
+    if (record == NULL) {
+        return NULL;
+    }
+    /* The old record is removed only now, because `value` may borrow from it. */
+    struct rf_lease_record *old = rf_lease_record_find(member, table, &record->value);
+    if (old != NULL) {
+        rf_lease_record_remove(leases, old);
+    }
+    record->table = table;
+    record->next = member->records;
+    member->records = record;
+    table->records_count++;
+    append_to_log(record, version);
+    rf_lease_record_set_deadline(leases, record, deadline_ns);
+    leases->own_leases_count += is_own_lease(leases, record);
+    leases->own_tombstones_count += is_own_tombstone(leases, record);
+    const uint32_t ttl_s = record->value.fields.member.ttl_s;
+    table->ttl_max_s = ttl_s > table->ttl_max_s ? ttl_s : table->ttl_max_s;
+    table->ttls[ttl_s / 64] |= UINT64_C(1) << ttl_s % 64;
+    table->keep_until_ns = deadline_ns > table->keep_until_ns ? deadline_ns : table->keep_until_ns;
+    return record;
+}
+
+void rf_lease_record_republish(struct rf_leases *leases, struct rf_lease_record *record)
+{
+    leases->own->log[record->log_index].record = NULL;
+    append_to_log(record, leases->own->version + 1);
+}
+
+void rf_lease_record_end(struct rf_leases *leases, struct rf_lease_record *record,
+                         enum rf_member_reason reason, uint64_t since_ms)
+{
+    RF_ASSERT(record->table == leases->own && !record->value.is_ended);
+    leases->own_leases_count -= is_own_lease(leases, record);
+    record->value.is_ended = true;
+    record->value.failures = 0;
+    record->value.reason = reason;
+    record->value.since_ms = since_ms;
+    rf_lease_record_republish(leases, record);
+    rf_lease_record_set_deadline(leases, record, leases->time.now_ns + RF_LEASES_DEPARTED_S * RF_S);
+    rf_lease_link_set(&leases->dirty, &record->member->dirty, true);
+}
+
+static void expire(struct rf_leases *leases, struct rf_lease_record *record)
+{
+    if (is_own_lease(leases, record)) {
+        rf_lease_record_end(leases, record,
+                            record->is_refused ? RF_REASON_CRASHED : RF_REASON_EXPIRED,
+                            leases->time.wall_us / 1000);
+        return;
+    }
+    struct rf_lease_table *table = record->table;
+    table->floor = record->version > table->floor ? record->version : table->floor;
+    rf_lease_record_remove(leases, record);
+}
+
+void rf_lease_timers_run(struct rf_leases *leases)
+{
+    const uint64_t step = leases->time.now_ns / (RF_LEASES_TICK_MS * RF_MS);
+    if (step - leases->timers_step > RF_LEASE_TIMER_SLOTS) {
+        leases->timers_step = step - RF_LEASE_TIMER_SLOTS;
+    }
+    while (leases->timers_step < step) {
+        struct rf_list *slot = &leases->timers[++leases->timers_step % RF_LEASE_TIMER_SLOTS];
+        struct rf_lease_record *next = RF_LIST_FIRST(slot, struct rf_lease_record, timer);
+        while (next != NULL) {
+            struct rf_lease_record *record = next;
+            next = RF_LIST_NEXT(record, struct rf_lease_record, timer);
+            /* A record with a later deadline stays in the slot for a later turn of the wheel. */
+            if (record->deadline_ns <= leases->time.now_ns) {
+                expire(leases, record);
+            }
+        }
+    }
+}
+
+/* ---- tables ---- */
+
+struct rf_lease_table *rf_lease_table_find(const struct rf_leases *leases, uint64_t run)
+{
+    for (size_t i = 0; i < leases->tables_count; i++) {
+        if (leases->tables[i]->run == run) {
+            return leases->tables[i];
+        }
+    }
+    return NULL;
+}
+
+void rf_lease_table_drop(struct rf_leases *leases, size_t index)
+{
+    struct rf_lease_table *table = leases->tables[index];
+    for (size_t i = 0; i < table->log_count; i++) {
+        if (table->log[i].record != NULL) {
+            rf_lease_record_remove(leases, table->log[i].record);
+        }
+    }
+    leases->tables[index] = leases->tables[--leases->tables_count];
+    free(table->log);
+    free(table);
+}
+
+static bool is_in_use(const struct rf_leases *leases, const struct rf_lease_table *table)
+{
+    return table == leases->own || table->streams_count > 0;
+}
+
+/* Drops the table whose last heartbeat is the oldest. The local table and the tables of peers with
+ * an open stream are never dropped. A table that has had no heartbeat counts as the oldest, but is
+ * skipped if `must_have_age` is true. */
+static void drop_oldest_table(struct rf_leases *leases, bool must_have_age)
+{
+    static_assert((int)RF_LEASES_RUNS_MAX > RF_LEASES_STREAMS_MAX + 1, "one is not in use");
+    const struct rf_lease_table *oldest = NULL;
+    size_t index = 0;
+    for (size_t i = 0; i < leases->tables_count; i++) {
+        const struct rf_lease_table *table = leases->tables[i];
+        if (!is_in_use(leases, table) && (table->heartbeat != 0 || !must_have_age) &&
+            (oldest == NULL || table->heartbeat_ns < oldest->heartbeat_ns ||
+             (table->heartbeat_ns == oldest->heartbeat_ns && table->run < oldest->run))) {
+            oldest = table;
+            index = i;
+        }
+    }
+    rf_lease_table_drop(leases, index);
+}
+
+struct rf_lease_table *rf_lease_table_get(struct rf_leases *leases, uint64_t run)
+{
+    struct rf_lease_table *table = rf_lease_table_find(leases, run);
+    if (table == NULL) {
+        table = calloc(1, sizeof(*table));
+        if (table == NULL) {
+            return NULL;
+        }
+        if (leases->tables_count == RF_LEASE_TABLES_MAX) {
+            drop_oldest_table(leases, false);
+        }
+        table->run = run;
+        /* Until the first heartbeat arrives, all leases in the table count as expired, because
+         * nothing shows that the table's registry is alive. */
+        table->heartbeat_ns = INT64_MIN / 2;
+        table->lapsed_s = UINT32_MAX;
+        leases->tables[leases->tables_count++] = table;
+    }
+    const uint64_t keep_ns = leases->time.now_ns + TABLE_KEEP_S * RF_S;
+    if (!table->is_complete && keep_ns > table->keep_until_ns) {
+        table->keep_until_ns = keep_ns;
+    }
+    return table;
+}
+
+/* Whether the table has ever held a lease whose TTL is above `low` and at most `high`. */
+static bool has_ttl(const struct rf_lease_table *table, int64_t low, int64_t high)
+{
+    for (int64_t ttl_s = low < 0 ? 1 : low + 1; ttl_s <= high && ttl_s <= table->ttl_max_s;
+         ttl_s++) {
+        if ((table->ttls[ttl_s / 64] >> ttl_s % 64 & 1) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Sets `table->lapsed_s`, the number of seconds for which the table's registry has been silent,
+ * minus 3 s. A lease expires when `lapsed_s` reaches its TTL. It stays listed for another
+ * RF_LEASES_DEPARTED_S seconds. If the new value changes whether a lease is expired or listed, the
+ * lease's member is queued for merging. */
+static void set_lapsed(struct rf_leases *leases, struct rf_lease_table *table, uint32_t lapsed_s)
+{
+    const uint32_t low = lapsed_s < table->lapsed_s ? lapsed_s : table->lapsed_s;
+    const uint32_t high = lapsed_s < table->lapsed_s ? table->lapsed_s : lapsed_s;
+    table->lapsed_s = lapsed_s;
+    if (!has_ttl(table, low, high) && !has_ttl(table, (int64_t)low - RF_LEASES_DEPARTED_S,
+                                               (int64_t)high - RF_LEASES_DEPARTED_S)) {
+        return;
+    }
+    for (size_t i = 0; i < table->log_count; i++) {
+        const struct rf_lease_record *record = table->log[i].record;
+        const uint32_t ttl_s = record != NULL ? record->value.fields.member.ttl_s : 0;
+        const uint32_t listed_s = ttl_s + RF_LEASES_DEPARTED_S;
+        if (ttl_s != 0 &&
+            ((low < ttl_s && ttl_s <= high) || (low < listed_s && listed_s <= high))) {
+            rf_lease_link_set(&leases->dirty, &record->member->dirty, true);
+        }
+    }
+}
+
+void rf_lease_tables_age(struct rf_leases *leases)
+{
+    const uint64_t now_ns = leases->time.now_ns;
+    leases->own->heartbeat_ns = (int64_t)now_ns;
+    size_t aged_count = 0;
+    for (size_t i = leases->tables_count; i-- > 0;) {
+        struct rf_lease_table *table = leases->tables[i];
+        const uint64_t silence_ns = (uint64_t)((int64_t)now_ns - table->heartbeat_ns);
+        const uint64_t lapsed_s =
+            silence_ns < RF_LEASES_SILENCE_NS ? 0 : (silence_ns - RF_LEASES_SILENCE_NS) / RF_S;
+        set_lapsed(leases, table, (uint32_t)rf_earlier(lapsed_s, UINT32_MAX));
+        const uint32_t needed_s =
+            table->records_count == 0 ? TABLE_KEEP_S : table->ttl_max_s + RF_LEASES_DEPARTED_S;
+        if (lapsed_s >= needed_s && now_ns >= table->keep_until_ns && !is_in_use(leases, table)) {
+            rf_lease_table_drop(leases, i);
+        } else {
+            aged_count += table->heartbeat != 0;
+        }
+    }
+    for (; aged_count > RF_LEASES_RUNS_MAX; aged_count--) {
+        drop_oldest_table(leases, true);
+    }
+}

@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * file.h - writing files so that a crash leaves either their old or their new contents.
+ *
+ * All functions block, and return a negative errno on failure.
+ */
+#ifndef RF_CORE_OS_FILE_H
+#define RF_CORE_OS_FILE_H
+
+#include "core/base/error.h"
+#include "core/base/slice.h"
+
+/* Writes all of `contents`. */
+RF_NODISCARD int rf_file_write(int fd, struct rf_slice contents);
+
+/*
+ * Writes `contents` to `fd`, which is the empty file `temporary`, and renames that to `name`. Both
+ * names are relative to the directory `dir_fd`. File and directory are synchronized to the disk.
+ * After a failure, the temporary file is removed. `fd` stays open.
+ */
+RF_NODISCARD int rf_file_commit(int dir_fd, int fd, const char *temporary, const char *name,
+                                struct rf_slice contents);
+
+/*
+ * Does the same through "NAME.new", with mode 0600, for a file that has only one writer. Returns a
+ * descriptor that appends to the new file, which the caller closes.
+ */
+RF_NODISCARD int rf_file_replace(int dir_fd, const char *name, struct rf_slice contents);
+
+#endif

@@ -1,0 +1,55 @@
+/* SPDX-License-Identifier: MIT */
+#include "core/reconcile/group_change.h"
+
+#include <string.h>
+
+#include "core/base/text.h"
+
+static bool has_same_drains(const struct rf_source_group *a, const struct rf_source_group *b)
+{
+    bool is_same = a->drains_count == b->drains_count;
+    for (size_t i = 0; is_same && i < a->drains_count; i++) {
+        is_same = strcmp(a->drains[i].id, b->drains[i].id) == 0 &&
+                  rf_text_is_equal(a->drains[i].reason, b->drains[i].reason) &&
+                  a->drains[i].since_ms == b->drains[i].since_ms;
+    }
+    return is_same;
+}
+
+static bool has_id(const struct rf_source_event *event, const char *id)
+{
+    for (size_t i = 0; i < event->count; i++) {
+        if (strcmp(event->members[i].id, id) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool rf_group_change_find(const struct rf_source_group *before, const struct rf_source_group *after,
+                          struct rf_group_change *ret_change)
+{
+    size_t start = 0;
+    size_t before_end = before->count;
+    size_t after_end = after->count;
+    while (start < before_end && start < after_end &&
+           rf_member_is_equal(&before->members[start], &after->members[start])) {
+        start++;
+    }
+    while (start < before_end && start < after_end &&
+           rf_member_is_equal(&before->members[before_end - 1], &after->members[after_end - 1])) {
+        before_end--;
+        after_end--;
+    }
+    if (before_end - start > RF_GROUP_CHANGE_SPAN_MAX || !has_same_drains(before, after)) {
+        return false;
+    }
+    *ret_change = (struct rf_group_change){
+        .put = {.members = after->members + start, .count = after_end - start}};
+    for (size_t i = start; i < before_end; i++) {
+        if (!has_id(&ret_change->put, before->members[i].id)) {
+            ret_change->removed[ret_change->removed_count++] = before->members[i].id;
+        }
+    }
+    return true;
+}

@@ -1,0 +1,837 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * reconciler.c - validates the members that sources report, and stores them in the member table.
+ *
+ * An external source (etcd or Kubernetes) can "claim" a group. The claiming source with the highest
+ * precedence owns the group, and the members of other sources are "displaced", that is, left out
+ * (claims.h). To get such members back later, the reconciler asks their source for a "snapshot" of
+ * all its members (source.h). Before a member is stored, any "drain mark" is applied to it: an
+ * operator's order to keep the member out of its ring (drains.h).
+ */
+#include "core/reconcile/reconciler.h"
+
+#include <errno.h>
+#include <string.h>
+#include <xxhash.h>
+
+#include "core/base/assert.h"
+#include "core/base/clock.h"
+#include "core/base/text.h"
+#include "core/reconcile/group_change.h"
+#include "core/ring/arcs.h"
+
+RF_COUNTERS_INFO(rf_reconciler_counters_info, RF_RECONCILER_COUNTERS);
+
+/* In the placements v1 and crc32, the weight is a number of ring points. A weight below this was
+ * probably meant as a relative weight, so it causes a warning. */
+enum { POINTS_LIKELY_MIN = 10 };
+
+/* Returns true if `reason` was not yet logged for `id`, and the rate limit allows a line. The pair
+ * then counts as logged. `id` is a member id or a group name. */
+static bool should_log(struct rf_reconciler *reconciler, const char *id, const char *reason)
+{
+    uint64_t hash = XXH3_64bits_withSeed(reason, strlen(reason), XXH3_64bits(id, strlen(id)));
+    uint64_t *logged = &reconciler->logged[hash % RF_RECONCILER_LOGGED_COUNT];
+    if (*logged == hash ||
+        !rf_log_admit(&reconciler->log_limit, rf_clock_ns(), RF_RECONCILER_LINES_MAX, 60)) {
+        return false;
+    }
+    *logged = hash;
+    return true;
+}
+
+static void log_refused(struct rf_reconciler *reconciler, const char *id,
+                        const struct rf_error *err)
+{
+    rf_counter_add(&reconciler->counters.members_refused, 1);
+    if (should_log(reconciler, id, err->text)) {
+        char quoted[RF_QUOTE_SIZE];
+        rf_log(&reconciler->log, RF_LOG_WARN,
+               "member_refused id=%s refused_count=%llu reason=\"%s\" text=\"the member is left "
+               "out of the catalog until this is fixed\"",
+               rf_text_quote(id, quoted),
+               (unsigned long long)rf_counter_get(&reconciler->counters.members_refused),
+               err->text);
+    }
+}
+
+static void log_capped(struct rf_reconciler *reconciler, const char *id, uint32_t weight)
+{
+    rf_counter_add(&reconciler->counters.members_capped, 1);
+    if (should_log(reconciler, id, "capped")) {
+        rf_log(&reconciler->log, RF_LOG_WARN,
+               "member_capped id=%s weight=%u used=%d text=\"the weight exceeds the maximum\"",
+               RF_QUOTED(id), weight, RF_REPLICAS_MAX);
+    }
+}
+
+static void track_go_registry(struct rf_reconciler *reconciler, const char *id, bool is_go)
+{
+    const uint64_t hash = XXH3_64bits(id, strlen(id));
+    uint64_t *slot = &reconciler->go_registries[hash % RF_RECONCILER_GO_COUNT];
+    if (is_go || *slot == hash) {
+        *slot = is_go ? hash : 0;
+    }
+}
+
+/* Returns the id of a registry that runs the legacy Go implementation, or NULL. Only the registries
+ * in the ring of RF_REGISTRY_GROUP are considered. */
+static const char *find_go_registry(const struct rf_reconciler *reconciler,
+                                    const struct rf_catalog *catalog)
+{
+    const struct rf_group *group =
+        rf_catalog_group(catalog, RF_REGISTRY_GROUP, strlen(RF_REGISTRY_GROUP));
+    bool is_any_known = false;
+    for (size_t i = 0; i < RF_RECONCILER_GO_COUNT; i++) {
+        is_any_known |= reconciler->go_registries[i] != 0;
+    }
+    RF_TREE_EACH(struct rf_member, member, group != NULL && is_any_known ? group->members : NULL) {
+        const uint64_t hash = XXH3_64bits(member->id, strlen(member->id));
+        if (rf_member_is_in_ring(member) &&
+            reconciler->go_registries[hash % RF_RECONCILER_GO_COUNT] == hash) {
+            return member->id;
+        }
+    }
+    return NULL;
+}
+
+/* Warns about a registry whose default placement differs from ours. */
+static void log_default_placement(struct rf_reconciler *reconciler,
+                                  const struct rf_member *registry, const char *announced)
+{
+    const bool is_go = announced == NULL && registry->weight == RF_REPLICAS_GO;
+    const char *theirs = is_go ? rf_placement_name(RF_PLACEMENT_CRC32) : announced;
+    const char *ours = RF_PLACEMENT_SPEC_TEXT(reconciler->default_spec);
+    track_go_registry(reconciler, registry->id, is_go);
+    if (theirs != NULL && strcmp(theirs, ours) != 0 &&
+        should_log(reconciler, registry->id, theirs)) {
+        rf_log(&reconciler->log, RF_LOG_WARN,
+               "placement_differs id=%s theirs=%s ours=%s text=\"clients get different owners for "
+               "the same key: %s\"",
+               RF_QUOTED(registry->id), RF_QUOTED(theirs), ours,
+               is_go ? "in a cluster with a Go registry, start this registry with -placement crc32"
+                     : "start all registries with the same -placement");
+    }
+}
+
+/* Logs that a group enters or leaves panic mode, in which unhealthy members stay in the ring. The
+ * line bypasses the rate limit, because warnings about the group's failing members may have just
+ * exhausted that limit. */
+static void log_panic(void *context, const char *group, bool is_panic)
+{
+    const struct rf_reconciler *reconciler = context;
+    if (is_panic) {
+        rf_log(&reconciler->log, RF_LOG_WARN,
+               "group_panic group=%s text=\"too few members are healthy, so unhealthy ones stay in "
+               "the ring: "
+               "inspect the health check and the dependencies of the service\"",
+               RF_QUOTED(group));
+    } else {
+        rf_log(&reconciler->log, RF_LOG_INFO, "group_panic_ended group=%s", RF_QUOTED(group));
+    }
+}
+
+static void log_ignored(struct rf_reconciler *reconciler, const char *id,
+                        const struct rf_error *err)
+{
+    if (should_log(reconciler, id, err->text)) {
+        rf_log(&reconciler->log, RF_LOG_WARN,
+               "tag_ignored id=%s reason=\"%s\" text=\"the invalid tag is ignored\"", RF_QUOTED(id),
+               err->text);
+    }
+}
+
+/* Warns if the member has reached the maximum number of ring points of its placement. That is the
+ * case if `weight - 1` gives as many points as `weight`. */
+static void log_excess_weight(struct rf_reconciler *reconciler, const struct rf_member *member,
+                              struct rf_placement_spec spec)
+{
+    if (!member->has_weight || member->weight < 2 || rf_placement_counts_by_group(spec.placement)) {
+        return;
+    }
+    const struct rf_weighted_member pair[] = {{.weight = member->weight},
+                                              {.weight = member->weight - 1}};
+    uint32_t points[2];
+    if (rf_placement_spec_count_points(spec, pair, 2, points, NULL) == 0 &&
+        points[0] == points[1] && should_log(reconciler, member->id, "heavy")) {
+        rf_log(&reconciler->log, RF_LOG_WARN,
+               "member_capped id=%s weight=%u points=%u text=\"this is the maximum number of "
+               "points in placement %s: use smaller weights\"",
+               RF_QUOTED(member->id), member->weight, points[0], rf_placement_name(spec.placement));
+    }
+}
+
+/* A reported member, after convert() has validated it and prepared it for the member table. */
+struct candidate {
+    struct rf_member member;
+    /* The version of this member that is now in the member table, as it was before any drain mark
+     * was applied. It is set only if `is_listed`, and is valid until the table changes. */
+    struct rf_member before;
+    bool is_listed;
+    uint32_t capped_weight; /* the reported weight if it exceeds the maximum; otherwise 0 */
+    const char *default_placement;
+    struct rf_placement_spec spec; /* the placement that the member requests */
+    struct rf_error ignored[3];    /* why tags were ignored */
+    size_t ignored_count;
+    char output[RF_OUTPUT_SIZE_MAX + 1];
+    char output_before[RF_OUTPUT_SIZE_MAX + 1];
+};
+
+/* Reads the gossip tags that affect placement. If a tag has an invalid value, the tag is ignored
+ * but the member is accepted, because older services may use the same tag names for other
+ * purposes. */
+static void read_placement_tags(const struct rf_member *reported, const struct rf_tag_notes *notes,
+                                struct candidate *candidate)
+{
+    struct rf_member *member = &candidate->member;
+    struct rf_error *err = candidate->ignored;
+    if (reported->placement != NULL &&
+        rf_placement_spec_parse(reported->placement, &candidate->spec, err) < 0) {
+        err++;
+    } else {
+        member->placement = reported->placement;
+    }
+    member->hash_key = reported->hash_key;
+    if (member->hash_key != NULL && rf_member_check(member, err) < 0) {
+        member->hash_key = NULL;
+        err++;
+    }
+    if (notes->invalid_weight != NULL) {
+        (void)rf_error_set(err++, -EINVAL, "weight %s: allowed 1..%d; replicas=0 drains",
+                           RF_QUOTED(notes->invalid_weight), RF_REPLICAS_MAX);
+    }
+    candidate->ignored_count = (size_t)(err - candidate->ignored);
+}
+
+static void cap_weight(struct candidate *candidate, uint32_t *weight)
+{
+    if (*weight > RF_REPLICAS_MAX) {
+        candidate->capped_weight = *weight;
+        *weight = RF_REPLICAS_MAX;
+    }
+}
+
+/* Sets the candidate's `failure`, `output` and `in_panic`. `in_panic` keeps an unhealthy member in
+ * the ring. It is copied from the member's previous version, and rf_reconciler_update_panic
+ * recomputes it before the member table is committed. */
+static void read_health(const struct rf_member *reported, struct candidate *candidate)
+{
+    struct rf_member *member = &candidate->member;
+    member->failure = reported->is_unhealthy ? reported->failure : RF_FAILURE_ERROR;
+    member->in_panic = member->is_unhealthy && rf_member_state_is_active(member->state) &&
+                       candidate->is_listed && candidate->before.in_panic;
+    if ((member->is_unhealthy || reported->reason == RF_REASON_EXPIRED) &&
+        reported->output != NULL && reported->output[0] != '\0') {
+        const size_t size = strnlen(reported->output, RF_OUTPUT_SIZE_MAX);
+        memcpy(candidate->output, reported->output, size);
+        candidate->output[size] = '\0';
+        rf_text_clean(candidate->output);
+        member->output = candidate->output;
+    }
+}
+
+static enum rf_member_reason reason_of(const struct rf_member *member, bool is_replacement,
+                                       bool was_unhealthy)
+{
+    if (member->state == RF_MEMBER_FAILED) {
+        return RF_REASON_CRASHED;
+    }
+    if (member->state == RF_MEMBER_LEFT || member->state == RF_MEMBER_LEAVING) {
+        return RF_REASON_STOPPED;
+    }
+    if (member->is_unhealthy) {
+        return RF_REASON_CHECK_FAILED;
+    }
+    if (member->state == RF_MEMBER_DRAINING) {
+        return RF_REASON_DRAINING;
+    }
+    if (is_replacement) {
+        return RF_REASON_REPLACED;
+    }
+    return was_unhealthy ? RF_REASON_RECOVERED : RF_REASON_REGISTERED;
+}
+
+/* Sets `reason` and `since_ms` of a member whose source does not report them. `before` is the
+ * member's previous version, or NULL. */
+static void derive_reason(const struct rf_member *before, struct rf_member *member)
+{
+    const bool is_replacement = before != NULL && (member->reason == RF_REASON_REPLACED ||
+                                                   before->source != member->source ||
+                                                   strcmp(before->addr, member->addr) != 0);
+    if (before != NULL && !is_replacement && before->state == member->state &&
+        before->is_unhealthy == member->is_unhealthy) {
+        member->reason = before->reason;
+        member->since_ms = before->since_ms;
+        return;
+    }
+    member->reason = reason_of(member, is_replacement,
+                               before != NULL && before->is_unhealthy &&
+                                   rf_member_state_is_running(before->state));
+    member->since_ms = rf_clock_wall_ns() / RF_MS;
+}
+
+static struct rf_drains *drains_of(struct rf_reconciler *reconciler, const struct rf_member *member)
+{
+    return rf_source_kinds[member->source].has_fencing_tokens ? &reconciler->source_drains
+                                                              : &reconciler->drains;
+}
+
+/* Validates `reported`, and converts it for the member table. `notes` describes the member's gossip
+ * tags, and may be NULL. Returns -ENOENT if the member has no group, and -EINVAL if the member is
+ * invalid. */
+static int convert(struct rf_reconciler *reconciler, const struct rf_member *reported,
+                   const struct rf_tag_notes *notes, struct candidate *ret_candidate,
+                   struct rf_error *err)
+{
+    static const struct rf_tag_notes no_notes;
+    notes = notes != NULL ? notes : &no_notes;
+    if (reported->group == NULL) {
+        return -ENOENT;
+    }
+    struct rf_member *member = &ret_candidate->member;
+    *member = *reported;
+    /* Clear these fields, so that an invalid value in one of them does not make rf_member_check
+     * refuse the whole member. read_placement_tags and read_health fill them in afterwards. */
+    member->placement = member->hash_key = member->output = NULL;
+    ret_candidate->default_placement = notes->default_placement;
+    ret_candidate->capped_weight = 0;
+    cap_weight(ret_candidate, &member->weight);
+    cap_weight(ret_candidate, &member->replicas_tag);
+    if (member->weight == 0 && rf_member_state_is_active(member->state)) {
+        member->state = RF_MEMBER_DRAINING;
+    }
+    if (rf_member_check(member, err) < 0) {
+        return -EINVAL;
+    }
+    if (notes->invalid_replicas != NULL) {
+        return rf_error_set(err, -EINVAL, "member %s: replicas %s: expected a number from 0 to %d",
+                            RF_QUOTED(member->id), RF_QUOTED(notes->invalid_replicas),
+                            RF_REPLICAS_MAX);
+    }
+    ret_candidate->is_listed =
+        rf_member_table_find(reconciler->table, member->group, member->id, &ret_candidate->before);
+    if (ret_candidate->is_listed) {
+        rf_drains_revert(drains_of(reconciler, &ret_candidate->before), &ret_candidate->before,
+                         ret_candidate->output_before);
+    }
+    ret_candidate->spec = reconciler->default_spec;
+    read_placement_tags(reported, notes, ret_candidate);
+    read_health(reported, ret_candidate);
+    if (member->since_ms == 0) {
+        derive_reason(ret_candidate->is_listed ? &ret_candidate->before : NULL, member);
+    }
+    return 0;
+}
+
+int rf_reconciler_admit(struct rf_reconciler *reconciler, const struct rf_member *reported,
+                        struct rf_error *err)
+{
+    struct candidate candidate;
+    const int code = convert(reconciler, reported, NULL, &candidate, err);
+    if (code < 0) {
+        return code == -ENOENT ? 0 : code;
+    }
+    const int conflict =
+        rf_claims_admit(&reconciler->claims, reported->group, reported->source, err);
+    return conflict < 0 ? conflict
+                        : rf_member_table_check_put(reconciler->table, &candidate.member, err);
+}
+
+/* Puts a member into the table, and logs any warnings. Errors: see rf_member_table_put. */
+static int store(struct rf_reconciler *reconciler, uint8_t source,
+                 const struct candidate *candidate, struct rf_error *err)
+{
+    const struct rf_member *member = &candidate->member;
+    for (size_t i = 0; i < candidate->ignored_count; i++) {
+        log_ignored(reconciler, member->id, &candidate->ignored[i]);
+    }
+    log_excess_weight(reconciler, member, candidate->spec);
+    struct rf_member listed = *member;
+    rf_drains_apply(drains_of(reconciler, member), &listed);
+    const int code = rf_member_table_put_from(reconciler->table, source, &listed, err);
+    if (code < 0) {
+        return code;
+    }
+    if (candidate->capped_weight != 0) {
+        log_capped(reconciler, member->id, candidate->capped_weight);
+    }
+    if (rf_member_is_in_ring(member) && strcmp(member->group, RF_REGISTRY_GROUP) == 0) {
+        log_default_placement(reconciler, member, candidate->default_placement);
+    }
+    return 0;
+}
+
+/* ---- precedence between sources ---- */
+
+enum { RANK_NONE = 2 * RF_MEMBER_SOURCES_COUNT };
+
+/* If several sources report the same group and id, the member with the lowest rank is stored. */
+static int rank_of(int source, enum rf_member_state state)
+{
+    return source + (rf_member_state_is_running(state) ? 0 : RF_MEMBER_SOURCES_COUNT);
+}
+
+static bool can_find(const struct rf_reconciler_source *state)
+{
+    return state->source != NULL && state->source->find != NULL;
+}
+
+/* Looks in the sources other than `source` for a member with this group and id whose rank is lower
+ * (better) than `rank`. Stores the best one in the table, in place of the member from `source`.
+ * Returns whether a member was stored. Does nothing if an external source owns the group. */
+static bool hand_over(struct rf_reconciler *reconciler, uint8_t source, int rank, const char *group,
+                      const char *id)
+{
+    if (rf_claims_owner(&reconciler->claims, group) != RF_CLAIM_NONE) {
+        return false;
+    }
+    bool is_replaced = false;
+    for (uint8_t other = 0; other < (uint8_t)RF_MEMBER_SOURCES_COUNT; other++) {
+        struct rf_reconciler_source *state = &reconciler->sources[other];
+        struct rf_member reported;
+        struct candidate candidate;
+        if (other == source || !can_find(state) ||
+            !state->source->find(state->source, group, id, &reported) ||
+            rank_of(other, reported.state) >= rank ||
+            convert(reconciler, &reported, NULL, &candidate, NULL) < 0) {
+            continue;
+        }
+        if (store(reconciler, other, &candidate, NULL) < 0) {
+            state->has_omissions = true;
+        } else {
+            rank = rank_of(other, reported.state);
+            is_replaced = true;
+        }
+    }
+    return is_replaced;
+}
+
+static void remove_member(struct rf_reconciler *reconciler, uint8_t source,
+                          const struct rf_member *reported)
+{
+    const char *group = reported->group;
+    if (group == NULL) {
+        return;
+    }
+    rf_claims_forget(&reconciler->claims, source, group, reported->id);
+    if (rf_member_table_source(reconciler->table, group, reported->id) == source &&
+        !hand_over(reconciler, source, RANK_NONE, group, reported->id)) {
+        (void)rf_member_table_remove(reconciler->table, group, reported->id);
+    }
+}
+
+/* Returns whether the candidate may be stored. If another source has a member with the same group
+ * and id in the table, the member with the lower rank wins. The loser may be needed later, when the
+ * winner is gone. If the loser's source has no `find` callback, only a snapshot can bring the loser
+ * back, so this function sets that source's `has_omissions`. */
+static bool takes_precedence(struct rf_reconciler *reconciler, uint8_t source,
+                             const struct candidate *candidate)
+{
+    const struct rf_member *member = &candidate->member;
+    const int other = candidate->is_listed
+                          ? rf_member_table_source(reconciler->table, member->group, member->id)
+                          : source;
+    if (other == source) {
+        return true;
+    }
+    const bool wins = rank_of(source, member->state) < rank_of(other, candidate->before.state);
+    struct rf_reconciler_source *loser = &reconciler->sources[wins ? other : source];
+    loser->has_omissions |= !can_find(loser);
+    return wins;
+}
+
+static enum rf_member_source external_of(const struct rf_reconciler *reconciler, uint8_t source)
+{
+    const struct rf_source *interface = reconciler->sources[source].source;
+    return interface != NULL ? interface->external : RF_CLAIM_NONE;
+}
+
+/* Records that `member` is left out because its group belongs to another source. If the member has
+ * left or failed, its record is removed instead. Returns false if out of memory. */
+static bool displace(struct rf_reconciler *reconciler, uint8_t source,
+                     const struct rf_member *member)
+{
+    if (!rf_member_state_is_running(member->state)) {
+        rf_claims_forget(&reconciler->claims, source, member->group, member->id);
+        return true;
+    }
+    const enum rf_member_source owner = rf_claims_owner(&reconciler->claims, member->group);
+    const struct rf_member_table_sums sums = rf_member_table_sums(reconciler->table, member->group);
+    /* If all of the owning source's members in this group have left or failed, that source should
+     * give up the group so that `member` can be listed. Ask it for a snapshot: is_claimed() then
+     * sees the displaced member, and ends the claim. */
+    for (uint8_t i = 0; i < (uint8_t)RF_MEMBER_SOURCES_COUNT; i++) {
+        reconciler->sources[i].needs_snapshot |=
+            external_of(reconciler, i) == owner && sums.is_departed;
+    }
+    rf_counter_add(&reconciler->counters.members_displaced, 1);
+    if (should_log(reconciler, member->id, member->group)) {
+        rf_log(&reconciler->log, RF_LOG_WARN,
+               "member_displaced id=%s group=%s source=%s group_source=%s text=\"a group has one "
+               "source, so the member is left out: register it there, or in another group\"",
+               RF_QUOTED(member->id), RF_QUOTED(member->group),
+               rf_member_source_name(member->source), rf_member_source_name(owner));
+    }
+    return rf_claims_displace(&reconciler->claims, source, member);
+}
+
+/* ---- events ---- */
+
+/* Returns false if an allocation failed. */
+static bool put(struct rf_reconciler *reconciler, uint8_t source, const struct rf_member *reported,
+                const struct rf_tag_notes *notes)
+{
+    struct rf_error err = {0};
+    struct candidate candidate;
+    int code = convert(reconciler, reported, notes, &candidate, &err);
+    if (code == 0 &&
+        rf_claims_admit(&reconciler->claims, reported->group, reported->source, NULL) < 0) {
+        return displace(reconciler, source, &candidate.member);
+    }
+    if (code == -ENOENT || (code == 0 && !takes_precedence(reconciler, source, &candidate))) {
+        return true;
+    }
+    code = code < 0 ? code : store(reconciler, source, &candidate, &err);
+    if (code == -ENOMEM) {
+        return false;
+    }
+    if (code < 0) {
+        log_refused(reconciler, reported->id, &err);
+        remove_member(reconciler, source, reported);
+    } else if (!rf_member_state_is_running(reported->state)) {
+        (void)hand_over(reconciler, source, rank_of(source, reported->state), reported->group,
+                        reported->id);
+    }
+    return true;
+}
+
+/* Returns false if an allocation failed. */
+static bool put_drain(struct rf_reconciler *reconciler, const struct rf_drain *drain)
+{
+    struct rf_member member;
+    char output[RF_OUTPUT_SIZE_MAX + 1];
+    if (!rf_member_table_find(reconciler->table, drain->group, drain->id, &member) ||
+        rf_source_kinds[member.source].has_fencing_tokens) {
+        return rf_drains_put(&reconciler->drains, drain);
+    }
+    const uint8_t source =
+        (uint8_t)rf_member_table_source(reconciler->table, drain->group, drain->id);
+    rf_drains_revert(&reconciler->drains, &member, output);
+    /* The drain mark holds the member's state from before the drain. Restoring that state in the
+     * member table can fail, so the mark is removed only afterwards. */
+    if (drain->is_lifted) {
+        return rf_member_table_put_from(reconciler->table, source, &member, NULL) >= 0 &&
+               rf_drains_put(&reconciler->drains, drain);
+    }
+    if (!rf_drains_put(&reconciler->drains, drain)) {
+        return false;
+    }
+    rf_drains_apply(&reconciler->drains, &member);
+    return rf_member_table_put_from(reconciler->table, source, &member, NULL) >= 0;
+}
+
+bool rf_reconciler_update_panic(struct rf_reconciler *reconciler)
+{
+    return rf_member_table_update_panic(reconciler->table, log_panic, reconciler);
+}
+
+/* Returns false if an allocation failed. */
+static bool put_all(struct rf_reconciler *reconciler, uint8_t source,
+                    const struct rf_source_event *event)
+{
+    bool complete = true;
+    for (size_t i = 0; i < event->count; i++) {
+        const struct rf_tag_notes *notes = event->notes != NULL ? &event->notes[i] : NULL;
+        complete = put(reconciler, source, &event->members[i], notes) && complete;
+    }
+    return complete;
+}
+
+struct sweep {
+    struct rf_reconciler *reconciler;
+    uint8_t source;
+};
+
+static void on_sweep(void *context, const char *group, const char *id)
+{
+    const struct sweep *sweep = context;
+    (void)hand_over(sweep->reconciler, sweep->source, RANK_NONE, group, id);
+}
+
+static void on_takeover(void *context, const char *group, const char *id)
+{
+    struct rf_reconciler *reconciler = context;
+    const uint8_t source = (uint8_t)rf_member_table_source(reconciler->table, group, id);
+    struct rf_member member;
+    if (rf_member_table_find(reconciler->table, group, id, &member) &&
+        rf_claims_admit(&reconciler->claims, group, member.source, NULL) < 0 &&
+        !displace(reconciler, source, &member)) {
+        reconciler->sources[source].needs_snapshot = true;
+    }
+}
+
+/* Empties a group whose owning source has changed. Members that were displaced from the group may
+ * now be allowed in it. The reconciler has kept only the names of those members, so it asks their
+ * sources for a snapshot. */
+static void change_owner(struct rf_reconciler *reconciler, const char *group)
+{
+    for (uint8_t i = 0; i < (uint8_t)RF_MEMBER_SOURCES_COUNT; i++) {
+        const enum rf_member_source external = external_of(reconciler, i);
+        if (rf_claims_admit(&reconciler->claims, group, external, NULL) == 0) {
+            reconciler->sources[i].needs_snapshot |=
+                rf_claims_forget(&reconciler->claims, i, group, NULL);
+        }
+    }
+    rf_member_table_mark(reconciler->table);
+    rf_member_table_sweep_group(reconciler->table, group, on_takeover, reconciler);
+    rf_member_table_set_origin(reconciler->table, group, (struct rf_group_origin){0});
+}
+
+/* Whether the source `external` claims the group. If all members in its report have left or failed,
+ * it claims the group only as long as no other source has members there. */
+static bool is_claimed(struct rf_reconciler *reconciler, enum rf_member_source external,
+                       const struct rf_source_group *group)
+{
+    bool has_only_departed = group->count > 0;
+    for (size_t i = 0; has_only_departed && i < group->count; i++) {
+        has_only_departed = !rf_member_state_is_running(group->members[i].state);
+    }
+    if (!has_only_departed) {
+        return group->is_claimed;
+    }
+    return rf_claims_owner(&reconciler->claims, group->name) == external
+               ? !rf_claims_displaces(&reconciler->claims, group->name)
+               : rf_member_table_sums(reconciler->table, group->name).members_count == 0;
+}
+
+/* Applies an external source's report of one group. `previous` is that source's previous report, or
+ * NULL. If an allocation fails, returns false and does not store the reported fencing token,
+ * because the group may lack members. */
+static bool put_group(struct rf_reconciler *reconciler, uint8_t source,
+                      const struct rf_source_group *previous, const struct rf_source_group *group)
+{
+    struct rf_claims *claims = &reconciler->claims;
+    const enum rf_member_source external = external_of(reconciler, source);
+    const enum rf_member_source before = rf_claims_owner(claims, group->name);
+    rf_claims_forget(claims, source, group->name, NULL);
+    const bool claims_group = is_claimed(reconciler, external, group);
+    if (!rf_claims_set(claims, group->name, external, claims_group)) {
+        return false;
+    }
+    const enum rf_member_source owner = rf_claims_owner(claims, group->name);
+    if (owner != before) {
+        change_owner(reconciler, group->name);
+    }
+    struct rf_group_change change = {
+        .put = {.members = group->members, .count = claims_group ? group->count : 0}};
+    const bool is_small =
+        previous != NULL && before == external && owner == external &&
+        rf_member_table_sums(reconciler->table, group->name).members_count == previous->count &&
+        rf_group_change_find(previous, group, &change);
+    bool complete = is_small || !rf_source_kinds[external].has_fencing_tokens ||
+                    rf_drains_put_group(&reconciler->source_drains, group->name, group->drains,
+                                        group->drains_count);
+    rf_member_table_mark(reconciler->table);
+    complete = put_all(reconciler, source, &change.put) && complete;
+    for (size_t i = 0; i < change.removed_count; i++) {
+        (void)rf_member_table_remove(reconciler->table, group->name, change.removed[i]);
+    }
+    if (owner == external) {
+        if (!is_small) {
+            rf_member_table_sweep_group(reconciler->table, group->name, NULL, NULL);
+        }
+        rf_member_table_set_origin(
+            reconciler->table, group->name,
+            (struct rf_group_origin){external, complete ? group->fencing_token : 0});
+    }
+    return complete;
+}
+
+static bool apply_snapshot(struct rf_reconciler *reconciler, uint8_t source,
+                           const struct rf_source_event *event)
+{
+    struct rf_reconciler_source *state = &reconciler->sources[source];
+    *state = (struct rf_reconciler_source){.source = state->source};
+    if (external_of(reconciler, source) != RF_CLAIM_NONE) {
+        return true;
+    }
+    rf_claims_forget(&reconciler->claims, source, NULL, NULL);
+    rf_member_table_mark(reconciler->table);
+    bool complete = put_all(reconciler, source, event);
+    /* The sweep removes the members that are not in the snapshot. After a failed allocation it is
+     * skipped, so those members stay until the next snapshot. */
+    if (complete) {
+        (void)rf_member_table_sweep_from(reconciler->table, source, on_sweep,
+                                         &(struct sweep){reconciler, source});
+    }
+    /* Some members of the snapshot lost to another source's member with the same id. The sweep has
+     * changed the member table since then, so try those members again. */
+    if (state->has_omissions) {
+        state->has_omissions = false;
+        complete = put_all(reconciler, source, event) && complete;
+    }
+    return complete;
+}
+
+bool rf_reconciler_apply(struct rf_reconciler *reconciler, uint8_t source,
+                         const struct rf_source_event *event)
+{
+    RF_ASSERT(source < RF_MEMBER_SOURCES_COUNT);
+    for (size_t i = 0; i < RF_MEMBER_SOURCES_COUNT; i++) {
+        reconciler->sources[i].wants_snapshot |= reconciler->sources[i].has_omissions;
+    }
+    switch (event->kind) {
+    case RF_SOURCE_UPSERT:
+        return put_all(reconciler, source, event);
+    case RF_SOURCE_SNAPSHOT:
+        return apply_snapshot(reconciler, source, event);
+    case RF_SOURCE_DRAIN:
+        return put_drain(reconciler, &event->drain);
+    case RF_SOURCE_GROUP:
+        return put_group(reconciler, source, event->before, event->group);
+    case RF_SOURCE_REMOVE:
+        for (size_t i = 0; i < event->count; i++) {
+            remove_member(reconciler, source, &event->members[i]);
+        }
+        break;
+    }
+    return true;
+}
+
+void rf_reconciler_fini(struct rf_reconciler *reconciler)
+{
+    rf_claims_fini(&reconciler->claims);
+    rf_drains_fini(&reconciler->drains);
+    rf_drains_fini(&reconciler->source_drains);
+}
+
+/* Logs that the group's placement has changed, or that its members have begun to request different
+ * placements. `before` is NULL for a new group. These lines are not rate-limited, because each is
+ * logged only at the moment of the change, and a suppressed line would be lost. */
+static void log_placement_change(const struct rf_reconciler *reconciler,
+                                 const struct rf_group *before, const struct rf_group *group)
+{
+    if (group->spec_conflicts_count > 0 && (before == NULL || before->spec_conflicts_count == 0)) {
+        rf_log(
+            &reconciler->log, RF_LOG_WARN,
+            "placement_disputed group=%s used=%s spec_conflicts_count=%zu text=\"its members "
+            "request different placements, and the majority wins: give all the same -placement\"",
+            RF_QUOTED(group->name), group->spec_text, group->spec_conflicts_count);
+    }
+    if (before != NULL && before->in_ring_count > 0 &&
+        rf_placement_spec_compare(before->spec, group->spec) != 0) {
+        rf_log(&reconciler->log, RF_LOG_INFO,
+               "placement_changed group=%s from=%s to=%s text=\"its keys get new owners\"",
+               RF_QUOTED(group->name), before->spec_text, group->spec_text);
+    }
+}
+
+/* Warns that `go_id`, a registry of the legacy Go implementation, ignores the group's placement.
+ * Groups that use `default_spec` are skipped, because log_default_placement warns about those. */
+static void log_go_mismatch(struct rf_reconciler *reconciler, const struct rf_group *group,
+                            const char *go_id)
+{
+    if (group->in_ring_count > 0 && group->spec.placement != RF_PLACEMENT_CRC32 &&
+        rf_placement_spec_compare(group->spec, reconciler->default_spec) != 0 &&
+        should_log(reconciler, group->name, group->spec_text)) {
+        rf_log(&reconciler->log, RF_LOG_WARN,
+               "placement_differs id=%s group=%s theirs='crc32' ours=%s text=\"clients get "
+               "different owners for the same key: a Go registry ignores the tag placement, so do "
+               "not query it for this group\"",
+               RF_QUOTED(go_id), RF_QUOTED(group->name), group->spec_text);
+    }
+}
+
+/* Returns a member with too few ring points for a fair share of the keys, or NULL. If the placement
+ * hashes member ids, that is a member with a weight below POINTS_LIKELY_MIN. Otherwise it is a
+ * member that owns no keys. `before` is the group's previous version, or NULL. Members that have
+ * not changed since that version may be skipped. */
+static const struct rf_member *find_light(const struct rf_group *before,
+                                          const struct rf_group *group)
+{
+    const bool is_by_id = rf_placement_is_by_id(group->spec.placement);
+    if (group->in_ring_count < 2 ||
+        (!is_by_id && (group->ring == NULL || (before != NULL && before->ring == group->ring)))) {
+        return NULL;
+    }
+    if (!is_by_id && rf_ring_members_count(group->ring) == group->in_ring_count) {
+        for (size_t i = 0; i < rf_ring_slots_count(group->ring); i++) {
+            if (rf_ring_share(group->ring, (uint16_t)i) == 0 &&
+                rf_group_slot(group, (uint16_t)i) != NULL) {
+                return rf_group_slot(group, (uint16_t)i);
+            }
+        }
+        return NULL;
+    }
+    const bool is_delta = is_by_id && before != NULL && before->in_ring_count > 1;
+    struct rf_tree_cursor cursor =
+        rf_group_members(group, rf_slice("", 0), is_delta ? before->version : 0);
+    for (const struct rf_member *member; (member = rf_group_next(&cursor)) != NULL;) {
+        if (rf_member_is_in_ring(member) &&
+            (is_by_id ? member->weight < POINTS_LIKELY_MIN : rf_group_share(group, member) == 0)) {
+            return member;
+        }
+    }
+    return NULL;
+}
+
+/* Warns about a member that gets too few keys. Only one member is named, because a wrong weight
+ * setting usually affects the entire group. */
+static void log_low_weight(struct rf_reconciler *reconciler, const struct rf_group *before,
+                           const struct rf_group *group)
+{
+    const bool is_by_id = rf_placement_is_by_id(group->spec.placement);
+    const struct rf_member *member = find_light(before, group);
+    if (member != NULL &&
+        should_log(reconciler, group->name, is_by_id ? "few points" : "no keys")) {
+        rf_log(&reconciler->log, RF_LOG_WARN,
+               "member_light id=%s group=%s placement=%s weight=%u text=\"%s\"",
+               RF_QUOTED(member->id), RF_QUOTED(group->name), group->spec_text, member->weight,
+               is_by_id ? "this weight is a number of points, too few for a fair share: the "
+                          "default is 1000, and 2000 gets twice the keys"
+                        : "it has no keys: give it a hash key or address that no other member "
+                          "has, and a weight nearer to theirs");
+    }
+}
+
+static void log_omitted(struct rf_reconciler *reconciler, const struct rf_group *before,
+                        const struct rf_group *group)
+{
+    const size_t old_count = before != NULL ? before->omitted_count : 0;
+    if (group->omitted_count > old_count) {
+        rf_counter_add(&reconciler->counters.members_refused, group->omitted_count - old_count);
+    }
+    if (group->omitted_count > 0 && old_count == 0) {
+        rf_log(&reconciler->log, RF_LOG_WARN,
+               "group_too_large group=%s omitted_count=%zu text=\"%s "
+               "until the ring fits: use smaller weights, or raise -max-ring-memory on all "
+               "registries\"",
+               RF_QUOTED(group->name), group->omitted_count,
+               rf_group_is_partial(group) ? "it is unavailable here"
+                                          : "its heaviest members are left out");
+    } else if (group->omitted_count == 0 && old_count > 0) {
+        rf_log(&reconciler->log, RF_LOG_INFO, "group_fits group=%s", RF_QUOTED(group->name));
+    }
+}
+
+void rf_reconciler_log_groups(struct rf_reconciler *reconciler, const struct rf_catalog *before,
+                              const struct rf_catalog *after)
+{
+    const char *go_id = find_go_registry(reconciler, after);
+    const bool is_go_new = go_id != NULL && find_go_registry(reconciler, before) == NULL;
+    for (struct rf_tree_diff diff = rf_tree_compare(before->groups, after->groups);
+         rf_tree_diff_next(&diff);) {
+        if (diff.after == NULL) {
+            continue;
+        }
+        log_placement_change(reconciler, diff.before, diff.after);
+        log_low_weight(reconciler, diff.before, diff.after);
+        log_omitted(reconciler, diff.before, diff.after);
+        if (go_id != NULL) {
+            log_go_mismatch(reconciler, diff.after, go_id);
+        }
+    }
+    RF_TREE_EACH(struct rf_group, group, is_go_new ? after->groups : NULL) {
+        log_go_mismatch(reconciler, group, go_id);
+    }
+}

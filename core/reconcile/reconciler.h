@@ -1,0 +1,119 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * reconciler.h - applies the events of all sources to the member table of the next catalog.
+ *
+ * The table depends on what the sources currently report, never on the order of their events. An
+ * invalid member is left out, even if an earlier version of it was valid. Each refusal is counted
+ * in a metric, and is logged once per member and reason.
+ *
+ * If several sources report the same group and id, a running member wins over a member that has
+ * left or failed. In a tie, the source with the lowest index wins. An external source (etcd or
+ * Kubernetes) can "claim" a group, which then has only the members of that source (claims.h).
+ *
+ * A source's "snapshot" is an event that lists all of its members (source.h).
+ */
+#ifndef RF_CORE_RECONCILE_RECONCILER_H
+#define RF_CORE_RECONCILE_RECONCILER_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "core/base/log.h"
+#include "core/catalog/member_table.h"
+#include "core/metrics/counters.h"
+#include "core/reconcile/claims.h"
+#include "core/reconcile/drains.h"
+#include "core/reconcile/source.h"
+
+enum {
+    /* The number of slots in `logged`, a direct-mapped cache of the (member, reason) pairs for
+     * which a warning was already logged. A collision only causes a warning to be logged again. */
+    RF_RECONCILER_LOGGED_COUNT = 4096,
+    /* The maximum number of log lines per minute. The cache `logged` alone does not limit them,
+     * because reasons contain text from other nodes and may all differ. A suppressed line is tried
+     * again when a source next reports the member. */
+    RF_RECONCILER_LINES_MAX = 60,
+    /* Slots in the direct-mapped cache of registries that run the legacy Go implementation. */
+    RF_RECONCILER_GO_COUNT = 64,
+};
+
+/* X(field, metric family, label values): see core/metrics/counters.h. `history_failing` is written
+ * by the thread that saves the history file, not by the reconciler thread. */
+#define RF_RECONCILER_COUNTERS(X)                                    \
+    X(members_refused, regfast_members_limited_total, "refused")     \
+    X(members_capped, regfast_members_limited_total, "capped")       \
+    X(members_displaced, regfast_members_limited_total, "displaced") \
+    X(objects_malformed, regfast_members_limited_total, "malformed") \
+    X(history_failing, regfast_data_dir_failing, "history")
+
+RF_COUNTERS_STRUCT(rf_reconciler_counters, RF_RECONCILER_COUNTERS);
+
+enum { RF_RECONCILER_COUNTERS_COUNT = RF_COUNTERS_COUNT(RF_RECONCILER_COUNTERS) };
+
+extern const struct rf_counter_info rf_reconciler_counters_info[RF_RECONCILER_COUNTERS_COUNT];
+
+struct rf_reconciler_source {
+    struct rf_source *source; /* borrowed; may be NULL */
+    /* A member of this source was left out, because another source has a member with the same group
+     * and id. Only a new snapshot of this source can bring the member back. Applying that snapshot
+     * clears the flag. */
+    bool has_omissions;
+    /* An event was applied after `has_omissions` was set. The omitted member might now be accepted,
+     * so the caller should fetch a snapshot of this source. */
+    bool wants_snapshot;
+    /* The caller must fetch a snapshot of this source. Either a group has a new owning source, or
+     * this source may have to give up its claim on a group. */
+    bool needs_snapshot;
+};
+
+/*
+ * Allocated by the caller, cache-line aligned. Set the first three fields and `sources[i].source`,
+ * and zero the rest. Threads: the reconciler thread; any thread may read the counters.
+ */
+struct rf_reconciler {
+    struct rf_member_table *table; /* borrowed */
+    struct rf_log log;
+    struct rf_placement_spec default_spec; /* this registry's default placement */
+    struct rf_reconciler_counters counters;
+    uint64_t logged[RF_RECONCILER_LOGGED_COUNT];
+    uint64_t go_registries[RF_RECONCILER_GO_COUNT]; /* hashes of the Go registries' ids */
+
+    struct rf_log_limit log_limit;
+    struct rf_reconciler_source sources[RF_MEMBER_SOURCES_COUNT];
+    struct rf_claims claims;
+    struct rf_drains drains; /* drain marks that the registries store themselves */
+    /* The drain marks that an external source (etcd) reports together with its groups. */
+    struct rf_drains source_drains;
+};
+
+/* Frees the reconciler's claims and drain marks, but not the member table. */
+void rf_reconciler_fini(struct rf_reconciler *reconciler);
+
+/*
+ * Applies an event of the source with index `source`, without committing the member table. A
+ * removal or a snapshot affects only the members of that source.
+ *
+ * Returns false if an allocation failed. The table may then lack a change until a snapshot of the
+ * source is applied. The caller should also fetch a snapshot from each source that has
+ * `wants_snapshot` or `needs_snapshot` set, since sources do not repeat members that were left out.
+ */
+bool rf_reconciler_apply(struct rf_reconciler *reconciler, uint8_t source,
+                         const struct rf_source_event *event);
+
+/* Checks whether an upsert of `reported` would be accepted now. Changes nothing and logs nothing.
+ * Errors: RF_ELIMIT, -EEXIST, -EINVAL. */
+RF_NODISCARD int rf_reconciler_admit(struct rf_reconciler *reconciler,
+                                     const struct rf_member *reported, struct rf_error *err);
+
+/* Decides for each changed group whether it is in panic mode, in which unhealthy members stay in
+ * the ring. Call it before each commit of the table. Returns false if out of memory. */
+bool rf_reconciler_update_panic(struct rf_reconciler *reconciler);
+
+/* Logs the placement changes and conflicts in the new catalog `after`. If a registry of the legacy
+ * Go implementation is in the cluster, warns about the groups whose placement that registry would
+ * ignore. Also warns about members that get almost no keys, and about members that are left out
+ * because their ring is too large. */
+void rf_reconciler_log_groups(struct rf_reconciler *reconciler, const struct rf_catalog *before,
+                              const struct rf_catalog *after);
+
+#endif

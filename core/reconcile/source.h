@@ -1,0 +1,138 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * source.h - the interface through which members reach the reconciler.
+ *
+ * A source reports which members exist and how current that knowledge is. It applies no policy: the
+ * reconciler validates members, enforces limits and builds the rings.
+ *
+ * A source does its I/O on a thread of its own and queues events. The reconciler thread polls the
+ * source's descriptor and calls the functions below, so an event crosses threads only once.
+ *
+ * To add a source, embed a struct rf_source in the source's own struct. Add its address to the
+ * array that tools/registry/registry.c passes to rf_reconciler_thread_start. net/source/gossip.c is
+ * an example. A source that reports whole groups uses net/source/mirror.h.
+ */
+#ifndef RF_CORE_RECONCILE_SOURCE_H
+#define RF_CORE_RECONCILE_SOURCE_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "core/catalog/catalog.h"
+#include "core/value/drain.h"
+#include "core/value/source.h"
+
+/* Tag values of a gossip node that struct rf_member cannot hold. Each may be NULL. */
+struct rf_tag_notes {
+    const char *invalid_replicas;  /* the tag `replicas`, if invalid; the member is refused */
+    const char *invalid_weight;    /* the tag `weight`, if invalid; only the tag is ignored */
+    const char *default_placement; /* only nodes that are registries have this tag */
+};
+
+/* Everything that an external source, Kubernetes or etcd, reports for one group. */
+struct rf_source_group {
+    const char *name;
+    /* If true, this source claims the group for itself, even if `members` is empty. Members that
+     * sources with a lower precedence (core/value/source.h) report for the group are then left out.
+     * If false, `members` is empty. If all of `members` have left or failed, the claim is dropped
+     * as soon as another source has members in the group. */
+    bool is_claimed;
+    const struct rf_member *members; /* ids are unique; mirror.c sets `group` and `source` */
+    size_t count;
+    /* The group's drain marks, with which an operator takes members out of the ring. Only etcd sets
+     * them. The drain marks that the registries store themselves do not apply to members from
+     * etcd. */
+    const struct rf_drain *drains;
+    size_t drains_count;
+    uint64_t fencing_token; /* 0: none; at most RF_FENCING_TOKEN_MAX */
+};
+
+enum rf_source_event_kind {
+    RF_SOURCE_UPSERT,   /* these members are new or have changed */
+    RF_SOURCE_REMOVE,   /* these members are gone; only `group` and `id` are read */
+    RF_SOURCE_SNAPSHOT, /* all members of this source; replaces its earlier events */
+    /* Sets or lifts a drain mark, which takes a member out of its ring. After an RF_SOURCE_SNAPSHOT
+     * event, the source sends all marks again. */
+    RF_SOURCE_DRAIN,
+    /* Replaces one group. If a source sends these events, its RF_SOURCE_SNAPSHOT event has no
+     * members. The source follows that event with an RF_SOURCE_GROUP event for each group. */
+    RF_SOURCE_GROUP,
+};
+
+/*
+ * An event borrows from the source until the next call of `next` or `snapshot`.
+ *
+ * The source need not validate the members, and all their strings but `id` may be NULL. A member
+ * without a group offers no service, and stays out of the catalog. The reconciler caps each
+ * member's weight, and sanitizes its health check output. It marks an alive or leaving member as
+ * draining if the weight is 0.
+ *
+ * If a member's `since_ms` is 0, the reconciler derives `since_ms` and `reason` by comparing the
+ * member with its previous version. Even then, the source may set `reason` to RF_REASON_REPLACED,
+ * to report that a new process has taken over the id. The source must report each replacement only
+ * once, because each report resets `since_ms`.
+ */
+struct rf_source_event {
+    enum rf_source_event_kind kind;
+    const struct rf_member *members;
+    const struct rf_tag_notes *notes; /* gossip only: one for each member */
+    size_t count;
+    struct rf_drain drain;               /* set for RF_SOURCE_DRAIN, which has no members */
+    const struct rf_source_group *group; /* set for RF_SOURCE_GROUP */
+    /* Optional. The `group` of the source's previous RF_SOURCE_GROUP event for the same group name.
+     * The reconciler uses it to skip unchanged members. It must be NULL if the source has sent a
+     * snapshot since that event. */
+    const struct rf_source_group *before;
+};
+
+/* Threads: the functions are called on the reconciler thread only. */
+struct rf_source {
+    /* Becomes readable when `next` may have an event, or the result of `freshness` has changed. */
+    int fd;
+
+    /* Only an external source (etcd or Kubernetes) sets these two fields. Other sources leave them
+     * 0 and NULL. Apart from snapshots, an external source sends only RF_SOURCE_GROUP events. */
+    enum rf_member_source external;
+    void (*describe)(struct rf_source *source, struct rf_external_status *ret_status);
+
+    /* Pops the next event without blocking. Returns 1, or 0 if there is none.
+     * Errors: -ENOMEM an event was lost; the reconciler then calls `snapshot`. */
+    int (*next)(struct rf_source *source, struct rf_source_event *ret_event);
+
+    /* Writes an RF_SOURCE_SNAPSHOT event to *ret_event, and returns 0. May wait briefly for the
+     * source's thread. If it returns a negative error code, the reconciler tries again later. */
+    int (*snapshot)(struct rf_source *source, struct rf_source_event *ret_event);
+
+    /* Optional. Finds a member of this source, in any state. If two sources report the same group
+     * and id, the catalog has the member of only one of them. When that member goes away, the
+     * reconciler calls `find` on the other source to get the replacement at once. *ret_member is
+     * valid until the next call of any function of this source. */
+    bool (*find)(struct rf_source *source, const char *group, const char *id,
+                 struct rf_member *ret_member);
+
+    /* Optional. How current the members are, as of the last event that `next` returned. */
+    struct rf_freshness (*freshness)(const struct rf_source *source);
+
+    /* Optional; at most one source sets it. Returns the threshold for panic mode, in percent. If a
+     * smaller share of a group's members is healthy, the members whose health check timed out stay
+     * in the ring. */
+    unsigned (*panic_threshold)(const struct rf_source *source);
+
+    /* Optional housekeeping. Called about once a second, after pending changes are published. */
+    void (*tick)(struct rf_source *source);
+
+    /* Optional. Called each time that the reconciler has processed the pending events. `catalog` is
+     * the published catalog, and is valid until the next call. Returns the time (rf_clock_ns) by
+     * which the source wants to be called again, or UINT64_MAX for no deadline. */
+    uint64_t (*published)(struct rf_source *source, const struct rf_catalog *catalog);
+
+    /* The reconciler sets these callbacks. A source that accepts writes calls them to ask whether a
+     * member or a group would be accepted. See rf_reconciler_admit and rf_claims_admit. */
+    int (*admit)(void *context, const struct rf_member *member, struct rf_error *err);
+    int (*admit_group)(void *context, const char *group, enum rf_member_source source,
+                       struct rf_error *err);
+    void *admit_context;
+};
+
+#endif

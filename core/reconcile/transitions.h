@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * transitions.h - logs and counts "exits", which are members going out of service.
+ *
+ * Exits are found by comparing each catalog with the next, so all sources are treated alike. If
+ * another source takes over a member without a gap, that is not an exit.
+ */
+#ifndef RF_CORE_RECONCILE_TRANSITIONS_H
+#define RF_CORE_RECONCILE_TRANSITIONS_H
+
+#include "core/base/log.h"
+#include "core/catalog/catalog.h"
+
+/* The maximum number of log lines per minute. Warnings and other lines each have this limit, so
+ * that the many lines of a deployment cannot suppress the warning about a crash. */
+enum { RF_TRANSITION_LINES_MAX = 200 };
+
+struct rf_transitions;
+
+/* Threads: all functions run on the thread that builds the catalogs. */
+struct rf_transitions *rf_transitions_new(const struct rf_log *log);
+void rf_transitions_free(struct rf_transitions *transitions); /* accepts NULL */
+
+/*
+ * Records the differences between two catalogs, and sets `after->exits` to the exit counters. Call
+ * it once for each catalog, before publishing it. If an allocation fails, the new counts appear in
+ * a later catalog.
+ * Cost: O(log members) for each changed member, plus a copy of the counts if a member has exited.
+ */
+void rf_transitions_record(struct rf_transitions *transitions, const struct rf_catalog *before,
+                           struct rf_catalog *after, uint64_t now_ns);
+
+#endif

@@ -1,0 +1,73 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * source.h - the kinds of source from which members come, and what sets each kind apart.
+ *
+ * Gossip and leases share their groups. Every other source is external: it follows another server
+ * and reports whole groups, which then have no other members. docs/CONTRIBUTING.md explains how to
+ * add one.
+ */
+#ifndef RF_CORE_VALUE_SOURCE_H
+#define RF_CORE_VALUE_SOURCE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* How a member has registered. The values are those of the binary protocol. */
+enum rf_member_source {
+    RF_MEMBER_GOSSIP,
+    RF_MEMBER_LEASE,
+    RF_MEMBER_ETCD, /* by a lease that is stored in etcd, or by a key of its own */
+    RF_MEMBER_KUBERNETES,
+    RF_MEMBER_SOURCES_COUNT,
+};
+
+enum {
+    RF_FIRST_EXTERNAL_SOURCE = RF_MEMBER_LEASE + 1,
+    RF_EXTERNAL_SOURCES_COUNT = RF_MEMBER_SOURCES_COUNT - RF_FIRST_EXTERNAL_SOURCE,
+};
+
+/* X(value, name, server, precedence, has_fencing_tokens): see struct rf_source_kind. The registry
+ * runs each source by its `rf_NAME_driver` (net/source/driver.h). */
+#define RF_EXTERNAL_SOURCES(X)               \
+    X(RF_MEMBER_ETCD, etcd, "etcd", 1, true) \
+    X(RF_MEMBER_KUBERNETES, kubernetes, "Kubernetes", 2, false)
+
+struct rf_source_kind {
+    const char *server;  /* that an external source follows, for messages */
+    const char *file;    /* in the data directory, for the groups of an external source */
+    unsigned precedence; /* the highest gets a group that several report; 0: not external */
+    /* Its groups have fencing tokens. Their owners must then depend on nothing but the source, so
+     * the registries' panic threshold, drain marks and memory limits do not change them. */
+    bool has_fencing_tokens;
+};
+
+/* Both are indexed by enum rf_member_source. */
+extern const struct rf_source_kind rf_source_kinds[RF_MEMBER_SOURCES_COUNT];
+extern const char *const rf_member_source_names[RF_MEMBER_SOURCES_COUNT];
+
+/* "gossip", "lease", the name of an external source, or "unknown". */
+const char *rf_member_source_name(enum rf_member_source source);
+
+/* Also true for a source of a later release. */
+static inline bool rf_source_is_external(enum rf_member_source source)
+{
+    return source > RF_MEMBER_LEASE;
+}
+
+enum { RF_EXTERNAL_TEXT_SIZE = 512 };
+
+/* An external source, as of up to a second ago. Zeroed: it is off. The texts are printable. */
+struct rf_external_status {
+    bool is_on;
+    bool is_save_failing;
+    uint64_t age_ms;  /* since its groups were last known to be current, or since the start */
+    uint64_t version; /* its revision or resource version; 0: unknown */
+    uint64_t groups_count;
+    char error[RF_EXTERNAL_TEXT_SIZE];     /* why it cannot be used; empty: it can */
+    uint64_t skipped_count;                /* malformed objects since the start */
+    char skipped[RF_EXTERNAL_TEXT_SIZE];   /* the last within an hour, with the reason */
+    uint64_t displaced_count;              /* running members of other sources in its groups */
+    char displaced[RF_EXTERNAL_TEXT_SIZE]; /* one of them */
+};
+
+#endif

@@ -1,0 +1,73 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * member.h - the messages of the binary protocol that carry a member: the record in lists and
+ * watches, REGISTER and DEREGISTER. The conventions of wire.h apply, except that a decoded member
+ * has copies of its strings.
+ */
+#ifndef RF_CORE_WIRE_MEMBER_H
+#define RF_CORE_WIRE_MEMBER_H
+
+#include "core/value/lease.h"
+#include "core/value/meta.h"
+#include "core/wire/wire.h"
+
+enum {
+    /* Of frames. */
+    RF_WIRE_LEASE_REQUEST_SIZE_MAX = RF_WIRE_HEADER_SIZE + RF_WIRE_MEMBER_SIZE_MAX,
+    RF_WIRE_LEASE_REPLY_SIZE_MAX = RF_WIRE_HEADER_SIZE + 11 + RF_WIRE_ERROR_TEXT_SIZE_MAX,
+};
+
+enum rf_wire_lease_result {
+    RF_WIRE_LEASE_CONFIRMED = 0,
+    RF_WIRE_LEASE_RENEWED = 1,     /* the heartbeat of a held lease */
+    RF_WIRE_LEASE_UNCONFIRMED = 2, /* stored: send it to the next registry too */
+    RF_WIRE_LEASE_SUPERSEDED = 3,  /* stored as the standby of a greater instance */
+    RF_WIRE_LEASE_CONFLICT = 4,    /* a gossiping member has the name, or a Go registry is alive */
+    RF_WIRE_LEASE_DELETED = 5,
+    RF_WIRE_LEASE_INVALID = 6,
+};
+
+/* Must not be copied: the strings of `request` point into `texts`. */
+struct rf_wire_lease_request {
+    struct rf_lease_request request; /* RF_LEASE_PUT or RF_LEASE_DELETE; not validated */
+    enum rf_wire_op op;
+    bool is_held;
+    char texts[RF_WIRE_MEMBER_TEXTS_SIZE];
+};
+
+struct rf_wire_lease_reply {
+    enum rf_wire_lease_result result;
+    uint64_t instance;
+    uint16_t ttl_s;
+    struct rf_slice message; /* may be empty; at most RF_WIRE_ERROR_TEXT_SIZE_MAX bytes */
+};
+
+/* Encodes the record of a valid, resolved member, and returns its size. */
+size_t rf_wire_member_encode(uint8_t out[RF_WIRE_MEMBER_SIZE_MAX], const struct rf_member *member);
+
+/* Decodes the record at the start of `bytes`, and returns its size. 0: it is truncated, or has an
+ * unknown flag or a NUL in a string. The member is not validated. */
+size_t rf_wire_member_decode(struct rf_slice bytes, struct rf_wire_member *ret);
+
+/* `op` is RF_WIRE_REGISTER, RF_WIRE_DEREGISTER or a variant of them. Errors: RF_EMALFORMED. */
+RF_NODISCARD int rf_wire_lease_request_decode(uint8_t op, const uint8_t *payload, size_t size,
+                                              struct rf_wire_lease_request *ret,
+                                              struct rf_error *err);
+
+/* The operation that carries all of a PUT or DELETE. */
+enum rf_wire_op rf_wire_lease_op(const struct rf_lease_request *request);
+
+/* Encodes as much of a valid PUT or DELETE as `op` carries, and returns the size of the frame. */
+size_t rf_wire_lease_request_encode(uint8_t out[RF_WIRE_LEASE_REQUEST_SIZE_MAX], enum rf_wire_op op,
+                                    uint32_t request_id, const struct rf_lease_request *request,
+                                    bool is_held);
+
+/* Returns the size of the frame. */
+size_t rf_wire_lease_reply_encode(uint8_t out[RF_WIRE_LEASE_REPLY_SIZE_MAX], enum rf_wire_op op,
+                                  uint32_t request_id, const struct rf_wire_lease_reply *reply);
+
+/* Errors: RF_EMALFORMED. */
+RF_NODISCARD int rf_wire_lease_reply_decode(const uint8_t *payload, size_t size,
+                                            struct rf_wire_lease_reply *ret, struct rf_error *err);
+
+#endif

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * handlers.h - the routes under /v1, as described in docs/reference/http-grpc.md.
+ */
+#ifndef RF_NET_API_V1_HANDLERS_H
+#define RF_NET_API_V1_HANDLERS_H
+
+#include "net/rpc/router.h"
+
+/* v1.c: reads */
+rf_handler rf_v1_match, rf_v1_match_many, rf_v1_owners, rf_v1_explain;
+rf_handler rf_v1_groups, rf_v1_group, rf_v1_member, rf_v1_openapi;
+
+/* registration.c: PUT and DELETE /v1/groups/{group}/members/{id} */
+rf_handler rf_v1_registration;
+
+/* operations.c: drains, and the history of changes. rf_v1_drain handles PUT and DELETE. */
+rf_handler rf_v1_drain, rf_v1_drains, rf_v1_group_history, rf_v1_history;
+
+/* proxy.c: for reverse proxies, as docs/guides/proxies.md uses them */
+rf_handler rf_v1_route;   /* the owner of a forwarded request's key, in headers */
+rf_handler rf_v1_traefik; /* for Traefik's HTTP provider */
+
+#endif

@@ -1,0 +1,130 @@
+/* SPDX-License-Identifier: MIT */
+#include "net/outbound/curl.h"
+
+#include <dlfcn.h>
+#include <errno.h>
+#include <pthread.h>
+
+#include "core/base/assert.h"
+#include "core/base/clock.h"
+
+struct rf_curl rf_curl;
+
+#ifdef RF_STATIC
+#define FIND(name) found->name = curl_##name;
+static const char *find_functions(struct rf_curl *found)
+{
+    RF_CURL_FUNCTIONS(FIND)
+    return NULL;
+}
+#else
+#define FIND(name) &&(found->name = dlsym(library, "curl_" #name)) != NULL
+/* Returns NULL, or the reason for a failure. */
+static const char *find_functions(struct rf_curl *found)
+{
+    void *library = dlopen("libcurl.so.4", RTLD_NOW);
+    return library != NULL RF_CURL_FUNCTIONS(FIND) ? NULL : dlerror();
+}
+#endif
+
+static int load(struct rf_error *err)
+{
+    struct rf_curl found;
+    const char *reason = find_functions(&found);
+    if (reason != NULL) {
+        return rf_error_set(err, -ELIBACC, "cannot load libcurl: %s; install libcurl", reason);
+    }
+    const CURLcode code = found.global_init(CURL_GLOBAL_DEFAULT);
+    if (code != CURLE_OK) {
+        return rf_error_set(err, -ELIBACC, "cannot initialize libcurl: %s",
+                            found.easy_strerror(code));
+    }
+    rf_curl = found;
+    return 0;
+}
+
+int rf_curl_load(struct rf_error *err)
+{
+    static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+    pthread_mutex_lock(&lock);
+    const int code = rf_curl.global_init != NULL ? 0 : load(err);
+    pthread_mutex_unlock(&lock);
+    return code;
+}
+
+#define SET(option, value) RF_TRANSFER_SET(transfer, option, value)
+
+bool rf_transfer_open(struct rf_transfer *transfer, CURLM *multi,
+                      const struct rf_transfer_config *config)
+{
+    *transfer = (struct rf_transfer){.easy = rf_curl.easy_init(), .multi = multi};
+    for (const char *const *header = config->headers; *header != NULL; header++) {
+        struct curl_slist *headers = rf_curl.slist_append(transfer->headers, *header);
+        if (headers == NULL) {
+            return false;
+        }
+        transfer->headers = headers;
+    }
+    /* libcurl before 7.87 refuses these two options. */
+    (void)SET(QUICK_EXIT, 1L); /* otherwise closing waits for a stuck DNS lookup */
+    (void)(config->ca_file != NULL && SET(CA_CACHE_TIMEOUT, 0L)); /* to notice a rotated CA */
+    return SET(URL, config->url) && SET(PATH_AS_IS, 1L) && SET(PROXY, "") && SET(NOSIGNAL, 1L) &&
+           SET(HTTP_VERSION,
+               config->http_version != 0 ? config->http_version : CURL_HTTP_VERSION_1_1) &&
+           SET(HTTPHEADER, transfer->headers) && SET(USERAGENT, "regfast/" RF_VERSION) &&
+           (config->token == NULL ||
+            (SET(HTTPAUTH, (long)CURLAUTH_BEARER) && SET(XOAUTH2_BEARER, config->token))) &&
+           SET(SSLVERSION, (long)CURL_SSLVERSION_TLSv1_2) &&
+           (config->ca_file == NULL ||
+            (SET(CAINFO, config->ca_file) && SET(CAPATH, (char *)NULL))) &&
+           SET(TIMEOUT_MS, (long)config->timeout_ms) &&
+           SET(CONNECTTIMEOUT_MS, (long)config->connect_timeout_ms) &&
+           (config->on_header == NULL ||
+            (SET(HEADERFUNCTION, config->on_header) && SET(HEADERDATA, config->context))) &&
+           SET(WRITEFUNCTION, config->on_body) && SET(WRITEDATA, config->context) &&
+           SET(ERRORBUFFER, transfer->error) && SET(PRIVATE, transfer) &&
+           (multi == NULL || rf_curl.multi_add_handle(multi, transfer->easy) == CURLM_OK);
+}
+
+void rf_transfer_close(struct rf_transfer *transfer)
+{
+    /* libcurl accepts NULL, and an easy handle that was not added. */
+    (void)rf_curl.multi_remove_handle(transfer->multi, transfer->easy);
+    rf_curl.easy_cleanup(transfer->easy);
+    rf_curl.slist_free_all(transfer->headers);
+    *transfer = (struct rf_transfer){0};
+}
+
+long rf_transfer_info(const struct rf_transfer *transfer, CURLINFO info)
+{
+    long value = 0;
+    (void)rf_curl.easy_getinfo(transfer->easy, info, &value); /* or it stays 0 */
+    return value;
+}
+
+void rf_transfers_wait(CURLM *multi, struct pollfd *fds, size_t count, uint64_t until_ns)
+{
+    RF_ASSERT(count <= RF_TRANSFERS_FDS_MAX && until_ns != UINT64_MAX);
+    struct curl_waitfd extra[RF_TRANSFERS_FDS_MAX];
+    for (size_t i = 0; i < count; i++) {
+        extra[i] = (struct curl_waitfd){.fd = fds[i].fd, .events = CURL_WAIT_POLLIN};
+    }
+    const int timeout_ms = rf_timeout_ms(until_ns, rf_clock_ns());
+    if (rf_curl.multi_poll(multi, extra, (unsigned)count, timeout_ms, NULL) != CURLM_OK) {
+        (void)poll(fds, count, timeout_ms); /* libcurl refuses NULL, or is out of memory */
+    }
+}
+
+bool rf_transfers_run(CURLM *multi)
+{
+    int count;
+    const CURLMcode code = rf_curl.multi_perform(multi, &count);
+    for (const CURLMsg *end; (end = rf_curl.multi_info_read(multi, &count)) != NULL;) {
+        struct rf_transfer *transfer;
+        if (rf_curl.easy_getinfo(end->easy_handle, CURLINFO_PRIVATE, &transfer) == CURLE_OK) {
+            transfer->is_done = true;
+            transfer->result = end->data.result;
+        }
+    }
+    return code == CURLM_OK;
+}

@@ -1,0 +1,114 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * layout.h - the keys that regfast keeps in etcd, and their JSON values.
+ *
+ * A key is PREFIX/KIND/GROUP/ID, or PREFIX/seals/GROUP. In GROUP, "/" is written "%2F" and "%" is
+ * written "%25". ID is the rest of the key, verbatim. docs/internals/etcd.md shows the values.
+ *
+ * A member can have several "instances", such as its old and its new process during a restart. Each
+ * has an instance number. The instance with the highest number is listed as the member. The second
+ * highest is the "standby", which takes over when the listed instance ends.
+ */
+#ifndef RF_NET_SOURCE_ETCD_LAYOUT_H
+#define RF_NET_SOURCE_ETCD_LAYOUT_H
+
+#include "core/ring/placement.h"
+#include "core/value/lease.h"
+
+enum {
+    RF_ETCD_PREFIX_SIZE_MAX = 255,
+    RF_ETCD_KEY_SIZE = RF_ETCD_PREFIX_SIZE_MAX + 16 + 4 * RF_NAME_SIZE_MAX, /* with the NUL */
+    RF_ETCD_VALUE_SIZE_MAX = 32 * 1024,
+    RF_ETCD_NUMBERS_MAX = 32,
+};
+
+enum rf_etcd_kind {
+    /* These three kinds decide which member owns a lookup key. They are "sealed": after a change to
+     * them, a registry writes a new "seal", the etcd key that holds the group's fencing token
+     * (seals.h). */
+    RF_ETCD_MEMBER, /* "members" */
+    RF_ETCD_DRAIN,  /* "drains" */
+    RF_ETCD_CHECK,  /* "checks": a member's health, as the registries have checked it */
+    /* The remaining kinds are not sealed. */
+    RF_ETCD_STANDBY,  /* "standbys": the instance that takes over when the member ends */
+    RF_ETCD_ENDED,    /* "ended": why the member ended, and which instances were deleted */
+    RF_ETCD_VOTES,    /* "votes": each registry's result of a member's health check */
+    RF_ETCD_REGISTRY, /* "registries": one key for each registry that runs health checks */
+    RF_ETCD_SEAL,     /* "seals": one key for each group, with the id "" */
+};
+
+enum { RF_ETCD_KINDS_COUNT = RF_ETCD_SEAL + 1 };
+
+static inline bool rf_etcd_kind_is_sealed(enum rf_etcd_kind kind)
+{
+    return kind <= RF_ETCD_CHECK;
+}
+
+struct rf_etcd_name {
+    enum rf_etcd_kind kind;
+    char group[RF_NAME_SIZE_MAX + 1];
+    char id[RF_NAME_SIZE_MAX + 1];
+};
+
+/* Identifies the contents of a group's "members", "drains" and "checks" keys. It is the sum of one
+ * hash for each key, or 0 if the group has no such keys. */
+typedef unsigned __int128 rf_etcd_digest;
+
+/* The parsed value of a key. The comments say which kinds use a field. Unused fields are 0. */
+struct rf_etcd_value {
+    /*
+     * RF_ETCD_MEMBER: the member's registration, without `group` and `id`. If a service wrote the
+     *     key directly to etcd, `instance` and `ttl_s` are 0, and there is no `check`.
+     * RF_ETCD_DRAIN: `output` is the reason for the drain.
+     * RF_ETCD_CHECK: `is_unhealthy`, `failure`, `output` and `instance`. The key is ignored
+     *     unless `instance` is the member's current instance.
+     * RF_ETCD_STANDBY: as RF_ETCD_MEMBER.
+     * RF_ETCD_ENDED: `instance` is the listed instance that ended last, or 0 if there is none.
+     *     `ttl_s` is the longest TTL of the ended instances.
+     * RF_ETCD_VOTES: `instance` is the instance that was checked.
+     */
+    struct rf_lease fields;
+    /* The Unix time of the last change of state, or 0 if unknown. Used in "members", "standbys",
+     * "drains" and "checks" keys. */
+    uint64_t since_ms;
+    /* The reason for the last change of state. Used in "members", "standbys", "checks" and "ended"
+     * keys. */
+    enum rf_member_reason reason;
+    /* For members and standbys: true if the client chose the instance number, and false if a
+     * registry chose it. */
+    bool is_numbered;
+
+    /* For RF_ETCD_ENDED, the numbers of the instances that clients have deleted, oldest first. For
+     * RF_ETCD_VOTES, one check result for each registry, encoded as in lease/votes.c. */
+    const uint64_t *numbers;
+    size_t numbers_count; /* at most RF_ETCD_NUMBERS_MAX */
+
+    /* Only RF_ETCD_SEAL uses the remaining fields. */
+    uint64_t token; /* the fencing token, 1..RF_FENCING_TOKEN_MAX */
+    rf_etcd_digest digest;
+    struct rf_placement_spec placement; /* the default, for members that request no placement */
+};
+
+/* Formats a key in `buffer`, and returns it as a slice. `id` is ignored for RF_ETCD_SEAL. */
+struct rf_slice rf_etcd_key_format(const char *prefix, enum rf_etcd_kind kind, const char *group,
+                                   const char *id, char buffer[RF_ETCD_KEY_SIZE]);
+
+/* Splits a key into its kind, group and id. Errors: -ENOENT if the key is not under `prefix`, or
+ * its kind is unknown; -EINVAL if the group or id is invalid. */
+RF_NODISCARD int rf_etcd_key_parse(const char *prefix, struct rf_slice key,
+                                   struct rf_etcd_name *ret_name, struct rf_error *err);
+
+/* Encodes a value as JSON. Equal values give equal texts. The caller frees the text. Returns NULL
+ * if out of memory. */
+char *rf_etcd_value_format(enum rf_etcd_kind kind, const struct rf_etcd_value *value);
+
+/*
+ * Parses and validates a value. The result depends on nothing but `kind` and `text`.
+ * Ownership: the caller frees *ret_value. It is a single allocation of *ret_size bytes, which
+ * includes the strings. Errors: -EINVAL, -ENOMEM.
+ */
+RF_NODISCARD int rf_etcd_value_parse(enum rf_etcd_kind kind, struct rf_slice text,
+                                     struct rf_etcd_value **ret_value, size_t *ret_size,
+                                     struct rf_error *err);
+
+#endif

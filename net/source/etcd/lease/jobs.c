@@ -1,0 +1,451 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * A "job" performs one write to etcd (jobs.h). Its "plan" lists the changes to the etcd keys
+ * (plan.h). The plan is computed from the "store", this registry's copy of those keys.
+ *
+ * Until a job's transaction has succeeded, the job is planned again after every response from etcd.
+ * Each plan uses the current store and the results of the job's earlier calls. So the same code
+ * handles a conflict, an expired etcd lease and a call with an unknown outcome.
+ */
+#include "net/source/etcd/lease/jobs.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "core/base/clock.h"
+#include "core/base/text.h"
+#include "net/source/etcd/lease/commit.h"
+
+enum {
+    /* JOB_TIMEOUT_MS, EXTENSION_MS, CALL_TIMEOUT_MS and SHOW_WAIT_MS must add up to less than
+     * RF_WRITE_TIMEOUT_MS, the time for which a client's request waits for its write. */
+    /* A job's initial deadline is this long after its creation. After its deadline, a job is not
+     * planned again. */
+    JOB_TIMEOUT_MS = 4000,
+    /* A job's deadline is extended by this time when the job first requests an etcd lease. Under
+     * overload, this lets started jobs complete instead of failing halfway. */
+    EXTENSION_MS = 1000,
+    CALL_TIMEOUT_MS = 3000,
+    /* How long a job waits for lookups to show its write. It must exceed RF_ETCD_SEAL_WAIT_MS, the
+     * longest time for which a change waits for its fencing token before it is published. */
+    SHOW_WAIT_MS = 1500,
+    /* If the watch on etcd goes down, jobs wait this long for it to recover before they fail. */
+    AWAY_WAIT_MS = 1000,
+    FAILURES_MAX = 8,
+    /* At most this many unused etcd leases are being revoked at a time. Further unused etcd leases
+     * are left to expire. */
+    REVOCATIONS_MAX = 1024,
+    WARNING_INTERVAL_S = 10,
+};
+
+struct rf_etcd_job *rf_etcd_job_new(enum rf_etcd_task task, const struct rf_lease_order *order)
+{
+    struct rf_etcd_job *job =
+        malloc(sizeof(*job) + rf_fields_size(rf_lease_fields, &order->request.lease));
+    if (job == NULL) {
+        return NULL;
+    }
+    *job = (struct rf_etcd_job){
+        .task = task, .order = *order, .deadline_ns = rf_clock_ns() + JOB_TIMEOUT_MS * RF_MS};
+    char *at = job->texts;
+    rf_fields_put(rf_lease_fields, &job->order.request.lease, &at);
+    return job;
+}
+
+/* ---- states ---- */
+
+static struct rf_etcd_job *first(const struct rf_etcd_jobs *jobs, enum rf_etcd_job_state state)
+{
+    return RF_LIST_FIRST(&jobs->lists[state], struct rf_etcd_job, link);
+}
+
+static void move(struct rf_etcd_job *job, enum rf_etcd_job_state state)
+{
+    rf_list_remove(&job->jobs->lists[job->state], &job->link);
+    job->state = state;
+    rf_list_append(&job->jobs->lists[state], &job->link);
+}
+
+void rf_etcd_jobs_add(struct rf_etcd_jobs *jobs, struct rf_etcd_job *job, uint64_t hash)
+{
+    job->jobs = jobs;
+    job->state = RF_ETCD_JOB_READY;
+    struct rf_hash_table_link *last = rf_hash_table_find(&jobs->last_by_name, hash);
+    if (last != NULL) {
+        RF_CONTAINER(last, struct rf_etcd_job, by_name)->successor = job;
+        rf_hash_table_remove(&jobs->last_by_name, last);
+        job->state = RF_ETCD_JOB_BEHIND;
+    }
+    job->is_in_order = rf_hash_table_reserve(&jobs->last_by_name);
+    if (job->is_in_order) {
+        rf_hash_table_insert(&jobs->last_by_name, &job->by_name, hash);
+    }
+    rf_list_append(&jobs->lists[job->state], &job->link);
+}
+
+static bool activate(struct rf_etcd_job *job)
+{
+    struct rf_etcd_jobs *jobs = job->jobs;
+    if (!job->is_active && jobs->active_count < RF_ETCD_JOBS_ACTIVE_MAX) {
+        jobs->active[jobs->active_count++] = job;
+        job->is_active = true;
+    }
+    return job->is_active;
+}
+
+/* Unblocks the jobs that wait for `job`. The next job of the same member becomes ready. If `job`
+ * was active, the oldest job in RF_ETCD_JOB_QUEUED becomes active in its place. */
+static void make_way(struct rf_etcd_job *job)
+{
+    struct rf_etcd_jobs *jobs = job->jobs;
+    if (job->successor != NULL) {
+        move(job->successor, RF_ETCD_JOB_READY);
+    } else if (job->is_in_order) {
+        rf_hash_table_remove(&jobs->last_by_name, &job->by_name);
+    }
+    job->successor = NULL;
+    job->is_in_order = false;
+    for (size_t i = 0; job->is_active; i++) {
+        if (jobs->active[i] == job) {
+            jobs->active[i] = jobs->active[--jobs->active_count];
+            job->is_active = false;
+        }
+    }
+    struct rf_etcd_job *oldest = first(jobs, RF_ETCD_JOB_QUEUED);
+    if (oldest != NULL && activate(oldest)) {
+        move(oldest, RF_ETCD_JOB_READY);
+    }
+}
+
+static void on_revoked_unused(void *context, const void *response, const struct rf_error *failure)
+{
+    (void)response, (void)failure;
+    ((struct rf_etcd_jobs *)context)->revocations_count--;
+}
+
+/* Revokes an etcd lease that has no keys. This only saves memory in etcd, since the etcd lease
+ * would expire anyway. */
+static void revoke_unused(struct rf_etcd_jobs *jobs, int64_t lease)
+{
+    Etcd__RevokeRequest request = ETCD__REVOKE_REQUEST__INIT;
+    request.id = lease;
+    if (lease != 0 && jobs->revocations_count < REVOCATIONS_MAX) {
+        jobs->revocations_count++;
+        (void)rf_etcd_call_start(jobs->view->client, RF_ETCD_REVOKE, &request.base, CALL_TIMEOUT_MS,
+                                 on_revoked_unused, jobs);
+    }
+}
+
+static void finish(struct rf_etcd_job *job)
+{
+    struct rf_etcd_jobs *jobs = job->jobs;
+    make_way(job);
+    for (int grant = 0; grant < RF_ETCD_GRANTS_COUNT; grant++) {
+        revoke_unused(jobs, job->granted[grant]);
+    }
+    rf_list_remove(&jobs->lists[job->state], &job->link);
+    jobs->finish(jobs, job);
+}
+
+/* A client gets RF_EUNAVAILABLE for every failure of etcd, since its request was not at fault. */
+static void fail(struct rf_etcd_job *job, const char *reason, const char *remedy)
+{
+    struct rf_etcd_jobs *jobs = job->jobs;
+    job->result = (struct rf_lease_result){0};
+    (void)rf_error_set(&job->outcome, RF_EUNAVAILABLE, "cannot write to etcd: %s; %s", reason,
+                       remedy);
+    if (rf_log_admit(&jobs->failure_log, rf_clock_ns(), 1, WARNING_INTERVAL_S)) {
+        rf_log(&jobs->log, RF_LOG_WARN, "etcd_write_failed group=%s id=%s error=\"%s\" text=\"%s\"",
+               RF_QUOTED(job->order.request.lease.member.group),
+               RF_QUOTED(job->order.request.lease.member.id), reason, remedy);
+    }
+    finish(job);
+}
+
+/* Finishes a job successfully. If a client is waiting and `wait.revision` is set, the job first
+ * waits up to SHOW_WAIT_MS for lookups to show that revision, so that the client can read its own
+ * write. */
+static void succeed(struct rf_etcd_job *job)
+{
+    if (job->order.write == NULL || job->wait.revision == 0) {
+        finish(job);
+        return;
+    }
+    make_way(job);
+    job->deadline_ns = rf_clock_ns() + SHOW_WAIT_MS * RF_MS;
+    move(job, RF_ETCD_JOB_SHOWING);
+}
+
+/* ---- answers ---- */
+
+static void take_failure(struct rf_etcd_job *job, const struct rf_error *failure)
+{
+    const int code = failure->code;
+    const bool is_passing = code == RF_EUNAVAILABLE || code == -ETIMEDOUT || code == RF_ENOTFOUND ||
+                            (code == -ENOSPC && !job->is_etcd_full);
+    job->is_etcd_full |= code == -ENOSPC && strstr(failure->text, "space exceeded") != NULL;
+    if (is_passing && ++job->failures_count < FAILURES_MAX) {
+        move(job, RF_ETCD_JOB_READY);
+    } else {
+        fail(job, failure->text,
+             code == RF_EDENIED ? "grant the registry's user readwrite on the prefix"
+                                : "retry on another registry");
+    }
+}
+
+static void sync_to(struct rf_etcd_job *job, int64_t revision)
+{
+    job->revision = revision;
+    move(job, RF_ETCD_JOB_SYNCING);
+}
+
+static void on_renewed(void *context, struct rf_etcd_renewal *renewal, int64_t revision,
+                       const struct rf_error *failure)
+{
+    const struct rf_etcd_jobs *jobs = context;
+    struct rf_etcd_job *job = RF_CONTAINER(renewal, struct rf_etcd_job, renewal);
+    if (failure != NULL && failure->code != RF_ENOTFOUND) {
+        take_failure(job, failure);
+        return;
+    }
+    job->is_renewed = failure == NULL;
+    job->dead_lease = failure != NULL ? renewal->lease : 0;
+    /* A PUT may seem to change nothing only because the store lags: another registry may just have
+     * written different fields. `revision` is etcd's revision at the renewal. So a PUT may skip its
+     * transaction only if the store has reached `revision`. */
+    job->is_verified = job->task != RF_ETCD_TASK_ORDER || job->order.request.op == RF_LEASE_RENEW ||
+                       revision <= rf_etcd_store_revision(jobs->view->store);
+    move(job, RF_ETCD_JOB_READY);
+}
+
+static void on_granted(void *context, const void *response, const struct rf_error *failure)
+{
+    (void)response;
+    struct rf_etcd_job *job = context;
+    if (failure != NULL) {
+        job->granted[job->granting] = 0;
+        take_failure(job, failure);
+    } else {
+        move(job, RF_ETCD_JOB_READY);
+    }
+}
+
+static void on_committed(void *context, const void *message, const struct rf_error *failure)
+{
+    struct rf_etcd_job *job = context;
+    const Etcd__TxnResponse *response = message;
+    if (failure == NULL && !response->succeeded) {
+        sync_to(job, job->revision + 1);
+        return;
+    }
+    /* Forget the granted etcd leases, so that finish() does not revoke them. Keys may use them now,
+     * because even a failed call may have taken effect. */
+    if (job->writes) {
+        memset(job->granted, 0, sizeof(job->granted));
+    }
+    if (failure != NULL) {
+        take_failure(job, failure);
+    } else if (!job->writes) {
+        succeed(job);
+    } else {
+        for (size_t i = 0; i < job->unused_count; i++) {
+            revoke_unused(job->jobs, job->unused[i]);
+        }
+        job->is_committed = job->result.is_changed = true;
+        job->wait.revision = response->header != NULL ? response->header->revision : 0;
+        sync_to(job, job->wait.revision);
+    }
+}
+
+static void on_revoked(void *context, const void *message, const struct rf_error *failure)
+{
+    struct rf_etcd_job *job = context;
+    const Etcd__RevokeResponse *response = message;
+    if (failure != NULL && failure->code != RF_ENOTFOUND) {
+        take_failure(job, failure);
+        return;
+    }
+    job->result.is_changed = true;
+    job->wait.revision =
+        failure == NULL && response->header != NULL ? response->header->revision : 0;
+    sync_to(job, job->revision + 1);
+}
+
+/* ---- calls ---- */
+
+static void call(struct rf_etcd_job *job, enum rf_etcd_method method,
+                 const ProtobufCMessage *request, rf_etcd_callback *callback)
+{
+    (void)rf_etcd_call_start(job->jobs->view->client, method, request, CALL_TIMEOUT_MS, callback,
+                             job);
+    move(job, RF_ETCD_JOB_CALLING);
+}
+
+/* Requests the next etcd lease that the plan needs. Returns false if the job has all of them. */
+static bool grant_next(struct rf_etcd_job *job, const struct rf_etcd_plan *plan)
+{
+    struct rf_etcd_jobs *jobs = job->jobs;
+    for (int grant = 0; grant < RF_ETCD_GRANTS_COUNT; grant++) {
+        if (job->granted[grant] != 0 && job->granted_s[grant] != plan->grants_s[grant]) {
+            revoke_unused(jobs, job->granted[grant]);
+            job->granted[grant] = 0;
+        }
+        if (job->granted[grant] == 0 && plan->grants_s[grant] != 0) {
+            Etcd__GrantRequest request = ETCD__GRANT_REQUEST__INIT;
+            request.id = job->granted[grant] = RF_ETCD_LEASE_ID(rf_random_next(&jobs->random));
+            request.ttl = job->granted_s[grant] = plan->grants_s[grant];
+            job->granting = grant;
+            job->deadline_ns += job->is_extended ? 0 : EXTENSION_MS * RF_MS;
+            job->is_extended = true;
+            call(job, RF_ETCD_GRANT, &request.base, on_granted);
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Advances a job while etcd's database is full. etcd then refuses grants and transactions, but
+ * still renews and revokes etcd leases. So a key can still be deleted by revoking its etcd
+ * lease. */
+static void advance_without_room(struct rf_etcd_job *job, const struct rf_etcd_plan *plan)
+{
+    const bool only_ends =
+        job->task == RF_ETCD_TASK_ORDER && job->order.request.op == RF_LEASE_DELETE;
+    if (plan->revocable != 0) {
+        Etcd__RevokeRequest request = ETCD__REVOKE_REQUEST__INIT;
+        request.id = plan->revocable;
+        call(job, RF_ETCD_REVOKE, &request.base, on_revoked);
+    } else if (!job->writes || only_ends) {
+        succeed(job);
+    } else {
+        fail(job, "its database has reached its quota",
+             "compact and defragment it, then run etcdctl alarm disarm");
+    }
+}
+
+/* Plans the job from the current store. Returns false if the job must end at once, with the error
+ * in `job->outcome`. */
+static bool make_plan(struct rf_etcd_job *job, struct rf_etcd_plan *plan)
+{
+    struct rf_etcd_jobs *jobs = job->jobs;
+    *plan = (struct rf_etcd_plan){.store = jobs->view->store,
+                                  .group = job->order.request.lease.member.group,
+                                  .id = job->order.request.lease.member.id,
+                                  .now_ms = rf_clock_wall_ns() / RF_MS,
+                                  .dead_lease = job->dead_lease};
+    job->outcome.code = jobs->plan(jobs, job, plan);
+    job->result.instance = plan->result.instance;
+    job->result.ttl_s = plan->result.ttl_s;
+    job->writes = rf_etcd_plan_writes(plan);
+    job->revision = rf_etcd_store_revision(plan->store);
+    for (int kind = 0; kind < RF_ETCD_KINDS_COUNT && job->order.request.op != RF_LEASE_RENEW;
+         kind++) {
+        const struct rf_etcd_entry *read = plan->steps[kind].before;
+        if (read != NULL && read->mod_revision > job->wait.revision) {
+            /* If a client repeats a write, the plan changes nothing, but lookups may not show the
+             * first write yet. So the job waits until lookups show the newest key that the plan has
+             * read. */
+            job->wait.revision = read->mod_revision;
+        }
+    }
+    return job->outcome.code == 0 || plan->result.instance != 0;
+}
+
+static void advance(struct rf_etcd_job *job)
+{
+    struct rf_etcd_jobs *jobs = job->jobs;
+    struct rf_etcd_plan plan;
+    if (!make_plan(job, &plan)) {
+        finish(job);
+    } else if (plan.renewal != 0 && (!job->is_renewed || job->renewal.lease != plan.renewal)) {
+        job->renewal.lease = plan.renewal;
+        job->is_renewed = false;
+        rf_etcd_renewals_add(&jobs->renewals, &job->renewal);
+        move(job, RF_ETCD_JOB_CALLING);
+    } else if (!job->writes && (job->is_verified || job->task != RF_ETCD_TASK_ORDER)) {
+        succeed(job);
+    } else if (!activate(job)) {
+        move(job, RF_ETCD_JOB_QUEUED);
+    } else if (job->is_etcd_full) {
+        advance_without_room(job, &plan);
+    } else if (!grant_next(job, &plan)) {
+        job->unused_count = rf_etcd_plan_unused_leases(&plan, job->unused);
+        rf_etcd_commit(jobs->view, &plan, job->granted, CALL_TIMEOUT_MS, on_committed, job);
+        move(job, RF_ETCD_JOB_CALLING);
+    }
+}
+
+/* ---- the event loop ---- */
+
+/* Checks the jobs in `state`, which is RF_ETCD_JOB_SYNCING or RF_ETCD_JOB_SHOWING. A job moves on
+ * if the revision that it waits for has arrived, or if its deadline has passed. Returns the
+ * earliest deadline of the jobs that keep waiting. */
+static uint64_t review(struct rf_etcd_jobs *jobs, enum rf_etcd_job_state state, uint64_t now_ns)
+{
+    const struct rf_etcd_view *view = jobs->view;
+    uint64_t next_ns = UINT64_MAX;
+    struct rf_etcd_job *next;
+    for (struct rf_etcd_job *job = first(jobs, state); job != NULL; job = next) {
+        next = RF_LIST_NEXT(job, struct rf_etcd_job, link);
+        const bool is_over =
+            now_ns >= job->deadline_ns ||
+            (state == RF_ETCD_JOB_SHOWING
+                 ? view->shows(view->source, job->order.request.lease.member.group, &job->wait)
+                 : rf_etcd_store_revision(view->store) >= job->revision);
+        if (!is_over) {
+            next_ns = rf_earlier(next_ns, job->deadline_ns);
+        } else if (state == RF_ETCD_JOB_SHOWING) {
+            finish(job);
+        } else if (job->is_committed) {
+            succeed(job);
+        } else {
+            move(job, RF_ETCD_JOB_READY);
+        }
+    }
+    return next_ns;
+}
+
+uint64_t rf_etcd_jobs_run(struct rf_etcd_jobs *jobs, const struct rf_etcd_view *view)
+{
+    const uint64_t now_ns = rf_clock_ns();
+    if (jobs->view == NULL) {
+        jobs->view = view;
+        jobs->random.state = rf_random_seed();
+        jobs->renewals = (struct rf_etcd_renewals){
+            .client = view->client, .callback = on_renewed, .context = jobs};
+    }
+    jobs->away_ns = view->is_current ? 0 : jobs->away_ns != 0 ? jobs->away_ns : now_ns;
+    const uint64_t give_up_ns = jobs->away_ns + AWAY_WAIT_MS * RF_MS;
+    const bool is_waiting = !view->is_current && now_ns < give_up_ns;
+    uint64_t next_ns = review(jobs, RF_ETCD_JOB_SYNCING, now_ns);
+    for (struct rf_etcd_job *job; !is_waiting && (job = first(jobs, RF_ETCD_JOB_READY)) != NULL;) {
+        if (job->order.write != NULL && !job->is_active && !job->is_renewed &&
+            rf_pending_write_is_abandoned(job->order.write)) {
+            job->result = (struct rf_lease_result){0};
+            job->outcome.code = -ECANCELED;
+            finish(job);
+        } else if (!view->is_current) {
+            fail(job, "this registry has no connection to it", "retry on another registry");
+        } else if (now_ns >= job->deadline_ns) {
+            fail(job, "it is overloaded", "retry later");
+        } else {
+            advance(job);
+        }
+    }
+    next_ns = rf_earlier(next_ns, review(jobs, RF_ETCD_JOB_SHOWING, now_ns));
+    next_ns = rf_earlier(next_ns, rf_etcd_renewals_run(&jobs->renewals, now_ns));
+    return rf_earlier(next_ns, is_waiting ? give_up_ns : UINT64_MAX);
+}
+
+void rf_etcd_jobs_fini(struct rf_etcd_jobs *jobs)
+{
+    for (int state = 0; state < RF_ETCD_JOB_STATES_COUNT; state++) {
+        for (struct rf_etcd_job *job; (job = first(jobs, (enum rf_etcd_job_state)state)) != NULL;) {
+            rf_list_remove(&jobs->lists[state], &job->link);
+            job->result = (struct rf_lease_result){0};
+            (void)rf_error_set(&job->outcome, -ESHUTDOWN, "this registry is shutting down");
+            jobs->finish(jobs, job);
+        }
+    }
+    rf_hash_table_fini(&jobs->last_by_name);
+}

@@ -1,0 +1,435 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * leases.c - the lease source's backend for etcd. Each write becomes a "job" (jobs.h). The
+ * "store" is this registry's copy of the etcd keys. A job reads the store and makes a "plan", which
+ * lists the changes to one member's keys (plan.h). The backend also keeps a table (table.h) with a
+ * "record" for each member that a registry has put into etcd. The record holds the member's quota
+ * usage and health check.
+ */
+#include "net/source/etcd/lease/leases.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "core/base/alloc.h"
+#include "core/base/clock.h"
+#include "core/base/text.h"
+#include "core/lease/rules.h"
+#include "net/source/etcd/lease/jobs.h"
+#include "net/source/etcd/lease/table.h"
+#include "net/source/lease/writes.h"
+
+enum {
+    /* Limits the concurrent jobs of type RF_ETCD_TASK_RECORD, which make writes that no client asks
+     * for, such as storing check results. Without the limit, many failing checks could occupy all
+     * active jobs and delay the writes of clients. */
+    RECORD_JOBS_MAX = RF_ETCD_JOBS_ACTIVE_MAX / 2,
+    RECORD_RETRY_MS = 1000,
+    /* Each registry that runs health checks announces that in an etcd key with this TTL. When the
+     * key expires, other registries take over the checks. */
+    PRESENCE_TTL_S = 5,
+    PRESENCE_INTERVAL_MS = 1250,
+    MARKS_INTERVAL_S = 3600,
+    RENEWED_SLOTS_COUNT = 4096,
+};
+
+struct rf_etcd_leases {
+    struct rf_lease_backend backend;
+    struct rf_loop *loop;
+
+    /* Guarded by the lease source's lock, `backend.shared->mutex`. */
+    struct rf_etcd_table table;
+    struct rf_list submitted; /* jobs that the etcd thread has not taken yet */
+    bool is_running;
+    /* The time of each member's last PUT or RENEW, indexed by the member's hash. A collision
+     * overwrites the slot. submit() ignores a disconnect (RF_LEASE_CLOSED) if the member has been
+     * renewed since. */
+    struct {
+        uint64_t hash, boot_ns;
+    } renewed[RENEWED_SLOTS_COUNT];
+
+    /* Only the etcd thread uses these. */
+    struct rf_etcd_jobs jobs;
+    struct rf_reader reader;
+    char output[RF_OUTPUT_SIZE_MAX + 1]; /* storage for the current plan's check output */
+    size_t record_jobs_count;
+    uint64_t records_ns, presence_ns, marks_ns; /* when each kind of job may next start */
+};
+
+static struct rf_etcd_leases *of_backend(struct rf_lease_backend *backend)
+{
+    return RF_CONTAINER(backend, struct rf_etcd_leases, backend);
+}
+
+/* Takes the lease source's mutex. rf_lease_lock would also run the timers of the leases that are
+ * not stored in etcd (rf_leases_tick), which this backend does not need. */
+static void lock(const struct rf_etcd_leases *self)
+{
+    /* Locking cannot fail, because this thread does not hold the mutex yet. */
+    (void)pthread_mutex_lock(&self->backend.shared->mutex);
+}
+
+static void unlock(const struct rf_etcd_leases *self)
+{
+    rf_lease_unlock(self->backend.shared);
+}
+
+static void wake(const struct rf_etcd_leases *self)
+{
+    rf_loop_wake(self->loop);
+}
+
+/* ---- the backend ---- */
+
+static void submit(struct rf_lease_backend *backend, const struct rf_lease_order *order)
+{
+    struct rf_etcd_leases *self = of_backend(backend);
+    const enum rf_lease_op op = order->request.op;
+    const uint64_t hash = rf_etcd_table_hash(&self->table, order->request.lease.member.group,
+                                             order->request.lease.member.id);
+    __typeof__(self->renewed[0]) *renewed = &self->renewed[hash % RENEWED_SLOTS_COUNT];
+    if (op == RF_LEASE_PUT || op == RF_LEASE_RENEW) {
+        renewed->hash = hash;
+        renewed->boot_ns = rf_clock_boot_ns();
+    } else if (op == RF_LEASE_CLOSED && renewed->hash == hash &&
+               renewed->boot_ns > order->closed_ns) {
+        return;
+    }
+    struct rf_etcd_job *job = self->is_running ? rf_etcd_job_new(RF_ETCD_TASK_ORDER, order) : NULL;
+    if (job != NULL) {
+        if (self->submitted.first == NULL) {
+            wake(self);
+        }
+        rf_list_append(&self->submitted, &job->link);
+    } else if (order->write != NULL) {
+        (void)rf_error_set(&order->write->result, -ENOMEM,
+                           "this registry is out of memory or shutting down; retry on another");
+        rf_pending_write_complete(order->write);
+    }
+}
+
+static size_t revoke_leases(struct rf_lease_backend *backend,
+                            bool (*is_revoked)(void *context, const struct rf_lease *lease),
+                            void *context)
+{
+    wake(of_backend(backend));
+    return rf_etcd_table_revoke(&of_backend(backend)->table, NULL, is_revoked, context);
+}
+
+static void visit_checks(struct rf_lease_backend *backend, rf_leases_visit_check *visit,
+                         void *context)
+{
+    rf_etcd_table_visit_checks(&of_backend(backend)->table, visit, context);
+}
+
+static int report_check(struct rf_lease_backend *backend, const struct rf_lease *lease,
+                        const struct rf_lease_check_result *result)
+{
+    wake(of_backend(backend));
+    rf_etcd_table_report(&of_backend(backend)->table, lease, result);
+    return 0;
+}
+
+/* ---- plans, with the limits that apply to them ---- */
+
+/* The caller holds the lock. */
+static const struct rf_lease_charge *charge_of(const struct rf_etcd_leases *self,
+                                               const struct rf_lease_request *request)
+{
+    static const struct rf_lease_charge none;
+    const struct rf_etcd_record *record =
+        rf_etcd_table_find(&self->table, request->lease.member.group, request->lease.member.id);
+    return record != NULL ? &record->charge : &none;
+}
+
+/* Checks the quota of the client's access token. The recorded usage does not include the writes
+ * that are still in progress. So this function adds the members and ring points that other active
+ * jobs request with the same access token. */
+static int check_quota(struct rf_etcd_leases *self, struct rf_etcd_job *job,
+                       const struct rf_etcd_plan *plan)
+{
+    const struct rf_lease_request *request = &job->order.request;
+    lock(self);
+    struct rf_lease_usage usage =
+        rf_lease_usage_of(&self->table.accounts, charge_of(self, request), plan->known, request);
+    for (size_t i = 0; i < self->jobs.active_count; i++) {
+        const struct rf_etcd_job *other = self->jobs.active[i];
+        if (other != job && other->is_growing &&
+            strcmp(other->order.request.lease.token, request->lease.token) == 0) {
+            const struct rf_lease_charge *shown = charge_of(self, &other->order.request);
+            usage.members_count += shown->account == NULL || shown->is_departed;
+            usage.points += other->points > shown->points ? other->points - shown->points : 0;
+        }
+    }
+    unlock(self);
+    job->is_growing = usage.is_growing;
+    job->points = usage.requested_points;
+    return rf_lease_check_quota(&usage, request->lease.token, job->order.quota, &job->outcome);
+}
+
+static int plan_put(struct rf_etcd_leases *self, struct rf_etcd_job *job, struct rf_etcd_plan *plan)
+{
+    const int code = rf_etcd_plan_put(plan, &job->order.request, &job->outcome);
+    if (!rf_etcd_plan_writes(plan)) {
+        return code;
+    }
+    int refusal = job->order.request.lease.token != NULL ? check_quota(self, job, plan) : 0;
+    if (refusal == 0 && plan->needs_admission && job->order.refusal.code != 0) {
+        job->outcome = job->order.refusal;
+        refusal = job->outcome.code;
+    }
+    plan->result.instance = refusal < 0 ? 0 : plan->result.instance;
+    return refusal < 0 ? refusal : code;
+}
+
+/* Whether the plan creates a key of this kind although `count_max` of them already exist. No lock
+ * is needed, because only the etcd thread changes the counts. */
+static bool exceeds(const struct rf_etcd_leases *self, const struct rf_etcd_plan *plan,
+                    enum rf_etcd_kind kind, size_t count_max)
+{
+    return plan->steps[kind].action == RF_ETCD_PUT && plan->steps[kind].before == NULL &&
+           self->table.keys_counts[kind] >= count_max;
+}
+
+static bool is_marked(const void *store, const char *group, const char *id)
+{
+    return rf_etcd_store_find(store, RF_ETCD_DRAIN, group, id) != NULL;
+}
+
+static int plan_drain(struct rf_etcd_leases *self, struct rf_etcd_job *job,
+                      struct rf_etcd_plan *plan)
+{
+    const struct rf_lease_request *request = &job->order.request;
+    rf_etcd_plan_drain(plan, request);
+    if (exceeds(self, plan, RF_ETCD_DRAIN, RF_DRAINS_MAX)) {
+        return rf_lease_fail_drains(&job->outcome);
+    }
+    if (request->is_forced || job->result.is_changed) {
+        return 0;
+    }
+    const int code = rf_lease_drains_check(rf_catalog_of(rf_reader_enter(&self->reader)),
+                                           &(struct rf_drain_marks){is_marked, plan->store},
+                                           request, &job->outcome);
+    rf_reader_leave(&self->reader);
+    return code;
+}
+
+static int plan_order(struct rf_etcd_leases *self, struct rf_etcd_job *job,
+                      struct rf_etcd_plan *plan)
+{
+    const struct rf_lease_request *request = &job->order.request;
+    switch (request->op) {
+    case RF_LEASE_PUT:
+    case RF_LEASE_RENEW:
+        return plan_put(self, job, plan);
+    case RF_LEASE_DELETE:
+        rf_etcd_plan_delete(plan, request);
+        return plan->revocable == 0 && exceeds(self, plan, RF_ETCD_ENDED, RF_LEASES_TOMBSTONES_MAX)
+                   ? rf_lease_fail_tombstones(request, &job->outcome)
+                   : 0;
+    case RF_LEASE_CLOSED:
+        rf_etcd_plan_refused(plan, request);
+        return 0;
+    default:
+        return plan_drain(self, job, plan);
+    }
+}
+
+static int plan_job(struct rf_etcd_jobs *jobs, struct rf_etcd_job *job, struct rf_etcd_plan *plan)
+{
+    struct rf_etcd_leases *self = RF_CONTAINER(jobs, struct rf_etcd_leases, jobs);
+    if (job->task == RF_ETCD_TASK_ORDER) {
+        return plan_order(self, job, plan);
+    }
+    if (job->task == RF_ETCD_TASK_PRESENCE) {
+        rf_etcd_plan_keep_alive(plan, RF_ETCD_REGISTRY, PRESENCE_TTL_S);
+    } else if (job->task == RF_ETCD_TASK_MARK) {
+        rf_etcd_plan_keep_alive(plan, RF_ETCD_DRAIN, 0);
+    } else {
+        lock(self);
+        const struct rf_etcd_record *record =
+            rf_etcd_table_find(&self->table, plan->group, plan->id);
+        if (record != NULL) {
+            rf_etcd_record_plan(&self->table, record, plan, self->output);
+        }
+        unlock(self);
+    }
+    return 0;
+}
+
+/* ---- the end of a job ---- */
+
+static bool has_token(void *token, const struct rf_lease *lease)
+{
+    return rf_text_is_equal(token, lease->token);
+}
+
+static void finish_job(struct rf_etcd_jobs *jobs, struct rf_etcd_job *job)
+{
+    struct rf_etcd_leases *self = RF_CONTAINER(jobs, struct rf_etcd_leases, jobs);
+    const struct rf_lease *lease = &job->order.request.lease;
+    struct rf_pending_write *write = job->order.write;
+    lock(self);
+    struct rf_etcd_record *record =
+        rf_etcd_table_find(&self->table, lease->member.group, lease->member.id);
+    if (write != NULL) {
+        write->result = job->outcome;
+        write->lease_result = job->result;
+        write->lease_result.is_confirmed = true;
+        if (!rf_lease_writes_conclude(self->backend.writes, &job->order) && record != NULL) {
+            (void)rf_etcd_table_revoke(&self->table, record, has_token, (char *)lease->token);
+            wake(self);
+        }
+    } else if (job->task == RF_ETCD_TASK_RECORD) {
+        self->record_jobs_count--;
+        if (job->outcome.code < 0 && record != NULL) {
+            self->records_ns = rf_clock_ns() + RECORD_RETRY_MS * RF_MS;
+            rf_etcd_table_queue(&self->table, record, RF_ETCD_DUE, true);
+        }
+        wake(self);
+    }
+    unlock(self);
+    if (write != NULL) {
+        rf_pending_write_complete(write);
+    }
+    free(job);
+}
+
+/* ---- the writer ---- */
+
+/* Returns false if out of memory. */
+static bool add_job(struct rf_etcd_leases *self, enum rf_etcd_task task, const char *group,
+                    const char *id)
+{
+    struct rf_etcd_job *job = rf_etcd_job_new(
+        task, &(struct rf_lease_order){.request.lease.member = {.group = group, .id = id}});
+    if (job != NULL) {
+        rf_etcd_jobs_add(&self->jobs, job, rf_etcd_table_hash(&self->table, group, id));
+    }
+    return job != NULL;
+}
+
+/* Moves the submitted jobs to `self->jobs`. The caller holds the lock.
+ *
+ * Jobs with the same hash run one at a time. All drain requests for a group get the same hash.
+ * Otherwise two concurrent drains could each see the other's member still in the ring, and together
+ * leave the ring empty. */
+static void take_submitted(struct rf_etcd_leases *self)
+{
+    struct rf_etcd_job *job;
+    while ((job = RF_LIST_FIRST(&self->submitted, struct rf_etcd_job, link)) != NULL) {
+        const struct rf_member *member = &job->order.request.lease.member;
+        rf_list_remove(&self->submitted, &job->link);
+        rf_etcd_jobs_add(
+            &self->jobs, job,
+            rf_etcd_table_hash(&self->table, member->group,
+                               rf_lease_op_is_drain(job->order.request.op) ? "" : member->id));
+    }
+}
+
+/* Adds the jobs that no client asks for. The caller holds the lock. Returns the time by which this
+ * function must be called again. */
+static uint64_t add_own_jobs(struct rf_etcd_leases *self, uint64_t now_ns)
+{
+    struct rf_etcd_table *table = &self->table;
+    const bool has_checks = rf_etcd_table_first(table, RF_ETCD_CHECKED) != NULL;
+    if (has_checks && now_ns >= self->presence_ns) {
+        self->presence_ns = now_ns + PRESENCE_INTERVAL_MS * RF_MS;
+        (void)add_job(self, RF_ETCD_TASK_PRESENCE, RF_ETCD_CHECKERS, table->registry);
+    }
+    struct rf_etcd_record *record;
+    while (now_ns >= self->records_ns && self->record_jobs_count < RECORD_JOBS_MAX &&
+           (record = rf_etcd_table_first(table, RF_ETCD_DUE)) != NULL &&
+           add_job(self, RF_ETCD_TASK_RECORD, record->group, record->id)) {
+        rf_etcd_table_queue(table, record, RF_ETCD_DUE, false);
+        self->record_jobs_count++;
+    }
+    return rf_earlier(has_checks ? self->presence_ns : UINT64_MAX,
+                      self->records_ns > now_ns ? self->records_ns : UINT64_MAX);
+}
+
+/* Renews the etcd lease of each drain mark whose member exists. If the member is absent, its drain
+ * mark is left to expire. */
+static void prolong_marks(struct rf_etcd_leases *self, const struct rf_etcd_store *store)
+{
+    RF_TREE_EACH(struct rf_etcd_group, group, rf_etcd_store_groups(store)) {
+        RF_TREE_EACH(struct rf_etcd_entry, mark, group->keys.trees[RF_ETCD_DRAIN]) {
+            if (rf_etcd_store_find(store, RF_ETCD_MEMBER, mark->group, mark->id) != NULL) {
+                /* If memory is short, the next attempt is in an hour. */
+                (void)add_job(self, RF_ETCD_TASK_MARK, mark->group, mark->id);
+            }
+        }
+    }
+}
+
+uint64_t rf_etcd_leases_run(struct rf_etcd_leases *self, const struct rf_etcd_view *view)
+{
+    const uint64_t now_ns = rf_clock_ns();
+    lock(self);
+    while (rf_etcd_table_update(&self->table, view->store, now_ns)) {
+        unlock(self);
+        lock(self);
+    }
+    const bool has_new_checks = self->backend.checks_version != self->table.checks_version;
+    self->backend.checks_version = self->table.checks_version;
+    rf_counter_set(&self->backend.shared->counters.leases_held, self->table.leases_count);
+    take_submitted(self);
+    const uint64_t next_ns = view->is_current ? add_own_jobs(self, now_ns) : UINT64_MAX;
+    unlock(self);
+    if (has_new_checks) {
+        rf_lease_wake(self->backend.shared, RF_THREAD_CHECKS);
+    }
+    if (view->is_current && now_ns >= self->marks_ns) {
+        self->marks_ns = now_ns + MARKS_INTERVAL_S * RF_S;
+        prolong_marks(self, view->store);
+    }
+    return rf_earlier(next_ns, rf_etcd_jobs_run(&self->jobs, view));
+}
+
+void rf_etcd_leases_note(struct rf_etcd_leases *self, const struct rf_etcd_entry *before,
+                         const struct rf_etcd_entry *after)
+{
+    lock(self);
+    rf_etcd_table_note(&self->table, before, after);
+    unlock(self);
+}
+
+void rf_etcd_leases_stop(struct rf_etcd_leases *self)
+{
+    lock(self);
+    self->is_running = false;
+    take_submitted(self);
+    unlock(self);
+    rf_etcd_jobs_fini(&self->jobs);
+}
+
+struct rf_etcd_leases *rf_etcd_leases_new(struct rf_lease_source *source, const char *registry,
+                                          struct rf_loop *loop)
+{
+    struct rf_etcd_leases *self = rf_alloc(sizeof(*self));
+    self->backend = (struct rf_lease_backend){.source = RF_MEMBER_ETCD,
+                                              .submit = submit,
+                                              .revoke = revoke_leases,
+                                              .visit_checks = visit_checks,
+                                              .report_check = report_check};
+    rf_lease_source_set_backend(source, &self->backend);
+    self->loop = loop;
+    self->table.registry = registry;
+    self->table.hash_seed = rf_random_seed();
+    self->jobs.plan = plan_job;
+    self->jobs.finish = finish_job;
+    self->jobs.log = self->backend.shared->log;
+    self->is_running = true;
+    const int code = rf_reader_init(&self->reader, self->backend.shared->catalogs);
+    RF_ASSERT(code == 0); /* rf_reader_init fails only if out of memory */
+    return self;
+}
+
+void rf_etcd_leases_free(struct rf_etcd_leases *leases)
+{
+    if (leases != NULL) {
+        rf_reader_fini(&leases->reader);
+        rf_etcd_table_fini(&leases->table);
+        free(leases);
+    }
+}

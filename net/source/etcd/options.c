@@ -1,0 +1,139 @@
+/* SPDX-License-Identifier: MIT */
+#include "net/source/etcd/options.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "core/base/alloc.h"
+#include "core/base/text.h"
+#include "core/security/secret_file.h"
+#include "core/value/address.h"
+#include "core/value/entries.h"
+#include "net/source/etcd/layout.h"
+
+enum {
+    PORT_DEFAULT = 2379,
+    FILE_SIZE_MAX = 16 << 20,
+};
+
+static bool is_tls(const char *url)
+{
+    return strncmp(url, "https://", strlen("https://")) == 0;
+}
+
+static int parse_url(char *url, char **ret_endpoint, struct rf_error *err)
+{
+    const char *scheme = is_tls(url) ? "https://" : "http://";
+    const size_t size = strlen(url);
+    if (url[size - 1] == '/') {
+        url[size - 1] = '\0';
+    }
+    struct rf_host_port host_port;
+    if (strncmp(url, scheme, strlen(scheme)) != 0 ||
+        rf_host_port_parse(url + strlen(scheme), PORT_DEFAULT, &host_port, NULL) < 0 ||
+        !(rf_host_is_ip(host_port.host) || rf_host_is_name(host_port.host))) {
+        return rf_error_set(err, -EINVAL, "%s: expected http://HOST:PORT or https://HOST:PORT",
+                            RF_QUOTED(url));
+    }
+    char text[RF_HOST_PORT_TEXT_SIZE];
+    char endpoint[sizeof("https://") + sizeof(text)];
+    (void)snprintf(endpoint, sizeof(endpoint), "%s%s", scheme,
+                   rf_host_port_format(&host_port, text));
+    *ret_endpoint = rf_strdup(endpoint);
+    return 0;
+}
+
+static int parse_urls(struct rf_etcd_options *options, struct rf_error *err)
+{
+    /* The error message omits the URL, because the URL may contain a password. */
+    if (strchr(options->urls, '@') != NULL) {
+        return rf_error_set(err, -EINVAL,
+                            "a URL has credentials; use -etcd-user and -etcd-password-file");
+    }
+    char *list = rf_strdup(options->urls);
+    const char *urls[RF_ETCD_ENDPOINTS_MAX];
+    const int count = rf_entries_split(list, RF_ETCD_ENDPOINTS_MAX, urls, err);
+    int code = count < 0 ? count : 0;
+    for (int i = 0; code == 0 && i < count; i++) {
+        code =
+            is_tls(urls[i]) == is_tls(urls[0])
+                ? parse_url((char *)urls[i], &options->endpoints[options->endpoints_count++], err)
+                : rf_error_set(err, -EINVAL, "the URLs mix http and https; use one of them");
+    }
+    free(list);
+    return code;
+}
+
+static int check_prefix(const char *prefix, struct rf_error *err)
+{
+    const size_t size = strlen(prefix);
+    if (size == 0 || size > RF_ETCD_PREFIX_SIZE_MAX || prefix[size - 1] == '/' ||
+        !rf_text_is_printable(prefix)) {
+        return rf_error_set(err, -EINVAL,
+                            "option -etcd-prefix: %s: expected 1..%d printable bytes, without a "
+                            "final '/'",
+                            RF_QUOTED(prefix), RF_ETCD_PREFIX_SIZE_MAX);
+    }
+    return 0;
+}
+
+static int check_combination(const struct rf_etcd_options *options, struct rf_error *err)
+{
+    const bool has_tls = options->endpoints_count > 0 && is_tls(options->endpoints[0]);
+    const struct {
+        const char *name, *value, *needs;
+        bool is_met;
+    } rules[] = {
+        {"ca-file", options->ca_file, "-etcd with https URLs", has_tls},
+        {"cert-file", options->cert_file, "-etcd with https URLs", has_tls},
+        {"cert-file", options->cert_file, "-etcd-key-file", options->key_file != NULL},
+        {"key-file", options->key_file, "-etcd-cert-file", options->cert_file != NULL},
+        {"user", options->user, "-etcd", options->urls != NULL},
+        {"user", options->user, "-etcd-password-file", options->password_file != NULL},
+        {"password-file", options->password_file, "-etcd-user", options->user != NULL},
+    };
+    for (size_t i = 0; i < sizeof(rules) / sizeof(rules[0]); i++) {
+        if (rules[i].value != NULL && !rules[i].is_met) {
+            return rf_error_set(err, -EINVAL, "option -etcd-%s needs %s", rules[i].name,
+                                rules[i].needs);
+        }
+    }
+    return 0;
+}
+
+int rf_etcd_options_parse(struct rf_etcd_options *options, struct rf_error *err)
+{
+    int code = options->urls != NULL ? parse_urls(options, err) : 0;
+    if (code < 0) {
+        return rf_error_prefix(err, -EINVAL, "option -etcd");
+    }
+    code = check_prefix(options->prefix, err);
+    return code < 0 ? code : check_combination(options, err);
+}
+
+int rf_etcd_options_check_files(const struct rf_etcd_options *options, struct rf_error *err)
+{
+    const char *const files[][2] = {{"ca", options->ca_file},
+                                    {"cert", options->cert_file},
+                                    {"key", options->key_file},
+                                    {"password", options->password_file}};
+    for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
+        struct rf_slice contents = {0};
+        const int code = files[i][1] != NULL
+                             ? rf_secret_file_read(files[i][1], FILE_SIZE_MAX, &contents, err)
+                             : 0;
+        if (code < 0) {
+            return rf_error_prefix(err, code, "option -etcd-%s-file: %s", files[i][0], files[i][1]);
+        }
+        rf_secret_file_free(contents);
+    }
+    return 0;
+}
+
+void rf_etcd_options_fini(struct rf_etcd_options *options)
+{
+    while (options->endpoints_count > 0) {
+        free(options->endpoints[--options->endpoints_count]);
+    }
+}

@@ -1,0 +1,652 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * seals.c - matches the versions of each group with its seals. A "version" is the state of a
+ * group's etcd keys at one revision, and its "digest" is a hash of its members, drain marks and
+ * check results. A "seal" is an etcd key that binds a fencing token to one digest. A "candidate" is
+ * a recent version that the next seal may match. See seals.h.
+ */
+#include "net/source/etcd/seals.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "core/base/clock.h"
+#include "core/base/grow.h"
+#include "core/base/list.h"
+#include "core/base/text.h"
+
+enum {
+    CANDIDATES_MAX = 64,
+    /* At most this many departed members are listed, in all groups together. */
+    DEPARTED_MAX = 100 * 1000,
+    SWEEP_MS = 1000,
+};
+
+struct version {
+    struct rf_etcd_keys keys;
+    int64_t revision;
+};
+
+/* A member whose etcd key was deleted or has expired. It stays listed for RF_ETCD_DEPARTED_S. */
+struct departed {
+    const char *id;
+    const struct rf_etcd_entry *entry; /* the member's etcd key as it was last published */
+    struct rf_etcd_time since;
+    enum rf_member_reason reason;
+    bool is_revoked;
+};
+
+struct group {
+    const char *name;
+    struct version latest;
+    int64_t seal_revision; /* the mod_revision of the group's seal, or 0 if there is no seal */
+
+    /* Up to CANDIDATES_MAX versions seen since the current seal was written, oldest first. They are
+     * kept because the next seal may match one of them instead of `latest`. */
+    struct version *candidates;
+    size_t candidates_count;
+    size_t candidates_capacity;
+
+    /* The version chosen for publication. `is_due` is set until it has been published. */
+    struct version chosen;
+    uint64_t token;
+    struct rf_placement_spec placement;
+    bool is_chosen;
+    bool is_due;
+    /* The group was present when all keys were last read from etcd, and is still waiting to be
+     * published with the keys from that read. */
+    bool is_listed;
+
+    uint64_t highest_token;
+    /* The digest in the seal that had `highest_token`. It is valid only if `is_highest_known`. */
+    rf_etcd_digest highest_digest;
+    struct rf_placement_spec highest_placement;
+    bool is_highest_known;
+
+    struct rf_etcd_keys published;
+    struct rf_tree *departed; /* the tree does not own its items; free_group frees them */
+
+    /* If no matching seal arrives by this time, `latest` is published without a fencing token. The
+     * value is 0 if no publication is waiting for a seal. */
+    uint64_t deadline_ns;
+    uint64_t retry_ns;
+    struct rf_list_link link;
+    bool is_active;
+    char text[];
+};
+
+struct rf_etcd_seals {
+    struct rf_etcd_seals_config config;
+    struct rf_tree *groups; /* the tree does not own its items; rf_etcd_seals_free frees them */
+    struct rf_list active;  /* the groups that need a publication or a seal */
+    bool is_listing;
+    bool is_settled;
+    size_t departed_count;
+    uint64_t sweep_ns;
+};
+
+/* ---- versions ---- */
+
+static void set_version(struct version *version, const struct rf_etcd_keys *keys, int64_t revision)
+{
+    const struct rf_etcd_keys copy = rf_etcd_keys_retain(keys);
+    rf_etcd_keys_release(&version->keys);
+    *version = (struct version){copy, revision};
+}
+
+static void clear_candidates(struct group *group)
+{
+    for (size_t i = 0; i < group->candidates_count; i++) {
+        rf_etcd_keys_release(&group->candidates[i].keys);
+    }
+    free(group->candidates);
+    group->candidates = NULL;
+    group->candidates_count = group->candidates_capacity = 0;
+}
+
+/* Adds `latest` to the candidates. `is_proposed` means that this registry is writing a seal for
+ * `latest`.
+ *
+ * If the array is full, a proposed version replaces the newest candidate, and any other version is
+ * dropped. The oldest candidates are kept because the next seal most likely matches one of them:
+ * registries write a seal as soon as they see a change. If a seal matches a dropped version,
+ * publication merely waits for the following seal. */
+static void add_candidate(struct group *group, bool is_proposed)
+{
+    size_t count = group->candidates_count;
+    if (count > 0 && (group->candidates[count - 1].keys.digest == group->latest.keys.digest ||
+                      (count == CANDIDATES_MAX && is_proposed))) {
+        count--;
+    } else if (count < CANDIDATES_MAX &&
+               RF_GROW(group->candidates, count, group->candidates_capacity)) {
+        group->candidates[group->candidates_count++] = (struct version){0};
+    } else {
+        return;
+    }
+    set_version(&group->candidates[count], &group->latest.keys, group->latest.revision);
+}
+
+/* Returns NULL if the seal is missing or malformed. */
+static const struct rf_etcd_value *seal_of(const struct group *group)
+{
+    const struct rf_etcd_entry *entry = rf_etcd_keys_find(&group->latest.keys, RF_ETCD_SEAL, "");
+    return entry != NULL ? entry->value : NULL;
+}
+
+/* Returns false if the seal is NULL, if its fencing token is below the highest one published, or if
+ * it reuses that highest fencing token with a different digest or placement. The last two cases can
+ * occur after etcd is restored from a backup. */
+static bool is_acceptable(const struct group *group, const struct rf_etcd_value *seal)
+{
+    if (seal == NULL || seal->token != group->highest_token) {
+        return seal != NULL && seal->token > group->highest_token;
+    }
+    return !group->is_highest_known ||
+           (seal->digest == group->highest_digest &&
+            rf_placement_spec_compare(seal->placement, group->highest_placement) == 0);
+}
+
+static void choose(struct group *group, const struct version *version, uint64_t token,
+                   struct rf_placement_spec placement)
+{
+    group->is_due |= !group->is_chosen || group->token != token ||
+                     group->chosen.keys.digest != version->keys.digest;
+    set_version(&group->chosen, &version->keys, version->revision);
+    group->token = token;
+    group->placement = placement;
+    group->is_chosen = true;
+    group->deadline_ns = 0;
+}
+
+static void follow_seal(struct group *group, bool is_new)
+{
+    const struct rf_etcd_value *seal = seal_of(group);
+    if (!is_acceptable(group, seal)) {
+        return;
+    }
+    const struct version *sealed =
+        seal->digest == group->latest.keys.digest ? &group->latest : NULL;
+    for (size_t i = is_new ? group->candidates_count : 0; sealed == NULL && i-- > 0;) {
+        sealed = seal->digest == group->candidates[i].keys.digest ? &group->candidates[i] : NULL;
+    }
+    if (sealed != NULL) {
+        choose(group, sealed, seal->token, seal->placement);
+        group->highest_token = seal->token;
+        group->highest_digest = seal->digest;
+        group->highest_placement = seal->placement;
+        group->is_highest_known = true;
+    }
+}
+
+static bool is_sealed(const struct group *group)
+{
+    const struct rf_etcd_value *seal = seal_of(group);
+    return is_acceptable(group, seal) && seal->digest == group->latest.keys.digest;
+}
+
+static bool is_behind(const struct group *group)
+{
+    return !group->is_chosen || group->chosen.keys.digest != group->latest.keys.digest;
+}
+
+/* Returns the default placement for the group's next seal. A group keeps its placement until it
+ * becomes empty, even if the registry that writes the seal has a different default. */
+static struct rf_placement_spec next_placement(const struct rf_etcd_seals *seals,
+                                               const struct group *group)
+{
+    const struct rf_etcd_value *seal = seal_of(group);
+    if (seal != NULL && seal->digest != 0) {
+        return seal->placement;
+    }
+    return group->chosen.keys.digest != 0 ? group->placement : seals->config.placement;
+}
+
+/* ---- groups ---- */
+
+static struct group *find_group(const struct rf_etcd_seals *seals, const char *name)
+{
+    return (struct group *)rf_tree_find(seals->groups, rf_slice_text(name), NULL);
+}
+
+static void set_active(struct rf_etcd_seals *seals, struct group *group, bool is_active)
+{
+    if (is_active && !group->is_active) {
+        rf_list_append(&seals->active, &group->link);
+    } else if (!is_active && group->is_active) {
+        rf_list_remove(&seals->active, &group->link);
+    }
+    group->is_active = is_active;
+}
+
+static struct group *add_group(struct rf_etcd_seals *seals, const char *name)
+{
+    struct group *group = calloc(1, sizeof(*group) + rf_text_size(name));
+    if (group == NULL) {
+        return NULL;
+    }
+    group->name = strcpy(group->text, name);
+    group->highest_token = seals->config.highest_token(seals->config.context, name);
+    if (rf_tree_put(&seals->groups, NULL, group, 1) < 0) {
+        free(group);
+        return NULL;
+    }
+    return group;
+}
+
+static void free_departed(struct departed *departed)
+{
+    rf_etcd_entry_release(departed->entry);
+    free(departed);
+}
+
+static void free_group(struct group *group)
+{
+    RF_TREE_EACH(struct departed, departed, group->departed) {
+        free_departed((struct departed *)departed);
+    }
+    rf_tree_release(group->departed, NULL);
+    clear_candidates(group);
+    rf_etcd_keys_release(&group->latest.keys);
+    rf_etcd_keys_release(&group->chosen.keys);
+    rf_etcd_keys_release(&group->published);
+    free(group);
+}
+
+/* Whether the keys describe an empty group that needs no new seal. An empty group has no members,
+ * drain marks or check results, so its digest is 0. Its last seal stays in etcd. */
+static bool is_blank(const struct rf_etcd_keys *keys)
+{
+    const struct rf_etcd_entry *seal = rf_etcd_keys_find(keys, RF_ETCD_SEAL, "");
+    return keys->digest == 0 && (seal == NULL || seal->value == NULL || seal->value->digest == 0);
+}
+
+struct rf_etcd_seals *rf_etcd_seals_new(const struct rf_etcd_seals_config *config)
+{
+    struct rf_etcd_seals *seals = calloc(1, sizeof(*seals));
+    if (seals != NULL) {
+        seals->config = *config;
+    }
+    return seals;
+}
+
+void rf_etcd_seals_free(struct rf_etcd_seals *seals)
+{
+    if (seals != NULL) {
+        RF_TREE_EACH(struct group, group, seals->groups) {
+            free_group((struct group *)group);
+        }
+        rf_tree_release(seals->groups, NULL);
+        free(seals);
+    }
+}
+
+void rf_etcd_seals_begin_list(struct rf_etcd_seals *seals)
+{
+    RF_TREE_EACH(struct group, item, seals->groups) {
+        struct group *group = (struct group *)item;
+        clear_candidates(group);
+        group->chosen.revision = 0;
+        group->deadline_ns = group->retry_ns = 0;
+    }
+    seals->is_listing = true;
+    seals->is_settled = false;
+}
+
+/* Corrects the reason of departed members. A client that stops may close its connection before its
+ * DELETE arrives, so the member is first listed as crashed. The DELETE then writes the reason
+ * "stopped" to the member's "ended" key in etcd, and this function applies that reason. */
+static void revise_departed(struct group *group, const struct rf_etcd_keys *next)
+{
+    struct rf_tree_diff diff =
+        rf_tree_compare(group->latest.keys.trees[RF_ETCD_ENDED], next->trees[RF_ETCD_ENDED]);
+    while (group->departed != NULL && rf_tree_diff_next(&diff)) {
+        const struct rf_etcd_entry *ended = diff.after;
+        if (ended == NULL || ended->value == NULL || ended->value->reason != RF_REASON_STOPPED) {
+            continue;
+        }
+        struct departed *departed =
+            (struct departed *)rf_tree_find(group->departed, rf_slice_text(ended->id), NULL);
+        if (departed != NULL && departed->reason != RF_REASON_STOPPED &&
+            departed->entry->value->fields.member.instance ==
+                ended->value->fields.member.instance) {
+            departed->reason = RF_REASON_STOPPED;
+            group->is_due = true;
+        }
+    }
+}
+
+int rf_etcd_seals_update(struct rf_etcd_seals *seals, const struct rf_etcd_group *update,
+                         int64_t revision)
+{
+    struct group *group = find_group(seals, update->name);
+    if (group == NULL && is_blank(&update->keys)) {
+        return 0;
+    }
+    group = group != NULL ? group : add_group(seals, update->name);
+    if (group == NULL) {
+        return -ENOMEM;
+    }
+    revise_departed(group, &update->keys);
+    set_version(&group->latest, &update->keys, revision);
+    const struct rf_etcd_entry *seal = rf_etcd_keys_find(&update->keys, RF_ETCD_SEAL, "");
+    const int64_t seal_revision = seal != NULL ? seal->mod_revision : 0;
+    const bool is_new = seal_revision != group->seal_revision;
+    follow_seal(group, is_new);
+    if (is_new) {
+        group->seal_revision = seal_revision;
+        group->retry_ns = 0;
+        clear_candidates(group);
+    }
+    if (!is_sealed(group)) {
+        add_candidate(group, false);
+    }
+    group->is_listed |= seals->is_listing;
+    set_active(seals, group, true);
+    return 0;
+}
+
+/* ---- departed members ---- */
+
+static void forget_departed(struct rf_etcd_seals *seals, struct group *group, const char *id)
+{
+    const struct departed *departed = rf_tree_find(group->departed, rf_slice_text(id), NULL);
+    if (departed != NULL && rf_tree_remove(&group->departed, NULL, id) == 0) {
+        free_departed((struct departed *)departed);
+        seals->departed_count--;
+    }
+}
+
+/* Sets the reason why a member has departed. etcd's events do not distinguish an expiry from a
+ * deletion. So a registry that ends a member writes the reason to the member's "ended" key, and
+ * this function reads it from there. */
+static void find_reason(const struct group *group, struct departed *departed)
+{
+    const uint64_t instance = departed->entry->value->fields.member.instance;
+    const struct rf_etcd_entry *ended =
+        rf_etcd_keys_find(&group->latest.keys, RF_ETCD_ENDED, departed->id);
+    departed->reason = instance != 0 ? RF_REASON_EXPIRED : RF_REASON_STOPPED;
+    if (instance != 0 && ended != NULL && ended->value != NULL &&
+        ended->value->fields.member.instance == instance) {
+        const enum rf_member_reason reason = ended->value->reason;
+        departed->is_revoked = reason == RF_REASON_EXPIRED;
+        departed->reason =
+            departed->is_revoked || reason == RF_REASON_CRASHED ? reason : RF_REASON_STOPPED;
+    }
+}
+
+static void add_departed(struct rf_etcd_seals *seals, struct group *group,
+                         const struct rf_etcd_entry *member, struct rf_etcd_time now)
+{
+    struct departed *departed =
+        seals->departed_count < DEPARTED_MAX ? malloc(sizeof(*departed)) : NULL;
+    if (departed == NULL) {
+        return;
+    }
+    *departed =
+        (struct departed){.id = member->id, .entry = rf_etcd_entry_retain(member), .since = now};
+    find_reason(group, departed);
+    if (rf_tree_put(&group->departed, NULL, departed, 1) < 0) {
+        free_departed(departed);
+        return;
+    }
+    seals->departed_count++;
+}
+
+static bool is_valid(const struct rf_etcd_entry *entry)
+{
+    return entry != NULL && entry->value != NULL;
+}
+
+static void follow_departures(struct rf_etcd_seals *seals, struct group *group,
+                              struct rf_etcd_time now)
+{
+    struct rf_tree_diff diff = rf_tree_compare(group->published.trees[RF_ETCD_MEMBER],
+                                               group->chosen.keys.trees[RF_ETCD_MEMBER]);
+    while (rf_tree_diff_next(&diff)) {
+        const struct rf_etcd_entry *member = diff.before != NULL ? diff.before : diff.after;
+        if (is_valid(diff.before) || is_valid(diff.after)) {
+            forget_departed(seals, group, member->id);
+        }
+        if (is_valid(diff.before) && !is_valid(diff.after)) {
+            add_departed(seals, group, member, now);
+        }
+    }
+    rf_etcd_keys_release(&group->published);
+    group->published = rf_etcd_keys_retain(&group->chosen.keys);
+}
+
+static void sweep_departed(struct rf_etcd_seals *seals, uint64_t now_ns)
+{
+    RF_TREE_EACH(struct group, item, seals->departed_count > 0 ? seals->groups : NULL) {
+        struct group *group = (struct group *)item;
+        for (size_t i = rf_tree_count(group->departed); i-- > 0;) {
+            const struct departed *departed = rf_tree_at(group->departed, i);
+            if (now_ns - departed->since.ns >= RF_ETCD_DEPARTED_S * RF_S) {
+                forget_departed(seals, group, departed->id);
+                group->is_due = true;
+                set_active(seals, group, true);
+            }
+        }
+    }
+}
+
+/* ---- publishing ---- */
+
+struct report {
+    struct rf_member *members;
+    size_t count;
+    char placement[RF_PLACEMENT_SPEC_TEXT_SIZE];
+};
+
+/* Appends a member to the report. A member that requests no placement gets the one from the group's
+ * seal, because the registries' own defaults may differ. */
+static struct rf_member *add_member(struct report *report, const struct rf_etcd_value *value)
+{
+    struct rf_member *member = &report->members[report->count++];
+    *member = value->fields.member;
+    member->placement = member->placement != NULL ? member->placement : report->placement;
+    member->since_ms = value->since_ms;
+    member->reason = value->reason;
+    return member;
+}
+
+/* Sets the member's health. If the member reports itself as unhealthy, or has no health check, its
+ * own report is used. Otherwise the registries' result in the "checks" key is used. */
+static void describe_health(const struct rf_etcd_keys *keys, const struct rf_etcd_value *value,
+                            struct rf_member *member)
+{
+    if (!value->fields.member.is_unhealthy && value->fields.check != NULL) {
+        const struct rf_etcd_entry *check = rf_etcd_keys_find(keys, RF_ETCD_CHECK, member->id);
+        if (!is_valid(check) || check->value->fields.member.instance != member->instance) {
+            member->is_unhealthy = true;
+            member->failure = RF_FAILURE_NEVER_PASSED;
+            member->output = RF_LEASE_UNCHECKED_TEXT;
+            return;
+        }
+        value = check->value;
+        if (value->fields.member.is_unhealthy || value->since_ms > member->since_ms) {
+            member->since_ms = value->since_ms;
+            member->reason = value->reason;
+        }
+    }
+    member->is_unhealthy = value->fields.member.is_unhealthy;
+    member->failure = value->fields.member.failure;
+    member->output = value->fields.member.output;
+}
+
+static void describe_departed(const struct departed *departed, struct rf_member *member)
+{
+    member->state = departed->reason == RF_REASON_STOPPED ? RF_MEMBER_LEFT : RF_MEMBER_FAILED;
+    member->reason = departed->reason;
+    member->is_unhealthy = false;
+    member->failure = RF_FAILURE_ERROR;
+    member->output = departed->is_revoked ? RF_LEASE_REVOKED_TEXT : NULL;
+    member->since_ms = departed->since.unix_ms;
+}
+
+/* Lists the members in order of id, so that the reconciler finds a change quickly. */
+static void describe_members(const struct group *group, struct report *report)
+{
+    const struct rf_etcd_keys *keys = &group->chosen.keys;
+    (void)rf_placement_spec_format(group->placement, report->placement);
+    struct rf_tree_diff both = rf_tree_compare(keys->trees[RF_ETCD_MEMBER], group->departed);
+    while (rf_tree_diff_next(&both)) {
+        const struct rf_etcd_entry *entry = both.before;
+        const struct departed *departed = both.after;
+        if (is_valid(entry)) {
+            describe_health(keys, entry->value, add_member(report, entry->value));
+        } else if (departed != NULL) {
+            describe_departed(departed, add_member(report, departed->entry->value));
+        }
+    }
+}
+
+static size_t describe_drains(const struct rf_tree *marks, struct rf_drain *drains)
+{
+    size_t count = 0;
+    RF_TREE_EACH(struct rf_etcd_entry, entry, marks) {
+        if (is_valid(entry)) {
+            drains[count++] = (struct rf_drain){.group = entry->group,
+                                                .id = entry->id,
+                                                .reason = entry->value->fields.member.output,
+                                                .since_ms = entry->value->since_ms};
+        }
+    }
+    return count;
+}
+
+/* Returns false if out of memory. */
+static bool publish(struct rf_etcd_seals *seals, struct group *group, struct rf_etcd_time now)
+{
+    follow_departures(seals, group, now);
+    struct rf_tree *const *trees = group->chosen.keys.trees;
+    const size_t count = rf_tree_count(trees[RF_ETCD_MEMBER]) + rf_tree_count(group->departed);
+    struct report report = {.members = calloc(count + 1, sizeof(report.members[0]))};
+    struct rf_drain *drains = calloc(rf_tree_count(trees[RF_ETCD_DRAIN]) + 1, sizeof(drains[0]));
+    bool is_published = report.members != NULL && drains != NULL;
+    if (is_published) {
+        describe_members(group, &report);
+        const struct rf_source_group whole = {
+            .name = group->name,
+            .is_claimed = report.count > 0,
+            .members = report.members,
+            .count = report.count,
+            .drains = drains,
+            .drains_count = describe_drains(trees[RF_ETCD_DRAIN], drains),
+            .fencing_token = report.count > 0 ? group->token : 0,
+        };
+        is_published = seals->config.publish(seals->config.context, &whole);
+    }
+    free(report.members);
+    free(drains);
+    return is_published;
+}
+
+/* Publishes the group if a publication is due. Frees the group once it is blank (is_blank) and
+ * lists no departed members. Returns the time by which this function must be called again. */
+static uint64_t run_group(struct rf_etcd_seals *seals, struct group *group, struct rf_etcd_time now)
+{
+    if (is_behind(group) && group->deadline_ns != 0 && now.ns >= group->deadline_ns) {
+        choose(group, &group->latest, 0, next_placement(seals, group));
+        clear_candidates(group); /* a late seal must not bring back an older version */
+        add_candidate(group, false);
+    }
+    if (!is_behind(group)) {
+        group->deadline_ns = 0;
+    } else if (group->deadline_ns == 0) {
+        group->deadline_ns = now.ns + RF_ETCD_SEAL_WAIT_MS * RF_MS;
+    }
+    if (group->is_due && !publish(seals, group, now)) {
+        return now.ns + RF_ETCD_SEAL_RETRY_MS * RF_MS;
+    }
+    group->is_due = false;
+    group->is_listed &= group->chosen.revision == 0 && is_behind(group);
+    if (!is_behind(group) && is_blank(&group->latest.keys) && rf_tree_count(group->departed) == 0 &&
+        rf_tree_remove(&seals->groups, NULL, group->name) == 0) {
+        set_active(seals, group, false);
+        free_group(group);
+        return UINT64_MAX;
+    }
+    if (is_sealed(group)) {
+        set_active(seals, group, false);
+        return UINT64_MAX;
+    }
+    return rf_earlier(is_behind(group) ? group->deadline_ns : UINT64_MAX,
+                      group->retry_ns > now.ns ? group->retry_ns
+                                               : now.ns + RF_ETCD_SEAL_RETRY_MS * RF_MS);
+}
+
+uint64_t rf_etcd_seals_run(struct rf_etcd_seals *seals, struct rf_etcd_time now)
+{
+    if (now.ns >= seals->sweep_ns) {
+        seals->sweep_ns = now.ns + SWEEP_MS * RF_MS;
+        sweep_departed(seals, now.ns);
+    }
+    uint64_t next_ns = UINT64_MAX;
+    struct group *next;
+    for (struct group *group = RF_LIST_FIRST(&seals->active, struct group, link); group != NULL;
+         group = next) {
+        next = RF_LIST_NEXT(group, struct group, link);
+        next_ns = rf_earlier(next_ns, run_group(seals, group, now));
+    }
+    seals->is_listing = false;
+    seals->is_settled = true;
+    RF_LIST_EACH(group, &seals->active, struct group, link) {
+        seals->is_settled &= !group->is_listed;
+    }
+    return seals->departed_count > 0 ? rf_earlier(next_ns, seals->sweep_ns) : next_ns;
+}
+
+bool rf_etcd_seals_propose(struct rf_etcd_seals *seals, struct rf_etcd_time now,
+                           struct rf_etcd_proposal *ret_proposal)
+{
+    RF_LIST_EACH(group, &seals->active, struct group, link) {
+        if (now.ns < group->retry_ns || is_sealed(group)) {
+            continue;
+        }
+        const struct rf_etcd_value *seal = seal_of(group);
+        const uint64_t token =
+            MAX(MAX(seal != NULL ? seal->token : 0, group->highest_token) + 1, now.unix_ms);
+        if (token > RF_FENCING_TOKEN_MAX) {
+            continue;
+        }
+        *ret_proposal = (struct rf_etcd_proposal){
+            .group = group->name,
+            .mod_revision = group->seal_revision,
+            .seal = {.token = token,
+                     .digest = group->latest.keys.digest,
+                     .placement = next_placement(seals, group)},
+        };
+        add_candidate(group, true);
+        group->retry_ns = now.ns + RF_ETCD_SEAL_RETRY_MS * RF_MS;
+        /* Move the group to the end of `active`, so that the next calls propose seals for the other
+         * groups first. */
+        set_active(seals, group, false);
+        set_active(seals, group, true);
+        return true;
+    }
+    return false;
+}
+
+void rf_etcd_seals_visit(const struct rf_etcd_seals *seals,
+                         void (*visit)(void *context, const char *group), void *context)
+{
+    RF_TREE_EACH(struct group, group, seals->groups) {
+        visit(context, group->name);
+    }
+}
+
+bool rf_etcd_seals_is_settled(const struct rf_etcd_seals *seals)
+{
+    return seals->is_settled;
+}
+
+bool rf_etcd_seals_is_published(const struct rf_etcd_seals *seals, const char *name,
+                                int64_t revision)
+{
+    const struct group *group = find_group(seals, name);
+    return group == NULL ||
+           (!group->is_due && (!is_behind(group) || group->chosen.revision >= revision));
+}

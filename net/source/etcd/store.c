@@ -1,0 +1,404 @@
+/* SPDX-License-Identifier: MIT */
+#include "net/source/etcd/store.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <xxhash.h>
+
+#include "core/base/list.h"
+#include "core/base/text.h"
+
+/* The estimated number of bytes that the allocator and the trees add to each item. */
+enum { OVERHEAD_SIZE = 64 };
+
+struct entry {
+    struct rf_etcd_entry public;
+    struct rf_etcd_value *value;
+    rf_etcd_digest hash;
+    size_t size;
+    size_t references;
+    char texts[];
+};
+
+struct group {
+    struct rf_etcd_group public;
+    struct rf_list_link link;
+    bool is_touched; /* the group has changed since the last commit */
+    char name[];
+};
+
+struct table {
+    struct rf_tree *groups; /* the tree does not own its items; clear_table frees them */
+    struct rf_list touched;
+    size_t size;
+};
+
+struct rf_etcd_store {
+    struct rf_etcd_store_config config;
+    struct table current;
+    struct table listed;
+    bool is_listing;
+    int64_t revision;
+};
+
+static void retain_entry(const void *item)
+{
+    ((struct entry *)item)->references++;
+}
+
+static void release_entry(const void *item)
+{
+    struct entry *entry = (struct entry *)item;
+    if (entry != NULL && --entry->references == 0) {
+        free(entry->value);
+        free(entry);
+    }
+}
+
+static const struct rf_tree_owner entries = {retain_entry, release_entry};
+
+const struct rf_etcd_entry *rf_etcd_entry_retain(const struct rf_etcd_entry *entry)
+{
+    retain_entry(entry);
+    return entry;
+}
+
+void rf_etcd_entry_release(const struct rf_etcd_entry *entry)
+{
+    release_entry(entry);
+}
+
+struct rf_etcd_keys rf_etcd_keys_retain(const struct rf_etcd_keys *keys)
+{
+    struct rf_etcd_keys copy = {.digest = keys->digest};
+    for (size_t kind = 0; kind < RF_ETCD_KINDS_COUNT; kind++) {
+        copy.trees[kind] = rf_tree_retain(keys->trees[kind]);
+    }
+    return copy;
+}
+
+void rf_etcd_keys_release(struct rf_etcd_keys *keys)
+{
+    for (size_t kind = 0; kind < RF_ETCD_KINDS_COUNT; kind++) {
+        rf_tree_release(keys->trees[kind], &entries);
+    }
+    *keys = (struct rf_etcd_keys){0};
+}
+
+const struct rf_etcd_entry *rf_etcd_keys_find(const struct rf_etcd_keys *keys,
+                                              enum rf_etcd_kind kind, const char *id)
+{
+    return rf_tree_find(keys->trees[kind], rf_slice_text(id), NULL);
+}
+
+static void clear_table(struct table *table)
+{
+    RF_TREE_EACH(struct group, group, table->groups) {
+        rf_etcd_keys_release(&((struct group *)group)->public.keys);
+        free((void *)group);
+    }
+    rf_tree_release(table->groups, NULL);
+    *table = (struct table){0};
+}
+
+struct rf_etcd_store *rf_etcd_store_new(const struct rf_etcd_store_config *config)
+{
+    struct rf_etcd_store *store = calloc(1, sizeof(*store));
+    if (store != NULL) {
+        store->config = *config;
+    }
+    return store;
+}
+
+void rf_etcd_store_free(struct rf_etcd_store *store)
+{
+    if (store != NULL) {
+        clear_table(&store->current);
+        clear_table(&store->listed);
+        free(store);
+    }
+}
+
+void rf_etcd_store_begin_list(struct rf_etcd_store *store)
+{
+    clear_table(&store->listed);
+    store->is_listing = true;
+}
+
+static struct rf_slice slice_of(ProtobufCBinaryData bytes)
+{
+    return rf_slice(bytes.data, bytes.len);
+}
+
+static size_t group_size(const char *name)
+{
+    return sizeof(struct group) + rf_text_size(name) + 8 * (size_t)OVERHEAD_SIZE;
+}
+
+/* Finds or adds a group, and marks it as changed. Returns NULL if out of memory. */
+static struct group *touch_group(struct table *table, const char *name)
+{
+    struct group *group = (struct group *)rf_tree_find(table->groups, rf_slice_text(name), NULL);
+    if (group == NULL) {
+        group = calloc(1, sizeof(*group) + rf_text_size(name));
+        if (group == NULL) {
+            return NULL;
+        }
+        group->public.name = strcpy(group->name, name);
+        if (rf_tree_put(&table->groups, NULL, group, 1) < 0) {
+            free(group);
+            return NULL;
+        }
+        table->size += group_size(name);
+    }
+    if (!group->is_touched) {
+        group->is_touched = true;
+        rf_list_append(&table->touched, &group->link);
+    }
+    return group;
+}
+
+/* Hashes an etcd key and its value. A group's digest is a sum of such hashes (layout.h). Registries
+ * compare their digests through etcd, so all must use the same hash function. The hash includes the
+ * key's create revision, so that the digest changes if a member leaves and returns. */
+static rf_etcd_digest hash_pair(const Etcd__KeyValue *pair)
+{
+    const uint64_t seed =
+        XXH3_64bits_withSeed(pair->key.data, pair->key.len, (uint64_t)pair->create_revision);
+    const XXH128_hash_t hash = XXH3_128bits_withSeed(pair->value.data, pair->value.len, seed);
+    return (rf_etcd_digest)hash.high64 << 64 | hash.low64;
+}
+
+/* Returns a new reference to an entry for `pair`, or NULL if out of memory. If the store already
+ * has an identical entry, that entry is reused. */
+static const struct entry *make_entry(struct rf_etcd_store *store, const struct rf_etcd_name *name,
+                                      const Etcd__KeyValue *pair)
+{
+    const rf_etcd_digest hash = hash_pair(pair);
+    const struct entry *known =
+        (const void *)rf_etcd_store_find(store, name->kind, name->group, name->id);
+    if (known != NULL && known->hash == hash && known->public.lease == pair->lease &&
+        known->public.mod_revision == pair->mod_revision) {
+        retain_entry(known);
+        return known;
+    }
+    struct rf_etcd_value *value = NULL;
+    size_t value_size = 0;
+    struct rf_error err = {0};
+    const int code =
+        rf_etcd_value_parse(name->kind, slice_of(pair->value), &value, &value_size, &err);
+    const size_t size = sizeof(struct entry) + rf_text_size(name->group) + rf_text_size(name->id);
+    struct entry *entry = code != -ENOMEM ? malloc(size) : NULL;
+    if (entry == NULL) {
+        free(value);
+        return NULL;
+    }
+    *entry = (struct entry){
+        .public = {.kind = name->kind,
+                   .value = value,
+                   .lease = pair->lease,
+                   .create_revision = pair->create_revision,
+                   .mod_revision = pair->mod_revision},
+        .value = value,
+        .hash = hash,
+        .size = size + value_size + OVERHEAD_SIZE,
+        .references = 1,
+    };
+    char *at = entry->texts;
+    entry->public.group = rf_text_put(&at, name->group);
+    entry->public.id = rf_text_put(&at, name->id);
+    if (value != NULL) {
+        value->fields.member.group = entry->public.group;
+        value->fields.member.id = entry->public.id;
+    } else {
+        store->config.skipped(store->config.context, slice_of(pair->key), err.text);
+    }
+    return entry;
+}
+
+/* Replaces a key's entry with `after`, or removes it if `after` is NULL. Errors: -ENOMEM. */
+static int replace(struct rf_etcd_store *store, struct table *table,
+                   const struct rf_etcd_name *name, const struct entry *after)
+{
+    struct group *group = touch_group(table, name->group);
+    if (group == NULL) {
+        return -ENOMEM;
+    }
+    struct rf_etcd_keys *keys = &group->public.keys;
+    const struct entry *before = (const void *)rf_etcd_keys_find(keys, name->kind, name->id);
+    if (before != NULL) {
+        retain_entry(before);
+    }
+    const int code = after != NULL ? rf_tree_put(&keys->trees[name->kind], &entries, after, 1)
+                                   : rf_tree_remove(&keys->trees[name->kind], &entries, name->id);
+    if (code == 0 && before != after) {
+        table->size += (after != NULL ? after->size : 0) - (before != NULL ? before->size : 0);
+        if (rf_etcd_kind_is_sealed(name->kind)) {
+            keys->digest += (after != NULL ? after->hash : 0) - (before != NULL ? before->hash : 0);
+        }
+        if (!store->is_listing) {
+            store->config.changed(store->config.context, (const struct rf_etcd_entry *)before,
+                                  (const struct rf_etcd_entry *)after);
+        }
+    }
+    release_entry(before);
+    return code;
+}
+
+static int fail_memory(struct rf_error *err)
+{
+    return rf_error_set(err, -ENOMEM, "out of memory for the keys of etcd");
+}
+
+int rf_etcd_store_apply(struct rf_etcd_store *store, const Etcd__KeyValue *pair, bool is_deleted,
+                        struct rf_error *err)
+{
+    struct rf_etcd_name name;
+    struct rf_error why = {0};
+    if (rf_etcd_key_parse(store->config.prefix, slice_of(pair->key), &name, &why) < 0) {
+        if (!is_deleted) {
+            store->config.skipped(store->config.context, slice_of(pair->key), why.text);
+        }
+        return 0;
+    }
+    struct table *table = store->is_listing ? &store->listed : &store->current;
+    const struct entry *entry = is_deleted ? NULL : make_entry(store, &name, pair);
+    const int code = entry == NULL && !is_deleted ? -ENOMEM : replace(store, table, &name, entry);
+    release_entry(entry);
+    if (code < 0) {
+        return fail_memory(err);
+    }
+    if (table->size > store->config.size_max) {
+        return rf_error_set(
+            err, RF_ELIMIT,
+            "the keys under %s need more than %zu MiB; delete those that are unused",
+            RF_QUOTED(store->config.prefix), store->config.size_max >> 20);
+    }
+    return 0;
+}
+
+static void report_differences(const struct rf_etcd_store *store, const struct rf_etcd_keys *before,
+                               const struct rf_etcd_keys *after)
+{
+    for (size_t kind = 0; kind < RF_ETCD_KINDS_COUNT; kind++) {
+        struct rf_tree_diff diff = rf_tree_compare(before->trees[kind], after->trees[kind]);
+        while (rf_tree_diff_next(&diff)) {
+            store->config.changed(store->config.context, diff.before, diff.after);
+        }
+    }
+}
+
+/* Replaces the store's keys with those collected in `listed`. Errors: -ENOMEM. */
+static int adopt_list(struct rf_etcd_store *store)
+{
+    /* If the store has a group that the new list lacks, add the group to `listed` without keys. The
+     * `committed` callback then receives an empty group, which means that the group is gone. */
+    RF_TREE_EACH(struct rf_etcd_group, group, store->current.groups) {
+        if (touch_group(&store->listed, group->name) == NULL) {
+            return -ENOMEM;
+        }
+    }
+    struct table old = store->current;
+    store->current = store->listed;
+    store->listed = (struct table){0};
+    store->is_listing = false;
+    RF_TREE_EACH(struct rf_etcd_group, group, store->current.groups) {
+        const struct rf_etcd_group *before =
+            rf_tree_find(old.groups, rf_slice_text(group->name), NULL);
+        report_differences(store, before != NULL ? &before->keys : &(struct rf_etcd_keys){0},
+                           &group->keys);
+    }
+    clear_table(&old);
+    return 0;
+}
+
+static void drop_if_empty(struct table *table, struct group *group)
+{
+    for (size_t kind = 0; kind < RF_ETCD_KINDS_COUNT; kind++) {
+        if (rf_tree_count(group->public.keys.trees[kind]) > 0) {
+            return;
+        }
+    }
+    if (rf_tree_remove(&table->groups, NULL, group->name) == 0) {
+        table->size -= group_size(group->name);
+        rf_etcd_keys_release(&group->public.keys);
+        free(group);
+    }
+}
+
+int rf_etcd_store_commit(struct rf_etcd_store *store, int64_t revision, struct rf_error *err)
+{
+    if (store->is_listing && adopt_list(store) < 0) {
+        return fail_memory(err);
+    }
+    store->revision = revision;
+    struct table *table = &store->current;
+    struct group *group;
+    while ((group = RF_LIST_FIRST(&table->touched, struct group, link)) != NULL) {
+        if (store->config.committed(store->config.context, &group->public, revision) < 0) {
+            return fail_memory(err);
+        }
+        rf_list_remove(&table->touched, &group->link);
+        group->is_touched = false;
+        drop_if_empty(table, group);
+    }
+    return 0;
+}
+
+/* The revision in the response's header is ignored, because it runs ahead of the events while a
+ * watch catches up. */
+int rf_etcd_store_apply_events(struct rf_etcd_store *store, int64_t list_revision,
+                               const Etcd__WatchResponse *response, struct rf_error *err)
+{
+    for (size_t i = 0; i < response->n_events; i++) {
+        if (response->events[i]->kv == NULL || response->fragment) {
+            return rf_error_set(err, RF_EMALFORMED, "an event of the watch is incomplete");
+        }
+    }
+    for (size_t i = 0; i < response->n_events; i++) {
+        const Etcd__Event *event = response->events[i];
+        const int64_t revision = event->kv->mod_revision;
+        if (revision <= list_revision) {
+            continue;
+        }
+        if (revision <= store->revision) {
+            return rf_error_set(err, RF_EMALFORMED, "the watch went back to revision %" PRId64,
+                                revision);
+        }
+        int code =
+            rf_etcd_store_apply(store, event->kv, event->type == ETCD__EVENT__TYPE__DELETE, err);
+        if (code == 0 && (i + 1 == response->n_events ||
+                          response->events[i + 1]->kv->mod_revision != revision)) {
+            code = rf_etcd_store_commit(store, revision, err);
+        }
+        if (code < 0) {
+            return code;
+        }
+    }
+    return 0;
+}
+
+const struct rf_tree *rf_etcd_store_groups(const struct rf_etcd_store *store)
+{
+    return store->current.groups;
+}
+
+const struct rf_etcd_group *rf_etcd_store_group(const struct rf_etcd_store *store,
+                                                const char *group)
+{
+    return rf_tree_find(store->current.groups, rf_slice_text(group), NULL);
+}
+
+const struct rf_etcd_entry *rf_etcd_store_find(const struct rf_etcd_store *store,
+                                               enum rf_etcd_kind kind, const char *group,
+                                               const char *id)
+{
+    const struct rf_etcd_group *found = rf_etcd_store_group(store, group);
+    return found != NULL ? rf_etcd_keys_find(&found->keys, kind, id) : NULL;
+}
+
+int64_t rf_etcd_store_revision(const struct rf_etcd_store *store)
+{
+    return store->revision;
+}

@@ -1,0 +1,118 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * store.h - the registry's copy of the etcd keys under -etcd-prefix, by group. It does no I/O.
+ *
+ * A "list" reads all these keys from etcd; a watch then delivers the changes. The caller "commits"
+ * a revision after it has applied all changes of that revision. The store then equals etcd at that
+ * revision. Clients may see the changes later, because a group waits for its fencing token before
+ * it is published (seals.h).
+ *
+ * Threads: one at a time.
+ */
+#ifndef RF_NET_SOURCE_ETCD_STORE_H
+#define RF_NET_SOURCE_ETCD_STORE_H
+
+#include <etcd.pb-c.h>
+
+#include "core/catalog/tree.h"
+#include "net/source/etcd/layout.h"
+
+/* One etcd key with its parsed value. Immutable. */
+struct rf_etcd_entry {
+    const char *id;
+    const char *group;
+    enum rf_etcd_kind kind;
+    /* NULL if the value is malformed. Otherwise `value->fields.member` also has the key's `group`
+     * and `id`. */
+    const struct rf_etcd_value *value;
+    int64_t lease; /* the id of the key's etcd lease, or 0 if the key has none */
+    int64_t create_revision;
+    int64_t mod_revision;
+};
+
+/* Keeps an entry valid until it is released. */
+const struct rf_etcd_entry *rf_etcd_entry_retain(const struct rf_etcd_entry *entry);
+void rf_etcd_entry_release(const struct rf_etcd_entry *entry);
+
+/* The keys of a group. Iterate with RF_TREE_EACH(struct rf_etcd_entry, entry, trees[kind]). */
+struct rf_etcd_keys {
+    struct rf_tree *trees[RF_ETCD_KINDS_COUNT];
+    rf_etcd_digest digest;
+};
+
+struct rf_etcd_group {
+    const char *name;
+    struct rf_etcd_keys keys;
+};
+
+/* Returns a copy that later changes do not affect. Cost: O(1). The caller releases it. */
+struct rf_etcd_keys rf_etcd_keys_retain(const struct rf_etcd_keys *keys);
+void rf_etcd_keys_release(struct rf_etcd_keys *keys);
+
+/* Returns NULL if there is no such key. */
+const struct rf_etcd_entry *rf_etcd_keys_find(const struct rf_etcd_keys *keys,
+                                              enum rf_etcd_kind kind, const char *id);
+
+struct rf_etcd_store_config {
+    const char *prefix; /* borrowed */
+    /* The limit on the memory for the keys, in bytes. During a list the store holds two sets of
+     * keys, the old and the new one, and the limit applies to each set separately. */
+    size_t size_max;
+
+    /* The arguments of the callbacks are valid only during the call. */
+    void *context;
+    /* Called when a key has changed. `before` is NULL for a new key, and `after` is NULL for a
+     * deleted key. */
+    void (*changed)(void *context, const struct rf_etcd_entry *before,
+                    const struct rf_etcd_entry *after);
+    /* Called at a commit for each group that has changed. After a list it is called for all groups.
+     * Errors: -ENOMEM. */
+    int (*committed)(void *context, const struct rf_etcd_group *group, int64_t revision);
+    /* Called when a key is malformed or of an unknown kind, or when its value is malformed. */
+    void (*skipped)(void *context, struct rf_slice key, const char *reason);
+};
+
+struct rf_etcd_store;
+
+/* Returns NULL if out of memory. */
+struct rf_etcd_store *rf_etcd_store_new(const struct rf_etcd_store_config *config);
+void rf_etcd_store_free(struct rf_etcd_store *store);
+
+/* Starts a list. The keys applied from now on are collected separately. At the next commit they
+ * replace all keys in the store. */
+void rf_etcd_store_begin_list(struct rf_etcd_store *store);
+
+/* Call rf_etcd_store_apply for each key-value pair of a list or of one revision. Then call
+ * rf_etcd_store_commit once. Errors: -ENOMEM, RF_ELIMIT. After an error, start a new list. */
+RF_NODISCARD int rf_etcd_store_apply(struct rf_etcd_store *store, const Etcd__KeyValue *pair,
+                                     bool is_deleted, struct rf_error *err);
+RF_NODISCARD int rf_etcd_store_commit(struct rf_etcd_store *store, int64_t revision,
+                                      struct rf_error *err);
+
+/* Applies and commits the events of a watch response. Events up to `list_revision` are skipped,
+ * because the store had them before the watch started.
+ * Errors: -ENOMEM, RF_ELIMIT; RF_EMALFORMED if the events are incomplete or out of order. */
+RF_NODISCARD int rf_etcd_store_apply_events(struct rf_etcd_store *store, int64_t list_revision,
+                                            const Etcd__WatchResponse *response,
+                                            struct rf_error *err);
+
+/* The results of the next three functions are valid until the store changes. */
+
+/* Returns all groups, possibly including some without keys. Iterate with RF_TREE_EACH(struct
+ * rf_etcd_group, group, ...). */
+const struct rf_tree *rf_etcd_store_groups(const struct rf_etcd_store *store);
+
+/* Returns NULL if there is no such group. */
+const struct rf_etcd_group *rf_etcd_store_group(const struct rf_etcd_store *store,
+                                                const char *group);
+
+/* Returns NULL if there is no such key. */
+const struct rf_etcd_entry *rf_etcd_store_find(const struct rf_etcd_store *store,
+                                               enum rf_etcd_kind kind, const char *group,
+                                               const char *id);
+
+/* Returns the revision of the last list or event, or 0 before the first list. The revision can
+ * decrease if etcd is restored from a backup. */
+int64_t rf_etcd_store_revision(const struct rf_etcd_store *store);
+
+#endif

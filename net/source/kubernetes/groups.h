@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * groups.h - joins EndpointSlices into groups.
+ *
+ * When a Service's ports change, Kubernetes redistributes its pods slice by slice, and meanwhile
+ * some are in no slice. So if a slice is deleted or changes its ports, the members that vanish are
+ * held until RF_KUBERNETES_HOLD_MS after the group's last such change. All else applies at once.
+ *
+ * Apart from that hold, a group depends only on the current slices, so all registries agree.
+ */
+#ifndef RF_NET_SOURCE_KUBERNETES_GROUPS_H
+#define RF_NET_SOURCE_KUBERNETES_GROUPS_H
+
+#include "core/base/map.h"
+#include "net/source/kubernetes/slice.h"
+
+enum { RF_KUBERNETES_HOLD_MS = 2000 };
+
+/* Zero it, and set `context`. */
+struct rf_kubernetes_groups {
+    struct rf_kubernetes_context *context;
+    struct rf_hash_table slices; /* without the held ones */
+    struct rf_map groups;
+    struct rf_list changed; /* groups that need a put */
+    struct rf_list holding; /* groups, by the end of their hold */
+    uint64_t generation;
+};
+
+void rf_kubernetes_groups_fini(struct rf_kubernetes_groups *groups);
+
+/*
+ * Adds or replaces a slice, and takes ownership of it. A malformed one leaves its previous version
+ * in place. Errors: -ENOMEM, with the same effect.
+ */
+RF_NODISCARD int rf_kubernetes_groups_put(struct rf_kubernetes_groups *groups,
+                                          struct rf_endpoint_slice *slice, uint64_t now_ns,
+                                          struct rf_error *err);
+
+void rf_kubernetes_groups_remove(struct rf_kubernetes_groups *groups, const char *key,
+                                 uint64_t now_ns);
+
+/* For a list: the sweep removes the slices that have not been put since the mark. */
+void rf_kubernetes_groups_mark(struct rf_kubernetes_groups *groups);
+void rf_kubernetes_groups_sweep(struct rf_kubernetes_groups *groups, uint64_t now_ns);
+
+/* Ends the holds that are due. Returns when the next one is, or UINT64_MAX. */
+uint64_t rf_kubernetes_groups_expire(struct rf_kubernetes_groups *groups, uint64_t now_ns);
+
+/*
+ * Passes the groups that the calls above have touched to context->put.
+ * Errors: -ENOMEM; the next call repeats the rest. Cost: O(n log n) for a group of n members.
+ */
+RF_NODISCARD int rf_kubernetes_groups_flush(struct rf_kubernetes_groups *groups,
+                                            struct rf_error *err);
+
+#endif

@@ -1,0 +1,523 @@
+/* SPDX-License-Identifier: MIT */
+#include "net/source/kubernetes/reflector.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/base/backoff.h"
+#include "core/base/clock.h"
+#include "core/base/text.h"
+#include "net/source/kubernetes/groups.h"
+
+enum {
+    WATCH_S = 30,                           /* after which the server ends a watch */
+    DATA_TIMEOUT_MS = (WATCH_S + 5) * 1000, /* only this detects a dead connection */
+    PROBE_TIMEOUT_MS = RF_REFLECTOR_PROBE_INTERVAL_MS - 1000,
+    WATCHES_APART_MS = 1000, /* if the server ends each one at once */
+    BACKOFF_MS_MIN = 200,
+    BACKOFF_MS_MAX = 6400,
+    EXPIRIES_SILENT_MAX = 6, /* in a row; by then the backoff is at its maximum */
+
+    PAGE_ITEMS = 32, /* of up to 1000 endpoints, which take about 300 KB */
+    PAGES_MAX = 16384,
+    CONTINUE_SIZE_MAX = 2048,
+    BODY_CAPACITY_MIN = 4096,
+
+    STATUS_OK = 200,
+    STATUS_UNAUTHORIZED = 401,
+    STATUS_FORBIDDEN = 403,
+    STATUS_GONE = 410,
+};
+
+static_assert(3 * CONTINUE_SIZE_MAX + 512 <= RF_REFLECTOR_PATH_SIZE, "room for the escaped token");
+
+struct channel {
+    bool is_running;
+    uint64_t due_ns;
+    uint64_t began_ns;
+    char *body; /* a page, or an incomplete line */
+    size_t size;
+    size_t capacity;
+    struct rf_error cancelled; /* why the running request is useless */
+    struct rf_error failure;   /* of an earlier request, until one succeeds */
+};
+
+struct rf_reflector {
+    struct rf_kubernetes_context *context;
+    const char *namespace;
+    struct rf_kubernetes_groups groups;
+    struct channel data;
+    struct channel probe;
+    bool is_watching; /* otherwise listing */
+    bool has_listed;
+    uint64_t version;
+    uint64_t confirmed_ns;
+    uint64_t probed_version; /* `version` at the start of the probe; 0: it has listed since */
+    unsigned failures_count; /* since a watch has worked */
+    struct rf_random random;
+
+    /* The list in progress. */
+    struct rf_list listed;
+    size_t pages_count;
+    uint64_t list_began_ns;
+    char next_page[3 * CONTINUE_SIZE_MAX + 1]; /* escaped for a URL */
+};
+
+struct rf_reflector *rf_reflector_new(struct rf_kubernetes_context *context, const char *namespace)
+{
+    struct rf_reflector *reflector = calloc(1, sizeof(*reflector));
+    if (reflector != NULL) {
+        reflector->context = reflector->groups.context = context;
+        reflector->namespace = namespace;
+        reflector->random.state = context->seed;
+    }
+    return reflector;
+}
+
+static struct channel *channel_of(struct rf_reflector *reflector, enum rf_reflector_channel which)
+{
+    return which == RF_REFLECTOR_DATA ? &reflector->data : &reflector->probe;
+}
+
+static void free_body(struct rf_reflector *reflector, struct channel *channel)
+{
+    reflector->context->size -= channel->capacity;
+    free(channel->body);
+    channel->body = NULL;
+    channel->size = channel->capacity = 0;
+}
+
+/* Returns NULL at the end. */
+static struct rf_endpoint_slice *take_listed(struct rf_reflector *reflector)
+{
+    struct rf_endpoint_slice *slice =
+        RF_LIST_FIRST(&reflector->listed, struct rf_endpoint_slice, link);
+    if (slice != NULL) {
+        rf_list_remove(&reflector->listed, &slice->link);
+    }
+    return slice;
+}
+
+static void forget_list(struct rf_reflector *reflector)
+{
+    for (struct rf_endpoint_slice *slice; (slice = take_listed(reflector)) != NULL;) {
+        rf_endpoint_slice_free(reflector->context, slice);
+    }
+    reflector->pages_count = 0;
+    reflector->next_page[0] = '\0';
+}
+
+void rf_reflector_free(struct rf_reflector *reflector)
+{
+    if (reflector != NULL) {
+        forget_list(reflector);
+        free_body(reflector, &reflector->data);
+        free_body(reflector, &reflector->probe);
+        rf_kubernetes_groups_fini(&reflector->groups);
+        free(reflector);
+    }
+}
+
+/* ---- requests ---- */
+
+/* Lists have no resourceVersion: with one, a cache answers them even if etcd is away. */
+static void format_request(const struct rf_reflector *reflector, enum rf_reflector_channel which,
+                           struct rf_reflector_request *request)
+{
+    const char *namespace = reflector->namespace;
+    const size_t used =
+        (size_t)snprintf(request->path, sizeof(request->path),
+                         "/apis/discovery.k8s.io/v1%s%s/endpointslices?labelSelector=%s&",
+                         namespace != NULL ? "/namespaces/" : "",
+                         namespace != NULL ? namespace : "", "regfast%2Fgroup");
+    char *rest = request->path + used;
+    const size_t size = sizeof(request->path) - used;
+    if (which == RF_REFLECTOR_PROBE) {
+        (void)snprintf(rest, size, "limit=1");
+    } else if (reflector->is_watching) {
+        (void)snprintf(rest, size,
+                       "watch=true&allowWatchBookmarks=true&timeoutSeconds=%d&resourceVersion=%llu",
+                       WATCH_S, (unsigned long long)reflector->version);
+    } else {
+        (void)snprintf(rest, size, "limit=%d%s%s", PAGE_ITEMS,
+                       reflector->pages_count > 0 ? "&continue=" : "", reflector->next_page);
+    }
+    request->timeout_ms = which == RF_REFLECTOR_PROBE ? PROBE_TIMEOUT_MS : DATA_TIMEOUT_MS;
+}
+
+static uint64_t due_ns(const struct rf_reflector *reflector, const struct channel *channel)
+{
+    return channel->is_running || (channel == &reflector->probe && !reflector->is_watching)
+               ? UINT64_MAX
+               : channel->due_ns;
+}
+
+bool rf_reflector_begin(struct rf_reflector *reflector, enum rf_reflector_channel which,
+                        uint64_t now_ns, struct rf_reflector_request *ret_request)
+{
+    struct channel *channel = channel_of(reflector, which);
+    if (now_ns < due_ns(reflector, channel)) {
+        return false;
+    }
+    channel->is_running = true;
+    channel->began_ns = now_ns;
+    if (which == RF_REFLECTOR_PROBE) {
+        channel->due_ns = now_ns + RF_REFLECTOR_PROBE_INTERVAL_MS * RF_MS;
+        reflector->probed_version = reflector->version;
+    } else if (!reflector->is_watching && reflector->pages_count == 0) {
+        reflector->list_began_ns = now_ns;
+    }
+    format_request(reflector, which, ret_request);
+    return true;
+}
+
+bool rf_reflector_is_cancelled(const struct rf_reflector *reflector,
+                               enum rf_reflector_channel which)
+{
+    const struct channel *channel =
+        which == RF_REFLECTOR_DATA ? &reflector->data : &reflector->probe;
+    return channel->is_running && channel->cancelled.code != 0;
+}
+
+/* ---- responses ---- */
+
+/* Returns -ESTALE for a version that the server no longer has. `message` may be NULL. */
+static int fail_status(long long status, const char *message, struct rf_error *err)
+{
+    switch (status) {
+    case STATUS_UNAUTHORIZED:
+        return rf_error_set(err, RF_EAUTH,
+                            "status 401: the token is missing, invalid or expired; check "
+                            "-kubernetes-token-file");
+    case STATUS_FORBIDDEN:
+        return rf_error_set(err, RF_EDENIED,
+                            "status 403: grant list and watch on endpointslices.discovery.k8s.io, "
+                            "or change -kubernetes-namespaces");
+    case STATUS_GONE:
+        return rf_error_set(err, -ESTALE,
+                            "status 410: the resourceVersion keeps expiring; check the API server");
+    default:
+        return rf_error_set(err, -EIO, "status %lld%s%s: check -kubernetes and the API server",
+                            status, message != NULL ? " " : "",
+                            message != NULL ? RF_QUOTED(message) : "");
+    }
+}
+
+static int fail_malformed(const char *expected, struct rf_error *err)
+{
+    return rf_error_set(err, RF_EMALFORMED,
+                        "the response is not %s: check that -kubernetes names an API server",
+                        expected);
+}
+
+static int append(struct rf_reflector *reflector, struct channel *channel, struct rf_slice bytes,
+                  size_t size_max, struct rf_error *err)
+{
+    if (bytes.size > size_max - channel->size) {
+        return rf_error_set(err, RF_ELIMIT,
+                            "a message exceeds %zu MiB: look for an oversized EndpointSlice",
+                            size_max >> 20);
+    }
+    size_t capacity = channel->capacity > 0 ? channel->capacity : BODY_CAPACITY_MIN;
+    while (capacity < channel->size + bytes.size) {
+        capacity *= 2;
+    }
+    if (capacity > channel->capacity) {
+        const int code =
+            rf_kubernetes_charge(reflector->context, capacity - channel->capacity, err);
+        if (code < 0) {
+            return code;
+        }
+        char *body = realloc(channel->body, capacity);
+        if (body == NULL) {
+            reflector->context->size -= capacity - channel->capacity;
+            return rf_error_set(err, -ENOMEM, "out of memory");
+        }
+        channel->body = body;
+        channel->capacity = capacity;
+    }
+    memcpy(channel->body + channel->size, bytes.data, bytes.size);
+    channel->size += bytes.size;
+    return 0;
+}
+
+/* Consumes the body. Returns NULL unless it is JSON. Annotations may contain any character. */
+static json_t *take_json(struct channel *channel)
+{
+    json_t *json = json_loadb(channel->body, channel->size, JSON_ALLOW_NUL, NULL);
+    channel->size = 0;
+    return json;
+}
+
+static int apply_change(struct rf_reflector *reflector, const json_t *object, bool is_deleted,
+                        uint64_t now_ns, struct rf_error *err)
+{
+    struct rf_endpoint_slice *slice;
+    int code = rf_endpoint_slice_new(reflector->context, object, reflector->namespace, &slice, err);
+    if (slice != NULL && is_deleted) {
+        rf_kubernetes_groups_remove(&reflector->groups, slice->key, now_ns);
+        rf_endpoint_slice_free(reflector->context, slice);
+    } else if (slice != NULL) {
+        code = rf_kubernetes_groups_put(&reflector->groups, slice, now_ns, err);
+    }
+    return code < 0 ? code : rf_kubernetes_groups_flush(&reflector->groups, err);
+}
+
+static int apply_event(struct rf_reflector *reflector, const json_t *event, uint64_t now_ns,
+                       struct rf_error *err)
+{
+    const char *type = rf_kubernetes_text(event, "type");
+    const json_t *object = json_object_get(event, "object");
+    const bool is_deleted = rf_text_is_equal(type, "DELETED");
+    int code = 0;
+    if (rf_text_is_equal(type, "ERROR")) {
+        code = fail_status(json_integer_value(json_object_get(object, "code")),
+                           rf_kubernetes_text(object, "reason"), err);
+    } else if (is_deleted || rf_text_is_equal(type, "ADDED") ||
+               rf_text_is_equal(type, "MODIFIED")) {
+        code = apply_change(reflector, object, is_deleted, now_ns, err);
+    } else if (!rf_text_is_equal(type, "BOOKMARK")) {
+        code = fail_malformed("a watch event", err);
+    }
+    const uint64_t version = rf_kubernetes_version(object);
+    if (code == 0 && version != 0) {
+        reflector->version = version;
+    }
+    return code;
+}
+
+static int receive_events(struct rf_reflector *reflector, struct rf_slice bytes, uint64_t now_ns,
+                          struct rf_error *err)
+{
+    int code = 0;
+    while (code == 0 && bytes.size > 0) {
+        const uint8_t *newline = memchr(bytes.data, '\n', bytes.size);
+        const size_t size = newline != NULL ? (size_t)(newline - bytes.data) + 1 : bytes.size;
+        code = append(reflector, &reflector->data, rf_slice(bytes.data, size),
+                      RF_REFLECTOR_EVENT_SIZE_MAX, err);
+        if (code == 0 && newline != NULL) {
+            json_t *event = take_json(&reflector->data);
+            code = apply_event(reflector, event, now_ns, err);
+            json_decref(event);
+        }
+        bytes = rf_slice_after(bytes, size);
+    }
+    return code;
+}
+
+void rf_reflector_receive(struct rf_reflector *reflector, enum rf_reflector_channel which,
+                          struct rf_slice bytes, uint64_t now_ns)
+{
+    struct channel *channel = channel_of(reflector, which);
+    RF_ASSERT(channel->is_running);
+    if (channel->cancelled.code != 0 || bytes.size == 0) {
+        return;
+    }
+    if (which == RF_REFLECTOR_DATA && reflector->is_watching) {
+        (void)receive_events(reflector, bytes, now_ns, &channel->cancelled);
+    } else {
+        (void)append(reflector, channel, bytes, RF_REFLECTOR_PAGE_SIZE_MAX, &channel->cancelled);
+    }
+}
+
+/* Strict, so that another server's "{}" does not pass for an empty cluster. */
+static int check_page(const json_t *page, struct rf_error *err)
+{
+    const json_t *items = json_object_get(page, "items");
+    return rf_text_is_equal(rf_kubernetes_text(page, "kind"), "EndpointSliceList") &&
+                   rf_kubernetes_version(page) != 0 && (json_is_array(items) || json_is_null(items))
+               ? 0
+               : fail_malformed("a list of EndpointSlices", err);
+}
+
+/* Leaves `next_page` empty after the last page. */
+static int read_continue(struct rf_reflector *reflector, const json_t *page, struct rf_error *err)
+{
+    const json_t *token = json_object_get(json_object_get(page, "metadata"), "continue");
+    const size_t size = json_string_length(token);
+    if (size > CONTINUE_SIZE_MAX || (token != NULL && !json_is_string(token))) {
+        return fail_malformed("a page of a list", err);
+    }
+    if (size > 0 && ++reflector->pages_count == PAGES_MAX) {
+        return rf_error_set(err, RF_ELIMIT, "the list exceeds %d pages: label fewer Services",
+                            PAGES_MAX);
+    }
+    reflector->next_page[0] = '\0';
+    for (size_t i = 0; i < size; i++) {
+        (void)snprintf(&reflector->next_page[3 * i], sizeof("%00"), "%%%02X",
+                       (unsigned char)json_string_value(token)[i]);
+    }
+    return 0;
+}
+
+static int apply_list(struct rf_reflector *reflector, uint64_t version, uint64_t now_ns,
+                      struct rf_error *err)
+{
+    rf_kubernetes_groups_mark(&reflector->groups);
+    int code = 0;
+    for (struct rf_endpoint_slice *slice; code == 0 && (slice = take_listed(reflector)) != NULL;) {
+        code = rf_kubernetes_groups_put(&reflector->groups, slice, now_ns, err);
+    }
+    if (code == 0) {
+        rf_kubernetes_groups_sweep(&reflector->groups, now_ns);
+        code = rf_kubernetes_groups_flush(&reflector->groups, err);
+    }
+    if (code < 0) {
+        return code;
+    }
+    forget_list(reflector);
+    reflector->is_watching = reflector->has_listed = true;
+    reflector->version = version;
+    reflector->confirmed_ns = reflector->list_began_ns;
+    reflector->probed_version = 0;
+    reflector->probe.due_ns = reflector->list_began_ns + RF_REFLECTOR_PROBE_INTERVAL_MS * RF_MS;
+    reflector->data.failure.code = reflector->probe.failure.code = 0;
+    return 0;
+}
+
+static int end_page(struct rf_reflector *reflector, uint64_t now_ns, struct rf_error *err)
+{
+    json_t *page = take_json(&reflector->data);
+    const json_t *items = json_object_get(page, "items");
+    int code = check_page(page, err);
+    for (size_t i = 0; code == 0 && i < json_array_size(items); i++) {
+        struct rf_endpoint_slice *slice;
+        code = rf_endpoint_slice_new(reflector->context, json_array_get(items, i),
+                                     reflector->namespace, &slice, err);
+        if (slice != NULL) {
+            rf_list_append(&reflector->listed, &slice->link);
+        }
+    }
+    code = code < 0 ? code : read_continue(reflector, page, err);
+    if (code == 0 && reflector->next_page[0] == '\0') {
+        code = apply_list(reflector, rf_kubernetes_version(page), now_ns, err);
+    }
+    json_decref(page);
+    return code;
+}
+
+static int end_watch(struct rf_reflector *reflector, struct rf_error *err)
+{
+    if (reflector->data.size > 0) {
+        return fail_malformed("a complete watch event", err);
+    }
+    reflector->failures_count = 0;
+    reflector->data.due_ns = reflector->data.began_ns + WATCHES_APART_MS * RF_MS;
+    return 0;
+}
+
+/* Falls back to a list. */
+static void fail_data(struct rf_reflector *reflector, const struct rf_error *err, uint64_t now_ns)
+{
+    if (reflector->is_watching && now_ns - reflector->data.began_ns >= BACKOFF_MS_MAX * RF_MS) {
+        reflector->failures_count = 0;
+    }
+    /* An expired version is routine, unless it repeats. */
+    if (err->code != -ESTALE || reflector->failures_count >= EXPIRIES_SILENT_MAX) {
+        reflector->data.failure = *err;
+    }
+    forget_list(reflector);
+    reflector->is_watching = false;
+    reflector->data.due_ns =
+        now_ns + rf_backoff_ns(reflector->failures_count++, BACKOFF_MS_MIN * RF_MS,
+                               BACKOFF_MS_MAX * RF_MS, &reflector->random);
+}
+
+/* Cancels the watch, or replaces the next one by a list. */
+static void abandon_watch(struct rf_reflector *reflector, const struct rf_error *err,
+                          uint64_t now_ns)
+{
+    if (reflector->data.is_running) {
+        reflector->data.cancelled = *err;
+    } else {
+        fail_data(reflector, err, now_ns);
+    }
+}
+
+static int end_probe(struct rf_reflector *reflector, uint64_t now_ns, struct rf_error *err)
+{
+    json_t *page = take_json(&reflector->probe);
+    const int code = check_page(page, err);
+    const uint64_t version = rf_kubernetes_version(page);
+    json_decref(page);
+    if (code < 0 || !reflector->is_watching || reflector->data.cancelled.code != 0) {
+        return code;
+    }
+    if (version < reflector->probed_version) {
+        /* A watch from a future version stays silent. */
+        (void)rf_error_set(err, -ERANGE,
+                           "the resourceVersion has decreased, as after a restore of etcd");
+        abandon_watch(reflector, err, now_ns);
+    } else {
+        reflector->confirmed_ns = reflector->probe.began_ns;
+        reflector->probe.failure.code = 0;
+    }
+    return 0;
+}
+
+static int end_response(struct rf_reflector *reflector, struct channel *channel, int status,
+                        const char *error, uint64_t now_ns, struct rf_error *err)
+{
+    if (channel->cancelled.code != 0) {
+        *err = channel->cancelled;
+        return err->code;
+    }
+    if (status != STATUS_OK && (status != 0 || error == NULL)) {
+        return fail_status(status, NULL, err);
+    }
+    if (error != NULL) {
+        return rf_error_set(err, -EIO, "%s", error);
+    }
+    if (channel == &reflector->probe) {
+        return end_probe(reflector, now_ns, err);
+    }
+    return reflector->is_watching ? end_watch(reflector, err) : end_page(reflector, now_ns, err);
+}
+
+void rf_reflector_end(struct rf_reflector *reflector, enum rf_reflector_channel which, int status,
+                      const char *error, uint64_t now_ns)
+{
+    struct channel *channel = channel_of(reflector, which);
+    RF_ASSERT(channel->is_running);
+    channel->is_running = false;
+    struct rf_error err = {0};
+    if (which == RF_REFLECTOR_PROBE && reflector->probed_version == 0) {
+        /* A later list has overtaken it. */
+    } else if (end_response(reflector, channel, status, error, now_ns, &err) < 0) {
+        if (which == RF_REFLECTOR_DATA) {
+            fail_data(reflector, &err, now_ns);
+        } else {
+            channel->failure = err; /* an open watch outlives its token, so it continues */
+        }
+    }
+    channel->cancelled.code = 0;
+    free_body(reflector, channel);
+}
+
+uint64_t rf_reflector_tick(struct rf_reflector *reflector, uint64_t now_ns)
+{
+    uint64_t next_ns = UINT64_MAX;
+    /* Without a watch it is unknown whether the held members have reappeared. */
+    if (reflector->is_watching && reflector->data.cancelled.code == 0) {
+        next_ns = rf_kubernetes_groups_expire(&reflector->groups, now_ns);
+        struct rf_error err;
+        if (rf_kubernetes_groups_flush(&reflector->groups, &err) < 0) {
+            abandon_watch(reflector, &err, now_ns);
+            next_ns = now_ns;
+        }
+    }
+    return rf_earlier(next_ns, rf_earlier(due_ns(reflector, &reflector->data),
+                                          due_ns(reflector, &reflector->probe)));
+}
+
+struct rf_reflector_status rf_reflector_status(const struct rf_reflector *reflector)
+{
+    const struct rf_error *failure =
+        reflector->data.failure.code != 0 ? &reflector->data.failure : &reflector->probe.failure;
+    return (struct rf_reflector_status){.has_listed = reflector->has_listed,
+                                        .confirmed_ns = reflector->confirmed_ns,
+                                        .version = reflector->version,
+                                        .failure = failure->code != 0 ? failure->text : NULL};
+}

@@ -1,0 +1,314 @@
+/* SPDX-License-Identifier: MIT */
+#include "net/source/kubernetes/slice.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <xxhash.h>
+
+#include "core/base/text.h"
+#include "core/value/address.h"
+
+enum {
+    LABEL_SIZE_MAX = 63, /* of a namespace, and of a label's value */
+    TEXT_SIZE = RF_NAME_SIZE_MAX + 1,
+    VERSION_DIGITS_MAX = 19,
+};
+
+#define DEFAULT_PORT_NAME "http"
+
+int rf_kubernetes_charge(struct rf_kubernetes_context *context, size_t size, struct rf_error *err)
+{
+    if (size > context->size_max - context->size) {
+        return rf_error_set(err, RF_ELIMIT,
+                            "the EndpointSlices need more than %zu MiB: label fewer Services",
+                            context->size_max >> 20);
+    }
+    context->size += size;
+    return 0;
+}
+
+static const char *text_of(const json_t *value)
+{
+    const char *text = json_string_value(value);
+    const size_t size = json_string_length(value);
+    return size > 0 && size < TEXT_SIZE && strlen(text) == size && rf_text_is_printable(text)
+               ? text
+               : NULL;
+}
+
+const char *rf_kubernetes_text(const json_t *object, const char *name)
+{
+    return text_of(json_object_get(object, name));
+}
+
+uint64_t rf_kubernetes_version(const json_t *object)
+{
+    const char *text = rf_kubernetes_text(json_object_get(object, "metadata"), "resourceVersion");
+    const size_t digits = text != NULL ? strspn(text, "0123456789") : 0;
+    return digits > 0 && digits <= VERSION_DIGITS_MAX && text[digits] == '\0'
+               ? strtoull(text, NULL, 10)
+               : 0;
+}
+
+bool rf_kubernetes_is_namespace(const char *name)
+{
+    const size_t size = strspn(name, "abcdefghijklmnopqrstuvwxyz0123456789-");
+    return size > 0 && size <= LABEL_SIZE_MAX && name[size] == '\0' && name[0] != '-' &&
+           name[size - 1] != '-';
+}
+
+/* A slice while it is read. `head` points into the object, and into the buffers here. */
+struct draft {
+    struct rf_kubernetes_context *context;
+    const json_t *endpoints; /* NULL if the slice contributes no members */
+    uint16_t port;
+    bool keeps_unready;
+    char key[LABEL_SIZE_MAX + 1 + TEXT_SIZE];
+    char group[2 * (LABEL_SIZE_MAX + 1)];
+    char placement[TEXT_SIZE];
+    struct rf_endpoint_slice *head;
+};
+
+static void skip(const struct draft *draft, const char *reason)
+{
+    draft->context->skip(draft->context, draft->key, reason);
+}
+
+/* The API server writes null for an empty array. */
+static bool is_array_or_absent(const json_t *value)
+{
+    return value == NULL || json_is_null(value) || json_is_array(value);
+}
+
+/* A sum, because the order of the ports varies. */
+static uint64_t hash_ports(const json_t *ports)
+{
+    uint64_t sum = 0;
+    for (size_t i = 0; i < json_array_size(ports); i++) {
+        const json_t *port = json_array_get(ports, i);
+        uint64_t hash = (uint64_t)json_integer_value(json_object_get(port, "port"));
+        static const char *const fields[] = {"name", "protocol", "appProtocol"};
+        for (size_t k = 0; k < sizeof(fields) / sizeof(fields[0]); k++) {
+            const struct rf_slice text = rf_slice_text(rf_kubernetes_text(port, fields[k]));
+            hash = XXH3_64bits_withSeed(text.data, text.size, hash);
+        }
+        sum += hash;
+    }
+    return sum;
+}
+
+/* `name` may be NULL. Returns 0 if there is no such port. */
+static uint16_t find_port(const json_t *ports, const char *name)
+{
+    const bool takes_any = name == NULL && json_array_size(ports) == 1;
+    for (size_t i = 0; i < json_array_size(ports); i++) {
+        const json_t *port = json_array_get(ports, i);
+        if (takes_any || rf_text_is_equal(rf_kubernetes_text(port, "name"),
+                                          name != NULL ? name : DEFAULT_PORT_NAME)) {
+            const json_int_t number = json_integer_value(json_object_get(port, "port"));
+            return number > 0 && number <= UINT16_MAX ? (uint16_t)number : 0;
+        }
+    }
+    return 0;
+}
+
+/* An invalid label is ignored, so that a typo does not empty the group. */
+static void read_labels(struct draft *draft, const json_t *labels)
+{
+    struct rf_endpoint_slice *head = draft->head;
+    const char *service = rf_kubernetes_text(labels, "kubernetes.io/service-name");
+    head->service = service != NULL ? service : "";
+
+    const char *weight = rf_kubernetes_text(labels, "regfast/weight");
+    head->weight = RF_REPLICAS_DEFAULT;
+    head->has_weight = weight != NULL && rf_member_parse_number(weight, &head->weight);
+    if (weight != NULL && !head->has_weight) {
+        skip(draft, "the label regfast/weight is ignored: expected a number");
+    }
+
+    /* The value of a label cannot contain a colon. The reconciler validates the result. */
+    const char *placement = rf_kubernetes_text(labels, "regfast/placement");
+    if (placement != NULL) {
+        head->placement = memcpy(draft->placement, placement, strlen(placement) + 1);
+        for (char *dash = draft->placement; (dash = strchr(dash, '-')) != NULL;) {
+            *dash = ':';
+        }
+    }
+
+    const char *keep = rf_kubernetes_text(labels, "regfast/keep-unready");
+    draft->keeps_unready = rf_text_is_equal(keep, "true");
+    if (keep != NULL && !draft->keeps_unready && strcmp(keep, "false") != 0) {
+        skip(draft, "the label regfast/keep-unready is ignored: expected true or false");
+    }
+}
+
+/* Leaves head->group NULL if the object is malformed. */
+static void read_head(struct draft *draft, const json_t *object, const char *namespace)
+{
+    struct rf_endpoint_slice *head = draft->head;
+    const json_t *labels = json_object_get(json_object_get(object, "metadata"), "labels");
+    const json_t *endpoints = json_object_get(object, "endpoints");
+    const json_t *ports = json_object_get(object, "ports");
+    const char *family = rf_kubernetes_text(object, "addressType");
+    const char *group = rf_kubernetes_text(labels, RF_KUBERNETES_GROUP_LABEL);
+    head->version = rf_kubernetes_version(object);
+    if (group == NULL || strlen(group) > LABEL_SIZE_MAX) {
+        skip(draft, "the label " RF_KUBERNETES_GROUP_LABEL " needs a name of 1..63 characters");
+        return;
+    }
+    if (head->version == 0 || family == NULL || !is_array_or_absent(endpoints) ||
+        !is_array_or_absent(ports)) {
+        skip(draft, "its resourceVersion, addressType, endpoints or ports are malformed");
+        return;
+    }
+    (void)snprintf(draft->group, sizeof(draft->group), "%s.%s", group, namespace);
+    head->group = draft->group;
+    head->ports = hash_ports(ports);
+    head->is_other_family = strcmp(family, draft->context->is_ipv6 ? "IPv6" : "IPv4") != 0;
+    read_labels(draft, labels);
+    if (head->is_other_family || json_array_size(endpoints) == 0) {
+        return;
+    }
+    draft->port = find_port(ports, rf_kubernetes_text(labels, "regfast/port"));
+    if (draft->port == 0) {
+        skip(draft, "its pods lack the port: set the Service's label regfast/port to the name of "
+                    "a port that they have");
+        return;
+    }
+    draft->endpoints = endpoints;
+}
+
+struct endpoint_texts {
+    char addr[RF_ADDRESS_TEXT_SIZE];
+    char meta[2 * (sizeof("node=\n") + TEXT_SIZE)];
+};
+
+static const char *format_meta(const json_t *object, struct endpoint_texts *texts)
+{
+    const char *node = rf_kubernetes_text(object, "nodeName");
+    const char *zone = rf_kubernetes_text(object, "zone");
+    size_t size = 0;
+    if (node != NULL) {
+        size = (size_t)snprintf(texts->meta, sizeof(texts->meta), "node=%s\n", node);
+    }
+    if (zone != NULL) {
+        size += (size_t)snprintf(texts->meta + size, sizeof(texts->meta) - size, "zone=%s\n", zone);
+    }
+    return size > 0 ? texts->meta : NULL;
+}
+
+/* With publishNotReadyAddresses, `ready` is always true. An absent condition means serving. */
+static bool is_serving(const json_t *conditions)
+{
+    const json_t *serving = json_object_get(conditions, "serving");
+    return !json_is_false(json_is_boolean(serving) ? serving
+                                                   : json_object_get(conditions, "ready"));
+}
+
+/* *ret_endpoint borrows from the object and from `texts`. Returns false if it has no address. */
+static bool read_endpoint(const struct draft *draft, size_t index, struct endpoint_texts *texts,
+                          struct rf_endpoint *ret_endpoint)
+{
+    const json_t *object = json_array_get(draft->endpoints, index);
+    const char *ip = text_of(json_array_get(json_object_get(object, "addresses"), 0));
+    uint32_t words[4];
+    struct rf_address address = {.ip_size = draft->context->is_ipv6 ? 16 : 4, .port = draft->port};
+    if (ip == NULL || rf_ip_parse(ip, strlen(ip), words) != address.ip_size) {
+        return false;
+    }
+    memcpy(address.ip, words, address.ip_size);
+    const char *pod = rf_kubernetes_text(json_object_get(object, "targetRef"), "name");
+    const json_t *conditions = json_object_get(object, "conditions");
+    *ret_endpoint = (struct rf_endpoint){
+        .id = pod != NULL ? pod : ip,
+        .addr = rf_address_format(&address, texts->addr),
+        .meta = format_meta(object, texts),
+        .is_terminating = json_is_true(json_object_get(conditions, "terminating")),
+        .is_unhealthy = !is_serving(conditions) && !draft->keeps_unready,
+    };
+    return true;
+}
+
+/* Sets the size and the count in the head. */
+static void measure(const struct draft *draft)
+{
+    struct rf_endpoint_slice *head = draft->head;
+    head->size = sizeof(*head) + rf_text_size(head->key) + rf_text_size(head->group) +
+                 rf_text_size(head->service) + rf_text_size(head->placement);
+    for (size_t i = 0; i < json_array_size(draft->endpoints); i++) {
+        struct endpoint_texts texts;
+        struct rf_endpoint endpoint;
+        if (read_endpoint(draft, i, &texts, &endpoint)) {
+            head->count++;
+            head->size += sizeof(endpoint) + rf_text_size(endpoint.id) +
+                          rf_text_size(endpoint.addr) + rf_text_size(endpoint.meta);
+        }
+    }
+    if (head->count < json_array_size(draft->endpoints)) {
+        skip(draft, "an endpoint has no valid address");
+    }
+}
+
+static void fill(const struct draft *draft, struct rf_endpoint_slice *slice)
+{
+    *slice = *draft->head;
+    char *at = (char *)&slice->endpoints[slice->count];
+    slice->key = rf_text_put(&at, slice->key);
+    slice->group = rf_text_put(&at, slice->group);
+    slice->service = rf_text_put(&at, slice->service);
+    slice->placement = rf_text_put(&at, slice->placement);
+    struct rf_endpoint *next = slice->endpoints;
+    for (size_t i = 0; i < json_array_size(draft->endpoints); i++) {
+        struct endpoint_texts texts;
+        struct rf_endpoint endpoint;
+        if (read_endpoint(draft, i, &texts, &endpoint)) {
+            endpoint.id = rf_text_put(&at, endpoint.id);
+            endpoint.addr = rf_text_put(&at, endpoint.addr);
+            endpoint.meta = rf_text_put(&at, endpoint.meta);
+            *next++ = endpoint;
+        }
+    }
+}
+
+int rf_endpoint_slice_new(struct rf_kubernetes_context *context, const json_t *object,
+                          const char *namespace, struct rf_endpoint_slice **ret_slice,
+                          struct rf_error *err)
+{
+    *ret_slice = NULL;
+    const json_t *metadata = json_object_get(object, "metadata");
+    const char *name = rf_kubernetes_text(metadata, "name");
+    const char *found = rf_kubernetes_text(metadata, "namespace");
+    if (name == NULL || found == NULL || !rf_kubernetes_is_namespace(found) ||
+        (namespace != NULL && strcmp(found, namespace) != 0)) {
+        context->skip(context, name != NULL ? name : "EndpointSlice",
+                      "its name or namespace is missing or unexpected");
+        return 0;
+    }
+    struct rf_endpoint_slice head = {0};
+    struct draft draft = {.context = context, .head = &head};
+    (void)snprintf(draft.key, sizeof(draft.key), "%s/%s", found, name);
+    head.key = draft.key;
+    read_head(&draft, object, found);
+    measure(&draft);
+    const int code = rf_kubernetes_charge(context, head.size, err);
+    if (code < 0) {
+        return code;
+    }
+    *ret_slice = malloc(head.size);
+    if (*ret_slice == NULL) {
+        context->size -= head.size;
+        return rf_error_set(err, -ENOMEM, "out of memory");
+    }
+    fill(&draft, *ret_slice);
+    return 0;
+}
+
+void rf_endpoint_slice_free(struct rf_kubernetes_context *context, struct rf_endpoint_slice *slice)
+{
+    if (slice != NULL) {
+        context->size -= slice->size;
+        free(slice);
+    }
+}

@@ -1,0 +1,185 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * A probe connects to a member whose client has closed its connection to the registry, to find out
+ * whether the member has crashed (probes.h). Each probe belongs to the "write" that reported the
+ * closed connection.
+ */
+#include "net/source/lease/probes.h"
+
+#include <errno.h>
+#include <unistd.h>
+
+#include "core/base/clock.h"
+#include "core/os/connect.h"
+
+enum { TIMEOUT_MS = 1000 }; /* for a whole probe, including its name lookup */
+
+static const unsigned attempts_ms[] = {0, 2, 10, 30, 80};
+
+enum { ATTEMPTS_COUNT = sizeof(attempts_ms) / sizeof(attempts_ms[0]) };
+
+void rf_probes_add(struct rf_probes *probes, struct rf_pending_write *write)
+{
+    if (probes->waiting_count == RF_PROBES_WAITING_MAX) {
+        rf_pending_write_complete(write);
+        return;
+    }
+    /* `deadline_ns` is reused here to store when the client closed its connection. If the lease is
+     * renewed after that time, the member is alive, and the probe's result is ignored. */
+    write->deadline_ns = rf_lease_time_now().now_ns;
+    rf_list_append(&probes->waiting, &write->link);
+    probes->waiting_count++;
+}
+
+static void hang_up(struct rf_probe *probe)
+{
+    if (probe->fd >= 0) {
+        (void)close(probe->fd);
+        probe->fd = -1;
+    }
+}
+
+static void end(struct rf_probe *probe)
+{
+    hang_up(probe);
+    rf_lookup_free(probe->lookup);
+    rf_pending_write_complete(probe->write);
+    probe->write = NULL;
+}
+
+static struct rf_pending_write *take_waiting(struct rf_probes *probes)
+{
+    struct rf_pending_write *write = RF_LIST_FIRST(&probes->waiting, struct rf_pending_write, link);
+    if (write != NULL) {
+        rf_list_remove(&probes->waiting, &write->link);
+        probes->waiting_count--;
+    }
+    return write;
+}
+
+/* Starts the oldest queued probe in the free slot `probe`. Returns false if the queue is empty. */
+static bool begin(struct rf_probes *probes, struct rf_probe *probe)
+{
+    (void)rf_lease_lock(probes->shared);
+    *probe =
+        (struct rf_probe){.write = take_waiting(probes), .fd = -1, .started_ns = rf_clock_ns()};
+    rf_lease_unlock(probes->shared);
+    if (probe->write == NULL) {
+        return false;
+    }
+    struct rf_host_port target;
+    if (rf_host_port_parse(probe->write->request.lease.member.addr, 0, &target, NULL) < 0 ||
+        rf_lookup_start(&target, probes->shared->loops[RF_THREAD_CHECKS].wake_fd, &probe->lookup,
+                        NULL) < 0) {
+        end(probe);
+    }
+    return true;
+}
+
+/* Starts connecting to the member's next IP address, or polls the connection in progress. Returns 0
+ * if connected, -EINPROGRESS, or the connection's error. */
+static int try_connect(struct rf_probe *probe)
+{
+    if (probe->fd < 0) {
+        probe->fd = rf_connect_start(&probe->addresses[probe->refusals_count], NULL);
+    }
+    return probe->fd < 0 ? probe->fd : rf_connect_result(probe->fd);
+}
+
+static uint64_t attempt_ns(const struct rf_probe *probe)
+{
+    return probe->started_ns + attempts_ms[probe->attempt] * RF_MS;
+}
+
+static void report_refusal(struct rf_lease_shared *shared, const struct rf_pending_write *write)
+{
+    struct rf_leases *leases = rf_lease_lock(shared);
+    if (shared->backend != NULL) {
+        shared->backend->submit(
+            shared->backend,
+            &(struct rf_lease_order){.request = write->request, .closed_ns = write->deadline_ns});
+    } else {
+        rf_leases_refused(leases, &write->request, write->deadline_ns);
+    }
+    rf_lease_unlock(shared);
+    /* Wake the peer thread. If the lease has changed, that thread sends the change to the peers and
+     * wakes the reconciler. */
+    rf_lease_wake(shared, RF_THREAD_STREAMS);
+}
+
+/* Advances the probe without blocking. Returns false when the probe is over. */
+static bool step(struct rf_lease_shared *shared, struct rf_probe *probe, uint64_t now_ns)
+{
+    if (probe->addresses_count == 0) {
+        const int count = rf_lookup_take(probe->lookup, probe->addresses, NULL);
+        if (count < 0) {
+            return count == -EINPROGRESS;
+        }
+        for (int i = 0; i < count; i++) {
+            if (!probe->write->request.lease.allows_local &&
+                rf_address_is_local(&probe->addresses[i])) {
+                /* This lease does not allow connections to loopback or link-local addresses. Skip
+                 * the probe, and let the lease expire by its TTL. */
+                return false;
+            }
+        }
+        probe->addresses_count = (size_t)count;
+    }
+    while (probe->attempt < ATTEMPTS_COUNT && attempt_ns(probe) <= now_ns) {
+        const int code = try_connect(probe);
+        if (code == -EINPROGRESS) {
+            return true;
+        }
+        hang_up(probe);
+        if (code != -ECONNREFUSED) {
+            probe->refusals_count = 0;
+            probe->attempt++;
+        } else if (++probe->refusals_count == probe->addresses_count) {
+            report_refusal(shared, probe->write);
+            return false;
+        }
+    }
+    return probe->attempt < ATTEMPTS_COUNT;
+}
+
+size_t rf_probes_run(struct rf_probes *probes, struct pollfd fds[RF_PROBES_MAX],
+                     uint64_t *deadline_ns)
+{
+    size_t count = 0;
+    bool has_waiting = true;
+    for (size_t i = 0; i < RF_PROBES_MAX; i++) {
+        struct rf_probe *probe = &probes->probes[i];
+        if (probe->write == NULL && has_waiting) {
+            has_waiting = begin(probes, probe);
+        }
+        if (probe->write == NULL) {
+            continue;
+        }
+        const uint64_t now_ns = rf_clock_ns();
+        uint64_t next_ns = probe->started_ns + TIMEOUT_MS * RF_MS;
+        if (!step(probes->shared, probe, now_ns) || now_ns >= next_ns) {
+            end(probe);
+            /* Make the caller call rf_probes_run again at once, because a queued probe may be
+             * waiting for this slot. */
+            next_ns = now_ns;
+        } else if (probe->fd >= 0) {
+            fds[count++] = (struct pollfd){.fd = probe->fd, .events = POLLOUT};
+        } else if (probe->addresses_count > 0) {
+            next_ns = attempt_ns(probe);
+        }
+        *deadline_ns = rf_earlier(*deadline_ns, next_ns);
+    }
+    return count;
+}
+
+void rf_probes_fini(struct rf_probes *probes)
+{
+    for (size_t i = 0; i < RF_PROBES_MAX; i++) {
+        if (probes->probes[i].write != NULL) {
+            end(&probes->probes[i]);
+        }
+    }
+    for (struct rf_pending_write *write; (write = take_waiting(probes)) != NULL;) {
+        rf_pending_write_complete(write);
+    }
+}

@@ -1,0 +1,562 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * source.c - reports the contents of the lease state machine (core/lease/leases.h) to the
+ * reconciler: the members, the "drain marks" that take members out of their rings, and the
+ * "freshness", which says whether the members are current or stale (core/catalog/freshness.h). "The
+ * lock" is the mutex that guards the state machine.
+ */
+#include "net/source/lease/source.h"
+
+#include <errno.h>
+#include <stdalign.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/eventfd.h>
+
+#include "core/base/alloc.h"
+#include "core/base/clock.h"
+#include "core/base/grow.h"
+#include "core/base/random.h"
+#include "core/base/text.h"
+#include "core/lease/drains.h"
+#include "net/source/lease/snapshot.h"
+#include "net/source/lease/writes.h"
+
+enum {
+    /* The maximum number of members in one event. The reconciler takes up to 4096 events for one
+     * catalog, so a burst of about 260,000 changes can be published at once. */
+    EVENT_MEMBERS_MAX = 64,
+    WRITES_PER_LOCK_MAX = 64,
+    LEAVE_TIMEOUT_MS = 500,
+};
+
+/* Members copied out of the lease state machine, so that the reconciler can read them without
+ * holding the lock. */
+struct copies {
+    struct rf_member *members;
+    size_t count;
+    size_t capacity;
+    char **blocks; /* for each member, one allocation that holds all its strings */
+    size_t blocks_capacity;
+    bool is_failed;
+};
+
+struct rf_lease_source {
+    struct rf_lease_shared shared;
+    struct rf_source interface;
+    struct rf_lease_source_config config;
+    struct rf_peer_streams *streams;
+    struct rf_checks checks;
+    struct rf_ring_snapshot snapshot;
+    atomic_bool is_settled;
+    atomic_bool is_restored; /* the published catalog has the members from the snapshot file */
+
+    /* Only the reconciler thread uses the fields after `writes` and `drains`. For those two,
+     * writes.h and drains.h say which functions other threads may call. */
+    struct rf_lease_writes writes;
+    struct rf_lease_drains drains;
+    /* The version of the drain mark that was last reported to the reconciler. Marks with a higher
+     * version are still to be reported. */
+    uint64_t drains_version;
+    struct rf_drain drain; /* the mark last reported; its strings are in `drain_texts` */
+    char drain_texts[3 * (RF_NAME_SIZE_MAX + 1)];
+    unsigned panic_threshold;
+    struct rf_gossip_source *gossip;
+    uint64_t gossip_version;
+    uint64_t registries_version;
+    struct copies event;
+    struct copies found;
+    struct rf_freshness freshness;
+    bool is_idle; /* the last call of `next` found no event */
+};
+
+static struct rf_lease_source *self_of(const struct rf_source *interface)
+{
+    return RF_CONTAINER(interface, struct rf_lease_source, interface);
+}
+
+/* ---- events ---- */
+
+static void clear(struct copies *copies)
+{
+    while (copies->count > 0) {
+        free(copies->blocks[--copies->count]);
+    }
+    /* Free large arrays instead of reusing them. They grow this large only for an
+     * RF_SOURCE_SNAPSHOT event, which lists all members. */
+    if (copies->capacity > 2 * (size_t)EVENT_MEMBERS_MAX) {
+        free(copies->members);
+        free(copies->blocks);
+        *copies = (struct copies){0};
+    }
+    copies->is_failed = false;
+}
+
+static void copy_member(void *context, const struct rf_lease_view *view)
+{
+    struct copies *copies = context;
+    struct rf_member member = {.group = view->group, .id = view->id};
+    if (view->lease != NULL) {
+        member = view->lease->member;
+        /* A member with TTL 0 has no lease. It had joined by gossip before this registry restarted,
+         * and was restored from the file registry.snapshot. */
+        member.source = member.ttl_s != 0 ? RF_MEMBER_LEASE : RF_MEMBER_GOSSIP;
+        member.state = view->state;
+        member.reason = view->reason;
+        member.since_ms = view->since_ms;
+        member.is_unhealthy = view->is_unhealthy;
+        member.failure = view->failure;
+        member.output = view->output;
+    }
+    char *at = RF_GROW(copies->members, copies->count, copies->capacity) &&
+                       RF_GROW(copies->blocks, copies->count, copies->blocks_capacity)
+                   ? malloc(rf_fields_size(rf_member_fields, &member))
+                   : NULL;
+    if (at == NULL) {
+        copies->is_failed = true;
+        return;
+    }
+    copies->blocks[copies->count] = at;
+    rf_fields_put(rf_member_fields, &member, &at);
+    copies->members[copies->count++] = member;
+}
+
+/* Passes the gossip source's summary of the cluster, such as its node counts, to the lease state
+ * machine. Passes the list of registries to the peer thread. The summary covers only gossip events
+ * that the reconciler has already applied, so it counts no node that the reconciler has not
+ * seen. */
+static void follow_gossip(struct rf_lease_source *self, struct rf_leases *leases)
+{
+    const struct rf_gossip_summary *summary = &self->gossip->summary;
+    if (summary->version == self->gossip_version) {
+        return;
+    }
+    self->gossip_version = summary->version;
+    self->writes.has_go_registry = summary->counts[RF_NODE_GO_REGISTRY] > 0;
+    self->drains.has_go_registry = self->writes.has_go_registry;
+    self->writes.wakes_streams = true;
+    const uint32_t registries_count = summary->counts[RF_NODE_REGISTRY];
+    rf_leases_set_gossip(leases, &(struct rf_leases_gossip){
+                                     .has_exchanged = summary->has_exchanged,
+                                     .is_isolated = summary->is_isolated,
+                                     .has_go_registry = self->writes.has_go_registry,
+                                     .services_count = summary->counts[RF_NODE_SERVICE],
+                                     .peers_count = registries_count > 0 ? registries_count - 1 : 0,
+                                     .seeds_count = summary->seeds_count,
+                                 });
+    if (summary->registries_version != self->registries_version) {
+        self->registries_version = summary->registries_version;
+        struct rf_gossip_registries registries;
+        rf_gossip_source_registries(self->gossip, &registries);
+        rf_peer_streams_set_registries(self->streams, &registries);
+    }
+}
+
+/* Updates the panic threshold and the freshness that this source reports. A change toward stale is
+ * reported at once. A change toward current is reported only after the reconciler has taken all
+ * pending events, so that a catalog is not called current while it still lacks members. */
+static void follow_status(struct rf_lease_source *self, const struct rf_leases *leases)
+{
+    const struct rf_leases_status status = rf_leases_status(leases);
+    const struct rf_freshness now = status.freshness;
+    self->panic_threshold = status.settings.panic_threshold.percent;
+    self->freshness = self->is_idle ? now : rf_freshness_worst(self->freshness, now);
+}
+
+static bool copy_drain(void *context, const struct rf_drain_record *record)
+{
+    struct rf_lease_source *self = context;
+    char *at = self->drain_texts;
+    self->drain = record->drain;
+    self->drain.group = rf_text_put(&at, record->drain.group);
+    self->drain.id = rf_text_put(&at, record->drain.id);
+    self->drain.reason = rf_text_put(&at, record->drain.reason);
+    return false;
+}
+
+/* Sets *ret_event to the next changed drain mark, or returns false if there is none. Drain marks
+ * are reported before members, so that a drained member never enters the ring. */
+static bool take_drain(struct rf_lease_source *self, const struct rf_leases *leases,
+                       struct rf_source_event *ret_event)
+{
+    self->drain.id = NULL;
+    rf_leases_visit_drains(leases, &self->drains_version, copy_drain, self);
+    if (self->drain.id != NULL) {
+        *ret_event = (struct rf_source_event){.kind = RF_SOURCE_DRAIN, .drain = self->drain};
+    }
+    return self->drain.id != NULL;
+}
+
+/* Sets *ret_event to the next batch of changed members. Returns false if no member has changed. */
+static bool take_changes(struct rf_lease_source *self, struct rf_leases *leases,
+                         struct rf_source_event *ret_event)
+{
+    struct rf_lease_view view;
+    if (!rf_leases_peek_change(leases, &view)) {
+        return false;
+    }
+    const bool is_listed = view.lease != NULL;
+    do {
+        copy_member(&self->event, &view);
+        rf_leases_consume_change(leases);
+    } while (self->event.count < EVENT_MEMBERS_MAX && rf_leases_peek_change(leases, &view) &&
+             (view.lease != NULL) == is_listed);
+    *ret_event = (struct rf_source_event){.kind = is_listed ? RF_SOURCE_UPSERT : RF_SOURCE_REMOVE,
+                                          .members = self->event.members,
+                                          .count = self->event.count};
+    return true;
+}
+
+static int next(struct rf_source *interface, struct rf_source_event *ret_event)
+{
+    struct rf_lease_source *self = self_of(interface);
+    if (self->is_idle) {
+        eventfd_t count;
+        (void)eventfd_read(self->interface.fd, &count); /* resets the eventfd if it was signalled */
+    }
+    clear(&self->event);
+    *ret_event = (struct rf_source_event){.kind = RF_SOURCE_UPSERT};
+    struct rf_leases *leases = rf_lease_lock(&self->shared);
+    follow_gossip(self, leases);
+    self->is_idle = false;
+    for (int i = 0; i < WRITES_PER_LOCK_MAX && !self->is_idle; i++) {
+        if (take_drain(self, leases, ret_event) || take_changes(self, leases, ret_event)) {
+            break;
+        }
+        self->is_idle = !rf_lease_writes_execute(&self->writes);
+    }
+    follow_status(self, leases);
+    rf_lease_unlock(&self->shared);
+    /* rf_lease_writes_flush wakes the peer thread. Postpone that call as long as there are changed
+     * members to report, so that a burst of changes is sent to the peers together. */
+    if (self->event.count == 0) {
+        rf_lease_writes_flush(&self->writes);
+    }
+    return self->event.is_failed ? -ENOMEM : !self->is_idle;
+}
+
+static int snapshot(struct rf_source *interface, struct rf_source_event *ret_event)
+{
+    struct rf_lease_source *self = self_of(interface);
+    clear(&self->event);
+    self->drains_version = 0;
+    rf_leases_visit(rf_lease_lock(&self->shared), copy_member, &self->event);
+    rf_lease_unlock(&self->shared);
+    *ret_event = (struct rf_source_event){
+        .kind = RF_SOURCE_SNAPSHOT, .members = self->event.members, .count = self->event.count};
+    return self->event.is_failed ? -ENOMEM : 0;
+}
+
+static bool find(struct rf_source *interface, const char *group, const char *id,
+                 struct rf_member *ret_member)
+{
+    struct rf_lease_source *self = self_of(interface);
+    struct rf_lease_view view;
+    clear(&self->found);
+    if (rf_leases_find(rf_lease_lock(&self->shared), group, id, &view)) {
+        copy_member(&self->found, &view);
+    }
+    rf_lease_unlock(&self->shared);
+    if (self->found.count > 0) {
+        *ret_member = self->found.members[0];
+    }
+    return self->found.count > 0;
+}
+
+static struct rf_freshness freshness(const struct rf_source *interface)
+{
+    return self_of(interface)->freshness;
+}
+
+static unsigned panic_threshold(const struct rf_source *interface)
+{
+    return self_of(interface)->panic_threshold;
+}
+
+static uint64_t published(struct rf_source *interface, const struct rf_catalog *catalog)
+{
+    struct rf_lease_source *self = self_of(interface);
+    const uint64_t now_ns = rf_clock_ns();
+    self->writes.catalog = catalog;
+    struct rf_leases *leases = rf_lease_lock(&self->shared);
+    rf_leases_set_digest(leases, catalog->digest);
+    rf_lease_drains_tick(&self->drains, catalog);
+    const uint64_t next_ns = rf_lease_writes_review(&self->writes);
+    const struct rf_leases_status status = rf_leases_status(leases);
+    rf_lease_unlock(&self->shared);
+    rf_lease_writes_flush(&self->writes);
+    if (rf_freshness_is_equal(catalog->freshness,
+                              rf_freshness_worst(catalog->freshness, status.freshness))) {
+        rf_lease_renew_catalog(&self->shared, now_ns);
+    }
+    if (!self->is_idle) {
+        return 0;
+    }
+    atomic_store(&self->is_restored, true);
+    atomic_store(&self->is_settled,
+                 catalog->freshness.current_s > 0 || (status.size == 1 && status.has_majority &&
+                                                      !catalog->freshness.is_unavailable));
+    return next_ns;
+}
+
+/* ---- for the thread that created the source ---- */
+
+static void add_registry(struct rf_registry_digests *digests, const struct rf_member *member)
+{
+    struct rf_registry_digest *item = &digests->items[digests->count++];
+    (void)snprintf(item->id, sizeof(item->id), "%s", member->id);
+    (void)snprintf(item->addr, sizeof(item->addr), "%s", member->addr);
+}
+
+/* Collects the catalog digest of each registry, starting with this registry. Failed registries are
+ * included, because they may still serve clients from a different catalog. */
+static void list_registries(const struct rf_lease_source *self, const struct rf_leases *leases,
+                            const struct rf_catalog *catalog, struct rf_registry_digests *digests)
+{
+    const struct rf_group *group =
+        rf_catalog_group(catalog, RF_REGISTRY_GROUP, strlen(RF_REGISTRY_GROUP));
+    for (size_t i = 0; group != NULL && i < group->members_count; i++) {
+        if (strcmp(rf_group_member_at(group, i)->id, self->config.name) == 0) {
+            add_registry(digests, rf_group_member_at(group, i));
+            digests->items[0].digest = catalog->digest;
+        }
+    }
+    for (size_t i = 0; group != NULL && digests->count > 0 && i < group->members_count; i++) {
+        const struct rf_member *member = rf_group_member_at(group, i);
+        if (member->state == RF_MEMBER_LEFT || strcmp(member->id, self->config.name) == 0) {
+            continue;
+        }
+        if (digests->count == RF_REGISTRY_DIGESTS_MAX) {
+            digests->omitted_count++;
+            continue;
+        }
+        struct rf_registry_digest *item = &digests->items[digests->count];
+        add_registry(digests, member);
+        if (strcmp(member->addr, digests->items[0].addr) == 0) {
+            (void)rf_error_set(&item->error, -EINVAL,
+                               "%s leads to the registry %s; check -advertise", member->addr,
+                               RF_QUOTED(self->config.name));
+        } else if (!rf_leases_peer_digest(leases, member->id, &item->digest)) {
+            (void)rf_error_set(&item->error, -ENOTCONN,
+                               "no peer stream: it is unreachable, or is a Go registry");
+        }
+    }
+}
+
+/* If rf_reader_init fails for lack of memory, this call does nothing, and the next one tries
+ * again. */
+void rf_lease_source_tick(struct rf_lease_source *source, struct rf_status_snapshot *status)
+{
+    struct rf_reader reader;
+    if (!atomic_load(&source->is_restored) ||
+        rf_reader_init(&reader, source->shared.catalogs) < 0) {
+        return;
+    }
+    const struct rf_catalog *catalog = rf_catalog_of(rf_reader_enter(&reader));
+    struct rf_registry_digests digests = {.at_ns = rf_clock_ns()};
+    const struct rf_leases *leases = rf_lease_lock(&source->shared);
+    list_registries(source, leases, catalog, &digests);
+    rf_lease_unlock(&source->shared);
+    rf_reader_leave(&reader);
+    rf_status_snapshot_set_digests(status, &digests);
+    rf_ring_snapshot_save(&source->snapshot);
+    rf_reader_fini(&reader);
+}
+
+void rf_lease_source_leave(struct rf_lease_source *source)
+{
+    struct rf_lease_shared *shared = &source->shared;
+    const uint64_t version = rf_leases_leave(rf_lease_lock(shared));
+    rf_lease_unlock(shared);
+    rf_lease_wake(shared, RF_THREAD_STREAMS);
+    const uint64_t end_ns = rf_clock_ns() + LEAVE_TIMEOUT_MS * RF_MS;
+    for (bool is_complete = false; !is_complete && rf_clock_ns() < end_ns;) {
+        rf_clock_sleep(RF_MS);
+        is_complete = rf_leases_confirmation(rf_lease_lock(shared), version).is_complete;
+        rf_lease_unlock(shared);
+    }
+}
+
+void rf_lease_source_save(struct rf_lease_source *source)
+{
+    if (atomic_load(&source->is_restored)) {
+        /* rf_ring_snapshot_close saves the catalog only if rf_ring_snapshot_save was called before.
+         * After a very short uptime, rf_lease_source_tick may not have called it yet. */
+        rf_ring_snapshot_save(&source->snapshot);
+    }
+    rf_ring_snapshot_close(&source->snapshot);
+}
+
+void rf_lease_source_set_tokens(struct rf_lease_source *source, const struct rf_tokens *tokens)
+{
+    (void)rf_lease_lock(&source->shared);
+    rf_lease_writes_set_tokens(&source->writes, tokens);
+    rf_lease_unlock(&source->shared);
+    rf_lease_wake(&source->shared, RF_THREAD_RECONCILER);
+    rf_lease_wake(&source->shared, RF_THREAD_STREAMS);
+}
+
+int rf_lease_source_set_size(struct rf_lease_source *source, uint32_t size,
+                             struct rf_leases_status *ret_status, struct rf_error *err)
+{
+    struct rf_leases *leases = rf_lease_lock(&source->shared);
+    const int code = size != 0 ? rf_leases_set_size(leases, size, err) : 0;
+    *ret_status = rf_leases_status(leases);
+    rf_lease_unlock(&source->shared);
+    rf_lease_wake(&source->shared, RF_THREAD_STREAMS);
+    return code;
+}
+
+struct rf_leases_status rf_lease_source_set_panic_threshold(struct rf_lease_source *source,
+                                                            int percent)
+{
+    struct rf_leases *leases = rf_lease_lock(&source->shared);
+    if (percent >= 0) {
+        rf_leases_set_panic_threshold(leases, (uint32_t)percent);
+    }
+    const struct rf_leases_status status = rf_leases_status(leases);
+    rf_lease_unlock(&source->shared);
+    rf_lease_wake(&source->shared, RF_THREAD_STREAMS);
+    return status;
+}
+
+bool rf_lease_source_is_settled(struct rf_lease_source *source)
+{
+    return atomic_load(&source->is_settled);
+}
+
+/* ---- start and end ---- */
+
+static int init(struct rf_lease_source *self, struct rf_error *err)
+{
+    const struct rf_lease_source_config *config = &self->config;
+    for (size_t i = 0; i < RF_LEASE_THREADS_COUNT; i++) {
+        const int code = rf_loop_open(&self->shared.loops[i], err);
+        if (code < 0) {
+            return code;
+        }
+    }
+    const struct rf_leases_config leases = {
+        .name = config->name, .run = rf_random_seed() | 1, .allows_leases = config->allows_leases};
+    int code =
+        rf_ring_snapshot_open(&self->snapshot, &self->shared, config->data_dir_fd, &leases, err);
+    if (code < 0) {
+        return code;
+    }
+    self->streams = rf_peer_streams_new(&self->shared, config->name, leases.run);
+    if (self->streams == NULL) {
+        return rf_error_set(err, -ENOMEM, "leases: out of memory");
+    }
+    const int fd = self->shared.loops[RF_THREAD_RECONCILER].wake_fd;
+    self->interface = (struct rf_source){.fd = fd,
+                                         .next = next,
+                                         .snapshot = snapshot,
+                                         .find = find,
+                                         .freshness = freshness,
+                                         .panic_threshold = panic_threshold,
+                                         .published = published};
+    self->writes = (struct rf_lease_writes){
+        .queue = {.wake_fd = fd,
+                  .allows_local = config->allows_local,
+                  .is_admin_only = !config->allows_leases},
+        .tokens = config->tokens,
+        .shared = &self->shared,
+        .probes = &self->checks.probes,
+        .drains = &self->drains,
+        .source = &self->interface,
+    };
+    self->freshness = rf_freshness_of(RF_CLUSTER_UNAVAILABLE);
+    self->drains.shared = &self->shared;
+    code = config->cluster_size != 0
+               ? rf_leases_set_size(self->shared.leases, config->cluster_size, err)
+               : 0;
+    return code < 0 ? code : rf_lease_drains_open(&self->drains, config->data_dir_fd, err);
+}
+
+int rf_lease_source_new(const struct rf_lease_source_config *config,
+                        struct rf_lease_source **ret_source, struct rf_error *err)
+{
+    if (config->allows_leases && rf_curl_load(err) < 0) {
+        return rf_error_prefix(err, -ELIBACC, "-allow-leases");
+    }
+    struct rf_lease_source *self =
+        RF_MUST(aligned_alloc(alignof(struct rf_lease_source), sizeof(*self)));
+    memset(self, 0, sizeof(*self));
+    (void)pthread_mutex_init(&self->shared.mutex, NULL); /* cannot fail with no attributes */
+    self->config = *config;
+    self->shared.catalogs = config->catalogs;
+    self->shared.log = config->log;
+    const int code = init(self, err);
+    if (code < 0) {
+        rf_lease_source_free(self);
+        return code;
+    }
+    *ret_source = self;
+    return 0;
+}
+
+void rf_lease_source_set_backend(struct rf_lease_source *source, struct rf_lease_backend *backend)
+{
+    source->shared.backend = backend;
+    backend->shared = &source->shared;
+    backend->writes = &source->writes;
+}
+
+struct rf_write_queue *rf_lease_source_queue(struct rf_lease_source *source)
+{
+    return &source->writes.queue;
+}
+
+struct rf_counters_view rf_lease_source_counters(const struct rf_lease_source *source)
+{
+    return (struct rf_counters_view){.info = rf_lease_counters_info,
+                                     .counters = &source->shared.counters,
+                                     .count = RF_LEASE_COUNTERS_COUNT};
+}
+
+void rf_lease_source_accept(void *source, int fd)
+{
+    rf_peer_streams_accept(((struct rf_lease_source *)source)->streams, fd);
+}
+
+int rf_lease_source_start(struct rf_lease_source *source, struct rf_gossip_source *gossip,
+                          struct rf_source **ret_interface, struct rf_error *err)
+{
+    source->gossip = gossip;
+    *ret_interface = &source->interface;
+    const int code = rf_checks_start(&source->checks, &source->shared, err);
+    return code < 0 ? code : rf_peer_streams_start(source->streams, gossip->gossip, err);
+}
+
+void rf_lease_source_stop(struct rf_lease_source *source)
+{
+    if (source != NULL) {
+        rf_loop_stop(&source->shared.loops[RF_THREAD_STREAMS]);
+        rf_loop_stop(&source->shared.loops[RF_THREAD_CHECKS]);
+    }
+}
+
+void rf_lease_source_free(struct rf_lease_source *source)
+{
+    if (source == NULL) {
+        return;
+    }
+    rf_log_file_close(source->drains.file);
+    rf_checks_fini(&source->checks);
+    rf_ring_snapshot_close(&source->snapshot);
+    rf_lease_writes_fini(&source->writes);
+    rf_peer_streams_free(source->streams);
+    rf_leases_free(source->shared.leases);
+    struct copies *const copies[] = {&source->event, &source->found};
+    for (size_t i = 0; i < 2; i++) {
+        clear(copies[i]);
+        free(copies[i]->members);
+        free(copies[i]->blocks);
+    }
+    for (size_t i = 0; i < RF_LEASE_THREADS_COUNT; i++) {
+        rf_loop_close(&source->shared.loops[i]);
+    }
+    (void)pthread_mutex_destroy(&source->shared.mutex);
+    free(source);
+}

@@ -1,0 +1,666 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * A "put" replaces one group (rf_mirror_put), and gets the next sequence number. A "confirmation"
+ * says that the groups matched the data of the source's server at some time (rf_mirror_confirm). In
+ * this file, "token" always means a fencing token. mirror.h has the details.
+ */
+#include "net/source/mirror.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+#include <xxhash.h>
+
+#include "core/base/alloc.h"
+#include "core/base/clock.h"
+#include "core/base/list.h"
+#include "core/base/map.h"
+#include "core/base/text.h"
+#include "net/source/group_copy.h"
+#include "net/store/log_file.h"
+
+enum {
+    /* A put counts as published after this time even if its group's ring is still being built. Only
+     * a very large ring takes that long. */
+    RING_WAIT_MS = 500,
+    /* The size of the hash table of malformed objects that were already logged. After a hash
+     * collision, an object may be logged again. */
+    SKIPPED_SLOTS = 4096,
+    /* How many error texts are remembered during an outage of the server, so that each is logged
+     * only once. Further texts may be logged repeatedly. */
+    FAILURES_MAX = 64,
+    /* Limits the log, because the server's error texts may all differ from each other. */
+    LINES_PER_MINUTE = 60,
+    /* How long the status shows the last malformed object. A timeout is needed because a source
+     * does not report when the object is fixed. */
+    SKIPPED_SHOWN_S = 3600,
+};
+
+/* Each queue holds the changed groups that wait for one step: being reported, published or saved. A
+ * group can be in several queues at once. */
+enum queue {
+    UNREPORTED,  /* the reconciler has not taken the change yet */
+    UNPUBLISHED, /* the reconciler has taken the change, but lookups do not show it yet */
+    UNSAVED,     /* the change is not saved in the data directory yet */
+    QUEUES_COUNT,
+};
+
+struct entry {
+    struct rf_map_key key;
+    struct rf_list_link links[QUEUES_COUNT];
+    /* For each queue, the sequence number of this group's oldest waiting put, or 0 if the entry is
+     * not in that queue. */
+    uint64_t sequences[QUEUES_COUNT];
+    /* The group's value from the latest put. If that put removed the group (see is_empty), the
+     * entry is freed as soon as it is in no queue. */
+    const struct rf_source_group *group;
+    /* The group as it was last reported to the reconciler. It is NULL if the group has not been
+     * reported yet, or not since the reconciler asked for a snapshot of all groups. */
+    const struct rf_source_group *reported;
+    uint64_t highest_token;
+    /* The number of the last listing (rf_mirror_begin_list) that included this group.
+     * rf_mirror_end_list removes the groups that have an older number. */
+    uint64_t list_number;
+    /* The group's version in the catalog after the reconciler applied the put, or 0 if not known
+     * yet. While a ring is being built, lookups may use an older version. The entry stays in the
+     * UNPUBLISHED queue until lookups reach this version, or until `wait_end_ns`. */
+    uint64_t version;
+    uint64_t wait_end_ns;
+};
+
+/* A time at which the groups were current: see rf_mirror_confirm. */
+struct confirmation {
+    bool is_set;
+    bool is_restored;
+    int64_t at_ns; /* rf_clock_ns; negative for a restored time from before the machine booted */
+    uint64_t version;
+};
+
+struct rf_mirror {
+    struct rf_source source;
+    struct rf_mirror_config config;
+    uint64_t scope_hash;
+    uint64_t started_ns;
+    int published_fd;
+    struct rf_log_file *file; /* NULL without a data directory */
+    struct rf_counter save_failing;
+
+    pthread_mutex_t lock; /* guards the fields up to the next blank line */
+    struct rf_map entries;
+    struct rf_list queues[QUEUES_COUNT];
+    uint64_t sequence; /* the sequence number of the last put */
+    uint64_t published;
+    uint64_t list_number;
+    struct confirmation confirmed;
+    struct rf_external_status status;
+    uint64_t skipped_ns;
+    uint64_t skipped[SKIPPED_SLOTS];
+    /* Hashes of the error texts that were logged since the last confirmation. */
+    uint64_t failures[FAILURES_MAX];
+    size_t failures_count;
+    struct rf_log_limit log_limit;
+    uint64_t removed_token; /* the highest fencing token of all entries that were freed */
+    /* Whether encode() wrote a confirmation after the groups when it last ran. tick() uses this to
+     * save the first confirmation even if no group has changed. */
+    bool is_list_saved;
+
+    /* Only the reconciler thread uses the next four fields. */
+    const struct rf_source_group *event;
+    const struct rf_source_group *before_event;
+    /* A copy of `confirmed`, made whenever the reconciler has taken all changes. Freshness is
+     * computed from this copy, so that groups are not called current while changes are still
+     * queued. */
+    struct confirmation reported;
+    enum rf_cluster_state logged_state;
+
+    /* These two fields are used only while the saved groups are being loaded. */
+    struct rf_group_decoder decoder;
+    bool is_in_scope;
+};
+
+static void lock(struct rf_mirror *mirror)
+{
+    (void)pthread_mutex_lock(&mirror->lock); /* cannot fail: the caller does not hold the mutex */
+}
+
+static void unlock(struct rf_mirror *mirror)
+{
+    (void)pthread_mutex_unlock(&mirror->lock);
+}
+
+static void wake(int fd)
+{
+    (void)eventfd_write(fd, 1); /* fails only if the eventfd is readable already */
+}
+
+static const char *name_of(const struct rf_mirror *mirror)
+{
+    return rf_member_source_name(mirror->config.source);
+}
+
+/* ---- functions that need the lock held ---- */
+
+static bool may_log(struct rf_mirror *mirror)
+{
+    return rf_log_admit(&mirror->log_limit, rf_clock_ns(), LINES_PER_MINUTE, 60);
+}
+
+static void raise_token(uint64_t *highest, uint64_t token)
+{
+    *highest = token > *highest ? token : *highest;
+}
+
+static bool is_empty(const struct rf_source_group *group)
+{
+    return !group->is_claimed && group->drains_count == 0;
+}
+
+static void free_entry(struct rf_mirror *mirror, struct entry *entry)
+{
+    raise_token(&mirror->removed_token, entry->highest_token);
+    rf_group_copy_release(entry->group);
+    rf_group_copy_release(entry->reported);
+    rf_map_delete(&mirror->entries, entry);
+}
+
+static void enqueue(struct rf_mirror *mirror, enum queue queue, struct entry *entry,
+                    uint64_t sequence)
+{
+    if (entry->sequences[queue] == 0) {
+        entry->sequences[queue] = sequence;
+        rf_list_append(&mirror->queues[queue], &entry->links[queue]);
+    }
+}
+
+static struct entry *entry_of(struct rf_list_link *link, enum queue queue)
+{
+    return link != NULL ? RF_CONTAINER(link - queue, struct entry, links) : NULL;
+}
+
+static struct entry *first_of(const struct rf_mirror *mirror, enum queue queue)
+{
+    return entry_of(mirror->queues[queue].first, queue);
+}
+
+/* Removes the entry from a queue. Frees the entry if its group was removed (is_empty) and the entry
+ * is in no other queue. */
+static void dequeue(struct rf_mirror *mirror, enum queue queue, struct entry *entry)
+{
+    entry->sequences[queue] = 0;
+    rf_list_remove(&mirror->queues[queue], &entry->links[queue]);
+    const uint64_t *sequences = entry->sequences;
+    if (is_empty(entry->group) &&
+        (sequences[UNREPORTED] | sequences[UNPUBLISHED] | sequences[UNSAVED]) == 0) {
+        free_entry(mirror, entry);
+    }
+}
+
+/* Makes `copy` the entry's group, and queues the change. Takes over the caller's reference to
+ * `copy`. */
+static void replace(struct rf_mirror *mirror, struct entry *entry,
+                    const struct rf_source_group *copy)
+{
+    mirror->status.groups_count += copy->is_claimed;
+    mirror->status.groups_count -= entry->group != NULL && entry->group->is_claimed;
+    rf_group_copy_release(entry->group);
+    entry->group = copy;
+    raise_token(&entry->highest_token, copy->fencing_token);
+    entry->list_number = mirror->list_number;
+    enqueue(mirror, UNREPORTED, entry, ++mirror->sequence);
+    if (mirror->config.data_dir_fd >= 0) {
+        enqueue(mirror, UNSAVED, entry, mirror->sequence);
+    }
+}
+
+/* ---- the source's thread ---- */
+
+uint64_t rf_mirror_put(struct rf_mirror *mirror, const struct rf_source_group *group)
+{
+    const struct rf_source_group *copy = rf_group_copy(group, mirror->config.source);
+    if (copy == NULL) {
+        return 0;
+    }
+    lock(mirror);
+    struct entry *entry = rf_map_find(&mirror->entries, group->name, NULL);
+    if (entry == NULL &&
+        (entry = rf_map_add(&mirror->entries, sizeof(*entry), group->name, NULL)) != NULL) {
+        entry->highest_token = mirror->removed_token;
+    }
+    if (entry != NULL) {
+        replace(mirror, entry, copy);
+    } else {
+        rf_group_copy_release(copy);
+    }
+    const uint64_t sequence = entry != NULL ? mirror->sequence : 0;
+    unlock(mirror);
+    wake(mirror->source.fd);
+    return sequence;
+}
+
+void rf_mirror_begin_list(struct rf_mirror *mirror)
+{
+    lock(mirror);
+    mirror->list_number++;
+    unlock(mirror);
+}
+
+void rf_mirror_keep(struct rf_mirror *mirror, const char *group)
+{
+    lock(mirror);
+    struct entry *entry = rf_map_find(&mirror->entries, group, NULL);
+    if (entry != NULL) {
+        entry->list_number = mirror->list_number;
+    }
+    unlock(mirror);
+}
+
+void rf_mirror_end_list(struct rf_mirror *mirror)
+{
+    lock(mirror);
+    RF_MAP_EACH(entry, &mirror->entries, struct entry) {
+        if (entry->list_number != mirror->list_number && !is_empty(entry->group)) {
+            const struct rf_source_group *empty = rf_group_copy(
+                &(struct rf_source_group){.name = entry->group->name}, mirror->config.source);
+            /* If memory is short, the group is not removed until the next call. */
+            if (empty != NULL) {
+                replace(mirror, entry, empty);
+            }
+        }
+    }
+    unlock(mirror);
+    wake(mirror->source.fd);
+}
+
+void rf_mirror_confirm(struct rf_mirror *mirror, uint64_t at_ns, uint64_t version)
+{
+    lock(mirror);
+    struct confirmation *confirmed = &mirror->confirmed;
+    if (!confirmed->is_set || confirmed->is_restored || (int64_t)at_ns >= confirmed->at_ns) {
+        *confirmed =
+            (struct confirmation){.is_set = true, .at_ns = (int64_t)at_ns, .version = version};
+    }
+    mirror->status.error[0] = '\0';
+    mirror->failures_count = 0;
+    unlock(mirror);
+    wake(mirror->source.fd);
+}
+
+void rf_mirror_fail(struct rf_mirror *mirror, const char *text)
+{
+    char clean[RF_EXTERNAL_TEXT_SIZE];
+    (void)snprintf(clean, sizeof(clean), "%s", text);
+    rf_text_clean(clean);
+    const uint64_t hash = XXH3_64bits(clean, strlen(clean));
+    lock(mirror);
+    bool is_new = strcmp(mirror->status.error, clean) != 0;
+    /* The source may try several server addresses in turn, and get a different error text from
+     * each. So compare the text with all texts logged during this outage, not only with the
+     * previous one. */
+    for (size_t i = 0; i < mirror->failures_count; i++) {
+        is_new &= mirror->failures[i] != hash;
+    }
+    strcpy(mirror->status.error, clean);
+    const bool should_log = is_new && may_log(mirror);
+    if (should_log && mirror->failures_count < FAILURES_MAX) {
+        mirror->failures[mirror->failures_count++] = hash;
+    }
+    unlock(mirror);
+    if (should_log) {
+        rf_log(&mirror->config.log, RF_LOG_WARN, "source_failed source=%s error=\"%s\"",
+               name_of(mirror), clean);
+    }
+}
+
+void rf_mirror_skip(struct rf_mirror *mirror, const char *object, const char *reason)
+{
+    char text[RF_EXTERNAL_TEXT_SIZE];
+    (void)snprintf(text, sizeof(text), "%.255s: %s", object, reason);
+    rf_text_clean(text);
+    const uint64_t hash = XXH3_64bits(text, strlen(text));
+    lock(mirror);
+    uint64_t *slot = &mirror->skipped[hash % SKIPPED_SLOTS];
+    const bool is_new = *slot != hash;
+    if (is_new) {
+        *slot = hash;
+        mirror->status.skipped_count++;
+        mirror->skipped_ns = rf_clock_ns();
+        strcpy(mirror->status.skipped, text);
+    }
+    const bool should_log = is_new && may_log(mirror);
+    unlock(mirror);
+    if (should_log) {
+        rf_log(&mirror->config.log, RF_LOG_WARN,
+               "object_skipped source=%s error=\"%s\" text=\"it is left out until this is fixed\"",
+               name_of(mirror), text);
+    }
+}
+
+uint64_t rf_mirror_token(struct rf_mirror *mirror, const char *group)
+{
+    lock(mirror);
+    const struct entry *entry = rf_map_find(&mirror->entries, group, NULL);
+    const uint64_t token = entry != NULL ? entry->highest_token : mirror->removed_token;
+    unlock(mirror);
+    return token;
+}
+
+uint64_t rf_mirror_published(struct rf_mirror *mirror)
+{
+    lock(mirror);
+    const uint64_t published = mirror->published;
+    unlock(mirror);
+    return published;
+}
+
+int rf_mirror_published_fd(const struct rf_mirror *mirror)
+{
+    return mirror->published_fd;
+}
+
+/* ---- the reconciler thread ---- */
+
+static struct rf_mirror *mirror_of(const struct rf_source *source)
+{
+    return RF_CONTAINER(source, struct rf_mirror, source);
+}
+
+static int next(struct rf_source *source, struct rf_source_event *ret_event)
+{
+    struct rf_mirror *mirror = mirror_of(source);
+    rf_group_copy_release(mirror->event);
+    rf_group_copy_release(mirror->before_event);
+    mirror->event = mirror->before_event = NULL;
+    lock(mirror);
+    struct entry *entry = first_of(mirror, UNREPORTED);
+    if (entry != NULL) {
+        mirror->event = rf_group_copy_retain(entry->group);
+        mirror->before_event = entry->reported;
+        entry->reported = rf_group_copy_retain(entry->group);
+        entry->version = 0;
+        enqueue(mirror, UNPUBLISHED, entry, entry->sequences[UNREPORTED]);
+        dequeue(mirror, UNREPORTED, entry);
+    } else {
+        /* Resetting the eventfd here loses no wake-up: a later put or confirmation has to take the
+         * lock first, and signals the eventfd afterwards. */
+        eventfd_t count;
+        (void)eventfd_read(source->fd, &count);
+        mirror->reported = mirror->confirmed;
+    }
+    unlock(mirror);
+    *ret_event = (struct rf_source_event){
+        .kind = RF_SOURCE_GROUP, .group = mirror->event, .before = mirror->before_event};
+    return mirror->event != NULL;
+}
+
+static int snapshot(struct rf_source *source, struct rf_source_event *ret_event)
+{
+    struct rf_mirror *mirror = mirror_of(source);
+    lock(mirror);
+    RF_MAP_EACH(entry, &mirror->entries, struct entry) {
+        rf_group_copy_release(entry->reported);
+        entry->reported = NULL;
+        enqueue(mirror, UNREPORTED, entry, mirror->sequence + 1);
+    }
+    unlock(mirror);
+    wake(source->fd);
+    *ret_event = (struct rf_source_event){.kind = RF_SOURCE_SNAPSHOT};
+    return 0;
+}
+
+static uint64_t stale_at_ns(const struct rf_mirror *mirror)
+{
+    return mirror->reported.is_set && !mirror->reported.is_restored
+               ? (uint64_t)mirror->reported.at_ns + mirror->config.stale_after_ms * RF_MS
+               : 0;
+}
+
+static struct rf_freshness freshness(const struct rf_source *source)
+{
+    const struct rf_mirror *mirror = mirror_of(source);
+    struct rf_freshness result = rf_freshness_of(RF_CLUSTER_CURRENT);
+    result.external[source->external] = !mirror->reported.is_set ? RF_CLUSTER_UNAVAILABLE
+                                        : rf_clock_ns() < stale_at_ns(mirror) ? RF_CLUSTER_CURRENT
+                                                                              : RF_CLUSTER_STALE;
+    return result;
+}
+
+/* Returns whether lookups show the group's change. Also returns true once RING_WAIT_MS has passed
+ * while the group's new ring is being built. */
+static bool is_published(struct entry *entry, const struct rf_catalog *catalog, uint64_t now_ns)
+{
+    const char *name = entry->group->name;
+    const struct rf_group *group = rf_catalog_group(catalog, name, strlen(name));
+    if (group != NULL && entry->version == 0) {
+        entry->version = group->version;
+        entry->wait_end_ns = now_ns + RING_WAIT_MS * RF_MS;
+    }
+    return group == NULL || rf_group_oldest_for_lookups(group)->version >= entry->version ||
+           now_ns >= entry->wait_end_ns;
+}
+
+static void log_state(struct rf_mirror *mirror, enum rf_cluster_state state)
+{
+    if (state == mirror->logged_state) {
+        return;
+    }
+    const bool is_current = state == RF_CLUSTER_CURRENT;
+    rf_log(
+        &mirror->config.log, mirror->logged_state == RF_CLUSTER_CURRENT ? RF_LOG_WARN : RF_LOG_INFO,
+        "source_state=%s source=%s text=\"%s\"", rf_cluster_state_name(state), name_of(mirror),
+        is_current ? "its groups are synchronized" : "serving its last members until it answers");
+    mirror->logged_state = state;
+}
+
+static uint64_t published(struct rf_source *source, const struct rf_catalog *catalog)
+{
+    struct rf_mirror *mirror = mirror_of(source);
+    const uint64_t now_ns = rf_clock_ns();
+    uint64_t next_ns = stale_at_ns(mirror) > now_ns ? stale_at_ns(mirror) : UINT64_MAX;
+    lock(mirror);
+    struct entry *entry = first_of(mirror, UNREPORTED);
+    uint64_t sequence = entry != NULL ? entry->sequences[UNREPORTED] - 1 : mirror->sequence;
+    for (struct entry *later = first_of(mirror, UNPUBLISHED); (entry = later) != NULL;) {
+        later = entry_of(entry->links[UNPUBLISHED].next, UNPUBLISHED);
+        if (is_published(entry, catalog, now_ns)) {
+            dequeue(mirror, UNPUBLISHED, entry);
+        } else {
+            sequence = rf_earlier(sequence, entry->sequences[UNPUBLISHED] - 1);
+            next_ns = rf_earlier(next_ns, entry->wait_end_ns);
+        }
+    }
+    const bool has_risen = sequence > mirror->published;
+    mirror->published = has_risen ? sequence : mirror->published;
+    unlock(mirror);
+    if (has_risen) {
+        wake(mirror->published_fd);
+    }
+    log_state(mirror, catalog->freshness.external[source->external]);
+    return next_ns;
+}
+
+/* Starts saving the changed groups. Even a small change writes the whole group to the file. So
+ * saving happens once a second, instead of after each put. */
+static void tick(struct rf_source *source)
+{
+    struct rf_mirror *mirror = mirror_of(source);
+    lock(mirror);
+    const bool is_unsaved =
+        first_of(mirror, UNSAVED) != NULL || mirror->confirmed.is_set != mirror->is_list_saved;
+    unlock(mirror);
+    if (is_unsaved) {
+        rf_log_file_wake(mirror->file);
+    }
+}
+
+static void describe(struct rf_source *source, struct rf_external_status *ret_status)
+{
+    struct rf_mirror *mirror = mirror_of(source);
+    lock(mirror);
+    const uint64_t now_ns = rf_clock_ns();
+    if (now_ns - mirror->skipped_ns > SKIPPED_SHOWN_S * RF_S) {
+        mirror->status.skipped[0] = '\0';
+    }
+    *ret_status = mirror->status;
+    unlock(mirror);
+    const int64_t since_ns =
+        mirror->reported.is_set ? mirror->reported.at_ns : (int64_t)mirror->started_ns;
+    ret_status->is_on = true;
+    ret_status->age_ms = (uint64_t)((int64_t)now_ns - since_ns) / RF_MS;
+    ret_status->version = mirror->reported.version;
+    ret_status->is_save_failing = rf_counter_get(&mirror->save_failing) != 0;
+}
+
+struct rf_source *rf_mirror_source(struct rf_mirror *mirror)
+{
+    return &mirror->source;
+}
+
+/* ---- the file ---- */
+
+/* Writes the unsaved groups to `out`, or all groups if *version is 0. The lock is released while
+ * each group is encoded. A group that enters the UNSAVED queue during that time is saved by the
+ * next call. */
+static void encode(void *context, uint64_t *version, struct rf_log_output *out)
+{
+    struct rf_mirror *mirror = context;
+    RfGroups__Head head = RF_GROUPS__HEAD__INIT;
+    lock(mirror);
+    if (*version == 0) {
+        RF_MAP_EACH(entry, &mirror->entries, struct entry) {
+            enqueue(mirror, UNSAVED, entry, UINT64_MAX);
+        }
+    }
+    *version = 1;
+    const struct confirmation confirmed = mirror->confirmed;
+    mirror->is_list_saved = confirmed.is_set;
+    head.scope_hash = mirror->scope_hash;
+    head.removed_token = mirror->removed_token;
+    RfGroups__Entry first = RF_GROUPS__ENTRY__INIT;
+    first.head = &head;
+    rf_log_file_put(out, &first.base);
+    const struct entry *last = entry_of(mirror->queues[UNSAVED].last, UNSAVED);
+    struct entry *entry;
+    for (bool is_done = false; !is_done && (entry = first_of(mirror, UNSAVED)) != NULL;) {
+        const struct rf_source_group *group = rf_group_copy_retain(entry->group);
+        const uint64_t highest_token = entry->highest_token;
+        is_done = entry == last;
+        dequeue(mirror, UNSAVED, entry);
+        unlock(mirror);
+        rf_group_encode(group, highest_token, out);
+        rf_group_copy_release(group);
+        lock(mirror);
+    }
+    unlock(mirror);
+    if (confirmed.is_set) {
+        const uint64_t age_ns = (uint64_t)((int64_t)rf_clock_ns() - confirmed.at_ns);
+        RfGroups__Confirmation saved = RF_GROUPS__CONFIRMATION__INIT;
+        saved.at_ms = (rf_clock_wall_ns() - age_ns) / RF_MS;
+        saved.version = confirmed.version;
+        RfGroups__Entry end = RF_GROUPS__ENTRY__INIT;
+        end.confirmation = &saved;
+        rf_log_file_put(out, &end.base);
+    }
+}
+
+static bool load(void *context, const void *message)
+{
+    struct rf_mirror *mirror = context;
+    const RfGroups__Entry *saved = message;
+    if (saved->head != NULL) {
+        mirror->is_in_scope = saved->head->scope_hash == mirror->scope_hash;
+        raise_token(&mirror->removed_token, mirror->is_in_scope ? saved->head->removed_token : 0);
+    }
+    if (!mirror->is_in_scope) {
+        return true;
+    }
+    if (saved->confirmation != NULL) {
+        const uint64_t now_ms = rf_clock_wall_ns() / RF_MS;
+        const uint64_t age_ms = now_ms - rf_earlier(now_ms, saved->confirmation->at_ms);
+        mirror->confirmed =
+            (struct confirmation){.is_set = true,
+                                  .is_restored = true,
+                                  .at_ns = (int64_t)rf_clock_ns() - (int64_t)(age_ms * RF_MS),
+                                  .version = saved->confirmation->version};
+    }
+    const int code = rf_group_decode(&mirror->decoder, saved);
+    if (code == 1 && rf_mirror_put(mirror, &mirror->decoder.group) != 0) {
+        /* Restore the group's saved `highest_token`, because rf_mirror_put may have chosen a higher
+         * value. With a higher value, the etcd source would reject the group's fencing token as too
+         * low, and issue a new token after every restart. */
+        struct entry *entry = rf_map_find(&mirror->entries, saved->group->name, NULL);
+        entry->highest_token = saved->group->highest_token;
+        return true;
+    }
+    return code == 0;
+}
+
+static int open_file(struct rf_mirror *mirror, struct rf_error *err)
+{
+    const struct rf_log_file_config config = {.dir_fd = mirror->config.data_dir_fd,
+                                              .name = rf_source_kinds[mirror->config.source].file,
+                                              .type = &rf_groups__entry__descriptor,
+                                              .log = mirror->config.log,
+                                              .failing = &mirror->save_failing,
+                                              .load = load,
+                                              .encode = encode,
+                                              .context = mirror};
+    const int code = rf_log_file_open(&config, &mirror->file, err);
+    rf_group_decoder_fini(&mirror->decoder);
+    return code;
+}
+
+/* ---- start and end ---- */
+
+int rf_mirror_new(const struct rf_mirror_config *config, struct rf_mirror **ret_mirror,
+                  struct rf_error *err)
+{
+    struct rf_mirror *mirror = rf_alloc(sizeof(*mirror));
+    mirror->source = (struct rf_source){.fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK),
+                                        .external = config->source,
+                                        .describe = describe,
+                                        .next = next,
+                                        .snapshot = snapshot,
+                                        .freshness = freshness,
+                                        .tick = tick,
+                                        .published = published};
+    mirror->published_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    mirror->config = *config;
+    mirror->config.scope = NULL;
+    mirror->scope_hash = XXH3_64bits(config->scope, strlen(config->scope));
+    mirror->started_ns = rf_clock_ns();
+    mirror->logged_state = RF_CLUSTER_UNAVAILABLE;
+    (void)pthread_mutex_init(&mirror->lock, NULL); /* cannot fail without attributes */
+    int code = 0;
+    if (mirror->source.fd < 0 || mirror->published_fd < 0) {
+        code = rf_error_set(err, -EMFILE, "%s: eventfd: %s", name_of(mirror), strerror(errno));
+    } else if (config->data_dir_fd >= 0) {
+        code = open_file(mirror, err);
+    }
+    if (code < 0) {
+        rf_mirror_free(mirror);
+        return code;
+    }
+    *ret_mirror = mirror;
+    return 0;
+}
+
+void rf_mirror_free(struct rf_mirror *mirror)
+{
+    if (mirror == NULL) {
+        return;
+    }
+    rf_log_file_close(mirror->file);
+    rf_group_copy_release(mirror->event);
+    rf_group_copy_release(mirror->before_event);
+    RF_MAP_EACH(entry, &mirror->entries, struct entry) {
+        free_entry(mirror, entry);
+    }
+    rf_map_fini(&mirror->entries);
+    (void)close(mirror->source.fd); /* either descriptor may be -1 */
+    (void)close(mirror->published_fd);
+    (void)pthread_mutex_destroy(&mirror->lock);
+    free(mirror);
+}

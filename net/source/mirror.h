@@ -1,0 +1,103 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * mirror.h - the registry's copy of what an external source, Kubernetes or etcd, has reported.
+ *
+ * The source's thread replaces whole groups, which is called a "put", and reports whether its
+ * server answers. The mirror passes this information to the reconciler. It also saves the groups in
+ * the data directory, and restores them as stale after a restart. It never removes a group by
+ * itself.
+ *
+ * A fencing token is an increasing number that identifies a group's membership
+ * (docs/guides/fencing.md). A group's members and its fencing token always change together, in one
+ * catalog. If a group is put several times between two catalogs, only the newest value is
+ * published.
+ */
+#ifndef RF_NET_SOURCE_MIRROR_H
+#define RF_NET_SOURCE_MIRROR_H
+
+#include "core/base/log.h"
+#include "core/reconcile/source.h"
+
+struct rf_mirror_config {
+    enum rf_member_source source; /* must be an external source */
+    /* The groups become stale this long after the time last passed to rf_mirror_confirm. */
+    uint32_t stale_after_ms;
+    /* Identifies which data the source reads, for example by containing the etcd key prefix. Groups
+     * that were saved with a different `scope` are not restored. The string is borrowed during
+     * rf_mirror_new. */
+    const char *scope;
+    int data_dir_fd; /* borrowed; -1: nothing is saved */
+    struct rf_log log;
+};
+
+struct rf_mirror;
+
+/*
+ * Creates a mirror, and restores the saved groups. If their file is damaged, the part from the
+ * damage onward is ignored with a warning.
+ * Ownership: the caller frees *ret_mirror with rf_mirror_free. Errors: -ENOMEM, -EMFILE, -EAGAIN.
+ */
+RF_NODISCARD int rf_mirror_new(const struct rf_mirror_config *config, struct rf_mirror **ret_mirror,
+                               struct rf_error *err);
+
+/* Call it after the source's thread and the reconciler thread have stopped. Accepts NULL. */
+void rf_mirror_free(struct rf_mirror *mirror);
+
+/* Returns the source to pass to rf_reconciler_thread_start. It is valid as long as `mirror`. */
+struct rf_source *rf_mirror_source(struct rf_mirror *mirror);
+
+/* ---- for the source's thread. No function waits for the disk or for a publication. ---- */
+
+/*
+ * Replaces a group with a copy of `group`. To remove a group, put it with `is_claimed` set to false
+ * and with no drain marks. If a member's `since_ms` is 0, the reconciler sets the member's
+ * `since_ms` and `reason`.
+ *
+ * Returns a positive sequence number, to compare with rf_mirror_published. Returns 0 if out of
+ * memory, and leaves the group unchanged. Cost: O(members), here and on the reconciler thread.
+ */
+RF_NODISCARD uint64_t rf_mirror_put(struct rf_mirror *mirror, const struct rf_source_group *group);
+
+/* To load a complete list of groups, first call rf_mirror_begin_list. Then call rf_mirror_put for
+ * each group, or rf_mirror_keep to leave the group as it is. Finally, rf_mirror_end_list removes
+ * all groups that were neither put nor kept, including those restored from disk. If listing fails,
+ * do not call rf_mirror_end_list. */
+void rf_mirror_begin_list(struct rf_mirror *mirror);
+void rf_mirror_keep(struct rf_mirror *mirror, const char *group);
+void rf_mirror_end_list(struct rf_mirror *mirror);
+
+/*
+ * Declares that the groups matched the server's data at `at_ns` (rf_clock_ns). Pass the time at
+ * which the confirming request was sent, not the time of its reply. `version` is the server's
+ * revision, which is shown to operators, or 0 if unknown. The registry does not report itself as
+ * ready before the first call of this function, unless the mirror has restored its groups from
+ * disk.
+ */
+void rf_mirror_confirm(struct rf_mirror *mirror, uint64_t at_ns, uint64_t version);
+
+/*
+ * Records why the server cannot be used. `text` should include the remedy; it appears in the log
+ * and in `regfast doctor`. The same text is logged again only after the next rf_mirror_confirm.
+ * This call does not make the groups stale.
+ */
+void rf_mirror_fail(struct rf_mirror *mirror, const char *text);
+
+/* Reports that the source ignores a malformed object, such as an etcd key. Repeated reports of the
+ * same object and reason are normally neither counted nor logged. */
+void rf_mirror_skip(struct rf_mirror *mirror, const char *object, const char *reason);
+
+/* Returns a number that is at least as high as every fencing token that was put or restored for
+ * `group`. To bound memory, the mirror forgets removed groups, and keeps only the highest of their
+ * tokens (initially 0). The result for a new or unknown group is at least that token, because the
+ * group may be one of the forgotten ones. */
+uint64_t rf_mirror_token(struct rf_mirror *mirror, const char *group);
+
+/* Returns the sequence number (see rf_mirror_put) up to which all puts are visible to lookups. A
+ * put counts as visible after 500 ms even if its group's ring is still being built. */
+uint64_t rf_mirror_published(struct rf_mirror *mirror);
+
+/* Returns a non-blocking eventfd that is signalled when the result of rf_mirror_published
+ * increases. The caller must read the eventfd to reset it. */
+int rf_mirror_published_fd(const struct rf_mirror *mirror);
+
+#endif

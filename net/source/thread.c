@@ -1,0 +1,605 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * In each round, the thread applies the sources' events to the "member table". If an event was
+ * lost, it asks the source for a "snapshot" of all its members. A "commit" then builds a catalog
+ * from the table, with a "cluster state" or "freshness" such as current or stale
+ * (core/catalog/freshness.h). Finally rings are built, each large one by a "job" on another thread.
+ */
+#include "net/source/thread.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/base/alloc.h"
+#include "core/base/assert.h"
+#include "core/base/clock.h"
+#include "core/catalog/member_table.h"
+#include "core/os/loop.h"
+#include "core/reconcile/reconciler.h"
+#include "core/reconcile/transitions.h"
+#include "net/store/history_file.h"
+
+enum {
+    /* How often to retry freeing a replaced catalog. Readers release it within microseconds. */
+    RECLAIM_INTERVAL_MS = 1,
+    RETRY_INTERVAL_MS = 1000, /* the delay before a retry after a failed allocation */
+    /* The reconciler leaves out a member if another source has one with the same group and id. To
+     * try adding the member again, this thread fetches a snapshot of the member's source. This is
+     * the minimum time between two of those snapshots. */
+    OMISSIONS_INTERVAL_MS = 10000,
+    TICK_INTERVAL_MS = 1000,
+    TRIM_AFTER_MS = 1000,
+    /* An improvement of the cluster state, such as from stale to current, waits at most this long
+     * for large rings to be built. Without a limit, constant changes could postpone it forever. */
+    LARGE_WAIT_MS = 5000,
+
+    /* The most events taken from one source for one catalog. Without a limit, a steady stream of
+     * events could postpone the publication forever. */
+    EVENTS_PER_CATALOG_MAX = 4096,
+
+    /* Rings with more points than this are built on a helper thread. On this thread they would
+     * delay all other groups by more than about 5 ms. */
+    LARGE_POINTS = 256 * 1024,
+};
+
+struct input {
+    struct rf_source *source; /* borrowed */
+    bool is_incomplete;       /* an event was lost, or the reconciler has set `needs_snapshot` */
+    uint64_t retry_at_ns;     /* the earliest time for a snapshot if `is_incomplete` is set */
+    /* The earliest time for a snapshot if `is_incomplete` is not set: see OMISSIONS_INTERVAL_MS. */
+    uint64_t omissions_at_ns;
+};
+
+struct rf_reconciler_thread {
+    struct rf_publisher publisher;
+    struct rf_reconciler reconciler;
+    struct rf_transitions *transitions;
+    struct rf_log_file *history_file; /* NULL without a data directory */
+    struct rf_status_snapshot *status;
+    /* One gauge for each external source, indexed by enum rf_member_source. It is 1 while that
+     * source's groups cannot be saved in the data directory. */
+    struct rf_counter files_failing[RF_MEMBER_SOURCES_COUNT];
+    struct input inputs[RF_MEMBER_SOURCES_COUNT];
+    uint8_t inputs_count;
+    uint64_t tick_at_ns;
+    struct rf_freshness freshness; /* the value that was last set in the member table */
+    /* When improve_freshness stops waiting for large rings to be built; 0 if it is not waiting. */
+    uint64_t improve_at_ns;
+    struct rf_loop loop;         /* woken when a ring is requested, or `job` is done */
+    pthread_mutex_t notify_lock; /* held while `notify` runs */
+    void (*notify)(void *context);
+    void *notify_context;
+    bool is_commit_wanted;         /* the member table may have unpublished changes */
+    uint64_t commit_at_ns;         /* earliest retry of a failed commit */
+    bool is_retired;               /* a replaced catalog is not freed yet */
+    struct rf_ring_progress rings; /* the result of the last update_rings */
+    struct rf_ring_job *job;       /* the large ring that is being built, or NULL */
+    pthread_t job_thread;
+    bool has_job_thread;
+    atomic_bool is_job_done;
+    uint64_t job_at_ns;  /* earliest retry of a failed job */
+    uint64_t trim_at_ns; /* when to return free memory to the kernel; 0: not needed */
+};
+
+/* ---- sources ---- */
+
+static void apply_event(struct rf_reconciler_thread *thread, uint8_t index,
+                        const struct rf_source_event *event)
+{
+    struct rf_source_event applied = *event;
+    if (thread->inputs[index].is_incomplete) {
+        /* `before` is the group's value from the previous event, and lets the reconciler skip
+         * unchanged members. The previous event may have been lost, so make the reconciler process
+         * all members. */
+        applied.before = NULL;
+    }
+    if (!rf_reconciler_apply(&thread->reconciler, index, &applied)) {
+        thread->inputs[index].is_incomplete = true;
+    } else if (event->kind == RF_SOURCE_SNAPSHOT) {
+        thread->inputs[index].is_incomplete = false;
+    }
+    thread->is_commit_wanted = true;
+}
+
+static void take_events(struct rf_reconciler_thread *thread, uint8_t index)
+{
+    struct input *input = &thread->inputs[index];
+    for (int i = 0; i < EVENTS_PER_CATALOG_MAX; i++) {
+        struct rf_source_event event;
+        const int ret = input->source->next(input->source, &event);
+        if (ret == 0) {
+            return;
+        }
+        if (ret < 0) {
+            input->is_incomplete = true;
+        } else {
+            apply_event(thread, index, &event);
+        }
+    }
+}
+
+static void take_snapshot_if_due(struct rf_reconciler_thread *thread, uint8_t index)
+{
+    struct input *input = &thread->inputs[index];
+    input->is_incomplete |= thread->reconciler.sources[index].needs_snapshot;
+    if (!input->is_incomplete && !thread->reconciler.sources[index].wants_snapshot) {
+        return;
+    }
+    const uint64_t now_ns = rf_clock_ns();
+    if (now_ns < (input->is_incomplete ? input->retry_at_ns : input->omissions_at_ns)) {
+        return;
+    }
+    input->retry_at_ns = now_ns + RETRY_INTERVAL_MS * RF_MS;
+    input->omissions_at_ns = now_ns + OMISSIONS_INTERVAL_MS * RF_MS;
+    struct rf_source_event event;
+    if (input->source->snapshot(input->source, &event) == 0) {
+        apply_event(thread, index, &event);
+    }
+}
+
+static void describe_externals(struct rf_reconciler_thread *thread)
+{
+    struct rf_externals externals = {0};
+    struct rf_reconciler_counters *counters = &thread->reconciler.counters;
+    uint64_t skipped_count = 0;
+    bool has_any = false;
+    for (uint8_t i = 0; i < thread->inputs_count; i++) {
+        struct rf_source *source = thread->inputs[i].source;
+        if (source->describe != NULL) {
+            struct rf_external_status *status = &externals.sources[source->external];
+            source->describe(source, status);
+            rf_claims_describe(&thread->reconciler.claims, source->external, status);
+            rf_counter_set(&thread->files_failing[source->external], status->is_save_failing);
+            skipped_count += status->skipped_count;
+            has_any = true;
+        }
+    }
+    if (has_any) {
+        rf_counter_set(&counters->objects_malformed, skipped_count);
+        rf_status_snapshot_set_externals(thread->status, &externals);
+    }
+}
+
+static void tick_sources(struct rf_reconciler_thread *thread)
+{
+    const uint64_t now_ns = rf_clock_ns();
+    if (now_ns < thread->tick_at_ns) {
+        return;
+    }
+    thread->tick_at_ns = now_ns + TICK_INTERVAL_MS * RF_MS;
+    for (uint8_t i = 0; i < thread->inputs_count; i++) {
+        struct rf_source *source = thread->inputs[i].source;
+        if (source->tick != NULL) {
+            source->tick(source);
+        }
+    }
+    describe_externals(thread);
+}
+
+static void follow_panic_threshold(struct rf_reconciler_thread *thread)
+{
+    for (uint8_t i = 0; i < thread->inputs_count; i++) {
+        const struct rf_source *source = thread->inputs[i].source;
+        if (source->panic_threshold != NULL) {
+            thread->is_commit_wanted |= rf_member_table_set_panic_threshold(
+                thread->reconciler.table, source->panic_threshold(source));
+        }
+    }
+}
+
+static int admit(void *context, const struct rf_member *member, struct rf_error *err)
+{
+    return rf_reconciler_admit(context, member, err);
+}
+
+static int admit_group(void *context, const char *group, enum rf_member_source source,
+                       struct rf_error *err)
+{
+    const struct rf_reconciler *reconciler = context;
+    return rf_claims_admit(&reconciler->claims, group, source, err);
+}
+
+static void add_history(struct rf_reconciler_thread *thread, const struct rf_catalog *before,
+                        const struct rf_catalog *after)
+{
+    if (rf_history_add(rf_status_snapshot_history(thread->status), before, after,
+                       rf_clock_wall_ns() / RF_MS)) {
+        rf_log_file_wake(thread->history_file);
+    }
+}
+
+/* Passes the published catalog to the sources. Returns the earliest time at which a source wants to
+ * be called again, or UINT64_MAX. */
+static uint64_t report_catalog(struct rf_reconciler_thread *thread)
+{
+    const struct rf_catalog *catalog = rf_catalog_of(rf_publisher_current(&thread->publisher));
+    /* With the same catalog as `before` and `after`, this call records no member change. It only
+     * extends the time span that the history covers. */
+    add_history(thread, catalog, catalog);
+    uint64_t next_ns = UINT64_MAX;
+    for (uint8_t i = 0; i < thread->inputs_count; i++) {
+        struct rf_source *source = thread->inputs[i].source;
+        if (source->published != NULL) {
+            next_ns = rf_earlier(next_ns, source->published(source, catalog));
+        }
+    }
+    return next_ns;
+}
+
+/* ---- freshness ---- */
+
+static struct rf_freshness least_fresh(const struct rf_reconciler_thread *thread)
+{
+    struct rf_freshness freshness = rf_freshness_of(RF_CLUSTER_CURRENT);
+    for (uint8_t i = 0; i < thread->inputs_count; i++) {
+        const struct rf_source *source = thread->inputs[i].source;
+        if (source->freshness != NULL) {
+            freshness = rf_freshness_worst(freshness, source->freshness(source));
+        }
+    }
+    return freshness;
+}
+
+static void set_freshness(struct rf_reconciler_thread *thread, struct rf_freshness freshness)
+{
+    static const char *const texts[] = {
+        [RF_CLUSTER_CURRENT] = "a majority of the registries is heard",
+        [RF_CLUSTER_ALONE] = "no majority: if the others are gone, run regfast cluster-size",
+        [RF_CLUSTER_STALE] = "serving the last ring until a majority or a member is heard",
+        [RF_CLUSTER_UNAVAILABLE] = "no lookups until a registry or a member is reached",
+    };
+    const enum rf_cluster_state before = rf_freshness_state(thread->freshness, RF_WAIT_S_MIN);
+    const enum rf_cluster_state state = rf_freshness_state(freshness, RF_WAIT_S_MIN);
+    if (state != before) {
+        const bool is_expected = state == RF_CLUSTER_CURRENT || before == RF_CLUSTER_UNAVAILABLE;
+        rf_log(&thread->reconciler.log, is_expected ? RF_LOG_INFO : RF_LOG_WARN,
+               "cluster_state=%s text=\"%s\"", rf_cluster_state_name(state), texts[state]);
+    }
+    thread->freshness = freshness;
+    thread->is_commit_wanted |= rf_member_table_set_freshness(thread->reconciler.table, freshness);
+}
+
+/* Applies an improvement of the cluster state, such as from stale to current. It first waits until
+ * all member changes are published and their rings are built, so that lookups do not report old
+ * members as current. The wait for rings ends after LARGE_WAIT_MS. */
+static void improve_freshness(struct rf_reconciler_thread *thread, struct rf_freshness freshness)
+{
+    const bool is_building = rf_member_table_is_lagging(thread->reconciler.table);
+    if (rf_freshness_is_equal(freshness, thread->freshness)) {
+        thread->improve_at_ns = 0;
+    } else if (is_building && thread->improve_at_ns == 0) {
+        thread->improve_at_ns = rf_clock_ns() + LARGE_WAIT_MS * RF_MS;
+    } else if (!thread->is_commit_wanted &&
+               (!is_building || rf_clock_ns() >= thread->improve_at_ns)) {
+        set_freshness(thread, freshness);
+    }
+}
+
+/* ---- publishing ---- */
+
+static void log_failure(const struct rf_reconciler_thread *thread, const char *what,
+                        const struct rf_error *err)
+{
+    rf_log(&thread->reconciler.log, RF_LOG_ERROR,
+           "catalog_%s error=\"%s\" text=\"serving the previous catalog; retrying in %d ms\"", what,
+           err->text, RETRY_INTERVAL_MS);
+}
+
+static void notify_readers(struct rf_reconciler_thread *thread)
+{
+    (void)pthread_mutex_lock(&thread->notify_lock); /* cannot fail: the mutex is not held yet */
+    if (thread->notify != NULL) {
+        thread->notify(thread->notify_context);
+    }
+    (void)pthread_mutex_unlock(&thread->notify_lock);
+}
+
+static void publish_catalog(struct rf_reconciler_thread *thread)
+{
+    if (!thread->is_commit_wanted || rf_clock_ns() < thread->commit_at_ns) {
+        return;
+    }
+    struct rf_error err = {0};
+    struct rf_catalog *catalog = NULL;
+    const struct rf_log *log = &thread->reconciler.log;
+    int ret = rf_reconciler_update_panic(&thread->reconciler)
+                  ? rf_member_table_commit(thread->reconciler.table, &catalog, &err)
+                  : rf_error_set(&err, -ENOMEM, "out of memory for a group's panic mode");
+    if (ret != 0) {
+        log_failure(thread, ret < 0 ? "failed" : "incomplete", &err);
+        thread->commit_at_ns = rf_clock_ns() + RETRY_INTERVAL_MS * RF_MS;
+    }
+    thread->is_commit_wanted = ret != 0;
+    if (catalog == NULL) {
+        return;
+    }
+    rf_log(log, RF_LOG_DEBUG,
+           "catalog version=%llu digest=%016llx groups=%zu members=%zu alive=%zu",
+           (unsigned long long)catalog->version, (unsigned long long)catalog->digest,
+           catalog->groups_count, catalog->members_count, catalog->in_ring_count);
+    const struct rf_catalog *before = rf_catalog_of(rf_publisher_current(&thread->publisher));
+    rf_transitions_record(thread->transitions, before, catalog, rf_clock_ns());
+    rf_reconciler_log_groups(&thread->reconciler, before, catalog);
+    add_history(thread, before, catalog);
+    rf_publish(&thread->publisher, &catalog->published);
+    thread->is_retired = true;
+    thread->trim_at_ns = rf_clock_ns() + TRIM_AFTER_MS * RF_MS;
+    notify_readers(thread);
+}
+
+static void reclaim(struct rf_reconciler_thread *thread)
+{
+    thread->is_retired = rf_publisher_reclaim(&thread->publisher);
+}
+
+/* ---- rings ---- */
+
+static void *run_job(void *context)
+{
+    struct rf_reconciler_thread *thread = context;
+    rf_ring_job_run(thread->job);
+    atomic_store(&thread->is_job_done, true);
+    rf_loop_wake(&thread->loop);
+    return NULL;
+}
+
+static void begin_job(struct rf_reconciler_thread *thread)
+{
+    const uint64_t now_ns = rf_clock_ns();
+    if (thread->job != NULL || now_ns < thread->job_at_ns) {
+        return;
+    }
+    thread->job = rf_ring_job_take(thread->reconciler.table, now_ns);
+    if (thread->job == NULL) {
+        return;
+    }
+    thread->has_job_thread = pthread_create(&thread->job_thread, NULL, run_job, thread) == 0;
+    if (thread->has_job_thread) {
+        (void)pthread_setname_np(thread->job_thread, "rf-ring-build"); /* only for diagnostics */
+    } else {
+        /* No thread could be created. Build the ring here, although that delays other groups. */
+        (void)run_job(thread);
+    }
+}
+
+static void end_job(struct rf_reconciler_thread *thread)
+{
+    if (!atomic_exchange(&thread->is_job_done, false)) {
+        return;
+    }
+    if (thread->has_job_thread) {
+        int ret = pthread_join(thread->job_thread, NULL);
+        RF_ASSERT(ret == 0);
+    }
+    struct rf_error err = {0};
+    if (rf_ring_job_end(thread->reconciler.table, thread->job, rf_clock_ns(), &err) < 0) {
+        log_failure(thread, "incomplete", &err);
+        thread->job_at_ns = rf_clock_ns() + RETRY_INTERVAL_MS * RF_MS;
+    }
+    thread->job = NULL;
+    thread->is_commit_wanted = true;
+}
+
+/* Builds the rings that lookups have requested, and evicts cached rings if necessary. Call it after
+ * the member changes are published, so that watch clients get those changes without waiting for new
+ * rings. */
+static void update_rings(struct rf_reconciler_thread *thread)
+{
+    reclaim(thread);
+    thread->rings = rf_member_table_update_rings(thread->reconciler.table, rf_clock_ns());
+    if (thread->rings.is_changed) {
+        thread->is_commit_wanted = true;
+        publish_catalog(thread);
+        reclaim(thread);
+    }
+    if (thread->rings.is_answered) {
+        notify_readers(thread);
+    }
+    begin_job(thread);
+}
+
+/* mimalloc returns freed memory to the kernel only when the program allocates again. An idle
+ * registry does not allocate, so trim() calls mi_collect. The symbol is weak because sanitizer
+ * builds and tests use another allocator. */
+__attribute__((weak, visibility("default"))) void mi_collect(bool force);
+
+static void trim(struct rf_reconciler_thread *thread)
+{
+    if (thread->trim_at_ns != 0 && !thread->is_retired && rf_clock_ns() >= thread->trim_at_ns) {
+        thread->trim_at_ns = 0;
+        if (mi_collect != NULL) {
+            mi_collect(true);
+        }
+    }
+}
+
+/* Copies the drain marks into `thread->status` if they have changed, so that operators can list
+ * them. If memory is short, the next call tries again. */
+static void publish_drains(struct rf_reconciler_thread *thread)
+{
+    struct rf_drains *own = &thread->reconciler.drains;
+    struct rf_drains *external = &thread->reconciler.source_drains;
+    size_t count = 0;
+    struct rf_drain *list =
+        own->is_changed || external->is_changed ? rf_drains_list(own, external, &count) : NULL;
+    if (list != NULL && rf_status_snapshot_set_drains(thread->status, list, count)) {
+        own->is_changed = external->is_changed = false;
+    }
+    free(list);
+}
+
+static void *run(void *context)
+{
+    struct rf_reconciler_thread *thread = context;
+    struct pollfd fds[1 + RF_MEMBER_SOURCES_COUNT];
+    for (uint8_t i = 0; i < thread->inputs_count; i++) {
+        fds[1 + i] = (struct pollfd){.fd = thread->inputs[i].source->fd, .events = POLLIN};
+    }
+    while (rf_loop_continues(&thread->loop)) {
+        end_job(thread);
+        for (uint8_t i = 0; i < thread->inputs_count; i++) {
+            take_events(thread, i);
+        }
+        for (uint8_t i = 0; i < thread->inputs_count; i++) {
+            take_snapshot_if_due(thread, i);
+        }
+        publish_drains(thread);
+        follow_panic_threshold(thread);
+        const struct rf_freshness freshness = least_fresh(thread);
+        set_freshness(thread, rf_freshness_worst(thread->freshness, freshness));
+        /* Free replaced catalogs first. A patched (incrementally updated) ring shares memory with
+         * its older version, which those catalogs hold. The ring cannot be patched again until that
+         * version is freed, so the commit would have to rebuild it from scratch. */
+        reclaim(thread);
+        publish_catalog(thread);
+        improve_freshness(thread, freshness);
+        publish_catalog(thread);
+        update_rings(thread);
+        const uint64_t next_ns = report_catalog(thread);
+        trim(thread);
+        tick_sources(thread);
+        const uint64_t wait_ms =
+            thread->is_retired || thread->rings.is_waiting ? RECLAIM_INTERVAL_MS : TICK_INTERVAL_MS;
+        rf_loop_wait(&thread->loop, fds, 1 + (size_t)thread->inputs_count,
+                     rf_earlier(next_ns, rf_clock_ns() + wait_ms * RF_MS));
+    }
+    return NULL;
+}
+
+int rf_reconciler_thread_new(struct rf_placement_spec default_spec, size_t rings_size_max,
+                             const struct rf_log *log, struct rf_reconciler_thread **ret_thread,
+                             struct rf_error *err)
+{
+    /* The Concurrency Kit structures in the publisher must be aligned to a cache line. */
+    struct rf_reconciler_thread *thread =
+        RF_MUST(aligned_alloc(_Alignof(struct rf_reconciler_thread), sizeof(*thread)));
+    memset(thread, 0, sizeof(*thread));
+    thread->reconciler.log = *log;
+    thread->reconciler.default_spec = default_spec;
+    (void)pthread_mutex_init(&thread->notify_lock, NULL); /* cannot fail with default attributes */
+    struct rf_catalog *first = NULL;
+    int ret = rf_loop_open(&thread->loop, err);
+    ret = ret < 0 ? ret : rf_member_table_new(default_spec, &thread->reconciler.table, err);
+    if (ret < 0) {
+        goto fail;
+    }
+    rf_member_table_cache_rings(thread->reconciler.table,
+                                &(struct rf_ring_cache_config){.size_max = rings_size_max,
+                                                               .large_points = LARGE_POINTS,
+                                                               .wake_fd = thread->loop.wake_fd});
+    thread->freshness = rf_freshness_of(RF_CLUSTER_UNAVAILABLE);
+    (void)rf_member_table_set_freshness(thread->reconciler.table, thread->freshness);
+    ret = rf_member_table_commit(thread->reconciler.table, &first, err);
+    if (ret < 0) {
+        goto fail;
+    }
+    RF_ASSERT(first != NULL);
+    thread->status = rf_status_snapshot_new();
+    thread->transitions = rf_transitions_new(log);
+    rf_publisher_init(&thread->publisher, &first->published);
+    *ret_thread = thread;
+    return 0;
+
+fail:
+    rf_member_table_free(thread->reconciler.table);
+    rf_loop_close(&thread->loop);
+    free(thread);
+    return ret;
+}
+
+int rf_reconciler_thread_keep_history(struct rf_reconciler_thread *thread, int dir_fd,
+                                      struct rf_error *err)
+{
+    return rf_history_file_open(
+        dir_fd, rf_status_snapshot_history(thread->status), &thread->reconciler.log,
+        &thread->reconciler.counters.history_failing, &thread->history_file, err);
+}
+
+struct rf_counters_view rf_reconciler_thread_counters(const struct rf_reconciler_thread *thread)
+{
+    return (struct rf_counters_view){.info = rf_reconciler_counters_info,
+                                     .counters = &thread->reconciler.counters,
+                                     .count = RF_RECONCILER_COUNTERS_COUNT};
+}
+
+#define ROW(value, name, ...)                                    \
+    [(value)-RF_FIRST_EXTERNAL_SOURCE] = {#name "_file_failing", \
+                                          RF_METRIC_regfast_data_dir_failing, #name},
+const struct rf_counter_info rf_source_file_counters_info[] = {RF_EXTERNAL_SOURCES(ROW)};
+
+struct rf_counters_view
+rf_reconciler_thread_file_counters(const struct rf_reconciler_thread *thread)
+{
+    return (struct rf_counters_view){.info = rf_source_file_counters_info,
+                                     .counters = &thread->files_failing[RF_FIRST_EXTERNAL_SOURCE],
+                                     .count = RF_EXTERNAL_SOURCES_COUNT};
+}
+
+struct rf_publisher *rf_reconciler_thread_publisher(struct rf_reconciler_thread *thread)
+{
+    return &thread->publisher;
+}
+
+struct rf_status_snapshot *rf_reconciler_thread_status(struct rf_reconciler_thread *thread)
+{
+    return thread->status;
+}
+
+void rf_reconciler_thread_set_notify(struct rf_reconciler_thread *thread,
+                                     void (*notify)(void *context), void *context)
+{
+    (void)pthread_mutex_lock(&thread->notify_lock);
+    thread->notify = notify;
+    thread->notify_context = context;
+    (void)pthread_mutex_unlock(&thread->notify_lock);
+}
+
+int rf_reconciler_thread_start(struct rf_reconciler_thread *thread,
+                               struct rf_source *const *sources, size_t sources_count,
+                               struct rf_error *err)
+{
+    RF_ASSERT(thread->inputs_count == 0);
+    RF_ASSERT(sources_count >= 1 && sources_count <= RF_MEMBER_SOURCES_COUNT);
+    for (size_t i = 0; i < sources_count; i++) {
+        thread->reconciler.sources[i].source = sources[i];
+        sources[i]->admit = admit;
+        sources[i]->admit_group = admit_group;
+        sources[i]->admit_context = &thread->reconciler;
+        thread->inputs[thread->inputs_count++] = (struct input){.source = sources[i]};
+    }
+    return rf_loop_start(&thread->loop, "reconciler", run, thread, err);
+}
+
+void rf_reconciler_thread_stop(struct rf_reconciler_thread *thread)
+{
+    rf_loop_stop(&thread->loop);
+    thread->inputs_count = 0;
+}
+
+void rf_reconciler_thread_free(struct rf_reconciler_thread *thread)
+{
+    if (thread == NULL) {
+        return;
+    }
+    rf_reconciler_thread_stop(thread);
+    rf_log_file_close(thread->history_file);
+    end_job(thread);
+    if (thread->job != NULL) {
+        /* The thread that builds a large ring still uses the member table, and may run for seconds.
+         * Waiting for it would delay the process exit, so nothing is freed. */
+        (void)pthread_detach(thread->job_thread); /* it was not joined, so this cannot fail */
+        return;
+    }
+    rf_publisher_fini(&thread->publisher);
+    rf_reconciler_fini(&thread->reconciler);
+    rf_status_snapshot_free(thread->status);
+    rf_member_table_free(thread->reconciler.table);
+    rf_transitions_free(thread->transitions);
+    (void)pthread_mutex_destroy(&thread->notify_lock);
+    rf_loop_close(&thread->loop);
+    free(thread);
+}

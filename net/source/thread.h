@@ -1,0 +1,84 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * thread.h - the reconciler thread: reads the sources, builds and publishes catalogs, and frees the
+ * catalogs that were replaced.
+ *
+ * All pending events go into one catalog. So when members change quickly, the thread publishes
+ * fewer catalogs with more changes each, and no backlog of catalogs builds up. A ring is built when
+ * it is first requested. Large rings are built one at a time on a separate thread, so that they do
+ * not delay other groups.
+ */
+#ifndef RF_NET_SOURCE_THREAD_H
+#define RF_NET_SOURCE_THREAD_H
+
+#include "core/base/error.h"
+#include "core/base/log.h"
+#include "core/metrics/counters.h"
+#include "core/reconcile/source.h"
+#include "core/ring/ring.h"
+#include "core/sync/publish.h"
+#include "net/service/status.h"
+
+struct rf_reconciler_thread; /* opaque */
+
+/*
+ * Creates the thread's state and publishes an empty catalog whose cluster state is "unavailable".
+ * Does not start the thread. `rings_size_max` is the memory budget for all rings, in bytes.
+ * Ownership: the caller frees *ret_thread with rf_reconciler_thread_free.
+ * Errors: -ENOMEM, -EMFILE.
+ */
+RF_NODISCARD int rf_reconciler_thread_new(struct rf_placement_spec default_spec,
+                                          size_t rings_size_max, const struct rf_log *log,
+                                          struct rf_reconciler_thread **ret_thread,
+                                          struct rf_error *err);
+
+/* Restores the history of member changes from the data directory, and saves it there from now on.
+ * Call it before rf_reconciler_thread_start. Errors: see rf_log_file_open. */
+RF_NODISCARD int rf_reconciler_thread_keep_history(struct rf_reconciler_thread *thread, int dir_fd,
+                                                   struct rf_error *err);
+
+/* Returns the publisher from which servers read the catalog. It is valid as long as `thread`. */
+struct rf_publisher *rf_reconciler_thread_publisher(struct rf_reconciler_thread *thread);
+
+/* Returns the object through which other threads read the history of member changes and the list of
+ * drained members. It is valid as long as `thread`. */
+struct rf_status_snapshot *rf_reconciler_thread_status(struct rf_reconciler_thread *thread);
+
+/* Describes one gauge for each external source (etcd and Kubernetes). The gauge is 1 while the
+ * source's groups cannot be saved in the data directory. */
+extern const struct rf_counter_info rf_source_file_counters_info[RF_EXTERNAL_SOURCES_COUNT];
+
+/* The returned counters are valid as long as `thread`. Threads: any. */
+struct rf_counters_view rf_reconciler_thread_counters(const struct rf_reconciler_thread *thread);
+struct rf_counters_view
+rf_reconciler_thread_file_counters(const struct rf_reconciler_thread *thread);
+
+/*
+ * Sets the callback that wakes the threads that wait for a catalog or a ring. It runs on the
+ * reconciler thread after each catalog is published. It also runs when a requested ring turns out
+ * to exist already, because no new catalog is published in that case. The callback must not block.
+ * NULL removes the callback. When this function returns, the previous callback is no longer
+ * running. Threads: any.
+ */
+void rf_reconciler_thread_set_notify(struct rf_reconciler_thread *thread,
+                                     void (*notify)(void *context), void *context);
+
+/*
+ * Starts the thread with 1..RF_MEMBER_SOURCES_COUNT sources, in order of precedence. The array is
+ * copied; the sources are borrowed until the thread stops. The catalog gets the worst cluster state
+ * (core/catalog/freshness.h) that any source reports.
+ * Errors: -EAGAIN the thread could not be created.
+ */
+RF_NODISCARD int rf_reconciler_thread_start(struct rf_reconciler_thread *thread,
+                                            struct rf_source *const *sources, size_t sources_count,
+                                            struct rf_error *err);
+
+/* Stops the thread if it is running. The last catalog stays readable. */
+void rf_reconciler_thread_stop(struct rf_reconciler_thread *thread);
+
+/* Stops and frees `thread`, which may be NULL. The caller must ensure that no other thread still
+ * uses a catalog. Call this function only at process exit: if a large ring is still being built,
+ * it only stops the thread and closes the history file. */
+void rf_reconciler_thread_free(struct rf_reconciler_thread *thread);
+
+#endif

@@ -1,0 +1,127 @@
+/* SPDX-License-Identifier: MIT */
+#include "net/store/history_file.h"
+
+#include <history.pb-c.h>
+#include <string.h>
+
+#include "core/lease/field.h"
+
+/* ---- reading ---- */
+
+static bool fits(const char *text)
+{
+    return strlen(text) <= RF_NAME_SIZE_MAX;
+}
+
+static bool decode_side(const RfSaved__Side *side, struct rf_member_summary *ret_member,
+                        struct rf_ring_summary *ret_ring)
+{
+    if (side == NULL || side->state >= RF_MEMBER_STATES_COUNT || !fits(side->addr) ||
+        !fits(side->hash_key) || !fits(side->placement)) {
+        return false;
+    }
+    *ret_member = (struct rf_member_summary){.addr = rf_from_field(side->addr),
+                                             .hash_key = rf_from_field(side->hash_key),
+                                             .weight = side->weight,
+                                             .state = (enum rf_member_state)side->state,
+                                             .is_unhealthy = side->is_unhealthy,
+                                             .in_ring = side->in_ring};
+    *ret_ring = (struct rf_ring_summary){side->digest, rf_from_field(side->placement)};
+    return true;
+}
+
+/* Skips a change that this release cannot use. */
+static bool load_change(struct rf_history *history, const RfSaved__Change *saved)
+{
+    struct rf_change change = {.at_ms = saved->at_ms,
+                               .group = saved->group,
+                               .id = rf_from_field(saved->id),
+                               .reason = saved->reason,
+                               .output = rf_from_field(saved->output)};
+    return !fits(saved->group) || !fits(saved->id) || !fits(saved->reason) ||
+           !fits(saved->output) ||
+           !decode_side(saved->before, &change.before, &change.ring_before) ||
+           !decode_side(saved->after, &change.after, &change.ring_after) ||
+           rf_history_restore(history, &change);
+}
+
+static bool load(void *history, const void *message)
+{
+    const RfSaved__Entry *entry = message;
+    const RfSaved__Span *saved = entry->span;
+    if (saved != NULL) {
+        struct rf_history_span span = {.since_ms = saved->since_ms, .until_ms = saved->until_ms};
+        for (size_t i = 0; i + 1 < saved->n_gaps_ms && i / 2 < RF_HISTORY_GAPS_MAX; i += 2) {
+            span.gaps[span.gaps_count++] =
+                (struct rf_history_gap){saved->gaps_ms[i], saved->gaps_ms[i + 1]};
+        }
+        rf_history_restore_span(history, &span);
+    }
+    return entry->change == NULL || load_change(history, entry->change);
+}
+
+/* ---- writing ---- */
+
+static RfSaved__Side encode_side(struct rf_member_summary member, struct rf_ring_summary ring)
+{
+    RfSaved__Side side = RF_SAVED__SIDE__INIT;
+    side.addr = rf_to_field(member.addr);
+    side.hash_key = rf_to_field(member.hash_key);
+    side.weight = member.weight;
+    side.state = member.state;
+    side.is_unhealthy = member.is_unhealthy;
+    side.in_ring = member.in_ring;
+    side.digest = ring.digest;
+    side.placement = rf_to_field(ring.placement);
+    return side;
+}
+
+static void put_change(void *out, const struct rf_change *change)
+{
+    RfSaved__Side before = encode_side(change->before, change->ring_before);
+    RfSaved__Side after = encode_side(change->after, change->ring_after);
+    RfSaved__Change saved = RF_SAVED__CHANGE__INIT;
+    saved.at_ms = change->at_ms;
+    saved.group = rf_to_field(change->group);
+    saved.id = rf_to_field(change->id);
+    saved.reason = rf_to_field(change->reason);
+    saved.output = rf_to_field(change->output);
+    saved.before = &before;
+    saved.after = &after;
+    RfSaved__Entry entry = RF_SAVED__ENTRY__INIT;
+    entry.change = &saved;
+    rf_log_file_put(out, &entry.base);
+}
+
+/* The span is written even without a change, so that a crash leaves the time of the last life. */
+static void encode(void *history, uint64_t *version, struct rf_log_output *out)
+{
+    const struct rf_history_span span = rf_history_follow(history, version, put_change, out);
+    uint64_t gaps_ms[2 * RF_HISTORY_GAPS_MAX];
+    RfSaved__Span saved = RF_SAVED__SPAN__INIT;
+    saved.since_ms = span.since_ms;
+    saved.until_ms = span.until_ms;
+    saved.gaps_ms = gaps_ms;
+    for (size_t i = 0; i < span.gaps_count; i++) {
+        gaps_ms[saved.n_gaps_ms++] = span.gaps[i].from_ms;
+        gaps_ms[saved.n_gaps_ms++] = span.gaps[i].to_ms;
+    }
+    RfSaved__Entry entry = RF_SAVED__ENTRY__INIT;
+    entry.span = &saved;
+    rf_log_file_put(out, &entry.base);
+}
+
+int rf_history_file_open(int dir_fd, struct rf_history *history, const struct rf_log *log,
+                         struct rf_counter *failing, struct rf_log_file **ret_file,
+                         struct rf_error *err)
+{
+    const struct rf_log_file_config config = {.dir_fd = dir_fd,
+                                              .name = "history.log",
+                                              .type = &rf_saved__entry__descriptor,
+                                              .log = *log,
+                                              .failing = failing,
+                                              .load = load,
+                                              .encode = encode,
+                                              .context = history};
+    return rf_log_file_open(&config, ret_file, err);
+}

@@ -1,0 +1,310 @@
+/* SPDX-License-Identifier: MIT */
+#include "net/store/log_file.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+#include "core/base/clock.h"
+#include "core/base/thread.h"
+#include "core/os/file.h"
+#include "core/value/bytes.h"
+#include "core/value/crc32.h"
+
+static const char header[] = {'R', 'F', 'L', 'G', 1};
+
+enum {
+    PREFIX_SIZE = 8,
+    MESSAGE_SIZE_MAX = 16 * 1024,
+    GROWTH_SIZE_MIN = 256 * 1024, /* so that a small file is not replaced all the time */
+    IDLE_MS = 10 * 1000,
+    PAUSE_MS = 50, /* between writes, so that a burst of changes takes few */
+    CLOSE_WAIT_MS = 1000,
+    CLOSE_POLL_MS = 100,
+    STUCK_S = 10,
+};
+
+struct rf_log_file {
+    struct rf_log_file_config config; /* `dir_fd` is owned, because the thread may be abandoned */
+    pthread_t thread;
+    int wake_fd;
+    atomic_bool is_woken; /* saves a system call for each change of a burst */
+    atomic_bool is_closing;
+    _Atomic(uint64_t) write_ns; /* since when the thread waits for the disk; 0: it does not */
+    pthread_mutex_t lock;       /* held while the thread uses what it has borrowed */
+    bool is_abandoned;
+
+    /* The thread's. */
+    uint64_t version;
+    size_t size;
+    size_t size_max; /* then the file is replaced; 0: at the next write */
+    bool is_failing; /* only the first of consecutive failures is logged */
+};
+
+/* ---- reading ---- */
+
+/* Returns 1 after a message, 0 at the end, RF_EMALFORMED or -ENOMEM. */
+static int load_message(const struct rf_log_file_config *config, FILE *in)
+{
+    uint8_t prefix[PREFIX_SIZE];
+    uint8_t bytes[MESSAGE_SIZE_MAX];
+    const size_t prefix_size = fread(prefix, 1, sizeof(prefix), in);
+    if (prefix_size == 0 && !ferror(in)) {
+        return 0;
+    }
+    const size_t size = prefix_size == sizeof(prefix) ? rf_load_le32(prefix) : 0;
+    if (size == 0 || size > sizeof(bytes) || fread(bytes, 1, size, in) != size ||
+        rf_load_le32(prefix + 4) != rf_crc32(bytes, size)) {
+        return RF_EMALFORMED;
+    }
+    ProtobufCMessage *message = protobuf_c_message_unpack(config->type, NULL, size, bytes);
+    if (message == NULL) {
+        return RF_EMALFORMED;
+    }
+    const bool is_loaded = config->load(config->context, message);
+    protobuf_c_message_free_unpacked(message, NULL);
+    return is_loaded ? 1 : -ENOMEM;
+}
+
+static int load(const struct rf_log_file_config *config)
+{
+    const int fd = openat(config->dir_fd, config->name, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    if (fd < 0) {
+        return errno == ENOENT ? 0 : -errno;
+    }
+    FILE *in = fdopen(fd, "r");
+    if (in == NULL) {
+        (void)close(fd);
+        return -ENOMEM;
+    }
+    char start[sizeof(header)];
+    int code = fread(start, sizeof(start), 1, in) == 1 && memcmp(start, header, sizeof(start)) == 0
+                   ? 1
+                   : RF_EMALFORMED;
+    while (code == 1) {
+        code = load_message(config, in);
+    }
+    (void)fclose(in);
+    return code;
+}
+
+/* ---- writing ---- */
+
+void rf_log_file_put(struct rf_log_output *out, const ProtobufCMessage *message)
+{
+    uint8_t bytes[PREFIX_SIZE + MESSAGE_SIZE_MAX];
+    if (protobuf_c_message_get_packed_size(message) > MESSAGE_SIZE_MAX) {
+        out->has_too_large = true;
+        return;
+    }
+    const size_t size = protobuf_c_message_pack(message, bytes + PREFIX_SIZE);
+    rf_store_le32(bytes, (uint32_t)size);
+    rf_store_le32(bytes + 4, rf_crc32(bytes + PREFIX_SIZE, size));
+    if (size > 0) {
+        out->size += fwrite(bytes, 1, PREFIX_SIZE + size, out->stream); /* see ferror */
+    }
+}
+
+/* Returns 0 or an errno. */
+static int append(const struct rf_log_file_config *config, struct rf_slice bytes)
+{
+    const int fd =
+        openat(config->dir_fd, config->name, O_WRONLY | O_APPEND | O_CLOEXEC | O_NONBLOCK);
+    if (fd < 0) {
+        return errno;
+    }
+    int error = -rf_file_write(fd, bytes);
+    error = error == 0 && config->is_synced && fsync(fd) < 0 ? errno : error;
+    return close(fd) < 0 && error == 0 ? errno : error;
+}
+
+/* Returns 0 or an errno. */
+static int replace(const struct rf_log_file_config *config, struct rf_slice bytes)
+{
+    const int fd = rf_file_replace(config->dir_fd, config->name, bytes);
+    return fd < 0 ? -fd : close(fd) < 0 ? errno : 0;
+}
+
+/* Returns 0 or an errno. The caller frees *ret_bytes in either case. */
+static int encode(struct rf_log_file *file, bool is_all, struct rf_log_output *out,
+                  char **ret_bytes, size_t *ret_size)
+{
+    out->stream = open_memstream(ret_bytes, ret_size);
+    if (out->stream == NULL) {
+        return ENOMEM;
+    }
+    if (is_all) {
+        (void)fwrite(header, sizeof(header), 1, out->stream);
+    }
+    file->config.encode(file->config.context, &file->version, out);
+    const bool has_failed = ferror(out->stream) != 0;
+    return fclose(out->stream) != 0 || has_failed ? ENOMEM : 0;
+}
+
+static void report(struct rf_log_file *file, int error)
+{
+    const struct rf_log_file_config *config = &file->config;
+    if (error != 0 && !file->is_failing) {
+        rf_log(&config->log, RF_LOG_WARN,
+               "save_failed file=%s error=\"%s\" text=\"retrying; a restart would lose the latest "
+               "changes\"",
+               config->name, strerror(error));
+    }
+    file->is_failing = error != 0;
+    rf_counter_set(config->failing, file->is_failing);
+    if (config->on_written != NULL) {
+        config->on_written(config->context, file->version);
+    }
+}
+
+/* Called with the lock, which it releases while it waits for the disk. */
+static void save(struct rf_log_file *file)
+{
+    const struct rf_log_file_config *config = &file->config;
+    const bool is_all = config->is_rewritten || file->size >= file->size_max;
+    if (config->is_rewritten ? file->is_failing : is_all) {
+        file->version = 0;
+    }
+    const uint64_t version = file->version;
+    char *bytes = NULL;
+    size_t size = 0;
+    struct rf_log_output out = {0};
+    int error = encode(file, is_all, &out, &bytes, &size);
+    if (error == 0 && config->is_rewritten && file->version == version) {
+        free(bytes);
+        rf_counter_set(config->failing,
+                       file->is_failing); /* rf_log_file_check may have been late */
+        return;
+    }
+    (void)pthread_mutex_unlock(&file->lock);
+    atomic_store(&file->write_ns, rf_clock_ns());
+    if (error == 0 && is_all) {
+        error = replace(config, rf_slice(bytes, size));
+        file->size = 0;
+        file->size_max = 2 * size + GROWTH_SIZE_MIN;
+    } else if (error == 0 && size > 0) {
+        error = append(config, rf_slice(bytes, size));
+    }
+    atomic_store(&file->write_ns, 0);
+    free(bytes);
+    error = error == 0 && out.has_too_large ? EMSGSIZE : error;
+    file->size += size;
+    file->size_max = error == 0 ? file->size_max : 0;
+    (void)pthread_mutex_lock(&file->lock);
+    if (!file->is_abandoned) {
+        report(file, error);
+    }
+}
+
+static void *run(void *context)
+{
+    struct rf_log_file *file = context;
+    for (;;) {
+        eventfd_t count;
+        (void)eventfd_read(file->wake_fd, &count); /* it need not be readable */
+        atomic_store(&file->is_woken, false);
+        const bool is_last = atomic_load(&file->is_closing);
+        (void)pthread_mutex_lock(&file->lock);
+        if (!file->is_abandoned) {
+            save(file);
+        }
+        (void)pthread_mutex_unlock(&file->lock);
+        if (is_last) {
+            return NULL;
+        }
+        /* After a failure, each attempt encodes everything. A log is woken at every change, so it
+         * then ignores wake-ups and retries after IDLE_MS. A rewritten file paces itself. */
+        if (file->is_failing && !file->config.is_rewritten) {
+            atomic_store(&file->is_woken, true);
+        }
+        rf_clock_sleep(PAUSE_MS * RF_MS);
+        (void)poll(&(struct pollfd){.fd = file->wake_fd, .events = POLLIN}, 1, IDLE_MS);
+    }
+}
+
+void rf_log_file_wake(struct rf_log_file *file)
+{
+    if (file != NULL && !atomic_exchange(&file->is_woken, true)) {
+        (void)eventfd_write(file->wake_fd, 1); /* fails only if it is readable already */
+    }
+}
+
+static bool has_waited_for_disk(struct rf_log_file *file, uint64_t since_ns, uint64_t duration_ns)
+{
+    const uint64_t write_ns = atomic_load(&file->write_ns);
+    return write_ns != 0 &&
+           rf_clock_ns() > (write_ns > since_ns ? write_ns : since_ns) + duration_ns;
+}
+
+void rf_log_file_check(struct rf_log_file *file)
+{
+    if (file != NULL && has_waited_for_disk(file, 0, STUCK_S * RF_S)) {
+        rf_counter_set(file->config.failing, 1);
+    }
+}
+
+/* ---- start and end ---- */
+
+static void free_file(struct rf_log_file *file)
+{
+    (void)close(file->config.dir_fd); /* either may be -1 */
+    (void)close(file->wake_fd);
+    (void)pthread_mutex_destroy(&file->lock);
+    free(file);
+}
+
+int rf_log_file_open(const struct rf_log_file_config *config, struct rf_log_file **ret_file,
+                     struct rf_error *err)
+{
+    int code = load(config);
+    struct rf_log_file *file = code != -ENOMEM ? calloc(1, sizeof(*file)) : NULL;
+    if (file == NULL) {
+        return rf_error_set(err, -ENOMEM, "%s: out of memory", config->name);
+    }
+    if (code < 0) {
+        rf_log(&config->log, RF_LOG_WARN,
+               "load_failed file=%s error=\"%s\" text=\"starting with what could be read\"",
+               config->name,
+               code == RF_EMALFORMED ? "it is damaged, or of a newer release" : strerror(-code));
+    }
+    file->config = *config;
+    (void)pthread_mutex_init(&file->lock, NULL); /* cannot fail without attributes */
+    file->config.dir_fd = fcntl(config->dir_fd, F_DUPFD_CLOEXEC, 0);
+    file->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    code = file->config.dir_fd < 0 || file->wake_fd < 0 ? -EMFILE
+                                                        : rf_thread_start(&file->thread, run, file);
+    if (code < 0) {
+        free_file(file);
+        return rf_error_set(err, code, "%s: %s", config->name, strerror(-code));
+    }
+    (void)pthread_setname_np(file->thread, "rf-store"); /* cosmetic */
+    *ret_file = file;
+    return 0;
+}
+
+void rf_log_file_close(struct rf_log_file *file)
+{
+    if (file == NULL) {
+        return;
+    }
+    atomic_store(&file->is_closing, true);
+    (void)eventfd_write(file->wake_fd, 1); /* fails only if it is readable already */
+    const uint64_t start_ns = rf_clock_ns();
+    while (!has_waited_for_disk(file, start_ns, CLOSE_WAIT_MS * RF_MS)) {
+        const struct timespec deadline =
+            rf_clock_timespec(rf_clock_wall_ns() + CLOSE_POLL_MS * RF_MS);
+        if (pthread_timedjoin_np(file->thread, NULL, &deadline) == 0) {
+            free_file(file);
+            return;
+        }
+    }
+    (void)pthread_mutex_lock(&file->lock);
+    file->is_abandoned = true;
+    (void)pthread_mutex_unlock(&file->lock);
+    (void)pthread_detach(file->thread); /* the process is about to exit */
+}

@@ -1,0 +1,73 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * log_file.h - an append-only file of protobuf messages in the data directory, with compaction.
+ *
+ *     "RFLG" | version u8 | { size u32 | CRC-32 of the message u32 | message }...
+ *
+ * Numbers are little-endian. A thread of its own writes the file, so a slow disk delays nothing
+ * else. It appends what has changed, and replaces the file atomically at the start, after a
+ * failure, and when the file has doubled.
+ */
+#ifndef RF_NET_STORE_LOG_FILE_H
+#define RF_NET_STORE_LOG_FILE_H
+
+#include <protobuf-c/protobuf-c.h>
+#include <stdio.h>
+
+#include "core/base/log.h"
+#include "core/metrics/counters.h"
+
+/* What one call of `encode` has put. */
+struct rf_log_output {
+    FILE *stream;       /* private */
+    size_t size;        /* bytes so far */
+    bool has_too_large; /* a message was left out */
+};
+
+/* All pointers and the descriptor are borrowed until rf_log_file_close. */
+struct rf_log_file_config {
+    int dir_fd;
+    const char *name; /* static */
+    const ProtobufCMessageDescriptor *type;
+    bool is_synced; /* each append is followed by fsync */
+    /* `encode` always puts everything, which replaces the file. If it leaves *version as it was,
+     * nothing is written. */
+    bool is_rewritten;
+    struct rf_log log;
+    struct rf_counter *failing; /* set to 1 while the file cannot be written */
+
+    /* Gets each message of the existing file, in order. False: out of memory. */
+    bool (*load)(void *context, const void *message);
+    /* Passes the changes after *version to rf_log_file_put, and advances *version. 0 asks for
+     * everything. Runs on the file's thread, when it is woken and every 10 s. */
+    void (*encode)(void *context, uint64_t *version, struct rf_log_output *out);
+    /* Optional. The changes up to `version` are written, or the attempt has failed. */
+    void (*on_written)(void *context, uint64_t version);
+    void *context;
+};
+
+struct rf_log_file;
+
+/*
+ * Loads the file, and starts the thread. A file that is unreadable or of a newer version is ignored
+ * with a warning, and so is the rest of one from its first damaged message.
+ * Errors: -ENOMEM, -EMFILE, -EAGAIN.
+ */
+RF_NODISCARD int rf_log_file_open(const struct rf_log_file_config *config,
+                                  struct rf_log_file **ret_file, struct rf_error *err);
+
+/* For `encode`. A message of over 16 KiB, twice the largest valid member, is left out. The others
+ * are written, but the write is reported as failed, with EMSGSIZE. */
+void rf_log_file_put(struct rf_log_output *out, const ProtobufCMessage *message);
+
+/* Tells the thread that there are changes. Does not block. Accepts NULL. Threads: any. */
+void rf_log_file_wake(struct rf_log_file *file);
+
+/* Sets `failing` if the present write has not ended for 10 s. Accepts NULL. Threads: any. */
+void rf_log_file_check(struct rf_log_file *file);
+
+/* Writes the last changes. Waits for the disk for a second at most for each write, of which there
+ * are two if one is in progress. Accepts NULL. */
+void rf_log_file_close(struct rf_log_file *file);
+
+#endif

@@ -1,0 +1,454 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * test_mirror_nomem.c - external sources, from the mirror through the reconciler to the catalog:
+ * precedence, fencing tokens, staleness and the saved groups.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "core/base/clock.h"
+#include "core/reconcile/reconciler.h"
+#include "net/service/lookup.h"
+#include "net/source/mirror.h"
+#include "tests/support/failing_alloc.h"
+
+enum { GOSSIP, ETCD, KUBERNETES, SOURCES_COUNT, MEMBERS_COUNT = 4, STALE_AFTER_MS = 60000 };
+
+static const char *const ids[MEMBERS_COUNT] = {"a", "b", "c", "d"};
+
+static struct rf_reconciler *reconciler;
+static struct rf_mirror *mirrors[SOURCES_COUNT];
+static struct rf_catalog *catalog;
+static unsigned gossiping; /* a bit for each id */
+static bool is_incomplete[SOURCES_COUNT];
+static char directory[32];
+static int dir_fd;
+
+static void open_mirror(int index, const char *scope, int fd)
+{
+    const struct rf_mirror_config config = {.source = RF_MEMBER_ETCD + index - ETCD,
+                                            .stale_after_ms = STALE_AFTER_MS,
+                                            .scope = scope,
+                                            .data_dir_fd = fd};
+    rf_mirror_free(mirrors[index]);
+    assert_int_equal(rf_mirror_new(&config, &mirrors[index], NULL), 0);
+    reconciler->sources[index].source = rf_mirror_source(mirrors[index]);
+}
+
+static void clear_table(void)
+{
+    rf_catalog_free(catalog);
+    catalog = NULL;
+    rf_reconciler_fini(reconciler);
+    rf_member_table_free(reconciler->table);
+    reconciler->default_spec = RF_PLACEMENT_SPEC(RF_PLACEMENT_V1);
+    assert_int_equal(rf_member_table_new(reconciler->default_spec, &reconciler->table, NULL), 0);
+}
+
+static int setup(void **state)
+{
+    (void)state;
+    static struct rf_reconciler storage;
+    reconciler = memset(&storage, 0, sizeof(storage));
+    gossiping = 0;
+    clear_table();
+    open_mirror(ETCD, "", -1);
+    open_mirror(KUBERNETES, "", -1);
+    assert_non_null(mkdtemp(strcpy(directory, "/tmp/mirror-XXXXXX")));
+    dir_fd = open(directory, O_RDONLY | O_DIRECTORY);
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    (void)state;
+    for (int i = ETCD; i < SOURCES_COUNT; i++) {
+        rf_mirror_free(mirrors[i]);
+        mirrors[i] = NULL;
+    }
+    clear_table();
+    rf_member_table_free(reconciler->table);
+    (void)unlinkat(dir_fd, "etcd.log", 0);
+    (void)close(dir_fd);
+    return rmdir(directory);
+}
+
+static size_t fill(struct rf_member members[MEMBERS_COUNT], unsigned mask)
+{
+    size_t count = 0;
+    for (int i = 0; i < MEMBERS_COUNT; i++) {
+        if ((mask >> i & 1) != 0) {
+            members[count++] = (struct rf_member){.id = ids[i],
+                                                  .group = "web",
+                                                  .addr = "10.0.0.1:80",
+                                                  .weight = RF_REPLICAS_DEFAULT,
+                                                  .meta = "zone=a\n"};
+        }
+    }
+    return count;
+}
+
+static void gossip(enum rf_source_event_kind kind, unsigned mask)
+{
+    struct rf_member members[MEMBERS_COUNT];
+    const struct rf_source_event event = {
+        .kind = kind, .members = members, .count = fill(members, mask)};
+    gossiping = kind == RF_SOURCE_REMOVE ? gossiping & ~mask : gossiping | mask;
+    is_incomplete[GOSSIP] |= !rf_reconciler_apply(reconciler, GOSSIP, &event);
+}
+
+static uint64_t put(int source, bool is_claimed, unsigned mask, uint64_t token)
+{
+    struct rf_member members[MEMBERS_COUNT];
+    const size_t count = fill(members, mask);
+    return rf_mirror_put(mirrors[source], &(struct rf_source_group){.name = "web",
+                                                                    .is_claimed = is_claimed,
+                                                                    .members = members,
+                                                                    .count = count,
+                                                                    .fencing_token = token});
+}
+
+static void take_events(void)
+{
+    for (uint8_t i = ETCD; i < SOURCES_COUNT; i++) {
+        struct rf_source *source = rf_mirror_source(mirrors[i]);
+        for (struct rf_source_event event; source->next(source, &event) == 1;) {
+            is_incomplete[i] |= !rf_reconciler_apply(reconciler, i, &event);
+        }
+    }
+}
+
+static const struct rf_group *commit(void)
+{
+    struct rf_freshness freshness = rf_freshness_of(RF_CLUSTER_CURRENT);
+    for (int i = ETCD; i < SOURCES_COUNT; i++) {
+        const struct rf_source *source = rf_mirror_source(mirrors[i]);
+        freshness = rf_freshness_worst(freshness, source->freshness(source));
+    }
+    (void)rf_member_table_set_freshness(reconciler->table, freshness);
+    struct rf_catalog *next;
+    assert_true(rf_reconciler_update_panic(reconciler));
+    assert_int_equal(rf_member_table_commit(reconciler->table, &next, NULL), 0);
+    if (next != NULL) {
+        rf_catalog_free(catalog);
+        catalog = next;
+    }
+    for (int i = ETCD; i < SOURCES_COUNT; i++) {
+        struct rf_source *source = rf_mirror_source(mirrors[i]);
+        (void)source->published(source, catalog);
+    }
+    return rf_catalog_group(catalog, "web", 3);
+}
+
+/* Does what the reconciler thread does, and returns the group "web". */
+static const struct rf_group *publish(void)
+{
+    take_events();
+    for (uint8_t i = 0; i < SOURCES_COUNT; i++) {
+        struct rf_source *source = reconciler->sources[i].source;
+        struct rf_source_event event;
+        if (!reconciler->sources[i].needs_snapshot && !is_incomplete[i]) {
+            continue;
+        }
+        is_incomplete[i] = false;
+        if (i == GOSSIP) {
+            gossip(RF_SOURCE_SNAPSHOT, gossiping);
+        } else {
+            assert_int_equal(source->snapshot(source, &event), 0);
+            assert_true(rf_reconciler_apply(reconciler, i, &event));
+        }
+    }
+    take_events();
+    return commit();
+}
+
+static void assert_group(const struct rf_group *group, enum rf_member_source source, unsigned mask,
+                         uint64_t token)
+{
+    assert_int_equal(group != NULL ? group->members_count : 0, __builtin_popcount(mask));
+    for (int i = 0; i < MEMBERS_COUNT; i++) {
+        if ((mask >> i & 1) != 0) {
+            assert_int_equal(rf_group_member(group, rf_slice_text(ids[i]))->source, source);
+            assert_int_equal(group->source, source);
+            assert_int_equal(group->fencing_token, token);
+        }
+    }
+}
+
+static uint64_t count_displaced(enum rf_member_source owner)
+{
+    struct rf_external_status status = {0};
+    rf_claims_describe(&reconciler->claims, owner, &status);
+    return status.displaced_count;
+}
+
+static void a_group_has_the_members_of_its_best_source_after_any_history(void **state)
+{
+    (void)state;
+    unsigned seed = 1;
+    bool claims[SOURCES_COUNT] = {0};
+    unsigned masks[SOURCES_COUNT] = {0};
+    uint64_t token = 0;
+    for (int step = 0; step < 20000; step++) {
+        const int source = rand_r(&seed) % SOURCES_COUNT;
+        const unsigned mask = (unsigned)rand_r(&seed) % (1 << MEMBERS_COUNT);
+        if (source == GOSSIP) {
+            gossip(rand_r(&seed) % 2 == 0 ? RF_SOURCE_UPSERT : RF_SOURCE_REMOVE, mask);
+        } else {
+            claims[source] = rand_r(&seed) % 2 == 0;
+            masks[source] = claims[source] ? mask : 0;
+            token += source == ETCD;
+            assert_true(put(source, claims[source], masks[source], source == ETCD ? token : 0) > 0);
+        }
+        if (rand_r(&seed) % 2 == 0) {
+            continue;
+        }
+        masks[GOSSIP] = gossiping;
+        const int best = claims[KUBERNETES] ? KUBERNETES : claims[ETCD] ? ETCD : GOSSIP;
+        const enum rf_member_source owner =
+            best == GOSSIP ? RF_MEMBER_GOSSIP : RF_MEMBER_ETCD + best - ETCD;
+        assert_group(publish(), owner, masks[best], best == ETCD ? token : 0);
+        int displaced_count = 0;
+        for (int i = 0; i < best; i++) {
+            displaced_count += __builtin_popcount(masks[i]);
+        }
+        assert_int_equal(count_displaced(RF_MEMBER_ETCD) + count_displaced(RF_MEMBER_KUBERNETES),
+                         displaced_count);
+        assert_int_equal(rf_claims_admit(&reconciler->claims, "web", RF_MEMBER_LEASE, NULL),
+                         best == GOSSIP ? 0 : -EEXIST);
+        assert_int_equal(rf_claims_admit(&reconciler->claims, "web", RF_MEMBER_ETCD, NULL),
+                         best == KUBERNETES ? -EEXIST : 0);
+    }
+}
+
+static void departed_members_keep_nobody_out(void **state)
+{
+    (void)state;
+    struct rf_member members[MEMBERS_COUNT];
+    const struct rf_source_group departed = {
+        .name = "web", .is_claimed = true, .members = members, .count = fill(members, 1)};
+    members[0].state = RF_MEMBER_LEFT;
+    for (int is_gossip_first = 0; is_gossip_first < 2; is_gossip_first++) {
+        gossip(is_gossip_first ? RF_SOURCE_UPSERT : RF_SOURCE_REMOVE, 6);
+        assert_true(put(ETCD, true, 1, 5) > 0);
+        assert_group(publish(), RF_MEMBER_ETCD, 1, 5);
+        assert_true(rf_mirror_put(mirrors[ETCD], &departed) > 0);
+        if (!is_gossip_first) {
+            assert_group(publish(), RF_MEMBER_ETCD, 1, 0);
+            gossip(RF_SOURCE_UPSERT, 6);
+            (void)publish();
+        }
+        assert_group(publish(), RF_MEMBER_GOSSIP, 6, 0);
+        assert_true(rf_mirror_put(mirrors[ETCD], &departed) > 0);
+        assert_group(publish(), RF_MEMBER_GOSSIP, 6, 0);
+    }
+}
+
+static void a_token_never_comes_with_part_of_its_members(void **state)
+{
+    (void)state;
+    for (size_t count = 1; count < 40; count++) {
+        gossip(RF_SOURCE_UPSERT, 9);
+        assert_true(put(ETCD, false, 0, 0) > 0);
+        assert_group(publish(), RF_MEMBER_GOSSIP, 9, 0);
+        assert_true(put(ETCD, true, 7, 5) > 0);
+        failing_alloc_in = count;
+        take_events();
+        failing_alloc_in = 0;
+        const struct rf_group *group = commit();
+        if (group != NULL && group->fencing_token != 0) {
+            assert_group(group, RF_MEMBER_ETCD, 7, 5);
+        }
+        assert_group(publish(), RF_MEMBER_ETCD, 7, 5);
+    }
+}
+
+static void a_new_token_alone_is_a_new_version(void **state)
+{
+    (void)state;
+    assert_true(put(ETCD, true, 3, 5) > 0);
+    const uint64_t version = publish()->version;
+    assert_true(put(ETCD, true, 3, 5) > 0);
+    assert_int_equal(publish()->version, version);
+    const uint64_t sequence = put(ETCD, true, 3, 6);
+    assert_true(rf_mirror_published(mirrors[ETCD]) < sequence);
+    assert_true(publish()->version > version);
+    assert_int_equal(rf_mirror_published(mirrors[ETCD]), sequence);
+}
+
+static void settings_of_the_registries_change_no_owner_in_etcd(void **state)
+{
+    (void)state;
+    struct rf_member members[MEMBERS_COUNT];
+    struct rf_source_group group = {
+        .name = "web", .is_claimed = true, .members = members, .count = fill(members, 7)};
+    members[0].is_unhealthy = true;
+    members[0].failure = RF_FAILURE_TIMEOUT;
+    assert_true(rf_member_table_set_panic_threshold(reconciler->table, 100));
+    const struct rf_source_event mark = {.kind = RF_SOURCE_DRAIN,
+                                         .drain = {.group = "web", .id = "b"}};
+    for (int i = 0; i < 2; i++) { /* before and after the member */
+        assert_true(rf_reconciler_apply(reconciler, GOSSIP, &mark));
+        assert_true(rf_mirror_put(mirrors[ETCD], &group) > 0);
+        assert_int_equal(publish()->in_ring_count, 2);
+        assert_false(publish()->is_panic);
+    }
+    group.drains = &(struct rf_drain){.id = "c", .reason = "disk"};
+    group.drains_count = 1;
+    assert_true(rf_mirror_put(mirrors[ETCD], &group) > 0);
+    assert_string_equal(rf_group_member(publish(), rf_slice_text("c"))->output, "disk");
+    assert_int_equal(publish()->in_ring_count, 1);
+
+    group.drains_count = 0; /* in Kubernetes both apply */
+    assert_true(rf_mirror_put(mirrors[KUBERNETES], &group) > 0);
+    assert_true(publish()->is_panic);
+    assert_int_equal(rf_group_member(publish(), rf_slice_text("b"))->reason, RF_REASON_DRAINED);
+}
+
+static void a_ring_over_the_budget_is_not_served_in_part(void **state)
+{
+    (void)state;
+    rf_member_table_cache_rings(reconciler->table,
+                                &(struct rf_ring_cache_config){.size_max = 30000, .wake_fd = -1});
+    assert_true(put(ETCD, true, 15, 5) > 0);
+    assert_int_equal(publish()->fencing_token, 0);
+    const struct rf_result result = rf_service_find(catalog, rf_slice_text("web"), RF_NEED_MEMBERS);
+    assert_int_equal(result.code, RF_CODE_UNAVAILABLE);
+    assert_non_null(strstr(result.message, "-max-ring-memory"));
+    assert_true(put(ETCD, true, 3, 6) > 0);
+    assert_group(publish(), RF_MEMBER_ETCD, 3, 6);
+}
+
+static void assert_answers(enum rf_cluster_state state, enum rf_code unknown)
+{
+    (void)publish();
+    const struct rf_result found = rf_service_find(catalog, rf_slice_text("web"), RF_NEED_OWNER);
+    assert_int_equal(found.code, RF_CODE_OK);
+    assert_int_equal(found.state, state);
+    assert_int_equal(rf_service_find(catalog, rf_slice_text("db"), RF_NEED_OWNER).code, unknown);
+    assert_int_equal(rf_service_list(catalog).state,
+                     unknown == RF_CODE_NOT_FOUND ? RF_CLUSTER_CURRENT : RF_CLUSTER_STALE);
+}
+
+static void only_the_groups_of_a_source_that_is_away_are_stale(void **state)
+{
+    (void)state;
+    gossip(RF_SOURCE_UPSERT, 1);
+    assert_answers(RF_CLUSTER_CURRENT, RF_CODE_UNAVAILABLE);
+    assert_true(put(ETCD, true, 3, 5) > 0);
+    assert_answers(RF_CLUSTER_STALE, RF_CODE_UNAVAILABLE);
+    rf_mirror_confirm(mirrors[ETCD], rf_clock_ns() - STALE_AFTER_MS * RF_MS, 1);
+    assert_answers(RF_CLUSTER_STALE, RF_CODE_UNAVAILABLE);
+    rf_mirror_confirm(mirrors[ETCD], rf_clock_ns(), 1);
+    assert_answers(RF_CLUSTER_CURRENT, RF_CODE_UNAVAILABLE);
+    assert_non_null(rf_service_warm_up_reason(catalog));
+    rf_mirror_confirm(mirrors[KUBERNETES], rf_clock_ns(), 1);
+    assert_answers(RF_CLUSTER_CURRENT, RF_CODE_NOT_FOUND);
+    assert_null(rf_service_warm_up_reason(catalog));
+}
+
+static void restart(const char *scope)
+{
+    clear_table();
+    open_mirror(ETCD, scope, dir_fd);
+}
+
+static void saved_groups_are_stale_until_a_list_replaces_them(void **state)
+{
+    (void)state;
+    restart("one");
+    assert_true(put(ETCD, true, 3, 5) > 0);
+    restart("one"); /* no list was complete */
+    assert_group(publish(), RF_MEMBER_ETCD, 3, 5);
+    assert_int_equal(catalog->freshness.external[RF_MEMBER_ETCD], RF_CLUSTER_UNAVAILABLE);
+    assert_true(put(ETCD, true, 7, 0) > 0);
+    rf_mirror_confirm(mirrors[ETCD], rf_clock_ns() - 5 * RF_S, 77);
+    for (int i = 0; i < 2; i++) {
+        restart("one");
+        assert_group(publish(), RF_MEMBER_ETCD, 7, 0);
+        assert_string_equal(rf_group_member_at(publish(), 0)->meta, "zone=a\n");
+        assert_int_equal(catalog->freshness.external[RF_MEMBER_ETCD], RF_CLUSTER_STALE);
+        assert_int_equal(rf_mirror_token(mirrors[ETCD], "web"), 5);
+        struct rf_external_status status;
+        struct rf_source *source = rf_mirror_source(mirrors[ETCD]);
+        source->describe(source, &status);
+        assert_uint_in_range(status.age_ms, 4990, STALE_AFTER_MS);
+        assert_int_equal(status.version, 77);
+    }
+    rf_mirror_begin_list(mirrors[ETCD]);
+    rf_mirror_keep(mirrors[ETCD], "web");
+    rf_mirror_end_list(mirrors[ETCD]);
+    assert_non_null(publish());
+    rf_mirror_begin_list(mirrors[ETCD]);
+    rf_mirror_end_list(mirrors[ETCD]);
+    for (int i = 0; i < 3; i++) {
+        assert_null(publish());
+        assert_int_equal(rf_mirror_token(mirrors[ETCD], "web"), 5);
+        restart("one");
+    }
+    assert_true(put(ETCD, true, 3, 6) > 0);
+    restart("another");
+    assert_null(publish());
+    assert_int_equal(catalog->freshness.external[RF_MEMBER_ETCD], RF_CLUSTER_UNAVAILABLE);
+}
+
+static void a_truncated_file_restores_no_part_of_a_group(void **state)
+{
+    (void)state;
+    restart("");
+    assert_true(put(ETCD, true, 15, 5) > 0);
+    open_mirror(ETCD, "", -1);
+    char bytes[4096];
+    int fd = openat(dir_fd, "etcd.log", O_RDONLY);
+    const ssize_t size = read(fd, bytes, sizeof(bytes));
+    (void)close(fd);
+    for (ssize_t cut = size; cut > 0; cut -= 23) {
+        fd = openat(dir_fd, "etcd.log", O_WRONLY | O_TRUNC);
+        assert_int_equal(write(fd, bytes, (size_t)cut), cut);
+        (void)close(fd);
+        restart("");
+        const struct rf_group *group = publish();
+        assert_group(group, RF_MEMBER_ETCD, group != NULL || cut == size ? 15 : 0, 5);
+        open_mirror(ETCD, "", -1);
+    }
+}
+
+static void a_malformed_object_counts_once(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 3; i++) {
+        rf_mirror_skip(mirrors[ETCD], "key\n1", "no JSON");
+    }
+    struct rf_external_status status;
+    struct rf_source *source = rf_mirror_source(mirrors[ETCD]);
+    source->describe(source, &status);
+    assert_int_equal(status.skipped_count, 1);
+    assert_string_equal(status.skipped, "key?1: no JSON");
+}
+
+int main(void)
+{
+#define TEST(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
+    const struct CMUnitTest tests[] = {
+        TEST(a_group_has_the_members_of_its_best_source_after_any_history),
+        TEST(departed_members_keep_nobody_out),
+        TEST(a_token_never_comes_with_part_of_its_members),
+        TEST(a_new_token_alone_is_a_new_version),
+        TEST(settings_of_the_registries_change_no_owner_in_etcd),
+        TEST(a_ring_over_the_budget_is_not_served_in_part),
+        TEST(only_the_groups_of_a_source_that_is_away_are_stale),
+        TEST(saved_groups_are_stale_until_a_list_replaces_them),
+        TEST(a_truncated_file_restores_no_part_of_a_group),
+        TEST(a_malformed_object_counts_once),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

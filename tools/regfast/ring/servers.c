@@ -1,0 +1,152 @@
+/* SPDX-License-Identifier: MIT */
+#include "tools/regfast/ring/servers.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "core/base/alloc.h"
+#include "core/base/text.h"
+#include "core/value/entries.h"
+#include "core/value/member.h"
+#include "tools/common/options.h"
+
+/* Above this weight, the ring would differ from that of the original program. */
+static uint32_t weight_max(enum rf_placement placement)
+{
+    if (placement == RF_PLACEMENT_NGINX || placement == RF_PLACEMENT_UHASHRING) {
+        return RF_REPLICAS_MAX / 160;
+    }
+    if (placement == RF_PLACEMENT_KETAMA_PLAIN) {
+        return RF_REPLICAS_MAX / 100;
+    }
+    return rf_placement_is_haproxy(placement) ? 256 : RF_REPLICAS_MAX;
+}
+
+/* Ends `text` at its last `mark`, and returns what followed. Returns NULL if there is no mark. */
+static char *cut_last(char *text, char mark)
+{
+    char *found = strrchr(text, mark);
+    if (found != NULL) {
+        *found++ = '\0';
+    }
+    return found;
+}
+
+static bool is_name(const char *text)
+{
+    return text[0] != '\0' && strlen(text) <= RF_NAME_SIZE_MAX && rf_text_is_printable(text);
+}
+
+static bool has_hash_key(const struct cli_servers *servers, const char *hash_key)
+{
+    for (size_t i = 0; i < servers->count; i++) {
+        if (rf_text_is_equal(servers->members[i].hash_key, hash_key)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Appends the server `id`, which is still followed by its weight and hash key. */
+static int add_server(struct cli_servers *servers, char *id, struct rf_error *err)
+{
+    const enum rf_placement placement = servers->spec.placement;
+    const char *hash_key = cut_last(id, '@');
+    const char *weight_text = cut_last(id, '=');
+    uint64_t weight = rf_placement_is_by_id(placement) ? RF_REPLICAS_DEFAULT : 1;
+    if (weight_text != NULL && rf_options_parse_number("weight", weight_text, 0,
+                                                       weight_max(placement), &weight, err) < 0) {
+        return -EINVAL;
+    }
+    if (weight_text == NULL && hash_key != NULL && strchr(hash_key, '=') != NULL) {
+        return rf_error_set(err, -EINVAL, "server %s: write =WEIGHT before @HASH_KEY",
+                            RF_QUOTED(id));
+    }
+    if (!is_name(id) || (hash_key != NULL && !is_name(hash_key))) {
+        return rf_error_set(err, -EINVAL, "server %s: name and hash key need 1..%d printable bytes",
+                            RF_QUOTED(id), RF_NAME_SIZE_MAX);
+    }
+    if (rf_cli_servers_find(servers, id) < servers->count) {
+        return rf_error_set(err, -EINVAL, "server %s is listed twice", RF_QUOTED(id));
+    }
+    const bool needs_number =
+        (placement == RF_PLACEMENT_HAPROXY || placement == RF_PLACEMENT_HAPROXY_3_0) &&
+        id[strspn(id, "0123456789")] != '\0';
+    if (hash_key == NULL && !needs_number) {
+        hash_key = id;
+    }
+    if (hash_key != NULL && has_hash_key(servers, hash_key)) {
+        return rf_error_set(err, -EINVAL, "server %s: another server has the hash key %s",
+                            RF_QUOTED(id), RF_QUOTED(hash_key));
+    }
+    servers->members[servers->count++] =
+        (struct rf_weighted_member){id, hash_key, (uint32_t)weight};
+    return 0;
+}
+
+/* Numbers the servers without a hash key as HAProxy does: by position, skipping numbers in use. */
+static void number_servers(struct cli_servers *servers)
+{
+    size_t number = 0;
+    for (size_t i = 0; i < servers->count; i++) {
+        do {
+            (void)snprintf(servers->numbers[i], sizeof(servers->numbers[i]), "%zu", ++number);
+        } while (servers->members[i].hash_key == NULL &&
+                 has_hash_key(servers, servers->numbers[i]));
+        if (servers->members[i].hash_key == NULL) {
+            servers->members[i].hash_key = servers->numbers[i];
+        }
+    }
+}
+
+int rf_cli_servers_init(struct cli_servers *servers, struct rf_placement_spec spec,
+                        const char *list, struct rf_error *err)
+{
+    const size_t count_max = strlen(list) / 2 + 1; /* an entry and its comma take two bytes */
+    *servers = (struct cli_servers){.spec = spec,
+                                    .members = rf_alloc(count_max * sizeof(*servers->members)),
+                                    .text = rf_strdup(list),
+                                    .numbers = rf_alloc(count_max * sizeof(*servers->numbers))};
+    struct rf_entries entries = rf_entries(list);
+    const char *entry;
+    size_t size;
+    int code = 0;
+    while (code == 0 && (code = rf_entries_next(&entries, &entry, &size, err)) > 0) {
+        char *copy = servers->text + (entry - list);
+        copy[size] = '\0';
+        code = add_server(servers, copy, err);
+    }
+    if (code < 0) {
+        return code;
+    }
+    number_servers(servers);
+    code = rf_weighted_ring_init(spec, servers->members, servers->count, &servers->placed, err);
+    return code == 0 && servers->placed.ring == NULL
+               ? rf_error_set(err, -EINVAL, "all weights are 0; at least one must be positive")
+               : code;
+}
+
+void rf_cli_servers_fini(struct cli_servers *servers)
+{
+    rf_weighted_ring_fini(&servers->placed);
+    free(servers->members);
+    free(servers->text);
+    free(servers->numbers);
+}
+
+size_t rf_cli_servers_find(const struct cli_servers *servers, const char *id)
+{
+    size_t index = 0;
+    while (index < servers->count && strcmp(servers->members[index].id, id) != 0) {
+        index++;
+    }
+    return index;
+}
+
+const char *rf_cli_servers_owner(const struct cli_servers *servers, const void *key, size_t size)
+{
+    const uint64_t hash = rf_placement_spec_hash(servers->spec, key, size);
+    return rf_ring_member(servers->placed.ring, rf_ring_owner(servers->placed.ring, hash))->id;
+}
