@@ -161,9 +161,12 @@ class Process:
         return until(search, f"{self.name} prints {pattern!r}", seconds)
 
     def send_signal(self, number):
+        """After SIGSTOP it waits until all threads have stopped. They keep running until one of them takes the signal."""
         if number in (signal.SIGSTOP, signal.SIGCONT):
             self.is_paused = number == signal.SIGSTOP
         self.popen.send_signal(number)
+        if number == signal.SIGSTOP and self.popen.returncode is None:
+            os.waitid(os.P_PID, self.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def terminate(self):
         self.popen.terminate()
@@ -186,7 +189,6 @@ class Process:
     @contextlib.contextmanager
     def paused(self):
         self.send_signal(signal.SIGSTOP)
-        os.waitid(os.P_PID, self.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
         try:
             yield
         finally:

@@ -293,6 +293,10 @@ void process_signal(struct process *process, int signal_number)
 {
     assert_true(process->pid > 0);
     kill(process->pid, signal_number);
+    if (signal_number == SIGSTOP) { /* the threads keep running until one takes the signal */
+        siginfo_t info;
+        assert_int_equal(waitid(P_PID, (id_t)process->pid, &info, WSTOPPED | WEXITED | WNOWAIT), 0);
+    }
 }
 
 int process_wait(struct process *process, unsigned timeout_ms)

@@ -2,6 +2,7 @@
 """The cluster fixture notices a crash that its test did not look at."""
 import signal
 import socket
+from pathlib import Path
 from unittest import mock
 
 import pytest
@@ -18,6 +19,17 @@ def test_a_program_that_still_runs_is_killed(build, tmp_path):
     with Cluster(build, "auto", tmp_path) as cluster:
         program = cluster.start("sleep", "600")
     assert not program.running()
+
+
+def test_no_thread_runs_after_sigstop(cluster):
+    program = cluster.start("python3", "-uc", "import threading, time\n"
+                            "for _ in range(50): threading.Thread(target=time.sleep, args=[600]).start()\nprint('started')")
+    program.wait_for("started")
+    threads = list(Path(f"/proc/{program.pid}/task").glob("*/stat"))
+    for _ in range(100):
+        program.send_signal(signal.SIGSTOP)
+        assert {thread.read_text().rpartition(") ")[2][0] for thread in threads} == {"T"}
+        program.send_signal(signal.SIGCONT)
 
 
 @pytest.mark.parametrize("is_paused", [False, True])

@@ -58,12 +58,6 @@ def refused(answer, status, words):
     assert words in answer[1]["message"]
 
 
-def pause(process):
-    process.send_signal(signal.SIGSTOP)
-    until(lambda: all(re.search(r"\) [Tt] ", (task / "stat").read_text()) for task in Path(f"/proc/{process.pid}/task").iterdir()
-                      if not (task / "comm").read_text().startswith("iou-")), "it is stopped")
-
-
 def count(registry, protocol, method, code):
     line = re.search(rf'regfast_requests_total\{{protocol="{protocol}",method="{method}",code="{code}"\}} (\d+)',
                      registry.request("GET", "/metrics").body.decode())
@@ -260,7 +254,7 @@ def test_a_paused_registry_drops_the_writes_of_clients_that_have_gone(cluster):
     requests = [b"PUT /v1/groups/web/members/late HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body),
                 b"DELETE /v1/groups/web/members/kept HTTP/1.1\r\nHost: localhost\r\n\r\n", http2,
                 PREFACE + register("late"), PREFACE + deregister("kept")]
-    pause(registry)
+    registry.send_signal(signal.SIGSTOP)
     for request in requests:
         with registry.connect() as connection:
             connection.sendall(request)
@@ -330,7 +324,7 @@ def test_the_scripts_of_the_page_pass_a_minority_and_a_paused_registry(cluster, 
     text = script(index, NOBODY, minority.addr, paused.addr, good.addr).replace("web-1", name)
     shell = cluster.start("bash" if index else "sh", "-c", text.replace("sleep 10", "sleep 1"))
     await_member([minority, paused], name, addr=NOBODY)
-    pause(paused)
+    paused.send_signal(signal.SIGSTOP)
     await_member([good], name, state="alive")
     if index == 0:
         shell.stop()
@@ -547,7 +541,7 @@ def test_no_key_moves_while_register_fails_over(cluster):
     second, third = (registry for registry in registries if registry is not first)
     before = third.members("web")
     put(first, "orphan", group="db", ttl=6)
-    pause(first)
+    first.send_signal(signal.SIGSTOP)
     await_member([second, third], "orphan", group="db", state="failed")
     assert third.members("web") == before  # with `since`, so it has not changed in between either
     service.stop()
@@ -564,7 +558,7 @@ def test_watch_leaves_a_paused_registry(cluster):
         registry.service("web", f"at-{name}", NOBODY)
     watch = cluster.start(cluster.build.regfast, "-s", ",".join(registry.addr for registry in registries.values()), "watch", "web")
     first = watch.wait_for("at-(one|two)")[1]
-    pause(registries.pop(first))
+    registries.pop(first).send_signal(signal.SIGSTOP)
     watch.wait_for(f"at-{next(iter(registries))}")
 
 

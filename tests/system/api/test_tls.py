@@ -13,7 +13,6 @@ import termios
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 import lists
 import pytest
@@ -62,9 +61,6 @@ class Server:
 
     def pause(self):
         self.registry.send_signal(signal.SIGSTOP)
-        until(lambda: all(re.search(r"\) [Tt] ", (task / "stat").read_text())
-                          for task in Path(f"/proc/{self.registry.pid}/task").iterdir()
-                          if not (task / "comm").read_text().startswith("iou-")), "it is stopped")
 
 
 @pytest.fixture(scope="module")
