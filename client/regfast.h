@@ -877,9 +877,10 @@ struct regfast_register_options {
  * regfast_registration_wait reports the reason.
  *
  * With `lease`, the thread instead holds a connection to one registry, and fails over to the
- * others. While a newer process has the same id, this one waits as its standby. If the member is
- * deleted at a registry, the registration ends. If its token is revoked, the state returns to
- * REGFAST_REGISTRATION_JOINING, and the member is registered again when access returns.
+ * others. Of two processes with the same id, the newer one is listed once it has been healthy, and
+ * the other waits as its standby. If the member is deleted at a registry, the registration ends. If
+ * its token is revoked, the state returns to REGFAST_REGISTRATION_JOINING, and the member is
+ * registered again when access returns.
  *
  * The process may fork workers. They do not inherit the registration's sockets, so its id becomes
  * free even if they outlive it.

@@ -152,9 +152,9 @@ int rf_session_lease(struct rf_session *session, const struct rf_lease_request *
     if (code == 0) {
         session->has_lease = true;
         session->lease_id = session->request_id++;
-        session->out_size += rf_wire_lease_request_encode(session->out + session->out_size,
-                                                          rf_wire_lease_op(request),
-                                                          session->lease_id, request, true);
+        session->out_size +=
+            rf_wire_lease_request_encode(session->out + session->out_size,
+                                         rf_wire_lease_op(request), session->lease_id, request);
     }
     return code;
 }

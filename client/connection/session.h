@@ -100,8 +100,8 @@ RF_NODISCARD int rf_session_authenticate(struct rf_session *session, const char 
                                          void *token, struct rf_error *err);
 
 /*
- * Queues a valid PUT, which is held, or a DELETE. Its replies are updates without a token,
- * and a held lease has many. Replies to earlier lease requests are discarded from now on.
+ * Queues a valid PUT or DELETE. Its reply is an update without a token. Replies to earlier lease
+ * requests are discarded from now on.
  * Errors: -ENOMEM; nothing is queued.
  */
 RF_NODISCARD int rf_session_lease(struct rf_session *session,

@@ -14,7 +14,8 @@ int rf_lease_attempt_open(struct rf_lease_attempt *attempt, uint64_t timeout_ns,
     if (code == 0) {
         code = rf_link_start(&attempt->link, &attempt->host_port, &attempt->first, err);
     }
-    attempt->has_request = attempt->is_up = false;
+    attempt->is_pending = attempt->has_reply = attempt->is_up = false;
+    attempt->is_due = true;
     attempt->deadline_ns = now_ns + timeout_ns;
     attempt->is_open = true;
     if (code < 0) {
@@ -40,7 +41,7 @@ void rf_lease_attempt_close(struct rf_lease_attempt *attempt, bool has_failed)
 uint64_t rf_lease_attempt_next_ns(const struct rf_lease_attempt *attempt)
 {
     const struct rf_link *link = &attempt->link;
-    const bool may_send = !attempt->has_request && !link->is_waiting_to_send;
+    const bool may_send = attempt->is_due && !attempt->is_pending && !link->is_waiting_to_send;
     return attempt->is_up && (may_send || rf_link_is_ready(link, &attempt->session))
                ? 0
                : rf_earlier(attempt->deadline_ns, rf_link_deadline_ns(link));
@@ -80,8 +81,9 @@ int rf_lease_attempt_step(struct rf_lease_attempt *attempt, uint64_t now_ns, str
 int rf_lease_attempt_send(struct rf_lease_attempt *attempt, const struct rf_lease_request *request,
                           struct rf_error *err)
 {
-    attempt->has_request = true;
-    attempt->is_outdated = false;
+    attempt->is_due = false;
+    attempt->is_pending = true;
+    attempt->sequence = request->lease.sequence;
     int code = rf_session_lease(&attempt->session, request, err);
     code = code < 0 ? code : rf_link_flush(&attempt->link, &attempt->session, err);
     return code < 0 ? code : 0;
@@ -110,15 +112,14 @@ int rf_lease_attempt_receive(struct rf_lease_attempt *attempt,
             return code;
         }
         if (event.type == RF_SESSION_REPLY && rf_session_is_authenticated(event.header.status)) {
-            attempt->has_request = false; /* the registry knows the new token */
+            attempt->is_due = true; /* the registry knows the new token */
             if ((code = authenticate(attempt, err)) < 0) {
                 return code;
             }
         }
-        if (event.type == RF_SESSION_UPDATE && attempt->is_outdated) {
-            attempt->has_request = false;
-        }
-    } while (event.type != RF_SESSION_UPDATE || !attempt->has_request);
+    } while (event.type != RF_SESSION_UPDATE);
+    attempt->is_pending = false;
+    attempt->deadline_ns = UINT64_MAX;
     if (!rf_wire_is_answer(event.header.status)) {
         return rf_session_read_error(&event.header, event.payload, err);
     }
@@ -128,6 +129,7 @@ int rf_lease_attempt_receive(struct rf_lease_attempt *attempt,
     }
     *(char *)mempcpy(err->text, reply.message.data, reply.message.size) = '\0';
     rf_text_clean(err->text);
+    attempt->has_reply = true;
     *ret_result = reply.result;
     return 1;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * attempt.h - one lease request to one registry, and its replies. Nothing blocks.
+ * attempt.h - a connection to one registry, with one lease request at a time. Nothing blocks.
  */
 #ifndef RF_CLIENT_LEASE_ATTEMPT_H
 #define RF_CLIENT_LEASE_ATTEMPT_H
@@ -12,9 +12,12 @@ struct rf_lease_attempt {
     struct rf_host_port host_port;
     struct rf_credentials *credentials; /* borrowed */
     bool is_open;
-    bool has_request;     /* on this connection, with the newest fields unless `is_outdated` */
-    bool is_outdated;     /* the next reply is skipped, and clears `has_request` */
-    uint64_t deadline_ns; /* for the next reply */
+    bool is_due;          /* a request is to be sent, once none is pending */
+    bool is_pending;      /* a request awaits its reply */
+    bool has_reply;       /* on this connection */
+    uint64_t sequence;    /* of the last request */
+    uint64_t sent_ns;     /* of the last request */
+    uint64_t deadline_ns; /* for connecting, or for the pending reply */
     struct rf_link link;  /* valid while it is open */
 
     /* private */
@@ -39,15 +42,14 @@ RF_NODISCARD int rf_lease_attempt_step(struct rf_lease_attempt *attempt, uint64_
 /* When the next step is due without an event. */
 uint64_t rf_lease_attempt_next_ns(const struct rf_lease_attempt *attempt);
 
-/* Sends a request, after a step has returned 1. A PUT is held. Replies to earlier requests are
- * skipped from now on. */
+/* Sends a request, after a step has returned 1. */
 RF_NODISCARD int rf_lease_attempt_send(struct rf_lease_attempt *attempt,
                                        const struct rf_lease_request *request,
                                        struct rf_error *err);
 
 /*
  * Reads the token file. A new token is tried on this connection; if the registry knows it,
- * `has_request` becomes false. Revoking the old token then does not end the held lease.
+ * `is_due` becomes true. Revoking the old token then does not end the held lease.
  * Errors: -ENOMEM.
  */
 RF_NODISCARD int rf_lease_attempt_follow_token(struct rf_lease_attempt *attempt,

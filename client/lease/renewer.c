@@ -21,11 +21,10 @@
 
 enum {
     RENEWALS_PER_TTL = 3,
-    RENEWAL_MS_MAX = 5000,  /* the registry's longest interval between heartbeats */
-    LATENESS_MS_MAX = 2000, /* of a heartbeat, before the next registry is tried too */
-    STAGGER_MS_MAX = 1000,  /* between the attempts of a round; a reply takes at most 500 ms */
+    RENEWAL_MS_MAX = 5000, /* so that a silent registry is noticed soon, whatever the TTL */
+    STAGGER_MS_MAX = 1000, /* between the attempts of a round; a reply takes at most 500 ms */
     ATTEMPT_TIMEOUT_MS = 5000,
-    RETRY_MS_MIN = 100, /* between rounds that store nothing */
+    RETRY_MS_MIN = 100, /* between rounds without a confirmation */
     RETRY_MS_MAX = 2000,
     STANDBY_MS_MAX = 1000, /* between rounds while another instance is listed */
     FLUSH_TIMEOUT_MS = 500,
@@ -51,7 +50,6 @@ struct rf_lease_renewer {
 
     int state;              /* enum regfast_registration_state */
     struct rf_error status; /* see rf_lease_renewer_status */
-    bool has_sent;          /* any request, ever */
     bool is_answered;       /* a registry has stored the newest request, or reported a conflict */
     bool was_answered;      /* ever */
     bool has_new_output;    /* it has changed, and no request has been started for that yet */
@@ -60,17 +58,15 @@ struct rf_lease_renewer {
     struct rf_lease_attempt *attempts; /* one for each registry, in random order */
     size_t count;
     struct rf_lease_attempt *holder; /* NULL: rounds are running */
-    /* The former holder while it alone is asked to confirm a change, or NULL. */
-    struct rf_lease_attempt *updating;
-    size_t next;             /* the registry of the next attempt */
-    size_t round_left;       /* attempts that this round has not started */
+    uint64_t outdated;               /* requests up to this sequence number lack the last change */
+    size_t next;                     /* the registry of the next attempt */
+    size_t round_left;               /* attempts that this round has not started */
     uint32_t denied;         /* a bit for each registry whose last reply rejected the lease */
     uint32_t failed;         /* ... whose attempt has failed since the last stored request */
     uint32_t refused;        /* ... that has refused access since then */
     struct rf_error refusal; /* the last of those */
-    uint64_t next_ns;        /* of the next attempt or round; with a holder: when it is overdue */
-    uint64_t round_ns;       /* when this round began */
-    unsigned retries_count;  /* rounds since the last one that stored the lease */
+    uint64_t next_ns;        /* of the next attempt or round */
+    unsigned retries_count;  /* rounds since the last confirmation */
     struct rf_random random;
     bool is_stored; /* in this round */
     char strings[];
@@ -84,6 +80,11 @@ static uint64_t ttl_share_ns(const struct rf_lease_renewer *renewer, uint64_t pa
                              uint64_t max_ms)
 {
     return rf_earlier(renewer->request.lease.member.ttl_s * RF_S / parts, max_ms * RF_MS);
+}
+
+static uint64_t stagger_ns(const struct rf_lease_renewer *renewer)
+{
+    return ttl_share_ns(renewer, 2 * renewer->count, STAGGER_MS_MAX);
 }
 
 static bool is_leaving(const struct rf_lease_renewer *renewer)
@@ -102,7 +103,7 @@ static void close_others(struct rf_lease_renewer *renewer, const struct rf_lease
     }
 }
 
-static void begin_round(struct rf_lease_renewer *renewer, uint64_t now_ns)
+static void begin_round(struct rf_lease_renewer *renewer, uint64_t start_ns)
 {
     if (renewer->state == REGFAST_REGISTRATION_WAITING && renewer->is_stored) {
         renewer->state = REGFAST_REGISTRATION_JOINED; /* no registry knows a successor any more */
@@ -110,7 +111,7 @@ static void begin_round(struct rf_lease_renewer *renewer, uint64_t now_ns)
     }
     renewer->holder = NULL;
     renewer->round_left = renewer->count;
-    renewer->round_ns = renewer->next_ns = now_ns;
+    renewer->next_ns = start_ns;
     renewer->is_stored = false;
 }
 
@@ -123,23 +124,12 @@ static void finish(struct rf_lease_renewer *renewer, int code, const char *text)
     (void)snprintf(renewer->status.text, sizeof(renewer->status.text), "%s", text);
 }
 
-/* The holder's connection stays open, because closing it would be taken for a crash. */
+/* A round in progress goes on at its pace, so that frequent changes cannot delay a failover. */
 static void request_changed(struct rf_lease_renewer *renewer)
 {
     renewer->is_answered = renewer->is_stored = renewer->has_new_output = false;
-    if (renewer->updating != NULL) {
-        /* Pipelined writes may be reordered, so this change waits for the previous one's reply. */
-        renewer->updating->is_outdated = true;
-        return;
-    }
-    struct rf_lease_attempt *holder = renewer->holder;
-    renewer->updating = holder;
-    close_others(renewer, holder);
-    if (holder != NULL) {
-        holder->has_request = false;
-        renewer->next = (size_t)(holder - renewer->attempts);
-    }
-    begin_round(renewer, rf_clock_ns());
+    renewer->outdated = renewer->request.lease.sequence;
+    begin_round(renewer, renewer->round_left > 0 ? renewer->next_ns : 0);
     (void)eventfd_write(renewer->wake_fd, 1); /* fails only if it is already signalled */
 }
 
@@ -148,8 +138,8 @@ static void end_attempt(struct rf_lease_renewer *renewer, struct rf_lease_attemp
                         uint64_t now_ns)
 {
     rf_lease_attempt_close(attempt, true);
-    renewer->updating = NULL;
     if (renewer->holder == attempt) {
+        renewer->next = (renewer->next + 1) % renewer->count;
         begin_round(renewer, now_ns);
     } else if (renewer->round_left > 0) {
         renewer->next_ns = now_ns;
@@ -188,7 +178,7 @@ static void on_failure(struct rf_lease_renewer *renewer, struct rf_lease_attempt
     char name[RF_HOST_PORT_TEXT_SIZE];
     const uint32_t bit = 1U << (attempt - renewer->attempts);
     /* A held lease is tried again first: the token file may have a new token. */
-    const bool is_counted = attempt != renewer->holder;
+    const bool is_counted = !attempt->has_reply;
     renewer->failed |= is_counted ? bit : 0;
     if (is_counted && rf_is_refusal(err->code)) {
         renewer->refused |= bit;
@@ -209,23 +199,25 @@ static void on_failure(struct rf_lease_renewer *renewer, struct rf_lease_attempt
     end_attempt(renewer, attempt, now_ns);
 }
 
-static void on_confirmed(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
-                         uint64_t now_ns)
+/*
+ * Ends the round, and schedules the next one. Closing a held connection can end the lease up to
+ * that connection's sequence number. So if a later attempt has begun, the holder first repeats the
+ * request with a greater number.
+ */
+static void set_holder(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
+                       uint64_t interval_ms_max)
 {
-    if (is_leaving(renewer)) {
-        finish(renewer, 0, "");
-        return;
+    if (attempt->sequence == renewer->request.lease.sequence) {
+        close_others(renewer, attempt);
+    } else {
+        attempt->is_due = true;
     }
-    close_others(renewer, attempt);
     renewer->holder = attempt;
-    renewer->next = ((size_t)(attempt - renewer->attempts) + 1) % renewer->count;
+    renewer->next = (size_t)(attempt - renewer->attempts);
     renewer->round_left = 0;
     renewer->retries_count = 0;
-    renewer->next_ns = now_ns + ttl_share_ns(renewer, RENEWALS_PER_TTL, RENEWAL_MS_MAX) +
-                       ttl_share_ns(renewer, 2 * (uint64_t)RENEWALS_PER_TTL, LATENESS_MS_MAX);
-    attempt->deadline_ns = renewer->next_ns + ATTEMPT_TIMEOUT_MS * RF_MS;
-    renewer->state = REGFAST_REGISTRATION_JOINED;
-    renewer->status.code = 0;
+    renewer->is_stored = false;
+    renewer->next_ns = attempt->sent_ns + ttl_share_ns(renewer, RENEWALS_PER_TTL, interval_ms_max);
 }
 
 static void on_unconfirmed(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
@@ -233,29 +225,23 @@ static void on_unconfirmed(struct rf_lease_renewer *renewer, struct rf_lease_att
 {
     end_attempt(renewer, attempt, now_ns);
     renewer->is_stored = true;
-    renewer->retries_count = 0;
     if (renewer->state == REGFAST_REGISTRATION_JOINING) {
         renewer->state = REGFAST_REGISTRATION_JOINED;
         renewer->status.code = 0;
     }
-    if (renewer->round_left == 0) {
-        renewer->next_ns =
-            renewer->round_ns + ttl_share_ns(renewer, RENEWALS_PER_TTL, RENEWAL_MS_MAX);
-    }
 }
 
-/* A standby repeats its request at the same registry, and is listed as soon as the other goes. */
-static void on_conflict(struct rf_lease_renewer *renewer, const struct rf_lease_attempt *attempt,
-                        const char *text, uint64_t now_ns)
+/* A standby keeps renewing. It is listed when the other instance goes, or, if it is the newer one,
+ * when it has passed its check. */
+static void on_conflict(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
+                        const char *text)
 {
-    close_others(renewer, NULL);
-    renewer->holder = NULL;
-    renewer->next = (size_t)(attempt - renewer->attempts);
-    renewer->round_left = 0;
-    renewer->is_stored = false;
-    renewer->next_ns = now_ns + ttl_share_ns(renewer, RENEWALS_PER_TTL, STANDBY_MS_MAX);
-    renewer->state = REGFAST_REGISTRATION_WAITING;
-    (void)rf_error_set(&renewer->status, -EEXIST, "%s", text);
+    set_holder(renewer, attempt, STANDBY_MS_MAX);
+    /* Otherwise the conflict may be with a later attempt of this renewer. */
+    if (attempt->sequence == renewer->request.lease.sequence) {
+        renewer->state = REGFAST_REGISTRATION_WAITING;
+        (void)rf_error_set(&renewer->status, -EEXIST, "%s", text);
+    }
 }
 
 static void on_denied(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
@@ -274,7 +260,16 @@ static void on_denied(struct rf_lease_renewer *renewer, struct rf_lease_attempt 
 static void on_reply(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
                      enum rf_wire_lease_result result, const char *text, uint64_t now_ns)
 {
-    renewer->updating = NULL;
+    if (renewer->holder != NULL && renewer->holder != attempt) {
+        return; /* the holder's next reply closes it */
+    }
+    if (attempt->sequence <= renewer->outdated) {
+        attempt->is_due = true;
+        if (result == RF_WIRE_LEASE_CONFIRMED) {
+            renewer->next_ns = now_ns + stagger_ns(renewer);
+        }
+        return;
+    }
     if (result == RF_WIRE_LEASE_INVALID) {
         on_denied(renewer, attempt, text, now_ns);
         return;
@@ -284,14 +279,17 @@ static void on_reply(struct rf_lease_renewer *renewer, struct rf_lease_attempt *
     renewer->failed = renewer->refused = 0;
     if (result == RF_WIRE_LEASE_UNCONFIRMED) {
         on_unconfirmed(renewer, attempt, now_ns);
-    } else if (result == RF_WIRE_LEASE_CONFIRMED || result == RF_WIRE_LEASE_RENEWED ||
-               is_leaving(renewer)) {
-        on_confirmed(renewer, attempt, now_ns);
+    } else if (is_leaving(renewer)) {
+        finish(renewer, 0, "");
+    } else if (result == RF_WIRE_LEASE_CONFIRMED) {
+        set_holder(renewer, attempt, RENEWAL_MS_MAX);
+        renewer->state = REGFAST_REGISTRATION_JOINED;
+        renewer->status.code = 0;
     } else if (result == RF_WIRE_LEASE_DELETED) {
         finish(renewer, -EIDRM,
                "the member was deleted at a registry; restart it to register again");
     } else {
-        on_conflict(renewer, attempt, text, now_ns);
+        on_conflict(renewer, attempt, text);
     }
 }
 
@@ -330,16 +328,17 @@ static void step_attempt(struct rf_lease_renewer *renewer, struct rf_lease_attem
     struct rf_error err = {0};
     enum rf_wire_lease_result result = RF_WIRE_LEASE_INVALID;
     int code = rf_lease_attempt_step(attempt, now_ns, &err);
-    if (code == 1 && !attempt->has_request) {
+    if (code == 1 && attempt->is_due && !attempt->is_pending) {
         update_addr(renewer, attempt->link.fd);
-        renewer->has_sent = true;
+        renewer->request.lease.sequence++;
+        attempt->sent_ns = now_ns;
         attempt->deadline_ns = now_ns + ATTEMPT_TIMEOUT_MS * RF_MS;
         code = rf_lease_attempt_send(attempt, &renewer->request, &err);
     }
     while (code >= 0 && (code = rf_lease_attempt_receive(attempt, &result, &err)) == 1) {
         on_reply(renewer, attempt, result, err.text, now_ns);
-        if (renewer->holder != attempt) {
-            return; /* it was closed */
+        if (!attempt->is_open) {
+            return;
         }
         code = rf_lease_attempt_follow_token(attempt, &err);
     }
@@ -351,16 +350,15 @@ static void step_attempt(struct rf_lease_renewer *renewer, struct rf_lease_attem
     }
 }
 
-/* A round that has stored the lease is repeated as a renewal. Others back off, with jitter. */
+/* Rounds without a confirmation back off, with jitter. */
 static uint64_t round_pause_ns(struct rf_lease_renewer *renewer)
 {
-    const uint64_t retry_max_ns = ttl_share_ns(renewer, RENEWALS_PER_TTL, RETRY_MS_MAX);
-    return renewer->is_stored ? ttl_share_ns(renewer, RENEWALS_PER_TTL, RENEWAL_MS_MAX)
-                              : rf_backoff_ns(renewer->retries_count++, RETRY_MS_MIN * RF_MS,
-                                              retry_max_ns, &renewer->random);
+    const uint64_t max_ms = renewer->is_stored ? RENEWAL_MS_MAX : RETRY_MS_MAX;
+    return rf_backoff_ns(renewer->retries_count++, RETRY_MS_MIN * RF_MS,
+                         ttl_share_ns(renewer, RENEWALS_PER_TTL, max_ms), &renewer->random);
 }
 
-/* An attempt that is still open from before counts as this round's. */
+/* A request that is still pending from before counts as this round's. */
 static void start_next(struct rf_lease_renewer *renewer, uint64_t now_ns)
 {
     RF_ASSERT(renewer->count > 0);
@@ -368,11 +366,9 @@ static void start_next(struct rf_lease_renewer *renewer, uint64_t now_ns)
         begin_round(renewer, now_ns);
     }
     struct rf_lease_attempt *attempt = &renewer->attempts[renewer->next];
-    if (attempt != renewer->updating) {
-        renewer->updating = NULL;
-    }
+    attempt->is_due |= !attempt->is_pending;
     renewer->next = (renewer->next + 1) % renewer->count;
-    renewer->next_ns = now_ns + ttl_share_ns(renewer, 2 * renewer->count, STAGGER_MS_MAX);
+    renewer->next_ns = now_ns + stagger_ns(renewer);
     if (--renewer->round_left == 0) {
         renewer->next_ns = is_leaving(renewer) ? UINT64_MAX : now_ns + round_pause_ns(renewer);
     }
@@ -458,7 +454,7 @@ static void after_fork(void)
     (void)pthread_mutex_unlock(&lock);
 }
 
-/* A child that kept the connection open would keep the lease of a dead parent alive. */
+/* A child that kept the connection open would hide the crash of its parent. */
 static void after_fork_in_child(void)
 {
     RF_LIST_EACH(renewer, &renewers, struct rf_lease_renewer, link) {
@@ -509,6 +505,7 @@ static int set_request(struct rf_lease_renewer *renewer, const struct rf_lease_r
     const int code = rf_lease_request_check(own, err);
     (void)snprintf(renewer->addr, sizeof(renewer->addr), "%s", request->lease.member.addr);
     own->lease.member.addr = renewer->addr;
+    own->is_held = true;
     return code;
 }
 
@@ -605,7 +602,7 @@ void rf_lease_renewer_free(struct rf_lease_renewer *renewer)
         return;
     }
     (void)pthread_mutex_lock(&lock);
-    if (renewer->has_sent && !is_leaving(renewer)) {
+    if (renewer->request.lease.sequence > 0 && !is_leaving(renewer)) {
         await(renewer, &renewer->is_answered, FLUSH_TIMEOUT_MS);
     }
     renewer->is_stopping = true;
@@ -622,7 +619,8 @@ int rf_lease_renewer_leave(struct rf_lease_renewer *renewer, bool has_crashed, u
     int code = 0;
     (void)pthread_mutex_lock(&lock);
     const bool is_unknown = !renewer->was_answered && rf_is_refusal(renewer->status.code);
-    if (renewer->has_sent && !is_unknown && renewer->state != REGFAST_REGISTRATION_LEFT) {
+    if (renewer->request.lease.sequence > 0 && !is_unknown &&
+        renewer->state != REGFAST_REGISTRATION_LEFT) {
         renewer->request.op = RF_LEASE_DELETE;
         renewer->request.has_crashed = has_crashed;
         request_changed(renewer);

@@ -2,9 +2,10 @@
  *
  * renewer.h - a thread that keeps one lease alive, and fails over between registries.
  *
- * It holds a connection to one registry that confirms the lease. Without one, it works in rounds: a
- * round sends the request to each registry in turn, within half a TTL, and ends at the first
- * confirmation. It does not wait for a slow registry before it tries the next.
+ * Each renewal or change is a round. A round sends the request to each registry in turn, within
+ * half a TTL, and ends at the first confirmation. It does not wait for a slow registry before it
+ * tries the next. The connection that has confirmed is the holder: it stays open, so that the
+ * registry notices a crash, and the next round starts with it.
  *
  * Each renewer has its own random order of the registries, so that leases are spread over them, and
  * those of a failed registry over all the others.

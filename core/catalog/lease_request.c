@@ -121,6 +121,11 @@ int rf_lease_request_check(const struct rf_lease_request *request, struct rf_err
         check_number("instance", member->instance, 1, RF_LEASE_INSTANCE_MAX, err) < 0) {
         return -EINVAL;
     }
+    if (request->is_held && (member->instance == 0 || request->lease.sequence == 0)) {
+        return rf_error_set(err, -EINVAL,
+                            "hold needs instance and sequence; give the start time in "
+                            "milliseconds, and count the requests from 1");
+    }
     if (request->op != RF_LEASE_DELETE) {
         return check_fields(&request->lease, err);
     }

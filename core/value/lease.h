@@ -69,6 +69,7 @@ struct rf_lease_request {
     uint64_t held_instance; /* the `instance` in the result of the connection's PUT */
     bool has_crashed;       /* for RF_LEASE_DELETE: list the member as failed instead of left */
     bool is_forced;         /* drain even the last member, an unknown one, or without a majority */
+    bool is_held; /* for RF_LEASE_PUT: RF_LEASE_CLOSED follows if the client disconnects */
 };
 
 /*

@@ -135,9 +135,10 @@ static void take_fields(struct reader *reader, struct rf_wire_lease_request *ret
 {
     struct rf_lease *lease = &ret->request.lease;
     struct rf_member *member = &lease->member;
+    lease->sequence = take_number(reader, 8);
     const uint64_t flags = take_number(reader, 1);
     reader->has_failed |= flags > FLAGS_ALL;
-    ret->is_held = (flags & FLAG_HOLD) != 0;
+    ret->request.is_held = (flags & FLAG_HOLD) != 0;
     member->has_weight = (flags & FLAG_WEIGHT) != 0;
     member->is_unhealthy = (flags & FLAG_UNHEALTHY) != 0;
     member->weight = (uint32_t)take_number(reader, 2);
@@ -165,7 +166,6 @@ int rf_wire_lease_request_decode(uint8_t op, const uint8_t *payload, size_t size
     ret->op = (enum rf_wire_op)op;
     ret->request = (struct rf_lease_request){.op = is_put(ret->op) ? RF_LEASE_PUT : RF_LEASE_DELETE,
                                              .has_crashed = op == RF_WIRE_DEREGISTER_CRASHED};
-    ret->is_held = false;
     member->group = take_name(&reader);
     member->id = take_name(&reader);
     member->instance = take_number(&reader, 8);
@@ -182,12 +182,14 @@ int rf_wire_lease_request_decode(uint8_t op, const uint8_t *payload, size_t size
     return 0;
 }
 
-static uint8_t *put_fields(uint8_t *at, enum rf_wire_op op, const struct rf_lease *lease,
-                           bool is_held)
+static uint8_t *put_fields(uint8_t *at, enum rf_wire_op op, const struct rf_lease_request *request)
 {
+    const struct rf_lease *lease = &request->lease;
     const struct rf_member *member = &lease->member;
-    const unsigned flags = (is_held ? FLAG_HOLD : 0) | (member->has_weight ? FLAG_WEIGHT : 0) |
+    const unsigned flags = (request->is_held ? FLAG_HOLD : 0) |
+                           (member->has_weight ? FLAG_WEIGHT : 0) |
                            (member->is_unhealthy ? FLAG_UNHEALTHY : 0);
+    at = put_number(at, lease->sequence, 8);
     at = put_number(at, flags, 1);
     at = put_number(at, member->weight, 2);
     at = put_number(at, member->ttl_s, 2);
@@ -219,8 +221,7 @@ enum rf_wire_op rf_wire_lease_op(const struct rf_lease_request *request)
 }
 
 size_t rf_wire_lease_request_encode(uint8_t out[RF_WIRE_LEASE_REQUEST_SIZE_MAX], enum rf_wire_op op,
-                                    uint32_t request_id, const struct rf_lease_request *request,
-                                    bool is_held)
+                                    uint32_t request_id, const struct rf_lease_request *request)
 {
     const struct rf_member *member = &request->lease.member;
     uint8_t *at = put_text(out + RF_WIRE_HEADER_SIZE, member->group, 1);
@@ -228,7 +229,7 @@ size_t rf_wire_lease_request_encode(uint8_t out[RF_WIRE_LEASE_REQUEST_SIZE_MAX],
     at = put_number(at, member->instance, 8);
     at = put_text(at, member->addr, 1);
     if (is_put(op)) {
-        at = put_fields(at, op, &request->lease, is_held);
+        at = put_fields(at, op, request);
     }
     const size_t size = (size_t)(at - out);
     rf_wire_header_store(out, op, RF_WIRE_OK, request_id, size - RF_WIRE_HEADER_SIZE);

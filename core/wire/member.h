@@ -19,19 +19,17 @@ enum {
 
 enum rf_wire_lease_result {
     RF_WIRE_LEASE_CONFIRMED = 0,
-    RF_WIRE_LEASE_RENEWED = 1,     /* the heartbeat of a held lease */
-    RF_WIRE_LEASE_UNCONFIRMED = 2, /* stored: send it to the next registry too */
-    RF_WIRE_LEASE_SUPERSEDED = 3,  /* stored as the standby of a greater instance */
-    RF_WIRE_LEASE_CONFLICT = 4,    /* a gossiping member has the name, or a Go registry is alive */
-    RF_WIRE_LEASE_DELETED = 5,
-    RF_WIRE_LEASE_INVALID = 6,
+    RF_WIRE_LEASE_UNCONFIRMED = 1, /* stored: send it to the next registry too */
+    RF_WIRE_LEASE_SUPERSEDED = 2,  /* stored as the standby of another instance */
+    RF_WIRE_LEASE_CONFLICT = 3,    /* not stored: the name is taken, or the sequence is outdated */
+    RF_WIRE_LEASE_DELETED = 4,
+    RF_WIRE_LEASE_INVALID = 5,
 };
 
 /* Must not be copied: the strings of `request` point into `texts`. */
 struct rf_wire_lease_request {
     struct rf_lease_request request; /* RF_LEASE_PUT or RF_LEASE_DELETE; not validated */
     enum rf_wire_op op;
-    bool is_held;
     char texts[RF_WIRE_MEMBER_TEXTS_SIZE];
 };
 
@@ -59,8 +57,7 @@ enum rf_wire_op rf_wire_lease_op(const struct rf_lease_request *request);
 
 /* Encodes as much of a valid PUT or DELETE as `op` carries, and returns the size of the frame. */
 size_t rf_wire_lease_request_encode(uint8_t out[RF_WIRE_LEASE_REQUEST_SIZE_MAX], enum rf_wire_op op,
-                                    uint32_t request_id, const struct rf_lease_request *request,
-                                    bool is_held);
+                                    uint32_t request_id, const struct rf_lease_request *request);
 
 /* Returns the size of the frame. */
 size_t rf_wire_lease_reply_encode(uint8_t out[RF_WIRE_LEASE_REPLY_SIZE_MAX], enum rf_wire_op op,

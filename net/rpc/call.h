@@ -107,7 +107,6 @@ struct rf_rpc {
     bool is_authenticated;        /* `token` is set */
     enum rf_method method;        /* set by the router, for metrics */
     bool is_woken;                /* by request data, a change of the watched group, or a write */
-    bool is_cancelled;            /* the client has reset the stream */
     bool is_behind;               /* the handler runs again as soon as its output is sent */
     bool is_deferred;             /* the last run did nothing, because the worker is busy */
     bool needs_shares;            /* the client has asked for them */

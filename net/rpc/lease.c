@@ -5,17 +5,15 @@
 #include "net/rpc/wait.h"
 
 struct lease_call {
-    struct rf_rpc *call;
     struct rf_writes *writes;
     struct rf_pending_write *pending;
     rf_lease_encoder *encode;
-    bool is_held;
 };
 
 static void fini(void *state)
 {
     const struct lease_call *lease = state;
-    rf_service_end_write(lease->writes, lease->pending, lease->call->is_cancelled);
+    rf_service_end_write(lease->writes, lease->pending);
 }
 
 static void resume(struct rf_rpc *call, const struct rf_service_context *context)
@@ -23,22 +21,19 @@ static void resume(struct rf_rpc *call, const struct rf_service_context *context
     struct lease_call *lease = call->state;
     struct rf_error err;
     const int code = rf_service_reauthorize_lease(context, call->token, lease->pending, &err);
-    const struct rf_write_step step = code == 0
-                                          ? rf_service_step_lease(context, lease->pending)
-                                          : (struct rf_write_step){.event = RF_WRITE_ENDED,
-                                                                   .code = rf_code_of_error(code),
-                                                                   .message = err.text};
-    if (step.event != RF_WRITE_WAITING && (lease->is_held || rf_write_is_stored(&step))) {
-        lease->encode(call, &lease->pending->request, &step);
-    }
-    if (step.event != RF_WRITE_ENDED) {
+    const struct rf_write_step step =
+        code == 0 ? rf_service_step_lease(context, lease->pending)
+                  : (struct rf_write_step){
+                        .is_ended = true, .code = rf_code_of_error(code), .message = err.text};
+    if (!step.is_ended) {
         rf_rpc_sleep(call, context, step.wake_ns);
         return;
     }
-    if (!lease->is_held && rf_write_is_stored(&step)) {
+    if (rf_write_is_stored(&step)) {
+        lease->encode(call, &lease->pending->request, &step);
         call->reply.code = step.code;
         call->reply.is_complete = true;
-    } else if (step.code != RF_CODE_OK) {
+    } else {
         rf_rpc_fail(call, step.code, "%s", step.message);
     }
     fini(lease); /* a write that has timed out must not be executed while the reply is sent */
@@ -68,19 +63,16 @@ static uint32_t timeout_ms_of(const struct rf_rpc *call)
 }
 
 void rf_rpc_run_lease(struct rf_rpc *call, const struct rf_service_context *context,
-                      const struct rf_lease_request *request, bool is_held,
-                      rf_lease_encoder *encode)
+                      const struct rf_lease_request *request, rf_lease_encoder *encode)
 {
     struct lease_call *lease = rf_rpc_state(call, sizeof(*lease), fini);
     if (lease == NULL) {
         return;
     }
-    *lease = (struct lease_call){
-        .call = call, .writes = context->writes, .encode = encode, .is_held = is_held};
+    *lease = (struct lease_call){.writes = context->writes, .encode = encode};
     const struct rf_write_caller caller = {.watcher = call->watcher,
                                            .is_woken = &call->is_woken,
                                            .token = call->token,
-                                           .is_held = is_held,
                                            .timeout_ms = timeout_ms_of(call)};
     struct rf_error err = {0};
     if (rf_service_start_lease(context, &caller, request, &lease->pending, &err) < 0) {

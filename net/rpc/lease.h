@@ -8,14 +8,12 @@
 #include "net/rpc/call.h"
 #include "net/service/write/write.h"
 
-/* Writes the reply of a write that is stored; any other fails the call. For a held lease it gets
- * each step but RF_WRITE_WAITING, and the call fails afterwards unless the code is RF_CODE_OK. */
+/* Writes the reply of a write that is stored; any other fails the call. */
 typedef void rf_lease_encoder(struct rf_rpc *call, const struct rf_lease_request *request,
                               const struct rf_write_step *step);
 
 /* Executes `request`, which is copied, and takes over the call: its handler is not run again. */
 void rf_rpc_run_lease(struct rf_rpc *call, const struct rf_service_context *context,
-                      const struct rf_lease_request *request, bool is_held,
-                      rf_lease_encoder *encode);
+                      const struct rf_lease_request *request, rf_lease_encoder *encode);
 
 #endif

@@ -246,12 +246,13 @@ static void end_stalled_sends(struct rf_worker *worker)
     }
 }
 
-/* An idle client may be waiting for a reply. And after this process was paused, its data may still
- * be unread. */
+/* An idle client may be waiting for a reply or for its next renewal. And after this process was
+ * paused, its data may still be unread. */
 static bool may_stay_idle(const struct rf_connection *connection)
 {
     return (connection->protocol != NULL && connection->protocol->has_no_idle_timeout) ||
-           rf_alarm_is_set(&connection->alarm) || unread_size(connection) > 0;
+           connection->peer.watcher.held != NULL || rf_alarm_is_set(&connection->alarm) ||
+           unread_size(connection) > 0;
 }
 
 void rf_connections_expire(struct rf_worker *worker)
@@ -294,8 +295,9 @@ void rf_connections_expire(struct rf_worker *worker)
 /* The lowest is evicted: one without a watch, lease or request in progress, and silent longest. */
 static uint64_t value_of(const struct rf_connection *connection)
 {
-    const bool is_in_use =
-        connection->peer.watcher.count > 0 || rf_alarm_is_set(&connection->alarm);
+    const bool is_in_use = connection->peer.watcher.count > 0 ||
+                           connection->peer.watcher.held != NULL ||
+                           rf_alarm_is_set(&connection->alarm);
     return (uint64_t)is_in_use << 63 | connection->active_ns;
 }
 

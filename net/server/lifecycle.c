@@ -150,6 +150,7 @@ static void end_requests(struct rf_worker *worker, struct rf_connection *connect
     }
     rf_alarm_set(&worker->alarms, &connection->alarm, 0);
     rf_connection_set_ring_wait(worker, connection, false);
+    rf_writes_end_held(&connection->peer.watcher, worker->is_stopping);
     rf_watches_end(&worker->watches, &connection->peer.watcher);
     rf_buffer_put(&worker->pool, connection->input);
     connection->input = NULL;

@@ -23,7 +23,7 @@ static bool has_processed(const struct rf_connection *connection, uint32_t end)
     return (int32_t)(connection->received - (uint32_t)unseen_size - end) >= 0;
 }
 
-/* Returns 0 to submit the write, RF_EMORE to leave it staged, or an error for rf_writes_drop. */
+/* Returns 0 to submit the write, RF_EMORE to leave it staged, or -ECANCELED to drop it. */
 static int check(struct rf_pending_write *pending)
 {
     struct rf_write_origin *origin = &pending->origin;
@@ -45,15 +45,6 @@ static int check(struct rf_pending_write *pending)
         origin->input_end = tcp.received;
         return RF_EMORE;
     }
-    /* A reply has been sent since the last submission. A live host has acknowledged it. */
-    if (pending->request.op == RF_LEASE_RENEW && tcp.acked == origin->acked &&
-        !pending->needs_recheck) {
-        return -EAGAIN;
-    }
-    if (pending->request.op == RF_LEASE_PUT && origin->is_held) {
-        rf_tcp_set_user_timeout(connection->socket.fd, pending->request.lease.member.ttl_s * 1000);
-    }
-    origin->acked = tcp.acked;
     return 0;
 }
 
@@ -67,7 +58,7 @@ void rf_worker_submit_writes(struct rf_worker *worker)
         if (code == 0) {
             rf_writes_submit(&worker->writes, pending);
         } else if (code != RF_EMORE) {
-            rf_writes_drop(&worker->writes, pending, code);
+            rf_writes_drop(&worker->writes, pending);
             rf_connection_wake(worker, pending->origin.watcher);
         }
     }

@@ -54,9 +54,10 @@ struct rf_watch {
 
 /* The watches of one connection, embedded in it. Zeroed: none. */
 struct rf_watcher {
-    struct rf_list due;           /* watches with a pending update, in order */
-    struct rf_list others;        /* all other watches */
-    struct rf_list_link in_queue; /* in rf_watches.queue */
+    struct rf_list due;            /* watches with a pending update, in order */
+    struct rf_list others;         /* all other watches */
+    struct rf_list_link in_queue;  /* in rf_watches.queue */
+    struct rf_pending_write *held; /* the last PUT of each lease that the connection holds */
     bool is_queued;
     bool is_closed_by_client; /* the connection has received a FIN or RST */
     uint16_t count;           /* of its watches */

@@ -206,12 +206,6 @@ bool rf_tcp_bytes(int fd, struct rf_tcp_bytes *ret_bytes)
     return true;
 }
 
-void rf_tcp_set_user_timeout(int fd, unsigned timeout_ms)
-{
-    (void)rf_socket_set(fd, IPPROTO_TCP, TCP_USER_TIMEOUT,
-                        (int)timeout_ms); /* fails only if it is closed */
-}
-
 void rf_tcp_ack_now(int fd)
 {
     (void)rf_socket_set(fd, IPPROTO_TCP, TCP_QUICKACK, 1); /* fails only if it is closed */

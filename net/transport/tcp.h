@@ -76,10 +76,6 @@ struct rf_tcp_bytes {
 /* False if `fd` is not a connected TCP socket. */
 bool rf_tcp_bytes(int fd, struct rf_tcp_bytes *ret_bytes);
 
-/* Drops the connection if sent data stays unacknowledged for this long. The kernel's default is
- * about 15 minutes. */
-void rf_tcp_set_user_timeout(int fd, unsigned timeout_ms);
-
 /* Acknowledges the received data now. With nothing to send, the kernel would wait 40 ms. */
 void rf_tcp_ack_now(int fd);
 

@@ -255,6 +255,7 @@ static struct dialogue dialogue_run(const struct rf_protocol *protocol, const ui
     dialogue_play(&d, plan, data + size);
     d.peer.watcher.is_closed_by_client = d.is_gone;
     protocol->end(&d.peer);
+    rf_writes_end_held(&d.peer.watcher, false);
     sample_run_writes(&d.context, dialogue_wake, &d);
     rf_write_inbox_close(own_writes.inbox);
     RF_ASSERT(atomic_load(&writes.pending_size) == 0);

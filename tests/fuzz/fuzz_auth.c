@@ -161,6 +161,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             op == 0 ? reload(&peer, &context, &model) : ask(&peer, &context, &model, op, payload);
     }
     rf_binary_protocol.end(&peer);
+    rf_writes_end_held(&peer.watcher, false);
     rf_watches_end(&watches, &peer.watcher);
     return 0;
 }

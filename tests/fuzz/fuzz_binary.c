@@ -80,22 +80,20 @@ static void ignore_wake(void *context, struct rf_watcher *watcher)
     (void)watcher;
 }
 
-/* Executes the writes, renews the held ones twice, and closes the connection. */
+/* Executes the writes, and closes the connection. */
 static void finish_writes(struct rf_peer *peer, struct rf_service_context *context)
 {
-    for (int i = 0; i < 5; i++) {
-        sample_run_writes(context, ignore_wake, NULL);
-        uint8_t out[RF_WIRE_LEASE_REPLY_SIZE_MAX];
-        bool is_done = peer->state == NULL;
-        while (!is_done) {
-            size_t size = 0;
-            is_done = rf_binary_leases_step(peer, context, out, sizeof(out), &size);
-            RF_ASSERT(size == 0 ? is_done : size == RF_WIRE_HEADER_SIZE + rf_load_le32(out));
-        }
-        context->now_ns += RF_HEARTBEAT_MS_MAX * RF_MS;
+    sample_run_writes(context, ignore_wake, NULL);
+    uint8_t out[RF_WIRE_LEASE_REPLY_SIZE_MAX];
+    bool is_done = peer->state == NULL;
+    while (!is_done) {
+        size_t size = 0;
+        is_done = rf_binary_leases_step(peer, context, out, sizeof(out), &size);
+        RF_ASSERT(size == 0 ? is_done : size == RF_WIRE_HEADER_SIZE + rf_load_le32(out));
     }
     peer->watcher.is_closed_by_client = true;
     rf_binary_protocol.end(peer);
+    rf_writes_end_held(&peer->watcher, false);
     sample_run_writes(context, ignore_wake, NULL);
     rf_write_inbox_close(context->writes->inbox);
     RF_ASSERT(atomic_load(&queue.pending_size) == 0);

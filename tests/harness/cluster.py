@@ -131,6 +131,25 @@ class Registry(Process):
             response.body = response.read()
             return response
 
+    def write(self, *request):
+        """As `request`, but repeats an unconfirmed write. A registry waits only 100 ms for its peers."""
+        return until(lambda: (reply := self.request(*request)).status != 202 and reply, "the write is confirmed or refused")
+
+    def hold(self, group, name, status=200, **fields):
+        """Registers a lease on a connection that holds it. Returns the http.client.HTTPConnection."""
+        connection = self.cluster.enter(contextlib.closing(http.client.HTTPConnection(self.addr)))
+        connection.sock = self.connect()
+        body = json.dumps({"addr": "127.0.0.1:1", "ttl": 600, "instance": 1, "sequence": 1, "hold": True} | fields)
+
+        def is_confirmed():
+            connection.request("PUT", f"/v1/groups/{group}/members/{name}", body, self.secure.header() if self.secure else {})
+            reply = connection.getresponse()
+            text = reply.read()
+            assert reply.status in (status, 202), text
+            return reply.status == status
+        until(is_confirmed, "the write is confirmed")
+        return connection
+
     def get(self, path):
         """The JSON of an answer, whatever its status."""
         return json.loads(self.request("GET", path).body)

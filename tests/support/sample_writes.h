@@ -12,13 +12,13 @@
 #include "net/service/write/write.h"
 
 /* The first letter of the id decides: x is deleted, s superseded, u unconfirmed, and r is deleted
- * at its first renewal. */
+ * from its second sequence number on. */
 static inline void sample_execute(struct rf_pending_write *pending)
 {
     const struct rf_lease_request *request = &pending->request;
     const char kind = request->lease.member.id[0];
     RF_ASSERT(rf_lease_request_check(request, NULL) == 0);
-    if (kind == 'x' || (kind == 'r' && request->op == RF_LEASE_RENEW)) {
+    if (kind == 'x' || (kind == 'r' && request->lease.sequence > 1)) {
         (void)rf_error_set(&pending->result, -EIDRM, "deleted");
         return;
     }

@@ -52,8 +52,8 @@ static inline long wire_lease_request_again(const struct rf_wire_header *header,
     if (code < 0) {
         return code;
     }
-    const size_t size = rf_wire_lease_request_encode(frame, request.op, header->request_id,
-                                                     &request.request, request.is_held);
+    const size_t size =
+        rf_wire_lease_request_encode(frame, request.op, header->request_id, &request.request);
     return wire_copy_frame(frame, size, out, out_size);
 }
 

@@ -114,7 +114,7 @@ struct admin_call {
 static void fini(void *state)
 {
     const struct admin_call *admin = state;
-    rf_service_end_write(admin->writes, admin->pending, false);
+    rf_service_end_write(admin->writes, admin->pending);
 }
 
 /* False: the call has failed. */
@@ -155,7 +155,7 @@ static void run(const struct rf_request *request, parser *parse, const char *exa
     }
     admin->writes = request->context->writes;
     const struct rf_write_step step = rf_service_step_admin(request->context, admin->pending);
-    if (step.event == RF_WRITE_WAITING) {
+    if (!step.is_ended) {
         rf_rpc_sleep(call, request->context, step.wake_ns);
     } else if (step.code != RF_CODE_OK) {
         rf_rpc_fail(call, step.code, "%s", step.message);

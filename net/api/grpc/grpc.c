@@ -33,8 +33,6 @@ const struct rf_grpc_route rf_grpc_routes[] = {
      rf_grpc_watch, &regfast__v1__watch_request__descriptor},
     {"regfast.v1.Registry", "Register", RF_GRPC_UNARY, RF_METHOD_REGISTER, RF_ACCESS_REGISTER,
      rf_grpc_register, &regfast__v1__register_request__descriptor},
-    {"regfast.v1.Registry", "Hold", RF_GRPC_SERVER_STREAM, RF_METHOD_REGISTER, RF_ACCESS_REGISTER,
-     rf_grpc_hold, &regfast__v1__register_request__descriptor},
     {"regfast.v1.Registry", "Deregister", RF_GRPC_UNARY, RF_METHOD_DEREGISTER, RF_ACCESS_REGISTER,
      rf_grpc_deregister, &regfast__v1__deregister_request__descriptor},
     {"regfast.v1.Registry", "Drain", RF_GRPC_UNARY, RF_METHOD_DRAIN, RF_ACCESS_OPERATE,

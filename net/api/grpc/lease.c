@@ -65,6 +65,7 @@ static int read_register(const Regfast__V1__RegisterRequest *message, struct rf_
     member->weight = message->draining ? 0 : message->weight;
     member->ttl_s = message->ttl == 0 ? RF_LEASE_TTL_S_DEFAULT : message->ttl;
     member->is_unhealthy = message->unhealthy != 0;
+    draft->request.is_held = message->hold != 0;
     const bool has_next_weight =
         message->announced_case == REGFAST__V1__REGISTER_REQUEST__ANNOUNCED_NEXT_WEIGHT;
     if (has_next_weight && message->next_weight > RF_REPLICAS_MAX) {
@@ -78,13 +79,9 @@ static int read_register(const Regfast__V1__RegisterRequest *message, struct rf_
                                          err);
 }
 
-/* A unary call reports "unconfirmed" in its reply. A stream ends with UNAVAILABLE instead. */
 static void add_reply(struct rf_rpc *call, const struct rf_lease_request *request,
                       const struct rf_write_step *step)
 {
-    if (!rf_write_is_stored(step)) {
-        return;
-    }
     Regfast__V1__LeaseResponse response = REGFAST__V1__LEASE_RESPONSE__INIT;
     response.group = rf_protobuf_text(request->lease.member.group);
     response.id = rf_protobuf_text(request->lease.member.id);
@@ -94,8 +91,8 @@ static void add_reply(struct rf_rpc *call, const struct rf_lease_request *reques
     rf_protobuf_add(call, &response.base);
 }
 
-static void run_register(struct rf_rpc *call, const struct rf_service_context *context,
-                         const void *message, bool is_held)
+void rf_grpc_register(struct rf_rpc *call, const struct rf_service_context *context,
+                      const void *message)
 {
     struct rf_lease_draft draft;
     struct rf_error err = {0};
@@ -103,19 +100,7 @@ static void run_register(struct rf_rpc *call, const struct rf_service_context *c
         rf_rpc_fail_error(call, &err);
         return;
     }
-    rf_rpc_run_lease(call, context, &draft.request, is_held, add_reply);
-}
-
-void rf_grpc_register(struct rf_rpc *call, const struct rf_service_context *context,
-                      const void *message)
-{
-    run_register(call, context, message, false);
-}
-
-void rf_grpc_hold(struct rf_rpc *call, const struct rf_service_context *context,
-                  const void *message)
-{
-    run_register(call, context, message, true);
+    rf_rpc_run_lease(call, context, &draft.request, add_reply);
 }
 
 void rf_grpc_deregister(struct rf_rpc *call, const struct rf_service_context *context,
@@ -133,5 +118,5 @@ void rf_grpc_deregister(struct rf_rpc *call, const struct rf_service_context *co
         rf_rpc_fail_error(call, &err);
         return;
     }
-    rf_rpc_run_lease(call, context, &draft.request, false, add_reply);
+    rf_rpc_run_lease(call, context, &draft.request, add_reply);
 }

@@ -15,7 +15,7 @@ rf_grpc_method rf_grpc_match, rf_grpc_match_many, rf_grpc_owners, rf_grpc_member
     rf_grpc_get_member, rf_grpc_watch;
 
 /* lease.c: those that write leases */
-rf_grpc_method rf_grpc_register, rf_grpc_hold, rf_grpc_deregister;
+rf_grpc_method rf_grpc_register, rf_grpc_deregister;
 
 /* operations.c: those for operators */
 rf_grpc_method rf_grpc_drain, rf_grpc_undrain, rf_grpc_drains, rf_grpc_history;

@@ -41,7 +41,7 @@ static void run_drain(struct rf_rpc *call, const struct rf_service_context *cont
         rf_rpc_fail_error(call, &err);
         return;
     }
-    rf_rpc_run_lease(call, context, &draft.request, false, encode_result);
+    rf_rpc_run_lease(call, context, &draft.request, encode_result);
 }
 
 void rf_grpc_drain(struct rf_rpc *call, const struct rf_service_context *context,

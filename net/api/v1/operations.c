@@ -74,7 +74,7 @@ void rf_v1_drain(const struct rf_request *request)
         (body != NULL && read_drain(body, &draft, &err) < 0)) {
         rf_rpc_fail_error(call, &err);
     } else {
-        rf_rpc_run_lease(call, request->context, &draft.request, false, encode_result);
+        rf_rpc_run_lease(call, request->context, &draft.request, encode_result);
     }
     json_decref(body);
 }

@@ -64,7 +64,7 @@ static int fail_unknown(const char *name, struct rf_error *err)
         at = stpcpy(stpcpy(at, field->name), ", ");
     }
     return rf_error_set(err, -EINVAL,
-                        "unknown field %s; allowed are %snext_weight, healthy and meta",
+                        "unknown field %s; allowed are %snext_weight, healthy, hold and meta",
                         RF_QUOTED(name), names);
 }
 
@@ -95,11 +95,13 @@ static int read_field(const char *name, json_t *value, struct rf_lease_draft *dr
 {
     struct rf_member *member = &draft->request.lease.member;
     member->has_weight |= strcmp(name, "weight") == 0;
-    if (strcmp(name, "healthy") == 0) {
-        member->is_unhealthy = json_is_false(value);
+    const bool is_hold = strcmp(name, "hold") == 0;
+    if (is_hold || strcmp(name, "healthy") == 0) {
+        draft->request.is_held |= is_hold && json_is_true(value);
+        member->is_unhealthy |= !is_hold && json_is_false(value);
         return json_is_boolean(value)
                    ? 0
-                   : rf_error_set(err, -EINVAL, "healthy is not a boolean; write true or false");
+                   : rf_error_set(err, -EINVAL, "%s is not a boolean; write true or false", name);
     }
     return strcmp(name, "meta") == 0 ? read_meta(value, draft, err)
                                      : read_plain(name, value, draft, err);
@@ -179,7 +181,7 @@ static bool parse(const struct rf_request *request, struct rf_lease_draft *draft
                                         .id = member->id,
                                         .instance = member->instance,
                                         .addr = member->addr};
-        draft->request.lease = (struct rf_lease){.member = named};
+        draft->request = (struct rf_lease_request){.op = RF_LEASE_DELETE, .lease.member = named};
         code = read_query(request, draft, &err);
     }
     if (code < 0) {
@@ -190,9 +192,12 @@ static bool parse(const struct rf_request *request, struct rf_lease_draft *draft
 
 /* ---- the reply ---- */
 
-static void write_result(struct rf_writer *out, const struct rf_member *member,
-                         const struct rf_write_step *step)
+static void encode(struct rf_rpc *call, const struct rf_lease_request *request,
+                   const struct rf_write_step *step)
 {
+    const struct rf_member *member = &request->lease.member;
+    struct rf_writer *out =
+        rf_rpc_reply(call, step->code == RF_CODE_OK ? 200 : 202, "application/json");
     rf_write_json(out, "{\"group\":", member->group);
     rf_write_json(out, ",\"id\":", member->id);
     rf_write_format(out, ",\"instance\":%" PRIu64 ",\"ttl\":%u", step->instance, step->ttl_s);
@@ -202,26 +207,6 @@ static void write_result(struct rf_writer *out, const struct rf_member *member,
     rf_write(out, "}\n");
 }
 
-static void encode(struct rf_rpc *call, const struct rf_lease_request *request,
-                   const struct rf_write_step *step)
-{
-    struct rf_writer *out = &call->reply.body;
-    if (step->event == RF_WRITE_REGISTERED) {
-        rf_write(rf_rpc_reply_events(call), "event: registered\ndata: ");
-        write_result(out, &request->lease.member, step);
-        rf_write(out, "\n");
-    } else if (step->event == RF_WRITE_RENEWED) {
-        rf_write(out, ":\n\n");
-    } else if (call->reply.status != 0) { /* the event stream has begun */
-        rf_write_json(out, "event: ended\ndata: {\"reason\":", rf_code_name(step->code));
-        rf_write_json(out, ",\"message\":", step->message);
-        rf_write(out, "}\n\n");
-    } else if (rf_write_is_stored(step)) {
-        write_result(rf_rpc_reply(call, step->code == RF_CODE_OK ? 200 : 202, "application/json"),
-                     &request->lease.member, step);
-    }
-}
-
 void rf_v1_registration(const struct rf_request *request)
 {
     struct rf_rpc *call = request->call;
@@ -229,7 +214,6 @@ void rf_v1_registration(const struct rf_request *request)
     struct rf_lease_draft draft;
     (void)rf_lease_draft_init(&draft, is_delete ? RF_LEASE_DELETE : RF_LEASE_PUT);
     if (parse(request, &draft)) {
-        rf_rpc_run_lease(call, request->context, &draft.request,
-                         !is_delete && rf_rpc_accepts(call, "text/event-stream"), encode);
+        rf_rpc_run_lease(call, request->context, &draft.request, encode);
     }
 }

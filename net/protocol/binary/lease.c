@@ -13,7 +13,6 @@ struct call {
     struct rf_pending_write *pending;
     enum rf_wire_op op;
     uint32_t request_id;
-    bool is_held;
 };
 
 struct leases {
@@ -45,7 +44,7 @@ static size_t encode(uint8_t *out, enum rf_wire_op op, uint32_t request_id,
                                     rf_binary_error_status(step->code), request_id, step->message);
     }
     const struct rf_wire_lease_reply reply = {
-        .result = step->event == RF_WRITE_RENEWED ? RF_WIRE_LEASE_RENEWED : results[step->code],
+        .result = results[step->code],
         .instance = step->instance,
         .ttl_s = (uint16_t)step->ttl_s,
         .message = rf_slice_text(step->code == RF_CODE_OK ? "" : step->message),
@@ -56,29 +55,10 @@ static size_t encode(uint8_t *out, enum rf_wire_op op, uint32_t request_id,
 static void end_call(struct leases *leases, struct call *call, enum rf_code code)
 {
     rf_requests_count(leases->requests, RF_VIA_BINARY, method_of(&call->pending->request), code, 1);
-    rf_service_end_write(leases->writes, call->pending, false);
+    rf_service_end_write(leases->writes, call->pending);
     rf_list_remove(&leases->calls, &call->link);
     leases->count--;
     free(call);
-}
-
-/* The code of a call that ends without a last reply. */
-static enum rf_code code_of_open(const struct call *call)
-{
-    return call->pending->request.op == RF_LEASE_RENEW ? RF_CODE_OK : RF_CODE_CANCELLED;
-}
-
-/* The call that holds this member's lease, or NULL. */
-static struct call *find_held(const struct leases *leases, const struct rf_lease_request *request)
-{
-    RF_LIST_EACH(call, &leases->calls, struct call, link) {
-        const struct rf_lease_request *held = &call->pending->request;
-        if (call->is_held && strcmp(held->lease.member.id, request->lease.member.id) == 0 &&
-            strcmp(held->lease.member.group, request->lease.member.group) == 0) {
-            return call;
-        }
-    }
-    return NULL;
 }
 
 /* Creates the state at the first write. NULL: out of memory. */
@@ -97,32 +77,23 @@ static int start(struct rf_peer *peer, const struct rf_service_context *context,
                  struct rf_error *err)
 {
     struct leases *leases = leases_of(peer, context);
+    if (leases != NULL && leases->count == RF_BINARY_LEASES_MAX) {
+        return rf_error_set(err, RF_ELIMIT,
+                            "this connection has %d pending writes, the limit; wait for a reply",
+                            RF_BINARY_LEASES_MAX);
+    }
     struct call *call = leases != NULL ? malloc(sizeof(*call)) : NULL;
     if (call == NULL) {
         return rf_error_set(err, -ENOMEM, "out of memory for a write; retry on another registry");
     }
-    *call = (struct call){.op = decoded->op, .request_id = request_id, .is_held = decoded->is_held};
-    const struct rf_write_caller caller = {.watcher = &peer->watcher,
-                                           .is_woken = &leases->is_woken,
-                                           .token = peer->token,
-                                           .is_held = decoded->is_held};
+    *call = (struct call){.op = decoded->op, .request_id = request_id};
+    const struct rf_write_caller caller = {
+        .watcher = &peer->watcher, .is_woken = &leases->is_woken, .token = peer->token};
     const int code =
         rf_service_start_lease(context, &caller, &decoded->request, &call->pending, err);
     if (code < 0) {
         free(call);
         return code;
-    }
-    struct call *replaced = decoded->is_held ? find_held(leases, &decoded->request) : NULL;
-    if (replaced != NULL) {
-        end_call(leases, replaced, code_of_open(replaced));
-    }
-    if (leases->count == RF_BINARY_LEASES_MAX) {
-        rf_service_end_write(leases->writes, call->pending, false);
-        free(call);
-        return rf_error_set(err, RF_ELIMIT,
-                            "this connection has reached its limit of %d held leases and pending "
-                            "writes; use another connection",
-                            RF_BINARY_LEASES_MAX);
     }
     rf_list_append(&leases->calls, &call->link);
     leases->count++;
@@ -140,7 +111,7 @@ size_t rf_binary_lease_start(struct rf_peer *peer, const struct rf_service_conte
         return 0;
     }
     const struct rf_write_step step = {
-        .event = RF_WRITE_ENDED, .code = rf_code_of_error(code), .message = err.text};
+        .is_ended = true, .code = rf_code_of_error(code), .message = err.text};
     rf_requests_count(&context->counters->requests, RF_VIA_BINARY, method_of(&decoded->request),
                       step.code, 1);
     return encode(out, decoded->op, request_id, &step);
@@ -161,10 +132,8 @@ bool rf_binary_leases_step(struct rf_peer *peer, const struct rf_service_context
             return false;
         }
         const struct rf_write_step step = rf_service_step_lease(context, call->pending);
-        if (step.event != RF_WRITE_WAITING) {
+        if (step.is_ended) {
             *written += encode(out + *written, call->op, call->request_id, &step);
-        }
-        if (step.event == RF_WRITE_ENDED) {
             end_call(leases, call, step.code);
         } else {
             wake_ns = rf_earlier(wake_ns, step.wake_ns);
@@ -181,6 +150,12 @@ bool rf_binary_leases_are_authorized(const struct rf_peer *peer,
     const struct leases *leases = peer->state;
     if (leases == NULL) {
         return true;
+    }
+    for (const struct rf_pending_write *held = peer->watcher.held; held != NULL;
+         held = held->origin.next_held) {
+        if (rf_service_reauthorize_lease(context, peer->token, held, NULL) < 0) {
+            return false;
+        }
     }
     RF_LIST_EACH(call, &leases->calls, struct call, link) {
         if (rf_service_reauthorize_lease(context, peer->token, call->pending, NULL) < 0) {
@@ -207,7 +182,7 @@ void rf_binary_leases_end(struct rf_peer *peer)
     }
     while (leases->calls.first != NULL) {
         struct call *call = RF_CONTAINER(leases->calls.first, struct call, link);
-        end_call(leases, call, code_of_open(call));
+        end_call(leases, call, RF_CODE_CANCELLED);
     }
     free(leases);
     peer->state = NULL;

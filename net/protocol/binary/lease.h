@@ -9,14 +9,14 @@
 #include "core/wire/member.h"
 #include "net/protocol/protocol.h"
 
-enum { RF_BINARY_LEASES_MAX = 256 }; /* held leases and pending writes of a connection */
+enum { RF_BINARY_LEASES_MAX = 256 }; /* pending writes of a connection */
 
 /* Starts a write. If that fails, it writes the reply to `out` and returns its size; otherwise 0. */
 size_t rf_binary_lease_start(struct rf_peer *peer, const struct rf_service_context *context,
                              const struct rf_wire_lease_request *decoded, uint32_t request_id,
                              uint8_t out[RF_WIRE_LEASE_REPLY_SIZE_MAX]);
 
-/* Appends the replies and heartbeats that are due at out[*written], and adds to *written. False: it
+/* Appends the replies that are due at out[*written], and adds to *written. False: it
  * needs RF_WIRE_LEASE_REPLY_SIZE_MAX bytes of free output to continue. */
 bool rf_binary_leases_step(struct rf_peer *peer, const struct rf_service_context *context,
                            uint8_t *out, size_t out_size, size_t *written);

@@ -105,9 +105,6 @@ static int on_frame(nghttp2_session *nghttp2, const nghttp2_frame *frame, void *
     const uint8_t type = frame->hd.type;
     if (type == NGHTTP2_RST_STREAM) { /* a client may end each finished call with NO_ERROR */
         const bool is_routine = stream == NULL && frame->rst_stream.error_code == NGHTTP2_NO_ERROR;
-        if (stream != NULL) {
-            stream->call.is_cancelled = true;
-        }
         return is_routine ? 0 : rf_http2_count_reset(session);
     }
     if (type == NGHTTP2_SETTINGS) {

@@ -11,8 +11,6 @@
 #include "net/base/scan.h"
 #include "net/service/authorize.h"
 
-enum { ACK_RETRIES_PER_HEARTBEAT = 4 };
-
 struct rf_member *rf_lease_draft_init(struct rf_lease_draft *draft, enum rf_lease_op op)
 {
     draft->request = (struct rf_lease_request){.op = op};
@@ -83,10 +81,10 @@ void rf_writes_submit(struct rf_writes *writes, struct rf_pending_write *pending
     rf_pending_write_submit(pending, writes->inbox);
 }
 
-void rf_writes_drop(struct rf_writes *writes, struct rf_pending_write *pending, int error)
+void rf_writes_drop(struct rf_writes *writes, struct rf_pending_write *pending)
 {
     rf_list_remove(&writes->staged, &pending->link);
-    (void)rf_error_set(&pending->result, error,
+    (void)rf_error_set(&pending->result, -ECANCELED,
                        "not executed, because the client has closed the connection or its deadline "
                        "has passed; keep the connection open until the reply");
     set_done(pending);
@@ -95,12 +93,9 @@ void rf_writes_drop(struct rf_writes *writes, struct rf_pending_write *pending, 
 /* Disposes of a write whose caller has gone, and which the consumer does not have. */
 static void dispose(struct rf_pending_write *pending)
 {
-    struct rf_lease_request *request = &pending->request;
-    if (pending->origin.is_client_closed && request->op == RF_LEASE_PUT) {
-        request->held_instance = pending->lease_result.instance;
-    }
-    if (pending->origin.is_client_closed && request->held_instance != 0) {
-        request->op = RF_LEASE_CLOSED;
+    if (pending->origin.is_client_closed && pending->request.is_held &&
+        pending->lease_result.instance != 0) {
+        pending->request.op = RF_LEASE_CLOSED;
         rf_pending_write_submit(pending, NULL);
     } else {
         rf_pending_write_free(pending);
@@ -127,15 +122,28 @@ void rf_writes_collect(struct rf_writes *writes,
     }
 }
 
-void rf_service_end_write(struct rf_writes *writes, struct rf_pending_write *pending,
-                          bool is_cancelled)
+void rf_writes_end_held(struct rf_watcher *watcher, bool is_stopping)
+{
+    while (watcher->held != NULL) {
+        struct rf_pending_write *pending = watcher->held;
+        watcher->held = pending->origin.next_held;
+        pending->origin.is_client_closed = watcher->is_closed_by_client && !is_stopping;
+        dispose(pending);
+    }
+}
+
+void rf_service_end_write(struct rf_writes *writes, struct rf_pending_write *pending)
 {
     if (pending == NULL) {
         return;
     }
     struct rf_write_origin *origin = &pending->origin;
-    origin->is_client_closed |= is_cancelled || origin->watcher->is_closed_by_client;
-    origin->is_client_closed &= origin->is_held;
+    if (origin->phase == RF_WRITE_HELD) {
+        origin->next_held = origin->watcher->held;
+        origin->watcher->held = pending;
+        return;
+    }
+    origin->is_client_closed = origin->watcher->is_closed_by_client;
     origin->watcher = NULL;
     if (origin->phase == RF_WRITE_SUBMITTED) {
         rf_pending_write_abandon(pending);
@@ -168,7 +176,6 @@ static struct rf_pending_write *start(const struct rf_service_context *context,
     pending->origin = (struct rf_write_origin){
         .watcher = caller->watcher,
         .is_woken = caller->is_woken,
-        .is_held = caller->is_held && request != NULL && request->op == RF_LEASE_PUT,
         .timeout_ms = caller->timeout_ms,
         .staged_ns = context->now_ns,
     };
@@ -183,12 +190,12 @@ static struct rf_pending_write *start(const struct rf_service_context *context,
 
 static struct rf_write_step waiting(uint64_t wake_ns)
 {
-    return (struct rf_write_step){.event = RF_WRITE_WAITING, .wake_ns = wake_ns};
+    return (struct rf_write_step){.wake_ns = wake_ns};
 }
 
 static struct rf_write_step ended(enum rf_code code, const char *message)
 {
-    return (struct rf_write_step){.event = RF_WRITE_ENDED, .code = code, .message = message};
+    return (struct rf_write_step){.is_ended = true, .code = code, .message = message};
 }
 
 /* ---- leases ---- */
@@ -215,6 +222,21 @@ static enum rf_access access_of(const struct rf_lease_request *request)
     return rf_lease_op_is_drain(request->op) ? RF_ACCESS_OPERATE : RF_ACCESS_REGISTER;
 }
 
+/* Returns the link to the member's held PUT, or else the end of the connection's list. *ret_index
+ * is its position. */
+static struct rf_pending_write **find_held(struct rf_watcher *watcher,
+                                           const struct rf_member *member, size_t *ret_index)
+{
+    struct rf_pending_write **link = &watcher->held;
+    for (*ret_index = 0; *link != NULL; link = &(*link)->origin.next_held, ++*ret_index) {
+        const struct rf_member *held = &(*link)->request.lease.member;
+        if (strcmp(held->id, member->id) == 0 && strcmp(held->group, member->group) == 0) {
+            break;
+        }
+    }
+    return link;
+}
+
 int rf_service_start_lease(const struct rf_service_context *context,
                            const struct rf_write_caller *caller,
                            const struct rf_lease_request *request,
@@ -231,6 +253,13 @@ int rf_service_start_lease(const struct rf_service_context *context,
                                rf_address_is_loopback(&context->principal.address);
     if (rf_lease_request_check(&lease, err) < 0 || check_target(&lease, err) < 0) {
         return -EINVAL;
+    }
+    size_t count;
+    if (lease.is_held && *find_held(caller->watcher, &lease.lease.member, &count) == NULL &&
+        count >= RF_HELD_LEASES_MAX) {
+        return rf_error_set(err, RF_ELIMIT,
+                            "this connection holds %zu leases, the limit; use another connection",
+                            count);
     }
     *ret_pending = start(context, caller, &lease, err);
     return *ret_pending == NULL ? -ENOMEM : 0;
@@ -263,65 +292,48 @@ static struct rf_write_step result_of(const struct rf_pending_write *pending)
     return step;
 }
 
-/* Handles the result of a write, and schedules the next renewal of a held connection. */
-static struct rf_write_step take_result(const struct rf_service_context *context,
-                                        struct rf_pending_write *pending)
+/* Lets a write that ends with `code` replace the member's held PUT. A standby is held too, so that
+ * it cannot take over after it has crashed. */
+static void update_held(struct rf_pending_write *pending, enum rf_code code)
 {
-    struct rf_write_origin *origin = &pending->origin;
-    struct rf_lease_request *request = &pending->request;
-    const bool is_renewal = request->op == RF_LEASE_RENEW;
-    struct rf_write_step step = result_of(pending);
-    /* Another connection may have changed the TTL. The client knows only its own. */
-    const uint64_t ttl_s = step.ttl_s == 0 ? request->lease.member.ttl_s
-                                           : rf_earlier(step.ttl_s, request->lease.member.ttl_s);
-    uint64_t interval_ns =
-        rf_earlier(ttl_s * RF_S / RF_HEARTBEATS_PER_TTL, RF_HEARTBEAT_MS_MAX * RF_MS);
-    if (is_renewal && pending->result.code == -EAGAIN) {
-        step = waiting(0);
-        interval_ns /= ACK_RETRIES_PER_HEARTBEAT;
-    } else if (step.code != RF_CODE_OK || !origin->is_held) {
-        origin->is_client_closed = step.code == RF_CODE_CANCELLED;
-        origin->is_held &= origin->is_client_closed;
-        return step;
-    } else if (is_renewal) {
-        step.event = RF_WRITE_RENEWED;
-    } else {
-        step.event = RF_WRITE_REGISTERED;
-        request->op = RF_LEASE_RENEW;
-        request->held_instance = step.instance;
-        origin->timeout_ms = 0;
+    const struct rf_lease *lease = &pending->request.lease;
+    size_t index;
+    struct rf_pending_write **link = find_held(pending->origin.watcher, &lease->member, &index);
+    struct rf_pending_write *held = *link;
+    if (held != NULL) {
+        if (pending->request.op == RF_LEASE_PUT &&
+            held->request.lease.member.instance == lease->member.instance &&
+            held->request.lease.sequence > lease->sequence) {
+            return; /* pipelined writes may end in any order */
+        }
+        *link = held->origin.next_held;
+        rf_pending_write_free(held);
     }
-    origin->phase = RF_WRITE_IDLE;
-    origin->renew_ns = origin->staged_ns + interval_ns;
-    step.wake_ns = origin->renew_ns > context->now_ns ? origin->renew_ns : context->now_ns + 1;
-    return step;
+    if (pending->request.is_held && (code == RF_CODE_OK || code == RF_CODE_SUPERSEDED)) {
+        pending->origin.phase = RF_WRITE_HELD;
+    }
 }
 
 struct rf_write_step rf_service_step_lease(const struct rf_service_context *context,
                                            struct rf_pending_write *pending)
 {
-    struct rf_write_origin *origin = &pending->origin;
-    if (origin->phase == RF_WRITE_DONE && !(context->is_stopping && origin->is_held)) {
-        return take_result(context, pending);
-    }
-    if (context->is_stopping) {
-        origin->is_held = false;
-        return ended(RF_CODE_UNAVAILABLE,
-                     "this registry is shutting down; retry on another registry");
-    }
-    if (origin->phase == RF_WRITE_IDLE) {
-        if (context->now_ns < origin->renew_ns) {
-            return waiting(origin->renew_ns);
-        }
-        origin->staged_ns = context->now_ns;
-        stage(context->writes, pending);
-    }
-    const uint64_t deadline_ns = origin->staged_ns + RF_WRITE_TIMEOUT_MS * RF_MS;
-    if (context->now_ns < deadline_ns) {
+    const uint64_t deadline_ns = pending->origin.staged_ns + RF_WRITE_TIMEOUT_MS * RF_MS;
+    struct rf_write_step step;
+    if (pending->origin.phase == RF_WRITE_DONE) {
+        step = result_of(pending);
+    } else if (context->is_stopping) {
+        step =
+            ended(RF_CODE_UNAVAILABLE, "this registry is shutting down; retry on another registry");
+    } else if (context->now_ns >= deadline_ns) {
+        step = ended(RF_CODE_UNAVAILABLE, "this registry is overloaded; retry on another registry");
+    } else {
         return waiting(deadline_ns);
     }
-    origin->is_held = false;
-    return ended(RF_CODE_UNAVAILABLE, "this registry is overloaded; retry on another registry");
+    /* A renewal is cancelled when its client crashes, which the held PUT must still report. */
+    if (step.code != RF_CODE_CANCELLED && !rf_lease_op_is_drain(pending->request.op)) {
+        update_held(pending, step.code);
+    }
+    return step;
 }
 
 /* ---- administration ---- */

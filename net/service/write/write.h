@@ -17,8 +17,7 @@
 
 enum {
     RF_WRITE_TIMEOUT_MS = 10 * 1000, /* of a lease write; only an overloaded registry reaches it */
-    RF_HEARTBEATS_PER_TTL = 3,       /* on a held connection */
-    RF_HEARTBEAT_MS_MAX = 5000,      /* the longest interval between them */
+    RF_HELD_LEASES_MAX = 256,        /* a connection with so many cannot start to hold another */
 };
 
 /* The writes of one worker. */
@@ -32,19 +31,11 @@ struct rf_write_caller {
     struct rf_watcher *watcher; /* of the connection, whose protocol is run when a write is done */
     bool *is_woken;             /* set before that; may be NULL */
     const struct rf_token *token; /* of the request; only borrowed for the start */
-    bool is_held;                 /* renew a PUT for as long as the connection lasts */
     uint32_t timeout_ms;          /* the client's deadline; 0: none */
 };
 
-enum rf_write_event {
-    RF_WRITE_WAITING,
-    RF_WRITE_REGISTERED, /* held: the PUT is confirmed */
-    RF_WRITE_RENEWED,    /* held: send a heartbeat */
-    RF_WRITE_ENDED,      /* with `code`; no further step is allowed */
-};
-
 struct rf_write_step {
-    enum rf_write_event event;
+    bool is_ended;    /* with `code`; no further step is allowed */
     uint64_t wake_ns; /* unless ended: the latest time for the next step */
     enum rf_code code;
     const char *message; /* unless the code is RF_CODE_OK; valid until rf_service_end_write */
@@ -84,7 +75,7 @@ RF_NODISCARD int rf_lease_draft_set(struct rf_lease_draft *draft, const struct r
  * Authorizes, validates, copies and stages a PUT, DELETE, DRAIN or UNDRAIN.
  * Ownership: the caller ends *ret_pending with rf_service_end_write.
  * Errors:    those of rf_authorize; -EINVAL; -ENOMEM memory or buffers are low, or too many writes
- *            are pending.
+ *            are pending; RF_ELIMIT the connection holds too many leases.
  */
 RF_NODISCARD int rf_service_start_lease(const struct rf_service_context *context,
                                         const struct rf_write_caller *caller,
@@ -111,19 +102,21 @@ RF_NODISCARD int rf_service_start_admin(const struct rf_service_context *context
 struct rf_write_step rf_service_step_admin(const struct rf_service_context *context,
                                            struct rf_pending_write *pending);
 
-/* Releases a write in any phase; NULL is allowed. If it still holds a lease, and the client has
- * closed the connection or `is_cancelled`, RF_LEASE_CLOSED is submitted. */
-void rf_service_end_write(struct rf_writes *writes, struct rf_pending_write *pending,
-                          bool is_cancelled);
+/* Releases a write in any phase; NULL is allowed. A confirmed PUT with `is_held` passes to its
+ * connection, until the next write of that member there. */
+void rf_service_end_write(struct rf_writes *writes, struct rf_pending_write *pending);
 
 /* ---- for the worker ---- */
 
 /* Submits a staged write. */
 void rf_writes_submit(struct rf_writes *writes, struct rf_pending_write *pending);
 
-/* Ends a staged write without executing it. `error` is -ECANCELED if the client has gone, or
- * -EAGAIN for a renewal whose last heartbeat is not acknowledged. */
-void rf_writes_drop(struct rf_writes *writes, struct rf_pending_write *pending, int error);
+/* Ends a staged write whose client has gone, without executing it. */
+void rf_writes_drop(struct rf_writes *writes, struct rf_pending_write *pending);
+
+/* Releases the held leases of a connection that ends. If the client has closed it, RF_LEASE_CLOSED
+ * is submitted for each, unless the registry `is_stopping` and has asked the client to go. */
+void rf_writes_end_held(struct rf_watcher *watcher, bool is_stopping);
 
 /* Takes the writes that have returned, and calls `wake` for the connection of each that is done. */
 void rf_writes_collect(struct rf_writes *writes,

@@ -48,10 +48,10 @@ struct rf_admin_request {
 };
 
 enum rf_write_phase {
-    RF_WRITE_IDLE,      /* new, or between the renewals of a held connection */
     RF_WRITE_STAGED,    /* waits in its worker until the connection has been checked */
     RF_WRITE_SUBMITTED, /* belongs to the queue, the consumer or the inbox */
     RF_WRITE_DONE,      /* has its result */
+    RF_WRITE_HELD,      /* is answered, and stays with its connection */
 };
 
 struct rf_watcher;
@@ -61,14 +61,12 @@ struct rf_write_origin {
     struct rf_watcher *watcher; /* identifies the connection; NULL: the caller has gone */
     bool *is_woken;             /* set when the write is done; may be NULL */
     enum rf_write_phase phase;
-    bool is_held;          /* renewed for as long as the connection lasts */
     bool is_client_closed; /* RF_LEASE_CLOSED follows when the write returns */
     bool has_input_end;
     uint32_t input_end;  /* bytes that the kernel had received when the write was staged */
-    uint32_t acked;      /* bytes that the client had acknowledged at the last submission */
     uint32_t timeout_ms; /* the client's deadline, from the arrival of its request; 0: none */
     uint64_t staged_ns;
-    uint64_t renew_ns;
+    struct rf_pending_write *next_held; /* in rf_watcher.held */
 };
 
 struct rf_pending_write {

@@ -106,7 +106,8 @@ class Binary(raw.Connection):
 
 
 def binary_put(group, member, is_held=False):
-    return name(group) + name(member) + bytes(8) + name("10.0.0.9:80") + struct.pack("<BHHH4x", is_held, 0, 600, 0)
+    number = struct.pack("<Q", is_held)  # the instance and the sequence
+    return name(group) + name(member) + number + name("10.0.0.9:80") + number + struct.pack("<BHHH4x", is_held, 0, 600, 0)
 
 
 def binary_watch(group):
@@ -165,8 +166,6 @@ def writes(group, member):
     """The last one deletes the member."""
     path = f"/v1/groups/{group}/members/{member}"
     message = proto(group, member, "10.0.0.9:80")
-    yield from over_http(("PUT", path + "?", PUT_BODY, EVENTS), is_stream=True)
-    yield from over_grpc({V1 + "Hold": message}, is_stream=True)
     yield from over_http(("PUT", path, PUT_BODY), ("DELETE", path))
     yield from over_grpc({V1 + "Register": message, V1 + "Deregister": proto(group, member)})
     yield from over_binary((REGISTER_CHECKED, binary_put(group, member) + bytes(11)),

@@ -286,9 +286,7 @@ def start_on_a_host(cluster, *options):
 
 
 def put(registry, name, addr, **fields):
-    """Repeats an unconfirmed write. A registry waits only 100 ms for its peers, which may still be connecting."""
-    request = "PUT", f"/v1/groups/web/members/{name}", {"addr": addr, "ttl": 600, **fields}
-    return until(lambda: (reply := registry.request(*request)).status != 202 and reply, "the write is confirmed or refused")
+    return registry.write("PUT", f"/v1/groups/web/members/{name}", {"addr": addr, "ttl": 600, **fields})
 
 
 def was_reached(listener):
@@ -311,11 +309,7 @@ def test_a_remote_client_cannot_have_a_local_address_checked(cluster):
 def test_the_close_of_a_remote_client_probes_no_local_address(cluster):
     registry, listener = start_on_a_host(cluster)
     for name, addr in ("open", "localhost:80"), ("closed", "127.0.0.1:81"), ("remote", f"{registry.ip}:81"):
-        body = json.dumps({"addr": addr, "ttl": 600})
-        with registry.connect() as connection:
-            connection.sendall(f"PUT /v1/groups/web/members/{name} HTTP/1.1\r\nHost: {registry.addr}\r\n"
-                               f"Accept: text/event-stream\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
-            registry.await_state("web", name, "alive")
+        registry.hold("web", name, addr=addr).close()
     registry.await_state("web", "remote", "failed")
     assert registry.alive("web") == {"open", "closed"} and not was_reached(listener)
 

@@ -14,8 +14,9 @@ from pathlib import Path
 
 import pytest
 import raw
-from channels import V1, Status
+from channels import V1
 from harness import TIMEOUT_S, TOP, Cluster, lease_holder, need, refuses, run, until
+from protocols import Client, proto
 
 pytestmark = pytest.mark.both_backends
 
@@ -24,9 +25,10 @@ VERSIONS = ["--http1.1", "--http2-prior-knowledge"]
 QUICK = ["-workers", "1", "-gossip-option", "leave-propagate=1ms"]
 WRITE = ["-allow-leases", *QUICK]
 NOBODY = "127.0.0.1:1"
+HOLD = {"instance": 1, "sequence": 1, "hold": True}
 PREFACE = b"\xabRFB\x01\0\0\0"
 REGISTER, DEREGISTER, REGISTER_CHECKED = 9, 10, 13
-CONFIRMED, RENEWED, UNCONFIRMED, SUPERSEDED, CONFLICT, DELETED, INVALID = range(7)
+CONFIRMED, UNCONFIRMED, SUPERSEDED, CONFLICT, DELETED, INVALID = range(6)
 
 
 def curl(registry, method, name, *arguments, group="web"):
@@ -40,11 +42,18 @@ def put(registry, name, *arguments, group="web", **fields):
     return curl(registry, "PUT", name, "-d", json.dumps({"addr": NOBODY, "ttl": 600, **fields}), *arguments, group=group)
 
 
-def hold(cluster, registry, name, *arguments, **fields):
-    stream = cluster.start(*CURL, *arguments, "-X", "PUT", "-H", "Accept: text/event-stream", "-d",
-                           json.dumps({"addr": NOBODY, "ttl": 600, **fields}), f"{registry.addr}/v1/groups/web/members/{name}")
-    stream.wait_for("event: registered")
-    return stream
+def hold(registry, name, protocol, addr=NOBODY):
+    """Returns the connection."""
+    if protocol == "http1":
+        return registry.hold("web", name, addr=addr)
+    client = Client(registry.connect, None)
+    if protocol == "grpc":  # instance 1, sequence 1, hold
+        request = client.grpc_request("/regfast.v1.Registry/Register", proto("web", name, addr) + b"\x20\1\xa8\1\1\xb0\1\1")
+    else:
+        request = "PUT", f"/v1/groups/web/members/{name}", json.dumps({"addr": addr, "ttl": 600, **HOLD}).encode()
+    connection = client.start_http2(*request)
+    assert connection.next() in ("200", "grpc 0")
+    return connection
 
 
 def await_member(registries, name, group="web", **fields):
@@ -100,7 +109,8 @@ def test_wrong_requests(registry):
         ({"hash_key": "p" * 256}, "256 bytes"), ({"group": "registry-group"}, "for registries"),
         ({"instance": 0}, "instance"), ({"instance": 2**53}, "instance"), ({"close_grace": 3601}, "0..3600"),
         ({"meta": []}, "not an object"), ({"meta": {"a": 1}}, "not a string"), ({"meta": {"a=": ""}}, "meta"),
-        ({"meta": {"a": "x" * 4096}}, "4096"), ({"healthy": "no"}, "not a boolean"),
+        ({"meta": {"a": "x" * 4096}}, "4096"), ({"healthy": "no"}, "not a boolean"), ({"hold": 1}, "hold is not a boolean"),
+        ({"sequence": 2**53}, "sequence"), (HOLD | {"sequence": 0}, "hold needs"), (HOLD | {"instance": None}, "hold needs"),
     ]:
         refused(put(registry, "wrong", **fields), 400, words)
     refused(put(registry, "n" * 256), 400, "256 bytes")
@@ -204,31 +214,31 @@ def test_a_minority_stores_a_write_and_sends_the_client_to_the_others(minority):
     before = count(minority, "http", "register", "unconfirmed")
     refused(curl(minority, "DELETE", "elsewhere"), 202, "next registry")
     refused(put(minority, "here"), 202, "next registry")
-    refused(put(minority, "here", "-H", "Accept: text/event-stream"), 202, "next registry")
+    refused(put(minority, "held", **HOLD), 202, "next registry")
     await_member([minority], "here", state="alive")
     assert count(minority, "http", "register", "unconfirmed") == before + 2
 
 
-@pytest.mark.realtime
-def test_an_open_connection_renews_until_the_member_is_deleted(cluster, registry):
-    streams = [hold(cluster, registry, f"open-{i}", version, ttl=3, instance=1) for i, version in enumerate(VERSIONS)]
-    put(registry, "open-1", weight=0, ttl=3, instance=1)
-    until(lambda: all(stream.output().count(":\n\n") > 4 for stream in streams), "more than a time to live has passed")
-    assert [registry.states("web")[f"open-{i}"] for i in (0, 1)] == ["alive", "draining"]
-    curl(registry, "DELETE", "open-0?instance=1")
-    put(registry, "open-1", instance=2)
-    for stream, reason in zip(streams, ["deleted", "superseded"]):
-        assert stream.wait() == 0
-        assert f'event: ended\ndata: {{"reason":"{reason}"' in stream.output()
+def test_an_open_connection_renews_nothing(registry):
+    registry.hold("web", "open", ttl=1)
+    await_member([registry], "open", state="failed", reason="expired")
 
 
-@pytest.mark.parametrize("version", VERSIONS)
+def test_a_held_connection_is_never_idle(cluster):
+    registry = cluster.registry(*WRITE, "-idle-timeout", "1s")
+    held = registry.hold("web", "held")
+    assert registry.hold("web", "plain", hold=False).sock.recv(1) == b""
+    held.close()
+    await_member([registry], "held", reason="crashed")
+
+
+@pytest.mark.parametrize("version", ["http1", "http2", "grpc"])
 def test_a_closed_connection_ends_the_lease_only_if_the_address_refuses(cluster, registry, version):
     listening = cluster.enter(socket.create_server(("127.0.0.1", 0)))
     listening.settimeout(60)
-    hold(cluster, registry, f"living{version}", version, addr=f"127.0.0.1:{listening.getsockname()[1]}").kill()
+    hold(registry, f"living{version}", version, addr=f"127.0.0.1:{listening.getsockname()[1]}").close()
     listening.accept()[0].close()
-    hold(cluster, registry, f"dead{version}", version).kill()
+    hold(registry, f"dead{version}", version).close()
     await_member([registry], f"dead{version}", state="failed", reason="crashed")
     assert registry.states("web")[f"living{version}"] == "alive"
 
@@ -238,7 +248,7 @@ def test_a_connection_to_a_silent_host_stops_renewing(cluster):
     registry, host = cluster.registry(*WRITE, host=cluster.host()), cluster.host()
     connection = cluster.enter(host.socket())
     connection.connect((registry.ip, registry.port))
-    connection.sendall(PREFACE + register("silent", is_held=True, ttl=2))
+    connection.sendall(PREFACE + register("silent", 1, is_held=True, ttl=2))
     await_member([registry], "silent", addr=NOBODY)
     host.filter("ip protocol tcp drop")
     await_member([registry], "silent", state="failed", reason="expired")
@@ -312,7 +322,7 @@ def test_beside_a_go_registry_only_renewals_are_accepted(cluster):
 
 def script(index, *addrs):
     page = (TOP / "docs/guides/registration.md").read_text(encoding="utf-8")
-    text = re.findall(r"```sh\n(.*?)```", page, re.S)[index].replace("curl ", "curl -q --noproxy '*' ")
+    text = re.findall(r"```(?:sh|python)\n(.*?)```", page, re.S)[index].replace("curl ", "curl -q --noproxy '*' ")
     return text.replace("10.0.0.1:9800 10.0.0.2:9800 10.0.0.3:9800", " ".join(addrs)).replace("10.0.0.5:8081", NOBODY)
 
 
@@ -322,13 +332,16 @@ def test_the_scripts_of_the_page_pass_a_minority_and_a_paused_registry(cluster, 
     paused, good = cluster.registry(*WRITE), cluster.registry(*WRITE)
     name = f"script-{index}-{backend}"
     text = script(index, NOBODY, minority.addr, paused.addr, good.addr).replace("web-1", name)
-    shell = cluster.start("bash" if index else "sh", "-c", text.replace("sleep 10", "sleep 1"))
+    shell = cluster.start(sys.executable if index else "sh", "-c", text.replace("sleep 10", "sleep 1").replace("sleep(10)", "sleep(1)"))
     await_member([minority, paused], name, addr=NOBODY)
     paused.send_signal(signal.SIGSTOP)
     await_member([good], name, state="alive")
     if index == 0:
         shell.stop()
         await_member([good], name, state="left", weight=0)
+    else:
+        shell.kill()
+        await_member([good], name, reason="crashed")
 
 
 # ---- the binary protocol ----
@@ -341,8 +354,8 @@ def frame(op, payload, request_id=1):
     return struct.pack("<IBBHI", len(payload), op, 0, 0, request_id) + payload
 
 
-def register(name, instance=0, is_held=False, ttl=600, weight=None, request_id=1, addr=NOBODY):
-    numbers = struct.pack("<BHHH", is_held | (weight is not None) << 1, weight or 0, ttl, 0)
+def register(name, instance=0, is_held=False, ttl=600, weight=None, request_id=1, addr=NOBODY, sequence=1):
+    numbers = struct.pack("<QBHHH", sequence if instance else 0, is_held | (weight is not None) << 1, weight or 0, ttl, 0)
     return frame(REGISTER, sized("web") + sized(name) + struct.pack("<Q", instance) + sized(addr) + numbers + bytes(4) + b"a=b\n", request_id)
 
 
@@ -369,7 +382,7 @@ class Binary:
 def test_binary_results(cluster, registry, minority, reader):
     denied = Binary(cluster, reader)
     assert denied.ask(register("b")) == "status 11" and b"-allow-leases" in denied.payload
-    assert Binary(cluster, minority).ask(register("b", is_held=True)) == UNCONFIRMED
+    assert Binary(cluster, minority).ask(register("b", 1, is_held=True)) == UNCONFIRMED
     connection = Binary(cluster, registry)
     assert connection.ask(register("b", ttl=0)) == INVALID
     assert connection.ask(register("b", addr="a;b:80")) == INVALID
@@ -384,7 +397,7 @@ def test_binary_results(cluster, registry, minority, reader):
 
 def test_binary_and_grpc_carry_the_settings_of_a_check(cluster, registry):
     def over_binary(name, timeout_ms):
-        numbers = struct.pack("<BHHHIIBBB", 0, 0, 600, 0, 500, timeout_ms, 1, 2, 0)
+        numbers = struct.pack("<8xBHHHIIBBB", 0, 0, 600, 0, 500, timeout_ms, 1, 2, 0)
         payload = sized("web") + sized(name) + bytes(8) + sized(addr) + numbers + sized(url) + bytes(3)
         return connection.ask(frame(REGISTER_CHECKED, payload)) == CONFIRMED
 
@@ -406,24 +419,22 @@ def test_binary_and_grpc_carry_the_settings_of_a_check(cluster, registry):
 def test_a_binary_connection_holds_leases_up_to_its_limit_and_all_end_with_it(cluster):
     registry = cluster.registry(*WRITE)
     connection = Binary(cluster, registry)
-    connection.socket.sendall(b"".join(register(f"m{i}", is_held=True, weight=1, request_id=i) for i in range(257)))
-    results = {}
-    while len(results) < 257:
-        result = connection.next()
-        results.setdefault(connection.request_id, result)
-    assert results == dict.fromkeys(range(256), CONFIRMED) | {256: "status 4"}
-    connection.socket.sendall(register("m0", is_held=True, weight=0))  # replaces the first
+    connection.socket.sendall(b"".join(register(f"m{i}", 1, is_held=True, weight=1) for i in range(256)))
+    assert [connection.next() for _ in range(256)] == [CONFIRMED] * 256
+    assert connection.ask(register("more", 1, is_held=True)) == "status 4"
+    assert connection.ask(register("m0", 1, is_held=True, weight=0, sequence=2)) == CONFIRMED  # replaces the first
     registry.await_state("web", "m0", "draining")
     connection.socket.shutdown(socket.SHUT_WR)
     until(lambda: set(registry.states("web").values()) == {"failed"}, "all have crashed")
 
 
-def test_binary_heartbeats_continue_beside_a_watch(cluster, registry):
+def test_binary_renewals_are_answered_beside_a_watch(cluster, registry):
     connection = Binary(cluster, registry)
-    connection.socket.sendall(register("beating", is_held=True, ttl=1) + frame(8, sized("other") + bytes(16), 2))
+    connection.socket.sendall(frame(8, sized("other") + bytes(16), 2))
     put(registry, "change", group="other")
-    for _ in range(2):
-        while (connection.next(), connection.op) != (RENEWED, REGISTER):
+    for sequence in 1, 2:
+        connection.socket.sendall(register("renewing", 1, is_held=True, sequence=sequence))
+        while (connection.next(), connection.op) != (CONFIRMED, REGISTER):
             pass
 
 
@@ -435,29 +446,23 @@ def test_grpc_results(cluster, clients, registry, minority, reader):
     assert clients.channel(cluster, "grpcio", reader.addr).ask(V1 + "Register", request).code == "PERMISSION_DENIED"
     channel = clients.channel(cluster, "grpcio", minority.addr)
     assert channel.ask(V1 + "Register", request) == reply
-    held = channel.start(V1 + "Hold", request)
-    assert (held.next(), held.next().code) == (reply, "UNAVAILABLE")
 
     channel = clients.channel(cluster, "grpc-go", registry.addr)
-    for wrong in {"addr": ""}, {"addr": "a;b:80"}, {"ttl": 3601}, {"meta": {"a": "b\0c"}}, {"id": "a\0b"}:
+    for wrong in {"addr": ""}, {"addr": "a;b:80"}, {"ttl": 3601}, {"hold": True}, {"meta": {"a": "b\0c"}}, {"id": "a\0b"}:
         assert channel.ask(V1 + "Register", request | wrong).code == "INVALID_ARGUMENT"
     assert channel.ask(V1 + "Register", request | {"meta": {"a": "b"}, "draining": True}) == reply | {"confirmed": True}
     assert {"state": "draining", "meta": {"a": "b"}}.items() <= registry.members("web")["g"].items()
     assert channel.ask(V1 + "Register", request | {"instance": 1}).code == "ABORTED"
-    held = channel.start(V1 + "Hold", request | {"ttl": 1})
-    assert [held.next()["confirmed"] for _ in range(3)] == [True] * 3
+    assert channel.ask(V1 + "Register", request | {"sequence": 1, "hold": True})["confirmed"]
     assert channel.ask(V1 + "Deregister", {"group": "web", "id": "g", "instance": 2})["confirmed"]
-    assert held.end().code == "FAILED_PRECONDITION"
+    assert channel.ask(V1 + "Register", request | {"sequence": 2}).code == "FAILED_PRECONDITION"
 
 
 @pytest.mark.realtime
-def test_a_cancelled_grpc_stream_ends_its_lease_and_a_watch_has_heartbeats(cluster, clients, registry):
+def test_a_grpc_watch_has_heartbeats(cluster, clients, registry):
     channel = clients.channel(cluster, "grpc-go", registry.addr)
     put(registry, "only", group="quiet")
     watch = channel.start(V1 + "Watch", {"group": "quiet"})
-    held = channel.start(V1 + "Hold", {"group": "web", "id": "cancelled", "addr": NOBODY, "ttl": 600}, timeout_ms=3000)
-    assert not isinstance(held.next(), Status)
-    await_member([registry], "cancelled", state="failed", reason="crashed")
     assert watch.next()["snapshot"]
     until(lambda: watch.next_message() == {"heartbeat": True}, "a heartbeat arrives")
 
@@ -506,6 +511,15 @@ def test_register_retries_with_jitter(cluster):
         times.append(time.monotonic())
         return sum(b - a < 0.28 for a, b in zip(times[4:], times[5:])) >= 3
     until(has_three_short_pauses)
+
+
+def test_a_frozen_member_loses_its_keys_until_it_resumes(cluster, registry):
+    service = leased(cluster, [registry], "frozen", "-ttl", "2s")
+    service.wait_for("joined group")
+    service.send_signal(signal.SIGSTOP)
+    await_member([registry], "frozen", state="failed", reason="expired")
+    service.send_signal(signal.SIGCONT)
+    await_member([registry], "frozen", state="alive")
 
 
 def test_register_waits_as_a_standby_and_ends_when_it_is_deleted(cluster, registry):
@@ -584,7 +598,7 @@ def test_run_tells_a_crash_from_a_stop(cluster, registry, ending, reason):
 
 
 def test_a_delete_after_the_end_of_the_held_connection_is_a_planned_stop(cluster, registry):
-    hold(cluster, registry, "late", instance=7).kill()
+    registry.hold("web", "late", instance=7).close()
     await_member([registry], "late", reason="crashed")
     assert curl(registry, "DELETE", "late?instance=7")[0] == 200
     await_member([registry], "late", state="left", reason="stopped")

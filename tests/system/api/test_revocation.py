@@ -8,18 +8,18 @@ import struct
 import protocols
 import pytest
 from harness import until
-from protocols import EVENTS, PUT_BODY, V1, Client, proto
+from protocols import EVENTS, V1, Client, proto
 
 pytestmark = [pytest.mark.threads, pytest.mark.both_backends]
 
-BINARY_UNCONFIRMED = 2
+BINARY_UNCONFIRMED = 1
 GRPC_CONFIRMED = b"\x28\x01"  # the last field of a LeaseResponse
+GRPC_HOLD = b"\x20\1\x28\xd8\4\xa8\1\1\xb0\1\1"  # instance 1, TTL 600, sequence 1, hold
+HOLD_BODY = b'{"addr":"10.0.0.9:80","ttl":600,"instance":1,"sequence":1,"hold":true}'
 
 
 def write(registry, token, method, group, member, body=None):
-    """Repeats an unconfirmed write. A registry waits only 100 ms for its peers, which a busy machine may exceed."""
-    request = method, f"/v1/groups/{group}/members/{member}", body, registry.secure.header(token)
-    return until(lambda: (reply := registry.request(*request)).status != 202 and reply, "the write is confirmed or refused")
+    return registry.write(method, f"/v1/groups/{group}/members/{member}", body, registry.secure.header(token))
 
 
 def put(registry, token, group, member, **fields):
@@ -78,19 +78,20 @@ class Streams:
             return (op == protocols.WATCH or outcome.data[0] != BINARY_UNCONFIRMED) and connection
 
         self.poll = own(client.start_http1("GET", f"/v1/groups/registry-group?since={version}&wait=10m"))
-        self.http1 = [over_http1("GET", "/v1/groups/web", b""), until(lambda: over_http1("PUT", path + "-1", PUT_BODY))]
-        self.http2 = [over_http2("GET", "/v1/groups/web", b""), until(lambda: over_http2("PUT", path + "-2", PUT_BODY))]
-        self.grpc = [over_grpc("Watch", proto("web")), until(lambda: over_grpc("Hold", proto("web", prefix + "-3", "10.0.0.9:80")))]
+        self.http1 = [over_http1("GET", "/v1/groups/web", b""), until(lambda: over_http1("PUT", path + "-1", HOLD_BODY))]
+        self.http2 = [over_http2("GET", "/v1/groups/web", b""), until(lambda: over_http2("PUT", path + "-2", HOLD_BODY))]
+        self.grpc = [over_grpc("Watch", proto("web")),
+                     until(lambda: over_grpc("Register", proto("web", prefix + "-3", "10.0.0.9:80") + GRPC_HOLD))]
         self.binary = [over_binary(protocols.WATCH, protocols.binary_watch("web")),
                        until(lambda: over_binary(protocols.REGISTER, protocols.binary_put("web", prefix + "-4", is_held=True)))]
         assert self.members <= registry.alive("web")
 
     def await_end(self, index, code):
-        """Of the watches (0) or of the held leases (1)."""
-        for connection in self.http1[index], self.http2[index]:
-            body = connection.file.read() if connection in self.http1 else connection.next() and connection.body
-            assert (b"event: ended" in body) == (index == 1)
-        assert protocols.CODES[self.grpc[index].next()] == code
+        """Of the watches (0) or of the held leases (1). In HTTP and gRPC, a held lease has no open request."""
+        if index == 0:
+            self.http1[0].file.read()
+            self.http2[0].next()
+            assert protocols.CODES[self.grpc[0].next()] == code
         connection = self.binary[index]
         while (outcome := connection.next()).code == "ok":
             pass
@@ -285,21 +286,17 @@ def test_a_new_placement_of_the_group_refuses_no_renewal(cluster):
 
 
 @pytest.mark.parametrize("trick", ["another token", "another weight"])
-def test_the_renewal_of_a_held_lease_does_not_exceed_a_quota(cluster, trick):
-    """Another write makes room in the quota, and the connection then restores what it had registered."""
+def test_a_renewal_does_not_exceed_a_quota(cluster, trick):
+    """Another write makes room in the quota, and the client then restores what it had registered."""
     registry = start(cluster, app="register:web points=1000", other="register:web")
-    body = json.dumps({"addr": "10.0.0.1:80", "ttl": 24, "instance": 1}).encode()
-    held = Client(registry.connect, registry.secure.token("app")).start_http1("PUT", "/v1/groups/web/members/1", body, EVENTS)
-    cluster.defer(held.close)
-    assert held.next() == "200"
+    assert put(registry, "app", "web", "1", instance=1).status == 200
     if trick == "another token":
         assert put(registry, "other", "web", "1", instance=1).status == 200
     else:
         assert put(registry, "app", "web", "1", instance=2, weight=0).status == 200
         assert put(registry, "app", "web", "1", instance=1, weight=0, ttl=1).status == 409
     assert put(registry, "app", "web", "2").status == 200
-    while b"raise points=" not in (line := held.file.readline()):
-        assert line not in (b":\n", b""), "it was renewed"
+    assert refused(put(registry, "app", "web", "1", instance=1), "raise points=")
 
 
 def test_members_that_come_and_go_cannot_fill_the_catalog(cluster):

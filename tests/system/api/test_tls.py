@@ -171,11 +171,13 @@ def test_a_damaged_record_gets_an_alert(server):
 
 
 @pytest.mark.both_engines
-def test_a_held_lease_is_renewed_until_close_notify(server):
+def test_a_held_lease_lasts_until_close_notify(server):
     client = server.connect(raw.Connection)
-    member = lists.name(b"held") + lists.name(b"m") + bytes(8) + lists.name(b"127.0.0.1:1")
-    client.send(lists.PREFACE + binary(lists.REGISTER, member + struct.pack("<BHHH", 1, 0, 3, 0) + bytes(4)))
-    assert [read_frame(client)[0] for _ in range(3)] == [0] * 3
+    member = lists.name(b"held") + lists.name(b"m") + struct.pack("<Q", 1) + lists.name(b"127.0.0.1:1")
+    client.send(lists.PREFACE)
+    for sequence in 1, 2, 3:
+        client.send(binary(lists.REGISTER, member + struct.pack("<QBHHH4x", sequence, 1, 0, 600, 0)))
+        assert read_frame(client)[0] == 0
     client.socket.tcp.sendall(client.socket.close_notify())
     client.file.read()
     server.registry.await_state("held", "m", "failed")

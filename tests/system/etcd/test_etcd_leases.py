@@ -26,19 +26,6 @@ def delete(registry, name):
     return write(registry, "DELETE", f"web/members/{name}")[0]
 
 
-def hold(registry, name, **fields):
-    """Returns the socket of a held connection."""
-    body = json.dumps({"addr": NOBODY, "ttl": 600, **fields})
-    connection = registry.cluster.enter(registry.connect())
-    connection.sendall(f"PUT /v1/groups/web/members/{name} HTTP/1.1\r\nHost: localhost\r\nAccept: text/event-stream\r\n"
-                       f"Content-Length: {len(body)}\r\n\r\n{body}".encode())
-    received = b""
-    while b"event: registered" not in received:
-        received += (part := connection.recv(4096))
-        assert part and received.startswith(b"HTTP/1.1 200"), received
-    return connection
-
-
 def register(cluster, registries, name, ttl, addr=NOBODY):
     service = cluster.start(cluster.build.regfast, "register", "-lease", "-registries", ",".join(each.addr for each in registries),
                             "-group", "web", "-id", name, "-addr", addr, "-ttl", ttl)
@@ -145,7 +132,7 @@ def test_leases_without_keys_are_revoked(store):
 @pytest.mark.realtime
 def test_a_lease_that_etcd_has_lost_is_registered_again(store):
     registry = store.registry()
-    hold(registry, "held", ttl=3)
+    register(registry.cluster, [registry], "held", "3s")
     assert put(registry, "plain", instance=1) == 200
     instance = registry.members("web")["held"]["instance"]
     lost = {name: store.pair(name)["lease"] for name in ("held", "plain")}
@@ -189,14 +176,14 @@ def test_concurrent_writes_at_two_registries(store):
 
 def test_the_close_grace_outlasts_the_registry_and_a_renewal_ends_it(store):
     a, b = store.registry(), store.registry()
-    connections = [hold(a, "crashed", close_grace=2), hold(a, "back", close_grace=300, instance=1)]
+    connections = [a.hold("web", "crashed", close_grace=2), a.hold("web", "back", close_grace=300, instance=1)]
     lease = store.pair("crashed")["lease"]
     for connection in connections:
         connection.close()
     until(lambda: store.ids("ended") == {"crashed", "back"}, "both addresses have refused")
     a.kill()
     assert store.ttl(store.pair("back")["lease"]) == 300 and (store.pair("crashed") or {}).get("lease") != lease
-    assert put(b, "back", instance=1) == 200
+    assert put(b, "back", instance=1, sequence=2) == 200
     assert store.ttl(store.pair("back")["lease"]) == 600
     b.await_state("web", "crashed", "failed")
     store.etcd.call("lease/revoke", {"ID": store.pair("back")["lease"]})
@@ -374,7 +361,7 @@ def test_with_a_full_quota_members_renew_and_leave(cluster):
     etcd = cluster.etcd(1, "--quota-backend-bytes", 1 << 20)
     registry = current(cluster, etcd.urls)
     assert put(registry, "a") == put(registry, "b") == put(registry, "c") == write(registry, "PUT", "web/members/a/drain")[0] == 200
-    connection = hold(registry, "held")
+    connection = registry.hold("web", "held")
     until(lambda: etcd.ctl("put", "ballast", input="x" * 400_000, code=None).returncode != 0)
     for name, fields in ("new", {}), ("a", {"weight": 0}):
         status, reply = write(registry, "PUT", f"web/members/{name}", {"addr": NOBODY, "ttl": 600, **fields})
@@ -416,7 +403,7 @@ def test_a_cluster_in_which_only_some_registries_have_etcd(cluster, store):
     assert len({each.regfast("match", "both", *range(100)).stdout for each in (old, new)}) == 1
     assert put(new, "a", instance=1) == put(new, "c") == 200
     await_token(new, "a", "c")
-    assert until(lambda: (status := put(old, "b", instance=1)) != 202 and status) == 200
+    assert old.write("PUT", "/v1/groups/web/members/b", {"addr": NOBODY, "ttl": 600, "instance": 1}).status == 200
     assert (old.alive("web"), new.alive("web")) == ({"a", "b"}, {"a", "c"})
     until(lambda: "'b'" in new.regfast("doctor", code=None).stdout, "doctor names the member that is left out")
     old.stop()

@@ -54,13 +54,16 @@ static int tear_down(void **state)
 }
 
 /* A submitted PUT, which no delay of this test sends back for a recheck. */
-static struct rf_pending_write *submit_held(void)
+static struct rf_pending_write *submit_held(uint64_t sequence)
 {
     const struct rf_lease_request request = {.lease.member.group = "web",
                                              .lease.member.id = "a",
                                              .lease.member.addr = "h:1",
-                                             .lease.member.ttl_s = 3};
-    const struct rf_write_caller caller = {.watcher = &watcher, .is_held = true};
+                                             .lease.member.ttl_s = 3,
+                                             .lease.member.instance = 7,
+                                             .lease.sequence = sequence,
+                                             .is_held = true};
+    const struct rf_write_caller caller = {.watcher = &watcher};
     struct rf_pending_write *pending = NULL;
     assert_int_equal(rf_service_start_lease(&context, &caller, &request, &pending, NULL), 0);
     rf_writes_submit(&writes, pending);
@@ -83,8 +86,8 @@ static struct rf_pending_write *take(void)
 static void a_write_may_complete_after_its_worker_has_ended(void **state)
 {
     (void)state;
-    struct rf_pending_write *pending = submit_held();
-    rf_service_end_write(&writes, pending, false);
+    struct rf_pending_write *pending = submit_held(1);
+    rf_service_end_write(&writes, pending);
     rf_write_inbox_close(writes.inbox);
     writes.inbox = NULL;
     assert_ptr_equal(take(), pending);
@@ -97,36 +100,76 @@ static void a_write_may_complete_after_its_worker_has_ended(void **state)
 static void a_close_during_the_put_follows_it_with_its_instance(void **state)
 {
     (void)state;
-    struct rf_pending_write *pending = submit_held();
+    struct rf_pending_write *pending = submit_held(1);
     assert_ptr_equal(take(), pending);
     sample_execute(pending);
     watcher.is_closed_by_client = true;
-    rf_service_end_write(&writes, pending, false);
+    rf_service_end_write(&writes, pending);
     rf_pending_write_complete(pending);
     rf_writes_collect(&writes, count_wake, NULL);
     assert_ptr_equal(take(), pending);
-    assert_true(pending->request.op == RF_LEASE_CLOSED && pending->request.held_instance == 7);
+    assert_true(pending->request.op == RF_LEASE_CLOSED &&
+                pending->request.lease.member.instance == 7);
     assert_false(rf_pending_write_is_abandoned(pending));
     rf_pending_write_complete(pending);
     assert_int_equal(wakes_count, 0);
 }
 
+static void answer(struct rf_pending_write *pending, enum rf_code code)
+{
+    const struct rf_write_step step = rf_service_step_lease(&context, pending);
+    assert_true(step.is_ended);
+    assert_int_equal(step.code, code);
+    rf_service_end_write(&writes, pending);
+}
+
 static void a_stopping_registry_does_not_report_a_close(void **state)
 {
     (void)state;
-    struct rf_pending_write *pending = submit_held();
+    struct rf_pending_write *pending = submit_held(1);
     sample_run_writes(&context, count_wake, NULL);
-    assert_int_equal(rf_service_step_lease(&context, pending).event, RF_WRITE_REGISTERED);
-    context.is_stopping = true;
-    assert_int_equal(rf_service_step_lease(&context, pending).code, RF_CODE_UNAVAILABLE);
-    rf_service_end_write(&writes, pending, true);
+    answer(pending, RF_CODE_OK);
+    watcher.is_closed_by_client = true;
+    rf_writes_end_held(&watcher, true);
     assert_null(take());
+}
+
+static void a_close_carries_the_greatest_number_that_was_executed(void **state)
+{
+    (void)state;
+    struct rf_pending_write *puts[4];
+    for (size_t i = 0; i < 4; i++) {
+        puts[i] = submit_held(i + 1);
+    }
+    sample_run_writes(&context, count_wake, NULL);
+    puts[3]->result.code = -ECANCELED;
+    answer(puts[0], RF_CODE_OK);
+    answer(puts[2], RF_CODE_OK);
+    answer(puts[1], RF_CODE_OK);
+    answer(puts[3], RF_CODE_CANCELLED);
+    watcher.is_closed_by_client = true;
+    rf_writes_end_held(&watcher, false);
+    struct rf_pending_write *closed = take();
+    assert_true(closed->request.op == RF_LEASE_CLOSED && closed->request.lease.sequence == 3);
+    rf_pending_write_complete(closed);
+}
+
+static void an_unconfirmed_renewal_ends_the_hold(void **state)
+{
+    (void)state;
+    struct rf_pending_write *first = submit_held(1);
+    struct rf_pending_write *second = submit_held(2);
+    sample_run_writes(&context, count_wake, NULL);
+    second->lease_result.is_confirmed = false;
+    answer(first, RF_CODE_OK);
+    answer(second, RF_CODE_UNCONFIRMED);
+    assert_null(watcher.held);
 }
 
 static void an_old_write_returns_once_for_a_recheck(void **state)
 {
     (void)state;
-    struct rf_pending_write *pending = submit_held();
+    struct rf_pending_write *pending = submit_held(1);
     pending->recheck_ns = 1;
     assert_null(take());
     rf_writes_collect(&writes, count_wake, NULL);
@@ -135,7 +178,7 @@ static void an_old_write_returns_once_for_a_recheck(void **state)
     assert_int_equal(pending->recheck_ns, 0);
     sample_run_writes(&context, count_wake, NULL);
     assert_int_equal(wakes_count, 1);
-    rf_service_end_write(&writes, pending, false);
+    rf_service_end_write(&writes, pending);
 }
 
 int main(void)
@@ -147,6 +190,9 @@ int main(void)
                                         tear_down),
         cmocka_unit_test_setup_teardown(a_stopping_registry_does_not_report_a_close, set_up,
                                         tear_down),
+        cmocka_unit_test_setup_teardown(a_close_carries_the_greatest_number_that_was_executed,
+                                        set_up, tear_down),
+        cmocka_unit_test_setup_teardown(an_unconfirmed_renewal_ends_the_hold, set_up, tear_down),
         cmocka_unit_test_setup_teardown(an_old_write_returns_once_for_a_recheck, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
