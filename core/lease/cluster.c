@@ -444,11 +444,10 @@ struct rf_leases *rf_leases_new(const struct rf_leases_config *config, struct rf
     return leases;
 }
 
-int rf_leases_restore(struct rf_leases *leases, const struct rf_lease *member,
-                      enum rf_member_reason reason, uint64_t since_ms)
+int rf_leases_restore(struct rf_leases *leases, const struct rf_lease *member)
 {
     leases->has_snapshot = true;
-    const struct rf_lease_value value = {.fields = *member, .reason = reason, .since_ms = since_ms};
+    const struct rf_lease_value value = {.fields = *member};
     struct rf_lease_member *kept =
         rf_lease_member_get(leases, member->member.group, member->member.id);
     struct rf_lease_record *record = kept != NULL ? rf_lease_record_new(kept, &value) : NULL;
@@ -477,6 +476,7 @@ void rf_leases_free(struct rf_leases *leases)
     RF_MAP_EACH(member, &leases->members, struct rf_lease_member) {
         rf_lease_record_unref(member->listed);
         rf_lease_record_unref(member->failed);
+        rf_lease_charge_clear(&leases->accounts, &member->charges);
     }
     rf_map_fini(&leases->members);
     rf_map_fini(&leases->groups);

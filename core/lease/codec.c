@@ -58,13 +58,6 @@ struct rf_lease rf_lease_fields_decode(const RfPeer__Record *record)
     return lease;
 }
 
-enum rf_member_reason rf_lease_reason_decode(const RfPeer__Record *record,
-                                             enum rf_member_reason fallback)
-{
-    return record->reason < RF_MEMBER_REASONS_COUNT ? (enum rf_member_reason)record->reason
-                                                    : fallback;
-}
-
 RfPeer__Size rf_lease_size_encode(struct rf_lease_size *size)
 {
     RfPeer__Size message = RF_PEER__SIZE__INIT;

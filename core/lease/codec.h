@@ -19,10 +19,6 @@ RfPeer__Record rf_lease_fields_encode(const struct rf_lease *lease);
  * value of an enumeration becomes 0. */
 struct rf_lease rf_lease_fields_decode(const RfPeer__Record *record);
 
-/* Returns the reason of a record, or `fallback` if this release does not know that reason. */
-enum rf_member_reason rf_lease_reason_decode(const RfPeer__Record *record,
-                                             enum rf_member_reason fallback);
-
 /* The message borrows from `size`. */
 RfPeer__Size rf_lease_size_encode(struct rf_lease_size *size);
 

@@ -68,8 +68,8 @@ enum {
     /* With this many tombstones, a DELETE of a member that is not registered fails. A DELETE of a
      * registered member is exempt. */
     RF_LEASES_TOMBSTONES_MAX = 65536,
-    /* Once the local table has this many records for one member, new registrations and DELETEs of
-     * unknown instances fail. Renewals, other DELETEs and check results are exempt. */
+    /* Once the local table has this many records of one token for one member, its new instances
+     * and its DELETEs of unknown instances fail. */
     RF_LEASES_MEMBER_RECORDS_MAX = 256,
 };
 
@@ -153,8 +153,7 @@ void rf_leases_set_digest(struct rf_leases *leases, uint64_t digest);
  * the registry hears a majority or is in the state "alone".
  * Errors: -ENOMEM.
  */
-RF_NODISCARD int rf_leases_restore(struct rf_leases *leases, const struct rf_lease *member,
-                                   enum rf_member_reason reason, uint64_t since_ms);
+RF_NODISCARD int rf_leases_restore(struct rf_leases *leases, const struct rf_lease *member);
 
 /* ---- writes ---- */
 
@@ -167,10 +166,9 @@ typedef int rf_leases_admit(void *context, struct rf_lease *lease, bool is_new,
                             struct rf_error *err);
 
 /*
- * Executes a PUT, DELETE or RENEW request. A RENEW repeats an earlier PUT for a client whose
- * connection is still open. `admit` may be NULL.
+ * Executes a PUT or DELETE request. `admit` may be NULL.
  *
- * *ret_version is the version of the local table that peers must acknowledge. If a PUT or RENEW
+ * *ret_version is the version of the local table that peers must acknowledge. If a PUT
  * changes no field, this is the version under which the lease was stored earlier. This function
  * does not set `ret_result->is_confirmed`; pass the version to rf_leases_confirmation to get it.
  * Errors: see core/value/lease.h.
@@ -180,24 +178,24 @@ RF_NODISCARD int rf_leases_write(struct rf_leases *leases, const struct rf_lease
                                  struct rf_lease_result *ret_result, uint64_t *ret_version,
                                  struct rf_error *err);
 
-/* How much of its quota the access token of a request uses in the whole cluster. The member that
- * the request names is not counted. Points are positions in a hash ring. */
+/* How much of its quota the access token of a request uses in the whole cluster. Points are
+ * positions in a hash ring. */
 struct rf_lease_usage {
     uint64_t members_count;
     uint64_t points;
     /* The number of the access token's members that are still listed although their lease has
      * ended. It is 0 if the request's member already counts toward this token's usage. */
     uint64_t departed_count;
-    uint32_t requested_points; /* the points that the request's member would have */
-    bool is_growing;           /* the request would add a member or points */
+    uint32_t added_points; /* what the request would add to `points` */
+    bool adds_member;
 };
 
 struct rf_lease_usage rf_leases_usage(const struct rf_leases *leases,
                                       const struct rf_lease_request *request);
 
-/* Ends each lease for which `is_revoked` returns true, as if it had expired. Leases without an
- * access token are skipped. The table of a peer with a recent heartbeat is skipped too, because
- * that peer can revoke its leases itself. Returns the number of members affected.
+/* Ends each lease, and undoes each deletion, that has an access token for which `is_revoked`
+ * returns true. The table of a peer with a recent heartbeat is skipped, because that peer revokes
+ * its records itself. Returns the number of members that have lost a lease.
  * Cost: O(records). */
 size_t rf_leases_revoke(struct rf_leases *leases,
                         bool (*is_revoked)(void *context, const struct rf_lease *lease),
@@ -216,12 +214,11 @@ struct rf_lease_confirmation rf_leases_confirmation(const struct rf_leases *leas
                                                     uint64_t version);
 
 /*
- * The caller reports that a member has probably crashed: the member closed its connection at
- * `closed_ns`, and its address then refused a new connection. The member's lease in the local table
- * ends at most `request->lease.close_grace_s` from now. A renewal after `closed_ns` prevents this.
+ * Reports a probable crash: the client has closed the held connection whose last PUT was `request`,
+ * and its address then refused a connection. The instance ends at all registries, at most
+ * `close_grace_s` from now. A write with a greater `sequence` prevents this.
  */
-void rf_leases_refused(struct rf_leases *leases, const struct rf_lease_request *request,
-                       uint64_t closed_ns);
+void rf_leases_refused(struct rf_leases *leases, const struct rf_lease_request *request);
 
 /*
  * Sets the cluster size.
@@ -261,7 +258,7 @@ struct rf_lease_check_result {
 typedef void rf_leases_visit_check(void *context, const struct rf_lease *lease,
                                    const struct rf_lease_check_result *own, bool is_suspect);
 
-/* Calls `visit` for each member that this registry must check now. */
+/* Calls `visit` for each instance that this registry must check now. */
 void rf_leases_visit_checks(const struct rf_leases *leases, rf_leases_visit_check *visit,
                             void *context);
 
@@ -270,7 +267,7 @@ uint64_t rf_leases_checks_version(const struct rf_leases *leases);
 
 /*
  * Records a check result for the `group`, `id`, `instance` and `addr` in `lease`. The result is
- * ignored if the member is no longer listed with that instance and address. It is also ignored if
+ * ignored if that instance is no longer checked at that address. It is also ignored if
  * only its `output` differs from the previous result. Errors: -ENOMEM.
  */
 int rf_leases_report_check(struct rf_leases *leases, const struct rf_lease *lease,

@@ -11,6 +11,7 @@
 
 #include "core/base/text.h"
 #include "core/lease/private.h"
+#include "core/lease/rules.h"
 
 /* The result of merging a member's records: which lease is listed, and in which state. judge_health
  * then adds the result of the health checks. */
@@ -20,102 +21,173 @@ struct verdict {
     enum rf_member_reason reason;
     uint64_t since_ms;
     bool is_kept;
-    enum rf_failure failure; /* how the health check failed, if it did */
 };
-
-/* Whether the tombstone was written because an access token was revoked. Unlike a DELETE, a
- * revocation lets the instance register again, with another access token. */
-static bool is_revocation(const struct rf_lease_value *tombstone)
-{
-    return tombstone->reason == RF_REASON_EXPIRED;
-}
-
-static enum rf_member_reason reason_of(const struct rf_lease_record *tombstone)
-{
-    const enum rf_member_reason reason = tombstone->value.reason;
-    return reason == RF_REASON_EXPIRED || reason == RF_REASON_CRASHED ? reason : RF_REASON_STOPPED;
-}
-
-static bool covers(const struct rf_lease_value *tombstone, const struct rf_lease_value *lease)
-{
-    const struct rf_lease *deleted = &tombstone->fields;
-    if (deleted->member.instance != 0) {
-        return deleted->member.instance == lease->fields.member.instance &&
-               (!is_revocation(tombstone) || lease->stamp <= tombstone->stamp);
-    }
-    return !lease->is_numbered && lease->stamp < tombstone->stamp &&
-           (deleted->member.addr == NULL ||
-            strcmp(deleted->member.addr, lease->fields.member.addr) == 0);
-}
-
-const struct rf_lease_record *rf_lease_tombstone(const struct rf_lease_member *member,
-                                                 const struct rf_lease_value *lease)
-{
-    const struct rf_lease_record *first = NULL;
-    for (const struct rf_lease_record *at = member->records; at != NULL; at = at->next) {
-        if (at->value.kind == RF_RECORD_TOMBSTONE && covers(&at->value, lease) &&
-            (first == NULL || at->value.stamp < first->value.stamp)) {
-            first = at;
-        }
-    }
-    return first;
-}
-
-bool rf_lease_is_live(const struct rf_lease_record *record)
-{
-    return record->value.kind == RF_RECORD_LEASE && !record->value.is_ended &&
-           record->value.fields.member.ttl_s > record->table->lapsed_s &&
-           rf_lease_tombstone(record->member, &record->value) == NULL;
-}
-
-bool rf_lease_is_greater(const struct rf_lease_record *a, const struct rf_lease_record *b)
-{
-    if (b == NULL) {
-        return true;
-    }
-    if (a->value.fields.member.instance != b->value.fields.member.instance) {
-        return a->value.fields.member.instance > b->value.fields.member.instance;
-    }
-    if (a->value.stamp != b->value.stamp) {
-        return a->value.stamp > b->value.stamp;
-    }
-    return a->table != NULL && (b->table == NULL || a->table->run > b->table->run);
-}
 
 static bool is_running(const struct rf_lease_member *member)
 {
     return member->listed != NULL && member->state == RF_MEMBER_ALIVE;
 }
 
-/* ---- which lease is listed ---- */
-
-/* Ends the local leases that a tombstone has deleted. Otherwise such a lease could become live
- * again when the tombstone is purged. */
-static void end_deleted(struct rf_leases *leases, struct rf_lease_member *member)
+static uint64_t instance_of(const struct rf_lease_record *record)
 {
-    for (struct rf_lease_record *at = member->records; at != NULL; at = at->next) {
+    return record->value.fields.member.instance;
+}
+
+/* ---- tombstones ---- */
+
+static bool covers(const struct rf_lease_value *tombstone, const struct rf_lease_value *value)
+{
+    const struct rf_lease *end = &tombstone->fields;
+    if (tombstone->kind == RF_RECORD_REVOCATION) {
+        return value->kind != RF_RECORD_REVOCATION && value->stamp <= tombstone->stamp &&
+               rf_text_is_equal(end->token, value->fields.token);
+    }
+    if (value->kind != RF_RECORD_LEASE || !rf_lease_is_deleted_by(&end->member, &value->fields)) {
+        return false;
+    }
+    return tombstone->kind == RF_RECORD_CRASH
+               ? value->fields.sequence <= end->sequence
+               : end->member.instance != 0 || value->stamp < tombstone->stamp;
+}
+
+/* Returns a tombstone that covers `record`, or NULL. The first deletion is preferred, because a
+ * client that stops may close its connection before its DELETE arrives. */
+static const struct rf_lease_value *find_tombstone(const struct rf_lease_record *record)
+{
+    const struct rf_lease_value *first = NULL;
+    RF_LEASE_RECORD_EACH(at, record->member) {
+        const struct rf_lease_value *value = &at->value;
+        if (rf_lease_is_tombstone(value) && covers(value, &record->value) &&
+            (first == NULL || value->kind < first->kind ||
+             (value->kind == first->kind && value->stamp < first->stamp))) {
+            first = value;
+        }
+    }
+    return first;
+}
+
+/* Ends the other leases of a crashed instance, such as those in the tables of stopped registries.
+ * If memory is short, they last until they expire. */
+static void report_crash(struct rf_leases *leases, struct rf_lease_record *own)
+{
+    const struct rf_lease_value crash = {
+        .kind = RF_RECORD_CRASH,
+        .fields = {.member = {.instance = instance_of(own), .reason = RF_REASON_CRASHED},
+                   .sequence = own->received_sequence,
+                   .token = own->value.fields.token},
+        .stamp = rf_lease_stamp(leases),
+    };
+    (void)rf_lease_put_tombstone(leases, own->member, crash);
+    own->is_refused = false;
+}
+
+/* Removes the tombstones of revoked tokens, and ends the local leases that a tombstone covers.
+ * Otherwise these records would apply again when the covering tombstone is purged. */
+static void apply_tombstones(struct rf_leases *leases, struct rf_lease_member *member)
+{
+    for (struct rf_lease_record *at = member->records, *next; at != NULL; at = next) {
+        next = at->next;
+        if (rf_lease_is_tombstone(&at->value) && find_tombstone(at) != NULL) {
+            rf_lease_record_remove(leases, at);
+        }
+    }
+    RF_LEASE_RECORD_EACH(at, member) {
+        if (at->is_refused && at->value.is_ended) {
+            report_crash(leases, at);
+        }
         if (at->table == leases->own && at->value.kind == RF_RECORD_LEASE && !at->value.is_ended) {
-            const struct rf_lease_record *tombstone = rf_lease_tombstone(member, &at->value);
+            const struct rf_lease_value *tombstone = find_tombstone(at);
             if (tombstone != NULL) {
-                rf_lease_record_end(leases, at, reason_of(tombstone), tombstone->value.since_ms);
+                at->is_refused = false;
+                rf_lease_record_end(leases, at, tombstone->fields.member.reason,
+                                    tombstone->fields.member.since_ms);
             }
         }
     }
 }
 
-static struct verdict departure(const struct rf_leases *leases, struct rf_lease_record *record)
+/* ---- which lease is listed ---- */
+
+static bool is_live(const struct rf_lease_record *record)
 {
-    const struct rf_lease_member *member = record->member;
-    const struct rf_lease_record *tombstone = rf_lease_tombstone(member, &record->value);
-    struct verdict verdict = {.record = record, .reason = RF_REASON_EXPIRED};
-    if (tombstone != NULL) {
-        verdict.reason = reason_of(tombstone);
-        verdict.since_ms = tombstone->value.since_ms;
-    } else if (record->value.is_ended) {
-        verdict.reason = record->value.reason;
-        verdict.since_ms = record->value.since_ms;
-    } else { /* the lease has expired, because the registry that wrote it is silent */
-        verdict.since_ms = member->listed == record && !is_running(member)
+    return record->value.kind == RF_RECORD_LEASE && !record->value.is_ended &&
+           record->value.fields.member.ttl_s > record->table->lapsed_s &&
+           find_tombstone(record) == NULL;
+}
+
+/* Orders two leases that are in tables. The client's sequence counts before any registry's clock.
+ * `b` may be NULL. */
+static bool is_newer(const struct rf_lease_record *a, const struct rf_lease_record *b)
+{
+    if (b == NULL || instance_of(a) != instance_of(b)) {
+        return b == NULL || instance_of(a) > instance_of(b);
+    }
+    if (a->value.fields.sequence != b->value.fields.sequence) {
+        return a->value.fields.sequence > b->value.fields.sequence;
+    }
+    return a->value.stamp != b->value.stamp ? a->value.stamp > b->value.stamp
+                                            : a->table->run > b->table->run;
+}
+
+static void mark_newest(const struct rf_lease_member *member)
+{
+    RF_LEASE_RECORD_EACH(at, member) {
+        at->is_newest = is_live(at);
+        for (struct rf_lease_record *other = member->records; at->is_newest && other != at;
+             other = other->next) {
+            if (other->is_newest && instance_of(other) == instance_of(at)) {
+                other->is_newest = is_newer(other, at);
+                at->is_newest = !other->is_newest;
+            }
+        }
+    }
+}
+
+static uint64_t rank_of(const struct rf_lease_record *lease)
+{
+    return lease != NULL ? rf_lease_rank(&lease->value.fields.member, lease->is_waiting) : 0;
+}
+
+static bool is_displaced(const struct rf_lease_record *lease)
+{
+    RF_LEASE_RECORD_EACH(at, lease->member) {
+        if (at->is_newest && rf_lease_displaces(&at->value.fields, &lease->value.fields)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns the verdict for a member that has no live lease. It shows the instance that was listed
+ * last, or else the greatest. */
+static struct verdict departure(const struct rf_leases *leases,
+                                const struct rf_lease_member *member)
+{
+    struct rf_lease_record *greatest = NULL;
+    struct rf_lease_record *last = NULL;
+    RF_LEASE_RECORD_EACH(at, member) {
+        if (at->value.kind == RF_RECORD_LEASE &&
+            at->table->lapsed_s < at->value.fields.member.ttl_s + RF_LEASES_DEPARTED_S) {
+            greatest = is_newer(at, greatest) ? at : greatest;
+            if (member->listed != NULL && instance_of(at) == instance_of(member->listed)) {
+                last = is_newer(at, last) ? at : last;
+            }
+        }
+    }
+    struct verdict verdict = {.record = last != NULL ? last : greatest};
+    if (verdict.record == NULL) {
+        return verdict;
+    }
+    const struct rf_lease_value *end = find_tombstone(verdict.record);
+    if (verdict.record->value.is_ended && (end == NULL || end->kind == RF_RECORD_REVOCATION)) {
+        end = &verdict.record->value;
+    }
+    if (end != NULL) {
+        verdict.reason = end->fields.member.reason;
+        verdict.since_ms = end->fields.member.since_ms;
+    } else { /* the registry that wrote the lease is silent */
+        verdict.reason = RF_REASON_EXPIRED;
+        verdict.since_ms = member->listed == verdict.record && !is_running(member)
                                ? member->since_ms
                                : leases->time.wall_us / 1000;
     }
@@ -123,12 +195,12 @@ static struct verdict departure(const struct rf_leases *leases, struct rf_lease_
     return verdict;
 }
 
-/* Whether a member stays listed as running although it has no live lease. The member may be
- * renewing its lease at a registry that this one cannot hear. So an expiry counts only after this
- * registry has been in contact with a majority, or reachable by members, for the member's TTL
- * (clamped to 3..60 s). `departed` is the verdict that applies if the member is not kept. */
+/* Whether the listed instance stays listed although it has no live lease. It may be renewing its
+ * lease at a registry that this one cannot hear. So an expiry counts only after this registry has
+ * been in contact with a majority, or reachable by members, for the member's TTL (clamped to
+ * 3..60 s). `live` is the lease that would be listed otherwise, or NULL. */
 static bool must_keep(const struct rf_leases *leases, const struct rf_lease_member *member,
-                      const struct verdict *departed)
+                      const struct rf_lease_record *live)
 {
     const struct rf_lease_record *listed = member->listed;
     if (!is_running(member) ||
@@ -138,107 +210,126 @@ static bool must_keep(const struct rf_leases *leases, const struct rf_lease_memb
     /* A TTL of 0 marks a gossip member that was restored from disk. Tombstones do not apply to
      * it. */
     if (listed->value.fields.member.ttl_s == 0) {
-        return leases->is_cut_off;
+        return live == NULL && leases->is_cut_off;
     }
-    if (rf_lease_tombstone(member, &listed->value) != NULL) {
-        return false;
+    RF_LEASE_RECORD_EACH(at, member) {
+        const bool is_same =
+            instance_of(at) == instance_of(listed) ||
+            rf_text_is_equal(at->value.fields.member.addr, listed->value.fields.member.addr);
+        const bool is_successor = at->value.kind == RF_RECORD_LEASE &&
+                                  rank_of(at) >= rank_of(listed) &&
+                                  at->value.stamp >= listed->value.stamp;
+        if ((is_same && at->is_newest) || (is_successor && find_tombstone(at) != NULL)) {
+            return false;
+        }
     }
-    return departed->record == NULL || departed->reason == RF_REASON_EXPIRED ||
-           departed->record->value.fields.member.instance < listed->value.fields.member.instance ||
-           departed->record->value.stamp < listed->value.stamp;
+    return rank_of(listed) > rank_of(live) && find_tombstone(listed) == NULL;
 }
 
 static struct verdict decide(const struct rf_leases *leases, const struct rf_lease_member *member)
 {
     struct rf_lease_record *live = NULL;
-    struct rf_lease_record *ended = NULL;
-    for (struct rf_lease_record *at = member->records; at != NULL; at = at->next) {
-        if (rf_lease_is_live(at)) {
-            live = rf_lease_is_greater(at, live) ? at : live;
-        } else if (at->value.kind == RF_RECORD_LEASE &&
-                   at->table->lapsed_s < at->value.fields.member.ttl_s + RF_LEASES_DEPARTED_S) {
-            ended = rf_lease_is_greater(at, ended) ? at : ended;
+    RF_LEASE_RECORD_EACH(at, member) {
+        if (at->is_newest && rank_of(at) > rank_of(live) && !is_displaced(at)) {
+            live = at;
         }
     }
-    if (live != NULL) {
-        return (struct verdict){live,  RF_MEMBER_ALIVE, live->value.reason, live->value.since_ms,
-                                false, RF_FAILURE_ERROR};
+    if (must_keep(leases, member, live)) {
+        return (struct verdict){member->listed, RF_MEMBER_ALIVE, member->reason, member->since_ms,
+                                true};
     }
-    const struct verdict departed = ended != NULL ? departure(leases, ended) : (struct verdict){0};
-    return must_keep(leases, member, &departed)
-               ? (struct verdict){member->listed, RF_MEMBER_ALIVE, member->reason, member->since_ms,
-                                  true,           member->failure}
-               : departed;
+    return live == NULL ? departure(leases, member)
+                        : (struct verdict){live, RF_MEMBER_ALIVE, live->value.fields.member.reason,
+                                           live->value.fields.member.since_ms, false};
 }
 
 /* ---- health ---- */
-
-static bool is_checked(const struct verdict *verdict)
-{
-    return verdict->record != NULL && verdict->state == RF_MEMBER_ALIVE && !verdict->is_kept &&
-           verdict->record->value.fields.check != NULL;
-}
 
 /* Whether any record shows that the lease's instance has passed a health check at the lease's
  * address. If the client chose no instance number, a pass that is recorded in any live lease with
  * that address counts too. That client can have several numbers, because a registry that has not
  * yet copied its lease assigns a new number. */
-static bool has_passed(const struct rf_lease_member *member, const struct rf_lease_value *lease)
+static bool has_passed(const struct rf_lease_member *member, const struct rf_lease *lease)
 {
-    for (const struct rf_lease_record *at = member->records; at != NULL; at = at->next) {
+    RF_LEASE_RECORD_EACH(at, member) {
         const struct rf_lease_value *value = &at->value;
-        const bool is_same = value->fields.member.instance == lease->fields.member.instance ||
+        const bool is_same = instance_of(at) == lease->member.instance ||
                              (value->kind == RF_RECORD_LEASE && !lease->is_numbered);
-        if (is_same && rf_text_is_equal(value->fields.member.addr, lease->fields.member.addr) &&
+        if (is_same && rf_text_is_equal(value->fields.member.addr, lease->member.addr) &&
             (value->kind == RF_RECORD_CHECK
                  ? value->has_passed && !value->is_ended
-                 : value->fields.check != NULL && !value->awaits_check && rf_lease_is_live(at))) {
+                 : value->fields.check != NULL && !at->is_waiting && is_live(at))) {
             return true;
         }
     }
-    return false;
+    /* The records that showed the pass to the previous merge may have been replaced since. */
+    return is_running(member) && !member->is_waiting &&
+           member->listed->value.fields.check != NULL &&
+           rf_lease_is_same_target(&member->listed->value.fields, lease);
 }
 
-/* Whether the previous merge already found that this instance has passed its check. This covers a
- * gap in has_passed. A pass is first recorded in a check result. Then `awaits_check` is cleared in
- * the lease, and the check result is ended. If those two updates arrive here in reverse order, no
- * record shows the pass in between. */
-static bool was_seen_passing(const struct rf_lease_member *member,
-                             const struct rf_lease_value *lease)
-{
-    const struct rf_lease_value *listed = is_running(member) ? &member->listed->value : NULL;
-    return listed != NULL && listed->awaits_check && member->failure != RF_FAILURE_NEVER_PASSED &&
-           listed->fields.member.instance == lease->fields.member.instance &&
-           strcmp(listed->fields.member.addr, lease->fields.member.addr) == 0;
-}
-
-/* Clears `awaits_check` in the local leases whose health check has passed. The lease itself then
- * records the pass. So the pass stays known even if the registry that ran the check goes away,
- * together with its check result. */
+/* Notes which leases have passed their first check. A local lease then records that itself. So the
+ * pass stays known even if the registry that ran the check goes away, together with its result. */
 static void note_passes(struct rf_leases *leases, const struct rf_lease_member *member)
 {
-    for (struct rf_lease_record *at = member->records; at != NULL; at = at->next) {
-        if (at->table == leases->own && at->value.awaits_check && !at->value.is_ended &&
-            has_passed(member, &at->value)) {
-            at->value.awaits_check = false;
-            rf_lease_record_republish(leases, at);
+    RF_LEASE_RECORD_EACH(at, member) {
+        if (at->is_waiting && !at->value.is_ended && has_passed(member, &at->value.fields)) {
+            at->is_waiting = false;
+            if (at->table == leases->own) {
+                at->value.fields.awaits_check = false;
+                rf_lease_record_republish(leases, at);
+            }
         }
     }
 }
 
-/* Ends this registry's check result in two cases: the instance is no longer checked, or the result
- * is a pass and `awaits_check` is already cleared in the listed lease. */
-static void end_own_check(struct rf_leases *leases, const struct rf_lease_member *member,
-                          const struct verdict *verdict)
+const struct rf_lease_record *rf_lease_find_checked(const struct rf_lease_member *member,
+                                                    const struct rf_lease *about)
 {
-    const struct rf_lease_value key = {.kind = RF_RECORD_CHECK};
-    struct rf_lease_record *own = rf_lease_record_find(member, leases->own, &key);
-    if (own != NULL && !own->value.is_ended &&
-        (!is_checked(verdict) ||
-         own->value.fields.member.instance != verdict->record->value.fields.member.instance ||
-         (own->value.failures == RF_LEASE_CHECK_PASSES && !verdict->record->value.awaits_check))) {
-        rf_lease_record_end(leases, own, RF_REASON_RECOVERED, 0);
+    RF_LEASE_RECORD_EACH(at, member) {
+        if (at->is_newest && at->value.fields.check != NULL &&
+            rf_lease_is_same_target(&at->value.fields, about)) {
+            return at;
+        }
     }
+    return NULL;
+}
+
+struct rf_lease_record *rf_lease_put_check(struct rf_leases *leases, const struct rf_lease *lease,
+                                           const struct rf_lease_check_result *result)
+{
+    const struct rf_lease_value value = {
+        .kind = RF_RECORD_CHECK,
+        .fields.member = {.group = lease->member.group,
+                          .id = lease->member.id,
+                          .instance = lease->member.instance,
+                          .addr = lease->member.addr,
+                          .output = result->output,
+                          .failure = result->is_timeout ? RF_FAILURE_TIMEOUT : RF_FAILURE_ERROR},
+        .stamp = rf_lease_stamp(leases),
+        .failures = (uint8_t)result->state,
+        .has_passed = result->has_passed,
+    };
+    return rf_lease_record_put(leases, leases->own, &value, leases->own->version + 1, 0);
+}
+
+/* Updates the list of checked members. Ends a check result of this registry if its instance is no
+ * longer checked, or if it is a pass that the lease already records. */
+static void update_checks(struct rf_leases *leases, struct rf_lease_member *member)
+{
+    bool is_checked = false;
+    RF_LEASE_RECORD_EACH(at, member) {
+        is_checked |= at->is_newest && at->value.fields.check != NULL;
+        if (at->table == leases->own && at->value.kind == RF_RECORD_CHECK && !at->value.is_ended) {
+            const struct rf_lease_record *lease = rf_lease_find_checked(member, &at->value.fields);
+            if (lease == NULL || (at->value.failures == RF_LEASE_CHECK_PASSES &&
+                                  !lease->value.fields.awaits_check)) {
+                rf_lease_record_end(leases, at, RF_REASON_RECOVERED, 0);
+            }
+        }
+    }
+    leases->checks_version += member->checked.is_linked || is_checked;
+    rf_lease_link_set(&leases->checked, &member->checked, is_checked);
 }
 
 /* Keeps an unhealthy member unhealthy when it gets a live lease again. While the member was listed
@@ -247,32 +338,22 @@ static void end_own_check(struct rf_leases *leases, const struct rf_lease_member
  * NULL if none is needed or an allocation failed. */
 static struct rf_lease_record *resume_own_check(struct rf_leases *leases,
                                                 const struct rf_lease_member *member,
-                                                const struct verdict *verdict)
+                                                const struct rf_lease *lease)
 {
-    if (!member->kept.is_linked || !is_checked(verdict)) {
+    if (!member->kept.is_linked || lease->check == NULL || lease->awaits_check) {
         return NULL;
     }
-    const struct rf_lease_value *lease = &verdict->record->value;
-    const struct rf_lease *kept = &member->listed->value.fields;
-    const struct rf_lease *last = member->failed != NULL ? &member->failed->value.fields : kept;
-    if ((member->failed == NULL &&
-         (!kept->member.is_unhealthy || lease->fields.member.is_unhealthy)) ||
-        lease->awaits_check || strcmp(kept->member.addr, lease->fields.member.addr) != 0) {
+    const struct rf_member *kept = &member->listed->value.fields.member;
+    const struct rf_member *last =
+        member->failed != NULL ? &member->failed->value.fields.member : kept;
+    if ((member->failed == NULL && (!kept->is_unhealthy || lease->member.is_unhealthy)) ||
+        strcmp(kept->addr, lease->member.addr) != 0) {
         return NULL;
     }
-    const struct rf_lease_value value = {
-        .kind = RF_RECORD_CHECK,
-        .fields = {.member.group = kept->member.group,
-                   .member.id = kept->member.id,
-                   .member.instance = lease->fields.member.instance,
-                   .member.addr = kept->member.addr,
-                   .member.output = last->member.output,
-                   .member.failure = last->member.failure == RF_FAILURE_TIMEOUT ? RF_FAILURE_TIMEOUT
-                                                                                : RF_FAILURE_ERROR},
-        .stamp = rf_lease_stamp(leases),
-        .failures = RF_LEASE_CHECK_FAILS,
-    };
-    return rf_lease_record_put(leases, leases->own, &value, leases->own->version + 1, 0);
+    const struct rf_lease_check_result result = {.state = RF_LEASE_CHECK_FAILS,
+                                                 .is_timeout = last->failure == RF_FAILURE_TIMEOUT,
+                                                 .output = last->output};
+    return rf_lease_put_check(leases, lease, &result);
 }
 
 static bool is_better_witness(const struct rf_lease_value *a, const struct rf_lease_value *b)
@@ -282,29 +363,36 @@ static bool is_better_witness(const struct rf_lease_value *a, const struct rf_le
                : a->stamp < b->stamp;
 }
 
-/* If more than half of the registries with a recent heartbeat report a failed check, returns one of
- * those results. Otherwise returns NULL. The returned result is a timeout only if all of the
- * failures are timeouts. */
+/* Returns a failed check result if the registries with a recent heartbeat make `lease` unhealthy,
+ * and otherwise NULL. It is a timeout only if all of the failures are timeouts. `before` is the
+ * previous result of this function. */
 static struct rf_lease_record *vote(const struct rf_leases *leases,
-                                    const struct rf_lease_member *member, uint64_t instance)
+                                    const struct rf_lease_record *lease,
+                                    struct rf_lease_record *before)
 {
     struct rf_lease_record *first = NULL;
-    uint32_t count = 0;
-    for (struct rf_lease_record *at = member->records; at != NULL; at = at->next) {
-        if (at->value.failures == RF_LEASE_CHECK_FAILS && at->table->is_heard &&
-            at->value.fields.member.instance == instance) {
-            first = first == NULL || is_better_witness(&at->value, &first->value) ? at : first;
-            count++;
+    size_t failures = 0;
+    size_t passes = leases->heard_count;
+    RF_LEASE_RECORD_EACH(at, lease->member) {
+        if (at->table->is_heard &&
+            rf_lease_is_same_target(&at->value.fields, &lease->value.fields)) {
+            passes -= at->value.failures != RF_LEASE_CHECK_PASSES;
+            if (at->value.failures == RF_LEASE_CHECK_FAILS) {
+                first = first == NULL || is_better_witness(&at->value, &first->value) ? at : first;
+                failures++;
+            }
         }
     }
-    return 2 * count > leases->heard_count ? first : NULL;
+    if (!rf_lease_is_failing(before != NULL, failures, passes, leases->heard_count)) {
+        return NULL;
+    }
+    return first != NULL ? first : before;
 }
 
-/* Returns the check result that makes the member unhealthy, or NULL. Updates `failure`, `reason`
- * and `since_ms` in `verdict`. `resumed` is the result of resume_own_check. */
-static struct rf_lease_record *judge_health(const struct rf_leases *leases,
+/* Returns the check result that makes the member unhealthy, or NULL. Updates `reason` and
+ * `since_ms` in `verdict`. */
+static struct rf_lease_record *judge_health(struct rf_leases *leases,
                                             const struct rf_lease_member *member,
-                                            struct rf_lease_record *resumed,
                                             struct verdict *verdict)
 {
     if (verdict->is_kept) {
@@ -313,18 +401,14 @@ static struct rf_lease_record *judge_health(const struct rf_leases *leases,
     if (verdict->record == NULL || verdict->state != RF_MEMBER_ALIVE) {
         return NULL;
     }
-    const uint64_t instance = verdict->record->value.fields.member.instance;
+    const struct rf_lease *lease = &verdict->record->value.fields;
     const bool is_same =
-        is_running(member) && member->listed->value.fields.member.instance == instance;
+        is_running(member) && rf_lease_is_same_target(&member->listed->value.fields, lease);
+    struct rf_lease_record *resumed = resume_own_check(leases, member, lease);
     struct rf_lease_record *before = resumed == NULL && is_same ? member->failed : resumed;
     struct rf_lease_record *failed = NULL;
-    if (is_checked(verdict)) {
-        failed = leases->is_cut_off ? before : vote(leases, member, instance);
-        const struct rf_lease_value *lease = &verdict->record->value;
-        verdict->failure = failed != NULL ? failed->value.fields.member.failure : RF_FAILURE_ERROR;
-        if (lease->awaits_check && !has_passed(member, lease) && !was_seen_passing(member, lease)) {
-            verdict->failure = RF_FAILURE_NEVER_PASSED;
-        }
+    if (lease->check != NULL) {
+        failed = leases->is_cut_off ? before : vote(leases, verdict->record, before);
     }
     if ((failed != NULL) != (before != NULL)) {
         verdict->reason = failed != NULL ? RF_REASON_CHECK_FAILED : RF_REASON_RECOVERED;
@@ -342,36 +426,18 @@ static struct rf_lease_record *judge_health(const struct rf_leases *leases,
 
 /* ---- quotas ---- */
 
-/* Whether another table has a newer live lease of the same instance as `record`. */
-static bool is_outdated(const struct rf_lease_record *record)
-{
-    for (const struct rf_lease_record *at = record->member->records; at != NULL; at = at->next) {
-        if (at->value.fields.member.instance == record->value.fields.member.instance &&
-            at->value.stamp > record->value.stamp && rf_lease_is_live(at)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Counts the member toward the quota of the access token that wrote its latest lease. The token is
- * charged for the live instance with the most ring points, because any live instance can become the
- * listed one without another write, and so without a quota check. */
 static void charge(struct rf_leases *leases, struct rf_lease_member *member)
 {
-    const struct rf_lease_value *last = NULL;
-    uint32_t points = 0;
-    for (const struct rf_lease_record *at = member->records; at != NULL; at = at->next) {
-        const struct rf_lease_value *value = &at->value;
-        if (value->fields.token != NULL && rf_lease_is_live(at) && !is_outdated(at)) {
-            last = last == NULL || value->stamp > last->stamp ? value : last;
-            points = value->fields.points > points ? value->fields.points : points;
+    rf_lease_charge_clear(&leases->accounts, &member->charges);
+    RF_LEASE_RECORD_EACH(at, member) {
+        if (at->is_newest) {
+            rf_lease_charge_add(&leases->accounts, &member->charges, &at->value.fields, false);
         }
     }
-    const bool is_departed = last == NULL && member->listed != NULL;
-    last = is_departed ? &member->listed->value : last;
-    rf_lease_charge_set(&leases->accounts, &member->charge,
-                        last != NULL ? last->fields.token : NULL, points, is_departed);
+    if (member->charges == NULL && member->listed != NULL) {
+        rf_lease_charge_add(&leases->accounts, &member->charges, &member->listed->value.fields,
+                            true);
+    }
 }
 
 /* ---- the view ---- */
@@ -397,8 +463,9 @@ static void count_running(struct rf_leases *leases, const struct rf_lease_member
 static void list(struct rf_leases *leases, struct rf_lease_member *member,
                  const struct verdict *verdict, struct rf_lease_record *failed)
 {
+    const bool is_waiting = verdict->record != NULL && verdict->record->is_waiting;
     if (verdict->record != member->listed || failed != member->failed ||
-        verdict->failure != member->failure ||
+        is_waiting != member->is_waiting ||
         (verdict->record != NULL &&
          (verdict->state != member->state || verdict->reason != member->reason ||
           verdict->since_ms != member->since_ms))) {
@@ -407,13 +474,11 @@ static void list(struct rf_leases *leases, struct rf_lease_member *member,
     count_running(leases, member, -1);
     replace(&member->listed, verdict->record);
     replace(&member->failed, failed);
-    member->failure = verdict->failure;
+    member->is_waiting = is_waiting;
     member->state = verdict->state;
     member->reason = verdict->reason;
     member->since_ms = verdict->since_ms;
     count_running(leases, member, +1);
-    leases->checks_version += member->checked.is_linked || is_checked(verdict);
-    rf_lease_link_set(&leases->checked, &member->checked, is_checked(verdict));
     rf_lease_link_set(&leases->kept, &member->kept, verdict->is_kept);
 }
 
@@ -421,12 +486,12 @@ void rf_lease_merge(struct rf_leases *leases)
 {
     struct rf_lease_member *member;
     while ((member = RF_LIST_FIRST(&leases->dirty, struct rf_lease_member, dirty.link)) != NULL) {
-        end_deleted(leases, member);
+        apply_tombstones(leases, member);
+        mark_newest(member);
         note_passes(leases, member);
+        update_checks(leases, member);
         struct verdict verdict = decide(leases, member);
-        end_own_check(leases, member, &verdict);
-        struct rf_lease_record *resumed = resume_own_check(leases, member, &verdict);
-        struct rf_lease_record *failed = judge_health(leases, member, resumed, &verdict);
+        struct rf_lease_record *failed = judge_health(leases, member, &verdict);
         list(leases, member, &verdict, failed);
         charge(leases, member);
         rf_lease_link_set(&leases->dirty, &member->dirty, false);
@@ -436,32 +501,10 @@ void rf_lease_merge(struct rf_leases *leases)
 
 void rf_lease_keep(struct rf_leases *leases, struct rf_lease_record *record)
 {
-    const struct verdict verdict = {
-        record, RF_MEMBER_ALIVE, record->value.reason, record->value.since_ms,
-        true,   RF_FAILURE_ERROR};
+    const struct verdict verdict = {record, RF_MEMBER_ALIVE, record->value.fields.member.reason,
+                                    record->value.fields.member.since_ms, true};
     list(leases, record->member, &verdict, NULL);
     rf_lease_record_unref(record);
-}
-
-/* Combines the registries' check result with the health that the client reports itself. */
-static void view_health(const struct rf_lease_member *member, struct rf_lease_view *view)
-{
-    const struct rf_lease *lease = view->lease;
-    const bool is_waiting = member->failure == RF_FAILURE_NEVER_PASSED;
-    if (lease->member.is_unhealthy) {
-        view->failure = lease->member.failure;
-        view->output = lease->member.output;
-    } else if (is_waiting) {
-        view->output = RF_LEASE_UNCHECKED_TEXT;
-    }
-    if (member->failed != NULL) {
-        view->output = member->failed->value.fields.member.output;
-    }
-    if (is_waiting || (member->failed != NULL && (!lease->member.is_unhealthy ||
-                                                  lease->member.failure == RF_FAILURE_TIMEOUT))) {
-        view->failure = member->failure;
-    }
-    view->is_unhealthy = lease->member.is_unhealthy || is_waiting || member->failed != NULL;
 }
 
 static struct rf_lease_view view_of(const struct rf_lease_member *member)
@@ -476,12 +519,15 @@ static struct rf_lease_view view_of(const struct rf_lease_member *member)
     view.since_ms = member->since_ms;
     view.is_kept = member->kept.is_linked;
     if (is_running(member)) {
-        view_health(member, &view);
-    } else {
-        const struct rf_lease_record *tombstone =
-            rf_lease_tombstone(member, &member->listed->value);
-        view.output =
-            tombstone != NULL && is_revocation(&tombstone->value) ? RF_LEASE_REVOKED_TEXT : NULL;
+        struct rf_member health = view.lease->member;
+        rf_lease_add_check(&health,
+                           member->failed != NULL ? &member->failed->value.fields.member : NULL,
+                           member->is_waiting);
+        view.is_unhealthy = health.is_unhealthy;
+        view.failure = health.is_unhealthy ? health.failure : RF_FAILURE_ERROR;
+        view.output = health.output;
+    } else if (member->reason == RF_REASON_EXPIRED && find_tombstone(member->listed) != NULL) {
+        view.output = RF_LEASE_REVOKED_TEXT;
     }
     return view;
 }

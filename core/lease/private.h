@@ -35,30 +35,33 @@ enum {
 };
 
 /* These values are sent to peers. */
-enum rf_lease_kind { RF_RECORD_LEASE, RF_RECORD_TOMBSTONE, RF_RECORD_CHECK };
+enum rf_lease_kind {
+    RF_RECORD_LEASE,
+    RF_RECORD_CHECK, /* has `instance`, `addr`, `output` and `failure` */
+    /* The other kinds are tombstones. They have the `token` that caused them. */
+    RF_RECORD_DELETION,   /* covers `instance`, or earlier unnumbered leases at `addr` */
+    RF_RECORD_CRASH,      /* covers `instance` up to `sequence` */
+    RF_RECORD_REVOCATION, /* covers the leases and other tombstones of `token`, up to `stamp` */
+};
 
 /* The part of a record that is copied to peers. */
 struct rf_lease_value {
     enum rf_lease_kind kind;
-    /* Besides the group and the id, a tombstone sets at most `instance` or `addr`. A check result
-     * sets `instance`, `addr`, `output` and `failure`. */
     struct rf_lease fields;
     uint64_t stamp;
-    uint64_t since_ms;
-    /* In a tombstone, RF_REASON_EXPIRED means that the lease's access token was revoked.
-     * RF_REASON_CRASHED means that the DELETE reported a crash. */
-    enum rf_member_reason reason;
-    bool is_numbered; /* the client chose the instance number */
     /* The lease or check result no longer applies. The record remains for a while, so that peers
      * learn of its end, and so that a lease's member can be listed as left or failed. */
     bool is_ended;
-    /* Used in leases. The registry that wrote the lease has not yet seen the health check pass. */
-    bool awaits_check;
     /* Used in check results. The check has passed, so registries may clear `awaits_check` in their
      * leases of this instance. */
     bool has_passed;
     uint8_t failures; /* in a check result: an enum rf_lease_check_state */
 };
+
+static inline bool rf_lease_is_tombstone(const struct rf_lease_value *value)
+{
+    return value->kind >= RF_RECORD_DELETION;
+}
 
 struct rf_lease_record {
     struct rf_lease_value value;
@@ -74,9 +77,13 @@ struct rf_lease_record {
     /* For a local lease that has not ended, this is its expiry time. For any other record, it is
      * the time at which the record is purged. 0 means never. */
     uint64_t deadline_ns;
-    uint64_t renewed_ns; /* when a local lease was last renewed */
-    /* The member's address refused a connection, so this local lease expires as crashed. */
+    uint64_t received_sequence; /* of the last write of a local lease, which may be a renewal */
+    /* The member's address refused a connection, so this local lease expires as crashed. The merge
+     * then writes a tombstone. */
     bool is_refused;
+    /* The merge sets these two. */
+    bool is_newest;  /* it is the newest live lease of its instance */
+    bool is_waiting; /* it has `awaits_check`, and no record has shown a pass since it arrived */
     struct rf_list *timer_slot; /* NULL: no timer */
     struct rf_list_link timer;
     unsigned refs; /* the table and the view each hold a reference */
@@ -177,18 +184,19 @@ struct rf_lease_member {
     /* The result of the last merge. */
     struct rf_lease_record *listed; /* NULL: not listed */
     struct rf_lease_record *failed; /* the check result that made the member unhealthy, or NULL */
-    /* The kind of failure that `failed` reports. If the member's health check has not passed yet,
-     * this is RF_FAILURE_NEVER_PASSED instead, even if `failed` is NULL. */
-    enum rf_failure failure;
+    bool is_waiting;                /* as in `listed` */
     enum rf_member_state state;
     enum rf_member_reason reason;
     uint64_t since_ms;
 
-    struct rf_lease_charge charge;
+    struct rf_lease_charge *charges;
 
     struct rf_lease_link dirty, changed, kept, checked;
     char id[];
 };
+
+#define RF_LEASE_RECORD_EACH(at, member) \
+    for (struct rf_lease_record *at = (member)->records; (at) != NULL; (at) = (at)->next)
 
 struct rf_lease_stream {
     struct rf_lease_table *table; /* the peer's table; NULL: the stream is closed */
@@ -227,7 +235,7 @@ struct rf_leases {
     struct rf_list dirty;   /* members to merge */
     struct rf_list changed; /* members whose view has changed */
     struct rf_list kept;    /* members that are listed as running without a live lease */
-    struct rf_list checked; /* running members with a health check, except those in `kept` */
+    struct rf_list checked; /* members that have a live lease with a health check */
     uint64_t checks_version;
     size_t running_count;
     /* waits[n] is the number of running members whose wait (clamped TTL) is n seconds. */
@@ -250,7 +258,7 @@ struct rf_leases {
     bool has_majority;
     bool had_majority; /* `has_majority` was true at some time in this run */
     bool was_alone;    /* `alone_ns` has reached 3 s at some time in this run */
-    bool has_renewal;  /* a PUT or RENEW succeeded since the last pause or loss of the majority */
+    bool has_renewal;  /* a PUT succeeded since the last pause or loss of the majority */
     /* This registry hears no majority, and `alone_ns` is below 3 s. The registry's own network may
      * be at fault, so check results do not change the health of members. */
     bool is_cut_off;
@@ -311,6 +319,11 @@ void rf_lease_record_republish(struct rf_leases *leases, struct rf_lease_record 
 void rf_lease_record_end(struct rf_leases *leases, struct rf_lease_record *record,
                          enum rf_member_reason reason, uint64_t since_ms);
 
+/* Adds the member's name and the time to a tombstone, and stores it in the local table. Returns
+ * false if out of memory. */
+bool rf_lease_put_tombstone(struct rf_leases *leases, const struct rf_lease_member *member,
+                            struct rf_lease_value tombstone);
+
 /* Ends or purges the records whose deadline has passed. */
 void rf_lease_timers_run(struct rf_leases *leases);
 
@@ -326,16 +339,13 @@ void rf_lease_tables_age(struct rf_leases *leases);
 
 /* ---- merge.c: the view ---- */
 
-/* Returns the oldest tombstone that deletes `lease`, or NULL. */
-const struct rf_lease_record *rf_lease_tombstone(const struct rf_lease_member *member,
-                                                 const struct rf_lease_value *lease);
+/* Stores this registry's result of checking `lease`. Returns NULL if out of memory. */
+struct rf_lease_record *rf_lease_put_check(struct rf_leases *leases, const struct rf_lease *lease,
+                                           const struct rf_lease_check_result *result);
 
-/* Whether a record is a lease that has not ended, lapsed or been deleted. */
-bool rf_lease_is_live(const struct rf_lease_record *record);
-
-/* Whether lease `a` takes precedence over lease `b`. The greater instance number wins, then the
- * greater stamp, then the greater run number. Returns true if `b` is NULL. */
-bool rf_lease_is_greater(const struct rf_lease_record *a, const struct rf_lease_record *b);
+/* Returns the live lease with a check that has the `instance` and `addr` of `about`, or NULL. */
+const struct rf_lease_record *rf_lease_find_checked(const struct rf_lease_member *member,
+                                                    const struct rf_lease *about);
 
 /* Updates the view of all dirty members. Cannot fail. */
 void rf_lease_merge(struct rf_leases *leases);

@@ -18,34 +18,56 @@ struct rf_lease_account {
     uint64_t points;
 };
 
-static void uncharge(struct rf_lease_accounts *accounts, struct rf_lease_charge *charge)
+struct rf_lease_charge {
+    struct rf_lease_charge *next;
+    struct rf_lease_account *account;
+    uint32_t points;
+    bool is_departed;
+};
+
+void rf_lease_charge_clear(struct rf_lease_accounts *accounts, struct rf_lease_charge **charges)
 {
-    struct rf_lease_account *account = charge->account;
-    if (account == NULL) {
-        return;
-    }
-    account->points -= charge->points;
-    charge->account = NULL;
-    account->members_count -= !charge->is_departed;
-    account->departed_count -= charge->is_departed;
-    if (account->members_count + account->departed_count == 0) {
-        rf_map_delete(&accounts->by_token, account);
+    for (struct rf_lease_charge *charge; (charge = *charges) != NULL; free(charge)) {
+        struct rf_lease_account *account = charge->account;
+        account->points -= charge->points;
+        account->members_count -= !charge->is_departed;
+        account->departed_count -= charge->is_departed;
+        if (account->members_count + account->departed_count == 0) {
+            rf_map_delete(&accounts->by_token, account);
+        }
+        *charges = charge->next;
     }
 }
 
-void rf_lease_charge_set(struct rf_lease_accounts *accounts, struct rf_lease_charge *charge,
-                         const char *token, uint32_t points, bool is_departed)
+static struct rf_lease_charge *find_charge(struct rf_lease_charge *charge, const char *token)
 {
-    uncharge(accounts, charge);
-    charge->account = token != NULL ? rf_map_get(&accounts->by_token,
-                                                 sizeof(struct rf_lease_account), token, NULL)
-                                    : NULL;
-    charge->points = points;
-    charge->is_departed = is_departed;
-    if (charge->account != NULL) {
-        charge->account->members_count += !is_departed;
-        charge->account->departed_count += is_departed;
-        charge->account->points += points;
+    while (charge != NULL && !rf_text_is_equal(charge->account->key.name, token)) {
+        charge = charge->next;
+    }
+    return charge;
+}
+
+void rf_lease_charge_add(struct rf_lease_accounts *accounts, struct rf_lease_charge **charges,
+                         const struct rf_lease *lease, bool is_departed)
+{
+    struct rf_lease_charge *charge = find_charge(*charges, lease->token);
+    if (charge == NULL) {
+        charge = lease->token != NULL ? malloc(sizeof(*charge)) : NULL;
+        struct rf_lease_account *account =
+            charge != NULL ? rf_map_get(&accounts->by_token, sizeof(*account), lease->token, NULL)
+                           : NULL;
+        if (account == NULL) {
+            free(charge);
+            return;
+        }
+        *charge = (struct rf_lease_charge){*charges, account, 0, is_departed};
+        *charges = charge;
+        account->members_count += !is_departed;
+        account->departed_count += is_departed;
+    }
+    if (!is_departed && lease->points > charge->points) {
+        charge->account->points += lease->points - charge->points;
+        charge->points = lease->points;
     }
 }
 
@@ -58,33 +80,30 @@ static bool asks_for_same_points(const struct rf_lease *a, const struct rf_lease
 }
 
 struct rf_lease_usage rf_lease_usage_of(const struct rf_lease_accounts *accounts,
-                                        const struct rf_lease_charge *charge,
+                                        struct rf_lease_charge *charges,
                                         const struct rf_lease *known,
-                                        const struct rf_lease_request *request)
+                                        const struct rf_lease *request)
 {
-    const struct rf_lease_account *account =
-        rf_map_find(&accounts->by_token, request->lease.token, NULL);
-    const bool is_counted = account != NULL && charge != NULL && charge->account == account;
-    const bool is_own = is_counted && !charge->is_departed;
-    const bool keeps_fields = known != NULL && request->op == RF_LEASE_RENEW;
-    const uint32_t points = keeps_fields ? known->points : request->lease.points;
+    const struct rf_lease_account *account = rf_map_find(&accounts->by_token, request->token, NULL);
+    const struct rf_lease_charge *charge = find_charge(charges, request->token);
+    const uint32_t paid = charge != NULL ? charge->points : 0;
     /* A renewal does not count as growth, even if it has more ring points than before. The points
      * can rise without any change by the client, when the group's placement changes. */
-    const bool is_renewal =
-        keeps_fields || (known != NULL && asks_for_same_points(known, &request->lease));
+    const bool is_renewal = known != NULL && rf_text_is_equal(known->token, request->token) &&
+                            asks_for_same_points(known, request);
     return (struct rf_lease_usage){
-        .members_count = account != NULL ? account->members_count - is_own : 0,
-        .points = account != NULL ? account->points - (is_own ? charge->points : 0) : 0,
-        .departed_count = account != NULL && !is_counted ? account->departed_count : 0,
-        .requested_points = points,
-        .is_growing = !is_own || (points > charge->points && !is_renewal),
+        .members_count = account != NULL ? account->members_count : 0,
+        .points = account != NULL ? account->points : 0,
+        .departed_count = account != NULL && charge == NULL ? account->departed_count : 0,
+        .added_points = !is_renewal && request->points > paid ? request->points - paid : 0,
+        .adds_member = charge == NULL || charge->is_departed,
     };
 }
 
 int rf_lease_check_quota(const struct rf_lease_usage *usage, const char *token,
                          struct rf_quota quota, struct rf_error *err)
 {
-    if (usage->is_growing && usage->members_count >= quota.members) {
+    if (usage->adds_member && usage->members_count >= quota.members) {
         return rf_error_set(err, RF_ELIMIT,
                             "the token '%s' has reached its quota of %u members; deregister one, "
                             "or raise members= in its line of the tokens file",
@@ -99,12 +118,12 @@ int rf_lease_check_quota(const struct rf_lease_usage *usage, const char *token,
                             "file",
                             (unsigned long long)usage->departed_count, token);
     }
-    if (usage->is_growing && quota.points != UINT32_MAX &&
-        usage->points + usage->requested_points > quota.points) {
+    if (usage->added_points > 0 && quota.points != UINT32_MAX &&
+        usage->points + usage->added_points > quota.points) {
         return rf_error_set(err, RF_ELIMIT,
                             "%u more points exceed the quota of the token '%s', which uses %llu of "
                             "%u; lower the weight, or raise points= in its line of the tokens file",
-                            usage->requested_points, token, (unsigned long long)usage->points,
+                            usage->added_points, token, (unsigned long long)usage->points,
                             quota.points);
     }
     return 0;

@@ -18,28 +18,23 @@ struct rf_lease_accounts {
     struct rf_map by_token;
 };
 
-/* A charge is what one member adds to the quota usage of a token. A zeroed charge adds nothing. */
-struct rf_lease_charge {
-    struct rf_lease_account *account;
-    uint32_t points;
-    /* The member has no live lease but is still listed. It counts toward the token's limit on
-     * departed members, not toward its member or point quota. */
-    bool is_departed;
-};
+/* What a member adds to the usage of the tokens that have written its instances. NULL: nothing. */
+struct rf_lease_charge;
 
-/* Charges a member to `token`, and removes its previous charge. If `token` is NULL, or an
- * allocation fails, the member is charged to no token. */
-void rf_lease_charge_set(struct rf_lease_accounts *accounts, struct rf_lease_charge *charge,
-                         const char *token, uint32_t points, bool is_departed);
+/* Charges a member to the token of `lease`, unless it has none or an allocation fails. A token pays
+ * once for a member, with the points of its heaviest instance: any instance can become the listed
+ * one without another write. A departed member counts only toward the limit on those. */
+void rf_lease_charge_add(struct rf_lease_accounts *accounts, struct rf_lease_charge **charges,
+                         const struct rf_lease *lease, bool is_departed);
+void rf_lease_charge_clear(struct rf_lease_accounts *accounts, struct rf_lease_charge **charges);
 
-/* Returns how much of its quota the request's token uses for other members, and what the request
- * would add. `charge` is the current charge of the request's member, or NULL. `known` is the newest
- * live lease of the process (instance) that sent the request, or NULL. It is used to recognize a
- * renewal. */
+/* Returns how much of its quota the request's token uses, and what the request would add. `charges`
+ * are those of the request's member. `known` is the newest live lease of the process (instance)
+ * that sent the request, or NULL. It is used to recognize a renewal. */
 struct rf_lease_usage rf_lease_usage_of(const struct rf_lease_accounts *accounts,
-                                        const struct rf_lease_charge *charge,
+                                        struct rf_lease_charge *charges,
                                         const struct rf_lease *known,
-                                        const struct rf_lease_request *request);
+                                        const struct rf_lease *request);
 
 /* Checks that the request described by `usage` fits in `quota`. Errors: RF_ELIMIT. */
 RF_NODISCARD int rf_lease_check_quota(const struct rf_lease_usage *usage, const char *token,

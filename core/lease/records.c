@@ -11,6 +11,7 @@
 
 #include "core/base/text.h"
 #include "core/lease/private.h"
+#include "core/lease/rules.h"
 
 /* A table that is not fully copied yet is retained for this time after a peer mentioned it.
  * Dropping the table would lose its `cursors`, which record how much of the table each peer has. An
@@ -135,7 +136,8 @@ struct rf_lease_record *rf_lease_record_new(struct rf_lease_member *member,
     if (record == NULL) {
         return NULL;
     }
-    *record = (struct rf_lease_record){.value = *value, .member = member, .refs = 1};
+    *record = (struct rf_lease_record){
+        .value = *value, .member = member, .is_waiting = value->fields.awaits_check, .refs = 1};
     char *at = record->texts;
     rf_fields_put(rf_lease_fields, &fields, &at);
     fields.member.group = member->group->name;
@@ -159,10 +161,9 @@ static bool has_same_key(const struct rf_lease_value *a, const struct rf_lease_v
     if (a->kind != b->kind) {
         return false;
     }
-    return a->kind == RF_RECORD_CHECK ||
-           (a->fields.member.instance == b->fields.member.instance &&
-            (a->fields.member.instance != 0 ||
-             rf_text_is_equal(a->fields.member.addr, b->fields.member.addr)));
+    return rf_lease_is_tombstone(a) ? rf_lease_is_same_target(&a->fields, &b->fields) &&
+                                          rf_text_is_equal(a->fields.token, b->fields.token)
+                                    : a->fields.member.instance == b->fields.member.instance;
 }
 
 struct rf_lease_record *rf_lease_record_find(const struct rf_lease_member *member,
@@ -184,7 +185,7 @@ static bool is_own_lease(const struct rf_leases *leases, const struct rf_lease_r
 
 static bool is_own_tombstone(const struct rf_leases *leases, const struct rf_lease_record *record)
 {
-    return record->table == leases->own && record->value.kind == RF_RECORD_TOMBSTONE;
+    return record->table == leases->own && rf_lease_is_tombstone(&record->value);
 }
 
 void rf_lease_record_set_deadline(struct rf_leases *leases, struct rf_lease_record *record,
@@ -264,11 +265,23 @@ void rf_lease_record_end(struct rf_leases *leases, struct rf_lease_record *recor
     leases->own_leases_count -= is_own_lease(leases, record);
     record->value.is_ended = true;
     record->value.failures = 0;
-    record->value.reason = reason;
-    record->value.since_ms = since_ms;
+    record->value.fields.member.reason = reason;
+    record->value.fields.member.since_ms = since_ms;
     rf_lease_record_republish(leases, record);
     rf_lease_record_set_deadline(leases, record, leases->time.now_ns + RF_LEASES_DEPARTED_S * RF_S);
     rf_lease_link_set(&leases->dirty, &record->member->dirty, true);
+}
+
+bool rf_lease_put_tombstone(struct rf_leases *leases, const struct rf_lease_member *member,
+                            struct rf_lease_value tombstone)
+{
+    tombstone.fields.member.group = member->group->name;
+    tombstone.fields.member.id = member->id;
+    tombstone.fields.member.since_ms = leases->time.wall_us / 1000;
+    const uint64_t deadline_ns =
+        leases->time.now_ns + rf_lease_tombstone_s(member->group->ttl_s) * RF_S;
+    return rf_lease_record_put(leases, leases->own, &tombstone, leases->own->version + 1,
+                               deadline_ns) != NULL;
 }
 
 static void expire(struct rf_leases *leases, struct rf_lease_record *record)

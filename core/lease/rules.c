@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 #include <xxhash.h>
 
 #include "core/base/text.h"
@@ -12,10 +13,63 @@
  * PUT that was still in transit during the DELETE. */
 enum { TOMBSTONE_MARGIN_S = 60 };
 
-bool rf_lease_has_same_points(const struct rf_lease *a, const struct rf_lease *b)
+/* ---- which instance is listed, and its health ---- */
+
+static bool is_ready(const struct rf_member *instance, bool awaits_check)
 {
-    return a->member.has_weight == b->member.has_weight && a->member.weight == b->member.weight &&
-           rf_text_is_equal(a->member.placement, b->member.placement);
+    return !awaits_check &&
+           !(instance->is_unhealthy && instance->failure == RF_FAILURE_NEVER_PASSED);
+}
+
+bool rf_lease_displaces(const struct rf_lease *a, const struct rf_lease *b)
+{
+    return a->member.instance > b->member.instance && strcmp(a->member.addr, b->member.addr) == 0;
+}
+
+uint64_t rf_lease_rank(const struct rf_member *instance, bool awaits_check)
+{
+    return instance->instance + (is_ready(instance, awaits_check) ? RF_LEASE_INSTANCE_MAX : 0);
+}
+
+bool rf_lease_is_same_target(const struct rf_lease *a, const struct rf_lease *b)
+{
+    return a->member.instance == b->member.instance &&
+           rf_text_is_equal(a->member.addr, b->member.addr);
+}
+
+bool rf_lease_is_failing(bool was_failing, size_t failures, size_t passes, size_t count)
+{
+    return was_failing ? 2 * passes < count : 2 * failures > count;
+}
+
+void rf_lease_add_check(struct rf_member *member, const struct rf_member *failed, bool awaits_check)
+{
+    if (failed != NULL) {
+        member->output = failed->output;
+    } else if (!member->is_unhealthy) {
+        member->output = awaits_check ? RF_LEASE_UNCHECKED_TEXT : NULL;
+    }
+    if (awaits_check) {
+        member->failure = RF_FAILURE_NEVER_PASSED;
+    } else if (failed != NULL && (!member->is_unhealthy || member->failure == RF_FAILURE_TIMEOUT)) {
+        member->failure = failed->failure;
+    }
+    member->is_unhealthy |= awaits_check || failed != NULL;
+}
+
+/* ---- writes ---- */
+
+bool rf_lease_is_named(const struct rf_lease *request, const struct rf_lease *lease)
+{
+    return request->member.instance != 0
+               ? request->member.instance == lease->member.instance
+               : lease->sequence == 0 && rf_text_is_equal(request->member.addr, lease->member.addr);
+}
+
+static bool has_same_points(const struct rf_member *a, const struct rf_member *b)
+{
+    return a->has_weight == b->has_weight && a->weight == b->weight &&
+           rf_text_is_equal(a->placement, b->placement);
 }
 
 bool rf_lease_has_same_fields(const struct rf_lease *a, const struct rf_lease *b)
@@ -23,33 +77,97 @@ bool rf_lease_has_same_fields(const struct rf_lease *a, const struct rf_lease *b
     /* The fields that a renewal may change are copied from `a`, so that the comparison ignores
      * them. */
     struct rf_lease other = *b;
-    other.member.instance = a->member.instance;
     other.close_grace_s = a->close_grace_s;
     other.points = a->points;
     other.allows_local = a->check == NULL ? a->allows_local : b->allows_local;
-    return rf_fields_are_equal(rf_lease_fields, RF_FIELD_STORED, a, &other);
+    return a->is_numbered == b->is_numbered &&
+           rf_fields_are_equal(rf_lease_fields, RF_FIELD_STORED, a, &other);
 }
 
-bool rf_lease_new_reason(const struct rf_lease *lease, const struct rf_lease *before,
-                         const struct rf_lease *listed, enum rf_member_reason *ret_reason)
+/* Sets `reason` and `since_ms`, which change only with the instance's state or health. */
+static void set_reason(struct rf_member *member, const struct rf_lease_facts *facts)
 {
-    const bool is_draining = lease->member.weight == 0;
-    if (before != NULL && (before->member.weight == 0) == is_draining &&
-        before->member.is_unhealthy == lease->member.is_unhealthy) {
-        return false;
-    }
-    if (is_draining) {
-        *ret_reason = RF_REASON_DRAINING;
-    } else if (lease->member.is_unhealthy) {
-        *ret_reason = RF_REASON_CHECK_FAILED;
-    } else if (before != NULL) {
-        *ret_reason = before->member.is_unhealthy ? RF_REASON_RECOVERED : RF_REASON_REGISTERED;
+    const struct rf_member *before = facts->known != NULL ? &facts->known->member : NULL;
+    const bool is_draining = member->weight == 0;
+    member->since_ms = facts->now_ms;
+    if (before != NULL && (before->weight == 0) == is_draining &&
+        before->is_unhealthy == member->is_unhealthy) {
+        member->reason = before->reason;
+        member->since_ms = before->since_ms;
+    } else if (is_draining) {
+        member->reason = RF_REASON_DRAINING;
+    } else if (member->is_unhealthy) {
+        member->reason = RF_REASON_CHECK_FAILED;
+    } else if (facts->listed != NULL && facts->listed->member.instance < member->instance) {
+        member->reason = RF_REASON_REPLACED;
     } else {
-        *ret_reason = listed != NULL && listed->member.instance < lease->member.instance
-                          ? RF_REASON_REPLACED
-                          : RF_REASON_REGISTERED;
+        member->reason =
+            before != NULL && before->is_unhealthy ? RF_REASON_RECOVERED : RF_REASON_REGISTERED;
     }
-    return true;
+}
+
+static bool is_outdated(const struct rf_lease *request, const struct rf_lease_facts *facts)
+{
+    return request->sequence < facts->received_sequence ||
+           (facts->known != NULL && request->sequence < facts->known->sequence) ||
+           (facts->crashed_sequence != 0 && request->sequence <= facts->crashed_sequence);
+}
+
+int rf_lease_decide_put(const struct rf_lease *request, const struct rf_lease_facts *facts,
+                        struct rf_lease_decision *ret_decision, struct rf_error *err)
+{
+    if (facts->is_deleted) {
+        return rf_error_set(
+            err, -EIDRM, "instance %llu of member %s was deleted; register with a new instance",
+            (unsigned long long)request->member.instance, RF_QUOTED(request->member.id));
+    }
+    if (is_outdated(request, facts)) {
+        return rf_error_set(err, -EEXIST,
+                            "sequence %llu of member %s is outdated; increment it for each write, "
+                            "and give each process its own instance",
+                            (unsigned long long)request->sequence, RF_QUOTED(request->member.id));
+    }
+    const struct rf_lease *known = facts->known;
+    const struct rf_lease *admitted = known != NULL ? known : facts->listed;
+    struct rf_lease lease = *request;
+    lease.is_numbered = lease.member.instance != 0 || (known != NULL && known->is_numbered);
+    if (lease.member.instance == 0) {
+        const uint64_t next = MAX(facts->now_ms, facts->assigned_instance + 1);
+        lease.member.instance =
+            known != NULL ? known->member.instance : MIN(next, RF_LEASE_INSTANCE_MAX);
+    }
+    if (!lease.member.has_weight) {
+        lease.member.weight = admitted != NULL && !admitted->member.has_weight
+                                  ? admitted->member.weight
+                                  : RF_REPLICAS_DEFAULT;
+    }
+    /* An instance that is ready at its address does not wait again, even if it adds a check. */
+    lease.awaits_check =
+        lease.check != NULL && (known == NULL || known->awaits_check ||
+                                (known->check == NULL && !is_ready(&known->member, false)) ||
+                                strcmp(known->member.addr, lease.member.addr) != 0);
+    set_reason(&lease.member, facts);
+    *ret_decision = (struct rf_lease_decision){
+        .lease = lease,
+        .is_changed = known == NULL || !rf_lease_has_same_fields(known, &lease),
+        .skips_sequence = lease.sequence > facts->received_sequence + 1,
+        .needs_admission = admitted == NULL || !has_same_points(&admitted->member, &lease.member),
+    };
+    return 0;
+}
+
+bool rf_lease_has_crashed(const struct rf_lease *request, const struct rf_lease_facts *facts)
+{
+    return request->sequence != 0 && facts->known != NULL && !is_outdated(request, facts) &&
+           strcmp(facts->known->member.addr, request->member.addr) == 0;
+}
+
+bool rf_lease_is_deleted_by(const struct rf_member *named, const struct rf_lease *lease)
+{
+    return named->instance != 0
+               ? named->instance == lease->member.instance
+               : !lease->is_numbered &&
+                     (named->addr == NULL || strcmp(named->addr, lease->member.addr) == 0);
 }
 
 uint32_t rf_lease_tombstone_s(uint32_t ttl_s)
@@ -63,22 +181,13 @@ uint64_t rf_lease_checker_score(const char *group, const char *id, const char *r
     return XXH3_64bits_withSeed(registry, strlen(registry), seed);
 }
 
-int rf_lease_fail_deleted(const struct rf_lease_request *request, struct rf_error *err)
+int rf_lease_fail_standby(const struct rf_lease *standby, struct rf_error *err)
 {
     return rf_error_set(
-        err, -EIDRM, "instance %llu of member %s was deleted; register with a new instance",
-        (unsigned long long)(request->lease.member.instance != 0 ? request->lease.member.instance
-                                                                 : request->held_instance),
-        RF_QUOTED(request->lease.member.id));
-}
-
-int rf_lease_fail_superseded(const struct rf_lease *listed, struct rf_error *err)
-{
-    return rf_error_set(err, -EEXIST,
-                        "member %s is listed as the newer instance %llu at %s; keep renewing to "
-                        "take over when it ends",
-                        RF_QUOTED(listed->member.id), (unsigned long long)listed->member.instance,
-                        RF_QUOTED(listed->member.addr));
+        err, -EEXIST, "member %s is listed as %s", RF_QUOTED(standby->member.id),
+        is_ready(&standby->member, standby->awaits_check)
+            ? "a newer instance; keep renewing to take over when it ends"
+            : "another instance, and this one has not passed its check; keep renewing");
 }
 
 int rf_lease_fail_tombstones(const struct rf_lease_request *request, struct rf_error *err)

@@ -1,28 +1,74 @@
 /* SPDX-License-Identifier: MIT
  *
- * rules.h - the rules for lease writes. They are the same whether the registries store the leases
- * themselves or in etcd.
+ * rules.h - the rules of leases, as pure functions. They are the same whether the registries store
+ * the leases themselves or in etcd. docs/internals/leases.md explains them.
  *
- * An "instance" is one process of a member. A "tombstone" is the record that a DELETE leaves
- * behind, so that the deleted leases stay deleted.
+ * An "instance" is one process of a member. Clients see one instance, the "listed" one, and the
+ * others are "standbys". A "tombstone" records the end of an instance, so that it stays ended.
  */
 #ifndef RF_CORE_LEASE_RULES_H
 #define RF_CORE_LEASE_RULES_H
 
 #include "core/value/lease.h"
 
-bool rf_lease_has_same_points(const struct rf_lease *a, const struct rf_lease *b);
+/* Whether a DELETE with the `instance` and `addr` of `named` ends `lease`. Without an instance it
+ * ends unnumbered leases, at `addr` if that is given. */
+bool rf_lease_is_deleted_by(const struct rf_member *named, const struct rf_lease *lease);
 
-/* Whether `b` is a mere renewal of `a`, that is, it changes no field that needs to be stored again.
- * Both must be leases of the same instance. */
+/* Whether `request` is about the instance of `lease`. A request without an instance number is
+ * matched by its address, but never with a client that numbers its writes. */
+bool rf_lease_is_named(const struct rf_lease *request, const struct rf_lease *lease);
+
+/* Whether a check result for `a` applies to `b`: they have the same instance and address. */
+bool rf_lease_is_same_target(const struct rf_lease *a, const struct rf_lease *b);
+
+/* Whether two leases differ in no field that a renewal must store. */
 bool rf_lease_has_same_fields(const struct rf_lease *a, const struct rf_lease *b);
 
-/* Chooses the reason for the member's state, such as RF_REASON_DRAINING, when `lease` is written.
- * `before` is the previous lease of the same instance, or NULL. `listed` is the lease with which
- * the member is currently listed as running, or NULL. Returns false if the state has not changed
- * since `before`. The caller must then keep the previous `reason` and `since_ms`. */
-bool rf_lease_new_reason(const struct rf_lease *lease, const struct rf_lease *before,
-                         const struct rf_lease *listed, enum rf_member_reason *ret_reason);
+/* What a store has about the member of a PUT. Each pointer may be NULL. */
+struct rf_lease_facts {
+    const struct rf_lease *known;  /* the newest lease for which rf_lease_is_named is true */
+    const struct rf_lease *listed; /* the lease with which the member is running */
+    uint64_t received_sequence;    /* of the last write of `known` that this registry has taken */
+    uint64_t crashed_sequence;     /* of the instance's last write before a detected crash */
+    bool is_deleted;               /* a DELETE has named the instance */
+    uint64_t assigned_instance;    /* a new unnumbered instance must exceed this number */
+    uint64_t now_ms;               /* Unix time */
+};
+
+struct rf_lease_decision {
+    struct rf_lease lease; /* its strings are borrowed from the request */
+    bool is_changed;       /* it differs from the known lease in more than `sequence` */
+    /* The client may have written elsewhere since its last write here. The other registries must
+     * then learn the new `sequence`, or an older write or a crash report could override it. */
+    bool skips_sequence;
+    bool needs_admission; /* it adds a member, or changes its ring points */
+};
+
+/* Decides what a PUT stores. Errors: -EIDRM; -EEXIST if its `sequence` is outdated. */
+RF_NODISCARD int rf_lease_decide_put(const struct rf_lease *request,
+                                     const struct rf_lease_facts *facts,
+                                     struct rf_lease_decision *ret_decision, struct rf_error *err);
+
+/* Whether a refused probe ends the instance whose held connection last carried `request`. */
+bool rf_lease_has_crashed(const struct rf_lease *request, const struct rf_lease_facts *facts);
+
+/* Whether `a` has taken over the address of `b`, so that `b` cannot be listed. */
+bool rf_lease_displaces(const struct rf_lease *a, const struct rf_lease *b);
+
+/* Of the instances that are not displaced, the one with the greatest rank is listed. One that has
+ * passed its checks at least once ranks first, and then the greatest number. */
+uint64_t rf_lease_rank(const struct rf_member *instance, bool awaits_check);
+
+/* Whether a member is unhealthy, if of `count` registries `failures` see its check fail and
+ * `passes` see it pass. A majority makes it unhealthy. It recovers only when half see it pass,
+ * because a failure also disappears when its registry leaves. */
+bool rf_lease_is_failing(bool was_failing, size_t failures, size_t passes, size_t count);
+
+/* Adds the registries' check to the health that the client reports in `member`. `failed` has the
+ * `failure` and `output` of that check, or is NULL unless it fails. */
+void rf_lease_add_check(struct rf_member *member, const struct rf_member *failed,
+                        bool awaits_check);
 
 /* Returns how many seconds a tombstone is retained. `ttl_s` is the longest TTL among the leases
  * that the tombstone may delete, or 0 if that is unknown. */
@@ -33,10 +79,9 @@ uint32_t rf_lease_tombstone_s(uint32_t ttl_s);
 uint64_t rf_lease_checker_score(const char *group, const char *id, const char *registry);
 
 /* Each of these functions writes one error to `err`, and returns the error code. In order, they
- * report a deleted instance (-EIDRM), an instance superseded by a newer one (-EEXIST), too many
- * tombstones (RF_ELIMIT), and too many drain marks (RF_ELIMIT). */
-int rf_lease_fail_deleted(const struct rf_lease_request *request, struct rf_error *err);
-int rf_lease_fail_superseded(const struct rf_lease *listed, struct rf_error *err);
+ * report a standby (-EEXIST), too many tombstones (RF_ELIMIT), and too many drain marks
+ * (RF_ELIMIT). They show only what the client has sent, because it may not be allowed to read. */
+int rf_lease_fail_standby(const struct rf_lease *standby, struct rf_error *err);
 int rf_lease_fail_tombstones(const struct rf_lease_request *request, struct rf_error *err);
 int rf_lease_fail_drains(struct rf_error *err);
 

@@ -135,15 +135,13 @@ static RfPeer__Record encode_record(const struct rf_leases *leases,
     RfPeer__Record message = rf_lease_fields_encode(&value->fields);
     message.kind = value->kind;
     message.version = record->version;
-    message.is_numbered = value->is_numbered;
+    message.is_numbered = value->fields.is_numbered;
     message.stamp = value->stamp;
-    message.since_ms = value->since_ms;
-    message.reason = value->reason;
     message.is_ended = value->is_ended;
     message.failures = value->failures;
-    message.awaits_check = value->awaits_check;
+    message.awaits_check = value->fields.awaits_check;
     message.has_passed = value->has_passed;
-    if (value->is_ended || value->kind == RF_RECORD_TOMBSTONE) {
+    if (value->is_ended || rf_lease_is_tombstone(value)) {
         const uint64_t now_ns = rf_earlier(leases->time.now_ns, record->deadline_ns);
         message.remaining_ms = (uint32_t)((record->deadline_ns - now_ns) / RF_MS + 1);
     }
@@ -389,37 +387,40 @@ static int receive_status(struct rf_leases *leases, int stream, const RfPeer__St
 /* Returns false for a record of an unknown kind, or with a value that this release cannot use. */
 static bool decode_record(const RfPeer__Record *record, struct rf_lease_value *ret_value)
 {
-    if (record->kind > RF_RECORD_CHECK || record->stamp >= RF_LEASE_NUMBER_MAX) {
+    if (record->kind > RF_RECORD_REVOCATION || record->stamp >= RF_LEASE_NUMBER_MAX) {
         return false;
     }
     struct rf_lease_value value = {
         .kind = (enum rf_lease_kind)record->kind,
         .fields = rf_lease_fields_decode(record),
         .stamp = record->stamp,
-        .since_ms = record->since_ms,
-        .reason = rf_lease_reason_decode(record, record->is_ended ? RF_REASON_EXPIRED
-                                                                  : RF_REASON_REGISTERED),
-        .is_numbered = record->is_numbered,
         .is_ended = record->is_ended,
-        .awaits_check = record->awaits_check,
     };
     const struct rf_member all = value.fields.member;
     if (value.kind != RF_RECORD_LEASE) {
-        value.fields = (struct rf_lease){
-            .member = {.group = all.group, .id = all.id, .instance = all.instance}};
+        value.fields = (struct rf_lease){.member = {.group = all.group,
+                                                    .id = all.id,
+                                                    .addr = all.addr,
+                                                    .instance = all.instance,
+                                                    .since_ms = all.since_ms},
+                                         .sequence = value.fields.sequence,
+                                         .token = value.fields.token};
     }
-    if (value.kind == RF_RECORD_TOMBSTONE) {
-        value.fields.member.addr = all.addr;
-    } else if (value.kind == RF_RECORD_CHECK) {
+    const bool is_end = record->is_ended || rf_lease_is_tombstone(&value);
+    value.fields.member.reason =
+        is_end && record->reason >= RF_MEMBER_REASONS_COUNT ? RF_REASON_EXPIRED : all.reason;
+    value.fields.is_numbered = record->is_numbered;
+    value.fields.awaits_check = record->awaits_check && value.fields.check != NULL;
+    if (value.kind == RF_RECORD_CHECK) {
         value.fields.member.output =
             all.output != NULL && rf_lease_is_name(all.output) ? all.output : NULL;
-        value.fields.member.addr = all.addr;
         value.fields.member.failure = all.failure;
         value.has_passed = record->has_passed;
         value.failures = (uint8_t)rf_earlier(record->failures, RF_LEASE_CHECK_FAILS);
-    } else if (all.instance == 0 || all.weight > RF_REPLICAS_MAX ||
-               value.fields.points > RF_REPLICAS_MAX ||
-               (value.fields.token != NULL && !rf_lease_is_name(value.fields.token))) {
+    }
+    if ((value.kind == RF_RECORD_LEASE && all.instance == 0) || all.weight > RF_REPLICAS_MAX ||
+        value.fields.points > RF_REPLICAS_MAX ||
+        (value.fields.token != NULL && !rf_lease_is_name(value.fields.token))) {
         return false;
     }
     *ret_value = value;
@@ -442,7 +443,7 @@ static int receive_records(struct rf_leases *leases, struct rf_lease_table *tabl
             continue;
         }
         const uint64_t deadline_ns =
-            value.is_ended || value.kind == RF_RECORD_TOMBSTONE
+            value.is_ended || rf_lease_is_tombstone(&value)
                 ? leases->time.now_ns + rf_earlier(record->remaining_ms, REMAINING_MS_MAX) * RF_MS
                 : 0;
         if (rf_lease_record_put(leases, table, &value, record->version, deadline_ns) == NULL) {

@@ -43,7 +43,8 @@ static inline bool rf_lease_op_is_drain(enum rf_lease_op op)
 /* A lease, as a client asks for it and a registry stores it. The strings are borrowed. */
 struct rf_lease {
     /* Only what a registrant states. In a request `instance` may be 0, and the registry then
-     * chooses it. The health is the result of the client's own check. */
+     * chooses it. The health is the result of the client's own check. A stored lease also has
+     * `reason` and `since_ms`. */
     struct rf_member member;
     const char *check; /* for the registries to run; optional; see core/value/check_target.h */
     struct rf_check_settings check_settings;
@@ -56,6 +57,8 @@ struct rf_lease {
     uint32_t points;   /* what the member counts against the quota of `token` */
     const char *token; /* the name of the writer's token; NULL without tokens */
     bool allows_local; /* registries may check and probe `addr` even if rf_address_is_local */
+    bool is_numbered;  /* the client chose `instance` */
+    bool awaits_check; /* `check` has not passed yet for this instance at this address */
 };
 
 /* The fields of the member, and then those of the lease. */
@@ -74,9 +77,9 @@ struct rf_lease_request {
 
 /*
  * A request ends with 0 or one of these errors:
- *   -EEXIST    a greater instance or a gossiping successor is listed, and this lease is stored as
- *              its standby; or nothing is stored, because the name or the group belongs to
- *              another source, or a Go registry is alive
+ *   -EEXIST    another instance or a gossiping successor is listed, and this lease is stored as
+ *              its standby; or nothing is stored, because `sequence` is outdated, the name or the
+ *              group belongs to another source, or a Go registry is alive
  *   -EIDRM     the instance was deleted
  *   RF_EAUTH, -EACCES  a reload has revoked the token or its grant
  *   RF_ELIMIT  a limit or quota, which the text names; nothing is stored

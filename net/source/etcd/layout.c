@@ -25,9 +25,11 @@ enum { DIGEST_TEXT_SIZE = 33 };
 /* ---- keys ---- */
 
 static const char *const directories[RF_ETCD_KINDS_COUNT] = {
-    [RF_ETCD_MEMBER] = "members", [RF_ETCD_DRAIN] = "drains",        [RF_ETCD_CHECK] = "checks",
-    [RF_ETCD_ENDED] = "ended",    [RF_ETCD_SEAL] = "seals",          [RF_ETCD_STANDBY] = "standbys",
-    [RF_ETCD_VOTES] = "votes",    [RF_ETCD_REGISTRY] = "registries",
+    [RF_ETCD_MEMBER] = "members",     [RF_ETCD_DRAIN] = "drains",
+    [RF_ETCD_CHECK] = "checks",       [RF_ETCD_ENDED] = "ended",
+    [RF_ETCD_SEAL] = "seals",         [RF_ETCD_STANDBY] = "standbys",
+    [RF_ETCD_VOTES] = "votes",        [RF_ETCD_REGISTRY] = "registries",
+    [RF_ETCD_SEQUENCE] = "sequences",
 };
 
 struct rf_slice rf_etcd_key_format(const char *prefix, enum rf_etcd_kind kind, const char *group,
@@ -132,6 +134,8 @@ int rf_etcd_key_parse(const char *prefix, struct rf_slice key, struct rf_etcd_na
  * is the set of kinds whose JSON value has the field. */
 enum {
     MEMBER = 1 << RF_ETCD_MEMBER | 1 << RF_ETCD_STANDBY,
+    STANDBY = 1 << RF_ETCD_STANDBY,
+    SEQUENCE = 1 << RF_ETCD_SEQUENCE,
     DRAIN = 1 << RF_ETCD_DRAIN,
     CHECK = 1 << RF_ETCD_CHECK,
     ENDED = 1 << RF_ETCD_ENDED,
@@ -150,18 +154,34 @@ static_assert(offsetof(struct rf_etcd_value, fields) == 0, "rf_lease_fields appl
 /* The scalar JSON fields that are stored in addition to those of rf_lease_fields. A field that is
  * 0, false or NULL is not written. Unknown fields are ignored when reading. */
 static const struct rf_field other_fields[] = {
-    FIELD("instance", fields.member.instance, U64, .uses = CHECK | ENDED | VOTES),
-    FIELD("numbered", is_numbered, FLAG, .uses = MEMBER),
+    FIELD("instance", fields.member.instance, U64, .uses = CHECK | SEQUENCE | VOTES),
+    FIELD("sequence", fields.sequence, U64, .uses = STANDBY | SEQUENCE),
+    FIELD("awaits_check", fields.awaits_check, FLAG, .uses = STANDBY),
+    FIELD("numbered", fields.is_numbered, FLAG, .uses = MEMBER),
     FIELD("ttl", fields.member.ttl_s, U32, .uses = ENDED),
     FIELD("unhealthy", fields.member.is_unhealthy, FLAG, .uses = CHECK),
     FIELD("failure", fields.member.failure, ENUM, .uses = CHECK, .max = RF_FAILURES_COUNT - 1,
           .names = rf_failure_names),
     FIELD("output", fields.member.output, TEXT, .uses = CHECK),
-    FIELD("reason", reason, ENUM, .uses = MEMBER | CHECK | ENDED,
+    FIELD("reason", fields.member.reason, ENUM, .uses = MEMBER | CHECK,
           .max = RF_MEMBER_REASONS_COUNT - 1, .names = rf_member_reason_names),
     FIELD("reason", fields.member.output, TEXT, .uses = DRAIN),
-    FIELD("since_ms", since_ms, TIME, .uses = MEMBER | DRAIN | CHECK),
+    FIELD("since_ms", fields.member.since_ms, TIME, .uses = MEMBER | DRAIN | CHECK),
     FIELD("token", token, U64, .uses = SEAL),
+    {0},
+};
+
+#define AT(field) .offset = offsetof(struct rf_etcd_tombstone, field)
+
+static const struct rf_field tombstone_fields[] = {
+    {.name = "instance", AT(instance), .type = RF_FIELD_U64},
+    {.name = "sequence", AT(sequence), .type = RF_FIELD_U64},
+    {.name = "token_name", AT(token), .type = RF_FIELD_TEXT},
+    {.name = "reason",
+     AT(reason),
+     .type = RF_FIELD_ENUM,
+     .max = RF_MEMBER_REASONS_COUNT - 1,
+     .names = rf_member_reason_names},
     {0},
 };
 
@@ -169,9 +189,8 @@ static const struct rf_field other_fields[] = {
  * are left to format_member and parse_member. */
 static bool is_plain(const struct rf_field *field)
 {
-    return field->offset != offsetof(struct rf_member, addr) && field->type != RF_FIELD_META &&
-           field->offset != offsetof(struct rf_member, weight) &&
-           field->offset != offsetof(struct rf_member, has_weight);
+    return field->type != RF_FIELD_META && strcmp(field->name, "addr") != 0 &&
+           strcmp(field->name, "weight") != 0 && strcmp(field->name, "has_weight") != 0;
 }
 
 static bool set_text(json_t *object, const char *name, const char *text)
@@ -249,7 +268,7 @@ static const char *parse_field(const json_t *json, const struct rf_field *field,
 }
 
 static int parse_fields(const json_t *object, const struct rf_field *table, unsigned uses,
-                        struct rf_etcd_value *value, struct rf_error *err)
+                        void *value, struct rf_error *err)
 {
     RF_FIELD_EACH(field, table, uses) {
         const json_t *json = is_plain(field) ? json_object_get(object, field->name) : NULL;
@@ -329,8 +348,8 @@ static const char *parse_meta(json_t *metadata, char buffer[RF_META_TEXT_SIZE])
 }
 
 /* The JSON field "Op" is ignored, because etcd's naming package ignores it too. */
-static int parse_member(json_t *root, struct rf_etcd_value *value, char meta[RF_META_TEXT_SIZE],
-                        struct rf_error *err)
+static int parse_member(json_t *root, unsigned uses, struct rf_etcd_value *value,
+                        char meta[RF_META_TEXT_SIZE], struct rf_error *err)
 {
     struct rf_member *member = &value->fields.member;
     json_t *metadata = get_any_case(root, "Metadata");
@@ -340,7 +359,7 @@ static int parse_member(json_t *root, struct rf_etcd_value *value, char meta[RF_
         return rf_error_set(err, -EINVAL, "expected a value such as {\"Addr\":\"10.0.0.5:8081\"}");
     }
     if (parse_fields(ours, rf_lease_fields, RF_FIELD_STORED, value, err) < 0 ||
-        parse_fields(ours, other_fields, MEMBER, value, err) < 0) {
+        parse_fields(ours, other_fields, uses, value, err) < 0) {
         return -EINVAL;
     }
     const json_t *weight = json_object_get(ours, "weight");
@@ -387,10 +406,10 @@ static int parse_seal(const json_t *root, struct rf_etcd_value *seal, struct rf_
     return rf_placement_spec_parse(placement, &seal->placement, err);
 }
 
-/* ---- lists of numbers ---- */
+/* ---- lists of votes and of tombstones ---- */
 
 static const char *const list_names[RF_ETCD_KINDS_COUNT] = {
-    [RF_ETCD_ENDED] = "deleted",
+    [RF_ETCD_ENDED] = "instances",
     [RF_ETCD_VOTES] = "votes",
 };
 
@@ -401,24 +420,52 @@ static bool format_list(json_t *object, const char *name, const struct rf_etcd_v
     for (size_t i = 0; is_complete && i < value->numbers_count; i++) {
         is_complete = json_array_append_new(list, json_integer((json_int_t)value->numbers[i])) == 0;
     }
+    for (size_t i = 0; is_complete && i < value->tombstones_count; i++) {
+        json_t *item = json_object();
+        is_complete = json_array_append_new(list, item) == 0 &&
+                      format_fields(item, tombstone_fields, 0, &value->tombstones[i]);
+    }
     return is_complete;
 }
 
-static int parse_list(const json_t *object, const char *name, struct rf_etcd_value *value,
-                      uint64_t numbers[RF_ETCD_NUMBERS_MAX], struct rf_error *err)
+struct lists {
+    uint64_t numbers[RF_ETCD_NUMBERS_MAX];
+    struct rf_etcd_tombstone tombstones[RF_ETCD_NUMBERS_MAX];
+};
+
+/* Stores the items in `lists`, which must be zeroed, and their number in `value`. */
+static int parse_list(const json_t *object, enum rf_etcd_kind kind, struct rf_etcd_value *value,
+                      struct lists *lists, struct rf_error *err)
 {
-    const json_t *list = json_object_get(object, name);
-    value->numbers = numbers;
-    value->numbers_count = json_array_size(list);
-    for (size_t i = 0; i < value->numbers_count; i++) {
-        if (i == RF_ETCD_NUMBERS_MAX ||
-            !parse_number(json_array_get(list, i), RF_LEASE_INSTANCE_MAX, &numbers[i]) ||
-            numbers[i] == 0) {
-            return rf_error_set(err, -EINVAL, "field %s: expected up to %d integers in 1..2^53-1",
-                                name, RF_ETCD_NUMBERS_MAX);
+    const json_t *list = json_object_get(object, list_names[kind]);
+    bool is_valid = json_array_size(list) <= RF_ETCD_NUMBERS_MAX;
+    for (size_t i = 0; is_valid && i < json_array_size(list); i++) {
+        const json_t *item = json_array_get(list, i);
+        if (kind == RF_ETCD_ENDED) {
+            is_valid = parse_fields(item, tombstone_fields, 0, &lists->tombstones[i], err) == 0 &&
+                       lists->tombstones[i].instance != 0;
+            value->tombstones_count++;
+        } else {
+            is_valid = parse_number(item, RF_LEASE_INSTANCE_MAX, &lists->numbers[i]) &&
+                       lists->numbers[i] != 0;
+            value->numbers_count++;
         }
     }
-    return 0;
+    return is_valid
+               ? 0
+               : rf_error_set(err, -EINVAL, "field %s is invalid; only registries may write it",
+                              list_names[kind]);
+}
+
+const struct rf_etcd_tombstone *rf_etcd_tombstone_find(const struct rf_etcd_value *ended,
+                                                       uint64_t instance)
+{
+    for (size_t i = 0; ended != NULL && i < ended->tombstones_count; i++) {
+        if (ended->tombstones[i].instance == instance) {
+            return &ended->tombstones[i];
+        }
+    }
+    return NULL;
 }
 
 /* ---- values ---- */
@@ -448,14 +495,24 @@ char *rf_etcd_value_format(enum rf_etcd_kind kind, const struct rf_etcd_value *v
     return text;
 }
 
-static struct rf_etcd_value *copy_value(struct rf_etcd_value value, size_t *ret_size)
+static struct rf_etcd_value *copy_value(struct rf_etcd_value value, struct lists *lists,
+                                        size_t *ret_size)
 {
-    const size_t list_size = value.numbers_count * sizeof(value.numbers[0]);
+    const size_t numbers_size = value.numbers_count * sizeof(value.numbers[0]);
+    const size_t tombstones_size = value.tombstones_count * sizeof(value.tombstones[0]);
+    const size_t list_size = numbers_size + tombstones_size; /* one of them is 0 */
     *ret_size = sizeof(value) + list_size + rf_fields_size(rf_lease_fields, &value.fields);
+    for (size_t i = 0; i < value.tombstones_count; i++) {
+        *ret_size += rf_fields_size(tombstone_fields, &lists->tombstones[i]);
+    }
     struct rf_etcd_value *copy = malloc(*ret_size);
     if (copy != NULL) {
-        value.numbers = list_size > 0 ? memcpy(copy + 1, value.numbers, list_size) : NULL;
         char *at = (char *)(copy + 1) + list_size;
+        for (size_t i = 0; i < value.tombstones_count; i++) {
+            rf_fields_put(tombstone_fields, &lists->tombstones[i], &at);
+        }
+        value.numbers = memcpy(copy + 1, lists->numbers, numbers_size);
+        value.tombstones = memcpy(copy + 1, lists->tombstones, tombstones_size);
         rf_fields_put(rf_lease_fields, &value.fields, &at);
         *copy = value;
     }
@@ -487,20 +544,20 @@ int rf_etcd_value_parse(enum rf_etcd_kind kind, struct rf_slice text,
     json_t *root = NULL;
     struct rf_etcd_value value = {0};
     char meta[RF_META_TEXT_SIZE];
-    uint64_t numbers[RF_ETCD_NUMBERS_MAX];
+    struct lists lists = {0};
     int code = load(text, &root, err);
     if (code == 0) {
-        code = is_endpoint(kind) ? parse_member(root, &value, meta, err)
+        code = is_endpoint(kind) ? parse_member(root, 1U << kind, &value, meta, err)
                                  : parse_fields(root, other_fields, 1U << kind, &value, err);
     }
     if (code == 0 && list_names[kind] != NULL) {
-        code = parse_list(root, list_names[kind], &value, numbers, err);
+        code = parse_list(root, kind, &value, &lists, err);
     }
     if (code == 0 && kind == RF_ETCD_SEAL) {
         code = parse_seal(root, &value, err);
     }
     if (code == 0) {
-        *ret_value = copy_value(value, ret_size);
+        *ret_value = copy_value(value, &lists, ret_size);
         code = *ret_value != NULL ? 0 : rf_error_set(err, -ENOMEM, "out of memory");
     }
     json_decref(root);

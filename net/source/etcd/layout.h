@@ -6,8 +6,8 @@
  * written "%25". ID is the rest of the key, verbatim. docs/internals/etcd.md shows the values.
  *
  * A member can have several "instances", such as its old and its new process during a restart. Each
- * has an instance number. The instance with the highest number is listed as the member. The second
- * highest is the "standby", which takes over when the listed instance ends.
+ * has an instance number. One is listed as the member (core/lease/rules.h). The greatest of the
+ * others is the "standby", and further ones are not stored.
  */
 #ifndef RF_NET_SOURCE_ETCD_LAYOUT_H
 #define RF_NET_SOURCE_ETCD_LAYOUT_H
@@ -31,7 +31,8 @@ enum rf_etcd_kind {
     RF_ETCD_CHECK,  /* "checks": a member's health, as the registries have checked it */
     /* The remaining kinds are not sealed. */
     RF_ETCD_STANDBY,  /* "standbys": the instance that takes over when the member ends */
-    RF_ETCD_ENDED,    /* "ended": why the member ended, and which instances were deleted */
+    RF_ETCD_ENDED,    /* "ended": the tombstones of the member's instances */
+    RF_ETCD_SEQUENCE, /* "sequences": the `sequence` of the listed instance */
     RF_ETCD_VOTES,    /* "votes": each registry's result of a member's health check */
     RF_ETCD_REGISTRY, /* "registries": one key for each registry that runs health checks */
     RF_ETCD_SEAL,     /* "seals": one key for each group, with the id "" */
@@ -54,32 +55,32 @@ struct rf_etcd_name {
  * hash for each key, or 0 if the group has no such keys. */
 typedef unsigned __int128 rf_etcd_digest;
 
+/* Why an instance has ended. */
+struct rf_etcd_tombstone {
+    uint64_t instance;
+    uint64_t sequence; /* of its last write, if a registry has detected a crash; otherwise 0 */
+    const char *token; /* the name of the access token whose revocation removes it, or NULL */
+    enum rf_member_reason reason; /* stopped or crashed; expired if its token was revoked */
+};
+
 /* The parsed value of a key. The comments say which kinds use a field. Unused fields are 0. */
 struct rf_etcd_value {
     /*
      * RF_ETCD_MEMBER: the member's registration, without `group` and `id`. If a service wrote the
      *     key directly to etcd, `instance` and `ttl_s` are 0, and there is no `check`.
-     * RF_ETCD_DRAIN: `output` is the reason for the drain.
-     * RF_ETCD_CHECK: `is_unhealthy`, `failure`, `output` and `instance`. The key is ignored
-     *     unless `instance` is the member's current instance.
-     * RF_ETCD_STANDBY: as RF_ETCD_MEMBER.
-     * RF_ETCD_ENDED: `instance` is the listed instance that ended last, or 0 if there is none.
-     *     `ttl_s` is the longest TTL of the ended instances.
+     * RF_ETCD_DRAIN: `since_ms`, and `output` as the reason for the drain.
+     * RF_ETCD_CHECK: `is_unhealthy`, `failure`, `output`, `reason`, `since_ms` and `instance`. The
+     *     key is ignored unless `instance` is the member's current instance.
+     * RF_ETCD_STANDBY: as RF_ETCD_MEMBER, and also `sequence` and `awaits_check`.
+     * RF_ETCD_ENDED: `ttl_s` is the longest TTL of the ended instances.
+     * RF_ETCD_SEQUENCE: `instance` and `sequence`.
      * RF_ETCD_VOTES: `instance` is the instance that was checked.
      */
     struct rf_lease fields;
-    /* The Unix time of the last change of state, or 0 if unknown. Used in "members", "standbys",
-     * "drains" and "checks" keys. */
-    uint64_t since_ms;
-    /* The reason for the last change of state. Used in "members", "standbys", "checks" and "ended"
-     * keys. */
-    enum rf_member_reason reason;
-    /* For members and standbys: true if the client chose the instance number, and false if a
-     * registry chose it. */
-    bool is_numbered;
 
-    /* For RF_ETCD_ENDED, the numbers of the instances that clients have deleted, oldest first. For
-     * RF_ETCD_VOTES, one check result for each registry, encoded as in lease/votes.c. */
+    const struct rf_etcd_tombstone *tombstones; /* for RF_ETCD_ENDED, oldest first */
+    size_t tombstones_count;                    /* at most RF_ETCD_NUMBERS_MAX */
+    /* For RF_ETCD_VOTES, one check result for each registry, encoded as in lease/votes.c. */
     const uint64_t *numbers;
     size_t numbers_count; /* at most RF_ETCD_NUMBERS_MAX */
 
@@ -88,6 +89,10 @@ struct rf_etcd_value {
     rf_etcd_digest digest;
     struct rf_placement_spec placement; /* the default, for members that request no placement */
 };
+
+/* Returns the tombstone of an instance, or NULL. `ended` may be NULL. */
+const struct rf_etcd_tombstone *rf_etcd_tombstone_find(const struct rf_etcd_value *ended,
+                                                       uint64_t instance);
 
 /* Formats a key in `buffer`, and returns it as a slice. `id` is ignored for RF_ETCD_SEAL. */
 struct rf_slice rf_etcd_key_format(const char *prefix, enum rf_etcd_kind kind, const char *group,

@@ -16,6 +16,7 @@
 #include "core/base/grow.h"
 #include "core/base/list.h"
 #include "core/base/text.h"
+#include "core/lease/rules.h"
 
 enum {
     CANDIDATES_MAX = 64,
@@ -294,6 +295,23 @@ void rf_etcd_seals_begin_list(struct rf_etcd_seals *seals)
     seals->is_settled = false;
 }
 
+/* Sets the reason why a member has departed, and returns whether it has changed. etcd's events do
+ * not distinguish an expiry from a deletion. So a registry that ends a member writes the reason to
+ * the member's "ended" key. `ended` is that key, or NULL. */
+static bool take_reason(struct departed *departed, const struct rf_etcd_entry *ended)
+{
+    const struct rf_etcd_tombstone *tombstone = rf_etcd_tombstone_find(
+        ended != NULL ? ended->value : NULL, departed->entry->value->fields.member.instance);
+    const enum rf_member_reason before = departed->reason;
+    if (tombstone != NULL) {
+        const enum rf_member_reason reason = tombstone->reason;
+        departed->is_revoked = reason == RF_REASON_EXPIRED;
+        departed->reason =
+            departed->is_revoked || reason == RF_REASON_CRASHED ? reason : RF_REASON_STOPPED;
+    }
+    return departed->reason != before;
+}
+
 /* Corrects the reason of departed members. A client that stops may close its connection before its
  * DELETE arrives, so the member is first listed as crashed. The DELETE then writes the reason
  * "stopped" to the member's "ended" key in etcd, and this function applies that reason. */
@@ -303,17 +321,9 @@ static void revise_departed(struct group *group, const struct rf_etcd_keys *next
         rf_tree_compare(group->latest.keys.trees[RF_ETCD_ENDED], next->trees[RF_ETCD_ENDED]);
     while (group->departed != NULL && rf_tree_diff_next(&diff)) {
         const struct rf_etcd_entry *ended = diff.after;
-        if (ended == NULL || ended->value == NULL || ended->value->reason != RF_REASON_STOPPED) {
-            continue;
-        }
-        struct departed *departed =
-            (struct departed *)rf_tree_find(group->departed, rf_slice_text(ended->id), NULL);
-        if (departed != NULL && departed->reason != RF_REASON_STOPPED &&
-            departed->entry->value->fields.member.instance ==
-                ended->value->fields.member.instance) {
-            departed->reason = RF_REASON_STOPPED;
-            group->is_due = true;
-        }
+        const void *departed =
+            ended != NULL ? rf_tree_find(group->departed, rf_slice_text(ended->id), NULL) : NULL;
+        group->is_due |= departed != NULL && take_reason((struct departed *)departed, ended);
     }
 }
 
@@ -358,24 +368,6 @@ static void forget_departed(struct rf_etcd_seals *seals, struct group *group, co
     }
 }
 
-/* Sets the reason why a member has departed. etcd's events do not distinguish an expiry from a
- * deletion. So a registry that ends a member writes the reason to the member's "ended" key, and
- * this function reads it from there. */
-static void find_reason(const struct group *group, struct departed *departed)
-{
-    const uint64_t instance = departed->entry->value->fields.member.instance;
-    const struct rf_etcd_entry *ended =
-        rf_etcd_keys_find(&group->latest.keys, RF_ETCD_ENDED, departed->id);
-    departed->reason = instance != 0 ? RF_REASON_EXPIRED : RF_REASON_STOPPED;
-    if (instance != 0 && ended != NULL && ended->value != NULL &&
-        ended->value->fields.member.instance == instance) {
-        const enum rf_member_reason reason = ended->value->reason;
-        departed->is_revoked = reason == RF_REASON_EXPIRED;
-        departed->reason =
-            departed->is_revoked || reason == RF_REASON_CRASHED ? reason : RF_REASON_STOPPED;
-    }
-}
-
 static void add_departed(struct rf_etcd_seals *seals, struct group *group,
                          const struct rf_etcd_entry *member, struct rf_etcd_time now)
 {
@@ -386,7 +378,9 @@ static void add_departed(struct rf_etcd_seals *seals, struct group *group,
     }
     *departed =
         (struct departed){.id = member->id, .entry = rf_etcd_entry_retain(member), .since = now};
-    find_reason(group, departed);
+    departed->reason =
+        member->value->fields.member.instance != 0 ? RF_REASON_EXPIRED : RF_REASON_STOPPED;
+    (void)take_reason(departed, rf_etcd_keys_find(&group->latest.keys, RF_ETCD_ENDED, member->id));
     if (rf_tree_put(&group->departed, NULL, departed, 1) < 0) {
         free_departed(departed);
         return;
@@ -447,33 +441,26 @@ static struct rf_member *add_member(struct report *report, const struct rf_etcd_
     struct rf_member *member = &report->members[report->count++];
     *member = value->fields.member;
     member->placement = member->placement != NULL ? member->placement : report->placement;
-    member->since_ms = value->since_ms;
-    member->reason = value->reason;
     return member;
 }
 
-/* Sets the member's health. If the member reports itself as unhealthy, or has no health check, its
- * own report is used. Otherwise the registries' result in the "checks" key is used. */
+/* Adds the registries' result in the "checks" key to the member's health. */
 static void describe_health(const struct rf_etcd_keys *keys, const struct rf_etcd_value *value,
                             struct rf_member *member)
 {
-    if (!value->fields.member.is_unhealthy && value->fields.check != NULL) {
-        const struct rf_etcd_entry *check = rf_etcd_keys_find(keys, RF_ETCD_CHECK, member->id);
-        if (!is_valid(check) || check->value->fields.member.instance != member->instance) {
-            member->is_unhealthy = true;
-            member->failure = RF_FAILURE_NEVER_PASSED;
-            member->output = RF_LEASE_UNCHECKED_TEXT;
-            return;
-        }
-        value = check->value;
-        if (value->fields.member.is_unhealthy || value->since_ms > member->since_ms) {
-            member->since_ms = value->since_ms;
-            member->reason = value->reason;
-        }
+    if (value->fields.check == NULL) {
+        return;
     }
-    member->is_unhealthy = value->fields.member.is_unhealthy;
-    member->failure = value->fields.member.failure;
-    member->output = value->fields.member.output;
+    const struct rf_etcd_value *check =
+        rf_etcd_value_for(rf_etcd_keys_find(keys, RF_ETCD_CHECK, member->id), member->instance);
+    const struct rf_member *result = check != NULL ? &check->fields.member : NULL;
+    if (result != NULL && !member->is_unhealthy &&
+        (result->is_unhealthy || result->since_ms > member->since_ms)) {
+        member->since_ms = result->since_ms;
+        member->reason = result->reason;
+    }
+    rf_lease_add_check(member, result != NULL && result->is_unhealthy ? result : NULL,
+                       result == NULL || result->failure == RF_FAILURE_NEVER_PASSED);
 }
 
 static void describe_departed(const struct departed *departed, struct rf_member *member)
@@ -511,7 +498,7 @@ static size_t describe_drains(const struct rf_tree *marks, struct rf_drain *drai
             drains[count++] = (struct rf_drain){.group = entry->group,
                                                 .id = entry->id,
                                                 .reason = entry->value->fields.member.output,
-                                                .since_ms = entry->value->since_ms};
+                                                .since_ms = entry->value->fields.member.since_ms};
         }
     }
     return count;

@@ -30,6 +30,15 @@ struct rf_etcd_entry {
     int64_t mod_revision;
 };
 
+/* Returns the value of a key, or NULL if it is missing, malformed, or about another instance. */
+static inline const struct rf_etcd_value *rf_etcd_value_for(const struct rf_etcd_entry *entry,
+                                                            uint64_t instance)
+{
+    return entry != NULL && entry->value != NULL && entry->value->fields.member.instance == instance
+               ? entry->value
+               : NULL;
+}
+
 /* Keeps an entry valid until it is released. */
 const struct rf_etcd_entry *rf_etcd_entry_retain(const struct rf_etcd_entry *entry);
 void rf_etcd_entry_release(const struct rf_etcd_entry *entry);

@@ -27,10 +27,6 @@ struct rf_lease_order {
      * of a limit. Its code is 0 if there is no such error. The backend ignores the error unless the
      * write adds the member, or changes its weight or placement. */
     struct rf_error refusal;
-    /* Set only for RF_LEASE_CLOSED: the time (rf_clock_boot_ns) at which the client closed the
-     * connection that kept its lease alive. An RF_LEASE_CLOSED order is submitted only after a
-     * probe (probes.h) has found that the member's address refuses connections. */
-    uint64_t closed_ns;
 };
 
 struct rf_lease_backend {

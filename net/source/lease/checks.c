@@ -13,6 +13,7 @@
 
 #include "core/base/clock.h"
 #include "core/base/text.h"
+#include "core/lease/rules.h"
 
 enum {
     /* The minimum time between two reads of the list of members to check. Each read holds the
@@ -69,9 +70,7 @@ static void remove_old(struct rf_checks *checks)
 static bool is_same(const struct checked *checked, const struct rf_lease *lease)
 {
     const struct rf_lease *own = &checked->lease;
-    return own->member.instance == lease->member.instance &&
-           strcmp(own->member.addr, lease->member.addr) == 0 &&
-           strcmp(own->check, lease->check) == 0 &&
+    return rf_lease_is_same_target(own, lease) && strcmp(own->check, lease->check) == 0 &&
            checked->check.skips_local != lease->allows_local;
 }
 

@@ -24,9 +24,6 @@ void rf_probes_add(struct rf_probes *probes, struct rf_pending_write *write)
         rf_pending_write_complete(write);
         return;
     }
-    /* `deadline_ns` is reused here to store when the client closed its connection. If the lease is
-     * renewed after that time, the member is alive, and the probe's result is ignored. */
-    write->deadline_ns = rf_lease_time_now().now_ns;
     rf_list_append(&probes->waiting, &write->link);
     probes->waiting_count++;
 }
@@ -95,11 +92,10 @@ static void report_refusal(struct rf_lease_shared *shared, const struct rf_pendi
 {
     struct rf_leases *leases = rf_lease_lock(shared);
     if (shared->backend != NULL) {
-        shared->backend->submit(
-            shared->backend,
-            &(struct rf_lease_order){.request = write->request, .closed_ns = write->deadline_ns});
+        shared->backend->submit(shared->backend,
+                                &(struct rf_lease_order){.request = write->request});
     } else {
-        rf_leases_refused(leases, &write->request, write->deadline_ns);
+        rf_leases_refused(leases, &write->request);
     }
     rf_lease_unlock(shared);
     /* Wake the peer thread. If the lease has changed, that thread sends the change to the peers and

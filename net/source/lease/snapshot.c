@@ -54,9 +54,7 @@ static bool load(void *context, const void *message)
     }
     const struct rf_lease member = rf_lease_fields_decode(record);
     return member.member.addr == NULL || member.member.ttl_s > RF_LEASE_TTL_S_MAX ||
-           rf_leases_restore(snapshot->restored, &member,
-                             rf_lease_reason_decode(record, RF_REASON_REGISTERED),
-                             record->since_ms) == 0;
+           rf_leases_restore(snapshot->restored, &member) == 0;
 }
 
 /* ---- writing ---- */

@@ -9,8 +9,8 @@ enum { SILENCE_MS = RF_LEASES_SILENCE_MS };
 int worst_ms[BOUNDS_COUNT];
 
 const char *const bound_names[BOUNDS_COUNT] = {
-    "missing",  "partial", "revived",     "locked out",       "dead listed",      "kept",
-    "disagree", "stale",   "not current", "hung but healthy", "falsely unhealthy"};
+    "missing",  "partial", "revived",     "locked out",       "dead listed",       "kept",
+    "disagree", "stale",   "not current", "hung but healthy", "falsely unhealthy", "old fields"};
 
 static const int limits_ms[BOUNDS_COUNT] = {
     [DEAD_LISTED] = 2 * TTL_MS + SILENCE_MS,
@@ -73,12 +73,19 @@ static void judge_process(const struct oracle *oracle, const struct world *world
     if (registry->is_group_unknown) {
         return;
     }
-    is_true[MISSING] |= was_confirmed(process, now_ms - TTL_MS, now_ms - SILENCE_MS) &&
-                        (!entry->is_running || entry->instance < process->instance);
+    const bool is_promised = was_confirmed(process, now_ms - TTL_MS, now_ms - SILENCE_MS);
+    /* An older instance of a may rank first, because it has passed its check. */
+    const bool may_be_older = process->member == 0 && !entry->is_waiting;
+    is_true[MISSING] |= is_promised && (!entry->is_running ||
+                                        (entry->instance < process->instance && !may_be_older));
+    is_true[OLD_FIELDS] |= is_promised && process->sequence != 0 && process->drained_ms != 0 &&
+                           process->drained_ms < now_ms - SILENCE_MS &&
+                           entry->instance == process->instance && entry->weight != 0;
     is_true[PARTIAL] |= !entry->is_running && was_confirmed(process, NEVER_MS, now_ms) &&
                         (world->setup->kinds[process->member] & DEAF) == 0 &&
                         now_ms - oracle->none_current_ms <= STEP_MS &&
                         oracle->last_cut_ms <= now_ms - TTL_MS - STEP_MS &&
+                        process->wakes_ms <= now_ms - TTL_MS - STEP_MS &&
                         process->born_ms <= now_ms - TTL_MS - STEP_MS;
 }
 
@@ -101,7 +108,16 @@ static void judge_health(const struct world *world, const struct registry *regis
     is_true[HUNG_HEALTHY] = entry->is_running && !entry->is_unhealthy && !is_reached &&
                             world->now_ms != registry->replaced_ms &&
                             world->now_ms != world->last_fault_ms;
-    is_true[UNHEALTHY] = entry->is_running && entry->is_unhealthy && 2 * reaching_count > count;
+    /* A successor that is warming up must not be listed beside a ready instance with a lease. */
+    bool has_ready = !world_is_warming(world, entry->addr);
+    for (int i = 0; i < world->processes_count; i++) {
+        const struct process *process = &world->processes[i];
+        has_ready |= process->member == 0 && process->is_alive &&
+                     process->ready_ms <= world->now_ms &&
+                     was_confirmed(process, world->now_ms - TTL_MS, world->now_ms);
+    }
+    is_true[UNHEALTHY] =
+        entry->is_running && entry->is_unhealthy && has_ready && 2 * reaching_count > count;
 }
 
 static void judge_ring(struct world *world, int slot, bool is_true[BOUNDS_COUNT])
@@ -131,6 +147,10 @@ static bool have_same_view(const struct registry *a, const struct registry *b)
     for (int member = 0; member < MEMBERS_MAX; member++) {
         const struct entry *x = &a->ring[member];
         const struct entry *y = &b->ring[member];
+        if (x->is_running && y->is_running && (x->is_kept || y->is_kept) &&
+            strcmp(x->addr, y->addr) != 0) {
+            continue; /* a kept instance may rank before a standby, for as long as KEPT allows */
+        }
         const bool is_leased = x->is_running && !x->is_kept;
         if (is_leased != (y->is_running && !y->is_kept) ||
             (is_leased && (x->instance != y->instance || x->weight != y->weight))) {
@@ -148,7 +168,7 @@ static bool has_reason_to_serve(const struct world *world, const struct registry
     }
     for (int i = 0; i < world->processes_count; i++) {
         const struct process *process = &world->processes[i];
-        if (process->is_alive && !process->is_deleting &&
+        if (process->is_alive && !process->is_deleting && process->wakes_ms <= world->now_ms &&
             (world->setup->kinds[process->member] & DEAF) == 0) {
             return true;
         }

@@ -19,6 +19,7 @@ enum bound {
     NOT_CURRENT,  /* although all registries run and can talk */
     HUNG_HEALTHY, /* since the last fault of a registry */
     UNHEALTHY,    /* although most registries reach the member */
+    OLD_FIELDS,   /* a write with a lower sequence overrides a confirmed drain */
     BOUNDS_COUNT,
 };
 

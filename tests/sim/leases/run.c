@@ -192,15 +192,16 @@ static void start(struct run *run, int slot, bool has_file, bool is_renamed)
                                         .member.addr = saved->addr,
                                         .member.instance = saved->instance,
                                         .member.weight = saved->weight,
+                                        .member.is_unhealthy = saved->is_waiting,
+                                        .member.failure = RF_FAILURE_NEVER_PASSED,
                                         .member.ttl_s = member < MEMBERS_MAX ? TTL_MS / 1000 : 0};
-        RF_ASSERT(!saved->is_running ||
-                  rf_leases_restore(registry->leases, &fields, RF_REASON_REGISTERED, 1) == 0);
+        RF_ASSERT(!saved->is_running || rf_leases_restore(registry->leases, &fields) == 0);
     }
     memset(registry->ring, 0, sizeof(registry->ring));
     memset(run->others[slot], 0, sizeof(run->others[slot]));
     registry->others_count = 0;
     registry->wakes_ms = 0;
-    registry->check.instance = 0;
+    registry->checks_count = 0;
     registry->has_exchanged = false;
 }
 
@@ -242,6 +243,7 @@ static void follow_view(struct run *run, int slot)
         *entry = (struct entry){.is_running = is_running, .is_unhealthy = view.is_unhealthy};
         if (is_running) {
             entry->instance = view.lease->member.instance;
+            entry->is_waiting = view.failure == RF_FAILURE_NEVER_PASSED;
             entry->weight = view.lease->member.weight;
             (void)snprintf(entry->addr, sizeof(entry->addr), "%s", view.lease->member.addr);
         }
@@ -270,45 +272,61 @@ static void save(struct world *world, int slot)
     }
 }
 
-struct found_check {
-    struct rf_lease lease;
-    struct rf_lease_check_result result;
-    bool is_suspect;
+struct found_checks {
+    const struct registry *registry;
+    int now_ms, count;
+    struct found_check {
+        struct rf_lease lease;
+        struct rf_lease_check_result result;
+        struct check check;
+    } at[PROCESSES_MAX];
 };
 
 static void take_check(void *context, const struct rf_lease *lease,
                        const struct rf_lease_check_result *own, bool is_suspect)
 {
-    *(struct found_check *)context = (struct found_check){*lease, *own, is_suspect};
+    struct found_checks *found = context;
+    struct check check = {lease->member.instance, found->now_ms, is_suspect};
+    for (int i = 0; i < found->registry->checks_count; i++) {
+        check = found->registry->checks[i].instance == check.instance ? found->registry->checks[i]
+                                                                      : check;
+    }
+    RF_ASSERT(found->count < PROCESSES_MAX);
+    found->at[found->count++] = (struct found_check){*lease, *own, check};
 }
 
 /* As checks.c, with the default settings. A member answers at once or never. */
+static void run_check(const struct world *world, int slot, struct found_check *found)
+{
+    struct rf_lease_check_result *result = &found->result;
+    struct check *check = &found->check;
+    const int age_ms = world->now_ms - check->started_ms;
+    if (age_ms < 0) {
+        return;
+    }
+    if (world_answers(world, slot, 0) && !world_is_warming(world, found->lease.member.addr)) {
+        *result = (struct rf_lease_check_result){.has_passed = true};
+        check->started_ms = world->now_ms + RF_CHECK_INTERVAL_MS_DEFAULT;
+        check->failures = 0;
+    } else if (age_ms >= RF_CHECK_TIMEOUT_MS_DEFAULT) {
+        result->is_timeout |= ++check->failures >= RF_CHECK_FALL_DEFAULT;
+        result->state = result->is_timeout ? RF_LEASE_CHECK_FAILS : RF_LEASE_CHECK_SUSPECT;
+        result->output = "timed out";
+        check->started_ms = world->now_ms;
+    }
+    RF_ASSERT(rf_leases_report_check(world->registries[slot].leases, &found->lease, result) == 0);
+}
+
 static void check(struct world *world, int slot)
 {
     struct registry *registry = &world->registries[slot];
-    struct found_check found = {0};
+    struct found_checks found = {.registry = registry, .now_ms = world->now_ms};
     rf_leases_visit_checks(registry->leases, take_check, &found);
-    struct rf_lease_check_result *result = &found.result;
-    if (registry->check.instance != found.lease.member.instance) {
-        registry->check.instance = found.lease.member.instance;
-        registry->check.started_ms = world->now_ms;
-        registry->check.failures = found.is_suspect;
+    for (int i = 0; i < found.count; i++) {
+        run_check(world, slot, &found.at[i]);
+        registry->checks[i] = found.at[i].check;
     }
-    const int age_ms = world->now_ms - registry->check.started_ms;
-    if (found.lease.member.instance == 0 || age_ms < 0) {
-        return;
-    }
-    if (world_answers(world, slot, 0)) {
-        *result = (struct rf_lease_check_result){.has_passed = true};
-        registry->check.started_ms = world->now_ms + RF_CHECK_INTERVAL_MS_DEFAULT;
-        registry->check.failures = 0;
-    } else if (age_ms >= RF_CHECK_TIMEOUT_MS_DEFAULT) {
-        result->is_timeout |= ++registry->check.failures >= RF_CHECK_FALL_DEFAULT;
-        result->state = result->is_timeout ? RF_LEASE_CHECK_FAILS : RF_LEASE_CHECK_SUSPECT;
-        result->output = "timed out";
-        registry->check.started_ms = world->now_ms;
-    }
-    RF_ASSERT(rf_leases_report_check(registry->leases, &found.lease, result) == 0);
+    registry->checks_count = found.count;
 }
 
 /* ---- clients ---- */
@@ -320,11 +338,11 @@ static struct rf_lease_request request_of(const struct process *process, enum rf
         .lease.member.group = "web",
         .lease.member.id = ids[process->member],
         .lease.member.instance = process->instance,
-        .held_instance = op == RF_LEASE_PUT ? 0 : process->held_instance,
+        .lease.sequence = process->sequence,
         .lease.member.addr = process->addr,
         .lease.check = process->member == 0 ? "tcp" : NULL,
         .lease.member.has_weight = true,
-        .lease.member.weight = op == RF_LEASE_RENEW ? process->held_weight : process->weight,
+        .lease.member.weight = process->weight,
         .lease.member.ttl_s = TTL_MS / 1000,
     };
 }
@@ -338,12 +356,11 @@ static int write_at(struct run *run, int slot, struct process *process, enum rf_
     uint64_t version;
     const int code = rf_leases_write(leases, &request, NULL, NULL, &result, &version, NULL);
     if (version == 0) {
-        RF_ASSERT(code == -EIDRM);
-        return 410;
+        RF_ASSERT(code == -EIDRM || code == -EEXIST);
+        return code == -EIDRM ? 410 : 409;
     }
     if (op != RF_LEASE_DELETE) {
         process->last_put_ms = run->world.now_ms;
-        process->held_instance = result.instance;
     }
     if (!rf_leases_confirmation(leases, version).is_complete) {
         exchange(run, 4);
@@ -393,10 +410,8 @@ static void renew(struct run *run, struct process *process)
         process->slot += (kind & ROUND_ROBIN) != 0;
     }
     const int slot = process->slot % world->setup->slots_count;
-    const bool is_held = process->held_run == world->registries[slot].run;
-    const enum rf_lease_op op = process->is_deleting ? RF_LEASE_DELETE
-                                : is_held            ? RF_LEASE_RENEW
-                                                     : RF_LEASE_PUT;
+    const enum rf_lease_op op = process->is_deleting ? RF_LEASE_DELETE : RF_LEASE_PUT;
+    process->sequence += (kind & HELD) != 0;
     const int status = process->status = send_to(run, slot, process, op);
     if (status == 200 && process->is_deleting) {
         process->deleted_ms = world->now_ms;
@@ -404,8 +419,10 @@ static void renew(struct run *run, struct process *process)
         memmove(&process->confirmed_ms[1], process->confirmed_ms,
                 sizeof(process->confirmed_ms) - sizeof(int));
         process->confirmed_ms[0] = world->now_ms;
+        if (process->weight == 0 && process->drained_ms == 0) {
+            process->drained_ms = world->now_ms;
+        }
     }
-    process->held_weight = is_held ? process->held_weight : process->weight;
     process->held_run = status == 200 && (kind & HELD) != 0 ? world->registries[slot].run : 0;
     process->tries_count++;
     process->next_ms = world->now_ms + (status != 0 ? STEP_MS : TIMEOUT_MS);
@@ -476,6 +493,8 @@ static void examine(struct world *world, int slot, const char *verb, const char 
         (void)snprintf(text, sizeof(text), "%d", registry->status.freshness.may_lack_groups);
     } else if (strcmp(verb, "weight") == 0) {
         (void)snprintf(text, sizeof(text), "%u", registry->ring[0].weight);
+    } else if (strcmp(verb, "port") == 0) {
+        (void)sscanf(registry->ring[0].addr, "%*[^:]:%15s", text);
     } else if (strcmp(verb, "tables") == 0) {
         (void)snprintf(text, sizeof(text), "%zu", registry->status.tables_count);
     } else if (strcmp(verb, "others") == 0) {
@@ -548,8 +567,7 @@ static void close_connection(struct world *world, struct process *process)
         if (process->held_run == world->registries[slot].run && world_is_awake(world, slot) &&
             world_is_linked(world, slot, SLOTS_MAX + process->member)) {
             const struct rf_lease_request request = request_of(process, RF_LEASE_CLOSED);
-            rf_leases_refused(world->registries[slot].leases, &request,
-                              time_at(world, slot).now_ns);
+            rf_leases_refused(world->registries[slot].leases, &request);
             forget_confirmations(process);
         }
     }
@@ -567,10 +585,8 @@ static void act_on_process(struct run *run, struct process *process, const char 
     } else if (strcmp(verb, "drain") == 0) {
         process->weight = 0;
         process->next_ms = 0;
-        if (process->held_run != 0) { /* as an operator would, beside the held connection */
-            (void)send_to(run, (process->slot + 1) % world->setup->slots_count, process,
-                          RF_LEASE_PUT);
-        }
+    } else if (strcmp(verb, "freeze") == 0) {
+        process->wakes_ms = world->now_ms + (int)strtol(argument, NULL, 10) * 1000;
     } else if (strcmp(verb, "status") == 0) {
         char text[16];
         (void)snprintf(text, sizeof(text), "%d", process->status);
@@ -596,8 +612,10 @@ static void act_on_member(struct run *run, char name, const char *verb, const ch
     }
     if (strcmp(verb, "hang") == 0) {
         world->is_hung[member] = !world->is_hung[member];
-    } else if (strstr("new again", verb) != NULL) {
-        spawn(world, member, verb[0] == 'n' || process != NULL);
+    } else if (strstr("new warm again", verb) != NULL) {
+        spawn(world, member, verb[0] != 'a' || process != NULL);
+        world->processes[world->processes_count - 1].ready_ms =
+            world->now_ms + (int)strtol(argument, NULL, 10) * 1000;
     } else if (process != NULL) {
         act_on_process(run, process, verb, argument);
     }
@@ -673,7 +691,8 @@ static void step(struct run *run)
         }
     }
     for (int i = 0; i < world->processes_count; i++) {
-        if (world->processes[i].is_alive && world->processes[i].next_ms <= world->now_ms) {
+        if (world->processes[i].is_alive && world->processes[i].next_ms <= world->now_ms &&
+            world->processes[i].wakes_ms <= world->now_ms) {
             renew(run, &world->processes[i]);
         }
     }

@@ -37,13 +37,24 @@ static struct history histories[] = {
             "20 new a; 21.2 status A 409; 21.5 delete a; 21.7 lists 012 a; 40 status A 200"),
     HISTORY("a lease expires while its registry is not current", 3, 2,
             "20 cut 0 12ab; 25 delete a; 120 heal; 121 lists 012 b; 130 end"),
-    HISTORY("a refusal writes no tombstone", 3, 1,
+    HISTORY("a refusal does not lock a live member out", 3, 1,
             "20 reset a; 21 lists 012 a; 40 status a 200", .kinds = {HELD}),
     HISTORY("a crash ends a held lease at once", 3, 2,
             "20 die b; 20.1 lists 012 a", .kinds = {0, HELD}),
+    HISTORY("a crash is known at once after a restart", 3, 2,
+            "20 start 1; 23 die b; 23.1 lists 012 a", .kinds = {0, HELD}),
+    HISTORY("a frozen member loses its held lease", 3, 2,
+            "20 freeze b 20; 29.2 lists 012 a; 41 lists 012 ab", .kinds = {0, HELD}),
+    HISTORY("a fast clock brings no old write back", 3, 1,
+            "20 cut 0 12; 20 wipe 0; 21.08 cut 0 a; 21.2 drain a; 24 heal; 24.6 weight 012 0",
+            .kinds = {HELD}, .skew_ms = {30000}),
+    HISTORY("a successor takes over when it is ready", 3, 1,
+            "20 warm a 20; 39 port 012 80; 39 lists 012 a; 39 status a 409; 41 port 012 102"),
+    HISTORY("a kept instance ranks before a successor that is not ready", 1, 1,
+            "20 warm a 60; 25 freeze A 6; 25 start 0; 30 port 0 80; 30 lists 0 a; 50 port 0 80"),
     HISTORY("a held connection keeps a drain", 3, 1, "20 drain a; 50 weight 012 0", .kinds = {HELD}),
     HISTORY("a client follows 202", 3, 1, "20 cut 0 12; 40 state 0 stale; 60 status a 200"),
-    HISTORY("a held connection is closed on 202", 3, 1, "20 cut 0 12; 60 lists 12 a", .kinds = {HELD}),
+    HISTORY("a held lease moves on 202", 3, 1, "20 cut 0 12; 60 lists 12 a", .kinds = {HELD}),
     HISTORY("a lease counts for 3 s beyond its TTL", 3, 1, "19 cut 0 12; 22 cut a 012; 40 lists 12 -"),
     HISTORY("restarts keep no dead member", 3, 1,
             "20 die a; 21 kill 0; 30 wipe 1; 40 wipe 2; 50 wipe 1; 60 lists 12 -"),
@@ -195,7 +206,7 @@ static void add_member_fault(struct author *author)
     char some[16], rest[16];
     char one[] = {author->members[below(author, strlen(author->members))], '\0'};
     split(author, author->slots, some, rest);
-    switch (below(author, 11)) {
+    switch (below(author, 13)) {
     case 0:
         add(author, "cut", one, some);
         break;
@@ -209,6 +220,12 @@ static void add_member_fault(struct author *author)
         add(author, "delete", one, "");
         author->time += 0.5;
         add(author, "again", one, "");
+        break;
+    case 4:
+        add(author, "freeze", one, PICK(author, text, "2", "7", "20"));
+        break;
+    case 5:
+        add(author, "warm", "a", PICK(author, text, "5", "20", "1000"));
         break;
     default:
         one[0] = (char)(one[0] - below(author, 2) * ('a' - 'A'));
@@ -228,12 +245,13 @@ static void write_history(struct author *author, uint64_t seed, struct setup *se
     memcpy(author->members, "abcdef", (size_t)setup->members_count);
     for (int i = 0; i < setup->members_count; i++) {
         setup->kinds[i] = PICK(author, unsigned, 0, ROUND_ROBIN, HELD);
-        setup->kinds[i] |= PICK(author, unsigned, 0, UNNUMBERED);
+        setup->kinds[i] |= setup->kinds[i] == HELD ? 0 : PICK(author, unsigned, 0, UNNUMBERED);
         setup->kinds[i] |= PICK(author, unsigned, 0, 0, 0, DEAF);
     }
     for (int i = 0; i < HOSTS_COUNT; i++) {
         setup->skew_ms[i] = below(author, 6000) - 3000;
     }
+    setup->skew_ms[0] += PICK(author, int, 0, 0, 30000, -30000);
     const bool is_large = setup->members_count == 0; /* long, with tables of several batches */
     while (author->time < (is_large ? 400 : 90)) {
         author->time += PICK(author, double, 0.25, 0.5, 1, 2, 3, 5, 12) * (is_large ? 2 : 1);

@@ -13,10 +13,12 @@
  *     start R, wipe R, replace R    it starts with its snapshot; without; without, under a new name
  *     resize R N          an operator sets the size
  *     new M, again M      another process of the member, at a new address; at the first one
+ *     warm a SECONDS      as new, but it fails its check for that long.  freeze M SECONDS
  *     die M, delete M, drain M, hang M, reset M (a firewall resets and refuses), delay M SECONDS
  *     fill R N, empty R N   registers or deletes N members of another group
  *     state R NAME, lists R IDS, size R N, others R N, tables R N, weight R N (of a), lacks R 0|1,
- * status M CODE fail the run unless true; in IDS a capital is unhealthy, and "-" is none
+ *     port R N (of a: 80, or 100 plus the number of its process), status M CODE
+ *         fail the run unless true; in IDS a capital is unhealthy, and "-" is none
  *
  * The world checks the bounds of docs/guarantees.md at every step.
  */
@@ -39,7 +41,7 @@ enum {
 /* How a member's client behaves. */
 enum {
     ROUND_ROBIN = 1, /* renews at the next registry each time */
-    HELD = 2,        /* holds a connection */
+    HELD = 2,        /* holds a connection, and sends a sequence; not with UNNUMBERED */
     UNNUMBERED = 4,  /* sends no instance */
     DEAF = 8,        /* takes 202 for success */
 };
@@ -58,6 +60,7 @@ struct entry {
     bool is_running;
     bool is_kept;
     bool is_unhealthy;
+    bool is_waiting; /* for its first pass */
     uint64_t instance;
     uint32_t weight;
     char addr[24];
@@ -69,11 +72,12 @@ struct registry {
     uint64_t run;
     int wakes_ms;
     bool has_exchanged;
-    struct {
-        uint64_t instance; /* 0: it does not check */
+    struct check {
+        uint64_t instance;
         int started_ms;
         unsigned failures;
-    } check;
+    } checks[PROCESSES_MAX]; /* of the instances of a */
+    int checks_count;
     struct entry ring[MEMBERS_MAX + 1]; /* the last is g, from the snapshot */
     int replaced_ms;     /* when another instance of a was listed, whose check begins only then */
     size_t others_count; /* running members of the other group */
@@ -93,12 +97,13 @@ struct process {
     bool is_alive;
     bool is_deleting;
     uint32_t weight;
-    uint32_t held_weight; /* in the PUT of its connection */
-    uint64_t held_instance;
+    uint64_t sequence;
     uint64_t held_run; /* of the registry that holds it; 0: none */
     int slot, tries_count, delay_ms, status;
     int born_ms, began_ms, next_ms, last_put_ms, deleted_ms;
-    int confirmed_ms[8]; /* its last 200s */
+    int ready_ms, wakes_ms; /* it fails its check until the first, and is frozen until the second */
+    int drained_ms;         /* when its drain was first confirmed; 0: never */
+    int confirmed_ms[8];    /* its last 200s */
 };
 
 struct world {
@@ -135,6 +140,18 @@ static inline bool world_answers(const struct world *world, int slot, int member
         is_alive |= world->processes[i].member == member && world->processes[i].is_alive;
     }
     return is_alive && !world->is_hung[member] && world_is_linked(world, slot, SLOTS_MAX + member);
+}
+
+/* Whether the process at an address is still warming up. */
+static inline bool world_is_warming(const struct world *world, const char *addr)
+{
+    for (int i = 0; i < world->processes_count; i++) {
+        if (world->processes[i].ready_ms > world->now_ms &&
+            strcmp(world->processes[i].addr, addr) == 0) {
+            return true;
+        }
+    }
+    return false;
 }
 
 #endif

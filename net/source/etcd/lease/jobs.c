@@ -213,8 +213,7 @@ static void on_renewed(void *context, struct rf_etcd_renewal *renewal, int64_t r
     /* A PUT may seem to change nothing only because the store lags: another registry may just have
      * written different fields. `revision` is etcd's revision at the renewal. So a PUT may skip its
      * transaction only if the store has reached `revision`. */
-    job->is_verified = job->task != RF_ETCD_TASK_ORDER || job->order.request.op == RF_LEASE_RENEW ||
-                       revision <= rf_etcd_store_revision(jobs->view->store);
+    job->is_verified = revision <= rf_etcd_store_revision(jobs->view->store);
     move(job, RF_ETCD_JOB_READY);
 }
 
@@ -315,7 +314,7 @@ static void advance_without_room(struct rf_etcd_job *job, const struct rf_etcd_p
         Etcd__RevokeRequest request = ETCD__REVOKE_REQUEST__INIT;
         request.id = plan->revocable;
         call(job, RF_ETCD_REVOKE, &request.base, on_revoked);
-    } else if (!job->writes || only_ends) {
+    } else if (!job->writes || only_ends || plan->is_renewal) {
         succeed(job);
     } else {
         fail(job, "its database has reached its quota",
@@ -338,8 +337,7 @@ static bool make_plan(struct rf_etcd_job *job, struct rf_etcd_plan *plan)
     job->result.ttl_s = plan->result.ttl_s;
     job->writes = rf_etcd_plan_writes(plan);
     job->revision = rf_etcd_store_revision(plan->store);
-    for (int kind = 0; kind < RF_ETCD_KINDS_COUNT && job->order.request.op != RF_LEASE_RENEW;
-         kind++) {
+    for (int kind = 0; kind < RF_ETCD_KINDS_COUNT && !plan->follows; kind++) {
         const struct rf_etcd_entry *read = plan->steps[kind].before;
         if (read != NULL && read->mod_revision > job->wait.revision) {
             /* If a client repeats a write, the plan changes nothing, but lookups may not show the
@@ -362,7 +360,8 @@ static void advance(struct rf_etcd_job *job)
         job->is_renewed = false;
         rf_etcd_renewals_add(&jobs->renewals, &job->renewal);
         move(job, RF_ETCD_JOB_CALLING);
-    } else if (!job->writes && (job->is_verified || job->task != RF_ETCD_TASK_ORDER)) {
+    } else if (!job->writes &&
+               (job->is_verified || plan.follows || job->task != RF_ETCD_TASK_ORDER)) {
         succeed(job);
     } else if (!activate(job)) {
         move(job, RF_ETCD_JOB_QUEUED);

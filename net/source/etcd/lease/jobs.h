@@ -53,11 +53,9 @@ struct rf_etcd_job {
     struct rf_lease_order order;
     struct rf_error outcome;
     struct rf_lease_result result;
-    /* `is_growing` is true if the write uses more of the quota of the client's access token.
-     * `points` is the number of ring points that the write requests. While this job is active, the
-     * quota checks of other jobs include these values. */
+    /* The write uses more of the quota of the client's access token. While this job is active, the
+     * quota checks of other jobs include it. */
     bool is_growing;
-    uint32_t points;
 
     /* private */
     struct rf_etcd_jobs *jobs;

@@ -30,7 +30,6 @@ enum {
     PRESENCE_TTL_S = 5,
     PRESENCE_INTERVAL_MS = 1250,
     MARKS_INTERVAL_S = 3600,
-    RENEWED_SLOTS_COUNT = 4096,
 };
 
 struct rf_etcd_leases {
@@ -41,12 +40,6 @@ struct rf_etcd_leases {
     struct rf_etcd_table table;
     struct rf_list submitted; /* jobs that the etcd thread has not taken yet */
     bool is_running;
-    /* The time of each member's last PUT or RENEW, indexed by the member's hash. A collision
-     * overwrites the slot. submit() ignores a disconnect (RF_LEASE_CLOSED) if the member has been
-     * renewed since. */
-    struct {
-        uint64_t hash, boot_ns;
-    } renewed[RENEWED_SLOTS_COUNT];
 
     /* Only the etcd thread uses these. */
     struct rf_etcd_jobs jobs;
@@ -84,17 +77,6 @@ static void wake(const struct rf_etcd_leases *self)
 static void submit(struct rf_lease_backend *backend, const struct rf_lease_order *order)
 {
     struct rf_etcd_leases *self = of_backend(backend);
-    const enum rf_lease_op op = order->request.op;
-    const uint64_t hash = rf_etcd_table_hash(&self->table, order->request.lease.member.group,
-                                             order->request.lease.member.id);
-    __typeof__(self->renewed[0]) *renewed = &self->renewed[hash % RENEWED_SLOTS_COUNT];
-    if (op == RF_LEASE_PUT || op == RF_LEASE_RENEW) {
-        renewed->hash = hash;
-        renewed->boot_ns = rf_clock_boot_ns();
-    } else if (op == RF_LEASE_CLOSED && renewed->hash == hash &&
-               renewed->boot_ns > order->closed_ns) {
-        return;
-    }
     struct rf_etcd_job *job = self->is_running ? rf_etcd_job_new(RF_ETCD_TASK_ORDER, order) : NULL;
     if (job != NULL) {
         if (self->submitted.first == NULL) {
@@ -133,13 +115,13 @@ static int report_check(struct rf_lease_backend *backend, const struct rf_lease 
 /* ---- plans, with the limits that apply to them ---- */
 
 /* The caller holds the lock. */
-static const struct rf_lease_charge *charge_of(const struct rf_etcd_leases *self,
-                                               const struct rf_lease_request *request)
+static struct rf_lease_usage usage_of(const struct rf_etcd_leases *self,
+                                      const struct rf_lease *request, const struct rf_lease *known)
 {
-    static const struct rf_lease_charge none;
     const struct rf_etcd_record *record =
-        rf_etcd_table_find(&self->table, request->lease.member.group, request->lease.member.id);
-    return record != NULL ? &record->charge : &none;
+        rf_etcd_table_find(&self->table, request->member.group, request->member.id);
+    return rf_lease_usage_of(&self->table.accounts, record != NULL ? record->charges : NULL, known,
+                             request);
 }
 
 /* Checks the quota of the client's access token. The recorded usage does not include the writes
@@ -148,29 +130,43 @@ static const struct rf_lease_charge *charge_of(const struct rf_etcd_leases *self
 static int check_quota(struct rf_etcd_leases *self, struct rf_etcd_job *job,
                        const struct rf_etcd_plan *plan)
 {
-    const struct rf_lease_request *request = &job->order.request;
+    const struct rf_lease *request = &job->order.request.lease;
     lock(self);
-    struct rf_lease_usage usage =
-        rf_lease_usage_of(&self->table.accounts, charge_of(self, request), plan->known, request);
+    struct rf_lease_usage usage = usage_of(self, request, plan->known);
     for (size_t i = 0; i < self->jobs.active_count; i++) {
         const struct rf_etcd_job *other = self->jobs.active[i];
         if (other != job && other->is_growing &&
-            strcmp(other->order.request.lease.token, request->lease.token) == 0) {
-            const struct rf_lease_charge *shown = charge_of(self, &other->order.request);
-            usage.members_count += shown->account == NULL || shown->is_departed;
-            usage.points += other->points > shown->points ? other->points - shown->points : 0;
+            strcmp(other->order.request.lease.token, request->token) == 0) {
+            const struct rf_lease_usage pending = usage_of(self, &other->order.request.lease, NULL);
+            usage.members_count += pending.adds_member;
+            usage.points += pending.added_points;
         }
     }
     unlock(self);
-    job->is_growing = usage.is_growing;
-    job->points = usage.requested_points;
-    return rf_lease_check_quota(&usage, request->lease.token, job->order.quota, &job->outcome);
+    job->is_growing = usage.adds_member || usage.added_points > 0;
+    return rf_lease_check_quota(&usage, request->token, job->order.quota, &job->outcome);
+}
+
+/* Returns the last `sequence` that this registry has taken from the request's instance. With
+ * `is_taken`, that of the request counts from now on. No lock is needed, because only the etcd
+ * thread uses these numbers, and adds or removes instances. */
+static uint64_t received_sequence(const struct rf_etcd_leases *self,
+                                  const struct rf_lease_request *request, bool is_taken)
+{
+    struct rf_etcd_instance *instance = rf_etcd_table_instance(&self->table, &request->lease);
+    if (instance != NULL && is_taken && request->lease.sequence > instance->received_sequence) {
+        instance->received_sequence = request->lease.sequence;
+    }
+    return instance != NULL ? instance->received_sequence : 0;
 }
 
 static int plan_put(struct rf_etcd_leases *self, struct rf_etcd_job *job, struct rf_etcd_plan *plan)
 {
-    const int code = rf_etcd_plan_put(plan, &job->order.request, &job->outcome);
+    const struct rf_lease_request *request = &job->order.request;
+    const int code =
+        rf_etcd_plan_put(plan, request, received_sequence(self, request, false), &job->outcome);
     if (!rf_etcd_plan_writes(plan)) {
+        (void)received_sequence(self, request, plan->is_renewal);
         return code;
     }
     int refusal = job->order.request.lease.token != NULL ? check_quota(self, job, plan) : 0;
@@ -220,7 +216,6 @@ static int plan_order(struct rf_etcd_leases *self, struct rf_etcd_job *job,
     const struct rf_lease_request *request = &job->order.request;
     switch (request->op) {
     case RF_LEASE_PUT:
-    case RF_LEASE_RENEW:
         return plan_put(self, job, plan);
     case RF_LEASE_DELETE:
         rf_etcd_plan_delete(plan, request);
@@ -228,7 +223,7 @@ static int plan_order(struct rf_etcd_leases *self, struct rf_etcd_job *job,
                    ? rf_lease_fail_tombstones(request, &job->outcome)
                    : 0;
     case RF_LEASE_CLOSED:
-        rf_etcd_plan_refused(plan, request);
+        rf_etcd_plan_refused(plan, request, received_sequence(self, request, false));
         return 0;
     default:
         return plan_drain(self, job, plan);
@@ -276,6 +271,7 @@ static void finish_job(struct rf_etcd_jobs *jobs, struct rf_etcd_job *job)
         write->result = job->outcome;
         write->lease_result = job->result;
         write->lease_result.is_confirmed = true;
+        (void)received_sequence(self, &job->order.request, job->result.instance != 0);
         if (!rf_lease_writes_conclude(self->backend.writes, &job->order) && record != NULL) {
             (void)rf_etcd_table_revoke(&self->table, record, has_token, (char *)lease->token);
             wake(self);

@@ -1,17 +1,13 @@
 /* SPDX-License-Identifier: MIT
  *
  * plan.c - computes a "plan", the changes that one write makes to a member's etcd keys (plan.h).
- *
- * A member can have two "instances", such as its old and its new process during a restart. The one
- * with the higher instance number is "listed": it is in the member's key. The other is the
- * "standby", which takes over when the listed instance ends. The member's "ended" key records why
- * the listed instance ended, and which instances clients have deleted.
+ * A plan reads the member's instances, applies core/lease/rules.h, and writes back what differs.
  */
 #include "net/source/etcd/lease/plan.h"
 
 #include <errno.h>
+#include <sys/param.h>
 
-#include "core/base/clock.h"
 #include "core/base/text.h"
 #include "core/lease/rules.h"
 #include "core/value/drain.h"
@@ -54,8 +50,8 @@ bool rf_etcd_plan_writes(const struct rf_etcd_plan *plan)
     return false;
 }
 
-/* The "checks" and "votes" keys are skipped, because they share the etcd lease of the member's
- * key. */
+/* The "checks", "votes" and "sequences" keys are skipped, because they share the etcd lease of the
+ * member's key. */
 size_t rf_etcd_plan_unused_leases(const struct rf_etcd_plan *plan,
                                   int64_t ret_leases[RF_ETCD_KINDS_COUNT])
 {
@@ -63,7 +59,7 @@ size_t rf_etcd_plan_unused_leases(const struct rf_etcd_plan *plan,
     for (int kind = 0; kind < RF_ETCD_KINDS_COUNT; kind++) {
         const struct rf_etcd_entry *before = plan->steps[kind].before;
         bool is_unused = before != NULL && rf_etcd_lease_is_ours(before->lease) &&
-                         kind != RF_ETCD_CHECK && kind != RF_ETCD_VOTES;
+                         kind != RF_ETCD_CHECK && kind != RF_ETCD_VOTES && kind != RF_ETCD_SEQUENCE;
         for (int other = 0; is_unused && other < RF_ETCD_KINDS_COUNT; other++) {
             is_unused = plan->steps[other].lease != before->lease;
         }
@@ -88,370 +84,314 @@ static const struct rf_etcd_value *read_value(struct rf_etcd_plan *plan, enum rf
 
 /* ---- the instances of a member ---- */
 
-/* The instances of a member, sorted by descending instance number. The first is listed as the
- * member, and the second is its standby. A third exists only during planning, and is not stored. */
-struct instances {
-    struct instance {
-        const struct rf_etcd_value *value;
-        int64_t lease;
-    } at[3];
-    size_t count;
+struct instance {
+    struct rf_lease fields;
+    int64_t lease;
+    const struct rf_etcd_entry *stored; /* NULL if the instance is new */
+    const struct rf_etcd_value *check;  /* its "checks" key, or NULL */
 };
 
-static void insert(struct instances *all, const struct rf_etcd_value *value, int64_t lease)
-{
-    size_t i = all->count++;
-    for (; i > 0 && all->at[i - 1].value->fields.member.instance < value->fields.member.instance;
-         i--) {
-        all->at[i] = all->at[i - 1];
-    }
-    all->at[i] = (struct instance){value, lease};
-}
+/* A third instance exists only during planning, and is not stored. */
+struct instances {
+    struct instance at[3];
+    size_t count;
+    /* A service wrote the member's key directly to etcd. Registries never change such a key. */
+    bool is_foreign;
+};
 
-static void drop(struct instances *all, size_t index)
-{
-    all->count--;
-    memmove(&all->at[index], &all->at[index + 1], (all->count - index) * sizeof(all->at[0]));
-}
-
-/* Reads the member and its standby. Returns false if a service wrote the member's key directly to
- * etcd. Registries never change such a key. */
-static bool read_instances(struct rf_etcd_plan *plan, struct instances *ret_all)
+static struct instances read_instances(struct rf_etcd_plan *plan)
 {
     const struct rf_etcd_entry *member = rf_etcd_plan_read(plan, RF_ETCD_MEMBER);
     const struct rf_etcd_entry *standby = rf_etcd_plan_read(plan, RF_ETCD_STANDBY);
-    *ret_all = (struct instances){0};
+    struct instances all = {.is_foreign = member != NULL && !rf_etcd_entry_is_ours(member)};
     if (rf_etcd_entry_is_ours(member)) {
-        insert(ret_all, member->value, member->lease);
+        struct rf_lease fields = member->value->fields;
+        const struct rf_etcd_value *check =
+            rf_etcd_value_for(rf_etcd_plan_read(plan, RF_ETCD_CHECK), fields.member.instance);
+        const struct rf_etcd_value *sequence =
+            rf_etcd_value_for(rf_etcd_plan_read(plan, RF_ETCD_SEQUENCE), fields.member.instance);
+        fields.sequence = sequence != NULL ? sequence->fields.sequence : 0;
+        fields.awaits_check =
+            fields.check != NULL &&
+            (check == NULL || check->fields.member.failure == RF_FAILURE_NEVER_PASSED);
+        all.at[all.count++] = (struct instance){fields, member->lease, member, check};
     }
     if (rf_etcd_entry_is_ours(standby)) {
-        insert(ret_all, standby->value, standby->lease);
+        all.at[all.count++] =
+            (struct instance){standby->value->fields, standby->lease, standby, NULL};
     }
-    return member == NULL || rf_etcd_entry_is_ours(member);
+    return all;
 }
 
-/* Returns the member's lease as it was stored in the member's key before the plan. Returns NULL if
- * the key is missing, or if no registry wrote it. */
-static const struct rf_lease *listed_lease(const struct rf_etcd_plan *plan)
+/* Returns the instance to list, or NULL. */
+static const struct instance *choose_listed(const struct instances *all)
 {
-    const struct rf_etcd_entry *member = plan->steps[RF_ETCD_MEMBER].before;
-    return rf_etcd_entry_is_ours(member) ? &member->value->fields : NULL;
+    const struct instance *listed = NULL;
+    uint64_t best = 0;
+    for (const struct instance *at = all->at; !all->is_foreign && at < all->at + all->count; at++) {
+        uint64_t rank = rf_lease_rank(&at->fields.member, at->fields.awaits_check);
+        for (size_t other = 0; other < all->count; other++) {
+            rank = rf_lease_displaces(&all->at[other].fields, &at->fields) ? 0 : rank;
+        }
+        listed = rank > best ? at : listed;
+        best = MAX(rank, best);
+    }
+    return listed;
 }
 
-/* Updates the member's health check results, in its "checks" and "votes" keys, after the member's
- * key has changed. Both keys share the member's etcd lease. They are deleted if the member ends, no
- * longer has a health check, or changes its instance or address.
- *
- * A member that has a check but no result counts as unhealthy. So if a check is added to an
- * instance that has already been in the ring, a passing result is stored. The instance then stays
- * in the ring while it waits for its first check. */
-static void follow_with_check(struct rf_etcd_plan *plan, const struct instance *member)
+/* Plans to store `fields` under the etcd lease `lease`, unless the key has both already. Deletes
+ * the key if `lease` is 0. */
+static void update(struct rf_etcd_plan *plan, enum rf_etcd_kind kind, struct rf_lease fields,
+                   int64_t lease)
 {
-    const struct rf_lease *before = listed_lease(plan);
-    const struct rf_lease *after = member != NULL ? &member->value->fields : NULL;
-    const bool continues = before != NULL && after != NULL && after->check != NULL &&
-                           before->member.instance == after->member.instance &&
-                           strcmp(before->member.addr, after->member.addr) == 0;
-    static const enum rf_etcd_kind kinds[] = {RF_ETCD_CHECK, RF_ETCD_VOTES};
-    for (size_t i = 0; i < 2; i++) {
-        const struct rf_etcd_value *value = read_value(plan, kinds[i]);
-        if (!continues || plan->steps[kinds[i]].lease != member->lease) {
-            rf_etcd_plan_set(plan, kinds[i], continues ? value : NULL,
-                             continues ? member->lease : 0);
+    const struct rf_etcd_value *before = read_value(plan, kind);
+    if (lease == 0 || before == NULL || plan->steps[kind].lease != lease ||
+        !rf_lease_has_same_fields(&before->fields, &fields) ||
+        (kind != RF_ETCD_MEMBER && (before->fields.sequence != fields.sequence ||
+                                    before->fields.awaits_check != fields.awaits_check))) {
+        rf_etcd_plan_set(plan, kind, lease != 0 ? &(struct rf_etcd_value){.fields = fields} : NULL,
+                         lease);
+    }
+}
+
+/* Stores the listed instance, which is zeroed if there is none. Its other keys share its etcd
+ * lease. The check results are deleted if it has no check, or is another instance or address than
+ * before. A member with a check but no result counts as unhealthy, so a ready one gets a passing
+ * result. */
+static void write_listed(struct rf_etcd_plan *plan, const struct instance *listed)
+{
+    const struct rf_lease *fields = &listed->fields;
+    struct rf_lease about = {.member.instance = fields->member.instance};
+    update(plan, RF_ETCD_MEMBER, *fields, listed->lease);
+    if (plan->steps[RF_ETCD_MEMBER].action != RF_ETCD_KEEP) {
+        const struct rf_etcd_value *before = read_value(plan, RF_ETCD_MEMBER);
+        const bool continues = fields->check != NULL && before != NULL &&
+                               rf_lease_is_same_target(&before->fields, fields);
+        const struct rf_etcd_value *votes = read_value(plan, RF_ETCD_VOTES);
+        rf_etcd_plan_set(plan, RF_ETCD_VOTES, continues ? votes : NULL, listed->lease);
+        if (continues && listed->check != NULL) {
+            update(plan, RF_ETCD_CHECK, listed->check->fields, listed->lease);
+        } else {
+            update(plan, RF_ETCD_CHECK, about,
+                   fields->check != NULL && !fields->awaits_check ? listed->lease : 0);
         }
     }
-    if (continues && before->check == NULL &&
-        !(before->member.is_unhealthy && before->member.failure == RF_FAILURE_NEVER_PASSED)) {
-        const struct rf_etcd_value passed = {.fields = {.member.instance = after->member.instance}};
-        rf_etcd_plan_set(plan, RF_ETCD_CHECK, &passed, member->lease);
-    }
+    about.sequence = fields->sequence;
+    update(plan, RF_ETCD_SEQUENCE, about, about.sequence != 0 ? listed->lease : 0);
 }
 
+/* The standby is the greatest instance that is not listed, so that a successor always gets its
+ * check. A standby has no check result. So if it was failing, it must pass again. */
 static void write_instances(struct rf_etcd_plan *plan, const struct instances *all)
 {
-    static const enum rf_etcd_kind kinds[] = {RF_ETCD_MEMBER, RF_ETCD_STANDBY};
-    for (size_t i = 0; i < 2; i++) {
-        const struct rf_etcd_entry *before = plan->steps[kinds[i]].before;
-        const struct instance after = i < all->count ? all->at[i] : (struct instance){0};
-        if (before == NULL || before->value != after.value || before->lease != after.lease) {
-            rf_etcd_plan_set(plan, kinds[i], after.value, after.lease);
+    const struct instance *listed = choose_listed(all);
+    struct instance standby = {0};
+    for (const struct instance *at = all->at; at < all->at + all->count; at++) {
+        if (at != listed && at->fields.member.instance > standby.fields.member.instance) {
+            standby = *at;
+            standby.fields.awaits_check |= at->fields.check != NULL && at->check != NULL &&
+                                           at->check->fields.member.is_unhealthy;
         }
     }
-    if (plan->steps[RF_ETCD_MEMBER].action != RF_ETCD_KEEP) {
-        follow_with_check(plan, all->count > 0 ? &all->at[0] : NULL);
+    update(plan, RF_ETCD_STANDBY, standby.fields, standby.lease);
+    if (!all->is_foreign) {
+        write_listed(plan, listed != NULL ? listed : &(struct instance){0});
     }
 }
 
 /* ---- the "ended" key ---- */
 
-static bool is_deleted(const struct rf_etcd_value *ended, uint64_t instance)
+static bool is_deletion(const struct rf_etcd_tombstone *tombstone)
 {
-    for (size_t i = 0; ended != NULL && i < ended->numbers_count; i++) {
-        if (ended->numbers[i] == instance) {
-            return true;
+    return tombstone != NULL && tombstone->sequence == 0 && tombstone->reason != RF_REASON_EXPIRED;
+}
+
+static const struct rf_etcd_tombstone *find_tombstone(struct rf_etcd_plan *plan, uint64_t instance)
+{
+    return rf_etcd_tombstone_find(read_value(plan, RF_ETCD_ENDED), instance);
+}
+
+/* Replaces the tombstone of `instance`, or removes it if `added` is NULL. If the list is full, the
+ * oldest is dropped. The key's lifetime follows from the longest TTL so far, including `ttl_s`. */
+static void set_tombstone(struct rf_etcd_plan *plan, uint64_t instance,
+                          const struct rf_etcd_tombstone *added, uint32_t ttl_s)
+{
+    const struct rf_etcd_step *step = &plan->steps[RF_ETCD_ENDED];
+    const struct rf_etcd_value *before =
+        step->action >= RF_ETCD_PUT ? &step->value : read_value(plan, RF_ETCD_ENDED);
+    struct rf_etcd_tombstone *list = plan->tombstones;
+    size_t count = 0;
+    for (size_t i = 0; before != NULL && i < before->tombstones_count; i++) {
+        if (before->tombstones[i].instance != instance) {
+            list[count++] = before->tombstones[i];
         }
     }
-    return false;
-}
-
-/* Plans to put the "ended" key, and returns its value for the caller to edit. `ttl_s` is the TTL of
- * the instance that ends, or 0 to keep the stored TTL. */
-static struct rf_etcd_value *edit_ended(struct rf_etcd_plan *plan, uint32_t ttl_s)
-{
-    struct rf_etcd_step *step = &plan->steps[RF_ETCD_ENDED];
-    const struct rf_etcd_value *before = read_value(plan, RF_ETCD_ENDED);
-    if (step->action != RF_ETCD_PUT) {
-        rf_etcd_plan_set(plan, RF_ETCD_ENDED, before != NULL ? before : &(struct rf_etcd_value){0},
-                         RF_ETCD_NEW_LEASE(RF_ETCD_GRANT_ENDED));
-        for (size_t i = 0; i < step->value.numbers_count; i++) {
-            plan->numbers[i] = step->value.numbers[i];
+    if (added != NULL) {
+        if (count == RF_ETCD_NUMBERS_MAX) {
+            memmove(list, list + 1, --count * sizeof(*list));
         }
-        step->value.numbers = plan->numbers;
+        list[count++] = *added;
     }
-    /* Keep the longest TTL of all ended instances. The lifetime of the "ended" key is derived from
-     * this TTL, and the key must not expire too early for an instance that ended before. */
-    step->value.fields.member.ttl_s =
-        ttl_s > step->value.fields.member.ttl_s ? ttl_s : step->value.fields.member.ttl_s;
-    (void)grant(plan, RF_ETCD_GRANT_ENDED, rf_lease_tombstone_s(step->value.fields.member.ttl_s));
-    return &step->value;
+    ttl_s = before != NULL ? MAX(ttl_s, before->fields.member.ttl_s) : ttl_s;
+    const struct rf_etcd_value after = {
+        .fields.member.ttl_s = ttl_s, .tombstones = list, .tombstones_count = count};
+    rf_etcd_plan_set(plan, RF_ETCD_ENDED, count > 0 ? &after : NULL,
+                     grant(plan, RF_ETCD_GRANT_ENDED, count > 0 ? rf_lease_tombstone_s(ttl_s) : 0));
 }
 
-/* Adds an instance to the list of deleted ones. If the list is full, the oldest is dropped. */
-static void note_deleted(struct rf_etcd_plan *plan, uint64_t instance, uint32_t ttl_s)
+static void end_instance(struct rf_etcd_plan *plan, struct instances *all, struct instance *ending,
+                         struct rf_etcd_tombstone tombstone)
 {
-    if (is_deleted(read_value(plan, RF_ETCD_ENDED), instance)) {
-        return;
-    }
-    struct rf_etcd_value *ended = edit_ended(plan, ttl_s);
-    if (ended->numbers_count == RF_ETCD_NUMBERS_MAX) {
-        memmove(plan->numbers, plan->numbers + 1, --ended->numbers_count * sizeof(uint64_t));
-    }
-    plan->numbers[ended->numbers_count++] = instance;
+    tombstone.instance = ending->fields.member.instance;
+    set_tombstone(plan, tombstone.instance, &tombstone, ending->fields.member.ttl_s);
+    plan->revocable = ending->lease;
+    *ending = all->at[--all->count];
 }
 
-/* Records why an instance has ended, but only for the listed instance, not for a standby. */
-static void note_reason(struct rf_etcd_plan *plan, const struct rf_lease *lease,
-                        enum rf_member_reason reason)
-{
-    if (lease == listed_lease(plan)) {
-        struct rf_etcd_value *ended = edit_ended(plan, lease->member.ttl_s);
-        ended->fields.member.instance = lease->member.instance;
-        ended->reason = reason;
-    }
-}
+/* ---- requests ---- */
 
-static void end_instance(struct rf_etcd_plan *plan, struct instances *all, size_t index,
-                         enum rf_member_reason reason)
+/* Fills in `facts`, and returns the request's instance. For a new one it returns a free place. */
+static struct instance *gather_facts(struct rf_etcd_plan *plan, struct instances *all,
+                                     const struct rf_lease *request, struct rf_lease_facts *facts)
 {
-    note_reason(plan, &all->at[index].value->fields, reason);
-    plan->revocable = all->at[index].lease;
-    drop(all, index);
-}
-
-/* ---- PUT and RENEW ---- */
-
-/* Returns the index of the request's instance in `all`, or all->count if it is missing. A request
- * without an instance number is matched by its address. */
-static size_t find_instance(const struct instances *all, const struct rf_lease_request *request)
-{
-    size_t i = 0;
-    while (i < all->count &&
-           (request->lease.member.instance != 0
-                ? all->at[i].value->fields.member.instance != request->lease.member.instance
-                : strcmp(all->at[i].value->fields.member.addr, request->lease.member.addr) != 0)) {
-        i++;
-    }
-    return i;
-}
-
-/* Chooses an instance number for a client that gave none. The result is at least the Unix time in
- * ms, and is higher than the stored numbers that registries have assigned. Stored numbers that
- * clients have chosen are ignored. The numbers of deleted instances are skipped. */
-static uint64_t choose_instance(const struct rf_etcd_plan *plan, const struct instances *all,
-                                const struct rf_etcd_value *ended)
-{
-    uint64_t instance = plan->now_ms;
-    for (size_t i = 0; i < all->count; i++) {
-        const struct rf_etcd_value *value = all->at[i].value;
-        if (!value->is_numbered && value->fields.member.instance >= instance) {
-            instance = value->fields.member.instance + 1;
+    struct instance *own = &all->at[all->count];
+    facts->now_ms = plan->now_ms;
+    facts->assigned_instance = plan->now_ms - 1;
+    for (struct instance *at = all->at; at < all->at + all->count; at++) {
+        if (facts->known == NULL && rf_lease_is_named(request, &at->fields)) {
+            facts->known = &at->fields;
+            own = at;
+        }
+        facts->listed = at->stored->kind == RF_ETCD_MEMBER ? &at->fields : facts->listed;
+        if (!at->fields.is_numbered) {
+            facts->assigned_instance = MAX(facts->assigned_instance, at->fields.member.instance);
         }
     }
-    while (is_deleted(ended, instance)) {
-        instance++;
+    while (find_tombstone(plan, facts->assigned_instance + 1) != NULL) {
+        facts->assigned_instance++;
     }
-    return rf_earlier(instance, RF_LEASE_INSTANCE_MAX);
-}
-
-/* Returns the value to store for the request. `known` is the value that is now stored for the
- * request's instance, or NULL. */
-static struct rf_etcd_value wanted_value(const struct rf_etcd_plan *plan,
-                                         const struct rf_lease_request *request,
-                                         const struct rf_etcd_value *known, uint64_t instance)
-{
-    struct rf_etcd_value value = known != NULL ? *known : (struct rf_etcd_value){0};
-    if (known == NULL || request->op == RF_LEASE_PUT) {
-        value.fields = request->lease;
-    }
-    value.fields.token = request->lease.token;
-    value.fields.member.instance = instance;
-    value.is_numbered |= request->lease.member.instance != 0;
-    if (rf_lease_new_reason(&value.fields, known != NULL ? &known->fields : NULL,
-                            listed_lease(plan), &value.reason)) {
-        value.since_ms = plan->now_ms;
-    }
-    return value;
-}
-
-/* Returns the value and the etcd lease to store for the request's instance. `known` holds the
- * currently stored value and etcd lease, which are reused if possible. */
-static struct instance keep_or_replace(struct rf_etcd_plan *plan, struct instance known,
-                                       const struct rf_etcd_value *wanted)
-{
-    const struct rf_etcd_value *ended = read_value(plan, RF_ETCD_ENDED);
-    const bool had_ended =
-        ended != NULL && ended->fields.member.instance == wanted->fields.member.instance;
-    if (had_ended) {
-        /* The "ended" key says that this instance crashed or had its access token revoked. The
-         * instance is registering again, so remove its number from that key. */
-        edit_ended(plan, 0)->fields.member.instance = 0;
-    }
-    if (known.value == NULL || had_ended || known.lease == plan->dead_lease ||
-        known.value->fields.member.ttl_s != wanted->fields.member.ttl_s) {
-        return (struct instance){wanted,
-                                 grant(plan, RF_ETCD_GRANT_MAIN, wanted->fields.member.ttl_s)};
-    }
-    plan->renewal = known.lease;
-    const bool is_same = rf_lease_has_same_fields(&known.value->fields, &wanted->fields) &&
-                         known.value->is_numbered == wanted->is_numbered;
-    return is_same ? known : (struct instance){wanted, known.lease};
+    const struct rf_etcd_tombstone *tombstone = find_tombstone(plan, request->member.instance);
+    facts->is_deleted = is_deletion(tombstone);
+    facts->crashed_sequence = tombstone != NULL ? tombstone->sequence : 0;
+    return own;
 }
 
 int rf_etcd_plan_put(struct rf_etcd_plan *plan, const struct rf_lease_request *request,
-                     struct rf_error *err)
+                     uint64_t received_sequence, struct rf_error *err)
 {
-    struct instances all;
-    if (!read_instances(plan, &all)) {
+    struct instances all = read_instances(plan);
+    if (all.is_foreign) {
         return rf_error_set(err, -EEXIST,
                             "id %s belongs to a service that registers itself in etcd; stop it, or "
                             "choose another id",
                             RF_QUOTED(request->lease.member.id));
     }
-    const struct rf_etcd_value *ended = read_value(plan, RF_ETCD_ENDED);
-    uint64_t instance = request->lease.member.instance != 0 ? request->lease.member.instance
-                                                            : request->held_instance;
-    if (is_deleted(ended, instance)) {
-        return rf_lease_fail_deleted(request, err);
+    struct rf_lease_facts facts = {.received_sequence = received_sequence};
+    struct instance *own = gather_facts(plan, &all, &request->lease, &facts);
+    struct rf_lease_decision decision;
+    const int code = rf_lease_decide_put(&request->lease, &facts, &decision, err);
+    if (code < 0) {
+        return code;
     }
-    const size_t index = find_instance(&all, request);
-    struct instance known = {0};
-    if (index < all.count) {
-        known = all.at[index];
-        instance = known.value->fields.member.instance;
-        plan->known = &known.value->fields;
-        drop(&all, index);
-    } else if (instance == 0) {
-        instance = choose_instance(plan, &all, ended);
+    const struct rf_member *member = &decision.lease.member;
+    /* The instance returns after a crash or a revocation, perhaps within its close grace. */
+    const bool had_ended = find_tombstone(plan, member->instance) != NULL;
+    if (had_ended) {
+        set_tombstone(plan, member->instance, NULL, 0);
     }
-    const struct rf_etcd_value wanted = wanted_value(plan, request, known.value, instance);
-    const struct rf_lease *listed = listed_lease(plan);
-    plan->result =
-        (struct rf_lease_result){.instance = instance, .ttl_s = wanted.fields.member.ttl_s};
-    if (all.count < 2 || all.at[1].value->fields.member.instance < instance) {
-        const struct instance own = keep_or_replace(plan, known, &wanted);
-        const struct rf_lease *admitted = plan->known != NULL ? plan->known : listed;
-        plan->needs_admission =
-            admitted == NULL || !rf_lease_has_same_points(admitted, &wanted.fields);
-        insert(&all, own.value, own.lease);
-        write_instances(plan, &all);
+    if (own->stored == NULL || had_ended || own->lease == plan->dead_lease ||
+        own->fields.member.ttl_s != member->ttl_s) {
+        own->lease = RF_ETCD_NEW_LEASE(RF_ETCD_GRANT_MAIN);
+    } else {
+        plan->renewal = own->lease;
+        plan->is_renewal = !decision.is_changed;
     }
-    const struct rf_lease *first = &all.at[0].value->fields;
-    return first->member.instance == instance ? 0 : rf_lease_fail_superseded(first, err);
-}
-
-/* ---- the end of a lease ---- */
-
-static bool is_covered(const struct rf_lease_request *request, const struct rf_etcd_value *lease)
-{
-    return request->lease.member.instance != 0
-               ? lease->fields.member.instance == request->lease.member.instance
-               : !lease->is_numbered &&
-                     (request->lease.member.addr == NULL ||
-                      strcmp(request->lease.member.addr, lease->fields.member.addr) == 0);
+    if (!plan->is_renewal) {
+        own->fields = decision.lease;
+    } else if (decision.skips_sequence) {
+        own->fields.sequence = decision.lease.sequence;
+    }
+    all.count += own->stored == NULL;
+    write_instances(plan, &all);
+    if (plan->renewal == 0 && (plan->steps[RF_ETCD_MEMBER].lease == own->lease ||
+                               plan->steps[RF_ETCD_STANDBY].lease == own->lease)) {
+        (void)grant(plan, RF_ETCD_GRANT_MAIN, member->ttl_s);
+    }
+    plan->known = own->stored != NULL ? &own->stored->value->fields : NULL;
+    plan->follows = received_sequence != 0 && !decision.skips_sequence;
+    plan->needs_admission = decision.needs_admission;
+    plan->result = (struct rf_lease_result){.instance = member->instance, .ttl_s = member->ttl_s};
+    return choose_listed(&all) == own ? 0 : rf_lease_fail_standby(&decision.lease, err);
 }
 
 void rf_etcd_plan_delete(struct rf_etcd_plan *plan, const struct rf_lease_request *request)
 {
-    struct instances all;
-    const bool is_ours = read_instances(plan, &all);
+    const struct rf_etcd_tombstone tombstone = {
+        .instance = request->lease.member.instance,
+        .token = request->lease.token,
+        .reason = request->has_crashed ? RF_REASON_CRASHED : RF_REASON_STOPPED,
+    };
+    struct instances all = read_instances(plan);
     for (size_t i = all.count; i-- > 0;) {
-        const struct rf_lease *lease = &all.at[i].value->fields;
-        if (is_covered(request, all.at[i].value)) {
-            note_deleted(plan, lease->member.instance, lease->member.ttl_s);
-            end_instance(plan, &all, i,
-                         request->has_crashed ? RF_REASON_CRASHED : RF_REASON_STOPPED);
+        if (rf_lease_is_deleted_by(&request->lease.member, &all.at[i].fields)) {
+            end_instance(plan, &all, &all.at[i], tombstone);
         }
     }
-    if (request->lease.member.instance != 0 && plan->revocable == 0) {
-        /* A client that stops may close the connection that holds its lease before its DELETE
-         * arrives. The "ended" key then records a crash. Change that reason to "stopped". */
-        const struct rf_etcd_value *ended = read_value(plan, RF_ETCD_ENDED);
-        if (!request->has_crashed && ended != NULL &&
-            ended->fields.member.instance == request->lease.member.instance &&
-            !is_deleted(ended, request->lease.member.instance)) {
-            edit_ended(plan, 0)->reason = RF_REASON_STOPPED;
-        }
-        note_deleted(plan, request->lease.member.instance, 0);
+    if (tombstone.instance != 0 && !is_deletion(find_tombstone(plan, tombstone.instance))) {
+        set_tombstone(plan, tombstone.instance, &tombstone, 0);
     }
-    if (is_ours) {
-        write_instances(plan, &all);
-    } else if (all.count == 0) {
-        rf_etcd_plan_set(plan, RF_ETCD_STANDBY, NULL, 0);
-    }
+    write_instances(plan, &all);
 }
 
-/* Ends an instance whose address refused a connection. The instance ends at once if it is the
- * standby, or if `close_grace_s` is 0. Otherwise it ends when its etcd lease expires. If
- * `close_grace_s` is shorter than the instance's TTL, the member's key gets a new etcd lease of
- * `close_grace_s` seconds. etcd then removes the key on time even if this registry fails. */
-void rf_etcd_plan_refused(struct rf_etcd_plan *plan, const struct rf_lease_request *request)
+/* During a close grace the instance has an etcd lease of that length. So etcd removes it on time
+ * even if this registry fails. */
+void rf_etcd_plan_refused(struct rf_etcd_plan *plan, const struct rf_lease_request *request,
+                          uint64_t received_sequence)
 {
-    struct instances all;
-    const bool is_ours = read_instances(plan, &all);
-    const size_t index = find_instance(&all, request);
-    if (!is_ours || index == all.count) {
+    const struct rf_lease *closed = &request->lease;
+    struct instances all = read_instances(plan);
+    struct rf_lease_facts facts = {.received_sequence = received_sequence};
+    struct instance *own = gather_facts(plan, &all, closed, &facts);
+    if (!rf_lease_has_crashed(closed, &facts)) {
         return;
     }
-    const struct rf_lease *lease = &all.at[index].value->fields;
-    if (strcmp(lease->member.addr, request->lease.member.addr) != 0) {
-        return;
-    }
-    if (request->lease.close_grace_s == 0 || lease != listed_lease(plan)) {
-        end_instance(plan, &all, index, RF_REASON_CRASHED);
+    const struct rf_etcd_tombstone tombstone = {closed->member.instance, closed->sequence,
+                                                own->fields.token, RF_REASON_CRASHED};
+    if (closed->close_grace_s == 0) {
+        end_instance(plan, &all, own, tombstone);
     } else {
-        note_reason(plan, lease, RF_REASON_CRASHED);
-        if (request->lease.close_grace_s < lease->member.ttl_s) {
-            all.at[index].lease = grant(plan, RF_ETCD_GRANT_MAIN, request->lease.close_grace_s);
+        set_tombstone(plan, tombstone.instance, &tombstone, own->fields.member.ttl_s);
+        if (closed->close_grace_s < own->fields.member.ttl_s) {
+            own->lease = grant(plan, RF_ETCD_GRANT_MAIN, closed->close_grace_s);
         }
     }
     write_instances(plan, &all);
 }
 
-void rf_etcd_plan_tidy(struct rf_etcd_plan *plan, bool is_member_revoked, bool is_standby_revoked)
+static bool is_revoked(const struct rf_map *revoked, const char *token)
 {
-    struct instances all;
-    const bool is_ours = read_instances(plan, &all);
-    for (size_t i = all.count; i-- > 0;) {
-        if (&all.at[i].value->fields == listed_lease(plan) ? is_member_revoked
-                                                           : is_standby_revoked) {
-            end_instance(plan, &all, i, RF_REASON_EXPIRED);
+    return token != NULL && rf_map_find(revoked, token, NULL) != NULL;
+}
+
+void rf_etcd_plan_tidy(struct rf_etcd_plan *plan, const struct rf_map *revoked,
+                       const struct rf_lease *passed)
+{
+    const struct rf_etcd_value *ended = read_value(plan, RF_ETCD_ENDED);
+    for (size_t i = 0; ended != NULL && i < ended->tombstones_count; i++) {
+        if (is_revoked(revoked, ended->tombstones[i].token)) {
+            set_tombstone(plan, ended->tombstones[i].instance, NULL, 0);
         }
     }
-    if (is_ours) {
-        write_instances(plan, &all);
-    } else if (plan->revocable != 0) {
-        rf_etcd_plan_set(plan, RF_ETCD_STANDBY, NULL, 0);
+    struct instances all = read_instances(plan);
+    for (size_t i = all.count; i-- > 0;) {
+        struct instance *at = &all.at[i];
+        if (is_revoked(revoked, at->fields.token)) {
+            end_instance(plan, &all, at, (struct rf_etcd_tombstone){.reason = RF_REASON_EXPIRED});
+        } else if (passed != NULL && rf_lease_is_same_target(passed, &at->fields)) {
+            at->fields.awaits_check = false;
+        }
     }
+    write_instances(plan, &all);
 }
 
 /* ---- other keys ---- */
@@ -467,8 +407,9 @@ void rf_etcd_plan_drain(struct rf_etcd_plan *plan, const struct rf_lease_request
                (request->lease.member.output != NULL &&
                 !rf_text_is_equal(request->lease.member.output, before->fields.member.output))) {
         const struct rf_etcd_value mark = {
-            .fields = {.member.output = request->lease.member.output},
-            .since_ms = before != NULL ? before->since_ms : plan->now_ms,
+            .fields.member.output = request->lease.member.output,
+            .fields.member.since_ms =
+                before != NULL ? before->fields.member.since_ms : plan->now_ms,
         };
         rf_etcd_plan_set(plan, RF_ETCD_DRAIN, &mark, grant(plan, RF_ETCD_GRANT_MAIN, MARK_TTL_S));
         plan->reads_all_marks = !request->is_forced;

@@ -8,13 +8,12 @@
  * behind etcd, so the transaction fails if a key that the plan has read differs in etcd. The caller
  * must then make a new plan.
  *
- * A member can have two "instances", such as its old and its new process during a restart. The one
- * with the higher instance number is "listed": clients see it. The other is the "standby", which
- * takes over when the listed instance ends. The member's "ended" key records why an instance ended.
+ * core/lease/rules.h has the rules and their terms, and layout.h has the keys.
  */
 #ifndef RF_NET_SOURCE_ETCD_LEASE_PLAN_H
 #define RF_NET_SOURCE_ETCD_LEASE_PLAN_H
 
+#include "core/base/map.h"
 #include "net/source/etcd/store.h"
 
 /* The new etcd leases that a plan may ask for: one for the key "ended", and one for other keys. */
@@ -65,11 +64,14 @@ struct rf_etcd_plan {
      * revision. */
     bool reads_all_marks;
     uint64_t numbers[RF_ETCD_NUMBERS_MAX]; /* storage for `numbers` in a step's value */
+    struct rf_etcd_tombstone tombstones[RF_ETCD_NUMBERS_MAX]; /* the same for `tombstones` */
 
     /* The remaining fields are results of rf_etcd_plan_put. The other rf_etcd_plan_* functions do
      * not set them. */
     const struct rf_lease *known;  /* the stored registration of the request's instance, or NULL */
     bool needs_admission;          /* the plan adds a member, or changes its ring points */
+    bool is_renewal;               /* the plan stores at most a new `sequence` */
+    bool follows;                  /* the client has written nowhere since its last write here */
     struct rf_lease_result result; /* only `instance` and `ttl_s` are set */
 };
 
@@ -89,29 +91,30 @@ bool rf_etcd_plan_writes(const struct rf_etcd_plan *plan);
 size_t rf_etcd_plan_unused_leases(const struct rf_etcd_plan *plan,
                                   int64_t ret_leases[RF_ETCD_KINDS_COUNT]);
 
-/* Plans an RF_LEASE_PUT or RF_LEASE_RENEW.
+/* Plans an RF_LEASE_PUT. `received_sequence` is as in struct rf_lease_facts.
  *
- * Errors: -EIDRM if the request's instance was deleted; -EEXIST if a service wrote the member's key
- * directly to etcd; -EEXIST if an instance with a higher number is listed.
+ * Errors: those of rf_lease_decide_put; -EEXIST if a service wrote the member's key
+ * directly to etcd; -EEXIST if another instance is listed.
  *
  * In the last case the caller must still execute the plan, because the plan may store or renew the
  * request's instance as the standby. That case is the only error that sets
  * `plan->result.instance`. */
 RF_NODISCARD int rf_etcd_plan_put(struct rf_etcd_plan *plan, const struct rf_lease_request *request,
-                                  struct rf_error *err);
+                                  uint64_t received_sequence, struct rf_error *err);
 
 void rf_etcd_plan_delete(struct rf_etcd_plan *plan, const struct rf_lease_request *request);
 
 /* Plans an RF_LEASE_CLOSED: the client has closed its connection, and the member's address has
  * since refused a connection. The request's instance ends, either at once or after a grace
  * period. */
-void rf_etcd_plan_refused(struct rf_etcd_plan *plan, const struct rf_lease_request *request);
+void rf_etcd_plan_refused(struct rf_etcd_plan *plan, const struct rf_lease_request *request,
+                          uint64_t received_sequence);
 
-/* Plans to end the listed instance if `is_member_revoked`, and the standby if `is_standby_revoked`.
- * Each flag means that the instance was registered with an access token that is now revoked. If the
- * member has only a standby left, the plan makes it the listed instance, even if neither flag is
- * set. */
-void rf_etcd_plan_tidy(struct rf_etcd_plan *plan, bool is_member_revoked, bool is_standby_revoked);
+/* Plans to end the instances and remove the tombstones of the access tokens that are keys of
+ * `revoked`. The standby becomes ready if it is `passed`, which may be NULL. The plan then lists
+ * the instance that ranks first, such as a standby whose member has expired. */
+void rf_etcd_plan_tidy(struct rf_etcd_plan *plan, const struct rf_map *revoked,
+                       const struct rf_lease *passed);
 
 /* Plans an RF_LEASE_DRAIN or RF_LEASE_UNDRAIN. */
 void rf_etcd_plan_drain(struct rf_etcd_plan *plan, const struct rf_lease_request *request);

@@ -12,6 +12,7 @@
 #include "core/base/alloc.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
+#include "core/lease/rules.h"
 
 /* rf_etcd_table_update handles at most this many records per call, because its caller holds the
  * lease source's lock. The peer thread needs that lock to exchange heartbeats with the other
@@ -19,11 +20,13 @@
 enum { UPDATES_PER_CALL_MAX = 256 };
 
 struct rf_etcd_check {
-    struct rf_lease lease; /* only the fields that the check thread reads are set */
     struct rf_etcd_assignment assignment;
     struct rf_lease_check_result own; /* this registry's result; its text is in `output` below */
     char output[RF_OUTPUT_SIZE_MAX + 1];
-    char texts[];
+};
+
+struct revoked_token {
+    struct rf_map_key key;
 };
 
 /* ---- records ---- */
@@ -37,6 +40,24 @@ struct rf_etcd_record *rf_etcd_table_find(const struct rf_etcd_table *table, con
                                           const char *id)
 {
     return rf_map_find(&table->records, id, group);
+}
+
+static const struct rf_lease *lease_of(const struct rf_etcd_instance *instance)
+{
+    return instance->entry != NULL ? &instance->entry->value->fields : NULL;
+}
+
+struct rf_etcd_instance *rf_etcd_table_instance(const struct rf_etcd_table *table,
+                                                const struct rf_lease *lease)
+{
+    struct rf_etcd_record *record =
+        rf_etcd_table_find(table, lease->member.group, lease->member.id);
+    for (size_t i = 0; record != NULL && i < 2; i++) {
+        if (rf_etcd_value_for(record->instances[i].entry, lease->member.instance) != NULL) {
+            return &record->instances[i];
+        }
+    }
+    return NULL;
 }
 
 static struct rf_etcd_record *record_of(struct rf_list_link *link, enum rf_etcd_queue queue)
@@ -66,15 +87,23 @@ void rf_etcd_table_queue(struct rf_etcd_table *table, struct rf_etcd_record *rec
     record->is_queued[queue] = is_queued;
 }
 
+static void release_keys(const struct rf_etcd_record *record)
+{
+    for (size_t i = 0; i < 2; i++) {
+        rf_etcd_entry_release(record->instances[i].entry);
+        free(record->instances[i].check);
+    }
+    rf_etcd_entry_release(record->ended);
+}
+
 static void free_record(struct rf_etcd_table *table, struct rf_etcd_record *record)
 {
     for (int queue = 0; queue < RF_ETCD_QUEUES_COUNT; queue++) {
         rf_etcd_table_queue(table, record, (enum rf_etcd_queue)queue, false);
     }
-    rf_lease_charge_set(&table->accounts, &record->charge, NULL, 0, false);
-    free(record->instances[0].token);
-    free(record->instances[1].token);
-    free(record->check);
+    rf_lease_charge_clear(&table->accounts, &record->charges);
+    release_keys(record);
+    rf_map_fini(&record->revoked);
     rf_map_delete(&table->records, record);
 }
 
@@ -109,7 +138,7 @@ static bool is_lease(const struct rf_etcd_entry *entry)
 static void mark_dirty(struct rf_etcd_table *table, const struct rf_etcd_entry *entry)
 {
     struct rf_etcd_record *record = rf_etcd_table_find(table, entry->group, entry->id);
-    if (record == NULL && is_lease(entry)) {
+    if (record == NULL && (is_lease(entry) || entry->kind == RF_ETCD_ENDED)) {
         record = add_record(table, entry->group, entry->id);
     }
     if (record != NULL) {
@@ -129,115 +158,107 @@ void rf_etcd_table_note(struct rf_etcd_table *table, const struct rf_etcd_entry 
 
 /* ---- following the store ---- */
 
-/* Updates the member's share of an access token's quota. The member counts against the access token
- * that wrote it last. If the member has two instances, the share is the larger of their numbers of
- * ring points. The lease tables in core/lease follow the same rule. */
-static void update_charge(struct rf_etcd_table *table, struct rf_etcd_record *record,
-                          const struct rf_etcd_entry *const entries[2], uint64_t now_ns)
+/* Returns the access token at `index`, or NULL. Those of the two instances come first, and those of
+ * the tombstones follow. */
+static const char *token_at(const struct rf_etcd_record *record, size_t index)
 {
-    const struct rf_etcd_entry *last = NULL;
-    uint32_t points = 0;
-    for (size_t i = 0; i < 2; i++) {
-        if (entries[i] != NULL && entries[i]->value->fields.token != NULL) {
-            const uint32_t own = entries[i]->value->fields.points;
-            last =
-                last == NULL || entries[i]->mod_revision > last->mod_revision ? entries[i] : last;
-            points = own > points ? own : points;
+    if (index < 2) {
+        const struct rf_lease *lease = lease_of(&record->instances[index]);
+        return lease != NULL ? lease->token : NULL;
+    }
+    const struct rf_etcd_value *ended = record->ended != NULL ? record->ended->value : NULL;
+    return ended != NULL && index - 2 < ended->tombstones_count ? ended->tombstones[index - 2].token
+                                                                : NULL;
+}
+
+enum { TOKENS_MAX = 2 + RF_ETCD_NUMBERS_MAX };
+
+/* A revocation is forgotten once it is done, because the name may return with a new secret. */
+static void forget_revocations(struct rf_etcd_record *record)
+{
+    RF_MAP_EACH(token, &record->revoked, struct revoked_token) {
+        bool is_pending = false;
+        for (size_t i = 0; i < TOKENS_MAX; i++) {
+            is_pending |= rf_text_is_equal(token_at(record, i), token->key.name);
+        }
+        if (!is_pending) {
+            rf_map_delete(&record->revoked, token);
         }
     }
-    const bool is_departed = entries[0] == NULL && entries[1] == NULL;
-    if (!is_departed) {
-        rf_lease_charge_set(&table->accounts, &record->charge,
-                            last != NULL ? last->value->fields.token : NULL, points, false);
-    } else if (!record->is_queued[RF_ETCD_DEPARTED]) {
-        rf_lease_charge_set(&table->accounts, &record->charge, record->instances[0].token, 0, true);
-        record->departed_ns = now_ns;
-    }
-    rf_etcd_table_queue(table, record, RF_ETCD_DEPARTED, is_departed);
 }
 
-/* Copies the access token's name and the etcd lease of each instance that has an access token into
- * the record. An instance keeps its `is_revoked` flag even if it has changed from standby to
- * listed, or the reverse. */
-static void update_instances(struct rf_etcd_record *record,
-                             const struct rf_etcd_entry *const entries[2])
+/* `after` are the member's new instances. The record still has the old ones. */
+static void update_charges(struct rf_etcd_table *table, struct rf_etcd_record *record,
+                           const struct rf_etcd_instance after[2], uint64_t now_ns)
 {
-    struct rf_etcd_instance instances[2] = {0};
+    const bool is_departed = after[0].entry == NULL && after[1].entry == NULL;
+    if (is_departed && record->is_queued[RF_ETCD_DEPARTED]) {
+        return;
+    }
+    rf_lease_charge_clear(&table->accounts, &record->charges);
     for (size_t i = 0; i < 2; i++) {
-        const char *token = entries[i] != NULL ? entries[i]->value->fields.token : NULL;
-        if (token == NULL) {
-            continue;
-        }
-        instances[i] = (struct rf_etcd_instance){rf_strdup(token), entries[i]->lease, false};
-        for (size_t old = 0; old < 2; old++) {
-            instances[i].is_revoked |= record->instances[old].is_revoked &&
-                                       record->instances[old].lease == instances[i].lease &&
-                                       strcmp(record->instances[old].token, token) == 0;
+        const struct rf_lease *lease = lease_of(is_departed ? &record->instances[i] : &after[i]);
+        if (lease != NULL) {
+            rf_lease_charge_add(&table->accounts, &record->charges, lease, is_departed);
         }
     }
-    for (size_t i = 0; i < 2; i++) {
-        free(record->instances[i].token);
-        record->instances[i] = instances[i];
+    record->departed_ns = now_ns;
+    rf_etcd_table_queue(table, record, RF_ETCD_DEPARTED, is_departed && record->charges != NULL);
+}
+
+/* Returns the new state of record->instances[index]. A standby is checked until its first pass. */
+static struct rf_etcd_instance read_instance(const struct rf_etcd_table *table,
+                                             const struct rf_etcd_record *record,
+                                             const struct rf_etcd_store *store, size_t index)
+{
+    const struct rf_etcd_entry *entry = rf_etcd_store_find(
+        store, index == 0 ? RF_ETCD_MEMBER : RF_ETCD_STANDBY, record->group, record->id);
+    if (!rf_etcd_entry_is_ours(entry)) {
+        return (struct rf_etcd_instance){0};
     }
-}
-
-static bool is_about(const struct rf_etcd_check *check, const struct rf_lease *lease)
-{
-    return check != NULL && check->lease.member.instance == lease->member.instance &&
-           strcmp(check->lease.member.addr, lease->member.addr) == 0;
-}
-
-static struct rf_etcd_check *new_check(const struct rf_etcd_record *record,
-                                       const struct rf_lease *lease,
-                                       struct rf_etcd_assignment assignment)
-{
-    struct rf_etcd_check *check =
-        rf_alloc(sizeof(*check) + rf_text_size(lease->member.addr) + rf_text_size(lease->check));
-    *check = is_about(record->check, lease) ? *record->check
-                                            : (struct rf_etcd_check){.own = assignment.verdict};
-    check->assignment = assignment;
-    check->lease = (struct rf_lease){
-        .member = {.group = record->group, .id = record->id, .instance = lease->member.instance},
-        .check_settings = lease->check_settings,
-        .allows_local = lease->allows_local};
-    char *at = check->texts;
-    check->lease.member.addr = rf_text_put(&at, lease->member.addr);
-    check->lease.check = rf_text_put(&at, lease->check);
-    return check;
-}
-
-static void update_check(struct rf_etcd_table *table, struct rf_etcd_record *record,
-                         const struct rf_etcd_store *store, const struct rf_etcd_entry *member)
-{
-    struct rf_etcd_check *check = NULL;
-    if (member != NULL && member->value->fields.check != NULL) {
-        check = new_check(record, &member->value->fields,
-                          rf_etcd_assignment_of(store, member, table->registry));
+    struct rf_etcd_instance instance = {.entry = rf_etcd_entry_retain(entry)};
+    for (const struct rf_etcd_instance *old = record->instances; old < record->instances + 2;
+         old++) {
+        if (old->entry != NULL && old->entry->lease == entry->lease &&
+            rf_text_is_equal(lease_of(old)->token, entry->value->fields.token)) {
+            instance.received_sequence = old->received_sequence;
+        }
     }
-    table->checks_version += check != NULL || record->check != NULL;
-    free(record->check);
-    record->check = check;
-    rf_etcd_table_queue(table, record, RF_ETCD_CHECKED, check != NULL);
+    const struct rf_lease *lease = &entry->value->fields;
+    if (lease->check != NULL && (index == 0 || lease->awaits_check)) {
+        const struct rf_etcd_instance *old = &record->instances[index];
+        const struct rf_etcd_assignment assignment =
+            rf_etcd_assignment_of(store, entry, table->registry);
+        instance.check = rf_alloc(sizeof(*instance.check));
+        *instance.check = old->check != NULL && rf_lease_is_same_target(lease_of(old), lease)
+                              ? *old->check
+                              : (struct rf_etcd_check){.own = assignment.verdict};
+        instance.check->assignment = assignment;
+    }
+    return instance;
 }
 
 static void update_record(struct rf_etcd_table *table, struct rf_etcd_record *record,
                           const struct rf_etcd_store *store, uint64_t now_ns)
 {
-    const struct rf_etcd_entry *entries[] = {
-        rf_etcd_store_find(store, RF_ETCD_MEMBER, record->group, record->id),
-        rf_etcd_store_find(store, RF_ETCD_STANDBY, record->group, record->id),
-    };
-    for (size_t i = 0; i < 2; i++) {
-        entries[i] = rf_etcd_entry_is_ours(entries[i]) ? entries[i] : NULL;
-    }
-    update_charge(table, record, entries, now_ns);
-    update_instances(record, entries);
-    update_check(table, record, store, entries[0]);
+    const struct rf_etcd_instance after[2] = {read_instance(table, record, store, 0),
+                                              read_instance(table, record, store, 1)};
+    const struct rf_etcd_entry *ended =
+        rf_etcd_store_find(store, RF_ETCD_ENDED, record->group, record->id);
+    update_charges(table, record, after, now_ns);
+    release_keys(record);
+    memcpy(record->instances, after, sizeof(after));
+    record->ended = ended != NULL ? rf_etcd_entry_retain(ended) : NULL;
+    forget_revocations(record);
+
+    const bool is_checked = after[0].check != NULL || after[1].check != NULL;
+    table->checks_version += is_checked || record->is_queued[RF_ETCD_CHECKED];
+    rf_etcd_table_queue(table, record, RF_ETCD_CHECKED, is_checked);
     rf_etcd_table_queue(table, record, RF_ETCD_DIRTY, false);
     rf_etcd_table_queue(table, record, RF_ETCD_DUE,
-                        record->check != NULL || entries[1] != NULL ||
-                            record->instances[0].is_revoked);
-    if (record->is_queued[RF_ETCD_DEPARTED] && record->charge.account == NULL) {
+                        is_checked || after[1].entry != NULL || record->revoked.table.count > 0);
+    if (after[0].entry == NULL && after[1].entry == NULL && ended == NULL &&
+        record->charges == NULL) {
         free_record(table, record);
     }
 }
@@ -245,11 +266,10 @@ static void update_record(struct rf_etcd_table *table, struct rf_etcd_record *re
 static void mark_all_dirty(struct rf_etcd_table *table, const struct rf_etcd_store *store)
 {
     RF_TREE_EACH(struct rf_etcd_group, group, rf_etcd_store_groups(store)) {
-        RF_TREE_EACH(struct rf_etcd_entry, member, group->keys.trees[RF_ETCD_MEMBER]) {
-            mark_dirty(table, member);
-        }
-        RF_TREE_EACH(struct rf_etcd_entry, standby, group->keys.trees[RF_ETCD_STANDBY]) {
-            mark_dirty(table, standby);
+        for (int kind = 0; kind < RF_ETCD_KINDS_COUNT; kind++) {
+            RF_TREE_EACH(struct rf_etcd_entry, entry, group->keys.trees[kind]) {
+                mark_dirty(table, entry);
+            }
         }
     }
 }
@@ -263,11 +283,12 @@ bool rf_etcd_table_update(struct rf_etcd_table *table, const struct rf_etcd_stor
     }
     table->has_new_checkers = false;
     for (int i = 0; i < UPDATES_PER_CALL_MAX; i++) {
-        const struct rf_etcd_record *oldest = rf_etcd_table_first(table, RF_ETCD_DEPARTED);
+        struct rf_etcd_record *oldest = rf_etcd_table_first(table, RF_ETCD_DEPARTED);
         if ((record = rf_etcd_table_first(table, RF_ETCD_DIRTY)) != NULL) {
             update_record(table, record, store, now_ns);
         } else if (oldest != NULL && now_ns - oldest->departed_ns >= RF_LEASES_DEPARTED_S * RF_S) {
-            free_record(table, rf_etcd_table_first(table, RF_ETCD_DEPARTED));
+            rf_etcd_table_queue(table, oldest, RF_ETCD_DEPARTED, false);
+            update_record(table, oldest, store, now_ns);
         } else {
             /* If a record could not be allocated earlier, queue all members again, which adds the
              * missing records. The next call updates them. */
@@ -294,29 +315,32 @@ static struct rf_lease_check_result own_result(const struct rf_etcd_check *check
 void rf_etcd_record_plan(const struct rf_etcd_table *table, const struct rf_etcd_record *record,
                          struct rf_etcd_plan *plan, char output[RF_OUTPUT_SIZE_MAX + 1])
 {
-    const struct rf_etcd_check *check = record->check;
-    rf_etcd_plan_tidy(plan, record->instances[0].is_revoked, record->instances[1].is_revoked);
+    const struct rf_etcd_check *check = record->instances[0].check;
+    const struct rf_etcd_check *standby = record->instances[1].check;
+    const bool has_passed =
+        standby != NULL && standby->own.has_passed && standby->own.state == RF_LEASE_CHECK_PASSES;
+    rf_etcd_plan_tidy(plan, &record->revoked, has_passed ? lease_of(&record->instances[1]) : NULL);
     if (check != NULL && !rf_etcd_plan_writes(plan)) {
         struct rf_lease_check_result own = own_result(check);
         own.output = check->output[0] != '\0' ? strcpy(output, check->output) : NULL;
-        rf_etcd_plan_vote(plan, &check->lease, table->registry, &own);
+        rf_etcd_plan_vote(plan, lease_of(&record->instances[0]), table->registry, &own);
     }
 }
 
 /* ---- for other threads ---- */
 
-/* Flags each instance for which `is_revoked` returns true, and queues the record so that the etcd
- * thread ends those instances. Returns whether there was such an instance. */
+/* Returns whether the member loses an instance. */
 static bool revoke_record(struct rf_etcd_table *table, struct rf_etcd_record *record,
                           bool (*is_revoked)(void *context, const struct rf_lease *lease),
                           void *context)
 {
     bool is_affected = false;
-    for (size_t i = 0; i < 2; i++) {
-        struct rf_etcd_instance *instance = &record->instances[i];
-        const struct rf_lease lease = {.member.group = record->group, .token = instance->token};
-        if (instance->token != NULL && is_revoked(context, &lease)) {
-            instance->is_revoked = is_affected = true;
+    for (size_t i = 0; i < TOKENS_MAX; i++) {
+        const struct rf_lease lease = {.member.group = record->group, .token = token_at(record, i)};
+        if (lease.token != NULL && is_revoked(context, &lease)) {
+            (void)RF_MUST(
+                rf_map_get(&record->revoked, sizeof(struct revoked_token), lease.token, NULL));
+            is_affected |= i < 2;
             rf_etcd_table_queue(table, record, RF_ETCD_DUE, true);
         }
     }
@@ -342,10 +366,16 @@ void rf_etcd_table_visit_checks(const struct rf_etcd_table *table, rf_leases_vis
 {
     for (const struct rf_etcd_record *record = rf_etcd_table_first(table, RF_ETCD_CHECKED);
          record != NULL; record = next_checked(record)) {
-        const struct rf_etcd_check *check = record->check;
-        const struct rf_lease_check_result own = own_result(check);
-        if (check->assignment.is_assigned || own.state != RF_LEASE_CHECK_PASSES) {
-            visit(context, &check->lease, &own, check->assignment.is_suspect);
+        for (size_t i = 0; i < 2; i++) {
+            const struct rf_etcd_check *check = record->instances[i].check;
+            if (check != NULL &&
+                (check->assignment.is_assigned || check->own.state != RF_LEASE_CHECK_PASSES)) {
+                const struct rf_lease_check_result own = own_result(check);
+                struct rf_lease lease = record->instances[i].entry->value->fields;
+                lease.member.group = record->group;
+                lease.member.id = record->id;
+                visit(context, &lease, &own, check->assignment.is_suspect);
+            }
         }
     }
 }
@@ -355,8 +385,9 @@ void rf_etcd_table_report(struct rf_etcd_table *table, const struct rf_lease *le
 {
     struct rf_etcd_record *record =
         rf_etcd_table_find(table, lease->member.group, lease->member.id);
-    if (record != NULL && is_about(record->check, lease)) {
-        struct rf_etcd_check *check = record->check;
+    const struct rf_etcd_instance *instance = rf_etcd_table_instance(table, lease);
+    struct rf_etcd_check *check = instance != NULL ? instance->check : NULL;
+    if (check != NULL && rf_lease_is_same_target(lease_of(instance), lease)) {
         check->own = *result;
         check->own.output = NULL;
         (void)snprintf(check->output, sizeof(check->output), "%s",

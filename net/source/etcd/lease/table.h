@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * table.h - a record for each member that a registry has put into etcd. The record names the access
- * token with which a client wrote the member. It also holds the member's share of that token's
- * quota, whether the token is revoked, and this registry's result of the member's health check.
+ * table.h - a record for each member that a registry has put into etcd. The record holds the
+ * member's share of the access tokens' quotas, pending revocations, and what only this registry
+ * knows: its check results, and the last `sequence` that it has received.
  *
  * Records are updated from the "store", this registry's copy of the etcd keys. A record covers both
  * the member's listed instance and its "standby", which takes over when the listed instance ends
@@ -22,9 +22,8 @@ enum rf_etcd_queue {
     RF_ETCD_DIRTY,   /* the member's etcd keys have changed since the record was updated */
     RF_ETCD_DUE,     /* the member's etcd keys may need a write: see rf_etcd_record_plan */
     RF_ETCD_CHECKED, /* the member has a health check */
-    /* The member's etcd keys are gone. If the member had an access token, the record is kept for
-     * RF_LEASES_DEPARTED_S, so that it counts against that token's limit on recently departed
-     * members. The oldest record is first. */
+    /* The member's last instance has ended less than RF_LEASES_DEPARTED_S ago, so it counts against
+     * its token's limit on recently departed members. The oldest record is first. */
     RF_ETCD_DEPARTED,
     RF_ETCD_QUEUES_COUNT,
 };
@@ -33,14 +32,15 @@ struct rf_etcd_record {
     struct rf_map_key key;
     struct rf_list_link links[RF_ETCD_QUEUES_COUNT];
     bool is_queued[RF_ETCD_QUEUES_COUNT];
-    struct rf_lease_charge charge;
+    struct rf_lease_charge *charges;
     uint64_t departed_ns;
     struct rf_etcd_instance {
-        char *token; /* the name of the access token that wrote the instance, or NULL */
-        int64_t lease;
-        bool is_revoked;
-    } instances[2];              /* [0] is the listed instance, and [1] is the standby */
-    struct rf_etcd_check *check; /* NULL if the member has no health check */
+        const struct rf_etcd_entry *entry; /* retained; NULL if there is no such instance */
+        uint64_t received_sequence;
+        struct rf_etcd_check *check;   /* NULL if the instance is not checked */
+    } instances[2];                    /* [0] is the listed instance, and [1] is the standby */
+    const struct rf_etcd_entry *ended; /* retained; NULL if the member has no tombstone */
+    struct rf_map revoked; /* the names of revoked tokens that these keys still contain */
     const char *group;
     char id[];
 };
@@ -68,6 +68,10 @@ uint64_t rf_etcd_table_hash(const struct rf_etcd_table *table, const char *group
 struct rf_etcd_record *rf_etcd_table_find(const struct rf_etcd_table *table, const char *group,
                                           const char *id);
 
+/* Returns the instance that has the group, id and number of `lease`, or NULL. */
+struct rf_etcd_instance *rf_etcd_table_instance(const struct rf_etcd_table *table,
+                                                const struct rf_lease *lease);
+
 /* Returns the oldest record of a queue, or NULL. */
 struct rf_etcd_record *rf_etcd_table_first(const struct rf_etcd_table *table,
                                            enum rf_etcd_queue queue);
@@ -92,9 +96,9 @@ bool rf_etcd_table_update(struct rf_etcd_table *table, const struct rf_etcd_stor
 void rf_etcd_record_plan(const struct rf_etcd_table *table, const struct rf_etcd_record *record,
                          struct rf_etcd_plan *plan, char output[RF_OUTPUT_SIZE_MAX + 1]);
 
-/* Calls `is_revoked` for each instance that has an access token, and flags the instance as revoked
- * if the result is true. Examines the record `only`, or all records if `only` is NULL. Returns the
- * number of records affected. */
+/* Calls `is_revoked` for each instance and tombstone that has an access token, and queues its
+ * removal if the result is true. Examines the record `only`, or all records if `only` is NULL.
+ * Returns the number of members that lose an instance. */
 size_t rf_etcd_table_revoke(struct rf_etcd_table *table, struct rf_etcd_record *only,
                             bool (*is_revoked)(void *context, const struct rf_lease *lease),
                             void *context);

@@ -44,15 +44,6 @@ static struct checkers find_checkers(const struct rf_etcd_store *store)
     return checkers;
 }
 
-/* Returns the value of a "checks" or "votes" key. Returns NULL if the key is missing or malformed,
- * or if the instance number in its value is not `instance`. */
-static const struct rf_etcd_value *value_for(const struct rf_etcd_entry *entry, uint64_t instance)
-{
-    return entry != NULL && entry->value != NULL && entry->value->fields.member.instance == instance
-               ? entry->value
-               : NULL;
-}
-
 /* Returns 0 if the registry has not voted. */
 static uint64_t find_vote(const struct rf_etcd_value *votes, const char *registry)
 {
@@ -79,10 +70,10 @@ struct rf_etcd_assignment rf_etcd_assignment_of(const struct rf_etcd_store *stor
                                                 const char *registry)
 {
     const uint64_t instance = member->value->fields.member.instance;
-    const struct rf_etcd_value *votes =
-        value_for(rf_etcd_store_find(store, RF_ETCD_VOTES, member->group, member->id), instance);
+    const struct rf_etcd_value *votes = rf_etcd_value_for(
+        rf_etcd_store_find(store, RF_ETCD_VOTES, member->group, member->id), instance);
     struct rf_etcd_assignment assignment = {
-        .verdict = result_of(value_for(
+        .verdict = result_of(rf_etcd_value_for(
             rf_etcd_store_find(store, RF_ETCD_CHECK, member->group, member->id), instance)),
     };
     assignment.is_suspect = assignment.verdict.state == RF_LEASE_CHECK_FAILS;
@@ -106,20 +97,18 @@ static void count_vote(struct tally *tally, uint64_t vote)
 }
 
 /* Plans to update the member's "checks" key from the votes. Returns whether the member is
- * unhealthy. A member becomes unhealthy if more than half of the checking registries see it fail.
- * It recovers only when at least half see it pass. A drop in failure votes is not enough for
- * recovery, because a vote also disappears when its registry leaves. */
+ * unhealthy. */
 static bool plan_verdict(struct rf_etcd_plan *plan, const struct rf_etcd_entry *member,
                          const struct tally *tally, size_t checkers_count,
                          const struct rf_lease_check_result *own)
 {
     const uint64_t instance = member->value->fields.member.instance;
     const struct rf_etcd_value *before =
-        value_for(rf_etcd_plan_read(plan, RF_ETCD_CHECK), instance);
+        rf_etcd_value_for(rf_etcd_plan_read(plan, RF_ETCD_CHECK), instance);
     const struct rf_lease_check_result old = result_of(before);
     const bool was_failing = old.state == RF_LEASE_CHECK_FAILS;
     const bool is_failing =
-        was_failing ? 2 * tally->passes < checkers_count : 2 * tally->failures > checkers_count;
+        rf_lease_is_failing(was_failing, tally->failures, tally->passes, checkers_count);
     struct rf_etcd_value after = {
         .fields = {.member.instance = instance, .member.is_unhealthy = is_failing}};
     if (is_failing) {
@@ -132,8 +121,9 @@ static bool plan_verdict(struct rf_etcd_plan *plan, const struct rf_etcd_entry *
             own->output != NULL || !was_failing ? own->output : before->fields.member.output;
     }
     if (is_failing || was_failing) {
-        after.reason = is_failing ? RF_REASON_CHECK_FAILED : RF_REASON_RECOVERED;
-        after.since_ms = is_failing && was_failing ? before->since_ms : plan->now_ms;
+        after.fields.member.reason = is_failing ? RF_REASON_CHECK_FAILED : RF_REASON_RECOVERED;
+        after.fields.member.since_ms =
+            is_failing && was_failing ? before->fields.member.since_ms : plan->now_ms;
     }
     if (before == NULL ? is_failing || (own->has_passed && own->state == RF_LEASE_CHECK_PASSES)
                        : is_failing != was_failing ||
@@ -150,7 +140,7 @@ static void plan_votes(struct rf_etcd_plan *plan, const struct rf_etcd_entry *me
 {
     const uint64_t instance = member->value->fields.member.instance;
     const struct rf_etcd_value *before =
-        value_for(rf_etcd_plan_read(plan, RF_ETCD_VOTES), instance);
+        rf_etcd_value_for(rf_etcd_plan_read(plan, RF_ETCD_VOTES), instance);
     struct rf_etcd_value after = {.fields = {.member.instance = instance},
                                   .numbers = plan->numbers};
     for (size_t i = 0; i < count; i++) {
@@ -172,12 +162,11 @@ void rf_etcd_plan_vote(struct rf_etcd_plan *plan, const struct rf_lease *checked
 {
     const struct rf_etcd_entry *member = rf_etcd_plan_read(plan, RF_ETCD_MEMBER);
     if (!rf_etcd_entry_is_ours(member) || member->value->fields.check == NULL ||
-        member->value->fields.member.instance != checked->member.instance ||
-        strcmp(member->value->fields.member.addr, checked->member.addr) != 0) {
+        !rf_lease_is_same_target(&member->value->fields, checked)) {
         return;
     }
     const struct rf_etcd_value *stored =
-        value_for(rf_etcd_plan_read(plan, RF_ETCD_VOTES), checked->member.instance);
+        rf_etcd_value_for(rf_etcd_plan_read(plan, RF_ETCD_VOTES), checked->member.instance);
     const struct checkers checkers = find_checkers(plan->store);
     uint64_t votes[RF_ETCD_NUMBERS_MAX];
     struct tally tally = {0};

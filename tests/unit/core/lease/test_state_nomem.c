@@ -79,15 +79,15 @@ static size_t take_changes(struct rf_leases *leases)
     return count;
 }
 
-static void refuse(struct rf_leases *leases, uint64_t instance, uint32_t grace_s,
-                   uint64_t closed_ns)
+static void refuse(struct rf_leases *leases, uint64_t instance, uint32_t grace_s, uint64_t sequence)
 {
     const struct rf_lease_request request = {.lease.member.group = "web",
                                              .lease.member.id = "a",
                                              .lease.member.addr = "10.0.0.1:80",
                                              .lease.member.instance = instance,
-                                             .lease.close_grace_s = grace_s};
-    rf_leases_refused(leases, &request, closed_ns);
+                                             .lease.close_grace_s = grace_s,
+                                             .lease.sequence = sequence};
+    rf_leases_refused(leases, &request);
 }
 
 static void each_end_of_a_lease_has_its_reason(void **state)
@@ -108,9 +108,9 @@ static void each_end_of_a_lease_has_its_reason(void **state)
     wait_s(leases, 10);
     assert_int_equal(view_of(leases).reason, RF_REASON_EXPIRED);
     assert_int_equal(PUT(leases, .lease.member.instance = 3), 0);
-    refuse(leases, 3, 0, now.now_ns);
+    refuse(leases, 3, 0, 1);
     assert_int_equal(view_of(leases).reason, RF_REASON_CRASHED);
-    assert_int_equal(PUT(leases, .lease.member.instance = 3), 0);
+    assert_int_equal(PUT(leases, .lease.member.instance = 3, .lease.sequence = 2), 0);
     assert_int_equal(DELETE(leases, .lease.member.instance = 3), 0);
     assert_int_equal(view_of(leases).reason, RF_REASON_STOPPED);
     assert_int_equal(PUT(leases, .lease.member.instance = 3), -EIDRM);
@@ -123,14 +123,14 @@ static void a_renewal_voids_a_refusal_and_its_grace(void **state)
 {
     (void)state;
     struct rf_leases *leases = registry("r", 1);
-    assert_int_equal(PUT(leases, .lease.member.instance = 1), 0);
-    refuse(leases, 1, 0, now.now_ns - 1);
-    refuse(leases, 1, 2, now.now_ns);
+    assert_int_equal(PUT(leases, .lease.member.instance = 1, .lease.sequence = 2), 0);
+    refuse(leases, 1, 0, 1);
+    refuse(leases, 1, 2, 2);
     wait_s(leases, 1);
-    assert_int_equal(PUT(leases, .lease.member.instance = 1), 0);
+    assert_int_equal(PUT(leases, .lease.member.instance = 1, .lease.sequence = 3), 0);
     wait_s(leases, 3);
     assert_int_equal(view_of(leases).state, RF_MEMBER_ALIVE);
-    refuse(leases, 1, 2, now.now_ns);
+    refuse(leases, 1, 2, 3);
     wait_s(leases, 3);
     assert_int_equal(view_of(leases).reason, RF_REASON_CRASHED);
     rf_leases_free(leases);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * stores.h - three registries on a virtual clock, with embedded leases or with leases in etcd.
+ * stores.h - three registries on a virtual clock, with embedded leases or leases in etcd.
  *
  * Both adapters run the real rules, and replicate each change before the next request. They replace
  * the threads and the I/O, so they do not cover concurrent writes. Include cmocka.h first.
@@ -36,6 +36,8 @@ static const struct rf_quota quota = {.members = 2, .points = 100};
 static struct rf_lease_time now;
 static int running_count; /* the registries from this index on have crashed */
 static struct rf_error err;
+
+static uint64_t skews_us[REGISTRIES_COUNT]; /* how far each wall clock is ahead */
 
 static bool has_token(void *token, const struct rf_lease *lease)
 {
@@ -82,7 +84,8 @@ static bool deliver(int from, int to)
 static void embedded_settle(void)
 {
     for (int at = 0; at < running_count; at++) {
-        rf_leases_tick(embedded[at], now);
+        rf_leases_tick(embedded[at],
+                       (struct rf_lease_time){now.now_ns, now.wall_us + skews_us[at]});
     }
     for (bool is_busy = true; is_busy;) {
         is_busy = false;
@@ -101,10 +104,10 @@ static void embedded_settle(void)
 static int embedded_write(int at, const struct rf_lease_request *request, bool *ret_is_changed)
 {
     if (request->op == RF_LEASE_CLOSED) {
-        rf_leases_refused(embedded[at], request, now.now_ns);
+        rf_leases_refused(embedded[at], request);
         return 0;
     }
-    if (request->lease.token != NULL) {
+    if (request->op == RF_LEASE_PUT && request->lease.token != NULL) {
         const struct rf_lease_usage usage = rf_leases_usage(embedded[at], request);
         if (rf_lease_check_quota(&usage, request->lease.token, quota, &err) < 0) {
             return err.code;
@@ -154,7 +157,7 @@ static const struct store embedded_store = {embedded_open,   embedded_close,  em
 
 /* ---- leases in etcd ---- */
 
-enum { ETCD_LEASES_MAX = 1024, MEMBERS_MAX = 4, PRESENCE_TTL_S = 5 };
+enum { ETCD_LEASES_MAX = 4096, MEMBERS_MAX = 4, PRESENCE_TTL_S = 5 };
 
 static struct {
     struct rf_etcd_store *keys; /* stands for etcd itself, and for each registry's copy */
@@ -344,24 +347,32 @@ static void etcd_settle(void)
 static int etcd_write(int at, const struct rf_lease_request *request, bool *ret_is_changed)
 {
     struct rf_etcd_plan plan = new_plan("web", request->lease.member.id);
+    plan.now_ms += skews_us[at] / 1000;
+    struct rf_etcd_instance *instance = rf_etcd_table_instance(&etcd.tables[at], &request->lease);
+    const uint64_t received = instance != NULL ? instance->received_sequence : 0;
     int code = 0;
     if (request->op == RF_LEASE_DELETE) {
         rf_etcd_plan_delete(&plan, request);
     } else if (request->op == RF_LEASE_CLOSED) {
-        rf_etcd_plan_refused(&plan, request);
+        rf_etcd_plan_refused(&plan, request, received);
     } else {
-        code = rf_etcd_plan_put(&plan, request, &err);
+        code = rf_etcd_plan_put(&plan, request, received, &err);
     }
-    if (request->lease.token != NULL && rf_etcd_plan_writes(&plan)) {
+    if (request->op == RF_LEASE_PUT && request->lease.token != NULL && rf_etcd_plan_writes(&plan)) {
         const struct rf_etcd_record *record = rf_etcd_table_find(&etcd.tables[at], "web", plan.id);
         const struct rf_lease_usage usage =
-            rf_lease_usage_of(&etcd.tables[at].accounts, record != NULL ? &record->charge : NULL,
-                              plan.known, request);
+            rf_lease_usage_of(&etcd.tables[at].accounts, record != NULL ? record->charges : NULL,
+                              plan.known, &request->lease);
         if (rf_lease_check_quota(&usage, request->lease.token, quota, &err) < 0) {
             return err.code;
         }
     }
     *ret_is_changed = (code == 0 || plan.result.instance != 0) && execute(&plan);
+    assert_false(rf_etcd_table_update(&etcd.tables[at], etcd.keys, now.now_ns));
+    instance = rf_etcd_table_instance(&etcd.tables[at], &request->lease);
+    if (instance != NULL && plan.result.instance != 0) {
+        instance->received_sequence = request->lease.sequence;
+    }
     return code;
 }
 

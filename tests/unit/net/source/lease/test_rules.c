@@ -25,11 +25,11 @@ struct step {
     int line, at;
     uint64_t instance; /* 0: the registry chooses its clock, which starts at 100000 ms */
     uint64_t through;  /* repeats the step for each instance up to this one */
-    uint64_t held;
+    uint64_t sequence; /* a crash has 1 by default */
     const char *expected, *etcd;
     const char *id, *addr, *token;
     uint32_t seconds, ttl, grace, weight; /* `seconds` pass after the step; `ttl` 0 means 10 */
-    bool check, crashed, timeout, unhealthy;
+    bool check, crashed, timeout, unhealthy, unready;
 };
 
 /* clang-format off */
@@ -37,7 +37,6 @@ struct step {
 #define WRITE(how, n, ...) \
     STEP(WRITE, .op = RF_LEASE_##how, .instance = (n), .expected = __VA_ARGS__)
 #define PUT(...) WRITE(PUT, __VA_ARGS__)
-#define RENEW(...) WRITE(RENEW, __VA_ARGS__)
 #define DELETE(...) WRITE(DELETE, __VA_ARGS__)
 #define CRASH(...) WRITE(CLOSED, __VA_ARGS__)
 #define REPORT(registry, result, n, ...) STEP(REPORT, .at = (registry), \
@@ -59,35 +58,44 @@ static const struct scenario {
     SCENARIO("a renewal stores nothing and restarts the TTL",
         PUT(1, "1 registered"), WAIT(9, "1 registered"), PUT(1, "unchanged: 1 registered"),
         WAIT(9, "1 registered"), WAIT(1, "1 expired"), WAIT(59, "1 expired"), WAIT(2, "absent")),
-    SCENARIO("a PUT changes the fields and a RENEW keeps them",
-        PUT(1, "1 registered"), PUT(1, "1 registered weight=5", .weight = 5, .ttl = 3),
-        RENEW(1, "unchanged: 1 registered weight=5"), WAIT(3, "1 expired weight=5")),
+    SCENARIO("a PUT replaces all fields",
+        PUT(1, "1 registered"), PUT(1, "1 registered weight=5", .weight = 5),
+        PUT(1, "1 registered", .ttl = 3), WAIT(3, "1 expired")),
+    SCENARIO("a renewal is stored only if its sequence skips a number",
+        PUT(1, "1 registered", .sequence = 1), PUT(1, "unchanged: 1 registered", .sequence = 2),
+        PUT(1, "1 registered", .sequence = 3, .at = B), PUT(1, "1 registered", .sequence = 4),
+        PUT(1, "unchanged: 1 registered", .sequence = 4),
+        PUT(1, "unchanged: 1 registered", .sequence = 5)),
+    SCENARIO("a write with a lower sequence is ignored",
+        PUT(1, "1 registered", .sequence = 4), PUT(1, "unchanged: 1 registered", .sequence = 5),
+        PUT(1, "conflict: 1 registered", .sequence = 4, .weight = 5),
+        PUT(1, "conflict: 1 registered", .sequence = 3, .weight = 5, .at = B),
+        PUT(1, "conflict: 1 registered", .weight = 5, .at = C), PUT(0, "100000 replaced")),
     SCENARIO("a renewal at another registry",
         PUT(1, "1 registered"), PUT(1, "1 registered", .at = B, .etcd = "unchanged: 1 registered")),
     SCENARIO("the standby takes over after a deletion, a crash or an expiry",
-        PUT(2, "2 registered"), PUT(1, "superseded: 2 registered"), DELETE(2, "1 registered"),
+        PUT(2, "2 registered"), PUT(1, "conflict: 2 registered"), DELETE(2, "1 registered"),
         PUT(3, "3 replaced"), CRASH(3, "1 registered"),
-        PUT(4, "4 replaced"), WAIT(5, "4 replaced"), RENEW(1, "superseded: 4 replaced"),
+        PUT(4, "4 replaced"), WAIT(5, "4 replaced"), PUT(1, "conflict: 4 replaced"),
         WAIT(5, "1 registered")),
     SCENARIO("a third instance",
-        PUT(1, "3 replaced", .through = 3), RENEW(1, "superseded: 3 replaced"),
+        PUT(1, "3 replaced", .through = 3), PUT(1, "conflict: 3 replaced"),
         DELETE(3, "2 replaced"), DELETE(2, "1 registered", .etcd = "2 stopped")),
     SCENARIO("the instance with which a member departs",
         PUT(1, "2 replaced", .through = 2), DELETE(2, "1 registered"),
-        CRASH(1, "2 stopped", .etcd = "1 crashed")),
+        CRASH(1, "1 crashed")),
     SCENARIO("the address identifies an unnumbered instance",
         PUT(0, "100000 registered"), PUT(0, "unchanged: 100000 registered"),
         PUT(0, "100001 replaced", .addr = OTHER), DELETE(0, "100000 registered", .addr = OTHER)),
-    SCENARIO("an unnumbered RENEW after an expiry",
-        PUT(0, "100000 registered"), WAIT(10, "100000 expired"),
-        RENEW(0, "110100 registered", .held = 100000, .etcd = "100000 registered")),
+    SCENARIO("an unnumbered PUT after an expiry",
+        PUT(0, "100000 registered"), WAIT(10, "100000 expired"), PUT(0, "110100 registered")),
     SCENARIO("an unnumbered PUT changes a numbered lease",
         PUT(1, "1 registered"), DELETE(0, "1 registered"),
-        PUT(0, "1 registered", .ttl = 20), DELETE(0, "1 stopped", .etcd = "1 registered")),
+        PUT(0, "1 registered", .ttl = 20), DELETE(0, "1 registered")),
 
     /* ---- deletions and crashes ---- */
     SCENARIO("a deletion lasts for twice the TTL and a minute",
-        PUT(1, "1 registered"), DELETE(1, "1 stopped", .at = B), RENEW(1, "deleted: 1 stopped"),
+        PUT(1, "1 registered"), DELETE(1, "1 stopped", .at = B), PUT(1, "deleted: 1 stopped"),
         WAIT(79, "absent"), PUT(1, "deleted: absent"), WAIT(2, "absent"), PUT(1, "1 registered")),
     SCENARIO("a deletion beside a member with a longer TTL",
         PUT(1, "1 registered", .id = "b", .ttl = 60), PUT(1, "1 registered"),
@@ -100,34 +108,36 @@ static const struct scenario {
         DELETE(1, "absent", .through = 33), PUT(2, "deleted: absent"),
         PUT(1, "deleted: absent", .etcd = "1 registered"), WAIT(71, "absent"),
         DELETE(34, "absent", .through = 256), PUT(257, "limit: absent", .etcd = "257 registered")),
-    SCENARIO("a deletion refuses an unnumbered RENEW, but not a PUT",
-        PUT(0, "100000 registered"), DELETE(0, "100000 stopped"),
-        RENEW(0, "deleted: 100000 stopped", .held = 100000), PUT(0, "100001 registered")),
-    SCENARIO("an unnumbered RENEW after a deletion that reports a crash",
-        PUT(0, "100000 registered"), DELETE(0, "100000 crashed", .crashed = true),
-        RENEW(0, "100001 registered", .held = 100000, .etcd = "deleted: 100000 crashed")),
-    SCENARIO("a crash does not block the instance, and a late deletion corrects the reason",
-        PUT(1, "1 registered"), CRASH(1, "1 registered", .addr = OTHER), CRASH(1, "1 crashed"),
-        PUT(1, "1 registered"), CRASH(1, "1 crashed"), DELETE(1, "1 stopped")),
-    SCENARIO("a late unnumbered deletion",
-        PUT(0, "100000 registered"), CRASH(0, "100000 crashed"),
-        DELETE(0, "100000 stopped", .etcd = "100000 crashed")),
+    SCENARIO("an unnumbered PUT after a deletion",
+        PUT(0, "100000 registered"), DELETE(0, "100000 stopped"), PUT(0, "100001 registered"),
+        DELETE(0, "100001 crashed", .crashed = true), PUT(0, "100002 registered")),
+    SCENARIO("a crash blocks only earlier writes, and a late deletion corrects the reason",
+        PUT(1, "1 registered", .sequence = 1), CRASH(1, "1 registered", .addr = OTHER),
+        CRASH(1, "1 crashed"), PUT(1, "conflict: 1 crashed", .sequence = 1, .at = B),
+        PUT(1, "1 registered", .sequence = 2), CRASH(1, "1 crashed", .sequence = 2),
+        DELETE(1, "1 stopped")),
+    SCENARIO("a closed connection ends nothing after a later write",
+        PUT(1, "1 registered", .sequence = 1), PUT(1, "unchanged: 1 registered", .sequence = 2),
+        CRASH(1, "1 registered"), PUT(1, "1 registered", .sequence = 3, .at = B),
+        CRASH(1, "1 registered", .sequence = 2)),
     SCENARIO("a deletion after an expiry",
-        PUT(1, "1 registered"), WAIT(10, "1 expired"), DELETE(1, "1 stopped", .etcd = "1 expired")),
-    SCENARIO("a renewal cancels the close grace",
+        PUT(1, "1 registered"), WAIT(10, "1 expired"), DELETE(1, "1 stopped")),
+    SCENARIO("a renewal at any registry cancels the close grace",
         PUT(1, "1 registered"), CRASH(1, "1 registered", .grace = 3), WAIT(3, "1 crashed"),
-        PUT(1, "1 registered"), CRASH(1, "1 registered", .grace = 3),
-        PUT(1, "unchanged: 1 registered", .etcd = "1 registered"),
+        PUT(1, "1 registered", .sequence = 2), CRASH(1, "1 registered", .grace = 3, .sequence = 2),
+        PUT(1, "unchanged: 1 registered", .sequence = 3, .etcd = "1 registered"),
+        WAIT(5, "1 registered"), CRASH(1, "1 registered", .grace = 3, .sequence = 3),
+        PUT(1, "1 registered", .sequence = 4, .at = B),
         WAIT(9, "1 registered"), WAIT(1, "1 expired")),
     SCENARIO("a close grace that exceeds the rest of the TTL",
         PUT(1, "1 registered"), WAIT(3, "1 registered"), CRASH(1, "1 registered", .grace = 9),
         WAIT(7, "1 crashed", .etcd = "1 registered"), WAIT(2, "1 crashed")),
     SCENARIO("the close grace of a standby",
         PUT(1, "2 replaced", .through = 2), CRASH(1, "2 replaced", .grace = 3),
-        DELETE(2, "1 registered", .etcd = "2 stopped")),
-    SCENARIO("a crash of an instance that has written to two registries",
-        PUT(1, "1 registered"), PUT(1, "1 registered", .at = B, .ttl = 20),
-        CRASH(1, "1 registered", .etcd = "1 crashed")),
+        DELETE(2, "1 registered"), WAIT(3, "1 crashed")),
+    SCENARIO("a crash also ends the lease of a stopped registry",
+        PUT(1, "1 registered", .sequence = 1, .at = C), KILL_C("1 registered"),
+        PUT(1, "1 registered", .sequence = 2), CRASH(1, "1 crashed", .sequence = 2)),
 
     /* ---- revocation and quotas: each token may have 2 members and 100 points ---- */
     SCENARIO("a revocation ends only its token's instances, which may return",
@@ -135,18 +145,37 @@ static const struct scenario {
         REVOKE("u", "1 registered"), PUT(2, "2 replaced", .token = "v"),
         REVOKE("t", "2 replaced"), REVOKE("v", "2 revoked")),
     SCENARIO("a renewal with a new token survives the old token",
-        PUT(1, "1 registered", .token = "t"), RENEW(1, "1 registered", .token = "u", .at = B),
+        PUT(1, "1 registered", .token = "t"), PUT(1, "1 registered", .token = "u", .at = B),
         REVOKE("t", "1 registered"), REVOKE("u", "1 revoked", .at = B)),
     SCENARIO("a revocation at another registry",
         PUT(1, "1 registered", .token = "t", .at = C),
         REVOKE("t", "1 registered", .etcd = "1 revoked"),
         KILL_C("1 registered", .seconds = 4, .etcd = "1 revoked"), REVOKE("t", "1 revoked")),
-    SCENARIO("a member counts once, against the token that wrote last",
+    SCENARIO("a revocation undoes a takeover of another token's instance",
+        PUT(1, "1 registered", .token = "t", .sequence = 1),
+        PUT(1, "1 registered weight=5", .token = "u", .sequence = 99, .weight = 5),
+        PUT(1, "conflict: 1 registered weight=5", .token = "t", .sequence = 2),
+        REVOKE("u", "1 revoked weight=5"), PUT(1, "1 registered", .token = "t", .sequence = 3)),
+    SCENARIO("a revocation undoes the deletions of its token, also at a stopped registry",
+        DELETE(1, "absent", .token = "t"), DELETE(2, "absent", .token = "u"),
+        DELETE(3, "absent", .token = "u", .at = C), KILL_C("absent", .seconds = 70),
+        PUT(3, "deleted: absent"), REVOKE("u", "absent"), PUT(1, "deleted: absent"),
+        PUT(2, "2 registered", .at = B), PUT(3, "3 replaced", .at = B)),
+    SCENARIO("a revocation undoes the crash of its token's write",
+        PUT(1, "1 registered", .token = "u", .sequence = 99), CRASH(1, "1 crashed", .sequence = 99),
+        PUT(1, "conflict: 1 crashed", .token = "t", .sequence = 2), REVOKE("u", "1 crashed"),
+        PUT(1, "1 registered", .token = "t", .sequence = 3)),
+    SCENARIO("one token's deletions do not use up the records of another",
+        DELETE(1, "absent", .through = 256, .token = "u"), PUT(257, "257 registered", .token = "t")),
+    SCENARIO("a member counts once against each token that has an instance of it",
         PUT(1, "1 registered", .token = "t"), PUT(1, "1 registered", .token = "t", .id = "b"),
         PUT(2, "2 replaced", .token = "t"),
         PUT(1, "limit: absent", .token = "t", .id = "c", .at = B),
-        PUT(1, "superseded: 2 replaced", .token = "u"),
-        PUT(1, "1 registered", .token = "t", .id = "c"), DELETE(1, "1 stopped", .id = "b"),
+        PUT(1, "conflict: 2 replaced", .token = "u"), PUT(1, "limit: absent", .token = "t", .id = "c"),
+        PUT(2, "unchanged: 2 replaced", .token = "t"),
+        PUT(1, "1 registered", .token = "u", .id = "b"),
+        PUT(1, "limit: absent", .token = "u", .id = "c"),
+        PUT(1, "1 registered", .token = "t", .id = "c"), DELETE(1, "1 stopped", .id = "c"),
         PUT(1, "1 registered", .token = "t", .id = "d")),
     SCENARIO("the heaviest instance counts against the quota of points",
         PUT(1, "1 registered weight=10", .token = "t", .weight = 10),
@@ -156,11 +185,6 @@ static const struct scenario {
         PUT(1, "limit: absent", .token = "t", .weight = 21, .id = "b"),
         DELETE(2, "3 replaced weight=10"),
         PUT(1, "1 registered weight=90", .token = "t", .weight = 90, .id = "b")),
-    SCENARIO("a renewal at the quota, after another token has written a standby",
-        PUT(2, "2 registered", .token = "t"), PUT(1, "superseded: 2 registered", .token = "u"),
-        PUT(1, "1 registered", .token = "t", .id = "b"),
-        PUT(1, "1 registered", .token = "t", .id = "c"),
-        RENEW(2, "limit: 2 registered", .token = "t", .etcd = "unchanged: 2 registered")),
 
     /* ---- health checks ---- */
     SCENARIO("a majority decides, and a timeout must be unanimous",
@@ -179,18 +203,34 @@ static const struct scenario {
         REPORT(A, PASSES, 1, "2 replaced never_passed by ABC"),
         REPORT(A, FAILS, 2, "2 replaced never_passed by ABC"),
         REPORT(B, FAILS, 2, "2 check_failed never_passed by ABC")),
+    SCENARIO("a successor takes over when it passes the registries' check",
+        HEALTHY_MEMBER, PUT(2, "conflict: 1 registered by ABC", .check = true, .addr = OTHER),
+        REPORT(A, FAILS, 2, "1 registered by ABC", .addr = OTHER),
+        REPORT(A, PASSES, 2, "2 replaced by C", .addr = OTHER),
+        PUT(1, "conflict: 2 replaced by C", .check = true)),
+    SCENARIO("a successor takes over when it passes its own check",
+        PUT(1, "1 registered"), PUT(2, "conflict: 1 registered", .unready = true, .addr = OTHER),
+        PUT(2, "2 replaced", .addr = OTHER),
+        PUT(2, "2 check_failed error", .unhealthy = true, .addr = OTHER)),
+    SCENARIO("a successor is checked beside an older standby",
+        PUT(1, "2 replaced", .through = 2),
+        PUT(3, "conflict: 2 replaced by ABC", .check = true, .addr = OTHER),
+        REPORT(B, PASSES, 3, "3 replaced by C", .addr = OTHER)),
+    SCENARIO("a ready instance returns beside a successor that never passes",
+        PUT(2, "2 registered never_passed by ABC", .check = true, .addr = OTHER),
+        PUT(1, "conflict: 2 registered never_passed by ABC", .check = true),
+        REPORT(B, PASSES, 1, "1 registered by ABC"), DELETE(2, "1 registered by C")),
     SCENARIO("a standby that has passed takes over",
         HEALTHY_MEMBER, PUT(2, "2 replaced never_passed by ABC", .check = true),
-        DELETE(2, "1 registered by C", .etcd = "1 registered never_passed by ABC")),
+        DELETE(2, "1 registered by C")),
     SCENARIO("a standby that has failed takes over",
         HEALTHY_MEMBER, REPORT(C, FAILS, 1, "1 registered by ABC"),
-        REPORT(B, FAILS, 1, "1 check_failed error by ABC"), PUT(2, "2 replaced"),
-        DELETE(2, "1 registered by C", .etcd = "1 registered never_passed by ABC")),
+        REPORT(B, FAILS, 1, "1 check_failed error by ABC"), PUT(2, "2 replaced by ABC"),
+        DELETE(2, "1 check_failed error by ABC", .etcd = "1 registered never_passed by ABC")),
     SCENARIO("an unhealthy instance changes its address",
         HEALTHY_MEMBER, REPORT(C, FAILS, 1, "1 registered by ABC"),
         REPORT(B, FAILS, 1, "1 check_failed error by ABC"),
-        PUT(1, "1 check_failed never_passed by ABC", .check = true, .addr = OTHER,
-            .etcd = "1 registered never_passed by ABC")),
+        PUT(1, "1 registered never_passed by ABC", .check = true, .addr = OTHER)),
     SCENARIO("the checking registry crashes, and one of two is no majority",
         HEALTHY_MEMBER, KILL_C("1 registered"),
         WAIT(2, "1 registered by B", .etcd = "1 registered"), WAIT(3, "1 registered by B"),
@@ -199,14 +239,13 @@ static const struct scenario {
         HEALTHY_MEMBER, REPORT(C, FAILS, 1, "1 registered by ABC"),
         REPORT(A, SUSPECT, 1, "1 registered by ABC"),
         REPORT(B, FAILS, 1, "1 check_failed error by ABC"),
-        KILL_C("1 recovered by AB", .seconds = 5, .etcd = "1 check_failed error by AB"),
+        KILL_C("1 check_failed error by AB", .seconds = 5),
         REPORT(A, PASSES, 1, "1 recovered by AB")),
     SCENARIO("the client reports a timeout, and the registries an error",
         HEALTHY_MEMBER,
         PUT(1, "1 check_failed timeout by C", .check = true, .unhealthy = true, .timeout = true),
         REPORT(C, FAILS, 1, "1 check_failed timeout by ABC"),
-        REPORT(B, FAILS, 1, "1 check_failed error by ABC",
-            .etcd = "1 check_failed timeout by ABC")),
+        REPORT(B, FAILS, 1, "1 check_failed error by ABC")),
 };
 /* clang-format on */
 
@@ -236,13 +275,15 @@ static struct rf_lease_request request_of(const struct step *step)
                              .ttl_s = step->ttl != 0 ? step->ttl : 10,
                              .weight = step->weight != 0 ? step->weight : RF_REPLICAS_DEFAULT,
                              .has_weight = step->weight != 0,
-                             .is_unhealthy = step->unhealthy,
-                             .failure = step->timeout ? RF_FAILURE_TIMEOUT : RF_FAILURE_ERROR},
+                             .is_unhealthy = step->unhealthy || step->unready,
+                             .failure = step->unready   ? RF_FAILURE_NEVER_PASSED
+                                        : step->timeout ? RF_FAILURE_TIMEOUT
+                                                        : RF_FAILURE_ERROR},
                   .check = step->check ? "tcp" : NULL,
                   .close_grace_s = step->grace,
+                  .sequence = step->sequence != 0 ? step->sequence : step->op == RF_LEASE_CLOSED,
                   .points = step->weight,
                   .token = step->token},
-        .held_instance = step->held,
         .has_crashed = step->crashed,
     };
 }
@@ -267,8 +308,8 @@ static const char *perform(const struct step *step, const struct rf_lease_reques
     }
     store->settle();
     wait_s(step->seconds);
-    const bool is_renewal = !is_changed && (step->op == RF_LEASE_PUT || step->op == RF_LEASE_RENEW);
-    return code == -EEXIST     ? "superseded: "
+    const bool is_renewal = !is_changed && step->op == RF_LEASE_PUT;
+    return code == -EEXIST     ? "conflict: "
            : code == -EIDRM    ? "deleted: "
            : code == RF_ELIMIT ? "limit: "
            : code != 0         ? err.text
@@ -346,10 +387,10 @@ static void a_key_that_a_service_wrote_is_never_changed(void **state)
     rf_etcd_plan_set(&plan, RF_ETCD_MEMBER, &(struct rf_etcd_value){.fields = request.lease}, 0);
     assert_true(execute(&plan));
     plan = new_plan("web", "a");
-    assert_int_equal(rf_etcd_plan_put(&plan, &request, &err), -EEXIST);
+    assert_int_equal(rf_etcd_plan_put(&plan, &request, 0, &err), -EEXIST);
     rf_etcd_plan_delete(&plan, &request);
-    rf_etcd_plan_refused(&plan, &request);
-    rf_etcd_plan_tidy(&plan, true, true);
+    rf_etcd_plan_refused(&plan, &request, 0);
+    rf_etcd_plan_tidy(&plan, &(struct rf_map){0}, &request.lease);
     assert_false(rf_etcd_plan_writes(&plan));
 }
 
@@ -360,7 +401,7 @@ static void a_renewal_replaces_a_lost_etcd_lease_and_compares_its_keys(void **st
     assert_int_equal(etcd_write(A, &request, &(bool){false}), 0);
     struct rf_etcd_plan plan = new_plan("web", "a");
     plan.dead_lease = rf_etcd_store_find(etcd.keys, RF_ETCD_MEMBER, "web", "a")->lease;
-    assert_int_equal(rf_etcd_plan_put(&plan, &request, &err), 0);
+    assert_int_equal(rf_etcd_plan_put(&plan, &request, 0, &err), 0);
     assert_int_equal(plan.steps[RF_ETCD_MEMBER].lease, RF_ETCD_NEW_LEASE(RF_ETCD_GRANT_MAIN));
     assert_int_equal(plan.steps[RF_ETCD_STANDBY].action, RF_ETCD_KEEP);
     assert_int_equal(plan.steps[RF_ETCD_ENDED].action, RF_ETCD_KEEP);
