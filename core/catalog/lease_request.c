@@ -126,6 +126,10 @@ int rf_lease_request_check(const struct rf_lease_request *request, struct rf_err
                             "hold needs instance and sequence; give the start time in "
                             "milliseconds, and count the requests from 1");
     }
+    if (request->lease.sequence != 0 && member->instance == 0) {
+        return rf_error_set(err, -EINVAL,
+                            "sequence needs instance; give the start time in milliseconds");
+    }
     if (request->op != RF_LEASE_DELETE) {
         return check_fields(&request->lease, err);
     }

@@ -26,9 +26,9 @@ enum {
 enum rf_lease_op {
     RF_LEASE_PUT,    /* register, update or renew */
     RF_LEASE_DELETE, /* deregister */
-    /* For a held connection. These repeat its PUT, with `held_instance` set. */
-    RF_LEASE_RENEW,  /* renew with the newest fields of the instance, from any registry */
-    RF_LEASE_CLOSED, /* the client has closed the connection: end the lease if `addr` refuses */
+    /* The client has closed a held connection. This repeats its last PUT, and ends the instance if
+     * `addr` refuses a connection. */
+    RF_LEASE_CLOSED,
     /* For an operator, and a member of any source (drain.h). These use only `is_forced`, and
      * the member's `group`, its `id`, and its `output` as the reason. */
     RF_LEASE_DRAIN,
@@ -69,10 +69,9 @@ struct rf_lease_request {
     /* RF_LEASE_DELETE uses only the member's `group` and `id`, and optionally its `instance` and
      * `addr`. */
     struct rf_lease lease;
-    uint64_t held_instance; /* the `instance` in the result of the connection's PUT */
-    bool has_crashed;       /* for RF_LEASE_DELETE: list the member as failed instead of left */
-    bool is_forced;         /* drain even the last member, an unknown one, or without a majority */
-    bool is_held; /* for RF_LEASE_PUT: RF_LEASE_CLOSED follows if the client disconnects */
+    bool has_crashed; /* for RF_LEASE_DELETE: list the member as failed instead of left */
+    bool is_forced;   /* drain even the last member, an unknown one, or without a majority */
+    bool is_held;     /* for RF_LEASE_PUT: RF_LEASE_CLOSED follows if the client disconnects */
 };
 
 /*

@@ -3,9 +3,8 @@
  * writes.c - authorizes each write with its access token ("token" in this file). The write then
  * goes to the lease "state machine" (core/lease/leases.h), or to the etcd "backend" (backend.h).
  *
- * A PUT registers, updates or renews an "instance", which is one process of a member. A RENEW
- * repeats the PUT of a client that keeps its connection open. A drain sets a "mark" that takes a
- * member out of its ring, and an undrain "lifts" the mark.
+ * A PUT registers, updates or renews an "instance", which is one process of a member. A drain
+ * sets a "mark" that takes a member out of its ring, and an undrain "lifts" the mark.
  */
 #include "net/source/lease/writes.h"
 
@@ -158,7 +157,7 @@ static struct rf_pending_write *pop(struct rf_list *list)
 
 static bool stores_lease(const struct rf_lease_request *request)
 {
-    return request->op == RF_LEASE_PUT || request->op == RF_LEASE_RENEW;
+    return request->op == RF_LEASE_PUT;
 }
 
 static bool may_write(const struct rf_token *token, enum rf_lease_op op,

@@ -162,8 +162,36 @@ def test_a_first_pass_outlasts_the_registries_that_saw_it(cluster):
     first.stop()
     assert second.states("web")["it"] in ("alive", "panic")
     second.await_state("web", "it", "panic")
-    assert put(second, "it", f"{cluster.ip}:8081", check="tcp").status == 200
+    assert put(second, "it", f"{cluster.ip}:8081", check="tcp", instance=second.members("web")["it"]["instance"]).status == 200
     assert second.states("web")["it"] == "unhealthy"
+
+
+@pytest.mark.parametrize("checker", ["lease", "registry"])
+def test_a_successor_takes_over_only_when_it_has_passed(cluster, checker):
+    registries = cluster.registries(2, "-allow-leases")
+    old, new = web_server(cluster, "http"), web_server(cluster, "http")
+    new.status = 503
+
+    def deploy(registry, server, status):
+        url = f"http://{server.addr}/"
+        if checker == "registry":
+            body = {"addr": server.addr, "check": url, "ttl": 600}
+            assert registry.write("PUT", "/v1/groups/web/members/it", body).status == status
+        else:
+            start_check(registry, checker, "it", server.addr, url)
+
+    def owners():
+        found = {registry.get("/v1/match/web/alice").get("addr") for registry in registries}
+        assert found <= {old.addr, new.addr if new.status == 200 else old.addr}
+        return found
+
+    deploy(registries[0], old, 200)
+    for registry in registries:
+        registry.await_state("web", "it", "alive")
+    deploy(registries[1], new, 409)
+    until(lambda: owners() and len(new.requests) >= 4, "the successor has failed several checks")
+    new.status = 200
+    until(lambda: owners() == {new.addr}, "the successor has the keys")
 
 
 @pytest.mark.realtime

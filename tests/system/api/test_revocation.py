@@ -133,6 +133,46 @@ def test_revocation_ends_the_streams_and_leases_of_that_token_only(cluster, is_r
     other.await_news(b"news")
 
 
+def revoke(registries, token):
+    registries[0].secure.run("revoke", token)
+    for registry in registries:
+        registry.reload()
+
+
+def test_an_overwritten_member_counts_against_the_writer_and_returns_after_its_revocation(cluster):
+    a, b = start(cluster, count=2, own="register:web", other="register:web members=1")
+    cluster.start(cluster.build.regfast, "register", "-registries", a.addr, "-group", "web", "-id", "1", "-addr", "10.0.0.7:80",
+                  "-ttl", "6s", "-ca", a.secure.ca, "-token-file", a.secure.token_file("own"))
+    assert put(a, "own", "web", "2", instance=1).status == 200
+    b.await_state("web", "1", "alive")
+    instance = b.members("web")["1"]["instance"]
+    assert put(b, "other", "web", "1", instance=instance, sequence=10**9).status == 200
+    assert refused(put(b, "other", "web", "2", instance=1), "'other' has reached its quota")
+    until(lambda: a.members("web")["1"]["addr"] == "10.0.0.1:80")
+    revoke([a, b], "other")
+    for registry in a, b:
+        until(lambda: (member := registry.members("web")["1"])["in_ring"] and member["addr"] == "10.0.0.7:80")
+
+
+def test_a_conflict_shows_nothing_of_the_listed_member(cluster):
+    registry = start(cluster, other="register:web")
+    assert put(registry, "root", "web", "it", addr="10.0.0.7:80", instance=777, sequence=555).status == 200
+    for instance in 1, 777:
+        reply = put(registry, "other", "web", "it", instance=instance)
+        assert reply.status == 409 and not re.search(rb"10\.0\.0\.7|777|555", reply.body)
+
+
+def test_revocation_undoes_the_deletions_of_that_token_only(cluster):
+    a, b = start(cluster, count=2, other="register:web")
+    for token, instance in ("other", 1), ("root", 2):
+        assert write(a, token, "DELETE", "web", f"it?instance={instance}").status == 200
+        until(lambda: put(b, "root", "web", "it", instance=instance).status == 410)
+    revoke([a, b], "other")
+    for registry in a, b:
+        until(lambda: put(registry, "root", "web", "it", instance=1).status == 200)
+        assert put(registry, "root", "web", "it", instance=2).status == 410
+
+
 def test_the_reload_of_a_registry_without_tokens_revokes_nothing(cluster):
     secure = cluster.secure()
     guarded = cluster.registry(*secure.options)
@@ -255,7 +295,7 @@ def test_a_quota_of_points_counts_weights_standbys_and_placements(cluster):
     assert refused(put(registry, "app", "web", "1", weight=65535), "65535 more points exceed the quota of the token 'app'")
     assert refused(put(registry, "app", "proxied", "1", weight=19, placement="nginx"), "3040 more points")
     assert put(registry, "app", "web", "1", instance=9, weight=1).status == 200
-    assert refused(put(registry, "app", "web", "1", instance=9, weight=1, next_weight=3001), "3001 more points")
+    assert refused(put(registry, "app", "web", "1", instance=9, weight=1, next_weight=3001), "3000 more points")
     assert put(registry, "app", "web", "1", instance=8, weight=2500).status == 409  # it would take over
     assert refused(put(registry, "app", "web", "2"), "which uses 2500 of 3000")
     assert put(registry, "app", "web", "2", weight=500).status == 200

@@ -87,6 +87,18 @@ def test_a_renewal_at_any_registry_puts_nothing(store):
     assert (value["Op"], value["Addr"], value["Metadata"]["zone"]) == (0, NOBODY, "a")
 
 
+def test_only_a_failover_stores_the_sequence_and_the_fencing_token_stays(store):
+    a, b = store.registry(), store.registry()
+    assert put(a, "it", instance=1, sequence=1) == 200
+    before = store.pair("it"), store.pair("it", "sequences")
+    token = until(lambda: a.get("/v1/groups/web").get("fencing_token"))
+    assert [put(a, "it", instance=1, sequence=number) for number in (2, 3, 2)] == [200, 200, 409]
+    assert (store.pair("it"), store.pair("it", "sequences")) == before
+    assert put(b, "it", instance=1, sequence=5) == 200
+    assert put(a, "it", instance=1, sequence=4, weight=0) == 409
+    assert store.pair("it") == before[0] and a.get("/v1/groups/web")["fencing_token"] == token
+
+
 def test_a_put_at_a_registry_that_lags_is_not_taken_for_a_renewal(cluster):
     etcd = cluster.etcd()
     gate = Gate(cluster, etcd.nodes[0], Gate.WATCH)
