@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/alloc.h"
 #include "core/base/list.h"
@@ -18,6 +19,8 @@ struct group {
     struct rf_map_key key;
     struct rf_list entries; /* never empty */
     size_t count;
+    size_t size;     /* bytes of its entries */
+    bool is_running; /* it had a running member at the last call of trim */
     char name[];
 };
 
@@ -104,6 +107,7 @@ static void drop(struct rf_history *history, struct entry *entry)
     rf_list_remove(&history->entries, &entry->in_history);
     rf_list_remove(&group->entries, &entry->in_group);
     history->size -= entry->size;
+    group->size -= entry->size;
     release(entry);
     if (--group->count == 0) {
         rf_map_delete(&history->groups, group);
@@ -115,13 +119,33 @@ static void raise_since(struct rf_history_span *span, uint64_t since_ms)
     span->since_ms = since_ms > span->since_ms ? since_ms : span->since_ms;
 }
 
-static void trim(struct rf_history *history)
+/* Drops the oldest changes of a full history. Each group with a running member keeps an equal
+ * share, so that a flood of changes in some groups does not erase the history of the others. Quotas
+ * limit the number of such groups. This visits all entries, so it makes room for many changes at
+ * once. */
+static void trim(struct rf_history *history, const struct rf_catalog *catalog)
 {
-    struct entry *oldest;
-    while (history->size > RF_HISTORY_SIZE_MAX &&
-           (oldest = RF_LIST_FIRST(&history->entries, struct entry, in_history)) != NULL) {
-        raise_since(&history->span, oldest->change.at_ms);
-        drop(history, oldest);
+    enum {
+        TRIMMED_SIZE = RF_HISTORY_SIZE_MAX / 16 * 15,
+        SHARES_SIZE = RF_HISTORY_SIZE_MAX / 4 * 3
+    };
+    size_t running_count = 0;
+    RF_MAP_EACH(group, &history->groups, struct group) {
+        const struct rf_group *listed = rf_catalog_group(catalog, group->name, strlen(group->name));
+        group->is_running =
+            listed != NULL && listed->members_count > listed->state_counts[RF_MEMBER_LEFT] +
+                                                          listed->state_counts[RF_MEMBER_FAILED];
+        running_count += group->is_running;
+    }
+    struct entry *next = RF_LIST_FIRST(&history->entries, struct entry, in_history);
+    for (struct entry *entry; history->size > TRIMMED_SIZE && (entry = next) != NULL;) {
+        next = RF_LIST_NEXT(entry, struct entry, in_history);
+        if (!entry->group->is_running || entry->group->size * running_count > SHARES_SIZE) {
+            lock(history);
+            raise_since(&history->span, entry->change.at_ms);
+            drop(history, entry);
+            unlock(history);
+        }
     }
 }
 
@@ -142,6 +166,7 @@ static bool append(struct rf_history *history, const struct rf_change *change)
         rf_list_append(&history->entries, &entry->in_history);
         rf_list_append(&group->entries, &entry->in_group);
         history->size += entry->size;
+        group->size += entry->size;
         if (++group->count > RF_HISTORY_CHANGES_MAX) {
             drop(history, RF_CONTAINER(group->entries.first, struct entry, in_group));
         }
@@ -152,11 +177,7 @@ static bool append(struct rf_history *history, const struct rf_change *change)
 
 bool rf_history_restore(struct rf_history *history, const struct rf_change *change)
 {
-    const bool is_added = append(history, change);
-    lock(history);
-    trim(history);
-    unlock(history);
-    return is_added;
+    return append(history, change);
 }
 
 void rf_history_restore_span(struct rf_history *history, const struct rf_history_span *span)
@@ -331,8 +352,10 @@ bool rf_history_add(struct rf_history *history, const struct rf_catalog *before,
     if (state < RF_CLUSTER_STALE) {
         extend_span(&history->span, now_ms);
     }
-    trim(history);
     unlock(history);
+    if (history->size > RF_HISTORY_SIZE_MAX) {
+        trim(history, after);
+    }
     return history->version != version;
 }
 
@@ -385,9 +408,14 @@ struct rf_history_span rf_history_read(struct rf_history *history,
         }
         link = link->previous;
     }
-    if (group != NULL && group->count == RF_HISTORY_CHANGES_MAX) {
-        raise_since(&span,
-                    RF_CONTAINER(group->entries.first, struct entry, in_group)->change.at_ms);
+    if (group != NULL) {
+        /* A group has all changes after its oldest, whatever other groups have lost. But gaps
+         * before the oldest listed gap may have been forgotten. */
+        const uint64_t oldest_ms =
+            RF_CONTAINER(group->entries.first, struct entry, in_group)->change.at_ms;
+        const uint64_t known_ms = span.gaps_count == RF_HISTORY_GAPS_MAX ? span.gaps[0].from_ms : 0;
+        span.since_ms = MIN(span.since_ms, MAX(oldest_ms, known_ms));
+        raise_since(&span, group->count == RF_HISTORY_CHANGES_MAX ? oldest_ms : 0);
     }
     unlock(history);
     visit_all(entries, count, visit, context);

@@ -88,7 +88,8 @@ void rf_history_free(struct rf_history *history); /* accepts NULL */
 bool rf_history_add(struct rf_history *history, const struct rf_catalog *before,
                     const struct rf_catalog *after, uint64_t now_ms);
 
-/* These restore a saved history, before the first rf_history_add. False: out of memory. */
+/* These restore a saved history, before the first rf_history_add, which applies
+ * RF_HISTORY_SIZE_MAX. False: out of memory. */
 RF_NODISCARD bool rf_history_restore(struct rf_history *history, const struct rf_change *change);
 void rf_history_restore_span(struct rf_history *history, const struct rf_history_span *span);
 

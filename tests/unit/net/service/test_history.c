@@ -168,6 +168,7 @@ static void all_groups_together_have_a_limit_too(void **state)
         const struct rf_change change = {.at_ms = now_ms + i, .group = group, .reason = "removed"};
         assert_true(rf_history_restore(history, &change));
     }
+    (void)rf_history_add(history, catalog, catalog, now_ms);
     size_t count = 0;
     uint64_t version = 0;
     const struct rf_history_span span = rf_history_follow(history, &version, count_change, &count);
@@ -176,6 +177,33 @@ static void all_groups_together_have_a_limit_too(void **state)
     count = 0;
     (void)rf_history_follow(history, &version, count_change, &count);
     assert_int_equal(count, 0);
+}
+
+static void a_flood_in_other_groups_erases_no_history(void **state)
+{
+    (void)state;
+    const uint64_t start_ms = now_ms;
+    for (uint32_t round = 1; round <= 60; round++) {
+        if (round <= 20) {
+            put("web", "a", "10.0.0.1:80", round);
+        }
+        for (uint32_t i = 0; round > 20 && i < 500; i++) {
+            char name[RF_NAME_SIZE_MAX + 1];
+            (void)snprintf(name, sizeof(name), "%0250u", i);
+            put(name, name, "10.0.0.1:80", 1 + round % 2);
+            (void)snprintf(name, sizeof(name), "gone-%u-%0200u", round, i);
+            assert_true(rf_history_restore(
+                history, &(struct rf_change){.at_ms = now_ms, .group = name, .reason = "removed"}));
+        }
+        struct rf_catalog *before = catalog;
+        assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
+        assert_true(rf_history_add(history, before, catalog, ++now_ms));
+        rf_catalog_free(before);
+    }
+    now_ms++;
+    assert_true(look("", "")->span.since_ms > start_ms + 20);
+    assert_int_equal(look("web", "")->count, 20);
+    assert_int_equal(look("web", "")->span.since_ms, start_ms + 1);
 }
 
 static void a_pause_and_a_stale_time_are_gaps(void **state)
@@ -256,6 +284,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_busy_group_drops_only_its_own_oldest_changes, set_up,
                                         tear_down),
         cmocka_unit_test_setup_teardown(all_groups_together_have_a_limit_too, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_flood_in_other_groups_erases_no_history, set_up,
+                                        tear_down),
         cmocka_unit_test_setup_teardown(a_pause_and_a_stale_time_are_gaps, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_new_history_does_not_record_what_its_registry_is_loading,
                                         set_up, tear_down),
