@@ -7,6 +7,7 @@
 #include <xxhash.h>
 
 #include "core/base/assert.h"
+#include "core/base/clock.h"
 #include "core/base/text.h"
 #include "core/catalog/digest.h"
 #include "core/catalog/private.h"
@@ -391,6 +392,7 @@ struct rf_catalog *rf_catalog_copy(const struct rf_catalog *catalog)
     *copy = *catalog;
     copy->published = (struct rf_published){.free = free_published};
     (void)rf_tree_retain(copy->groups);
+    (void)rf_tree_retain(copy->drains);
     (void)rf_exits_retain(copy->exits);
     for (size_t i = 0; i < RF_CATALOG_SHARDS; i++) {
         if (copy->shards[i] != NULL) {
@@ -406,12 +408,24 @@ void rf_catalog_free(struct rf_catalog *catalog)
         return;
     }
     rf_tree_release(catalog->groups, &group_owner);
+    rf_tree_release(catalog->drains, &rf_drain_mark_owner);
     rf_exits_release(catalog->exits);
     for (size_t i = 0; i < RF_CATALOG_SHARDS; i++) {
         release_shard(catalog->shards[i]);
     }
     rf_poison(catalog, sizeof(*catalog));
     free(catalog);
+}
+
+bool rf_catalog_shows(const struct rf_catalog *catalog, const char *name, struct rf_ring_wait *wait,
+                      uint64_t now_ns)
+{
+    const struct rf_group *group = rf_catalog_group(catalog, name, strlen(name));
+    if (group != NULL && wait->version == 0) {
+        *wait = (struct rf_ring_wait){group->version, now_ns + RF_SHOW_WAIT_MS * RF_MS};
+    }
+    return group == NULL || rf_group_oldest_for_lookups(group)->version >= wait->version ||
+           now_ns >= wait->end_ns;
 }
 
 /* ---- invariants ---- */

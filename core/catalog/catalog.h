@@ -17,6 +17,7 @@
 #include <stdint.h>
 
 #include "core/base/error.h"
+#include "core/catalog/drains.h"
 #include "core/catalog/freshness.h"
 #include "core/catalog/journal.h"
 #include "core/catalog/tree.h"
@@ -100,6 +101,7 @@ struct rf_catalog {
     uint8_t panic_threshold; /* percent; 0: off */
     uint64_t ring_built_ns;  /* when the ring cache last got a new ring */
     uint64_t hash_seed;      /* private: secret, because names are untrusted */
+    struct rf_tree *drains;  /* items are struct rf_drain_mark; `version` does not cover them */
     struct rf_tree *groups;  /* items are struct rf_group, and their values are their versions */
     size_t groups_count;
     size_t members_count; /* in all groups, including left and failed members */
@@ -295,6 +297,18 @@ void rf_group_request_without(const struct rf_catalog *catalog, const struct rf_
  * rf_group_for_lookups while a job builds the first ring. Lifetime: until that job ends.
  */
 const struct rf_group *rf_group_oldest_for_lookups(const struct rf_group *group);
+
+enum { RF_SHOW_WAIT_MS = 500 }; /* only a very large ring takes longer to build */
+
+struct rf_ring_wait {
+    uint64_t version; /* of the group, in the first catalog that had the change */
+    uint64_t end_ns;
+};
+
+/* Returns whether lookups show a change of the group `name`, or RF_SHOW_WAIT_MS have passed. The
+ * catalog must have the change. Zero `wait` before the first call for each change. */
+bool rf_catalog_shows(const struct rf_catalog *catalog, const char *name, struct rf_ring_wait *wait,
+                      uint64_t now_ns);
 
 /* Frees a catalog that was never published; NULL is allowed. */
 void rf_catalog_free(struct rf_catalog *catalog);

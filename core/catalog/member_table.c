@@ -94,6 +94,11 @@ static struct rf_member_table_entry *find_entry(const struct rf_member_table *ta
     return NULL;
 }
 
+static struct rf_member member_as_put(const struct rf_member_table_entry *entry)
+{
+    return rf_record_unresolved(entry->undrained != NULL ? entry->undrained : entry->record);
+}
+
 bool rf_member_table_find(const struct rf_member_table *table, const char *group, const char *id,
                           struct rf_member *ret_member)
 {
@@ -101,7 +106,7 @@ bool rf_member_table_find(const struct rf_member_table *table, const char *group
     if (entry == NULL) {
         return false;
     }
-    *ret_member = rf_record_unresolved(entry->record);
+    *ret_member = member_as_put(entry);
     return true;
 }
 
@@ -133,6 +138,7 @@ void rf_member_table_entry_clean(struct rf_member_table_entry *entry)
     }
     if (entry->is_removed) {
         rf_record_owner.release(entry->record);
+        rf_record_owner.release(entry->undrained);
         free(entry);
     }
 }
@@ -364,10 +370,16 @@ static bool count_change(struct rf_member_table *table, struct rf_member_table_e
     return true;
 }
 
-/* `member` may borrow from the entry. Returns 1, or -ENOMEM. */
-static int set_member(struct rf_member_table *table, struct rf_member_table_entry *entry,
+/* `member` may borrow from the entry. Returns 1 if it differs, 0 if not, or -ENOMEM. */
+static int set_record(struct rf_member_table *table, struct rf_member_table_entry *entry,
                       const struct rf_member *member, struct rf_error *err)
 {
+    if (entry->record != NULL) {
+        const struct rf_member before = rf_record_unresolved(entry->record);
+        if (rf_member_is_equal(&before, member)) {
+            return 0;
+        }
+    }
     struct rf_record *record = rf_record_new(member, entry->group->totals.spec);
     if (record == NULL || !count_change(table, entry, member)) {
         rf_record_owner.release(record);
@@ -385,6 +397,22 @@ static int set_member(struct rf_member_table *table, struct rf_member_table_entr
     entry->is_omitted &= rf_member_is_in_ring(&record->member);
     rf_record_owner.release(old);
     return 1;
+}
+
+/* As set_record, but applies the member's drain mark. */
+static int set_member(struct rf_member_table *table, struct rf_member_table_entry *entry,
+                      const struct rf_member *member, struct rf_error *err)
+{
+    struct rf_member listed = *member;
+    struct rf_record *undrained = NULL;
+    if (rf_drains_apply(table->catalog->drains, &listed) &&
+        (undrained = rf_record_new(member, entry->group->totals.spec)) == NULL) {
+        return rf_error_set(err, -ENOMEM, "out of memory for a drained member");
+    }
+    const int code = set_record(table, entry, &listed, err);
+    rf_record_owner.release(code < 0 ? undrained : entry->undrained);
+    entry->undrained = code < 0 ? entry->undrained : undrained;
+    return code;
 }
 
 /* Does not allocate, so removing a member cannot fail. */
@@ -431,10 +459,7 @@ int rf_member_table_put_from(struct rf_member_table *table, uint8_t source,
     if (entry == NULL) {
         return insert_entry(table, source, member, err);
     }
-    const struct rf_member before = rf_record_unresolved(entry->record);
-    if (!rf_member_is_equal(&before, member)) {
-        code = set_member(table, entry, member, err);
-    }
+    code = set_member(table, entry, member, err);
     if (code >= 0 || entry->source == source) {
         entry->generation = table->generation;
         entry->source = source;
@@ -452,14 +477,33 @@ int rf_member_table_set_state(struct rf_member_table *table, const char *group, 
                               enum rf_member_state state, struct rf_error *err)
 {
     struct rf_member_table_entry *entry = find_entry(table, group, id);
-    if (entry == NULL || entry->record->member.state == state) {
+    if (entry == NULL) {
         return 0;
     }
-    struct rf_member member = rf_record_unresolved(entry->record);
+    struct rf_member member = member_as_put(entry);
     member.state = state;
     member.in_panic = member.in_panic && rf_member_state_is_active(state);
     const int code = rf_member_check(&member, err); /* a draining member has no weight */
     return code != 0 ? code : set_member(table, entry, &member, err);
+}
+
+bool rf_member_table_put_drain(struct rf_member_table *table, const struct rf_drain *drain)
+{
+    table->has_built = true;
+    const bool is_put = rf_drains_put(&table->catalog->drains, drain, false);
+    struct rf_member_table_entry *entry = find_entry(table, drain->group, drain->id);
+    if (!is_put || entry == NULL) {
+        return is_put;
+    }
+    const struct rf_member member = member_as_put(entry);
+    return set_member(table, entry, &member, NULL) >= 0;
+}
+
+bool rf_member_table_put_fenced_drains(struct rf_member_table *table, const char *group,
+                                       const struct rf_drain *drains, size_t count)
+{
+    table->has_built |= count > 0 || table->catalog->drains != NULL;
+    return rf_drains_put_fenced(&table->catalog->drains, group, drains, count);
 }
 
 int rf_member_table_remove(struct rf_member_table *table, const char *group, const char *id)

@@ -84,6 +84,16 @@ struct rf_group_origin {
 void rf_member_table_set_origin(struct rf_member_table *table, const char *group,
                                 struct rf_group_origin origin);
 
+/* Sets or lifts one of the registries' own drain marks (drains.h). Returns false if out of memory;
+ * call it again later. */
+RF_NODISCARD bool rf_member_table_put_drain(struct rf_member_table *table,
+                                            const struct rf_drain *drain);
+
+/* As rf_drains_put_fenced. The caller must then put all members of the group again. */
+RF_NODISCARD bool rf_member_table_put_fenced_drains(struct rf_member_table *table,
+                                                    const char *group,
+                                                    const struct rf_drain *drains, size_t count);
+
 /* Removes a member. Returns 1 if it existed, otherwise 0. */
 int rf_member_table_remove(struct rf_member_table *table, const char *group, const char *id);
 
@@ -94,7 +104,7 @@ bool rf_member_table_has_changes(const struct rf_member_table *table);
 size_t rf_member_table_members_count(const struct rf_member_table *table);
 
 /*
- * Finds a member in any state.
+ * Finds a member in any state, as it was put: without the effect of a drain mark.
  * Lifetime: its strings are valid until the table changes.
  */
 bool rf_member_table_find(const struct rf_member_table *table, const char *group, const char *id,

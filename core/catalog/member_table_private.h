@@ -23,6 +23,7 @@ struct rf_member_table_entry {
     struct rf_list_link dirty;
     struct rf_member_table_group *group;
     struct rf_record *record;
+    struct rf_record *undrained;    /* the member as it was put, if a drain mark applies */
     const struct rf_record *listed; /* its record in the group's current block; NULL: none */
     uint32_t generation;            /* the mark generation of its last put */
     uint8_t source;                 /* see rf_member_table_put_from */
@@ -79,7 +80,7 @@ struct rf_member_table {
     size_t groups_used; /* groups with members */
     uint32_t generation;
     bool is_dirty;  /* the next catalog gets a new version */
-    bool has_built; /* it differs from the last one in its rings */
+    bool has_built; /* it differs from the last one in its rings or drain marks */
 
     struct rf_catalog *catalog; /* never published; its version is that of the last commit */
     uint64_t groups_sum;        /* of the digests of its groups */

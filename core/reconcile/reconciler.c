@@ -5,8 +5,7 @@
  * An external source (etcd or Kubernetes) can "claim" a group. The claiming source with the highest
  * precedence owns the group, and the members of other sources are "displaced", that is, left out
  * (claims.h). To get such members back later, the reconciler asks their source for a "snapshot" of
- * all its members (source.h). Before a member is stored, any "drain mark" is applied to it: an
- * operator's order to keep the member out of its ring (drains.h).
+ * all its members (source.h).
  */
 #include "core/reconcile/reconciler.h"
 
@@ -174,7 +173,6 @@ struct candidate {
     struct rf_error ignored[3];    /* why tags were ignored */
     size_t ignored_count;
     char output[RF_OUTPUT_SIZE_MAX + 1];
-    char output_before[RF_OUTPUT_SIZE_MAX + 1];
 };
 
 /* Reads the gossip tags that affect placement. If a tag has an invalid value, the tag is ignored
@@ -270,12 +268,6 @@ static void derive_reason(const struct rf_member *before, struct rf_member *memb
     member->since_ms = rf_clock_wall_ns() / RF_MS;
 }
 
-static struct rf_drains *drains_of(struct rf_reconciler *reconciler, const struct rf_member *member)
-{
-    return rf_source_kinds[member->source].has_fencing_tokens ? &reconciler->source_drains
-                                                              : &reconciler->drains;
-}
-
 /* Validates `reported`, and converts it for the member table. `notes` describes the member's gossip
  * tags, and may be NULL. Returns -ENOENT if the member has no group, and -EINVAL if the member is
  * invalid. */
@@ -310,10 +302,6 @@ static int convert(struct rf_reconciler *reconciler, const struct rf_member *rep
     }
     ret_candidate->is_listed =
         rf_member_table_find(reconciler->table, member->group, member->id, &ret_candidate->before);
-    if (ret_candidate->is_listed) {
-        rf_drains_revert(drains_of(reconciler, &ret_candidate->before), &ret_candidate->before,
-                         ret_candidate->output_before);
-    }
     ret_candidate->spec = reconciler->default_spec;
     read_placement_tags(reported, notes, ret_candidate);
     read_health(reported, ret_candidate);
@@ -346,9 +334,7 @@ static int store(struct rf_reconciler *reconciler, uint8_t source,
         log_ignored(reconciler, member->id, &candidate->ignored[i]);
     }
     log_excess_weight(reconciler, member, candidate->spec);
-    struct rf_member listed = *member;
-    rf_drains_apply(drains_of(reconciler, member), &listed);
-    const int code = rf_member_table_put_from(reconciler->table, source, &listed, err);
+    const int code = rf_member_table_put_from(reconciler->table, source, member, err);
     if (code < 0) {
         return code;
     }
@@ -505,31 +491,6 @@ static bool put(struct rf_reconciler *reconciler, uint8_t source, const struct r
     return true;
 }
 
-/* Returns false if an allocation failed. */
-static bool put_drain(struct rf_reconciler *reconciler, const struct rf_drain *drain)
-{
-    struct rf_member member;
-    char output[RF_OUTPUT_SIZE_MAX + 1];
-    if (!rf_member_table_find(reconciler->table, drain->group, drain->id, &member) ||
-        rf_source_kinds[member.source].has_fencing_tokens) {
-        return rf_drains_put(&reconciler->drains, drain);
-    }
-    const uint8_t source =
-        (uint8_t)rf_member_table_source(reconciler->table, drain->group, drain->id);
-    rf_drains_revert(&reconciler->drains, &member, output);
-    /* The drain mark holds the member's state from before the drain. Restoring that state in the
-     * member table can fail, so the mark is removed only afterwards. */
-    if (drain->is_lifted) {
-        return rf_member_table_put_from(reconciler->table, source, &member, NULL) >= 0 &&
-               rf_drains_put(&reconciler->drains, drain);
-    }
-    if (!rf_drains_put(&reconciler->drains, drain)) {
-        return false;
-    }
-    rf_drains_apply(&reconciler->drains, &member);
-    return rf_member_table_put_from(reconciler->table, source, &member, NULL) >= 0;
-}
-
 bool rf_reconciler_update_panic(struct rf_reconciler *reconciler)
 {
     return rf_member_table_update_panic(reconciler->table, log_panic, reconciler);
@@ -629,8 +590,8 @@ static bool put_group(struct rf_reconciler *reconciler, uint8_t source,
         rf_member_table_sums(reconciler->table, group->name).members_count == previous->count &&
         rf_group_change_find(previous, group, &change);
     bool complete = is_small || !rf_source_kinds[external].has_fencing_tokens ||
-                    rf_drains_put_group(&reconciler->source_drains, group->name, group->drains,
-                                        group->drains_count);
+                    rf_member_table_put_fenced_drains(reconciler->table, group->name, group->drains,
+                                                      group->drains_count);
     rf_member_table_mark(reconciler->table);
     complete = put_all(reconciler, source, &change.put) && complete;
     for (size_t i = 0; i < change.removed_count; i++) {
@@ -686,7 +647,7 @@ bool rf_reconciler_apply(struct rf_reconciler *reconciler, uint8_t source,
     case RF_SOURCE_SNAPSHOT:
         return apply_snapshot(reconciler, source, event);
     case RF_SOURCE_DRAIN:
-        return put_drain(reconciler, &event->drain);
+        return rf_member_table_put_drain(reconciler->table, &event->drain);
     case RF_SOURCE_GROUP:
         return put_group(reconciler, source, event->before, event->group);
     case RF_SOURCE_REMOVE:
@@ -701,8 +662,6 @@ bool rf_reconciler_apply(struct rf_reconciler *reconciler, uint8_t source,
 void rf_reconciler_fini(struct rf_reconciler *reconciler)
 {
     rf_claims_fini(&reconciler->claims);
-    rf_drains_fini(&reconciler->drains);
-    rf_drains_fini(&reconciler->source_drains);
 }
 
 /* Logs that the group's placement has changed, or that its members have begun to request different

@@ -22,7 +22,6 @@
 #include "core/catalog/member_table.h"
 #include "core/metrics/counters.h"
 #include "core/reconcile/claims.h"
-#include "core/reconcile/drains.h"
 #include "core/reconcile/source.h"
 
 enum {
@@ -81,12 +80,9 @@ struct rf_reconciler {
     struct rf_log_limit log_limit;
     struct rf_reconciler_source sources[RF_MEMBER_SOURCES_COUNT];
     struct rf_claims claims;
-    struct rf_drains drains; /* drain marks that the registries store themselves */
-    /* The drain marks that an external source (etcd) reports together with its groups. */
-    struct rf_drains source_drains;
 };
 
-/* Frees the reconciler's claims and drain marks, but not the member table. */
+/* Frees the reconciler's claims, but not the member table. */
 void rf_reconciler_fini(struct rf_reconciler *reconciler);
 
 /*

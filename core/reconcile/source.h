@@ -123,9 +123,11 @@ struct rf_source {
     void (*tick)(struct rf_source *source);
 
     /* Optional. Called each time that the reconciler has processed the pending events. `catalog` is
-     * the published catalog, and is valid until the next call. Returns the time (rf_clock_ns) by
-     * which the source wants to be called again, or UINT64_MAX for no deadline. */
-    uint64_t (*published)(struct rf_source *source, const struct rf_catalog *catalog);
+     * the published catalog, and is valid until the next call. `is_complete` says that it has all
+     * events that `next` has returned, which is not so after a failed allocation. Returns the time
+     * (rf_clock_ns) by which the source wants to be called again, or UINT64_MAX for no deadline. */
+    uint64_t (*published)(struct rf_source *source, const struct rf_catalog *catalog,
+                          bool is_complete);
 
     /* The reconciler sets these callbacks. A source that accepts writes calls them to ask whether a
      * member or a group would be accepted. See rf_reconciler_admit and rf_claims_admit. */

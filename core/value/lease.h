@@ -88,6 +88,7 @@ struct rf_lease_request {
  *   RF_ENOTFOUND  the member is unknown
  *   -EISCONN   it is the last one in its ring, or some registry could not see the mark
  *   -EAGAIN    this registry has no majority
+ *   -EIO       the change is in effect, but could not be saved
  */
 struct rf_lease_result {
     uint64_t instance; /* of the stored lease; 0: none was stored */

@@ -208,6 +208,20 @@ bool rf_authorize_dns(const struct rf_tokens *tokens, const char *group)
            (line != NULL && is_granted(line, RF_ACCESS_READ, rf_slice_text(group)));
 }
 
+void rf_visit_readable_drains(const struct rf_service_context *context,
+                              const struct rf_token *token,
+                              void (*visit)(void *argument, const struct rf_drain *drain),
+                              void *argument)
+{
+    const struct rf_slice readable = rf_readable_groups(context, token);
+    RF_TREE_EACH(struct rf_drain_mark, mark, context->catalog->drains) {
+        if (readable.data == NULL ||
+            rf_patterns_match(readable, rf_slice_text(mark->drain.group))) {
+            visit(argument, &mark->drain);
+        }
+    }
+}
+
 struct rf_slice rf_readable_groups(const struct rf_service_context *context,
                                    const struct rf_token *token)
 {

@@ -94,6 +94,12 @@ bool rf_authorize_dns(const struct rf_tokens *tokens, const char *group);
 struct rf_slice rf_readable_groups(const struct rf_service_context *context,
                                    const struct rf_token *token);
 
+/* Visits the drain marks of those groups, sorted by group and id. */
+void rf_visit_readable_drains(const struct rf_service_context *context,
+                              const struct rf_token *token,
+                              void (*visit)(void *argument, const struct rf_drain *drain),
+                              void *argument);
+
 /* Counts authorized requests that are in plaintext beside TLS, or anonymous beside tokens, and
  * logs their client. */
 void rf_count_insecure(const struct rf_service_context *context, const struct rf_token *token,

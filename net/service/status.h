@@ -1,15 +1,14 @@
 /* SPDX-License-Identifier: MIT
  *
- * status.h - data that other threads provide for operators: the history of changes, the drain
- * marks, the external sources, and the catalog digests of all registries.
+ * status.h - data that other threads provide for operators: the history of changes, the
+ * external sources, and the catalog digests of all registries.
  *
- * The drains are published like catalogs. The others have locks, which are held for microseconds.
+ * They have locks, which are held for microseconds.
  */
 #ifndef RF_NET_SERVICE_STATUS_H
 #define RF_NET_SERVICE_STATUS_H
 
 #include "core/base/error.h"
-#include "core/value/drain.h"
 #include "core/value/source.h"
 #include "net/service/history.h"
 
@@ -36,7 +35,7 @@ struct rf_externals {
 
 struct rf_status_snapshot; /* private */
 
-/* Starts with an empty history, no drains and no digests. */
+/* Starts with an empty history and no digests. */
 struct rf_status_snapshot *rf_status_snapshot_new(void);
 
 /* No other thread may still use it. Accepts NULL. */
@@ -45,24 +44,13 @@ void rf_status_snapshot_free(struct rf_status_snapshot *status);
 /* Lifetime: that of `status`. NULL if that is NULL. */
 struct rf_history *rf_status_snapshot_history(struct rf_status_snapshot *status);
 
-/* Publish a copy. If out of memory, readers keep the older drains, and the result is false.
- * Threads: one for each value. */
-RF_NODISCARD bool rf_status_snapshot_set_drains(struct rf_status_snapshot *status,
-                                                const struct rf_drain *drains, size_t count);
+/* Publish a copy. Threads: one for each value. */
 void rf_status_snapshot_set_digests(struct rf_status_snapshot *status,
                                     const struct rf_registry_digests *digests);
 void rf_status_snapshot_set_externals(struct rf_status_snapshot *status,
                                       const struct rf_externals *externals);
 
-/*
- * Read the latest value. A NULL `status` reads as empty. The drains are those that
- * `readable` allows (rf_readable_groups).
- * Threads: any. Errors: -ENOMEM.
- */
-RF_NODISCARD int
-rf_status_snapshot_read_drains(struct rf_status_snapshot *status, struct rf_slice readable,
-                               void (*visit)(void *context, const struct rf_drain *drain),
-                               void *context);
+/* Read the latest value. A NULL `status` reads as empty. Threads: any. */
 void rf_status_snapshot_read_digests(struct rf_status_snapshot *status,
                                      struct rf_registry_digests *ret_digests);
 void rf_status_snapshot_read_externals(struct rf_status_snapshot *status,

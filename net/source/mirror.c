@@ -23,9 +23,6 @@
 #include "net/store/log_file.h"
 
 enum {
-    /* A put counts as published after this time even if its group's ring is still being built. Only
-     * a very large ring takes that long. */
-    RING_WAIT_MS = 500,
     /* The size of the hash table of malformed objects that were already logged. After a hash
      * collision, an object may be logged again. */
     SKIPPED_SLOTS = 4096,
@@ -64,11 +61,7 @@ struct entry {
     /* The number of the last listing (rf_mirror_begin_list) that included this group.
      * rf_mirror_end_list removes the groups that have an older number. */
     uint64_t list_number;
-    /* The group's version in the catalog after the reconciler applied the put, or 0 if not known
-     * yet. While a ring is being built, lookups may use an older version. The entry stays in the
-     * UNPUBLISHED queue until lookups reach this version, or until `wait_end_ns`. */
-    uint64_t version;
-    uint64_t wait_end_ns;
+    struct rf_ring_wait wait; /* used while the entry is in the UNPUBLISHED queue */
 };
 
 /* A time at which the groups were current: see rf_mirror_confirm. */
@@ -379,7 +372,7 @@ static int next(struct rf_source *source, struct rf_source_event *ret_event)
         mirror->event = rf_group_copy_retain(entry->group);
         mirror->before_event = entry->reported;
         entry->reported = rf_group_copy_retain(entry->group);
-        entry->version = 0;
+        entry->wait = (struct rf_ring_wait){0};
         enqueue(mirror, UNPUBLISHED, entry, entry->sequences[UNREPORTED]);
         dequeue(mirror, UNREPORTED, entry);
     } else {
@@ -427,20 +420,6 @@ static struct rf_freshness freshness(const struct rf_source *source)
     return result;
 }
 
-/* Returns whether lookups show the group's change. Also returns true once RING_WAIT_MS has passed
- * while the group's new ring is being built. */
-static bool is_published(struct entry *entry, const struct rf_catalog *catalog, uint64_t now_ns)
-{
-    const char *name = entry->group->name;
-    const struct rf_group *group = rf_catalog_group(catalog, name, strlen(name));
-    if (group != NULL && entry->version == 0) {
-        entry->version = group->version;
-        entry->wait_end_ns = now_ns + RING_WAIT_MS * RF_MS;
-    }
-    return group == NULL || rf_group_oldest_for_lookups(group)->version >= entry->version ||
-           now_ns >= entry->wait_end_ns;
-}
-
 static void log_state(struct rf_mirror *mirror, enum rf_cluster_state state)
 {
     if (state == mirror->logged_state) {
@@ -454,7 +433,8 @@ static void log_state(struct rf_mirror *mirror, enum rf_cluster_state state)
     mirror->logged_state = state;
 }
 
-static uint64_t published(struct rf_source *source, const struct rf_catalog *catalog)
+static uint64_t published(struct rf_source *source, const struct rf_catalog *catalog,
+                          bool is_complete)
 {
     struct rf_mirror *mirror = mirror_of(source);
     const uint64_t now_ns = rf_clock_ns();
@@ -464,11 +444,11 @@ static uint64_t published(struct rf_source *source, const struct rf_catalog *cat
     uint64_t sequence = entry != NULL ? entry->sequences[UNREPORTED] - 1 : mirror->sequence;
     for (struct entry *later = first_of(mirror, UNPUBLISHED); (entry = later) != NULL;) {
         later = entry_of(entry->links[UNPUBLISHED].next, UNPUBLISHED);
-        if (is_published(entry, catalog, now_ns)) {
+        if (is_complete && rf_catalog_shows(catalog, entry->group->name, &entry->wait, now_ns)) {
             dequeue(mirror, UNPUBLISHED, entry);
         } else {
             sequence = rf_earlier(sequence, entry->sequences[UNPUBLISHED] - 1);
-            next_ns = rf_earlier(next_ns, entry->wait_end_ns);
+            next_ns = is_complete ? rf_earlier(next_ns, entry->wait.end_ns) : next_ns;
         }
     }
     const bool has_risen = sequence > mirror->published;

@@ -224,7 +224,8 @@ static uint64_t report_catalog(struct rf_reconciler_thread *thread)
     for (uint8_t i = 0; i < thread->inputs_count; i++) {
         struct rf_source *source = thread->inputs[i].source;
         if (source->published != NULL) {
-            next_ns = rf_earlier(next_ns, source->published(source, catalog));
+            const bool is_complete = !thread->is_commit_wanted && !thread->inputs[i].is_incomplete;
+            next_ns = rf_earlier(next_ns, source->published(source, catalog, is_complete));
         }
     }
     return next_ns;
@@ -417,21 +418,6 @@ static void trim(struct rf_reconciler_thread *thread)
     }
 }
 
-/* Copies the drain marks into `thread->status` if they have changed, so that operators can list
- * them. If memory is short, the next call tries again. */
-static void publish_drains(struct rf_reconciler_thread *thread)
-{
-    struct rf_drains *own = &thread->reconciler.drains;
-    struct rf_drains *external = &thread->reconciler.source_drains;
-    size_t count = 0;
-    struct rf_drain *list =
-        own->is_changed || external->is_changed ? rf_drains_list(own, external, &count) : NULL;
-    if (list != NULL && rf_status_snapshot_set_drains(thread->status, list, count)) {
-        own->is_changed = external->is_changed = false;
-    }
-    free(list);
-}
-
 static void *run(void *context)
 {
     struct rf_reconciler_thread *thread = context;
@@ -447,7 +433,6 @@ static void *run(void *context)
         for (uint8_t i = 0; i < thread->inputs_count; i++) {
             take_snapshot_if_due(thread, i);
         }
-        publish_drains(thread);
         follow_panic_threshold(thread);
         const struct rf_freshness freshness = least_fresh(thread);
         set_freshness(thread, rf_freshness_worst(thread->freshness, freshness));

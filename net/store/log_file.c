@@ -157,7 +157,7 @@ static void report(struct rf_log_file *file, int error)
     }
     file->is_failing = error != 0;
     rf_counter_set(config->failing, file->is_failing);
-    if (config->on_written != NULL) {
+    if (error == 0 && config->on_written != NULL) {
         config->on_written(config->context, file->version);
     }
 }

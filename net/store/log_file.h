@@ -41,7 +41,7 @@ struct rf_log_file_config {
     /* Passes the changes after *version to rf_log_file_put, and advances *version. 0 asks for
      * everything. Runs on the file's thread, when it is woken and every 10 s. */
     void (*encode)(void *context, uint64_t *version, struct rf_log_output *out);
-    /* Optional. The changes up to `version` are written, or the attempt has failed. */
+    /* Optional. The changes up to `version` are written. */
     void (*on_written)(void *context, uint64_t version);
     void *context;
 };

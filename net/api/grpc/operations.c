@@ -77,10 +77,7 @@ void rf_grpc_drains(struct rf_rpc *call, const struct rf_service_context *contex
     if (rf_api_admit_list(call, context)) {
         const Regfast__V1__DrainsResponse empty = REGFAST__V1__DRAINS_RESPONSE__INIT;
         rf_protobuf_add(call, &empty.base);
-        call->reply.body.has_failed |=
-            rf_status_snapshot_read_drains(context->info->status,
-                                           rf_readable_groups(context, call->token), add_drain,
-                                           call) < 0;
+        rf_visit_readable_drains(context, call->token, add_drain, call);
     }
 }
 

@@ -97,9 +97,7 @@ void rf_v1_drains(const struct rf_request *request)
     }
     struct rf_writer *out = rf_request_reply_json(request);
     rf_write(out, "{\"drains\":[");
-    out->has_failed |= rf_status_snapshot_read_drains(
-                           context->info->status, rf_readable_groups(context, request->call->token),
-                           write_drain, out) < 0;
+    rf_visit_readable_drains(context, request->call->token, write_drain, out);
     rf_write(out, "]}\n");
 }
 

@@ -11,6 +11,7 @@
 #include <stdatomic.h>
 
 #include "core/base/list.h"
+#include "core/catalog/catalog.h"
 #include "core/security/tokens.h"
 #include "core/value/address.h"
 #include "core/value/lease.h"
@@ -88,6 +89,7 @@ struct rf_pending_write {
     /* For the consumer's own use, until it completes the write. */
     uint64_t version;
     uint64_t deadline_ns;
+    struct rf_ring_wait ring_wait;
     struct rf_list_link link;
 
     /* private */

@@ -158,6 +158,7 @@ void rf_lease_drains_tick(struct rf_lease_drains *drains, const struct rf_catalo
     }
     if (!rf_lease_drains_are_saved(drains)) {
         rf_log_file_wake(drains->file);
+        rf_log_file_check(drains->file);
     }
 }
 

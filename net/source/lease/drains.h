@@ -21,8 +21,7 @@ struct rf_lease_drains {
     bool has_go_registry;
 
     struct rf_log_file *file; /* NULL without a data directory */
-    /* The version of the marks (rf_leases_drains_version) that was last written to the file. It
-     * advances even if the write has failed. */
+    /* The version of the marks (rf_leases_drains_version) that was last written to the file. */
     _Atomic(uint64_t) saved_version;
     uint64_t age_at_ns;
 };
@@ -55,8 +54,7 @@ RF_NODISCARD int rf_lease_drains_check(const struct rf_catalog *catalog,
                                        const struct rf_lease_request *request,
                                        struct rf_error *err);
 
-/* Returns whether no mark is waiting to be written to the file. A mark no longer waits after an
- * attempt to write it, even if that attempt failed. */
+/* Returns whether no mark is waiting to be written to the file. */
 bool rf_lease_drains_are_saved(const struct rf_lease_drains *drains);
 
 /* Extends the lifetime of the marks of running members, and lifts the marks that have expired.

@@ -274,7 +274,8 @@ static unsigned panic_threshold(const struct rf_source *interface)
     return self_of(interface)->panic_threshold;
 }
 
-static uint64_t published(struct rf_source *interface, const struct rf_catalog *catalog)
+static uint64_t published(struct rf_source *interface, const struct rf_catalog *catalog,
+                          bool is_complete)
 {
     struct rf_lease_source *self = self_of(interface);
     const uint64_t now_ns = rf_clock_ns();
@@ -282,7 +283,7 @@ static uint64_t published(struct rf_source *interface, const struct rf_catalog *
     struct rf_leases *leases = rf_lease_lock(&self->shared);
     rf_leases_set_digest(leases, catalog->digest);
     rf_lease_drains_tick(&self->drains, catalog);
-    const uint64_t next_ns = rf_lease_writes_review(&self->writes);
+    const uint64_t next_ns = is_complete ? rf_lease_writes_review(&self->writes) : UINT64_MAX;
     const struct rf_leases_status status = rf_leases_status(leases);
     rf_lease_unlock(&self->shared);
     rf_lease_writes_flush(&self->writes);

@@ -20,11 +20,8 @@
 
 enum {
     PEERS_WAIT_MS = 100,
-    /* The longest time that a write waits for lookups to show it. This timeout is reached only
-     * while a very large ring is being built. */
-    CATALOG_WAIT_MS = 500,
-    /* For a drain or undrain, this timeout replaces both of the timeouts above. It is longer
-     * because an operator prefers a confirmed result to a fast one. */
+    /* How long a drain or undrain waits for the peers and the disk. It is longer because an
+       operator prefers a confirmed result to a fast one. */
     DRAIN_WAIT_MS = 1000,
     WARNING_INTERVAL_S = 10,
 };
@@ -85,50 +82,25 @@ static int admit(void *context, struct rf_lease *lease, bool is_new, struct rf_e
     return writes->source->admit(writes->source->admit_context, &member, err);
 }
 
-/* Returns whether the published catalog shows the request's member as the state machine has it now.
- * Also returns true if a running gossip member has the same id, because that member hides the
- * lease. */
-static bool is_listed(const struct rf_lease_writes *writes, const struct rf_lease_request *request)
-{
-    struct rf_lease_view view;
-    const struct rf_member *member = find_running(writes, &request->lease);
-    const bool is_running = rf_leases_find(writes->shared->leases, request->lease.member.group,
-                                           request->lease.member.id, &view) &&
-                            view.state == RF_MEMBER_ALIVE;
-    if (member == NULL || member->source == RF_MEMBER_GOSSIP) {
-        return member != NULL || !is_running;
-    }
-    const struct rf_lease *lease = is_running ? view.lease : NULL;
-    return lease != NULL && member->instance == lease->member.instance &&
-           member->ttl_s == lease->member.ttl_s &&
-           (member->reason == RF_REASON_DRAINED ||
-            (member->since_ms == view.since_ms &&
-             (!lease->member.has_weight || member->weight == lease->member.weight))) &&
-           strcmp(member->addr, lease->member.addr) == 0 &&
-           rf_text_is_equal(member->meta, lease->member.meta);
-}
-
-/* Returns whether a drain or undrain is visible in the published catalog, and no longer waits to be
- * written to disk. If the member is not running, only the second condition applies. */
-static bool is_applied(const struct rf_lease_writes *writes, const struct rf_lease_request *request)
-{
-    const struct rf_member *member = find_running(writes, &request->lease);
-    return rf_lease_drains_are_saved(writes->drains) &&
-           (member == NULL ||
-            (member->reason == RF_REASON_DRAINED) == (request->op == RF_LEASE_DRAIN));
-}
-
-/* Returns false if the write must keep waiting for acknowledgements from peers. Otherwise sets the
+/* Returns false if the write must keep waiting for the peers or the disk. Otherwise sets the
  * write's final result and returns true. `is_late` means that the wait has timed out. */
 static bool settle(struct rf_lease_writes *writes, struct rf_pending_write *write, bool is_late)
 {
     const struct rf_lease_confirmation confirmation =
         rf_leases_confirmation(writes->shared->leases, write->version);
-    if (!confirmation.is_complete && !is_late) {
+    const bool is_unsaved =
+        rf_lease_op_is_drain(write->request.op) && !rf_lease_drains_are_saved(writes->drains);
+    const bool cannot_save =
+        is_unsaved && rf_counter_get(&writes->shared->counters.drains_failing) != 0;
+    if ((!confirmation.is_complete || (is_unsaved && !cannot_save)) && !is_late) {
         return false;
     }
     write->lease_result.is_confirmed = confirmation.is_confirmed;
-    if (!confirmation.is_confirmed) {
+    if (cannot_save) {
+        (void)rf_error_set(&write->result, -EIO,
+                           "the change is in effect, but this registry cannot write drains.log, so "
+                           "a restart may undo it; check the disk of its -data-dir");
+    } else if (!confirmation.is_confirmed) {
         /* No majority of the registries has confirmed the write. The result may hold a conflict
          * error (-EEXIST), which may be based on outdated leases, so clear the error. The client
          * sees that the write is unconfirmed, and sends it to another registry too. */
@@ -420,6 +392,7 @@ static int execute(struct rf_lease_writes *writes, struct rf_pending_write *writ
 
 bool rf_lease_writes_execute(struct rf_lease_writes *writes)
 {
+    writes->unreported = NULL;
     if (writes->taken.first == NULL) {
         rf_write_queue_take(&writes->queue, &writes->taken);
     }
@@ -444,10 +417,10 @@ bool rf_lease_writes_execute(struct rf_lease_writes *writes)
         rf_list_append(&writes->done, &write->link);
         return true;
     }
-    /* From here on, `deadline_ns` holds the time at which the write began to wait. The timeouts for
-     * the catalog and for the peers both count from that time. */
-    write->deadline_ns = rf_clock_ns();
-    rf_list_append(&writes->unlisted, &write->link);
+    write->deadline_ns = rf_clock_ns() + (is_drain ? DRAIN_WAIT_MS : PEERS_WAIT_MS) * RF_MS;
+    write->ring_wait = (struct rf_ring_wait){0};
+    rf_list_append(&writes->waiting, &write->link);
+    writes->unreported = write;
     atomic_store(&writes->shared->has_waiting_writes, true);
     writes->wakes_streams = true;
     return true;
@@ -457,27 +430,18 @@ uint64_t rf_lease_writes_review(struct rf_lease_writes *writes)
 {
     const uint64_t now_ns = rf_clock_ns();
     uint64_t next_ns = UINT64_MAX;
-    struct rf_list before = writes->unlisted;
-    writes->unlisted = (struct rf_list){0};
+    struct rf_list before = writes->waiting;
+    writes->waiting = (struct rf_list){0};
     for (struct rf_pending_write *write; (write = pop(&before)) != NULL;) {
-        const struct rf_lease_request *request = &write->request;
-        const bool is_drain = rf_lease_op_is_drain(request->op);
-        const uint64_t end_ns =
-            write->deadline_ns + (is_drain ? DRAIN_WAIT_MS : CATALOG_WAIT_MS) * RF_MS;
-        const bool is_over = now_ns >= end_ns ||
-                             (is_drain ? is_applied(writes, request) : is_listed(writes, request));
-        rf_list_append(is_over ? &writes->unconfirmed : &writes->unlisted, &write->link);
-        next_ns = is_over ? next_ns : rf_earlier(next_ns, end_ns);
-    }
-    before = writes->unconfirmed;
-    writes->unconfirmed = (struct rf_list){0};
-    for (struct rf_pending_write *write; (write = pop(&before)) != NULL;) {
-        const uint64_t end_ns =
-            write->deadline_ns +
-            (rf_lease_op_is_drain(write->request.op) ? DRAIN_WAIT_MS : PEERS_WAIT_MS) * RF_MS;
-        const bool is_over = settle(writes, write, now_ns >= end_ns);
-        rf_list_append(is_over ? &writes->done : &writes->unconfirmed, &write->link);
-        next_ns = is_over ? next_ns : rf_earlier(next_ns, end_ns);
+        const bool is_shown = write != writes->unreported &&
+                              rf_catalog_shows(writes->catalog, write->request.lease.member.group,
+                                               &write->ring_wait, now_ns);
+        if (is_shown && settle(writes, write, now_ns >= write->deadline_ns)) {
+            rf_list_append(&writes->done, &write->link);
+        } else {
+            rf_list_append(&writes->waiting, &write->link);
+            next_ns = rf_earlier(next_ns, is_shown ? write->deadline_ns : write->ring_wait.end_ns);
+        }
     }
     atomic_store(&writes->shared->has_waiting_writes, next_ns != UINT64_MAX);
     return writes->taken.first != NULL ? now_ns : next_ns;
@@ -500,7 +464,7 @@ void rf_lease_writes_flush(struct rf_lease_writes *writes)
 void rf_lease_writes_fini(struct rf_lease_writes *writes)
 {
     rf_write_queue_take(&writes->queue, &writes->taken);
-    struct rf_list *const lists[] = {&writes->taken, &writes->unlisted, &writes->unconfirmed};
+    struct rf_list *const lists[] = {&writes->taken, &writes->waiting};
     for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++) {
         for (struct rf_pending_write *write; (write = pop(lists[i])) != NULL;) {
             (void)rf_error_set(&write->result, -ESHUTDOWN, "this registry is shutting down");

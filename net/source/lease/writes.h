@@ -4,8 +4,8 @@
  *
  * A write that changes something is completed only when two conditions hold. The local catalog must
  * show the change, so that a client reads its own write. The connected registries must have
- * acknowledged the change. A drain or undrain also waits until its mark is written to disk. Each of
- * these waits has a timeout.
+ * acknowledged the change. A drain or undrain also waits until its mark is written to disk. The
+ * waits for a large ring, the peers and the disk have timeouts.
  *
  * Threads: the reconciler thread, with the lock of struct rf_lease_shared held, unless noted
  * otherwise.
@@ -33,9 +33,10 @@ struct rf_lease_writes {
     const struct rf_catalog *catalog; /* the published catalog; NULL at first */
     const struct rf_tokens *tokens;   /* borrowed; NULL: writes need no access token */
     bool has_go_registry;
-    struct rf_list taken;       /* writes taken from the queue, and not executed yet */
-    struct rf_list unlisted;    /* writes that the published catalog does not show yet */
-    struct rf_list unconfirmed; /* writes that wait for acknowledgements from peers */
+    struct rf_list taken;   /* writes taken from the queue, and not executed yet */
+    struct rf_list waiting; /* executed writes that wait for the catalog, peers or the disk */
+    /* The waiting write whose changes the reconciler may not have taken yet, or NULL. */
+    const struct rf_pending_write *unreported;
     struct rf_list done;
     struct rf_log_limit address_log; /* limits the rate of the warning lease_address_changed */
     bool wakes_streams;
@@ -59,7 +60,8 @@ bool rf_lease_writes_conclude(const struct rf_lease_writes *writes,
 
 /* Moves each write whose waits are over to the list `done`. Returns the time (rf_clock_ns) by which
  * this function must be called again, or UINT64_MAX if no write waits. It must also be called after
- * a catalog is published, and after a peer's acknowledgement. */
+ * a catalog is published, and after a peer's acknowledgement. `catalog` must have all changes that
+ * the reconciler has taken. */
 uint64_t rf_lease_writes_review(struct rf_lease_writes *writes);
 
 /* Completes the writes in `done`, and wakes the peer thread and the check thread if they have new

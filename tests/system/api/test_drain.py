@@ -258,7 +258,7 @@ def test_an_answered_drain_survives_a_crash_of_the_only_registry(registry, backe
 
 
 @pytest.mark.embedded_only("etcd has the marks")
-def test_a_failing_disk_is_reported_and_the_files_recover(cluster, registry):
+def test_a_failing_disk_confirms_no_drain_and_the_files_recover(cluster, registry):
     def failing():
         return {name for name in ("drains", "history")
                 if f'regfast_data_dir_failing{{file="{name}"}} 1' in registry.request("GET", "/metrics").body.decode()}
@@ -268,7 +268,9 @@ def test_a_failing_disk_is_reported_and_the_files_recover(cluster, registry):
         until(file.exists)
         file.with_suffix(".log.new").mkdir()
         file.unlink()
-    assert drain(registry, "a")[0] == 200
+    until(lambda: drain(registry, "a")[0] == 503)  # at once, unless the failure takes over a second
+    assert registry.states("web")["a"] == "draining"
+    assert "in effect, but this registry cannot write drains.log" in registry.regfast("undrain", "web", "b", code=4).stderr
     until(lambda: len(failing()) == 2)
     registry.wait_for("save_failed file=drains.log")
     for file in files:

@@ -18,18 +18,19 @@ def three(cluster, request):
     return registries
 
 
-@pytest.mark.realtime  # a peer acknowledges the mark shortly before it publishes it
 @pytest.mark.parametrize("three", [False, True], indirect=True)
 def test_a_drain_outlasts_the_crash_of_each_registry(three):
     three[0].regfast("drain", "web", "a", "-reason", "new disk")
-    assert all(ring(registry) == {"b", "c"} for registry in three)
+    assert ring(three[0]) == {"b", "c"}
     for index, registry in enumerate(three):
         registry.kill()
+        if index == 0:  # a peer acknowledges the mark shortly before it publishes it
+            until(lambda: ring(three[1]) == ring(three[2]) == {"b", "c"})
         three[index] = registry = registry.again()
         until(lambda: "a" in ring(registry) or state(registry) == "current" and ring(registry) == {"b", "c"})
         assert all("a" not in ring(registry) for registry in three)
         until(lambda: all(other.info()["registries_connected"] == 3 for other in three))
-    assert {registry.members("web")["a"]["output"] for registry in three} == {"new disk"}
+    until(lambda: {registry.members("web").get("a", {}).get("output") for registry in three} == {"new disk"})
 
 
 def test_a_drain_outlasts_a_power_failure_of_all(cluster, three):

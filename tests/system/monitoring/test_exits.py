@@ -84,7 +84,7 @@ def test_each_file_that_cannot_be_written_shows(cluster):
     limits = resource.prlimit(registry.pid, resource.RLIMIT_FSIZE)
     resource.prlimit(registry.pid, resource.RLIMIT_FSIZE, (1, limits[1]))
     registry.service("web", "web-1", "10.0.0.1:80")
-    registry.regfast("drain", "web", "web-1", "-force")
+    until(lambda: registry.regfast("drain", "web", "web-1", "-force", code=None).returncode == 4)
     until(lambda: failing() == {"members", "registry", "drains", "history"})
     resource.prlimit(registry.pid, resource.RLIMIT_FSIZE, limits)
     until(lambda: not failing())

@@ -144,7 +144,7 @@ static const struct rf_group *commit(void)
     }
     for (int i = ETCD; i < SOURCES_COUNT; i++) {
         struct rf_source *source = rf_mirror_source(mirrors[i]);
-        (void)source->published(source, catalog);
+        (void)source->published(source, catalog, true);
     }
     return rf_catalog_group(catalog, "web", 3);
 }
@@ -282,6 +282,21 @@ static void a_new_token_alone_is_a_new_version(void **state)
     const uint64_t sequence = put(ETCD, true, 3, 6);
     assert_true(rf_mirror_published(mirrors[ETCD]) < sequence);
     assert_true(publish()->version > version);
+    assert_int_equal(rf_mirror_published(mirrors[ETCD]), sequence);
+}
+
+static void a_failed_commit_publishes_no_put(void **state)
+{
+    (void)state;
+    (void)publish();
+    const uint64_t sequence = put(ETCD, true, 3, 5);
+    struct rf_source *source = rf_mirror_source(mirrors[ETCD]);
+    struct rf_source_event event;
+    assert_int_equal(source->next(source, &event), 1);
+    assert_true(rf_reconciler_apply(reconciler, ETCD, &event));
+    (void)source->published(source, catalog, false);
+    assert_true(rf_mirror_published(mirrors[ETCD]) < sequence);
+    assert_non_null(publish());
     assert_int_equal(rf_mirror_published(mirrors[ETCD]), sequence);
 }
 
@@ -443,6 +458,7 @@ int main(void)
         TEST(departed_members_keep_nobody_out),
         TEST(a_token_never_comes_with_part_of_its_members),
         TEST(a_new_token_alone_is_a_new_version),
+        TEST(a_failed_commit_publishes_no_put),
         TEST(settings_of_the_registries_change_no_owner_in_etcd),
         TEST(a_ring_over_the_budget_is_not_served_in_part),
         TEST(only_the_groups_of_a_source_that_is_away_are_stale),
