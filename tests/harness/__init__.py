@@ -4,4 +4,4 @@ from .cluster import TOP, Build, Cluster, Registry, override
 from .etcd import Etcd
 from .gossip import NO_PROBES, announce
 from .network import Host
-from .process import TIMEOUT_S, Process, Stalls, lease_holder, need, refuses, run, until
+from .process import TIMEOUT_S, Process, Stalls, lease_holder, need, refuses, run, shifted_clock, until

@@ -265,17 +265,18 @@ class Cluster:
         ports = ("-addr", f"{host and host.ip or '127.0.0.1'}:0", "-bind", self._gossip_port(host)) if free_ports else ()
         return [self.build.registry, *override(("-id", name, *ports, "-io", self.engine), options)]
 
-    def registry(self, *options, name=None, join=None, host=None, wrapper=(), free_ports=True, **process_options):
+    def registry(self, *options, name=None, join=None, host=None, wrapper=(), free_ports=True, awaits_etcd=True, **process_options):
         """Starts a registry on free ports, and waits until it serves.
 
         `options` override the defaults. `name` is its id: registry-1, registry-2 and so on. `join` is a Registry to use
         as seed. `wrapper` is a command that executes the registry. Without `free_ports` it has its default addresses.
+        With a `lease_store` and `awaits_etcd`, it also waits until the registry has read etcd.
         """
         name = name or f"registry-{len(self._registries) + 1}"
         options = override(("-registries", join.gossip) if join else (), options)
         if self.lease_store:
             prefix = join.etcd_prefix if join else f"{self.ip}-{name}"
-            store = self._lease_store_of_hosts if host else self.lease_store
+            store = self.lease_store_of_hosts if host else self.lease_store
             options = override(("-etcd", store.urls, "-etcd-prefix", prefix), options)
         registry = self.start(*wrapper, *self.registry_command(*options, name=name, host=host, free_ports=free_ports),
                               name="registry", host=host, kind=Registry, **process_options)
@@ -283,7 +284,8 @@ class Cluster:
         registry.await_start(self, name, host, options)
         if self.lease_store:
             registry.etcd_prefix = options[options.index("-etcd-prefix") + 1]
-            registry.wait_for("source_state=current source=etcd")
+            if awaits_etcd:
+                registry.wait_for("source_state=current source=etcd")
         return registry
 
     def registries(self, count, *options, hosts=False):
@@ -339,7 +341,7 @@ class Cluster:
         return [wrapper]
 
     @functools.cached_property
-    def _lease_store_of_hosts(self):
+    def lease_store_of_hosts(self):
         return self.etcd(hosts=True)
 
     @functools.cached_property

@@ -68,6 +68,13 @@ def need(*programs):
             pytest.skip(f"{program} is not installed")
 
 
+def shifted_clock(offset):
+    """The `env` of a program whose wall clock is wrong by an offset such as "+30" or "-1h"."""
+    library = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None) or pytest.skip("libfaketime is not installed")
+    return {"LD_PRELOAD": library, "FAKETIME": offset, "FAKETIME_DONT_FAKE_MONOTONIC": 1,
+            "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"}
+
+
 def assert_no_crash(command, code, stderr):
     __tracebackhide__ = True
     assert -code not in CRASH_SIGNALS, f"{command[0]} crashed with code {code}:\n{stderr}"

@@ -3,12 +3,10 @@
 import concurrent.futures
 import itertools
 import json
-import os
 import threading
-from pathlib import Path
 
 import pytest
-from harness import run, until
+from harness import run, shifted_clock, until
 
 FAST = ("-profile", "local", "-workers", 1, "-gossip-option", "leave-propagate=1ms")
 LONG = ("-wait", "30s", "-timeout", "20s")  # for a busy machine: doctor returns as soon as it finds nothing
@@ -129,12 +127,6 @@ def test_another_version(cluster, tmp_path):
     other.chmod(0o755)
     cluster.registry(*FAST, join=a, wrapper=("sh", "-c", f'exec {other} "$@"'))
     expect(a, "warning versions")
-
-
-def shifted_clock(offset):
-    library = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None) or pytest.skip("libfaketime is not installed")
-    return {"LD_PRELOAD": library, "FAKETIME": offset, "FAKETIME_DONT_FAKE_MONOTONIC": 1,
-            "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"}
 
 
 def test_a_wrong_clock(cluster):
