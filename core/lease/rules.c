@@ -80,8 +80,7 @@ bool rf_lease_has_same_fields(const struct rf_lease *a, const struct rf_lease *b
     other.close_grace_s = a->close_grace_s;
     other.points = a->points;
     other.allows_local = a->check == NULL ? a->allows_local : b->allows_local;
-    return a->is_numbered == b->is_numbered &&
-           rf_fields_are_equal(rf_lease_fields, RF_FIELD_STORED, a, &other);
+    return rf_fields_are_equal(rf_lease_fields, RF_FIELD_STORED, a, &other);
 }
 
 /* Sets `reason` and `since_ms`, which change only with the instance's state or health. */

@@ -135,11 +135,9 @@ static RfPeer__Record encode_record(const struct rf_leases *leases,
     RfPeer__Record message = rf_lease_fields_encode(&value->fields);
     message.kind = value->kind;
     message.version = record->version;
-    message.is_numbered = value->fields.is_numbered;
     message.stamp = value->stamp;
     message.is_ended = value->is_ended;
     message.failures = value->failures;
-    message.awaits_check = value->fields.awaits_check;
     message.has_passed = value->has_passed;
     if (value->is_ended || rf_lease_is_tombstone(value)) {
         const uint64_t now_ns = rf_earlier(leases->time.now_ns, record->deadline_ns);
@@ -409,8 +407,7 @@ static bool decode_record(const RfPeer__Record *record, struct rf_lease_value *r
     const bool is_end = record->is_ended || rf_lease_is_tombstone(&value);
     value.fields.member.reason =
         is_end && record->reason >= RF_MEMBER_REASONS_COUNT ? RF_REASON_EXPIRED : all.reason;
-    value.fields.is_numbered = record->is_numbered;
-    value.fields.awaits_check = record->awaits_check && value.fields.check != NULL;
+    value.fields.awaits_check &= value.fields.check != NULL;
     if (value.kind == RF_RECORD_CHECK) {
         value.fields.member.output =
             all.output != NULL && rf_lease_is_name(all.output) ? all.output : NULL;

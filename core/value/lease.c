@@ -28,6 +28,8 @@ const struct rf_field rf_lease_fields[] = {
     FIELD("allows_local", allows_local, FLAG, .uses = RF_FIELD_STORED),
     FIELD("token_name", token, TEXT, .uses = RF_FIELD_STORED),
     FIELD("points", points, U32, .uses = RF_FIELD_STORED),
+    FIELD("numbered", is_numbered, FLAG, .uses = RF_FIELD_STORED),
+    FIELD("awaits_check", awaits_check, FLAG, .uses = 0),
     {0},
 };
 

@@ -157,7 +157,6 @@ static const struct rf_field other_fields[] = {
     FIELD("instance", fields.member.instance, U64, .uses = CHECK | SEQUENCE | VOTES),
     FIELD("sequence", fields.sequence, U64, .uses = STANDBY | SEQUENCE),
     FIELD("awaits_check", fields.awaits_check, FLAG, .uses = STANDBY),
-    FIELD("numbered", fields.is_numbered, FLAG, .uses = MEMBER),
     FIELD("ttl", fields.member.ttl_s, U32, .uses = ENDED),
     FIELD("unhealthy", fields.member.is_unhealthy, FLAG, .uses = CHECK),
     FIELD("failure", fields.member.failure, ENUM, .uses = CHECK, .max = RF_FAILURES_COUNT - 1,
