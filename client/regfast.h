@@ -578,8 +578,8 @@ REGFAST_API int regfast_watch_members(struct regfast_watch *watch,
  * the registry.
  *
  * Lookups keep working while no registry is reachable; regfast_watch_status reports the age of the
- * copy. Two kinds of update are refused: one that empties the ring without accounting for its
- * members, and, for one minute, one from a newly started registry that is missing most members.
+ * copy. A current registry is believed at once. The one exception is a group of gossiping members
+ * that another registry does not know at all, as after a restart without -data-dir.
  */
 
 /*

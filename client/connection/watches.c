@@ -313,9 +313,7 @@ static int on_heartbeat(struct regfast_client *client, uint64_t now_ns, struct r
     enum rf_cluster_state worst = RF_CLUSTER_CURRENT;
     for (struct regfast_watch *watch = first(client); watch != NULL; watch = next(watch)) {
         worst = watch->state > worst ? watch->state : worst;
-        if (rf_replica_heartbeat(watch->replica, now_ns)) {
-            on_changed(watch);
-        }
+        rf_replica_heartbeat(watch->replica, now_ns);
         renew(watch);
         const int code = watch->is_denied ? begin(watch, now_ns, err) : 0;
         if (code < 0) {

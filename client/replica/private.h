@@ -32,7 +32,6 @@ struct rf_replica {
     bool has_skipped;     /* a stale page was not applied, so the next deltas have no base */
     bool is_deferred;     /* complete deltas are waiting for rf_replica_flush */
     uint64_t updating_instance;
-    uint64_t refuse_until_ns;     /* incomplete updates are refused until then; 0: not refusing */
     bool is_current;              /* an update was accepted on this connection */
     struct rf_catalog *committed; /* not published yet because memory ran out; usually NULL */
 

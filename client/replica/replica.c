@@ -12,12 +12,6 @@
 #include "core/base/clock.h"
 #include "core/base/text.h"
 
-/*
- * How long a registry that is missing most members is assumed to be starting up: twice Serf's
- * reconnect interval of 30 s.
- */
-static const uint64_t startup_grace_ns = 60 * RF_S;
-
 int rf_replica_new(const char *group, struct rf_replica **ret_replica, struct rf_error *err)
 {
     RF_ASSERT(group[0] != '\0' && strlen(group) <= RF_NAME_SIZE_MAX);
@@ -179,27 +173,6 @@ static int apply_change(struct rf_replica *replica, const struct rf_wire_member 
 
 /* ---- published state ---- */
 
-/*
- * Called while the received ring is empty. Returns whether each member of the published ring was
- * reported out of the ring since. A member that was later removed keeps its last reported status.
- * A registry that has listed a member of an external source removes it only if that source does.
- */
-static bool are_all_gone(struct rf_replica *replica, const struct rf_view *view)
-{
-    bool are_all = true;
-    for (size_t slot = 0; slot < rf_ring_slots_count(view->ring); slot++) {
-        struct rf_member received;
-        const struct rf_member *member = rf_group_slot(view->group, (uint16_t)slot);
-        if (member != NULL) {
-            view->is_gone[slot] |=
-                (rf_source_is_external(member->source) && replica->instance == view->instance) ||
-                rf_member_table_find(replica->table, replica->group, member->id, &received);
-            are_all &= view->is_gone[slot] != 0;
-        }
-    }
-    return are_all;
-}
-
 static void note_confirmed(struct rf_replica *replica, uint64_t now_ns)
 {
     replica->refusal[0] = '\0';
@@ -300,83 +273,46 @@ static int publish(struct rf_replica *replica, uint64_t now_ns, struct rf_error 
     return 0;
 }
 
-static int refuse(struct rf_replica *replica, const char *why, struct rf_error *err)
+static int refuse(struct rf_replica *replica, struct rf_error *err)
 {
     char quoted[RF_QUOTE_SIZE];
-    replica->is_current = false;
     (void)pthread_mutex_lock(&replica->mutex);
-    (void)snprintf(replica->refusal, sizeof(replica->refusal), "%s: group %s %s", replica->server,
-                   rf_text_quote(replica->group, quoted), why);
+    (void)snprintf(replica->refusal, sizeof(replica->refusal),
+                   "%s: group %s is unknown there; the registry may have just started",
+                   replica->server, rf_text_quote(replica->group, quoted));
     replica->status.refused++;
     (void)pthread_mutex_unlock(&replica->mutex);
     return rf_error_set(err, RF_EUNAVAILABLE, "%s", replica->refusal);
 }
 
 /*
- * Whether the received state is missing more than half of the members in the published ring.
+ * Whether the published ring has gossiping members, and another registry lacks their entire group.
+ * Such members stay listed after they have gone, so that registry has never met them. It cannot
+ * know this itself if it has restarted without peers and without a data directory.
  */
-static bool is_missing_members(const struct rf_replica *replica, const struct rf_view *view)
+static bool has_lost_group(const struct rf_replica *replica)
 {
-    size_t known_count = 0;
-    size_t unknown_count = 0;
-    for (size_t slot = 0; slot < rf_ring_slots_count(view->ring); slot++) {
-        struct rf_member received;
-        if (rf_group_slot(view->group, (uint16_t)slot) != NULL) {
-            bool is_known =
-                rf_member_table_find(replica->table, replica->group,
-                                     rf_group_slot(view->group, (uint16_t)slot)->id, &received);
-            known_count += is_known;
-            unknown_count += !is_known;
-        }
-    }
-    return unknown_count > known_count;
-}
-
-/* Publishes a complete, verified update, unless the registry seems to be missing members. */
-static int publish_if_plausible(struct rf_replica *replica, uint64_t now_ns, struct rf_error *err)
-{
-    RF_ASSERT(!replica->is_disconnected && !replica->is_updating);
     const struct rf_view *view = rf_replica_view(replica);
-    /* A token that has not fallen vouches for the members. */
-    const uint64_t token = rf_wire_fencing_token(replica->version);
-    const bool is_doubtful = view->ring != NULL && (token == 0 || token < view->fencing_token);
-    if (is_doubtful && rf_member_table_sums(replica->table, replica->group).in_ring_count == 0 &&
-        !are_all_gone(replica, view)) {
-        return refuse(replica, "has an empty ring there, and its members are unaccounted for", err);
+    if (view->ring == NULL || replica->instance == view->instance ||
+        rf_member_table_sums(replica->table, replica->group).members_count > 0) {
+        return false;
     }
-    if (is_doubtful && replica->instance != view->instance && is_missing_members(replica, view)) {
-        replica->refuse_until_ns =
-            replica->refuse_until_ns == 0 ? now_ns + startup_grace_ns : replica->refuse_until_ns;
-        if (now_ns < replica->refuse_until_ns) {
-            return refuse(
-                replica,
-                "has fewer than half of its members there; the registry may have just started",
-                err);
+    RF_GROUP_EACH(member, view->group) {
+        if (member->source == RF_MEMBER_GOSSIP && rf_member_is_in_ring(member)) {
+            return true;
         }
     }
-    int code = publish(replica, now_ns, err);
-    if (code == 0) {
-        replica->is_current = true;
-        replica->refuse_until_ns = 0;
-    }
-    return code;
+    return false;
 }
 
-bool rf_replica_heartbeat(struct rf_replica *replica, uint64_t now_ns)
+void rf_replica_heartbeat(struct rf_replica *replica, uint64_t now_ns)
 {
-    bool is_published = false;
-    if (replica->refuse_until_ns != 0 && now_ns >= replica->refuse_until_ns &&
-        !replica->is_disconnected && !replica->is_updating && replica->instance != 0) {
-        is_published =
-            publish_if_plausible(replica, now_ns, NULL) == 0; /* retried later if out of memory */
-    }
     if (replica->is_current && !replica->is_updating) {
         (void)pthread_mutex_lock(&replica->mutex);
         replica->confirmed_ns = now_ns;
         (void)pthread_mutex_unlock(&replica->mutex);
     }
     tidy(replica, now_ns);
-    return is_published;
 }
 
 static int refuse_digest(struct rf_replica *replica, uint64_t received, uint64_t made,
@@ -406,11 +342,11 @@ static int end_update(struct rf_replica *replica, const struct rf_wire_watch_hea
     }
     replica->instance = head->instance;
     replica->version = head->version;
-    replica->is_deferred &= sums.in_ring_count > 0; /* an empty ring may have to be refused */
     if (replica->is_deferred) {
         return 0;
     }
-    int code = publish_if_plausible(replica, now_ns, err);
+    const int code = has_lost_group(replica) ? refuse(replica, err) : publish(replica, now_ns, err);
+    replica->is_current = code == 0;
     return code < 0 ? code : 1;
 }
 
@@ -499,7 +435,6 @@ void rf_replica_set_error(struct rf_replica *replica, int code)
 void rf_replica_mark_stale(struct rf_replica *replica)
 {
     replica->is_current = false;
-    replica->refuse_until_ns = 0; /* a heartbeat must not publish what a stale registry has sent */
     (void)pthread_mutex_lock(&replica->mutex);
     (void)snprintf(replica->refusal, sizeof(replica->refusal),
                    "%s: this registry is not synchronized with the cluster", replica->server);

@@ -4,9 +4,8 @@
  *
  * WATCH pages (docs/reference/binary-protocol.md) are applied in order to the *received* state.
  * When an update is complete and matches the registry's digest, it becomes the *published* state
- * that readers see. Two kinds of update are refused, leaving the published state in place: one that
- * empties the ring without accounting for its members, and, for one minute, one from another
- * registry that is missing most members.
+ * that readers see. An update is refused, leaving the published state in place, only if it comes
+ * from another registry that has never met a group of gossiping members.
  *
  * Threads: one writer at a time handles connections and pages. Status, members and readers are
  * thread-safe. Memory is bounded by the limits in core/catalog/catalog.h, twice over during a
@@ -93,11 +92,8 @@ void rf_replica_set_error(struct rf_replica *replica, int code);
 /* The registry has become stale: the copy is stale until the next page. */
 void rf_replica_mark_stale(struct rf_replica *replica);
 
-/*
- * Call when a heartbeat is answered, which confirms the copy. Also reclaims retired views. Returns
- * whether a previously refused update was published.
- */
-bool rf_replica_heartbeat(struct rf_replica *replica, uint64_t now_ns);
+/* Call when a heartbeat is answered, which confirms the copy. Also reclaims retired views. */
+void rf_replica_heartbeat(struct rf_replica *replica, uint64_t now_ns);
 
 /*
  * Why the last update was refused, with the registry's address, or "". Valid until the next page.

@@ -75,19 +75,16 @@ static struct rf_view *allocate(size_t slots_count)
 {
     const size_t line_size = alignof(struct rf_view);
     size_t size = sizeof(struct rf_view) +
-                  slots_count * (sizeof(struct rf_view_owner) + sizeof(struct rf_load_cell *) + 1);
+                  slots_count * (sizeof(struct rf_view_owner) + sizeof(struct rf_load_cell *));
     size = (size + line_size - 1) / line_size * line_size;
     struct rf_view *view = aligned_alloc(line_size, size);
     if (view != NULL) {
         struct rf_view_owner *owners = (struct rf_view_owner *)(view + 1);
         struct rf_load_cell **cells = (struct rf_load_cell **)(owners + slots_count);
-        uint8_t *is_gone = (uint8_t *)(cells + slots_count);
-        memset(is_gone, 0, slots_count);
         *view = (struct rf_view){
             .hazard = {.free = free_view},
             .owners = owners,
             .cells = cells,
-            .is_gone = is_gone,
             .size = size,
         };
     }

@@ -49,8 +49,7 @@ struct rf_view {
     uint64_t instance;
     struct rf_shared_catalog *shared;
     _Atomic(struct rf_weighted_ring *) next; /* see rf_view_next_ring */
-    uint8_t *is_gone; /* by slot; writer only: reported out of the ring since */
-    size_t size;      /* of the allocation */
+    size_t size;                             /* of the allocation */
 };
 
 /* Casts a published value to its view. */

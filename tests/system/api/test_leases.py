@@ -568,7 +568,7 @@ def test_no_key_moves_while_register_fails_over(cluster):
 def test_watch_leaves_a_paused_registry(cluster):
     registries = {name: cluster.registry(*QUICK, name=name) for name in ("one", "two")}
     for name, registry in registries.items():
-        registry.service("web", "common", NOBODY)  # a client refuses a list that lacks most of its members
+        registry.service("web", "common", NOBODY)
         registry.service("web", f"at-{name}", NOBODY)
     watch = cluster.start(cluster.build.regfast, "-s", ",".join(registry.addr for registry in registries.values()), "watch", "web")
     first = watch.wait_for("at-(one|two)")[1]

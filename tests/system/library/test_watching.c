@@ -317,8 +317,8 @@ static void watch_is_not_emptied_by_a_registry_that_knows_less(void **state)
                      -ETIMEDOUT);
     char expected[REGFAST_ERROR_SIZE];
     (void)snprintf(expected, sizeof(expected),
-                   "watch of group 'web': no update in time; not applied: %s: group 'web' has "
-                   "an empty ring there, and its members are unaccounted for",
+                   "watch of group 'web': no update in time; not applied: %s: group 'web' is "
+                   "unknown there; the registry may have just started",
                    second.addr);
     assert_string_equal(error, expected);
     served_put_standard(&second);
@@ -330,12 +330,9 @@ static void watch_is_not_emptied_by_a_registry_that_knows_less(void **state)
     served_stop(&second);
 }
 
-/* The end of the minute is the reply to a heartbeat: no update is sent then. */
-static void watch_says_that_a_doubted_registry_is_believed(void **state)
+static void watch_believes_a_registry_with_other_members(void **state)
 {
     (void)state;
-    const struct rf_session_event known = {.type = RF_SESSION_HEARTBEAT};
-    const uint64_t minute_ns = 61 * UINT64_C(1000000000);
     struct rf_error err;
     served_begin(&first, NULL);
     open_client(first.addr, false, false);
@@ -344,15 +341,8 @@ static void watch_says_that_a_doubted_registry_is_believed(void **state)
     served_check(served_start(&first, first.addr, served_io, &err), &err);
     served_put(&first, "web", "web-9", "a:1", 1, RF_MEMBER_ALIVE);
     served_publish(&first);
-    uint64_t end_ms = served_now_ms() + TIMEOUT_MS;
-    do {
-        assert_int_equal(regfast_watch_wait(watch, 1, 10, error, sizeof(error)), -ETIMEDOUT);
-        assert_true(served_now_ms() < end_ms);
-    } while (strstr(error, "has fewer than half of its members there") == NULL);
-    client->is_changed = false;
-    assert_int_equal(rf_client_watches_event(client, &known, rf_clock_ns() + minute_ns, &err), 0);
+    assert_int_equal(regfast_watch_wait(watch, 1, TIMEOUT_MS, error, sizeof(error)), 0);
     assert_int_equal(status().updates, 2);
-    assert_true(client->is_changed);
     answers_as(&first);
     regfast_close(client);
     served_stop(&first);
@@ -710,7 +700,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(watch_goes_on_with_another_registry_when_its_own_ends),
         cmocka_unit_test(watch_answers_while_every_registry_is_gone_and_goes_on_when_one_is_back),
         cmocka_unit_test(watch_is_not_emptied_by_a_registry_that_knows_less),
-        cmocka_unit_test(watch_says_that_a_doubted_registry_is_believed),
+        cmocka_unit_test(watch_believes_a_registry_with_other_members),
         cmocka_unit_test(watch_is_waited_for_no_longer_while_another_thread_has_the_client),
         cmocka_unit_test(watch_of_a_group_that_is_not_there_knows_that_and_when_it_comes),
         cmocka_unit_test(watches_are_256_at_a_time_and_any_number_in_turn),

@@ -330,7 +330,6 @@ static void change_something(struct rf_random *random, struct server *server)
 /* Whom the published ring has, by number. */
 struct in_ring {
     bool is_in[IDS];
-    bool is_gone[IDS]; /* as a registry that has nobody in the ring has sent since */
     size_t count;
 };
 
@@ -350,23 +349,6 @@ static void note_ring(struct in_ring *ring, const struct rf_group *group)
     }
 }
 
-/* A registry has sent a group without anybody in the ring. */
-static void note_gone(struct in_ring *ring, const struct rf_group *group)
-{
-    for (size_t i = 0; group != NULL && i < group->members_count; i++) {
-        ring->is_gone[number_of(rf_group_member_at(group, i)->id)] = true;
-    }
-}
-
-static size_t count_not_gone(const struct in_ring *ring)
-{
-    size_t count = 0;
-    for (int i = 0; i < IDS; i++) {
-        count += ring->is_in[i] && !ring->is_gone[i];
-    }
-    return count;
-}
-
 /* How many of them a registry knows, whatever became of them. */
 static size_t count_known(const struct in_ring *ring, const struct rf_group *group)
 {
@@ -378,7 +360,7 @@ static size_t count_known(const struct in_ring *ring, const struct rf_group *gro
 }
 
 struct counts {
-    unsigned updates, refused, young, empty, lost, resumed;
+    unsigned updates, refused, replaced, empty, lost, resumed;
 };
 
 static void step(struct rf_random *random, struct in_ring *ring, struct counts *counts)
@@ -402,14 +384,9 @@ static void step(struct rf_random *random, struct in_ring *ring, struct counts *
     const int code = take_page((uint32_t)count_max);
     const struct rf_group *group = group_of(connected);
     const size_t in_ring_count = group == NULL ? 0 : group->in_ring_count;
-    if (in_ring_count == 0 && (code == RF_EUNAVAILABLE || code == 1)) {
-        note_gone(ring, group);
-    }
     if (code == RF_EUNAVAILABLE) {
-        const bool knows_few = 2 * count_known(ring, group) < ring->count;
         counts->refused++;
-        counts->young += in_ring_count > 0;
-        assert_true(in_ring_count == 0 || knows_few);
+        assert_null(group);
         assert_true(ring->count > 0);
         assert_int_equal(status_now().state, REGFAST_WATCH_STALE);
         assert_int_equal(status_now().refused, refused + 1);
@@ -421,10 +398,8 @@ static void step(struct rf_random *random, struct in_ring *ring, struct counts *
         counts->updates++;
         assert_false(rf_watch_is_behind(&cursor, group));
         assert_published(connected);
-        if (in_ring_count == 0 && ring->count > 0) {
-            counts->empty++;
-            assert_int_equal(count_not_gone(ring), 0);
-        }
+        counts->empty += in_ring_count == 0 && ring->count > 0;
+        counts->replaced += in_ring_count > 0 && 2 * count_known(ring, group) < ring->count;
         note_ring(ring, group);
     } else {
         assert_int_equal(code, 0);
@@ -445,12 +420,12 @@ static void published_is_what_a_registry_knew_whatever_happens(void **state)
         for (int at = 0; at < STEPS; at++) {
             step(&random, &ring, &counts);
         }
-        printf("seed %llu: %u updates, %u refused (%u of young ones), %u emptied the ring, %u lost "
+        printf("seed %llu: %u updates, %u refused, %u replaced most, %u emptied the ring, %u lost "
                "half way, "
                "%u resumed\n",
-               (unsigned long long)seed, counts.updates, counts.refused, counts.young, counts.empty,
-               counts.lost, counts.resumed);
-        assert_true(counts.updates > 200 && counts.refused > 5 && counts.young > 2 &&
+               (unsigned long long)seed, counts.updates, counts.refused, counts.replaced,
+               counts.empty, counts.lost, counts.resumed);
+        assert_true(counts.updates > 200 && counts.refused > 5 && counts.replaced > 2 &&
                     counts.empty > 2);
         assert_true(counts.lost > 5 && counts.resumed > 5);
         assert_int_equal(status_now().resyncs, 0);
@@ -534,67 +509,38 @@ static void registry_that_knows_nobody_does_not_empty_the_ring(void **state)
     assert_published(&servers[1]);
 }
 
-static void registry_that_has_just_started_is_doubted_for_a_minute(void **state)
+static void another_registry_is_believed_at_once(void **state)
 {
     (void)state;
     for (int i = 1; i <= 5; i++) {
         put(&servers[0], i, 1, RF_MEMBER_ALIVE);
     }
-    commit(&servers[0]);
-    connect_to(&servers[0]);
-    assert_int_equal(take_update(), 1);
-    put(&servers[1], 6, 1, RF_MEMBER_ALIVE); /* a newcomer, and two that it knows */
-    put(&servers[1], 1, 1, RF_MEMBER_ALIVE);
-    put(&servers[1], 2, 1, RF_MEMBER_FAILED);
-    commit(&servers[1]);
-    connect_to(&servers[1]);
-    assert_int_equal(take_update(), RF_EUNAVAILABLE);
-    assert_int_equal(status_now().state, REGFAST_WATCH_STALE);
-    assert_answers(group_of(&servers[0]), group_of(&servers[0])->version);
-
-    put(&servers[1], 3, 1, RF_MEMBER_ALIVE); /* three of five are most of them */
-    commit(&servers[1]);
-    assert_int_equal(take_update(), 1);
-    assert_int_equal(status_now().state, REGFAST_WATCH_LIVE);
-    assert_published(&servers[1]);
-    forget(&servers[1], 1); /* who has sent what is published may send more */
-    forget(&servers[1], 3);
-    commit(&servers[1]);
-    assert_int_equal(take_update(), 1);
-    assert_published(&servers[1]);
-
-    put(&servers[2], 7, 1, RF_MEMBER_ALIVE); /* and who goes on to know nobody else is believed */
-    commit(&servers[2]);
-    connect_to(&servers[2]);
-    assert_int_equal(take_update(), RF_EUNAVAILABLE);
-    now_ns += 59 * UINT64_C(1000000000);
-    rf_replica_heartbeat(replica, now_ns);
-    assert_int_equal(status_now().state, REGFAST_WATCH_STALE);
-    now_ns += UINT64_C(1000000000);
-    rf_replica_heartbeat(replica, now_ns);
-    assert_int_equal(status_now().state, REGFAST_WATCH_LIVE);
-    assert_published(&servers[2]);
+    put(&servers[1], 6, 1, RF_MEMBER_ALIVE);
+    put(&servers[2], 7, 1, RF_MEMBER_FAILED);
+    for (int i = 0; i < 3; i++) {
+        commit(&servers[i]);
+        connect_to(&servers[i]);
+        assert_int_equal(take_update(), 1);
+        assert_int_equal(status_now().state, REGFAST_WATCH_LIVE);
+        assert_published(&servers[i]);
+    }
 }
 
-static void member_that_is_gone_may_be_removed_before_the_last_one_goes(void **state)
+static void group_that_does_not_gossip_may_be_gone_at_another_registry(void **state)
 {
     (void)state;
-    put(&servers[0], 1, 1, RF_MEMBER_ALIVE);
-    put(&servers[0], 2, 1, RF_MEMBER_ALIVE);
-    commit(&servers[0]);
-    connect_to(&servers[0]);
-    assert_int_equal(take_update(), 1);
-    put(&servers[1], 1, 1, RF_MEMBER_FAILED); /* and it does not know the other one */
-    commit(&servers[1]);
-    connect_to(&servers[1]);
-    assert_int_equal(take_update(), RF_EUNAVAILABLE);
-    forget(&servers[1], 1);
-    commit(&servers[1]);
-    assert_int_equal(take_update(), RF_EUNAVAILABLE);
-    put(&servers[1], 2, 1, RF_MEMBER_LEFT);
-    commit(&servers[1]);
-    assert_int_equal(take_update(), 1);
-    assert_published(&servers[1]);
+    for (int source = RF_MEMBER_LEASE; source < RF_MEMBER_SOURCES_COUNT; source++) {
+        const struct rf_member member = {
+            .id = "m1", .group = "web", .addr = "a:1", .weight = 1, .source = source};
+        assert_true(rf_member_table_put(servers[0].table, &member, NULL) >= 0);
+        commit(&servers[0]);
+        connect_to(&servers[0]);
+        assert_int_equal(take_update(), 1);
+        assert_int_equal(status_now().in_ring_count, 1);
+        connect_to(&servers[1]);
+        assert_int_equal(take_update(), 1);
+        assert_published(&servers[1]);
+    }
 }
 
 /* ---- what should not be ---- */
@@ -711,13 +657,7 @@ static void entire_group_may_be_replaced_by_another_of_the_largest_size(void **s
         }
         commit(&servers[round]);
         connect_to(&servers[round]);
-        if (round == 1) { /* it is doubted first */
-            assert_int_equal(take_update(), RF_EUNAVAILABLE);
-            now_ns += 60 * UINT64_C(1000000000);
-            rf_replica_heartbeat(replica, now_ns);
-        } else {
-            assert_int_equal(take_update(), 1);
-        }
+        assert_int_equal(take_update(), 1);
         assert_int_equal(status_now().in_ring_count, MANY);
         assert_answers(group_of(&servers[round]), group_of(&servers[round])->version);
     }
@@ -769,9 +709,8 @@ int main(void)
                                         tear_down),
         cmocka_unit_test_setup_teardown(registry_that_knows_nobody_does_not_empty_the_ring, start,
                                         tear_down),
-        cmocka_unit_test_setup_teardown(registry_that_has_just_started_is_doubted_for_a_minute,
-                                        start, tear_down),
-        cmocka_unit_test_setup_teardown(member_that_is_gone_may_be_removed_before_the_last_one_goes,
+        cmocka_unit_test_setup_teardown(another_registry_is_believed_at_once, start, tear_down),
+        cmocka_unit_test_setup_teardown(group_that_does_not_gossip_may_be_gone_at_another_registry,
                                         start, tear_down),
         cmocka_unit_test_setup_teardown(digest_that_is_not_that_of_the_members_starts_anew, start,
                                         tear_down),
