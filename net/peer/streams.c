@@ -620,6 +620,9 @@ static void report_status(struct rf_peer_streams *streams)
         rf_log(&shared->log, RF_LOG_INFO, "cluster_size size=%u", status.size);
     }
     rf_counter_set(&shared->counters.cluster_size, status.size);
+    const uint32_t majority = status.size / 2 + 1;
+    rf_counter_set(&shared->counters.failure_tolerance,
+                   status.heard_count > majority ? status.heard_count - majority : 0);
     rf_counter_set(&shared->counters.registries_heard, status.heard_count);
     rf_counter_set(&shared->counters.registries_connected, status.connected_count);
     rf_counter_set(&shared->counters.registries_differing, status.differing_count);

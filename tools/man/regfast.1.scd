@@ -168,8 +168,8 @@ In a pipe, lists are tab-separated and have no header.
 	The NAME anonymous covers requests without a token, and dns covers DNS.
 
 *force-leave* NAME
-	Marks a failed member as left, so that the cluster stops reconnecting to it. Fails if the member is alive. Uses the
-	admin socket.
+	Marks a failed member as left, so that the cluster stops reconnecting to it. For a registry that has not been replaced,
+	it also lowers the cluster size. Fails if the member is alive. Uses the admin socket.
 
 *cluster-size* [N]
 	A registry is current while it hears more than half of this number. Set it when registries have died and will not be

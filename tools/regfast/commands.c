@@ -176,7 +176,8 @@ static const struct cli_command commands[] = {
                    "          10.0.0.2# timedatectl set-ntp true\n"
                    "          Runbook: RegfastClockSkew\n"
                    "\n"
-                   "Critical: 0. Warnings: 1. Registries that answer: 3 of 3.\n"
+                   "Critical: 0. Warnings: 1. Registries that answer: 3 of 3. Further failures "
+                   "tolerated: 1.\n"
                    "$ regfast doctor -agreement\n"
                    "REGISTRY  ADDR           STATE  VERSION  PLACEMENT  DIGEST            VERDICT\n"
                    "r1        10.0.0.1:9800  alive       12  v1         5af0c3d2b1e49687  agrees\n"
@@ -349,6 +350,7 @@ static const struct cli_command commands[] = {
         .arguments = "NAME",
         .summary = "remove a failed member from the cluster",
         .help = "Marks a failed member as left, so that the cluster stops reconnecting to it.\n"
+                "For a registry that has not been replaced, it also lowers the cluster size.\n"
                 "Fails if the member is alive. Uses the admin socket.",
         .example = "$ regfast force-leave web-3\n"
                    "MEMBER  STATE\n"

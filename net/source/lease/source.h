@@ -83,9 +83,8 @@ bool rf_lease_source_is_settled(struct rf_lease_source *source);
  * machine in *ret_status. Threads: any.
  * Errors: those of rf_leases_set_size.
  */
-RF_NODISCARD int rf_lease_source_set_size(struct rf_lease_source *source, uint32_t size,
-                                          struct rf_leases_status *ret_status,
-                                          struct rf_error *err);
+int rf_lease_source_set_size(struct rf_lease_source *source, uint32_t size,
+                             struct rf_leases_status *ret_status, struct rf_error *err);
 
 /* Sets the panic threshold, unless `percent` is -1. If the percentage of healthy members in a group
  * is below the threshold, members whose check timed out stay in the ring. Returns the resulting

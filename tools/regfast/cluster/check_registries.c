@@ -110,7 +110,8 @@ static void check_silent(const struct round *round, const struct cli_registry *r
                FIREWALL);
     } else {
         report(round, registry, CLI_CRITICAL, CLI_CHECK_REACHABLE, problem,
-               "It has crashed, is suspended, or is cut off. If its host is up, restart it.",
+               "It has crashed, is suspended, or is cut off. If its host is up, restart it. If it "
+               "is gone for good, regfast force-leave lowers the cluster size.",
                RESTART);
     }
 }

@@ -186,6 +186,18 @@ static bool has_answered(const struct cli_registry *registry)
     return registry->groups != NULL || registry->info != NULL;
 }
 
+/* The tolerance of the best connected registry, or -1 if no registry has sent its status. */
+static int failure_tolerance(const struct cli_cluster *cluster)
+{
+    int tolerance = -1;
+    for (size_t i = 0; i < cluster->count; i++) {
+        const struct cli_registry *registry = &cluster->registries[i];
+        const int own = (int)rf_cli_info_number(registry, "failure_tolerance");
+        tolerance = registry->info != NULL && own > tolerance ? own : tolerance;
+    }
+    return tolerance;
+}
+
 void rf_cli_findings_print(const struct cli_findings *findings, const struct cli_cluster *cluster)
 {
     size_t by_check[sizeof(checks) / sizeof(checks[0])] = {0};
@@ -210,12 +222,14 @@ void rf_cli_findings_print(const struct cli_findings *findings, const struct cli
     for (size_t i = 0; i < cluster->count; i++) {
         answered_count += has_answered(&cluster->registries[i]);
     }
-    rf_cli_print("%s. Registries that answer: %zu of %zu.\n",
+    const int tolerance = failure_tolerance(cluster);
+    rf_cli_print("%s. Registries that answer: %zu of %zu. Further failures tolerated: %s.\n",
                  by_severity[CLI_CRITICAL] + by_severity[CLI_WARNING] == 0
                      ? "No problems found"
                      : CLI_TEXT("Critical: %zu. Warnings: %zu", by_severity[CLI_CRITICAL],
                                 by_severity[CLI_WARNING]),
-                 answered_count, cluster->count);
+                 answered_count, cluster->count,
+                 tolerance >= 0 ? CLI_TEXT("%d", tolerance) : "unknown");
 }
 
 static json_t *json_finding(const struct cli_finding *finding)
@@ -247,7 +261,9 @@ int rf_cli_findings_print_json(const struct cli_findings *findings,
         }
     }
     const enum cli_severity worst = findings->count > 0 ? findings->items[0].severity : CLI_NOTICE;
-    return rf_cli_print_json(json_pack("{s:s, s:o, s:o}", "status",
-                                       worst == CLI_NOTICE ? "ok" : severity_names[worst],
-                                       "registries", registries, "findings", list));
+    const int tolerance = failure_tolerance(cluster);
+    return rf_cli_print_json(json_pack(
+        "{s:s, s:o, s:o, s:o}", "status", worst == CLI_NOTICE ? "ok" : severity_names[worst],
+        "failure_tolerance", tolerance >= 0 ? json_integer(tolerance) : json_null(), "registries",
+        registries, "findings", list));
 }

@@ -7,11 +7,49 @@
 #include "core/base/text.h"
 #include "tools/registry/admin/keyring.h"
 
-static int force_leave(struct rf_gossip *gossip, const struct rf_admin_request *request,
-                       json_t **ret_result, struct rf_error *err)
+/* Counts the regfast registries that gossip lists as alive or failed: all of them, or only the one
+ * named `name`. Errors: those of rf_gossip_members. */
+static int count_registries(struct rf_gossip *gossip, const char *name)
+{
+    struct rf_gossip_members *nodes;
+    const int code = rf_gossip_members(gossip, &nodes);
+    if (code < 0) {
+        return code;
+    }
+    int count = 0;
+    for (size_t i = 0; i < nodes->count; i++) {
+        const struct rf_gossip_member *node = &nodes->items[i];
+        count += (node->state == RF_MEMBER_ALIVE || node->state == RF_MEMBER_FAILED) &&
+                 rf_gossip_member_tag(node, RF_PEER_TAG) != NULL &&
+                 (name == NULL || rf_text_is_equal(node->name, name));
+    }
+    rf_gossip_members_free(nodes);
+    return count;
+}
+
+/* Lowers the cluster size by one, unless the remaining registries fill it. They do if the removed
+ * one has been replaced, or if a peer has already lowered the size for it. */
+static void lower_size(struct rf_gossip *gossip, struct rf_lease_source *leases)
+{
+    struct rf_leases_status status;
+    const int count = count_registries(gossip, NULL);
+    if (count > 0 && rf_lease_source_set_size(leases, 0, &status, NULL) == 0 &&
+        status.size > (uint32_t)count) {
+        /* This fails only if that many registries are connected, and then the size is right. */
+        (void)rf_lease_source_set_size(leases, status.size - 1, &status, NULL);
+    }
+}
+
+static int force_leave(struct rf_gossip *gossip, struct rf_lease_source *leases,
+                       const struct rf_admin_request *request, json_t **ret_result,
+                       struct rf_error *err)
 {
     struct rf_gossip_force_leave_result member;
+    const bool is_registry = count_registries(gossip, request->argument) > 0;
     const int code = rf_gossip_force_leave(gossip, request->argument, request->prune, &member, err);
+    if (is_registry && count_registries(gossip, request->argument) == 0) {
+        lower_size(gossip, leases); /* even if the broadcast has timed out */
+    }
     if (code < 0) {
         return rf_error_prefix(err, code, "force-leave");
     }
@@ -53,7 +91,7 @@ int rf_admin_execute(struct rf_gossip *gossip, struct rf_lease_source *leases,
     json_t *result = NULL;
     int code = 0;
     if (request->op == RF_ADMIN_FORCE_LEAVE) {
-        code = force_leave(gossip, request, &result, err);
+        code = force_leave(gossip, leases, request, &result, err);
     } else if (request->op == RF_ADMIN_CLUSTER_SIZE) {
         code = cluster_size(leases, request, &result, err);
     } else if (request->op == RF_ADMIN_PANIC_THRESHOLD) {
