@@ -108,6 +108,19 @@ bool rf_api_get_flag(const struct rf_request *request, const char *name, bool *r
     return false;
 }
 
+bool rf_api_get_keyword(const struct rf_request *request, const char *name, const char *keyword,
+                        bool *ret_is_set)
+{
+    const struct rf_slice value = rf_request_query(request, name);
+    *ret_is_set = rf_scan_is(value, keyword);
+    if (*ret_is_set || value.size == 0) {
+        return true;
+    }
+    rf_rpc_fail(request->call, RF_CODE_INVALID_ARGUMENT, "%s %s: expected %s", name,
+                RF_SCAN_QUOTED(value), keyword);
+    return false;
+}
+
 static int read_meta(const struct rf_request *request, char buffer[RF_META_TEXT_SIZE],
                      const char **ret_meta, struct rf_error *err)
 {

@@ -49,6 +49,10 @@ static inline bool rf_api_has_shares(const struct rf_group *group)
 /* Reads a query parameter that is `true`, `false` or absent. */
 bool rf_api_get_flag(const struct rf_request *request, const char *name, bool *ret_is_set);
 
+/* The same for a query parameter that is either absent or has the value `keyword`. */
+bool rf_api_get_keyword(const struct rf_request *request, const char *name, const char *keyword,
+                        bool *ret_is_set);
+
 /* Reads the query parameters `state`, `meta` and `all`. The filter borrows `buffer`. */
 bool rf_api_get_filter(const struct rf_request *request, char buffer[RF_META_TEXT_SIZE],
                        struct rf_member_filter *ret_filter);

@@ -22,7 +22,15 @@ void rf_monitor_live(const struct rf_request *request)
 
 void rf_monitor_ready(const struct rf_request *request)
 {
+    bool needs_current;
+    if (!rf_api_get_keyword(request, "require", "current", &needs_current)) {
+        return;
+    }
     const char *reason = rf_service_unready_reason(request->context);
+    if (reason == NULL && needs_current &&
+        rf_mark_of(rf_catalog_state(request->context->catalog, NULL)) == RF_MARK_ALONE) {
+        reason = "this registry is alone; use another registry, or run regfast doctor";
+    }
     if (reason == NULL) {
         rf_monitor_live(request);
     } else {

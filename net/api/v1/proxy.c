@@ -176,20 +176,22 @@ static int read_key(const struct rf_request *request, struct rf_writer *memory,
 
 /* Proxies pass the status on to their clients, for whom 404 would mean that the page is gone. There
  * is no ETag: the request's conditions are meant for the member. */
-static const struct rf_group *find_group(const struct rf_request *request)
+static const struct rf_group *find_group(const struct rf_request *request, bool allows_stale)
 {
     struct rf_rpc *call = request->call;
     const struct rf_slice name = rf_request_param(request, "group");
     const struct rf_result result = rf_service_find(request->context->catalog, name, RF_NEED_OWNER);
-    const bool is_cut_off = rf_service_is_cut_off(request->context->catalog, result.state);
-    if (result.code != RF_CODE_NOT_FOUND && !is_cut_off) {
+    const bool is_refused =
+        !allows_stale && result.code == RF_CODE_OK && rf_mark_of(result.state) != RF_MARK_NONE;
+    if (result.code != RF_CODE_NOT_FOUND && !is_refused) {
         return rf_api_find(call, request->context, name, RF_NEED_OWNER);
     }
     call->reply.state = result.state;
-    if (is_cut_off) {
-        rf_rpc_fail(
-            call, RF_CODE_UNAVAILABLE,
-            "this registry is stale, and may name a former owner; retry on another registry");
+    if (is_refused) {
+        rf_rpc_fail(call, RF_CODE_UNAVAILABLE,
+                    "the group %s is %s at this registry, which may name a wrong owner; retry on "
+                    "another registry, or with allow=stale",
+                    RF_SCAN_QUOTED(name), rf_cluster_state_name(result.state));
     } else {
         rf_rpc_fail(call, RF_CODE_UNAVAILABLE,
                     "the group %s has no member in its ring; start one, or check the group's name",
@@ -239,10 +241,11 @@ void rf_v1_route(const struct rf_request *request)
     struct rf_slice key = {0};
     struct rf_error err;
     const struct rf_group *group = NULL;
+    bool allows_stale;
     if (read_key(request, &memory, &key, &err) < 0) {
         rf_rpc_fail_error(call, &err);
-    } else {
-        group = find_group(request);
+    } else if (rf_api_get_keyword(request, "allow", "stale", &allows_stale)) {
+        group = find_group(request, allows_stale);
     }
     if (group != NULL) {
         uint16_t slots[2];

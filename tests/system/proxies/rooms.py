@@ -47,11 +47,12 @@ class Site:
         self.host = cluster.host()
         self.members = {}
 
-    def start_member(self, name, port, *options, hub=None):
+    def start_member(self, name, port, *options, hub=None, leased=False):
         """Runs echo.js, or the script `hub`, under `regfast run`, and waits until it has keys."""
         scheme = "https" if self.secure else "http"
         program = (hub, "rooms", name, port, *(f"{scheme}://{each.addr}" for each in self.registries)) if hub else (ECHO, name, port)
-        seeds = ",".join(each.addr if self.secure else each.gossip for each in self.registries)
+        seeds = ",".join(each.addr if self.secure or leased else each.gossip for each in self.registries)
+        options += ("-lease",) * leased
         env = NODE_ENV | (self.secure.variables() if self.secure else {})
         self.members[name] = self.cluster.start(
             self.cluster.build.regfast, "run", "-group", "rooms", "-id", name, "-port", port, "-registries", seeds, *options,

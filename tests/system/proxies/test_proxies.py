@@ -267,7 +267,7 @@ def test_a_rolling_restart_fails_and_misroutes_no_request(site, stalls, kind):
 def test_control_a_proxy_that_caches_lookups_misroutes(site, stalls):
     cache = "proxy_cache owners; proxy_cache_key $request_uri; proxy_cache_valid 1s; proxy_ignore_headers Cache-Control;"
     start_proxy(site, "nginx", edit=lambda text: text.replace("internal;", "internal;" + cache).replace(
-        "upstream regfast", "proxy_cache_path owners keys_zone=owners:1m; upstream regfast"))
+        "upstream regfast {", "proxy_cache_path owners keys_zone=owners:1m; upstream regfast {"))
     assert restart_under_load(site, stalls)[1]
 
 
@@ -306,6 +306,52 @@ def test_a_stale_registry_is_avoided(site, kind):
             assert site.routes() == site.owners()
             time.sleep(0.5)
         assert cut_off.request("GET", "/v1/match/rooms/a").headers["regfast-stale"] == "1"
+
+
+@each_proxy
+def test_a_registry_that_is_alone_is_used_only_if_no_other_is_left(site, kind):
+    start_proxy(site, kind)
+    alone = site.registries.pop(0)
+    alone.host.filter(f"ip saddr {site.host.ip} tcp dport {alone.port} accept", "iifname eth0 drop")
+
+    def has_only_its_own_member():
+        alone.request("PUT", "/v1/groups/rooms/members/only", {"addr": f"{site.host.ip}:8081", "ttl": 600})
+        return [name for name, member in alone.members("rooms").items() if member["in_ring"]] == ["only"]
+    until(has_only_its_own_member, "the registry gives up the members that it cannot hear", seconds=120)
+    assert alone.request("GET", "/readyz").status == 200
+    assert site.routes() == site.owners()
+    for registry in site.registries:
+        registry.kill()
+    assert set(site.routes().values()) == {"m1"}
+    assert site.request("/").status == 400
+
+
+@each_proxy
+def test_no_request_fails_or_is_misrouted_in_restarts_and_short_partitions(cluster, kind):
+    site = Site(cluster)
+    for i in range(1, 5):
+        site.start_member(f"m{i}", 8080 + i, leased=True)
+    start_proxy(site, kind)
+    owners = site.owners()
+    seeds = ",".join(each.gossip for each in site.registries)
+    with Load(site, rate=200) as load:
+        for end, index in itertools.product(("stop", "kill"), range(3)):
+            load.await_more(100)
+            getattr(site.registries[index], end)()
+            site.registries[index] = site.registries[index].again("-registries", seeds)
+            until(lambda: site.registries[index].request("GET", "/readyz").status == 200)
+        from_peers = [f"iifname eth0 ip saddr {each.host.ip} drop" for each in site.registries]
+        for count, rules in (1, ["iifname eth0 drop"]), (1, from_peers), (3, from_peers):
+            load.await_more(400)
+            for registry in site.registries[:count]:
+                registry.host.filter(*rules)
+            time.sleep(4)
+            for registry in site.registries[:count]:
+                registry.host.filter()
+        load.await_more(800)
+    misrouted = [each for each in load.done if each.member != owners[each.room]]
+    print(f"{len(load.done)} requests: {load.failures().total()} failed, {len(misrouted)} not at the owner")
+    assert (load.failures(), misrouted) == ({}, [])
 
 
 def restart_hubs(cluster, kind, hub):

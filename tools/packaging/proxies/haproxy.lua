@@ -7,11 +7,11 @@ core.register_action("regfast_route", {"http-req"}, function(txn, group, place, 
     if values then
         headers[wanted] = {values[0], table.unpack(values)}
     end
-    local reply = core.httpclient():get{
-        url = ("http://127.0.0.1:9799/v1/route/%s?%s=%s"):format(group, place, name),
-        headers = headers,
-        timeout = 5000,
-    }
+    local url = ("http://127.0.0.1:9799/v1/route/%s?%s=%s"):format(group, place, name)
+    local reply = core.httpclient():get{url = url, headers = headers, timeout = 5000}
+    if reply.status >= 500 then -- no registry has a current answer
+        reply = core.httpclient():get{url = url .. "&allow=stale", headers = headers, timeout = 5000}
+    end
     txn:set_var("txn.regfast_status", reply.status)
     if reply.status == 200 then
         local host, port = reply.headers["regfast-addr"][0]:match("^%[?(.-)%]?:(%d+)$")

@@ -5,9 +5,14 @@ http:
       entryPoints: [web]
       rule: PathPrefix(`/`)
       middlewares: [rooms-owner]
-    regfast: # the parent of the members' routers, which /v1/sd/traefik supplies
-      parentRefs: [rooms, again]
+    rooms-stale: # no registry has a current answer
+      parentRefs: [rooms]
       rule: PathPrefix(`/`)
+      priority: 1
+      middlewares: [rooms-stale-owner]
+    regfast: # the parent of the members' routers, which /v1/sd/traefik supplies
+      parentRefs: [rooms, rooms-stale, again]
+      rule: HeaderRegexp(`Regfast-Addr`, `.`)
     # A new address has no router until the next poll. Its requests enter Traefik again until it has one.
     new-address:
       parentRefs: [regfast]
@@ -24,9 +29,19 @@ http:
       priority: 2
       middlewares: [pause, reply-421]
       service: noop@internal
-    registries:
+    current-lookups:
       entryPoints: [regfast]
-      rule: PathPrefix(`/v1/route/`) || Path(`/v1/sd/traefik`)
+      rule: PathPrefix(`/v1/route/`) && !Query(`allow`, `stale`)
+      middlewares: [lookup-headers, continue-without-owner, lookup-retry]
+      service: current-registries
+    stale-lookups:
+      entryPoints: [regfast]
+      rule: PathPrefix(`/v1/route/`) && Query(`allow`, `stale`)
+      middlewares: [lookup-headers, lookup-retry]
+      service: live-registries
+    polls:
+      entryPoints: [regfast]
+      rule: Path(`/v1/sd/traefik`)
       middlewares: [lookup-headers, lookup-retry]
       service: registries
   middlewares:
@@ -36,6 +51,14 @@ http:
         authResponseHeaders: [Regfast-Addr]
         trustForwardHeader: false
         maxResponseBodySize: 4096
+    rooms-stale-owner:
+      forwardAuth:
+        address: http://127.0.0.1:9797/v1/route/rooms?query=room&allow=stale
+        authResponseHeaders: [Regfast-Addr]
+        trustForwardHeader: false
+        maxResponseBodySize: 4096
+    continue-without-owner:
+      errors: {status: ["502-504"], statusRewrites: {"502-504": 200}, service: noop@internal}
     mark-again:
       headers: {customRequestHeaders: {Regfast-Again: "1"}}
     reply-421:
@@ -57,14 +80,22 @@ http:
       loadBalancer:
         servers: [{url: "http://127.0.0.1:9796"}]
     registries:
+      failover: {service: current-registries, fallback: live-registries}
+    current-registries:
       loadBalancer:
-        servers:
+        servers: &registries
           - url: http://10.0.0.1:9800
           - url: http://10.0.0.2:9800
           - url: http://10.0.0.3:9800
         passHostHeader: false
         serversTransport: registries
-        healthCheck: {path: /readyz, interval: 1s, timeout: 900ms}
+        healthCheck: {path: "/readyz?require=current", interval: 1s, timeout: 900ms}
+    live-registries:
+      loadBalancer:
+        servers: *registries
+        passHostHeader: false
+        serversTransport: registries
+        healthCheck: {path: /livez, interval: 1s, timeout: 900ms}
   serversTransports:
     registries:
       forwardingTimeouts: {dialTimeout: 500ms, responseHeaderTimeout: 500ms}

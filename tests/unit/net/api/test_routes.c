@@ -216,30 +216,40 @@ static void each_route_says_how_far_the_registry_can_be_trusted(void **state)
     }
 }
 
-static void a_proxy_is_refused_only_where_another_registry_may_know_better(void **state)
+static void a_proxy_gets_only_current_answers_unless_it_allows_others(void **state)
 {
     (void)state;
     static const struct {
         struct rf_freshness freshness;
-        const char *web, *etcd; /* in the replies about these groups */
+        const char *web, *etcd; /* in the replies about these groups, with allow=stale */
     } cases[] = {
         {{.alone_s = RF_WAIT_S_MAX}, "regfast-stale: alone\r\nRegfast-Id: web-", "Regfast-Id: a"},
-        {{.current_s = 0}, "this registry is stale", "Regfast-Id: a"},
+        {{.current_s = 0}, "regfast-stale: 1\r\nRegfast-Id: web-", "Regfast-Id: a"},
         {{.is_unavailable = true}, " 503 ", "Regfast-Id: a"},
         {{.current_s = RF_WAIT_S_MAX, .external[RF_MEMBER_ETCD] = RF_CLUSTER_STALE},
          "no-store",
          "regfast-stale: 1\r\nRegfast-Id: a"},
-        {{.external[RF_MEMBER_ETCD] = RF_CLUSTER_STALE}, " 503 ", " 503 "},
+        {{.external[RF_MEMBER_ETCD] = RF_CLUSTER_STALE}, "Regfast-Id: web-", "Regfast-Id: a"},
     };
     join("etcd", "a");
     rf_member_table_set_origin(table, "etcd", (struct rf_group_origin){.source = RF_MEMBER_ETCD});
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         assert_true(rf_member_table_set_freshness(table, cases[i].freshness));
         publish();
-        assert_has(get_with("/v1/route/web?header=key", "Key: k\r\n"), cases[i].web);
-        assert_has(get_with("/v1/route/etcd?header=key", "Key: k\r\n"), cases[i].etcd);
+        assert_has(get_with("/v1/route/web?header=key&allow=stale", "Key: k\r\n"), cases[i].web);
+        assert_has(get_with("/v1/route/etcd?header=key&allow=stale", "Key: k\r\n"), cases[i].etcd);
+        assert_has(get_with("/v1/route/new?header=key&allow=stale", "Key: k\r\n"), " 503 ");
+        const char *own = cases[i].freshness.current_s > 0 ? " 200 " : " 503 ";
+        assert_has(get_with("/v1/route/web?header=key", "Key: k\r\n"), own);
+        assert_has(get("/readyz?require=current"), own);
+        assert_has(get_with("/v1/route/etcd?header=key", "Key: k\r\n"),
+                   cases[i].freshness.external[RF_MEMBER_ETCD] == RF_CLUSTER_CURRENT
+                       ? " 200 "
+                       : "allow=stale");
         assert_has(get_with("/v1/route/new?header=key", "Key: k\r\n"), " 503 ");
     }
+    assert_has(get_with("/v1/route/web?header=key&allow=all", "Key: k\r\n"), "expected stale");
+    assert_has(get("/readyz?require=more"), "expected current");
 }
 
 static void a_registry_is_ready_from_its_first_catalog_until_it_leaves(void **state)
@@ -491,7 +501,7 @@ int main(void)
         TEST(first_bytes_tell_the_version_of_http),
         TEST(a_control_character_is_found_beside_any_byte_at_any_place),
         TEST(each_route_says_how_far_the_registry_can_be_trusted),
-        TEST(a_proxy_is_refused_only_where_another_registry_may_know_better),
+        TEST(a_proxy_gets_only_current_answers_unless_it_allows_others),
         TEST(a_registry_is_ready_from_its_first_catalog_until_it_leaves),
         TEST(one_member_is_returned_with_its_details),
         TEST(a_group_that_may_exist_is_awaited),
