@@ -24,6 +24,30 @@ const char *rf_cluster_state_name(enum rf_cluster_state cluster_state)
     return names[cluster_state];
 }
 
+bool rf_is_in_namespace(struct rf_slice group, const char *namespace)
+{
+    if (namespace == NULL) {
+        return true;
+    }
+    const size_t size = strlen(namespace);
+    return group.size > size && group.data[group.size - size - 1] == '.' &&
+           memcmp(group.data + group.size - size, namespace, size) == 0;
+}
+
+bool rf_freshness_is_away(const struct rf_freshness *freshness, enum rf_member_source source,
+                          struct rf_slice group)
+{
+    if (freshness->namespaces[source] == NULL || group.size == 0) {
+        return freshness->external[source] != RF_CLUSTER_CURRENT;
+    }
+    for (uint64_t bits = freshness->stale_namespaces[source]; bits != 0; bits &= bits - 1) {
+        if (rf_is_in_namespace(group, freshness->namespaces[source][__builtin_ctzll(bits)])) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* ---- records ---- */
 
 struct rf_record *rf_record_new(const struct rf_member *member, struct rf_placement_spec spec)
@@ -520,7 +544,9 @@ void rf_catalog_check(const struct rf_catalog *catalog)
         groups_sum += group->digest;
         members_count += group->members_count;
         in_ring_count += group->in_ring_count;
-        wait_s = group->wait_s > wait_s ? group->wait_s : wait_s;
+        const bool may_resume = catalog->kept_count == 0 &&
+                                (catalog->freshness.resumed_waits >> group->wait_s & 1) != 0;
+        wait_s = group->wait_s > wait_s && !may_resume ? group->wait_s : wait_s;
     }
     RF_ASSERT(rf_digest_catalog(catalog->default_spec, groups_sum) == catalog->digest);
     RF_ASSERT(members_count == catalog->members_count);

@@ -60,6 +60,9 @@ struct rf_group {
     _Atomic(uint64_t) *used_ns;    /* see rf_group_touch; NULL if rings are not cached */
     struct rf_placement_spec spec; /* hash keys with this */
     uint8_t wait_s; /* rf_freshness_wait_s of the longest TTL of its running members */
+    /* Replaces `wait_s` if the group may resume. It is `wait_s` while a member is kept, otherwise
+     * RF_WAIT_S_MIN if a member has that waiting time, as gossiping ones do, and otherwise 0. */
+    uint8_t resumed_wait_s;
     uint8_t source; /* the external rf_member_source that it belongs to, otherwise 0 */
     const struct rf_wire_owner_short *const *entries;
     const struct rf_member *const *const *slots; /* see rf_group_slot */
@@ -84,6 +87,7 @@ struct rf_group {
     size_t tombstones_count;
     uint32_t state_counts[RF_MEMBER_STATES_COUNT]; /* members in each state */
     size_t unhealthy_count;                        /* running members whose health check fails */
+    size_t kept_count;                             /* members that have `is_kept` */
     size_t go_weight_count;    /* active members with the weight RF_REPLICAS_GO */
     size_t next_weights_count; /* members that have announced a next weight */
     bool is_panic; /* the ring has unhealthy members; see rf_member_table_update_panic */
@@ -97,7 +101,7 @@ struct rf_catalog {
     uint64_t digest;  /* of the default placement and all rings: equal digests mean equal answers */
     struct rf_placement_spec default_spec; /* for members without a placement tag */
     struct rf_freshness freshness;
-    uint8_t wait_s;          /* the longest of its groups, at least RF_WAIT_S_MIN */
+    uint8_t wait_s; /* the longest of its groups that cannot resume, at least RF_WAIT_S_MIN */
     uint8_t panic_threshold; /* percent; 0: off */
     uint64_t ring_built_ns;  /* when the ring cache last got a new ring */
     uint64_t hash_seed;      /* private: secret, because names are untrusted */
@@ -106,6 +110,7 @@ struct rf_catalog {
     size_t groups_count;
     size_t members_count; /* in all groups, including left and failed members */
     size_t in_ring_count;
+    size_t kept_count;
     size_t rings_size;     /* bytes in the ring cache */
     size_t rings_size_max; /* its budget; SIZE_MAX if rings are not cached */
     struct rf_catalog_shard *shards[RF_CATALOG_SHARDS]; /* private: name -> group */
@@ -141,14 +146,29 @@ static inline bool rf_group_is_partial(const struct rf_group *group)
 static inline enum rf_cluster_state rf_catalog_state(const struct rf_catalog *catalog,
                                                      const struct rf_group *group)
 {
-    if (group != NULL && rf_source_is_external(group->source)) {
-        if (RF_UNLIKELY(rf_group_is_partial(group))) {
-            return RF_CLUSTER_UNAVAILABLE;
-        }
-        return catalog->freshness.external[group->source] == RF_CLUSTER_CURRENT ? RF_CLUSTER_CURRENT
-                                                                                : RF_CLUSTER_STALE;
+    const struct rf_freshness *freshness = &catalog->freshness;
+    if (group == NULL) {
+        return rf_freshness_state(*freshness, RF_WAIT_S_MIN);
     }
-    return rf_freshness_state(catalog->freshness, group == NULL ? RF_WAIT_S_MIN : group->wait_s);
+    if (!rf_source_is_external(group->source)) {
+        const bool may_resume = (freshness->resumed_waits >> group->wait_s & 1) != 0;
+        return may_resume && group->resumed_wait_s <= freshness->current_s
+                   ? RF_CLUSTER_CURRENT
+                   : rf_freshness_state(*freshness, group->wait_s);
+    }
+    if (RF_UNLIKELY(rf_group_is_partial(group))) {
+        return RF_CLUSTER_UNAVAILABLE;
+    }
+    if (RF_UNLIKELY(freshness->external[group->source] != RF_CLUSTER_CURRENT) &&
+        rf_freshness_is_away(freshness, group->source, rf_slice(group->name, group->name_size))) {
+        return RF_CLUSTER_STALE;
+    }
+    if (rf_source_kinds[group->source].has_fencing_tokens) {
+        return RF_CLUSTER_CURRENT;
+    }
+    /* The group's drain marks come from the other registries. */
+    const enum rf_cluster_state own = rf_freshness_state(*freshness, RF_WAIT_S_MIN);
+    return own < RF_CLUSTER_STALE ? own : RF_CLUSTER_STALE;
 }
 
 /* The group's version in the binary protocol. */

@@ -12,10 +12,11 @@
 #include "core/catalog/digest.h"
 #include "core/catalog/member_table_private.h"
 
-static uint8_t longest_wait(const struct rf_wait_counts *waits)
+/* Skips the waiting times that have a bit in `ignored`. */
+static uint8_t longest_wait(const struct rf_wait_counts *waits, uint64_t ignored)
 {
     uint8_t wait_s = RF_WAIT_S_MAX;
-    while (wait_s > RF_WAIT_S_MIN && waits->counts[wait_s] == 0) {
+    while (wait_s > RF_WAIT_S_MIN && (waits->counts[wait_s] == 0 || (ignored >> wait_s & 1) != 0)) {
         wait_s--;
     }
     return wait_s;
@@ -118,6 +119,7 @@ static void count_member(struct rf_group_block *block, struct rf_wait_counts *wa
     group->members_count += sign;
     group->state_counts[member->state] += (uint32_t)sign;
     group->next_weights_count += rf_member_next_weight(member) >= 0 ? sign : 0;
+    group->kept_count += member->is_kept ? sign : 0;
     block->in_panic_count += member->in_panic ? sign : 0;
     if (rf_member_state_is_active(member->state) && member->weight == RF_REPLICAS_GO) {
         group->go_weight_count += sign;
@@ -251,7 +253,9 @@ static bool fill_block(const struct rf_member_table *table, struct rf_member_tab
     }
     next->digest = rf_digest_group(next->spec, block->members_sum);
     next->source = (uint8_t)group->origin.source;
-    next->wait_s = rf_source_is_external(next->source) ? RF_WAIT_S_MIN : longest_wait(waits);
+    next->wait_s = rf_source_is_external(next->source) ? RF_WAIT_S_MIN : longest_wait(waits, 0);
+    const uint8_t gossip_wait_s = waits->counts[RF_WAIT_S_MIN] > 0 ? RF_WAIT_S_MIN : 0;
+    next->resumed_wait_s = next->kept_count > 0 ? next->wait_s : gossip_wait_s;
     next->is_panic = block->in_panic_count > 0;
     next->omitted_count = group->totals.members_count - next->members_count;
     next->fencing_token = next->omitted_count == 0 ? group->origin.fencing_token : 0;
@@ -299,6 +303,7 @@ static void count_group(struct rf_member_table *table, const struct rf_group_blo
         table->groups_sum += sign * block->group.digest;
         table->waits.counts[block->group.wait_s] += (uint32_t)sign;
         table->catalog->members_count += sign * block->group.members_count;
+        table->catalog->kept_count += sign * block->group.kept_count;
         table->catalog->in_ring_count += sign * block->group.in_ring_count;
     }
 }
@@ -363,7 +368,8 @@ int rf_member_table_commit(struct rf_member_table *table, struct rf_catalog **re
     }
     table->catalog->version = catalog->version += table->is_dirty;
     catalog->digest = rf_digest_catalog(catalog->default_spec, table->groups_sum);
-    catalog->wait_s = longest_wait(&table->waits);
+    catalog->wait_s = longest_wait(&table->waits,
+                                   catalog->kept_count == 0 ? catalog->freshness.resumed_waits : 0);
     table->is_dirty = code != 0;
     table->has_built = false;
     *ret_catalog = catalog;

@@ -3,8 +3,8 @@
  * freshness.h - how far a registry can vouch for its catalog.
  *
  * A registry knows all leases of a group only after it has listened for the group's longest TTL,
- * so the state is per group. docs/internals/leases.md has the rules. A group of an external source
- * depends on that source alone.
+ * so the state is per group. After a short gap, a group can "resume": it is current again before
+ * that time has passed. docs/internals/leases.md has the rules.
  */
 #ifndef RF_CORE_CATALOG_FRESHNESS_H
 #define RF_CORE_CATALOG_FRESHNESS_H
@@ -38,6 +38,12 @@ struct rf_freshness {
      * it is off), stale, or unavailable as long as its groups have been neither listed nor
      * restored. */
     uint8_t external[RF_MEMBER_SOURCES_COUNT];
+    /* Bit n is set if groups that wait n seconds may resume: see rf_group.resumed_wait_s. */
+    uint64_t resumed_waits;
+    /* A source may follow several namespaces, which fail separately. If so, these are their names,
+     * and a bit for each one that is not current. The names outlive all catalogs. */
+    const char *const *namespaces[RF_MEMBER_SOURCES_COUNT];
+    uint64_t stale_namespaces[RF_MEMBER_SOURCES_COUNT];
 };
 
 /* "current", "alone", "stale" or "unavailable". */
@@ -65,20 +71,29 @@ static inline enum rf_cluster_state rf_freshness_state(struct rf_freshness fresh
     return freshness.is_unavailable ? RF_CLUSTER_UNAVAILABLE : RF_CLUSTER_STALE;
 }
 
-/* The worst state of the external sources. */
-static inline enum rf_cluster_state rf_freshness_external(struct rf_freshness freshness)
+/* The bits of `resumed_waits` for all waiting times up to `wait_s`. */
+static inline uint64_t rf_freshness_waits_up_to(uint64_t wait_s)
 {
-    uint8_t worst = RF_CLUSTER_CURRENT;
-    for (int i = 0; i < RF_MEMBER_SOURCES_COUNT; i++) {
-        worst = freshness.external[i] > worst ? freshness.external[i] : worst;
-    }
-    return worst;
+    return wait_s < RF_WAIT_S_MAX ? (UINT64_C(2) << wait_s) - 1 : UINT64_MAX;
 }
 
+/* Whether a group's name has the form NAME.`namespace`. Every group is in the namespace NULL. */
+bool rf_is_in_namespace(struct rf_slice group, const char *namespace);
+
+/* Whether an external source is not current for the group with this name, which need not exist. An
+ * empty name stands for any group. */
+bool rf_freshness_is_away(const struct rf_freshness *freshness, enum rf_member_source source,
+                          struct rf_slice group);
+
 /* Whether a group that the catalog lacks may exist, even if the registry itself is current. */
-static inline bool rf_freshness_may_lack_groups(struct rf_freshness freshness)
+static inline bool rf_freshness_may_lack(const struct rf_freshness *freshness,
+                                         struct rf_slice group)
 {
-    return freshness.may_lack_groups || rf_freshness_external(freshness) != RF_CLUSTER_CURRENT;
+    bool may_exist = freshness->may_lack_groups;
+    for (int i = RF_FIRST_EXTERNAL_SOURCE; i < RF_MEMBER_SOURCES_COUNT; i++) {
+        may_exist |= rf_freshness_is_away(freshness, i, group);
+    }
+    return may_exist;
 }
 
 /* The freshness that gives this state to every group of gossip and leases. */
@@ -86,6 +101,7 @@ static inline struct rf_freshness rf_freshness_of(enum rf_cluster_state state)
 {
     return (struct rf_freshness){.current_s = state == RF_CLUSTER_CURRENT ? RF_WAIT_S_MAX : 0,
                                  .alone_s = state == RF_CLUSTER_ALONE ? RF_WAIT_S_MAX : 0,
+                                 .resumed_waits = state == RF_CLUSTER_CURRENT ? UINT64_MAX : 0,
                                  .is_unavailable = state == RF_CLUSTER_UNAVAILABLE};
 }
 
@@ -98,11 +114,14 @@ static inline struct rf_freshness rf_freshness_worst(struct rf_freshness a, stru
     const uint8_t current_s = a.current_s < b.current_s ? a.current_s : b.current_s;
     struct rf_freshness worst = {.current_s = current_s,
                                  .alone_s = alone_s > current_s ? alone_s : 0,
+                                 .resumed_waits = a.resumed_waits & b.resumed_waits,
                                  .is_unavailable = a.is_unavailable || b.is_unavailable,
                                  .may_lack_groups = a.may_lack_groups || b.may_lack_groups,
                                  .is_warming_up = a.is_warming_up || b.is_warming_up};
     for (int i = 0; i < RF_MEMBER_SOURCES_COUNT; i++) {
         worst.external[i] = a.external[i] > b.external[i] ? a.external[i] : b.external[i];
+        worst.namespaces[i] = a.namespaces[i] != NULL ? a.namespaces[i] : b.namespaces[i];
+        worst.stale_namespaces[i] = a.stale_namespaces[i] | b.stale_namespaces[i];
     }
     return worst;
 }
@@ -111,7 +130,8 @@ static inline bool rf_freshness_is_equal(struct rf_freshness a, struct rf_freshn
 {
     return a.current_s == b.current_s && a.alone_s == b.alone_s &&
            a.is_unavailable == b.is_unavailable && a.may_lack_groups == b.may_lack_groups &&
-           a.is_warming_up == b.is_warming_up &&
+           a.is_warming_up == b.is_warming_up && a.resumed_waits == b.resumed_waits &&
+           memcmp(a.stale_namespaces, b.stale_namespaces, sizeof(a.stale_namespaces)) == 0 &&
            memcmp(a.external, b.external, sizeof(a.external)) == 0;
 }
 

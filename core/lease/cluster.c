@@ -232,8 +232,9 @@ static void update_majority(struct rf_leases *leases)
     if (!has_majority && leases->has_majority) {
         reset_waits(leases);
     }
-    if (has_majority && !leases->had_majority && size == 1 && !leases->has_snapshot) {
-        leases->majority_ns = WAIT_MAX_NS;
+    if (has_majority && !leases->had_majority && size == 1) {
+        leases->majority_ns = leases->has_snapshot ? 0 : WAIT_MAX_NS;
+        leases->resumable_waits = UINT64_MAX;
     }
     for (size_t i = 0; has_majority && !leases->has_majority && i < RF_LEASES_STREAMS_MAX; i++) {
         /* This registry has just gained a majority. Resetting the cursor sends the peer a heartbeat
@@ -245,6 +246,35 @@ static void update_majority(struct rf_leases *leases)
     leases->had_majority |= has_majority;
     if (!hears_members(leases)) {
         leases->alone_ns = 0;
+    }
+}
+
+/* Decides which groups need not wait again after a gap. A majority of runs that this registry knew
+ * before the gap has every confirmed lease, whereas a new run may have lost some. The gap must be
+ * too short for a lease to begin and expire unseen, including the 3 s that it took to notice it. A
+ * single registry misses no write in a gap, so its length does not matter. */
+static void update_resumption(struct rf_leases *leases)
+{
+    const uint32_t size = rf_lease_cluster_size(leases);
+    const uint64_t gap_ns = size > 1 ? leases->time.now_ns - leases->synchronized_ns : 0;
+    leases->resumable_waits &= ~rf_freshness_waits_up_to((gap_ns + RF_LEASES_SILENCE_NS) / RF_S);
+    uint32_t known_count = 1;
+    for (size_t i = 0; i < leases->tables_count; i++) {
+        struct rf_lease_table *table = leases->tables[i];
+        table->is_caught_up &= table->is_heard && leases->has_majority;
+        known_count += table->is_known && table->is_caught_up;
+    }
+    leases->is_synchronized = leases->has_majority && 2 * known_count > size;
+    if (!leases->is_synchronized) {
+        if (leases->majority_ns < WAIT_MIN_NS) {
+            return;
+        }
+        leases->resumable_waits = 0; /* this majority has new runs, so every wait starts over */
+    }
+    leases->resumable_waits |= rf_freshness_waits_up_to(leases->majority_ns / RF_S);
+    leases->synchronized_ns = leases->time.now_ns;
+    for (size_t i = 0; i < leases->tables_count; i++) {
+        leases->tables[i]->is_known |= leases->tables[i]->is_heard;
     }
 }
 
@@ -293,6 +323,7 @@ void rf_lease_update(struct rf_leases *leases)
         raise_size(leases);
     }
     update_majority(leases);
+    update_resumption(leases);
     update_trust(leases);
     rf_lease_merge(leases);
 }
@@ -366,6 +397,8 @@ struct rf_leases_status rf_leases_status(const struct rf_leases *leases)
             {
                 .current_s = current_s,
                 .alone_s = alone_s > current_s ? alone_s : 0,
+                .resumed_waits = rf_freshness_waits_up_to(current_s) |
+                                 (leases->is_synchronized ? leases->resumable_waits : 0),
                 .is_unavailable = !leases->has_snapshot && !leases->had_majority &&
                                   !leases->was_alone && leases->connected_count == 1,
                 .may_lack_groups = leases->allows_leases && leases->incomplete_ns > 0,

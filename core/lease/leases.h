@@ -16,7 +16,8 @@
  *
  * This registry's state is decided for each member, using the member's "wait": its TTL, clamped to
  * 3..60 s. The registry is:
- * - "current" if it has heard a majority of the registries for the whole wait;
+ * - "current" if it has heard a majority of the registries for the whole wait, or had done so
+ *   before a short gap (update_resumption in cluster.c);
  * - otherwise "alone" if members have been able to reach it for the whole wait;
  * - otherwise "stale".
  * docs/internals/leases.md has the rules.

@@ -465,7 +465,7 @@ static void list(struct rf_leases *leases, struct rf_lease_member *member,
 {
     const bool is_waiting = verdict->record != NULL && verdict->record->is_waiting;
     if (verdict->record != member->listed || failed != member->failed ||
-        is_waiting != member->is_waiting ||
+        is_waiting != member->is_waiting || verdict->is_kept != member->kept.is_linked ||
         (verdict->record != NULL &&
          (verdict->state != member->state || verdict->reason != member->reason ||
           verdict->since_ms != member->since_ms))) {

@@ -136,6 +136,7 @@ struct rf_lease_table {
      * false. */
     uint64_t keep_until_ns;
     bool is_heard;
+    bool is_known; /* the run was heard while this registry was current */
     /* The table's registry has sent a heartbeat within the last 1.5 s. Health checks are
      * distributed only among such registries. */
     bool is_responsive;
@@ -145,6 +146,7 @@ struct rf_lease_table {
     unsigned streams_count;
     bool is_connected;
     bool was_connected;
+    bool is_caught_up; /* the peer has sent all that it had, since it was last not heard */
     uint64_t direct_heartbeat;
     uint64_t direct_ns;
     uint64_t loading_ns;    /* when a part of a snapshot last arrived directly; 0: never */
@@ -271,6 +273,11 @@ struct rf_leases {
      * when they cannot, when the majority is lost, and after this process pauses for 3 s or
      * more. */
     uint64_t alone_ns;
+    /* When this registry last had all the data of a majority of runs that it knew, and whether it
+     * still has. `resumable_waits` has a bit for each wait that is current whenever it has. */
+    uint64_t synchronized_ns;
+    bool is_synchronized;
+    uint64_t resumable_waits;
     /* The remaining warm-up time after a restart. Until it reaches 0, this registry may not know
      * all groups yet. */
     uint64_t incomplete_ns;

@@ -372,6 +372,7 @@ static int receive_status(struct rf_leases *leases, int stream, const RfPeer__St
     leases->allows_leases |= status->allows_leases != 0;
     rf_lease_update(leases);
     if (status->is_caught_up && peer->is_connected && leases->has_majority) {
+        peer->is_caught_up = true;
         const uint64_t majority_ns = rf_earlier(status->majority_ms * RF_MS, RF_WAIT_S_MAX * RF_S);
         leases->majority_ns = majority_ns > leases->majority_ns ? majority_ns : leases->majority_ns;
         if (majority_ns >= RF_WAIT_S_MIN * RF_S) {

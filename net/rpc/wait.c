@@ -81,7 +81,8 @@ static void watch_group(struct rf_rpc *call, const struct rf_service_context *co
     if (call->watch != NULL || start_watch(call, context, name)) {
         const struct rf_group *group = rf_watch_group(call->watch, context->catalog);
         rf_watch_observed(call->watch, group);
-        rf_watch_observed_state(call->watch, rf_watched_state(context->catalog, group));
+        rf_watch_observed_state(call->watch,
+                                rf_watched_state(call->watch->group, context->catalog, group));
         rf_rpc_sleep(call, context, wake_ns);
     }
 }
@@ -150,12 +151,6 @@ static bool parse_wait(struct rf_rpc *call, struct rf_slice wait, uint64_t *ret_
     return true;
 }
 
-static bool is_awaited(const struct rf_catalog *catalog, struct rf_slice name)
-{
-    return name.size > 0 &&
-           rf_service_is_awaited(catalog, rf_catalog_group(catalog, name.data, name.size));
-}
-
 bool rf_rpc_long_poll(struct rf_rpc *call, const struct rf_service_context *context,
                       struct rf_slice name, struct rf_slice since, struct rf_slice wait)
 {
@@ -169,7 +164,7 @@ bool rf_rpc_long_poll(struct rf_rpc *call, const struct rf_service_context *cont
     }
     const uint64_t end_ns = call->request.started_ns + wait_ns;
     if (context->now_ns < end_ns && !context->is_stopping &&
-        (rf_version_is(known, version) || is_awaited(context->catalog, name))) {
+        (rf_version_is(known, version) || rf_service_is_awaited(context->catalog, name))) {
         watch_group(call, context, name, end_ns);
         return false;
     }

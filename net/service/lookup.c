@@ -4,6 +4,9 @@
 #include "core/security/tokens.h"
 
 #define STARTING "this registry is starting"
+#define STARTED_RECENTLY                                                                           \
+    "this registry does not know the group, but it started less than 30 s ago and leases may not " \
+    "have been renewed yet; retry"
 
 const char rf_ring_unbuilt[] =
     "the group's ring is not built yet; retry, and if this persists raise -max-ring-memory";
@@ -23,16 +26,20 @@ static const char *const external_messages[RF_MEMBER_SOURCES_COUNT] = {
     RF_EXTERNAL_SOURCES(MESSAGE)};
 
 /* Why a group, NULL if unknown, has this state. NULL: it is current or alone. */
-static const char *message_of(enum rf_cluster_state state, const struct rf_group *group)
+static const char *message_of(const struct rf_catalog *catalog, enum rf_cluster_state state,
+                              const struct rf_group *group)
 {
     if (RF_LIKELY(state < RF_CLUSTER_STALE) || group == NULL ||
         !rf_source_is_external(group->source)) {
         return messages[state];
     }
-    return rf_group_is_partial(group)
-               ? "the group's ring is too large for this registry; use smaller weights, or raise "
-                 "-max-ring-memory"
-               : external_messages[group->source];
+    if (rf_group_is_partial(group)) {
+        return "the group's ring is too large for this registry; use smaller weights, or raise "
+               "-max-ring-memory";
+    }
+    return rf_freshness_is_away(&catalog->freshness, group->source, rf_slice_text(group->name))
+               ? external_messages[group->source]
+               : messages[state];
 }
 
 /* The message of an external source that is in `state` or a worse one, or NULL. */
@@ -46,9 +53,11 @@ static const char *external_message(const struct rf_catalog *catalog, enum rf_cl
     return NULL;
 }
 
-static struct rf_result answer(enum rf_cluster_state state, const struct rf_group *group)
+static struct rf_result answer(const struct rf_catalog *catalog, enum rf_cluster_state state,
+                               const struct rf_group *group)
 {
-    return (struct rf_result){.state = state, .group = group, .message = message_of(state, group)};
+    return (struct rf_result){
+        .state = state, .group = group, .message = message_of(catalog, state, group)};
 }
 
 static struct rf_result unavailable(enum rf_cluster_state state, const char *message)
@@ -56,11 +65,12 @@ static struct rf_result unavailable(enum rf_cluster_state state, const char *mes
     return (struct rf_result){.code = RF_CODE_UNAVAILABLE, .state = state, .message = message};
 }
 
-static struct rf_result answer_with_ring(enum rf_cluster_state state, const struct rf_group *group)
+static struct rf_result answer_with_ring(const struct rf_catalog *catalog,
+                                         enum rf_cluster_state state, const struct rf_group *group)
 {
     const struct rf_group *found = rf_group_for_lookups(group);
     if (RF_LIKELY(found->ring != NULL)) {
-        return answer(state, found);
+        return answer(catalog, state, found);
     }
     struct rf_result result = unavailable(state, rf_ring_unbuilt);
     result.unbuilt = group;
@@ -73,22 +83,20 @@ static bool can_answer(const struct rf_group *group, enum rf_cluster_state state
            state != RF_CLUSTER_UNAVAILABLE;
 }
 
-struct rf_result rf_service_resolve(const struct rf_catalog *catalog, const struct rf_group *group,
-                                    enum rf_need need)
+struct rf_result rf_service_resolve(const struct rf_catalog *catalog, struct rf_slice name,
+                                    const struct rf_group *group, enum rf_need need)
 {
     const enum rf_cluster_state state = rf_catalog_state(catalog, group);
     if (can_answer(group, state, need)) {
-        return need == RF_NEED_OWNER ? answer_with_ring(state, group) : answer(state, group);
+        return need == RF_NEED_OWNER ? answer_with_ring(catalog, state, group)
+                                     : answer(catalog, state, group);
     }
     if (state >= RF_CLUSTER_STALE) { /* other registries may know the group */
-        return unavailable(state, message_of(state, group));
+        return unavailable(state, message_of(catalog, state, group));
     }
-    if (group == NULL && rf_freshness_external(catalog->freshness) != RF_CLUSTER_CURRENT) {
-        return unavailable(state, external_message(catalog, RF_CLUSTER_STALE));
-    }
-    if (group == NULL && catalog->freshness.may_lack_groups) {
-        return unavailable(state, "this registry does not know the group, but it started less than "
-                                  "30 s ago and leases may not have been renewed yet; retry");
+    if (group == NULL && rf_freshness_may_lack(&catalog->freshness, name)) {
+        const char *away = external_message(catalog, RF_CLUSTER_STALE);
+        return unavailable(state, away != NULL ? away : STARTED_RECENTLY);
     }
     if (catalog->groups_count == 0) { /* the first real catalog lists the registry itself */
         return unavailable(state, STARTING);
@@ -107,7 +115,7 @@ struct rf_result rf_service_find(const struct rf_catalog *catalog, struct rf_sli
         return (struct rf_result){.code = RF_CODE_INVALID_ARGUMENT,
                                   .message = "the group name is empty"};
     }
-    return rf_service_resolve(catalog, rf_catalog_group(catalog, name.data, name.size), need);
+    return rf_service_resolve(catalog, name, rf_catalog_group(catalog, name.data, name.size), need);
 }
 
 void rf_service_await_catalog(const struct rf_service_context *context)
@@ -139,7 +147,7 @@ struct rf_result rf_service_use(const struct rf_service_context *context, struct
             rf_service_request_ring(context, group);
         }
     }
-    return rf_service_resolve(catalog, group, need);
+    return rf_service_resolve(catalog, name, group, need);
 }
 
 struct rf_result rf_service_find_member(const struct rf_catalog *catalog, struct rf_slice group,
@@ -177,7 +185,7 @@ struct rf_result rf_service_list(const struct rf_catalog *catalog)
         return (struct rf_result){.state = RF_CLUSTER_STALE, .message = away};
     }
     return state == RF_CLUSTER_UNAVAILABLE ? unavailable(state, messages[state])
-                                           : answer(state, NULL);
+                                           : answer(catalog, state, NULL);
 }
 
 /* The least text of a pattern that is greater than `name`; absent if there is none. */

@@ -57,8 +57,8 @@ struct rf_result rf_service_find(const struct rf_catalog *catalog, struct rf_sli
                                  enum rf_need need);
 
 /* Like rf_service_find, for a caller that has resolved the name itself. NULL: no match. */
-struct rf_result rf_service_resolve(const struct rf_catalog *catalog, const struct rf_group *group,
-                                    enum rf_need need);
+struct rf_result rf_service_resolve(const struct rf_catalog *catalog, struct rf_slice name,
+                                    const struct rf_group *group, enum rf_need need);
 
 /*
  * Has the worker serve the present connection again after the next publication. Call it before a
@@ -79,11 +79,11 @@ struct rf_result rf_service_use(const struct rf_service_context *context, struct
 struct rf_result rf_service_find_member(const struct rf_catalog *catalog, struct rf_slice group,
                                         struct rf_slice id, const struct rf_member **ret_member);
 
-/* Whether a watch or long poll of this group, NULL if unknown, should wait for it to appear. */
-static inline bool rf_service_is_awaited(const struct rf_catalog *catalog,
-                                         const struct rf_group *group)
+/* Whether a long poll of the group with this name should wait for it to appear. */
+static inline bool rf_service_is_awaited(const struct rf_catalog *catalog, struct rf_slice name)
 {
-    return group == NULL && rf_freshness_may_lack_groups(catalog->freshness) &&
+    return name.size > 0 && rf_catalog_group(catalog, name.data, name.size) == NULL &&
+           rf_freshness_may_lack(&catalog->freshness, name) &&
            rf_catalog_state(catalog, NULL) < RF_CLUSTER_STALE;
 }
 
@@ -92,17 +92,6 @@ static inline bool rf_service_is_awaited(const struct rf_catalog *catalog,
  * there are none. Returns why the registry must not say so yet, a static string; otherwise NULL.
  */
 const char *rf_service_warm_up_reason(const struct rf_catalog *catalog);
-
-/*
- * Whether a result in this state is stale because the registry itself is, so that another registry
- * probably knows better. A client that cannot read the mark, such as a proxy, is then refused. It
- * is false while only the group's source is away, which all registries have in common.
- */
-static inline bool rf_service_is_cut_off(const struct rf_catalog *catalog,
-                                         enum rf_cluster_state state)
-{
-    return state == RF_CLUSTER_STALE && rf_catalog_state(catalog, NULL) == RF_CLUSTER_STALE;
-}
 
 /* Decides whether `catalog->groups` may be served. */
 struct rf_result rf_service_list(const struct rf_catalog *catalog);

@@ -235,11 +235,13 @@ uint64_t rf_watched_version(const struct rf_catalog *catalog, struct rf_slice na
     return group == NULL ? 0 : group->version;
 }
 
-enum rf_cluster_state rf_watched_state(const struct rf_catalog *catalog,
+enum rf_cluster_state rf_watched_state(const struct rf_watched *watched,
+                                       const struct rf_catalog *catalog,
                                        const struct rf_group *group)
 {
     const enum rf_cluster_state state = rf_catalog_state(catalog, group);
-    const bool may_exist = group == NULL && (rf_freshness_may_lack_groups(catalog->freshness) ||
+    const struct rf_slice name = rf_slice(watched->name, watched->name_size);
+    const bool may_exist = group == NULL && (rf_freshness_may_lack(&catalog->freshness, name) ||
                                              catalog->groups_count == 0);
     return may_exist && state < RF_CLUSTER_STALE ? RF_CLUSTER_STALE : state;
 }
@@ -250,8 +252,8 @@ static void check_group(struct rf_watches *watches, const struct rf_catalog *cat
 {
     const uint64_t version =
         rf_watched_version(catalog, rf_slice(watched->name, watched->name_size));
-    const enum rf_cluster_state state =
-        rf_watched_state(catalog, rf_catalog_group(catalog, watched->name, watched->name_size));
+    const enum rf_cluster_state state = rf_watched_state(
+        watched, catalog, rf_catalog_group(catalog, watched->name, watched->name_size));
     const bool is_changed = version != watched->version || state != watched->state;
     watched->version = version;
     watched->state = state;

@@ -174,7 +174,8 @@ void rf_watch_observed(const struct rf_watch *watch, const struct rf_group *grou
 void rf_watch_observed_state(const struct rf_watch *watch, enum rf_cluster_state state);
 
 /* The state whose changes wake a watch. A group that is unknown (NULL), but may exist, is stale. */
-enum rf_cluster_state rf_watched_state(const struct rf_catalog *catalog,
+enum rf_cluster_state rf_watched_state(const struct rf_watched *watched,
+                                       const struct rf_catalog *catalog,
                                        const struct rf_group *group);
 
 /* Records that a due watch was sent a page of `group`. `is_more`: further pages follow when that

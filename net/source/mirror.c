@@ -70,6 +70,8 @@ struct confirmation {
     bool is_restored;
     int64_t at_ns; /* rf_clock_ns; negative for a restored time from before the machine booted */
     uint64_t version;
+    /* When each namespace becomes stale; 0 until it is first confirmed. */
+    uint64_t namespace_stale_ns[RF_MIRROR_NAMESPACES_MAX];
 };
 
 struct rf_mirror {
@@ -250,11 +252,12 @@ void rf_mirror_keep(struct rf_mirror *mirror, const char *group)
     unlock(mirror);
 }
 
-void rf_mirror_end_list(struct rf_mirror *mirror)
+/* Needs the lock. `namespace` NULL stands for all groups. */
+static void remove_unlisted(struct rf_mirror *mirror, const char *namespace)
 {
-    lock(mirror);
     RF_MAP_EACH(entry, &mirror->entries, struct entry) {
-        if (entry->list_number != mirror->list_number && !is_empty(entry->group)) {
+        if (entry->list_number != mirror->list_number && !is_empty(entry->group) &&
+            rf_is_in_namespace(rf_slice_text(entry->group->name), namespace)) {
             const struct rf_source_group *empty = rf_group_copy(
                 &(struct rf_source_group){.name = entry->group->name}, mirror->config.source);
             /* If memory is short, the group is not removed until the next call. */
@@ -263,6 +266,23 @@ void rf_mirror_end_list(struct rf_mirror *mirror)
             }
         }
     }
+}
+
+void rf_mirror_end_list(struct rf_mirror *mirror)
+{
+    lock(mirror);
+    remove_unlisted(mirror, NULL);
+    unlock(mirror);
+    wake(mirror->source.fd);
+}
+
+void rf_mirror_confirm_namespace(struct rf_mirror *mirror, size_t index, uint64_t at_ns)
+{
+    lock(mirror);
+    if (mirror->confirmed.namespace_stale_ns[index] == 0) {
+        remove_unlisted(mirror, mirror->config.namespaces[index]);
+    }
+    mirror->confirmed.namespace_stale_ns[index] = at_ns + mirror->config.stale_after_ms * RF_MS;
     unlock(mirror);
     wake(mirror->source.fd);
 }
@@ -272,8 +292,10 @@ void rf_mirror_confirm(struct rf_mirror *mirror, uint64_t at_ns, uint64_t versio
     lock(mirror);
     struct confirmation *confirmed = &mirror->confirmed;
     if (!confirmed->is_set || confirmed->is_restored || (int64_t)at_ns >= confirmed->at_ns) {
-        *confirmed =
-            (struct confirmation){.is_set = true, .at_ns = (int64_t)at_ns, .version = version};
+        confirmed->is_set = true;
+        confirmed->is_restored = false;
+        confirmed->at_ns = (int64_t)at_ns;
+        confirmed->version = version;
     }
     mirror->status.error[0] = '\0';
     mirror->failures_count = 0;
@@ -414,9 +436,17 @@ static struct rf_freshness freshness(const struct rf_source *source)
 {
     const struct rf_mirror *mirror = mirror_of(source);
     struct rf_freshness result = rf_freshness_of(RF_CLUSTER_CURRENT);
-    result.external[source->external] = !mirror->reported.is_set ? RF_CLUSTER_UNAVAILABLE
-                                        : rf_clock_ns() < stale_at_ns(mirror) ? RF_CLUSTER_CURRENT
-                                                                              : RF_CLUSTER_STALE;
+    const uint64_t now_ns = rf_clock_ns();
+    uint64_t stale = 0;
+    for (size_t i = 0; i < mirror->config.namespaces_count; i++) {
+        stale |= (uint64_t)(now_ns >= mirror->reported.namespace_stale_ns[i]) << i;
+    }
+    result.namespaces[source->external] = mirror->config.namespaces;
+    result.stale_namespaces[source->external] = stale;
+    if (stale != 0 || now_ns >= stale_at_ns(mirror)) {
+        result.external[source->external] =
+            mirror->reported.is_set ? RF_CLUSTER_STALE : RF_CLUSTER_UNAVAILABLE;
+    }
     return result;
 }
 

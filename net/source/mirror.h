@@ -18,6 +18,8 @@
 #include "core/base/log.h"
 #include "core/reconcile/source.h"
 
+enum { RF_MIRROR_NAMESPACES_MAX = 64 };
+
 struct rf_mirror_config {
     enum rf_member_source source; /* must be an external source */
     /* The groups become stale this long after the time last passed to rf_mirror_confirm. */
@@ -26,6 +28,9 @@ struct rf_mirror_config {
      * that were saved with a different `scope` are not restored. The string is borrowed during
      * rf_mirror_new. */
     const char *scope;
+    /* Optional: see rf_mirror_confirm_namespace. The names must outlive all catalogs. */
+    const char *const *namespaces;
+    size_t namespaces_count;
     int data_dir_fd; /* borrowed; -1: nothing is saved */
     struct rf_log log;
 };
@@ -74,6 +79,10 @@ void rf_mirror_end_list(struct rf_mirror *mirror);
  * disk.
  */
 void rf_mirror_confirm(struct rf_mirror *mirror, uint64_t at_ns, uint64_t version);
+
+/* Declares the same for the groups of one namespace (rf_is_in_namespace), whose state depends on
+ * this call alone. The first call also acts as rf_mirror_end_list for these groups. */
+void rf_mirror_confirm_namespace(struct rf_mirror *mirror, size_t index, uint64_t at_ns);
 
 /*
  * Records why the server cannot be used. `text` should include the remedy; it appears in the log

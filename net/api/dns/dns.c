@@ -78,8 +78,9 @@ static struct outcome answer_group(const struct rf_dns_context *context,
         return (struct outcome){RF_DNS_REFUSED, not_granted};
     }
     const bool has_key = name->key[0] != '\0';
-    const struct rf_result result =
-        rf_service_resolve(catalog, group, has_key ? RF_NEED_OWNER : RF_NEED_IN_RING);
+    /* A label stands for many group names, so it does not tell the namespace. */
+    const struct rf_result result = rf_service_resolve(catalog, rf_slice_text(""), group,
+                                                       has_key ? RF_NEED_OWNER : RF_NEED_IN_RING);
     if (result.unbuilt != NULL) {
         rf_group_request(result.unbuilt);
     } else if (has_key && result.group != NULL) {

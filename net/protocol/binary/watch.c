@@ -106,7 +106,8 @@ enum rf_protocol_status rf_binary_notify(struct rf_peer *peer,
     *ret_result = (struct rf_protocol_result){
         .deadline_ns = rf_binary_leases_deadline_ns(peer, context->now_ns)};
     /* The client keeps its copy, so a stream is never ended as unavailable. */
-    const enum rf_cluster_state state = rf_watched_state(context->catalog, group);
+    const enum rf_cluster_state state =
+        rf_watched_state(binary->watch.group, context->catalog, group);
     const enum rf_wire_status status = rf_binary_status_of(rf_mark_of(state));
     rf_watch_observed_state(&binary->watch, state);
     if (status != binary->status) {

@@ -3,7 +3,7 @@
  * source.c - the driver for members from the EndpointSlices of Kubernetes.
  *
  * One thread sends the requests of a reflector for each namespace, and reports to a mirror. The
- * source is as fresh as its least fresh namespace, but each one is updated independently.
+ * source is as fresh as its least fresh namespace, but a group depends only on its own.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -31,6 +31,8 @@ enum {
     STATUS_OK = 200,
 };
 
+static_assert((int)RF_KUBERNETES_NAMESPACES_MAX <= RF_MIRROR_NAMESPACES_MAX, "each has a state");
+
 struct transfer {
     struct rf_reflector *reflector;
     enum rf_reflector_channel channel;
@@ -44,8 +46,10 @@ struct rf_kubernetes_source {
     CURLM *multi;
     struct rf_loop loop; /* it is woken only to stop */
 
+    uint64_t started_ns;
+
     /* As reported to the mirror. */
-    bool has_listed;
+    uint64_t namespace_confirmed_ns[RF_KUBERNETES_NAMESPACES_MAX];
     uint64_t confirmed_ns;
     struct rf_error failure;
 
@@ -187,24 +191,28 @@ static void skip_object(struct rf_kubernetes_context *context, const char *objec
     rf_mirror_skip(mirror_of(context), object, reason);
 }
 
-/* Restored groups stay until every namespace has been listed. Returns whether it has confirmed. */
+/* The source as a whole is first confirmed, which makes the registry ready, when one namespace has
+ * been listed and each other one has been listed or has failed. Returns whether it has confirmed.
+ */
 static bool report_freshness(struct rf_kubernetes_source *source)
 {
     uint64_t confirmed_ns = UINT64_MAX;
     uint64_t version = 0;
+    bool has_listed = false;
+    bool is_pending = false;
     for (size_t i = 0; i < source->count; i++) {
         const struct rf_reflector_status status = rf_reflector_status(source->reflectors[i]);
-        if (!status.has_listed) {
-            return false;
+        if (status.has_listed && status.confirmed_ns != source->namespace_confirmed_ns[i]) {
+            source->namespace_confirmed_ns[i] = status.confirmed_ns;
+            rf_mirror_confirm_namespace(source->mirror, i, status.confirmed_ns);
         }
-        confirmed_ns = rf_earlier(confirmed_ns, status.confirmed_ns);
+        has_listed |= status.has_listed;
+        is_pending |= !status.has_listed && status.failure == NULL;
+        confirmed_ns =
+            rf_earlier(confirmed_ns, status.has_listed ? status.confirmed_ns : source->started_ns);
         version = status.version > version ? status.version : version;
     }
-    if (!source->has_listed) {
-        source->has_listed = true;
-        rf_mirror_end_list(source->mirror);
-    }
-    if (confirmed_ns == source->confirmed_ns) {
+    if (!has_listed || is_pending || confirmed_ns == source->confirmed_ns) {
         return false;
     }
     source->confirmed_ns = confirmed_ns;
@@ -265,6 +273,8 @@ static int open_mirror(struct rf_kubernetes_source *source, int data_dir_fd,
     const struct rf_mirror_config config = {.source = RF_MEMBER_KUBERNETES,
                                             .stale_after_ms = STALE_AFTER_MS,
                                             .scope = scope,
+                                            .namespaces = options->namespaces,
+                                            .namespaces_count = source->count,
                                             .data_dir_fd = data_dir_fd,
                                             .log = *log};
     return rf_mirror_new(&config, &source->mirror, err);
@@ -296,6 +306,7 @@ static int open_source(const struct rf_driver_config *config, struct rf_external
                                                      .put = put_group,
                                                      .skip = skip_object};
     source->options = options;
+    source->started_ns = rf_clock_ns();
     source->count = reflectors_count(options);
     int code = rf_curl_load(err);
     code = code < 0 ? code : open_mirror(source, config->data_dir_fd, &config->log, err);

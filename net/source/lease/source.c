@@ -106,6 +106,7 @@ static void copy_member(void *context, const struct rf_lease_view *view)
         member.reason = view->reason;
         member.since_ms = view->since_ms;
         member.is_unhealthy = view->is_unhealthy;
+        member.is_kept = view->is_kept;
         member.failure = view->failure;
         member.output = view->output;
     }

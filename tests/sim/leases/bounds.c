@@ -53,6 +53,16 @@ static bool shares_deleted_address(const struct world *world, const struct proce
     return false;
 }
 
+/* After a restart, a single registry awaits only the instances in its snapshot. */
+static bool is_not_awaited(const struct world *world, const struct registry *registry,
+                           const struct process *process)
+{
+    const uint64_t restored = registry->restored[process->member];
+    return registry->status.size == 1 && registry->status.freshness.current_s < TTL_MS / 1000 &&
+           !was_confirmed(process, registry->started_ms, world->now_ms) &&
+           (restored == 0 || (process->instance != 0 && process->instance != restored));
+}
+
 static void judge_process(const struct oracle *oracle, const struct world *world,
                           const struct registry *registry, const struct process *process,
                           bool is_true[BOUNDS_COUNT])
@@ -70,7 +80,7 @@ static void judge_process(const struct oracle *oracle, const struct world *world
     if (shares_deleted_address(world, process)) {
         return;
     }
-    if (registry->is_group_unknown) {
+    if (registry->is_group_unknown || is_not_awaited(world, registry, process)) {
         return;
     }
     const bool is_promised = was_confirmed(process, now_ms - TTL_MS, now_ms - SILENCE_MS);

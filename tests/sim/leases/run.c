@@ -9,6 +9,7 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/list.h"
+#include "core/catalog/catalog.h"
 #include "tests/sim/leases/bounds.h"
 
 enum {
@@ -195,11 +196,13 @@ static void start(struct run *run, int slot, bool has_file, bool is_renamed)
                                         .member.is_unhealthy = saved->is_waiting,
                                         .member.failure = RF_FAILURE_NEVER_PASSED,
                                         .member.ttl_s = member < MEMBERS_MAX ? TTL_MS / 1000 : 0};
+        registry->restored[member] = saved->instance;
         RF_ASSERT(!saved->is_running || rf_leases_restore(registry->leases, &fields) == 0);
     }
     memset(registry->ring, 0, sizeof(registry->ring));
     memset(run->others[slot], 0, sizeof(run->others[slot]));
     registry->others_count = 0;
+    registry->started_ms = world->now_ms;
     registry->wakes_ms = 0;
     registry->checks_count = 0;
     registry->has_exchanged = false;
@@ -240,7 +243,8 @@ static void follow_view(struct run *run, int slot)
             continue;
         }
         struct entry *entry = &registry->ring[view.id[0] - 'a'];
-        *entry = (struct entry){.is_running = is_running, .is_unhealthy = view.is_unhealthy};
+        *entry = (struct entry){
+            .is_running = is_running, .is_kept = view.is_kept, .is_unhealthy = view.is_unhealthy};
         if (is_running) {
             entry->instance = view.lease->member.instance;
             entry->is_waiting = view.failure == RF_FAILURE_NEVER_PASSED;
@@ -249,14 +253,17 @@ static void follow_view(struct run *run, int slot)
         }
     }
     uint32_t ttl_s = 0;
+    bool has_kept = false;
     for (int member = 0; member < MEMBERS_MAX; member++) {
-        registry->ring[member].is_kept =
-            rf_leases_find(registry->leases, "web", ids[member], &view) && view.is_kept;
+        has_kept |= registry->ring[member].is_kept;
         ttl_s = registry->ring[member].is_running ? TTL_MS / 1000 : ttl_s;
     }
     registry->status = rf_leases_status(registry->leases);
     /* A start cannot wait for a TTL that it has not seen, but it does not deny the group. */
-    registry->state = rf_freshness_state(registry->status.freshness, rf_freshness_wait_s(ttl_s));
+    const uint8_t wait_s = rf_freshness_wait_s(ttl_s);
+    registry->state = rf_catalog_state(
+        &(struct rf_catalog){.freshness = registry->status.freshness},
+        &(struct rf_group){.wait_s = wait_s, .resumed_wait_s = has_kept ? wait_s : 0});
     registry->is_group_unknown = ttl_s == 0 && registry->status.freshness.may_lack_groups;
 }
 

@@ -70,7 +70,8 @@ struct registry {
     struct rf_leases *leases; /* NULL: not running */
     char name[16];
     uint64_t run;
-    int wakes_ms;
+    int started_ms, wakes_ms;
+    uint64_t restored[MEMBERS_MAX + 1]; /* the instances in its snapshot; 0: none */
     bool has_exchanged;
     struct check {
         uint64_t instance;

@@ -192,8 +192,47 @@ def test_a_failing_namespace_empties_nothing_and_delays_no_other(cluster, server
             registry = registry.again()
         fresh = cluster.registry(*server.options, "-kubernetes-namespaces", "shop,default")
         fresh.await_alive("web-2", group=WEB)
-        assert match(fresh, "web.shop")[0] == 503 and not is_ready(fresh)
+        until(lambda: is_ready(fresh) and match(fresh) == match(registry) == (200, False), "the other namespace is current")
+        assert match(fresh, "web.shop")[0] == 503 and match(registry, "web.shop") == (200, True)
+        registry.stop()
+        server.put(endpoint_slice("web"), "DELETED")
+        registry = registry.again()
+        until(lambda: match(fresh)[0] == match(registry)[0] == 404, "a deleted group is not found, even if it was saved")
     until(lambda: match(fresh, "web.shop") == match(registry, "web.shop") == (200, False))
+
+
+@pytest.mark.full
+def test_one_namespace_stops_all(cluster, server):
+    """A namespace that was current loses its Role."""
+    server.put(endpoint_slice("web", "shop-0", namespace="shop"))
+    registry = start(cluster, server, "-kubernetes-namespaces", "shop,default")
+    until(lambda: match(registry, "web.shop") == (200, False))
+    with server.answering(403, "shop"):
+        until(lambda: match(registry, "web.shop") == (200, True) and match(registry) == (200, False), seconds=30 + TIMEOUT_S)
+
+
+def test_drained_pod_gets_keys(cluster, server):
+    """Drain marks come from the other registries, so a registry without them must not call the group current."""
+    registry, peer = cluster.registries(2, *server.options)
+    until(lambda: registry.info()["cluster_size"] == 2 and match(registry) == (200, False))
+    with peer.paused():
+        until(lambda: registry.request("GET", f"/v1/match/{WEB}/key").getheader("regfast-stale") == "alone")
+        server.put(endpoint_slice("web", "web-1"))
+        registry.await_alive("web-1", group=WEB)
+    until(lambda: registry.request("GET", f"/v1/match/{WEB}/key").getheader("regfast-stale") is None)
+
+
+@pytest.mark.parametrize("pods", [["new-0"], []], ids=["replaced", "deleted"])
+def test_watch_refuses_new_pods(cluster, server, pods):
+    """All pods change while a watch of the library has no registry."""
+    registry = start(cluster, server)
+    watch = cluster.start(cluster.build.regfast, "-s", registry.addr, "watch", WEB, "-json")
+    until(lambda: '"present"' in watch.output())
+    registry.kill()
+    server.put(endpoint_slice("web", *pods))
+    registry.again()
+    until(lambda: '"removed"' in watch.output() or '"refused"' in watch.output())
+    assert '"refused"' not in watch.output()
 
 
 def test_the_token_is_read_for_each_request(cluster):

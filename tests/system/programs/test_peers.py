@@ -199,6 +199,7 @@ def test_a_registry_that_loses_its_name_does_not_lower_the_size(cluster):
 def test_a_lookup_that_waited_during_a_pause_is_marked_stale(cluster, engine):
     registry = cluster.registry("-allow-leases")
     put(registry)
+    put(registry, "b", ttl=3)  # it lapses in the pause
     connections = [cluster.enter(registry.connect()) for _ in range(8)]
     with registry.paused():
         for connection in connections:

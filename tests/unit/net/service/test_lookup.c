@@ -96,9 +96,9 @@ static void each_group_waits_for_the_longest_ttl_of_its_running_members(void **s
 static void a_registry_that_does_not_list_itself_yet_denies_no_group(void **state)
 {
     (void)state;
-    assert_string_equal(
-        describe(rf_service_resolve(&(struct rf_catalog){0}, NULL, RF_NEED_MEMBERS)),
-        "unavailable");
+    assert_string_equal(describe(rf_service_resolve(&(struct rf_catalog){0}, rf_slice_text("web"),
+                                                    NULL, RF_NEED_MEMBERS)),
+                        "unavailable");
 }
 
 int main(void)
