@@ -1,10 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "core/base/log.h"
 
-#include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
-#include <string.h>
 
 #include "core/base/clock.h"
 #include "core/base/text.h"

@@ -8,7 +8,6 @@
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
-#include "core/base/text.h"
 #include "core/catalog/digest.h"
 #include "core/catalog/private.h"
 #include "core/catalog/totals.h"

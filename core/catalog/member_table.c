@@ -473,20 +473,6 @@ int rf_member_table_put(struct rf_member_table *table, const struct rf_member *m
     return rf_member_table_put_from(table, 0, member, err);
 }
 
-int rf_member_table_set_state(struct rf_member_table *table, const char *group, const char *id,
-                              enum rf_member_state state, struct rf_error *err)
-{
-    struct rf_member_table_entry *entry = find_entry(table, group, id);
-    if (entry == NULL) {
-        return 0;
-    }
-    struct rf_member member = member_as_put(entry);
-    member.state = state;
-    member.in_panic = member.in_panic && rf_member_state_is_active(state);
-    const int code = rf_member_check(&member, err); /* a draining member has no weight */
-    return code != 0 ? code : set_member(table, entry, &member, err);
-}
-
 bool rf_member_table_put_drain(struct rf_member_table *table, const struct rf_drain *drain)
 {
     table->has_built = true;

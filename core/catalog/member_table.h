@@ -41,14 +41,6 @@ RF_NODISCARD int rf_member_table_check_put(const struct rf_member_table *table,
                                            const struct rf_member *member, struct rf_error *err);
 
 /*
- * Changes a member's state. Returns 1 if it changed, or 0 if it did not or the member is unknown.
- * Errors: as for a put.
- */
-RF_NODISCARD int rf_member_table_set_state(struct rf_member_table *table, const char *group,
-                                           const char *id, enum rf_member_state state,
-                                           struct rf_error *err);
-
-/*
  * Updates the panic mode of each changed group, which keeps unhealthy active members in the ring:
  * all of them if none is healthy, and those with RF_FAILURE_TIMEOUT if the share of healthy ones is
  * below the panic threshold. Members with RF_FAILURE_NEVER_PASSED are neither counted nor kept.

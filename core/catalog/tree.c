@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "core/base/assert.h"
+#include "core/base/search.h"
 
 enum {
     FANOUT = 32,     /* a node of about 512 bytes */
@@ -42,14 +43,7 @@ static const void *first_of(const struct rf_tree *node, size_t at)
 static size_t count_up_to(const struct rf_tree *node, struct rf_slice key)
 {
     size_t low = 0;
-    for (size_t high = node->count; low < high;) {
-        const size_t middle = low + (high - low) / 2;
-        if (compare(key, first_of(node, middle)) >= 0) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
+    RF_LOWER_BOUND(low, node->count, i, compare(key, first_of(node, i)) >= 0);
     return low;
 }
 

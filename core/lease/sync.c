@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "core/base/search.h"
 #include "core/base/text.h"
 #include "core/catalog/lease_request.h"
 #include "core/lease/codec.h"
@@ -116,15 +117,7 @@ static struct rf_lease_table *next_table(const struct rf_leases *leases, int str
 static size_t log_position(const struct rf_lease_table *table, uint64_t version)
 {
     size_t low = 0;
-    size_t high = table->log_count;
-    while (low < high) {
-        const size_t middle = low + (high - low) / 2;
-        if (table->log[middle].version <= version) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
+    RF_LOWER_BOUND(low, table->log_count, i, table->log[i].version <= version);
     return low;
 }
 

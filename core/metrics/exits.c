@@ -4,18 +4,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/search.h"
+
 size_t rf_exits_position(const struct rf_exits *exits, const char *group)
 {
     size_t low = 0;
-    size_t high = exits->count;
-    while (low < high) {
-        const size_t middle = low + (high - low) / 2;
-        if (strcmp(exits->groups[middle].group, group) < 0) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
+    RF_LOWER_BOUND(low, exits->count, i, strcmp(exits->groups[i].group, group) < 0);
     return low;
 }
 

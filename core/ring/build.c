@@ -7,7 +7,6 @@
  * sector is then sorted and written. The partitioned points are kept in the ring's own lines, so a
  * build needs little extra memory.
  */
-#include <errno.h>
 #include <stdlib.h>
 
 #include "core/ring/line.h"

@@ -33,8 +33,8 @@ static inline uint64_t rf_placement_spec_hash_inline(struct rf_placement_spec sp
     return rf_placement_spec_hash(spec, key, key_size);
 }
 
-/* rf_ring_prefetch. */
-static inline void rf_ring_prefetch_inline(const struct rf_ring *ring, uint64_t hash)
+/* Prefetches the line for `hash`. */
+static inline void rf_ring_prefetch(const struct rf_ring *ring, uint64_t hash)
 {
     uint16_t residue;
     __builtin_prefetch(rf_ring_hot_line(ring, hash, &residue));

@@ -7,10 +7,8 @@
  * selected by a well-predicted branch on a field of the ring, which is cheaper than an indirect
  * call.
  */
-#include <errno.h>
-#include <string.h>
 
-#include "core/ring/search.h"
+#include "core/ring/inline.h"
 
 #if RF_RING_HAS_X86
 #include <immintrin.h>
@@ -68,12 +66,6 @@ AVX2 static inline unsigned rf_ring_before_avx2(const struct rf_ring_line *line,
     }
 
 /* ---- public ---- */
-
-inline void rf_ring_prefetch(const struct rf_ring *ring, uint64_t hash)
-{
-    uint16_t residue;
-    __builtin_prefetch(rf_ring_hot_line(ring, hash, &residue));
-}
 
 DEFINE_FORM(scalar, )
 #if RF_RING_HAS_X86

@@ -11,7 +11,6 @@
 
 #include "core/ring/line.h"
 #include "core/ring/points.h"
-#include "core/value/member.h"
 
 enum {
     WALK_FIRST = 16,       /* points per member; with equal weights, 1024 of 1024 take 8 each */

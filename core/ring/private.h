@@ -5,6 +5,7 @@
 #ifndef RF_CORE_RING_PRIVATE_H
 #define RF_CORE_RING_PRIVATE_H
 
+#include <errno.h>
 #include <stdalign.h>
 #include <stddef.h>
 #include <stdint.h>

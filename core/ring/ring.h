@@ -97,9 +97,6 @@ uint16_t rf_ring_owner(const struct rf_ring *ring, uint64_t hash);
 void rf_ring_owner_batch(const struct rf_ring *ring, const uint64_t *hashes, size_t count,
                          uint16_t *ret_slots);
 
-/* Prefetches the line for `hash`. */
-void rf_ring_prefetch(const struct rf_ring *ring, uint64_t hash);
-
 /*
  * Finds the first `count` distinct members at or after `hash`, starting with the owner. Returns
  * `count`, or the number of members if that is smaller.

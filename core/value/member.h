@@ -157,7 +157,7 @@ enum {
                     .max = RF_LEASE_INSTANCE_MAX)
 /* clang-format on */
 
-enum { RF_FIELDS_MAX = 32 }; /* rows of rf_member_fields or rf_lease_fields */
+enum { RF_FIELDS_MAX = 40 }; /* rows of rf_member_fields or rf_lease_fields */
 
 extern const struct rf_field rf_member_fields[];
 extern const char *const rf_member_state_names[RF_MEMBER_STATES_COUNT];

@@ -5,45 +5,49 @@
 #include "core/wire/wire.h"
 
 enum {
-    MATCH_MANY_HEAD_SIZE = 2, /* after the group: the count */
-    OWNERS_HEAD_SIZE = 2,
+    COUNT_SIZE = 2,       /* after the group, in MATCH_MANY and OWNERS */
     WATCH_TAIL_SIZE = 16, /* after the group: instance, version */
 };
 
 /* ---- decoding of requests ---- */
 
-static int check_count(unsigned count, unsigned count_max, const char *what, struct rf_error *err)
+/* Decodes a group, a count of `what` and the remaining bytes, which it returns as `key`. */
+static int decode_counted(const uint8_t *payload, size_t size, unsigned count_max, const char *what,
+                          struct rf_wire_owners_request *ret, struct rf_error *err)
 {
+    struct rf_wire_match_request head;
+    const int code = rf_wire_match_request_decode(payload, size, &head, err);
+    if (code < 0) {
+        return code;
+    }
+    if (head.key.size < COUNT_SIZE) {
+        return rf_error_set(err, RF_EMALFORMED, "no count of %s", what);
+    }
+    const uint16_t count = rf_load_le16(head.key.data);
     if (count == 0) {
         return rf_error_set(err, RF_EMALFORMED, "0 %s: allowed 1..%u", what, count_max);
     }
     if (count > count_max) {
         return rf_error_set(err, RF_ELIMIT, "%u %s: allowed 1..%u", count, what, count_max);
     }
+    ret->group = head.group;
+    ret->key = rf_slice(head.key.data + COUNT_SIZE, head.key.size - COUNT_SIZE);
+    ret->count = count;
     return 0;
 }
 
 int rf_wire_match_many_head_decode(const uint8_t *payload, size_t size,
                                    struct rf_wire_match_many_request *ret, struct rf_error *err)
 {
-    struct rf_wire_match_request head;
-    int code = rf_wire_match_request_decode(payload, size, &head, err);
-    if (code < 0) {
-        return code;
-    }
-    if (head.key.size < MATCH_MANY_HEAD_SIZE) {
-        return rf_error_set(err, RF_EMALFORMED, "no key count");
-    }
-    const uint8_t *at = head.key.data;
-    uint16_t count = rf_load_le16(at);
-    code = check_count(count, RF_WIRE_KEYS_MAX, "keys", err);
+    struct rf_wire_owners_request head = {0};
+    const int code = decode_counted(payload, size, RF_WIRE_KEYS_MAX, "keys", &head, err);
     if (code < 0) {
         return code;
     }
     ret->group = head.group;
-    ret->count = count;
-    ret->keys = (struct rf_wire_cursor){at + MATCH_MANY_HEAD_SIZE, count};
-    ret->keys_end = at + head.key.size;
+    ret->count = head.count;
+    ret->keys = (struct rf_wire_cursor){head.key.data, head.count};
+    ret->keys_end = payload + size;
     return 0;
 }
 
@@ -74,24 +78,7 @@ int rf_wire_match_many_request_decode(const uint8_t *payload, size_t size,
 int rf_wire_owners_request_decode(const uint8_t *payload, size_t size,
                                   struct rf_wire_owners_request *ret, struct rf_error *err)
 {
-    struct rf_wire_match_request head;
-    int code = rf_wire_match_request_decode(payload, size, &head, err);
-    if (code < 0) {
-        return code;
-    }
-    if (head.key.size < OWNERS_HEAD_SIZE) {
-        return rf_error_set(err, RF_EMALFORMED, "no count of owners");
-    }
-    const uint8_t *at = head.key.data;
-    uint16_t count = rf_load_le16(at);
-    code = check_count(count, RF_WIRE_OWNERS_MAX, "owners", err);
-    if (code < 0) {
-        return code;
-    }
-    ret->group = head.group;
-    ret->key = rf_slice(at + OWNERS_HEAD_SIZE, head.key.size - OWNERS_HEAD_SIZE);
-    ret->count = count;
-    return 0;
+    return decode_counted(payload, size, RF_WIRE_OWNERS_MAX, "owners", ret, err);
 }
 
 /* Decodes a pagination cursor, which must end the payload. */
@@ -221,7 +208,7 @@ size_t rf_wire_match_many_request_encode(uint8_t *out, size_t out_size, uint32_t
 {
     assert_group(group);
     RF_ASSERT(keys_count >= 1 && keys_count <= RF_WIRE_KEYS_MAX);
-    size_t payload_size = 1 + group.size + MATCH_MANY_HEAD_SIZE;
+    size_t payload_size = 1 + group.size + COUNT_SIZE;
     for (size_t i = 0; i < keys_count; i++) {
         if (keys[i].size > UINT16_MAX) {
             return 0;
@@ -235,7 +222,7 @@ size_t rf_wire_match_many_request_encode(uint8_t *out, size_t out_size, uint32_t
     }
     at = put_name(at, group);
     rf_store_le16(at, (uint16_t)keys_count);
-    at += MATCH_MANY_HEAD_SIZE;
+    at += COUNT_SIZE;
     for (size_t i = 0; i < keys_count; i++) {
         rf_store_le16(at, (uint16_t)keys[i].size);
         at = put(at + 2, keys[i]);
@@ -252,13 +239,13 @@ size_t rf_wire_owners_request_encode(uint8_t *out, size_t out_size, uint32_t req
         return 0;
     }
     uint8_t *at = begin(out, out_size, RF_WIRE_REQUEST_SIZE_MAX, RF_WIRE_OWNERS, request_id,
-                        1 + group.size + OWNERS_HEAD_SIZE + key.size);
+                        1 + group.size + COUNT_SIZE + key.size);
     if (at == NULL) {
         return 0;
     }
     at = put_name(at, group);
     rf_store_le16(at, (uint16_t)count);
-    at = put(at + OWNERS_HEAD_SIZE, key);
+    at = put(at + COUNT_SIZE, key);
     return (size_t)(at - out);
 }
 

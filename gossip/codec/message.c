@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "gossip/codec/message.h"
 
-#include <errno.h>
 #include <stddef.h>
 
 #include "core/base/assert.h"

@@ -4,7 +4,6 @@
 #include <errno.h>
 
 #include "core/base/assert.h"
-#include "core/value/address.h"
 
 /* ---- writing ---- */
 

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "gossip/disk/snapshot.h"
 
-#include <errno.h>
 #include <string.h>
 
 #include "core/base/assert.h"

@@ -9,7 +9,6 @@
 #include <string.h>
 
 #include "core/base/assert.h"
-#include "core/value/base64.h"
 #include "gossip/envelope/keyring_private.h"
 
 int rf_keyring_new(struct rf_keyring **ret_keyring, struct rf_error *err)

@@ -9,7 +9,6 @@
 #include <string.h>
 
 #include "core/base/assert.h"
-#include "core/base/clock.h"
 #include "core/base/text.h"
 #include "gossip/base/settings.h"
 #include "gossip/swim/private.h"

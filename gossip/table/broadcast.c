@@ -7,6 +7,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/grow.h"
+#include "core/base/search.h"
 
 struct rf_broadcast {
     struct rf_name_link link; /* must be first; indexed only if the name is not empty */
@@ -57,15 +58,7 @@ static int compare(const struct rf_broadcast *a, const struct rf_broadcast *b)
 static size_t position(const struct rf_broadcast_queue *queue, size_t low,
                        const struct rf_broadcast *wanted)
 {
-    size_t high = queue->count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (compare(queue->items[middle], wanted) < 0) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
+    RF_LOWER_BOUND(low, queue->count, i, compare(queue->items[i], wanted) < 0);
     return low;
 }
 

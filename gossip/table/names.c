@@ -2,8 +2,6 @@
  */
 #include "gossip/table/names.h"
 
-#include <string.h>
-
 #include <xxhash.h>
 
 #include "core/base/assert.h"

@@ -96,28 +96,16 @@ const struct rf_member *rf_api_member_with_share(struct rf_rpc *call,
     return earlier;
 }
 
-bool rf_api_get_flag(const struct rf_request *request, const char *name, bool *ret_is_set)
+bool rf_api_get_flag(const struct rf_request *request, const char *name, const char *word,
+                     bool *ret_is_set)
 {
     const struct rf_slice value = rf_request_query(request, name);
-    *ret_is_set = rf_scan_is(value, "true");
+    *ret_is_set = rf_scan_is(value, word);
     if (*ret_is_set || value.size == 0 || rf_scan_is(value, "false")) {
         return true;
     }
-    rf_rpc_fail(request->call, RF_CODE_INVALID_ARGUMENT, "%s %s: expected true or false", name,
-                RF_SCAN_QUOTED(value));
-    return false;
-}
-
-bool rf_api_get_keyword(const struct rf_request *request, const char *name, const char *keyword,
-                        bool *ret_is_set)
-{
-    const struct rf_slice value = rf_request_query(request, name);
-    *ret_is_set = rf_scan_is(value, keyword);
-    if (*ret_is_set || value.size == 0) {
-        return true;
-    }
-    rf_rpc_fail(request->call, RF_CODE_INVALID_ARGUMENT, "%s %s: expected %s", name,
-                RF_SCAN_QUOTED(value), keyword);
+    rf_rpc_fail(request->call, RF_CODE_INVALID_ARGUMENT, "%s %s: expected %s or false", name,
+                RF_SCAN_QUOTED(value), word);
     return false;
 }
 
@@ -152,7 +140,7 @@ bool rf_api_get_filter(const struct rf_request *request, char buffer[RF_META_TEX
     if (code < 0) {
         rf_rpc_fail_error(request->call, &err);
     }
-    return code == 0 && rf_api_get_flag(request, "all", &ret_filter->wants_all);
+    return code == 0 && rf_api_get_flag(request, "all", "true", &ret_filter->wants_all);
 }
 
 void rf_api_set_version(struct rf_rpc *call, const struct rf_group *group)

@@ -46,12 +46,9 @@ static inline bool rf_api_has_shares(const struct rf_group *group)
     return group->ring != NULL || group->in_ring_count == 0;
 }
 
-/* Reads a query parameter that is `true`, `false` or absent. */
-bool rf_api_get_flag(const struct rf_request *request, const char *name, bool *ret_is_set);
-
-/* The same for a query parameter that is either absent or has the value `keyword`. */
-bool rf_api_get_keyword(const struct rf_request *request, const char *name, const char *keyword,
-                        bool *ret_is_set);
+/* Reads a query parameter that is `word`, "false" or absent. False: the call has failed. */
+bool rf_api_get_flag(const struct rf_request *request, const char *name, const char *word,
+                     bool *ret_is_set);
 
 /* Reads the query parameters `state`, `meta` and `all`. The filter borrows `buffer`. */
 bool rf_api_get_filter(const struct rf_request *request, char buffer[RF_META_TEXT_SIZE],

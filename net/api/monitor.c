@@ -10,7 +10,6 @@
 #include "core/base/text.h"
 #include "core/value/meta.h"
 #include "net/api/find.h"
-#include "net/rpc/access.h"
 #include "net/rpc/wait.h"
 #include "net/service/status.h"
 #include "net/service/work.h"
@@ -23,7 +22,7 @@ void rf_monitor_live(const struct rf_request *request)
 void rf_monitor_ready(const struct rf_request *request)
 {
     bool needs_current;
-    if (!rf_api_get_keyword(request, "require", "current", &needs_current)) {
+    if (!rf_api_get_flag(request, "require", "current", &needs_current)) {
         return;
     }
     const char *reason = rf_service_unready_reason(request->context);
@@ -429,7 +428,7 @@ void rf_monitor_metrics(const struct rf_request *request)
     struct rf_rpc *call = request->call;
     const struct rf_service_context *context = request->context;
     bool wants_shares;
-    if (!rf_api_get_flag(request, "shares", &wants_shares) ||
+    if (!rf_api_get_flag(request, "shares", "true", &wants_shares) ||
         (wants_shares && !build_rings(call, context))) {
         return;
     }

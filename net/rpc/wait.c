@@ -219,7 +219,7 @@ const struct rf_body *rf_rpc_follow(struct rf_rpc *call, const struct rf_service
     }
     /* If the group has vanished, heartbeats would confirm the members that the client has. */
     const bool has_members = cursor->has_sent && cursor->version.number != 0;
-    if (!has_members && is_awaited(context->catalog, name)) {
+    if (!has_members && rf_service_is_awaited(context->catalog, name)) {
         watch_group(call, context, name, context->now_ns + RF_STREAM_POLL_MS * RF_MS);
         return NULL;
     }

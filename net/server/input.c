@@ -4,7 +4,6 @@
 #include <sys/socket.h>
 
 #include "core/base/assert.h"
-#include "core/base/clock.h"
 #include "core/value/address.h"
 #include "net/protocol/detect.h"
 #include "net/protocol/gossip/gossip.h"

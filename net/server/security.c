@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/server/security.h"
 
-#include <errno.h>
 #include <stdlib.h>
 
 #include "core/base/alloc.h"

@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "core/base/assert.h"
-#include "core/ring/ring.h"
 #include "net/service/status.h"
 
 /* 20 texts and 30 numbers, with names of at most 32 bytes, besides the counters. */

@@ -11,8 +11,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "core/base/assert.h"
-
 enum {
     BACKLOG = 16,
     LOCK_TRIES_MAX = 100, /* a try fails only if another process unlinks the lock just then */

@@ -9,7 +9,6 @@
 
 #include "client/calls/register.h"
 #include "client/connection/credentials.h"
-#include "core/value/address.h"
 #include "core/value/entries.h"
 #include "core/value/member.h"
 #include "core/value/meta.h"

@@ -8,12 +8,9 @@
 #include <unistd.h>
 
 #include "core/base/alloc.h"
-#include "core/base/assert.h"
-#include "core/base/clock.h"
 #include "core/base/text.h"
 #include "core/value/entries.h"
 #include "core/value/member.h"
-#include "gossip/base/key.h"
 #include "tools/common/options.h"
 
 enum {

@@ -10,7 +10,6 @@
 #include <stdlib.h>
 
 #include "core/base/assert.h"
-#include "core/base/clock.h"
 #include "gossip/serf/private.h"
 
 /* ---- restoring ---- */

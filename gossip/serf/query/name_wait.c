@@ -13,7 +13,6 @@
  * until those pings stop.
  */
 #include "core/base/assert.h"
-#include "core/value/member.h"
 #include "gossip/serf/private.h"
 
 enum {

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "core/base/assert.h"
+#include "core/base/search.h"
 #include "gossip/swim/private.h"
 
 static struct rf_swim_relay *relay_at(const struct rf_swim *swim, size_t position)
@@ -21,15 +22,8 @@ static struct rf_swim_relay *relay_find(const struct rf_swim *swim, uint32_t seq
     }
     uint32_t oldest = relay_at(swim, 0)->seq_no;
     size_t low = 0;
-    size_t high = swim->relays_count;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (relay_at(swim, middle)->seq_no - oldest < seq_no - oldest) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
+    RF_LOWER_BOUND(low, swim->relays_count, i,
+                   relay_at(swim, i)->seq_no - oldest < seq_no - oldest);
     struct rf_swim_relay *relay = low < swim->relays_count ? relay_at(swim, low) : NULL;
     return relay != NULL && relay->seq_no == seq_no && relay->is_open ? relay : NULL;
 }

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "core/base/search.h"
 #include "core/value/bytes.h"
 #include "net/service/authorize.h"
 
@@ -151,21 +152,6 @@ static char next_byte(char c, char wanted)
     return (char)next;
 }
 
-/* The index of the first group from `low` on whose name is not below `key`. */
-static size_t seek(const struct rf_catalog *catalog, size_t low, const char *key)
-{
-    size_t high = catalog->groups_count;
-    while (low < high) {
-        const size_t middle = low + (high - low) / 2;
-        if (strcmp(rf_catalog_group_at(catalog, middle)->name, key) < 0) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low;
-}
-
 /* Only the first `same` bytes of the name at `index` fit `label`. Skips to the next that may. */
 static size_t skip(const struct rf_catalog *catalog, size_t index, const char *label, size_t same)
 {
@@ -176,7 +162,10 @@ static size_t skip(const struct rf_catalog *catalog, size_t index, const char *l
             char key[RF_DNS_LABEL_SIZE_MAX + 1] = {0};
             memcpy(key, name, at);
             key[at] = next;
-            return seek(catalog, index + 1, key);
+            size_t low = index + 1;
+            RF_LOWER_BOUND(low, catalog->groups_count, i,
+                           strcmp(rf_catalog_group_at(catalog, i)->name, key) < 0);
+            return low;
         }
     }
     return catalog->groups_count;

@@ -244,7 +244,7 @@ void rf_v1_route(const struct rf_request *request)
     bool allows_stale;
     if (read_key(request, &memory, &key, &err) < 0) {
         rf_rpc_fail_error(call, &err);
-    } else if (rf_api_get_keyword(request, "allow", "stale", &allows_stale)) {
+    } else if (rf_api_get_flag(request, "allow", "stale", &allows_stale)) {
         group = find_group(request, allows_stale);
     }
     if (group != NULL) {

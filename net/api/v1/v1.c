@@ -183,7 +183,7 @@ static const struct rf_member *owner_of(const struct rf_request *request,
 /* Reads the parameter `next_owner`. False: the call has failed. */
 static bool read_next_owner(const struct rf_request *request, bool *ret_is_wanted)
 {
-    if (!rf_api_get_flag(request, "next_owner", ret_is_wanted)) {
+    if (!rf_api_get_flag(request, "next_owner", "true", ret_is_wanted)) {
         return false;
     }
     if (*ret_is_wanted && rf_request_query(request, "without").size > 0) {
@@ -462,8 +462,8 @@ void rf_v1_group(const struct rf_request *request)
     bool wants_shares;
     bool wants_delta;
     if (!rf_api_get_filter(request, meta, &filter) ||
-        !rf_api_get_flag(request, "shares", &wants_shares) ||
-        !rf_api_get_flag(request, "delta", &wants_delta)) {
+        !rf_api_get_flag(request, "shares", "true", &wants_shares) ||
+        !rf_api_get_flag(request, "delta", "true", &wants_delta)) {
         return;
     }
     const bool wants_events =
@@ -497,7 +497,7 @@ void rf_v1_member(const struct rf_request *request)
 {
     struct rf_rpc *call = request->call;
     bool wants_shares;
-    if (!rf_api_get_flag(request, "shares", &wants_shares)) {
+    if (!rf_api_get_flag(request, "shares", "true", &wants_shares)) {
         return;
     }
     const struct rf_group *group = rf_api_get_group(request, RF_NEED_MEMBERS);

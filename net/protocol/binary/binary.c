@@ -2,7 +2,6 @@
 #include "net/protocol/binary/binary.h"
 
 #include <errno.h>
-#include <string.h>
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
@@ -137,7 +136,7 @@ __attribute__((noinline, flatten)) static void parse_matches(const struct rf_gro
             break;
         }
         const uint64_t hash = hash_key(&group->spec, key, key_size);
-        rf_ring_prefetch_inline(ring, hash);
+        rf_ring_prefetch(ring, hash);
         matches->hashes[count] = hash;
         matches->frames[count] = at;
         at = key + key_size;

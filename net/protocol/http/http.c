@@ -5,7 +5,6 @@
 #include <stdlib.h>
 
 #include "core/base/assert.h"
-#include "core/base/clock.h"
 #include "net/api/api.h"
 #include "net/base/scan.h"
 #include "net/rpc/access.h"

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/service/encode/encoder.h"
 
-#include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>

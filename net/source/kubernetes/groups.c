@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "core/base/clock.h"
-#include "core/base/text.h"
 
 struct rf_kubernetes_group {
     struct rf_map_key key;

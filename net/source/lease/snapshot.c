@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "core/base/clock.h"
+#include "core/base/search.h"
 #include "core/catalog/catalog.h"
 #include "core/lease/codec.h"
 
@@ -77,21 +78,6 @@ static RfPeer__Record encode_member(const struct rf_catalog *catalog, const stru
     return record;
 }
 
-/* Returns the index of the first group whose name is equal to `name` or sorts after it. */
-static size_t find_group(const struct rf_catalog *catalog, const char *name)
-{
-    size_t low = 0;
-    for (size_t high = catalog->groups_count; low < high;) {
-        const size_t middle = low + (high - low) / 2;
-        if (strcmp(rf_catalog_group_at(catalog, middle)->name, name) < 0) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low;
-}
-
 /* Encodes the group's running members that come after `position`. Returns true if it finishes the
  * group. Once `out` holds at least `size_max` bytes, it updates `position` and returns false. */
 static bool encode_group(const struct rf_catalog *catalog, const struct rf_group *group,
@@ -123,8 +109,10 @@ static bool encode_step(struct rf_reader *reader, struct position *position,
     const size_t size_max = out->size + STEP_SIZE;
     const struct rf_catalog *catalog = rf_catalog_of(rf_reader_enter(reader));
     bool has_room = true;
-    for (size_t i = find_group(catalog, position->group); has_room && i < catalog->groups_count;
-         i++) {
+    size_t first = 0;
+    RF_LOWER_BOUND(first, catalog->groups_count, i,
+                   strcmp(rf_catalog_group_at(catalog, i)->name, position->group) < 0);
+    for (size_t i = first; has_room && i < catalog->groups_count; i++) {
         const struct rf_group *group = rf_catalog_group_at(catalog, i);
         has_room = strcmp(group->name, RF_REGISTRY_GROUP) == 0 ||
                    rf_source_is_external(group->source) ||

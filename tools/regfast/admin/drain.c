@@ -3,7 +3,6 @@
  * drain.c - regfast drain and undrain.
  */
 #include <errno.h>
-#include <string.h>
 
 #include "core/base/text.h"
 #include "tools/regfast/query/api.h"

@@ -2,7 +2,6 @@
  *
  * force_leave.c - regfast force-leave: marks a failed member as left, or removes it.
  */
-#include <string.h>
 
 #include "tools/common/table.h"
 #include "tools/regfast/program.h"

@@ -5,7 +5,6 @@
  * Gossip ports are judged by what the registries report about one another. A probe from here would
  * test the wrong path: firewalls rightly keep an operator's host away from those ports.
  */
-#include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>

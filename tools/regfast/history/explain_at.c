@@ -6,7 +6,6 @@
  * the registry has recorded must match, so a history with holes never gives a wrong owner.
  */
 #include <errno.h>
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -2,7 +2,6 @@
  *
  * history.c - regfast history lists the changes of a group.
  */
-#include <errno.h>
 #include <string.h>
 
 #include "tools/common/terminal.h"

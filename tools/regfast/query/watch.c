@@ -16,7 +16,6 @@
 
 #include "client/replica/member_list.h"
 #include "core/base/clock.h"
-#include "core/base/text.h"
 #include "tools/common/table.h"
 #include "tools/common/terminal.h"
 #include "tools/regfast/program.h"

@@ -297,8 +297,10 @@ static void change_something(struct rf_random *random, struct server *server)
                                          : all_states < 4                  ? RF_MEMBER_FAILED
                                          : rf_random_below(random, 2) == 0 ? RF_MEMBER_LEFT
                                                                            : RF_MEMBER_FAILED;
-            const int code = rf_member_table_set_state(server->table, "web", id, state, NULL);
-            assert_true(code >= 0 || code == -EINVAL); /* who drains has no weight to fail with */
+            struct rf_member member;
+            if (rf_member_table_find(server->table, "web", id, &member)) {
+                put(server, i, member.weight, state);
+            }
         }
         break;
     case 3: /* more than a group remembers */

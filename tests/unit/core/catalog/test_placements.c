@@ -232,13 +232,20 @@ static void most_living_members_decide_and_then_the_smaller_name(void **state)
     assert_vote("v1", 1);
     assert_int_equal(put("d", "ketama:md5", 0), 1);
     assert_vote("ketama", 2);
-    assert_int_equal(rf_member_table_set_state(table, "web", "b", RF_MEMBER_DRAINING, NULL), 1);
+    struct rf_member b = {.id = "b",
+                          .group = "web",
+                          .addr = "b",
+                          .weight = 10,
+                          .placement = "ketama",
+                          .state = RF_MEMBER_DRAINING};
+    assert_int_equal(rf_member_table_put(table, &b, NULL), 1);
     struct rf_member unhealthy;
     assert_true(rf_member_table_find(table, "web", "d", &unhealthy));
     unhealthy.is_unhealthy = true;
     assert_int_equal(rf_member_table_put(table, &unhealthy, NULL), 1);
     assert_vote("ketama", 2);
-    assert_int_equal(rf_member_table_set_state(table, "web", "b", RF_MEMBER_FAILED, NULL), 1);
+    b.state = RF_MEMBER_FAILED;
+    assert_int_equal(rf_member_table_put(table, &b, NULL), 1);
     assert_vote("v1", 1);
     assert_int_equal(put("a", "v9", 0), -EINVAL);
 }

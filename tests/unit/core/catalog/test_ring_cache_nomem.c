@@ -313,7 +313,9 @@ static void an_old_job_does_not_bring_back_members(void **state)
     rf_group_request(group_of("web"));
     (void)update();
     struct rf_ring_job *job = rf_ring_job_take(table, now_ns);
-    assert_int_equal(rf_member_table_set_state(table, "web", "a", RF_MEMBER_LEFT, NULL), 1);
+    const struct rf_member left = {
+        .id = "a", .group = "web", .addr = "h:1", .weight = 100, .state = RF_MEMBER_LEFT};
+    assert_int_equal(rf_member_table_put(table, &left, NULL), 1);
     (void)update(); /* lookups are told that there is no owner */
     put("web", "b", 100);
     (void)update();

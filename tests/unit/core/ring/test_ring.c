@@ -12,6 +12,7 @@
 
 #include <cmocka.h>
 
+#include "core/ring/inline.h"
 #include "core/value/member.h"
 #include "tests/support/ring_change.h"
 #include "tests/support/ring_reference.h"

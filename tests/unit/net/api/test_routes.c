@@ -446,7 +446,7 @@ static void metrics_have_a_histogram_and_at_most_1000_groups(void **state)
 static void shares_are_what_keys_find(void **state)
 {
     (void)state;
-    assert_int_equal(rf_member_table_set_state(table, "web", "web-1", RF_MEMBER_FAILED, NULL), 1);
+    sample_put(table, "web", "web-1", "h:1", 10, RF_MEMBER_FAILED);
     join("web", "web-0");
     const struct rf_group *web = rf_catalog_group(context.catalog, "web", 3);
     float found[4] = {0};
