@@ -17,36 +17,6 @@ static_assert(offsetof(struct rf_group_block, group) == 0, "rf_group_block_of ca
 static_assert(offsetof(struct rf_group, name) == 0 && offsetof(struct rf_member, id) == 0,
               "the keys of trees");
 
-const char *rf_cluster_state_name(enum rf_cluster_state cluster_state)
-{
-    static const char *const names[] = {"current", "alone", "stale", "unavailable"};
-    return names[cluster_state];
-}
-
-bool rf_is_in_namespace(struct rf_slice group, const char *namespace)
-{
-    if (namespace == NULL) {
-        return true;
-    }
-    const size_t size = strlen(namespace);
-    return group.size > size && group.data[group.size - size - 1] == '.' &&
-           memcmp(group.data + group.size - size, namespace, size) == 0;
-}
-
-bool rf_freshness_is_away(const struct rf_freshness *freshness, enum rf_member_source source,
-                          struct rf_slice group)
-{
-    if (freshness->namespaces[source] == NULL || group.size == 0) {
-        return freshness->external[source] != RF_CLUSTER_CURRENT;
-    }
-    for (uint64_t bits = freshness->stale_namespaces[source]; bits != 0; bits &= bits - 1) {
-        if (rf_is_in_namespace(group, freshness->namespaces[source][__builtin_ctzll(bits)])) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* ---- records ---- */
 
 struct rf_record *rf_record_new(const struct rf_member *member, struct rf_placement_spec spec)
