@@ -1,6 +1,9 @@
 # SPDX-License-Identifier: MIT
 """Three registries and 100 members under random faults. An oracle checks the bounds of docs/guarantees.md.
 
+The registries have tokens and skewed clocks. Further members go through scenarios with checks, drains and successors.
+Gossiping and leased members share a group, unless the leases are in etcd.
+
 Each observation has a time before and a time after it, and a verdict uses the one that favors the registry. It also
 discounts the time for which the test itself was stalled. The seed fixes the faults, but not their exact timing.
 
@@ -15,23 +18,28 @@ import itertools
 import json
 import math
 import random
+import re
 import signal
 import socket
 import struct
 import threading
+from pathlib import Path
 from time import monotonic as now
 from time import sleep, time
 
 import pytest
-from harness import until
+from harness import shifted_clock, until
 
-pytestmark = [pytest.mark.unsanitized, pytest.mark.realtime]
+pytestmark = [pytest.mark.unsanitized, pytest.mark.realtime, pytest.mark.both_backends]
 
 TTL = 9
 MEMBERS = {"gossiping": 30, "holding": 10, "renewing": 60}  # `regfast register`, the same with -lease, and plain PUTs
 PORT, GOSSIP_PORT = 9800, 7370
 OPEN_PORT, CLOSED_PORT = 80, 81  # of a member's address: the crash of a holding member shows only at a closed one
-SHARED_FAULTS = ("drop", "reject", "one_way", "crash", "pause", "restart", "restart_all", "restart_all_apart")
+SHARED_FAULTS = ("drop", "reject", "one_way", "crash", "pause", "restart", "restart_all", "restart_all_apart", "revoke")
+SCENARIOS = ("check", "handover", "move", "drain")
+CLOCKS = ("+0", "+30", "-20")  # of the registries, in seconds
+INTRUDER = "10.66.0.1:80"  # the address that a token writes before it is revoked
 MEMBER_FAULTS = [*itertools.product(MEMBERS, ("crash", "pause", "delete")), ("holding", "replace"), ("renewing", "replace")]
 BOUNDS = {
     "missing": 3,  # after a 200, at a current registry
@@ -40,12 +48,27 @@ BOUNDS = {
     "disagreeing": 1,  # registries that are not stale, about a leased member, while nothing separates them
     "failing over": TTL,  # a holding member is missing at a current registry after the last fault
     "gossiping": 60,  # after the last fault, until all list exactly the running members
+    "frozen": TTL + 3,  # a stopped holding member is listed at a current registry
+    # Steps of the scenarios, at current registries after the last fault:
+    "draining": 3,
+    "failing": 10,
+    "passing": TTL + 3,  # the member may have to register again first
+    "handing over": TTL + 3,
+    "moving": TTL,
+    "revoking": 3,
+    "returning": TTL,  # after an undrain or a revocation
+    "unready": 0,  # an instance has keys before its first passed check, at any time and in any state
 }
+# A registry needs 5 s to notice that etcd is away, and a change waits up to 1 s for its seal. After a fault, it needs up
+# to 7 s to find etcd again, and only then can members renew.
+ETCD_BOUNDS = BOUNDS | dict.fromkeys(("missing", "spreading", "disagreeing", "draining", "revoking"), 6) | {
+    name: BOUNDS[name] + 7 for name in ("failing over", "failing", "passing", "handing over", "moving", "returning")}
 
-View = collections.namedtuple("View", "state members")  # members: {id: instance}
+View = collections.namedtuple("View", "state members addrs token")  # of those in the ring: {id: instance}, {id: addr}
 Sample = collections.namedtuple("Sample", "before after views")  # views: {registry: View}
 Write = collections.namedtuple("Write", "before after status registry")  # status None: no answer
 Span = collections.namedtuple("Span", "kind begin end")
+Step = collections.namedtuple("Step", "bound name addrs begin end")  # the member must have one of `addrs`; None: no keys
 
 
 def request(host, registry, method, path, body=None, timeout=1.4):
@@ -64,47 +87,61 @@ def request(host, registry, method, path, body=None, timeout=1.4):
             return None
 
 
-def view_of(registry, group):
+def view_of(registry, group, is_gossiping=False):
+    """Either the gossiping members of a group or the leased ones."""
     response = request(registry.host, registry, "GET", f"/v1/groups/{group}")
     if response is None:
         return None
     assert response.status in (200, 404, 503), response.json
     state = {None: "current", "alone": "alone", "1": "stale"}[response.getheader("regfast-stale")]
+    members = [member for member in response.json.get("members", [])
+               if member.get("in_ring") and member["id"].startswith("gossiping") == is_gossiping]
     return View("unavailable" if response.status == 503 else state,
-                {member["id"]: int(member.get("instance", 0)) for member in response.json.get("members", [])
-                 if member.get("in_ring")})
+                {member["id"]: int(member.get("instance", 0)) for member in members},
+                {member["id"]: member["addr"] for member in members}, response.json.get("fencing_token"))
+
+
+def listen(host, port):
+    listener = host.socket()
+    listener.bind((host.ip, port))
+    listener.listen(4096)
+    return listener
 
 
 class Member:
-    """One run of a service."""
+    """One run of a service. The kind "staged" is a renewing member of a scenario, which may give it more `fields`."""
 
-    def __init__(self, world, kind, name, host, port):
+    def __init__(self, world, kind, name, host, port, **fields):
         self.world, self.kind, self.name, self.host = world, kind, name, host
         self.addr = f"{host.ip}:{port}"
         self.instance = int(time() * 1000)  # a process chooses its own, which is not smaller
-        self.writes = []
+        self.writes, self.fields, self.process = [], fields, None
+        self.sequence = itertools.count(1) if kind == "staged" or world.member_random.random() < 0.5 else None
         self.started = now()
         self.paused = []  # of Span
         self.ending = self.ended = math.inf  # before its first DELETE or signal, and after its process is gone
         self.is_paused, self.stop, self.deletes = False, threading.Event(), False
-        if kind == "renewing":
+        if kind in ("renewing", "staged"):
             self.task = world.pool.submit(self.renew, world.member_random.randrange(3))
             world.tasks.append(self.task)
             return
         port = PORT if kind == "holding" else GOSSIP_PORT
         seeds = ",".join(f"{host.ip}:{port}" for host in world.member_random.sample(world.registry_hosts, 3))
         lease = ("-lease", "-ttl", f"{TTL}s", "-group", "leased") if kind == "holding" else \
-            ("-bind", f"{host.ip}:0", "-group", "gossiping")
+            ("-bind", f"{host.ip}:0", "-group", world.gossip_group, "-keyring-file", world.secure.keyring)
         self.process = world.cluster.start(world.cluster.build.regfast, "register", *lease, "-id", name, "-addr", self.addr,
-                                           "-registries", seeds, name=name, host=host)
+                                           "-registries", seeds, name=name, host=host,
+                                           env=world.secure.variables() if kind == "holding" else None)
 
     def send(self, first, method, body=None):
         """Tries the registries until one confirms, within half a TTL. Returns the one to start with next time."""
         for index in (first, (first + 1) % 3, (first + 2) % 3):
             before, registry = now(), self.world.registries[index]
+            if body and self.sequence:
+                body["sequence"] = next(self.sequence)
             response = request(self.host, registry, method, f"/v1/groups/leased/members/{self.name}?instance={self.instance}", body)
             status = response and response.status
-            assert status in (None, 200, 202, 409, 503), (self.name, response.json)
+            assert status in (None, 200, 202, 409, 503) or (self.kind, status) == ("staged", 410), (self.name, response.json)
             if body:
                 self.writes.append(Write(before, now(), status, registry))
             if status in (200, 409):
@@ -116,14 +153,14 @@ class Member:
         while not self.stop.wait(max(0.05, due - now())):
             if not self.is_paused:
                 due = now() + TTL / 3
-                index = self.send(index, "PUT", {"addr": self.addr, "ttl": TTL, "instance": self.instance})
+                index = self.send(index, "PUT", {"addr": self.addr, "ttl": TTL, "instance": self.instance, **self.fields})
         if self.deletes:
             self.ending = now()
             self.send(index, "DELETE")
         self.ended = now()
 
     def end(self, cleanly):
-        if self.kind == "renewing":
+        if not self.process:
             self.deletes = cleanly
             self.stop.set()
             self.task.result()
@@ -142,6 +179,122 @@ class Member:
         self.paused.append(Span("pause", begin, now()))
 
 
+class Scenarios:
+    """Each scenario takes a new member through some steps, and records in `steps` what the registries must show."""
+
+    def __init__(self, world, seed):
+        self.world, self.random, self.ports, self.steps = world, random.Random(seed), itertools.count(1000), []
+
+    def repeat(self, scenario):
+        while not self.world.is_calm.is_set():
+            scenario()
+            self.world.counts[f"scenario {scenario.__name__}"] += 1
+
+    @contextlib.contextmanager
+    def member(self, name=None, is_checked=False):
+        """Nothing listens at its address until the caller uses its `listen`."""
+        host, port = self.random.choice(self.world.member_hosts), next(self.ports)
+        member = Member(self.world, "staged", name or f"staged-{port}", host, port, **{"check": "tcp"} if is_checked else {})
+        member.listen = lambda: listen(host, port)
+        self.world.history.append(member)
+        try:
+            yield member
+        finally:
+            member.end(cleanly=True)
+
+    def step(self, bound, member, *addrs, action=lambda: None, seconds=10):
+        """Lasts a random time, and then until all registries are current and agree. Repeats `action` meanwhile."""
+        def is_shown():
+            sample = world.samples[-1]
+            return sample.before > begin and 3 == sum(view.state == "current" and view.addrs.get(member.name) in addrs
+                                                      for view in sample.views.values())
+
+        world, begin = self.world, now()
+        world.note(f"{bound}: {member.name} must have {addrs}")
+        end, disturbed = begin + self.random.uniform(0, seconds), begin
+        while not (is_shown() and (now() > end or world.is_calm.is_set())) and not world.has_ended.wait(0.3):
+            disturbed = max(disturbed, world.spans[-1].end)
+            if world.stalls.since(disturbed) > 60:  # the oracle reports it
+                break
+            action()
+        self.steps.append(Step(bound, member.name, addrs, begin, now()))
+
+    def check(self):
+        with self.member(is_checked=True) as member:
+            self.step("unready", member, None, seconds=4)
+            with member.listen():
+                self.step("passing", member, member.addr)
+            self.step("failing", member, None)
+            with member.listen():
+                self.step("passing", member, member.addr)
+
+    def handover(self):
+        with self.member(is_checked=True) as old, old.listen():
+            self.step("passing", old, old.addr, seconds=0)
+            with self.member(old.name, is_checked=True) as new:
+                self.step("handing over", old, old.addr, seconds=25)
+                self.steps.append(Step("unready", old.name, (old.addr, None), new.started, now()))
+                with new.listen():
+                    self.step("handing over", new, new.addr)
+            self.step("dead", old, old.addr)  # the DELETE of the successor may be lost
+
+    def move(self):
+        """The last write wins, whichever clock has stamped the earlier ones."""
+        with self.member() as member:
+            for _ in range(3):
+                member.addr = f"{member.host.ip}:{next(self.ports)}"
+                self.step("moving", member, member.addr)
+
+    def drain(self):
+        def send(method, body=None):
+            registry = self.random.choice(world.registries)
+            response = request(registry.host, registry, method, f"/v1/groups/leased/members/{member.name}/drain", body)
+            return response and response.status == 200
+
+        def restore():
+            """Marks are lost if all registries restart without their data."""
+            nonlocal restarts
+            if (present := world.full_restarts) != restarts and send("PUT", {"force": True}):
+                restarts = present
+
+        world, restarts = self.world, None
+        with self.member() as member:
+            self.step("returning", member, member.addr, seconds=0)
+            while restarts is None and not world.has_ended.wait(0.3):
+                restore()
+            self.step("draining", member, None, action=restore, seconds=30)
+            # It is repeated, because an undrain loses to a drain that has a later stamp and has not arrived yet.
+            self.step("returning", member, member.addr, action=lambda: send("DELETE"))
+
+    def revoke(self):
+        """A token changes one member, replaces another and deletes a third. All registries run meanwhile."""
+        def reload():
+            for registry in world.registries:
+                registry.reload()
+
+        def write(method, member, instance):
+            body = {"addr": INTRUDER, "ttl": TTL, "instance": instance, "sequence": 1 << 30} if method == "PUT" else None
+            path = f"/v1/groups/leased/members/{member.name}?instance={instance}"
+            until(lambda: self.random.choice(world.registries).request(method, path, body, world.secure.header(token)).status == 200)
+
+        world, token = self.world, f"intruder-{next(self.ports)}"
+        world.secure.add(token, "register:leased")
+        reload()
+        with self.member() as changed, self.member() as replaced, self.member() as deleted:
+            self.step("returning", changed, changed.addr, seconds=0)
+            write("PUT", changed, changed.instance)
+            write("PUT", replaced, replaced.instance + 1)
+            write("DELETE", deleted, deleted.instance)
+            sleep(self.random.uniform(0, 4))
+            world.secure.run("revoke", token)
+            reload()
+            revoked = now()
+            for member in changed, replaced, deleted:
+                self.step("returning", member, member.addr, seconds=0)
+                self.steps.append(Step("revoking", member.name, (member.addr, None), revoked, math.inf))
+        world.counts["revoke"] += 1
+
+
 class World:
     """Causes the faults, and records what happens."""
 
@@ -151,9 +304,14 @@ class World:
         self.registry_hosts = [cluster.host() for _ in range(3)]
         self.member_hosts = [cluster.host() for _ in range(6)]
         for host in self.member_hosts:
-            listener = cluster.enter(host.socket())
-            listener.bind((host.ip, OPEN_PORT))
-            listener.listen(4096)
+            cluster.enter(listen(host, OPEN_PORT))
+        self.etcd = cluster.lease_store and cluster.lease_store_of_hosts
+        self.bounds = ETCD_BOUNDS if self.etcd else BOUNDS
+        self.faults = (*SHARED_FAULTS, "etcd_away") if self.etcd else SHARED_FAULTS
+        self.gossip_group = "gossiping" if self.etcd else "leased"
+        self.secure = cluster.secure()
+        self.secure.add("anonymous", "read:*", "register:*", "operate:*")
+        self.scenarios, self.full_restarts, self.memory = Scenarios(self, seed + 2), 0, []
         self.counts = collections.Counter()
         self.spans, self.samples, self.settled, self.tasks, self.history = [], [], [], [], []
         self.paused = set()  # of registries
@@ -194,6 +352,10 @@ class World:
                 if registry not in self.paused and (view := view_of(registry, "leased")):
                     views[registry] = last[registry] = last[registry] if last.get(registry) == view else view  # saves memory
             self.samples.append(Sample(before, now(), views))
+
+    def note_memory(self):
+        sizes = [int(re.search(r"VmRSS:\s*(\d+)", Path(f"/proc/{registry.pid}/status").read_text())[1]) for registry in self.registries]
+        self.memory.append(f"memory after {now() - self.began:4.0f} s: " + ", ".join(f"{size / 1024:.1f}" for size in sizes) + " MiB")
 
     # ---- members ----
 
@@ -236,9 +398,11 @@ class World:
         self.counts["start with data" if has_data else "start without data"] += 1
         self.note(f"r{index + 1} starts {'with' if has_data else 'without'} data")
         return self.cluster.registry(
-            "-allow-leases", "-insecure-gossip", "-workers", 1, "-addr", f"{host.ip}:{PORT}", "-bind", f"{host.ip}:{GOSSIP_PORT}",
+            *self.secure.options, "-plaintext", "allow", *(("-etcd-prefix", "regfast") if self.etcd else ()),
+            "-workers", 1, "-addr", f"{host.ip}:{PORT}", "-bind", f"{host.ip}:{GOSSIP_PORT}",
             "-registries", ",".join(f"{other.ip}:{GOSSIP_PORT}" for other in self.registry_hosts),
-            *(("-data-dir", self.cluster.dir / f"data-{index}") if has_data else ()), name=f"r{index + 1}", host=host)
+            *(("-data-dir", self.cluster.dir / f"data-{index}") if has_data else ()), name=f"r{index + 1}", host=host,
+            env=shifted_clock(CLOCKS[index]), awaits_etcd=False)
 
     def restart(self, kind, indexes, seconds):
         with self.span(kind, [f"r{index + 1}" for index in indexes]):
@@ -248,6 +412,7 @@ class World:
             sleep(seconds)
             for index in indexes:
                 self.registries[index] = self.start_registry(index, has_data=self.random.random() < 0.5)
+            self.full_restarts += len(indexes) == 3 and not self.etcd
 
     def pause(self, index, seconds):
         registry = self.registries[index]
@@ -258,9 +423,10 @@ class World:
 
     @contextlib.contextmanager
     def cut(self, kind, sides, has_bridges=True):
-        """The registries are on these sides. Each member host is on one of them, or is a bridge that reaches all."""
+        """The registries are on these sides. Each other host is on one of them, or is a bridge that reaches all."""
         side = dict(zip(self.registry_hosts, sides))
-        side |= {host: self.random.choice((*sides, None) if has_bridges else sides) for host in self.member_hosts}
+        others = [*self.member_hosts, *(node.host for node in (self.etcd.nodes if self.etcd else ()))]
+        side |= {host: self.random.choice((*sides, None) if has_bridges else sides) for host in others}
         directions = set(itertools.permutations(set(sides), 2))
         if kind == "one_way":
             directions = {self.random.choice((pair, pair[::-1])) for pair in sorted(directions) if pair[0] < pair[1]}
@@ -274,6 +440,11 @@ class World:
         index, seconds = choose.randrange(3), choose.uniform(1, 14) * scale
         if fault == "pause":
             self.pause(index, seconds)
+        elif fault == "revoke":
+            self.scenarios.revoke()
+        elif fault == "etcd_away":
+            with self.span(fault), self.cluster.partition(self.etcd.nodes[0].host):
+                sleep(seconds)
         elif fault in ("crash", "restart"):
             self.restart(fault, [index], seconds / 2)
         elif fault == "restart_all":
@@ -292,12 +463,13 @@ class World:
         """Waits until all are current and list the gossiping members. Returns the seconds, and the same test for leases."""
         def differences(group, *kinds):
             running = {member.name for kind in kinds for member in self.idle[kind]}
-            views = {registry.id: view_of(registry, group) or View("silent", {}) for registry in self.registries}
+            views = {registry.id: view_of(registry, group, "gossiping" in kinds) or View("silent", {}, {}, None)
+                     for registry in self.registries}
             return {name: (view.state, running ^ set(view.members)) for name, view in views.items()
                     if view.state != "current" or running != set(view.members)}
 
         begin, seconds = now(), 0
-        while (elapsed := self.stalls.since(begin), wrong := differences("gossiping", "gossiping"))[1]:
+        while (elapsed := self.stalls.since(begin), wrong := differences(self.gossip_group, "gossiping"))[1]:
             seconds = elapsed
             assert seconds <= BOUNDS["gossiping"], f"views of gossiping members are still wrong: {wrong}"
             sleep(0.2)
@@ -309,18 +481,22 @@ class World:
         until(self.settle()[1], "all leased members are listed")
         for number in itertools.count():
             self.is_calm.clear()
-            members = self.pool.submit(self.disturb_members)
-            for fault in self.random.sample(SHARED_FAULTS, len(SHARED_FAULTS)):
+            self.note_memory()
+            tasks = [self.pool.submit(self.scenarios.repeat, getattr(self.scenarios, name)) for name in 2 * SCENARIOS]
+            tasks.append(self.pool.submit(self.disturb_members))
+            for fault in self.random.sample(self.faults, len(self.faults)):
                 if number == 0 or now() < self.began + seconds:
                     self.disturb(fault, scale=1 + number % 2)
             self.is_calm.set()
-            members.result()
+            for task in tasks:
+                task.result()
             gossip_seconds, leases_are_right = self.settle()
             self.settled.append(gossip_seconds)
             if now() >= self.began + seconds - 30:
                 break
         sleep(2)
         until(leases_are_right, "exactly the running leased members are listed")
+        self.note_memory()
         self.end()
         for task in self.tasks:
             task.result()
@@ -345,6 +521,8 @@ class Oracle:
                 self.check_holding(member)
         self.check_dead()
         self.check_agreement()
+        self.check_steps()
+        self.check_tokens()
 
     def healed_at(self, sample):
         """The end of the last fault of a registry or the network; infinite during one."""
@@ -353,11 +531,11 @@ class Oracle:
 
     def observe(self, bound, since, sample, what):
         """Something has been wrong from `since` until this sample."""
-        if sample.before - since > min(self.worst[bound][0], BOUNDS[bound]):
+        if sample.before - since > min(self.worst[bound][0], self.world.bounds[bound]):
             seconds = sample.before - since - self.world.stalls.between(since, sample.before)
             text = f"{what}, from {since - self.world.began:.2f} to {sample.before - self.world.began:.2f}"
             self.worst[bound] = max(self.worst[bound], (seconds, text))
-            if seconds > BOUNDS[bound]:
+            if seconds > self.world.bounds[bound]:
                 self.broken[bound, round(since)] = f"{bound} for {seconds:.2f} s: {text}"
 
     def views(self, begin, end):
@@ -379,7 +557,8 @@ class Oracle:
                 what = f"{member.name} at {registry.id} ({view.state}) after {write.status} from {write.registry.id}"
                 if write.status == 200 and view.state == "current":
                     self.observe("missing", write.after, sample, what)
-                if write.registry in sample.views:  # the same process still runs
+                # The same process must still run. With etcd, a registry that is not current keeps its last ring.
+                if write.registry in sample.views and (view.state == "current" or not self.world.etcd):
                     self.observe("spreading", max(write.after, healed), sample, what)
 
     def check_holding(self, member):
@@ -388,14 +567,34 @@ class Oracle:
             if view.state == "current" and member.name not in view.members:
                 resumed = max((span.end for span in member.paused if span.begin <= sample.after), default=member.started)
                 self.observe("failing over", max(healed, resumed), sample, f"{member.name} at {registry.id}")
+        for pause in member.paused:
+            for sample, healed, registry, view in self.views(pause.begin, pause.end):
+                if view.state == "current" and view.members.get(member.name, 0) >= member.instance:
+                    self.observe("frozen", max(healed, pause.begin), sample, f"{member.name} at {registry.id}")
+
+    def check_steps(self):
+        for step in self.world.scenarios.steps:
+            for sample, healed, registry, view in self.views(step.begin, step.end):
+                addr = view.addrs.get(step.name)
+                if addr not in step.addrs and (view.state == "current" or step.bound == "unready"):
+                    since = step.begin if step.bound == "unready" else max(step.begin, healed)
+                    self.observe(step.bound, since, sample, f"{step.name} has {addr} at {registry.id} ({view.state})")
+
+    def check_tokens(self):
+        rings = {}
+        for _, _, _, view in self.views(0, math.inf):
+            if view.token and rings.setdefault(view.token, view.addrs) != view.addrs:
+                self.broken[view.token] = f"the fencing token {view.token} has two rings: {rings[view.token].items() ^ view.addrs.items()}"
+        self.counts["fencing tokens"] = len(rings)
 
     def last_renewal(self, member):
         """The latest time at which a registry can have renewed it."""
         def reached(when):
             # A paused registry reads a request when it resumes, and cannot drop it if the client's close was lost.
+            # A renewal that a registry has passed on to etcd can arrive when any fault ends.
             spans = [span for span in self.world.spans if span.begin <= when <= span.end]
             is_cut = any(span.kind in ("drop", "reject", "one_way") for span in spans)
-            return max([when, *(span.end for span in spans if is_cut and span.kind == "pause")])
+            return max([when, *(span.end for span in spans if self.world.etcd or is_cut and span.kind == "pause")])
 
         if member.kind == "holding" or member.ended == math.inf:
             return reached(member.ended)
@@ -433,13 +632,15 @@ def check(cluster, stalls, settings):
     oracle = Oracle(world)
     print(f"seed {settings.seed}: {seconds:.0f} s, of which {stalls.between(world.began, world.began + seconds):.1f} s stalled")
     print(", ".join(f"{name}: {count}" for name, count in sorted(oracle.counts.items())))
+    print(*world.memory, sep="\n")
     for bound, (worst, what) in oracle.worst.items():
-        print(f"{bound:12} {worst:5.2f} s <= {BOUNDS[bound]:2} s  {what}")
+        print(f"{bound:12} {worst:5.2f} s <= {world.bounds[bound]:2} s  {what}")
     assert not oracle.broken, f"seed {settings.seed}:\n" + "\n".join(oracle.broken.values())
 
     enough = {"current samples": 3 * settings.seconds, "compared samples": settings.seconds / 2, "stale samples": 10,
-              "status 200": 4 * settings.seconds, "status 202": 10, "dead leased members": 10,
-              "start with data": 4, "start without data": 1, **dict.fromkeys(SHARED_FAULTS, 1),
+              "status 200": 4 * settings.seconds, "fencing tokens" if world.etcd else "status 202": 10, "dead leased members": 10,
+              "start with data": 4, "start without data": 1, **dict.fromkeys(world.faults, 1),
+              **{f"scenario {name}": 1 for name in SCENARIOS},
               **{f"{fault} of a {kind} member": 1 for kind, fault in MEMBER_FAULTS}}
     assert not {name: oracle.counts[name] for name in enough if oracle.counts[name] < enough[name]}, "it has seen too little"
 
