@@ -164,7 +164,7 @@ static inline enum rf_cluster_state rf_catalog_state(const struct rf_catalog *ca
         return RF_CLUSTER_STALE;
     }
     if (rf_source_kinds[group->source].has_fencing_tokens) {
-        return RF_CLUSTER_CURRENT;
+        return group->kept_count > 0 ? RF_CLUSTER_STALE : RF_CLUSTER_CURRENT;
     }
     /* The group's drain marks come from the other registries. */
     const enum rf_cluster_state own = rf_freshness_state(*freshness, RF_WAIT_S_MIN);

@@ -167,6 +167,8 @@ static const struct rf_field other_fields[] = {
     FIELD("reason", fields.member.output, TEXT, .uses = DRAIN),
     FIELD("since_ms", fields.member.since_ms, TIME, .uses = MEMBER | DRAIN | CHECK),
     FIELD("token", token, U64, .uses = SEAL),
+    FIELD("leases", leases_count, U32, .uses = SEAL),
+    FIELD("ttl", fields.member.ttl_s, U32, .uses = SEAL),
     {0},
 };
 

@@ -59,6 +59,8 @@ struct group {
     /* The group was present when all keys were last read from etcd, and is still waiting to be
      * published with the keys from that read. */
     bool is_listed;
+    bool is_held; /* nothing is sealed or chosen, because members may still return: see must_hold */
+    bool is_stale; /* `chosen` was held, and has not been replaced yet */
 
     uint64_t highest_token;
     /* The digest in the seal that had `highest_token`. It is valid only if `is_highest_known`. */
@@ -86,6 +88,10 @@ struct rf_etcd_seals {
     bool is_settled;
     size_t departed_count;
     uint64_t sweep_ns;
+    int64_t highest_revision;
+    /* The time and the `highest_revision` of the last rf_etcd_seals_resume. */
+    uint64_t resumed_ns;
+    int64_t resumed_revision;
 };
 
 /* ---- versions ---- */
@@ -152,12 +158,13 @@ static bool is_acceptable(const struct group *group, const struct rf_etcd_value 
 static void choose(struct group *group, const struct version *version, uint64_t token,
                    struct rf_placement_spec placement)
 {
-    group->is_due |= !group->is_chosen || group->token != token ||
+    group->is_due |= !group->is_chosen || group->is_stale || group->token != token ||
                      group->chosen.keys.digest != version->keys.digest;
     set_version(&group->chosen, &version->keys, version->revision);
     group->token = token;
     group->placement = placement;
     group->is_chosen = true;
+    group->is_stale = false;
     group->deadline_ns = 0;
 }
 
@@ -338,6 +345,7 @@ int rf_etcd_seals_update(struct rf_etcd_seals *seals, const struct rf_etcd_group
     if (group == NULL) {
         return -ENOMEM;
     }
+    seals->highest_revision = MAX(seals->highest_revision, revision);
     revise_departed(group, &update->keys);
     set_version(&group->latest, &update->keys, revision);
     const struct rf_etcd_entry *seal = rf_etcd_keys_find(&update->keys, RF_ETCD_SEAL, "");
@@ -473,6 +481,73 @@ static void describe_departed(const struct departed *departed, struct rf_member 
     member->since_ms = departed->since.unix_ms;
 }
 
+/* Whether the key is a lease that has no check, or has ever passed its check. */
+static bool is_ready_lease(const struct rf_etcd_keys *keys, const struct rf_etcd_entry *entry)
+{
+    if (!is_valid(entry) || entry->value->fields.member.ttl_s == 0) {
+        return false;
+    }
+    struct rf_member member = entry->value->fields.member;
+    describe_health(keys, entry->value, &member);
+    return !member.is_unhealthy || member.failure != RF_FAILURE_NEVER_PASSED;
+}
+
+/* Returns a seal that has only the number of ready leases and their longest TTL. */
+static struct rf_etcd_value count_leases(const struct rf_etcd_keys *keys)
+{
+    struct rf_etcd_value seal = {0};
+    RF_TREE_EACH(struct rf_etcd_entry, entry, keys->trees[RF_ETCD_MEMBER]) {
+        if (is_ready_lease(keys, entry)) {
+            seal.leases_count++;
+            seal.fields.member.ttl_s =
+                MAX(seal.fields.member.ttl_s, entry->value->fields.member.ttl_s);
+        }
+    }
+    return seal;
+}
+
+/* Whether the latest keys lack a lease that may have expired only because no registry could renew
+ * it. A lease that is back counts as missing until it has passed its check again. */
+static bool must_hold(const struct rf_etcd_seals *seals, const struct group *group, uint64_t now_ns)
+{
+    const uint64_t elapsed_s = (now_ns - seals->resumed_ns) / RF_S;
+    if (elapsed_s >= RF_WAIT_S_MAX || !is_behind(group)) {
+        return false;
+    }
+    const struct rf_etcd_keys *latest = &group->latest.keys;
+    if (!group->is_chosen) {
+        /* After a start, only the seal tells what the group had. */
+        const struct rf_etcd_value *seal = seal_of(group);
+        return group->is_listed && seal != NULL && elapsed_s < seal->fields.member.ttl_s &&
+               count_leases(latest).leases_count < seal->leases_count;
+    }
+    struct rf_tree_diff diff =
+        rf_tree_compare(group->chosen.keys.trees[RF_ETCD_MEMBER], latest->trees[RF_ETCD_MEMBER]);
+    while (rf_tree_diff_next(&diff)) {
+        const struct rf_etcd_entry *before = diff.before;
+        const struct rf_etcd_entry *after = diff.after;
+        if (!is_ready_lease(&group->chosen.keys, before) || is_ready_lease(latest, after) ||
+            (after != NULL && after->create_revision == before->create_revision)) {
+            continue;
+        }
+        const struct rf_etcd_entry *ended = rf_etcd_keys_find(latest, RF_ETCD_ENDED, before->id);
+        const bool has_expired =
+            ended == NULL ||
+            rf_etcd_tombstone_find(ended->value, before->value->fields.member.instance) == NULL;
+        if (has_expired && before->mod_revision <= seals->resumed_revision &&
+            elapsed_s < before->value->fields.member.ttl_s) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void rf_etcd_seals_resume(struct rf_etcd_seals *seals, uint64_t now_ns)
+{
+    seals->resumed_ns = now_ns;
+    seals->resumed_revision = seals->highest_revision;
+}
+
 /* Lists the members in order of id, so that the reconciler finds a change quickly. */
 static void describe_members(const struct group *group, struct report *report)
 {
@@ -483,7 +558,9 @@ static void describe_members(const struct group *group, struct report *report)
         const struct rf_etcd_entry *entry = both.before;
         const struct departed *departed = both.after;
         if (is_valid(entry)) {
-            describe_health(keys, entry->value, add_member(report, entry->value));
+            struct rf_member *member = add_member(report, entry->value);
+            describe_health(keys, entry->value, member);
+            member->is_kept = group->is_stale;
         } else if (departed != NULL) {
             describe_departed(departed, add_member(report, departed->entry->value));
         }
@@ -535,6 +612,12 @@ static bool publish(struct rf_etcd_seals *seals, struct group *group, struct rf_
  * lists no departed members. Returns the time by which this function must be called again. */
 static uint64_t run_group(struct rf_etcd_seals *seals, struct group *group, struct rf_etcd_time now)
 {
+    group->is_held = must_hold(seals, group, now.ns);
+    if (group->is_held) {
+        group->deadline_ns = 0;
+        group->is_due |= group->is_chosen && !group->is_stale;
+        group->is_stale = group->is_chosen;
+    }
     if (is_behind(group) && group->deadline_ns != 0 && now.ns >= group->deadline_ns) {
         choose(group, &group->latest, 0, next_placement(seals, group));
         clear_candidates(group); /* a late seal must not bring back an older version */
@@ -549,7 +632,7 @@ static uint64_t run_group(struct rf_etcd_seals *seals, struct group *group, stru
         return now.ns + RF_ETCD_SEAL_RETRY_MS * RF_MS;
     }
     group->is_due = false;
-    group->is_listed &= group->chosen.revision == 0 && is_behind(group);
+    group->is_listed &= group->chosen.revision == 0 && is_behind(group) && !group->is_stale;
     if (!is_behind(group) && is_blank(&group->latest.keys) && rf_tree_count(group->departed) == 0 &&
         rf_tree_remove(&seals->groups, NULL, group->name) == 0) {
         set_active(seals, group, false);
@@ -590,7 +673,7 @@ bool rf_etcd_seals_propose(struct rf_etcd_seals *seals, struct rf_etcd_time now,
                            struct rf_etcd_proposal *ret_proposal)
 {
     RF_LIST_EACH(group, &seals->active, struct group, link) {
-        if (now.ns < group->retry_ns || is_sealed(group)) {
+        if (now.ns < group->retry_ns || group->is_held || is_sealed(group)) {
             continue;
         }
         const struct rf_etcd_value *seal = seal_of(group);
@@ -602,10 +685,11 @@ bool rf_etcd_seals_propose(struct rf_etcd_seals *seals, struct rf_etcd_time now,
         *ret_proposal = (struct rf_etcd_proposal){
             .group = group->name,
             .mod_revision = group->seal_revision,
-            .seal = {.token = token,
-                     .digest = group->latest.keys.digest,
-                     .placement = next_placement(seals, group)},
+            .seal = count_leases(&group->latest.keys),
         };
+        ret_proposal->seal.token = token;
+        ret_proposal->seal.digest = group->latest.keys.digest;
+        ret_proposal->seal.placement = next_placement(seals, group);
         add_candidate(group, true);
         group->retry_ns = now.ns + RF_ETCD_SEAL_RETRY_MS * RF_MS;
         /* Move the group to the end of `active`, so that the next calls propose seals for the other
@@ -634,6 +718,6 @@ bool rf_etcd_seals_is_published(const struct rf_etcd_seals *seals, const char *n
                                 int64_t revision)
 {
     const struct group *group = find_group(seals, name);
-    return group == NULL ||
+    return group == NULL || group->is_held ||
            (!group->is_due && (!is_behind(group) || group->chosen.revision >= revision));
 }

@@ -63,6 +63,11 @@ void rf_etcd_seals_begin_list(struct rf_etcd_seals *seals);
 RF_NODISCARD int rf_etcd_seals_update(struct rf_etcd_seals *seals,
                                       const struct rf_etcd_group *group, int64_t revision);
 
+/* Notes that this registry could not renew leases until now. If an older lease expires, or has
+ * expired, its group is "held" until the member is back, for at most its TTL from now: the last
+ * published version stays, marked stale, unless another registry seals a newer one. */
+void rf_etcd_seals_resume(struct rf_etcd_seals *seals, uint64_t now_ns);
+
 /* Publishes each changed group once its seal has arrived or RF_ETCD_SEAL_WAIT_MS has passed.
  * Returns the deadline for the next call. The caller must not call this function while the watch on
  * etcd is down. Otherwise a timeout could change a published group while etcd is unreachable. */
@@ -81,8 +86,8 @@ void rf_etcd_seals_visit(const struct rf_etcd_seals *seals,
 /* Whether every group that was found in the last full read of etcd's keys has been published. */
 bool rf_etcd_seals_is_settled(const struct rf_etcd_seals *seals);
 
-/* Whether the group is published as of `revision` or later. rf_etcd_seals_update must already have
- * been called for that revision. */
+/* Whether the group is published as of `revision` or later, or is held. rf_etcd_seals_update must
+ * already have been called for that revision. */
 bool rf_etcd_seals_is_published(const struct rf_etcd_seals *seals, const char *group,
                                 int64_t revision);
 

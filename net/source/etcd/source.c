@@ -46,6 +46,7 @@ struct rf_etcd_source {
 
     uint64_t sequence;     /* the sequence number of the last rf_mirror_put */
     uint64_t confirmed_ns; /* the time last passed to rf_mirror_confirm */
+    uint64_t stale_at_ns;  /* when the last proof that the store is current runs out */
     size_t seal_calls_count;
     uint64_t seal_pause_ns; /* after a failed seal write, no seal is sent before this time */
     /* Rate-limits warnings about failed seal writes. The limit is reset when the error code differs
@@ -210,6 +211,9 @@ static void send_seal(struct rf_etcd_source *source, const struct rf_etcd_propos
 static uint64_t run_seals(struct rf_etcd_source *source)
 {
     const struct rf_etcd_time now = {rf_clock_ns(), rf_clock_wall_ns() / RF_MS};
+    if (now.ns >= source->stale_at_ns) {
+        rf_etcd_seals_resume(source->seals, now.ns);
+    }
     const uint64_t next_ns = rf_etcd_seals_run(source->seals, now);
     struct rf_etcd_proposal proposal;
     while (now.ns >= source->seal_pause_ns && source->seal_calls_count < SEAL_CALLS_MAX &&
@@ -221,6 +225,7 @@ static uint64_t run_seals(struct rf_etcd_source *source)
      * groups in etcd have been published. Otherwise a group that still waits for its seal would be
      * missing from a current catalog, and lookups would report it as not found. */
     const uint64_t proven_ns = source->follower.proven_ns;
+    source->stale_at_ns = proven_ns + RF_ETCD_STALE_MS * RF_MS;
     if (proven_ns > source->confirmed_ns && rf_etcd_seals_is_settled(source->seals)) {
         source->confirmed_ns = proven_ns;
         rf_mirror_confirm(source->mirror, proven_ns,
