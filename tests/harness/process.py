@@ -72,6 +72,7 @@ def shifted_clock(offset):
     """The `env` of a program whose wall clock is wrong by an offset such as "+30" or "-1h"."""
     library = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None) or pytest.skip("libfaketime is not installed")
     return {"LD_PRELOAD": library, "FAKETIME": offset, "FAKETIME_DONT_FAKE_MONOTONIC": 1,
+            "FAKETIME_FORCE_MONOTONIC_FIX": 0,  # or timed waits on the monotonic clock return at once
             "ASAN_OPTIONS": os.environ.get("ASAN_OPTIONS", "") + ":verify_asan_link_order=0"}
 
 
