@@ -278,20 +278,8 @@ int rf_leases_report_check(struct rf_leases *leases, const struct rf_lease *leas
 
 /* A member in the view. Its pointers are valid until `leases` is next modified. */
 struct rf_lease_view {
-    const char *group;
-    const char *id;
-    /* NULL if the member is no longer listed. If the client gave no weight, `lease->member.weight`
-     * holds the default. */
-    const struct rf_lease *lease;
-    enum rf_member_state state; /* alive, left or failed */
-    enum rf_member_reason reason;
-    uint64_t since_ms;
-    bool is_unhealthy;
-    enum rf_failure failure;
-    const char *output; /* why the check failed or the lease ended; may be NULL */
-    /* The member has no live lease. It stays listed because this registry is stale, and so may have
-     * missed the member's renewals. */
-    bool is_kept;
+    struct rf_member member; /* alive, left or failed; without `lease`, it has only its name */
+    const struct rf_lease *lease; /* NULL if the member is no longer listed */
 };
 
 /* rf_leases_peek_change gets the member with the oldest unreported change, or returns false if

@@ -509,27 +509,25 @@ void rf_lease_keep(struct rf_leases *leases, struct rf_lease_record *record)
 
 static struct rf_lease_view view_of(const struct rf_lease_member *member)
 {
-    struct rf_lease_view view = {.group = member->group->name, .id = member->id};
     if (member->listed == NULL) {
-        return view;
+        return (struct rf_lease_view){.member = {.group = member->group->name, .id = member->id}};
     }
-    view.lease = &member->listed->value.fields;
-    view.state = member->state;
-    view.reason = member->reason;
-    view.since_ms = member->since_ms;
-    view.is_kept = member->kept.is_linked;
+    struct rf_member shown = member->listed->value.fields.member;
+    shown.source = shown.ttl_s != 0 ? RF_MEMBER_LEASE : RF_MEMBER_GOSSIP; /* see rf_leases_restore */
+    shown.state = member->state;
+    shown.reason = member->reason;
+    shown.since_ms = member->since_ms;
+    shown.is_kept = member->kept.is_linked;
     if (is_running(member)) {
-        struct rf_member health = view.lease->member;
-        rf_lease_add_check(&health,
-                           member->failed != NULL ? &member->failed->value.fields.member : NULL,
+        rf_lease_add_check(&shown, member->failed != NULL ? &member->failed->value.fields.member : NULL,
                            member->is_waiting);
-        view.is_unhealthy = health.is_unhealthy;
-        view.failure = health.is_unhealthy ? health.failure : RF_FAILURE_ERROR;
-        view.output = health.output;
-    } else if (member->reason == RF_REASON_EXPIRED && find_tombstone(member->listed) != NULL) {
-        view.output = RF_LEASE_REVOKED_TEXT;
+    } else {
+        const bool is_revoked = shown.reason == RF_REASON_EXPIRED && find_tombstone(member->listed) != NULL;
+        shown.output = is_revoked ? RF_LEASE_REVOKED_TEXT : NULL;
+        shown.is_unhealthy = false;
     }
-    return view;
+    shown.failure = shown.is_unhealthy ? shown.failure : RF_FAILURE_ERROR;
+    return (struct rf_lease_view){shown, &member->listed->value.fields};
 }
 
 bool rf_leases_peek_change(const struct rf_leases *leases, struct rf_lease_view *ret_view)

@@ -96,20 +96,7 @@ static void clear(struct copies *copies)
 static void copy_member(void *context, const struct rf_lease_view *view)
 {
     struct copies *copies = context;
-    struct rf_member member = {.group = view->group, .id = view->id};
-    if (view->lease != NULL) {
-        member = view->lease->member;
-        /* A member with TTL 0 has no lease. It had joined by gossip before this registry restarted,
-         * and was restored from the file registry.snapshot. */
-        member.source = member.ttl_s != 0 ? RF_MEMBER_LEASE : RF_MEMBER_GOSSIP;
-        member.state = view->state;
-        member.reason = view->reason;
-        member.since_ms = view->since_ms;
-        member.is_unhealthy = view->is_unhealthy;
-        member.is_kept = view->is_kept;
-        member.failure = view->failure;
-        member.output = view->output;
-    }
+    struct rf_member member = view->member;
     char *at = RF_GROW(copies->members, copies->count, copies->capacity) &&
                        RF_GROW(copies->blocks, copies->count, copies->blocks_capacity)
                    ? malloc(rf_fields_size(rf_member_fields, &member))

@@ -127,11 +127,6 @@ static struct rf_pending_write *pop(struct rf_list *list)
 
 /* ---- tokens ---- */
 
-static bool stores_lease(const struct rf_lease_request *request)
-{
-    return request->op == RF_LEASE_PUT;
-}
-
 static bool may_write(const struct rf_token *token, enum rf_lease_op op,
                       const struct rf_lease *lease)
 {
@@ -225,7 +220,7 @@ bool rf_lease_writes_conclude(const struct rf_lease_writes *writes,
 {
     log_write(writes, order);
     struct rf_lease_order again = *order;
-    return !stores_lease(&order->request) || authorize(writes, &again) == 0;
+    return order->request.op != RF_LEASE_PUT || authorize(writes, &again) == 0;
 }
 
 struct reload {
@@ -340,15 +335,15 @@ static int execute_lease(struct rf_lease_writes *writes, struct rf_lease_order *
     struct rf_lease_request *request = &order->request;
     struct rf_pending_write *write = order->write;
     struct rf_lease_backend *backend = writes->shared->backend;
-    if (stores_lease(request) &&
+    if (request->op == RF_LEASE_PUT &&
         writes->source->admit_group(writes->source->admit_context, request->lease.member.group,
                                     source_of_leases(writes), &write->result) < 0) {
         return write->result.code;
     }
-    const bool is_charged = stores_lease(request) && request->lease.token != NULL;
+    const bool is_charged = request->op == RF_LEASE_PUT && request->lease.token != NULL;
     request->lease.points = is_charged ? count_points(writes, &request->lease) : 0;
     if (backend != NULL) {
-        if (stores_lease(request)) {
+        if (request->op == RF_LEASE_PUT) {
             const struct rf_member *member = find_running(writes, &request->lease);
             request->lease.member.weight = request->lease.member.has_weight
                                                ? request->lease.member.weight

@@ -235,19 +235,19 @@ static void follow_view(struct run *run, int slot)
     struct rf_lease_view view;
     for (; rf_leases_peek_change(registry->leases, &view);
          rf_leases_consume_change(registry->leases)) {
-        const bool is_running = view.lease != NULL && view.state == RF_MEMBER_ALIVE;
-        if (strcmp(view.group, "web") != 0) {
-            bool *is_listed = &run->others[slot][strtol(view.id, NULL, 10)];
+        const bool is_running = view.lease != NULL && view.member.state == RF_MEMBER_ALIVE;
+        if (strcmp(view.member.group, "web") != 0) {
+            bool *is_listed = &run->others[slot][strtol(view.member.id, NULL, 10)];
             registry->others_count += (size_t)is_running - (size_t)*is_listed;
             *is_listed = is_running;
             continue;
         }
-        struct entry *entry = &registry->ring[view.id[0] - 'a'];
+        struct entry *entry = &registry->ring[view.member.id[0] - 'a'];
         *entry = (struct entry){
-            .is_running = is_running, .is_kept = view.is_kept, .is_unhealthy = view.is_unhealthy};
+            .is_running = is_running, .is_kept = view.member.is_kept, .is_unhealthy = view.member.is_unhealthy};
         if (is_running) {
             entry->instance = view.lease->member.instance;
-            entry->is_waiting = view.failure == RF_FAILURE_NEVER_PASSED;
+            entry->is_waiting = view.member.failure == RF_FAILURE_NEVER_PASSED;
             entry->weight = view.lease->member.weight;
             (void)snprintf(entry->addr, sizeof(entry->addr), "%s", view.lease->member.addr);
         }
@@ -732,11 +732,11 @@ static void compare_others(struct run *run)
             (void)snprintf(id, sizeof(id), "%d", i);
             const bool is_running =
                 rf_leases_find(world->registries[slot].leases, "other", id, &view) &&
-                view.state == RF_MEMBER_ALIVE;
-            const bool is_leased = is_running && !view.is_kept;
+                view.member.state == RF_MEMBER_ALIVE;
+            const bool is_leased = is_running && !view.member.is_kept;
             const bool is_leased_at_first =
                 rf_leases_find(world->registries[first].leases, "other", id, &view) &&
-                view.state == RF_MEMBER_ALIVE && !view.is_kept;
+                view.member.state == RF_MEMBER_ALIVE && !view.member.is_kept;
             if (is_running != run->others[slot][i] ||
                 (is_leased != is_leased_at_first && world_is_linked(world, slot, first))) {
                 expect(world, "a member of the other group", "the same everywhere", id);

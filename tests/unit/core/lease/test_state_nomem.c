@@ -95,24 +95,24 @@ static void each_end_of_a_lease_has_its_reason(void **state)
     (void)state;
     struct rf_leases *leases = registry("r", 1);
     assert_int_equal(PUT(leases, .lease.member.instance = 1), 0);
-    const uint64_t since_ms = view_of(leases).since_ms;
+    const uint64_t since_ms = view_of(leases).member.since_ms;
     assert_int_equal(take_changes(leases), 1);
     wait_s(leases, 8);
     assert_int_equal(PUT(leases, .lease.member.instance = 1), 0);
     assert_int_equal(take_changes(leases), 0);
     assert_int_equal(PUT(leases, .lease.member.instance = 1, .lease.member.meta = "k=v\n"), 0);
-    assert_int_equal(view_of(leases).since_ms, since_ms);
+    assert_int_equal(view_of(leases).member.since_ms, since_ms);
     assert_int_equal(PUT(leases, .lease.member.instance = 2), 0);
-    assert_int_equal(view_of(leases).reason, RF_REASON_REPLACED);
+    assert_int_equal(view_of(leases).member.reason, RF_REASON_REPLACED);
     assert_int_equal(PUT(leases, .lease.member.instance = 1), -EEXIST);
     wait_s(leases, 10);
-    assert_int_equal(view_of(leases).reason, RF_REASON_EXPIRED);
+    assert_int_equal(view_of(leases).member.reason, RF_REASON_EXPIRED);
     assert_int_equal(PUT(leases, .lease.member.instance = 3), 0);
     refuse(leases, 3, 0, 1);
-    assert_int_equal(view_of(leases).reason, RF_REASON_CRASHED);
+    assert_int_equal(view_of(leases).member.reason, RF_REASON_CRASHED);
     assert_int_equal(PUT(leases, .lease.member.instance = 3, .lease.sequence = 2), 0);
     assert_int_equal(DELETE(leases, .lease.member.instance = 3), 0);
-    assert_int_equal(view_of(leases).reason, RF_REASON_STOPPED);
+    assert_int_equal(view_of(leases).member.reason, RF_REASON_STOPPED);
     assert_int_equal(PUT(leases, .lease.member.instance = 3), -EIDRM);
     wait_s(leases, RF_LEASES_DEPARTED_S + 1);
     assert_null(view_of(leases).lease);
@@ -129,10 +129,10 @@ static void a_renewal_voids_a_refusal_and_its_grace(void **state)
     wait_s(leases, 1);
     assert_int_equal(PUT(leases, .lease.member.instance = 1, .lease.sequence = 3), 0);
     wait_s(leases, 3);
-    assert_int_equal(view_of(leases).state, RF_MEMBER_ALIVE);
+    assert_int_equal(view_of(leases).member.state, RF_MEMBER_ALIVE);
     refuse(leases, 1, 2, 3);
     wait_s(leases, 3);
-    assert_int_equal(view_of(leases).reason, RF_REASON_CRASHED);
+    assert_int_equal(view_of(leases).member.reason, RF_REASON_CRASHED);
     rf_leases_free(leases);
 }
 
@@ -253,7 +253,7 @@ static void what_a_newer_release_adds_is_skipped(void **state)
         rf_leases_receive(a, 0, rf_slice(buffer, rf_peer__message__pack(&message, buffer)), NULL),
         0);
     assert_non_null(view_of(a).lease);
-    assert_int_equal(view_of(a).reason, RF_REASON_REGISTERED);
+    assert_int_equal(view_of(a).member.reason, RF_REASON_REGISTERED);
     rf_leases_free(a);
     rf_leases_free(b);
 }
@@ -292,7 +292,7 @@ static void the_newest_runs_are_kept_in_any_order_of_arrival(void **state)
             char id[16];
             struct rf_lease_view view;
             (void)snprintf(id, sizeof(id), "r%u", FIRST + i);
-            const bool is_leased = rf_leases_find(a, "web", id, &view) && !view.is_kept;
+            const bool is_leased = rf_leases_find(a, "web", id, &view) && !view.member.is_kept;
             assert_int_equal(is_leased, i < RF_LEASES_RUNS_MAX);
         }
         rf_leases_free(a);

@@ -139,16 +139,7 @@ static void embedded_report(int at, const struct rf_lease *lease,
 static struct rf_member embedded_find(int at, const char *id)
 {
     struct rf_lease_view view;
-    struct rf_member member = {0};
-    if (rf_leases_find(embedded[at], "web", id, &view)) {
-        member = view.lease->member;
-        member.state = view.state;
-        member.reason = view.reason;
-        member.is_unhealthy = view.is_unhealthy;
-        member.failure = view.failure;
-        member.output = view.output;
-    }
-    return member;
+    return rf_leases_find(embedded[at], "web", id, &view) ? view.member : (struct rf_member){0};
 }
 
 static const struct store embedded_store = {embedded_open,   embedded_close,  embedded_settle,
