@@ -9,6 +9,8 @@
 #ifndef RF_CORE_BASE_LIST_H
 #define RF_CORE_BASE_LIST_H
 
+#include <stdbool.h>
+
 #include "core/base/assert.h"
 #include "core/base/container.h"
 
@@ -58,6 +60,31 @@ static inline void rf_list_remove(struct rf_list *list, struct rf_list_link *lin
         link->next->previous = link->previous;
     }
     *link = (struct rf_list_link){0};
+}
+
+/* Removes the first item and returns it, or returns NULL. */
+#define RF_LIST_POP(list, type, member) \
+    ((list)->first == NULL ? NULL : RF_CONTAINER(rf_list_pop(list), type, member))
+
+static inline struct rf_list_link *rf_list_pop(struct rf_list *list)
+{
+    struct rf_list_link *first = list->first;
+    rf_list_remove(list, first);
+    return first;
+}
+
+/* `link` must be in `list`, or else be zeroed, as it is after a removal. */
+static inline bool rf_list_has(const struct rf_list *list, const struct rf_list_link *link)
+{
+    return link->previous != NULL || list->first == link;
+}
+
+/* Appends or removes such a link, unless that has been done already. */
+static inline void rf_list_set(struct rf_list *list, struct rf_list_link *link, bool is_in)
+{
+    if (is_in != rf_list_has(list, link)) {
+        (is_in ? rf_list_append : rf_list_remove)(list, link);
+    }
 }
 
 #endif

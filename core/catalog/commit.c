@@ -330,7 +330,8 @@ static bool publish_groups(struct rf_member_table *table)
         rf_group_block_release(group->published);
         group->published = rf_group_block_retain(group->current);
         rf_groups_remove(table, RF_GROUPS_UNPUBLISHED, group);
-        if (group->current == NULL && !group->is_queued[RF_GROUPS_DIRTY]) {
+        if (group->current == NULL &&
+            !rf_list_has(&table->queues[RF_GROUPS_DIRTY], &group->links[RF_GROUPS_DIRTY])) {
             rf_member_table_group_free(table, group);
         }
     }

@@ -124,18 +124,12 @@ static struct rf_list *list_of(const struct rf_member_table_entry *entry)
 
 void rf_member_table_entry_touch(struct rf_member_table_entry *entry)
 {
-    if (!entry->is_dirty) {
-        entry->is_dirty = true;
-        rf_list_append(&entry->group->dirty, &entry->dirty);
-    }
+    rf_list_set(&entry->group->dirty, &entry->dirty, true);
 }
 
 void rf_member_table_entry_clean(struct rf_member_table_entry *entry)
 {
-    if (entry->is_dirty) {
-        entry->is_dirty = false;
-        rf_list_remove(&entry->group->dirty, &entry->dirty);
-    }
+    rf_list_set(&entry->group->dirty, &entry->dirty, false);
     if (entry->is_removed) {
         rf_record_owner.release(entry->record);
         rf_record_owner.release(entry->undrained);
@@ -148,19 +142,13 @@ void rf_member_table_entry_clean(struct rf_member_table_entry *entry)
 void rf_groups_add(struct rf_member_table *table, enum rf_group_queue queue,
                    struct rf_member_table_group *group)
 {
-    if (!group->is_queued[queue]) {
-        group->is_queued[queue] = true;
-        rf_list_append(&table->queues[queue], &group->links[queue]);
-    }
+    rf_list_set(&table->queues[queue], &group->links[queue], true);
 }
 
 void rf_groups_remove(struct rf_member_table *table, enum rf_group_queue queue,
                       struct rf_member_table_group *group)
 {
-    if (group->is_queued[queue]) {
-        group->is_queued[queue] = false;
-        rf_list_remove(&table->queues[queue], &group->links[queue]);
-    }
+    rf_list_set(&table->queues[queue], &group->links[queue], false);
 }
 
 struct rf_member_table_group *rf_groups_next(const struct rf_member_table *table,

@@ -27,9 +27,8 @@ struct rf_member_table_entry {
     const struct rf_record *listed; /* its record in the group's current block; NULL: none */
     uint32_t generation;            /* the mark generation of its last put */
     uint8_t source;                 /* see rf_member_table_put_from */
-    bool is_dirty;
-    bool is_removed; /* it is freed when the commit has taken it out of the list */
-    bool is_omitted; /* left out, because the ring would be too large */
+    bool is_removed;                /* it is freed when the commit has taken it out of the list */
+    bool is_omitted;                /* left out, because the ring would be too large */
 };
 
 /* The table's lists of groups. A group can be in all of them. */
@@ -50,7 +49,6 @@ struct rf_wait_counts {
 struct rf_member_table_group {
     struct rf_hash_table_link by_name;
     struct rf_list_link links[RF_GROUP_QUEUES_COUNT];
-    bool is_queued[RF_GROUP_QUEUES_COUNT];
 
     struct rf_totals totals;
     struct rf_list running, departed, dirty; /* entries */

@@ -23,8 +23,8 @@
 
 static void mark_checked(struct rf_leases *leases)
 {
-    RF_LIST_EACH(member, &leases->checked, struct rf_lease_member, checked.link) {
-        rf_lease_link_set(&leases->dirty, &member->dirty, true);
+    RF_LIST_EACH(member, &leases->checked, struct rf_lease_member, checked) {
+        rf_list_set(&leases->dirty, &member->dirty, true);
     }
 }
 
@@ -300,8 +300,8 @@ static void update_trust(struct rf_leases *leases)
         mark_checked(leases);
     }
     if (has_wait(leases, leases->trusted_s, trusted_s) || is_cut_off != leases->is_cut_off) {
-        RF_LIST_EACH(member, &leases->kept, struct rf_lease_member, kept.link) {
-            rf_lease_link_set(&leases->dirty, &member->dirty, true);
+        RF_LIST_EACH(member, &leases->kept, struct rf_lease_member, kept) {
+            rf_list_set(&leases->dirty, &member->dirty, true);
         }
     }
     leases->trusted_s = trusted_s;

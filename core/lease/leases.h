@@ -278,7 +278,7 @@ int rf_leases_report_check(struct rf_leases *leases, const struct rf_lease *leas
 
 /* A member in the view. Its pointers are valid until `leases` is next modified. */
 struct rf_lease_view {
-    struct rf_member member; /* alive, left or failed; without `lease`, it has only its name */
+    struct rf_member member;      /* alive, left or failed; without `lease`, it has only its name */
     const struct rf_lease *lease; /* NULL if the member is no longer listed */
 };
 

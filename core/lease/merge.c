@@ -328,8 +328,8 @@ static void update_checks(struct rf_leases *leases, struct rf_lease_member *memb
             }
         }
     }
-    leases->checks_version += member->checked.is_linked || is_checked;
-    rf_lease_link_set(&leases->checked, &member->checked, is_checked);
+    leases->checks_version += rf_list_has(&leases->checked, &member->checked) || is_checked;
+    rf_list_set(&leases->checked, &member->checked, is_checked);
 }
 
 /* Keeps an unhealthy member unhealthy when it gets a live lease again. While the member was listed
@@ -340,7 +340,7 @@ static struct rf_lease_record *resume_own_check(struct rf_leases *leases,
                                                 const struct rf_lease_member *member,
                                                 const struct rf_lease *lease)
 {
-    if (!member->kept.is_linked || lease->check == NULL || lease->awaits_check) {
+    if (!member->is_kept || lease->check == NULL || lease->awaits_check) {
         return NULL;
     }
     const struct rf_member *kept = &member->listed->value.fields.member;
@@ -465,27 +465,28 @@ static void list(struct rf_leases *leases, struct rf_lease_member *member,
 {
     const bool is_waiting = verdict->record != NULL && verdict->record->is_waiting;
     if (verdict->record != member->listed || failed != member->failed ||
-        is_waiting != member->is_waiting || verdict->is_kept != member->kept.is_linked ||
+        is_waiting != member->is_waiting || verdict->is_kept != member->is_kept ||
         (verdict->record != NULL &&
          (verdict->state != member->state || verdict->reason != member->reason ||
           verdict->since_ms != member->since_ms))) {
-        rf_lease_link_set(&leases->changed, &member->changed, true);
+        rf_list_set(&leases->changed, &member->changed, true);
     }
     count_running(leases, member, -1);
     replace(&member->listed, verdict->record);
     replace(&member->failed, failed);
     member->is_waiting = is_waiting;
+    member->is_kept = verdict->is_kept;
     member->state = verdict->state;
     member->reason = verdict->reason;
     member->since_ms = verdict->since_ms;
     count_running(leases, member, +1);
-    rf_lease_link_set(&leases->kept, &member->kept, verdict->is_kept);
+    rf_list_set(&leases->kept, &member->kept, verdict->is_kept);
 }
 
 void rf_lease_merge(struct rf_leases *leases)
 {
     struct rf_lease_member *member;
-    while ((member = RF_LIST_FIRST(&leases->dirty, struct rf_lease_member, dirty.link)) != NULL) {
+    while ((member = RF_LIST_FIRST(&leases->dirty, struct rf_lease_member, dirty)) != NULL) {
         apply_tombstones(leases, member);
         mark_newest(member);
         note_passes(leases, member);
@@ -494,7 +495,7 @@ void rf_lease_merge(struct rf_leases *leases)
         struct rf_lease_record *failed = judge_health(leases, member, &verdict);
         list(leases, member, &verdict, failed);
         charge(leases, member);
-        rf_lease_link_set(&leases->dirty, &member->dirty, false);
+        rf_list_set(&leases->dirty, &member->dirty, false);
         rf_lease_member_free_if_unused(leases, member);
     }
 }
@@ -513,16 +514,19 @@ static struct rf_lease_view view_of(const struct rf_lease_member *member)
         return (struct rf_lease_view){.member = {.group = member->group->name, .id = member->id}};
     }
     struct rf_member shown = member->listed->value.fields.member;
-    shown.source = shown.ttl_s != 0 ? RF_MEMBER_LEASE : RF_MEMBER_GOSSIP; /* see rf_leases_restore */
+    shown.source =
+        shown.ttl_s != 0 ? RF_MEMBER_LEASE : RF_MEMBER_GOSSIP; /* see rf_leases_restore */
     shown.state = member->state;
     shown.reason = member->reason;
     shown.since_ms = member->since_ms;
-    shown.is_kept = member->kept.is_linked;
+    shown.is_kept = member->is_kept;
     if (is_running(member)) {
-        rf_lease_add_check(&shown, member->failed != NULL ? &member->failed->value.fields.member : NULL,
+        rf_lease_add_check(&shown,
+                           member->failed != NULL ? &member->failed->value.fields.member : NULL,
                            member->is_waiting);
     } else {
-        const bool is_revoked = shown.reason == RF_REASON_EXPIRED && find_tombstone(member->listed) != NULL;
+        const bool is_revoked =
+            shown.reason == RF_REASON_EXPIRED && find_tombstone(member->listed) != NULL;
         shown.output = is_revoked ? RF_LEASE_REVOKED_TEXT : NULL;
         shown.is_unhealthy = false;
     }
@@ -533,7 +537,7 @@ static struct rf_lease_view view_of(const struct rf_lease_member *member)
 bool rf_leases_peek_change(const struct rf_leases *leases, struct rf_lease_view *ret_view)
 {
     const struct rf_lease_member *member =
-        RF_LIST_FIRST(&leases->changed, struct rf_lease_member, changed.link);
+        RF_LIST_FIRST(&leases->changed, struct rf_lease_member, changed);
     if (member != NULL) {
         *ret_view = view_of(member);
     }
@@ -543,9 +547,9 @@ bool rf_leases_peek_change(const struct rf_leases *leases, struct rf_lease_view 
 void rf_leases_consume_change(struct rf_leases *leases)
 {
     struct rf_lease_member *member =
-        RF_LIST_FIRST(&leases->changed, struct rf_lease_member, changed.link);
+        RF_LIST_FIRST(&leases->changed, struct rf_lease_member, changed);
     RF_ASSERT(member != NULL);
-    rf_lease_link_set(&leases->changed, &member->changed, false);
+    rf_list_set(&leases->changed, &member->changed, false);
     rf_lease_member_free_if_unused(leases, member);
 }
 

@@ -172,12 +172,6 @@ struct rf_lease_group {
     char name[];
 };
 
-/* Links a member into one of the lists in struct rf_leases. */
-struct rf_lease_link {
-    struct rf_list_link link;
-    bool is_linked;
-};
-
 struct rf_lease_member {
     struct rf_map_key key;
     struct rf_lease_group *group;
@@ -187,13 +181,14 @@ struct rf_lease_member {
     struct rf_lease_record *listed; /* NULL: not listed */
     struct rf_lease_record *failed; /* the check result that made the member unhealthy, or NULL */
     bool is_waiting;                /* as in `listed` */
+    bool is_kept;
     enum rf_member_state state;
     enum rf_member_reason reason;
     uint64_t since_ms;
 
     struct rf_lease_charge *charges;
 
-    struct rf_lease_link dirty, changed, kept, checked;
+    struct rf_list_link dirty, changed, kept, checked; /* in the lists of struct rf_leases */
     char id[];
 };
 
@@ -287,8 +282,6 @@ struct rf_leases {
 
 /* Returns the next value of the hybrid logical clock (Kulkarni and others, 2014). */
 uint64_t rf_lease_stamp(struct rf_leases *leases);
-
-void rf_lease_link_set(struct rf_list *list, struct rf_lease_link *link, bool is_linked);
 
 struct rf_lease_member *rf_lease_member_find(const struct rf_leases *leases, const char *group,
                                              const char *id);

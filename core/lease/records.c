@@ -24,16 +24,6 @@ uint64_t rf_lease_stamp(struct rf_leases *leases)
     return leases->stamp;
 }
 
-void rf_lease_link_set(struct rf_list *list, struct rf_lease_link *link, bool is_linked)
-{
-    if (is_linked && !link->is_linked) {
-        rf_list_append(list, &link->link);
-    } else if (!is_linked && link->is_linked) {
-        rf_list_remove(list, &link->link);
-    }
-    link->is_linked = is_linked;
-}
-
 /* ---- groups and members ---- */
 
 struct rf_lease_member *rf_lease_member_find(const struct rf_leases *leases, const char *group,
@@ -65,15 +55,16 @@ struct rf_lease_member *rf_lease_member_get(struct rf_leases *leases, const char
     struct rf_lease_member *member = rf_lease_member_find(leases, group, id);
     member = member != NULL ? member : add_member(leases, group, id);
     if (member != NULL) {
-        rf_lease_link_set(&leases->dirty, &member->dirty, true);
+        rf_list_set(&leases->dirty, &member->dirty, true);
     }
     return member;
 }
 
 void rf_lease_member_free_if_unused(struct rf_leases *leases, struct rf_lease_member *member)
 {
-    if (member->records != NULL || member->listed != NULL || member->dirty.is_linked ||
-        member->changed.is_linked) {
+    if (member->records != NULL || member->listed != NULL ||
+        rf_list_has(&leases->dirty, &member->dirty) ||
+        rf_list_has(&leases->changed, &member->changed)) {
         return;
     }
     if (--member->group->members_count == 0) {
@@ -217,7 +208,7 @@ void rf_lease_record_remove(struct rf_leases *leases, struct rf_lease_record *re
     record->table->records_count--;
     record->table = NULL;
     rf_lease_record_set_deadline(leases, record, 0);
-    rf_lease_link_set(&leases->dirty, &record->member->dirty, true);
+    rf_list_set(&leases->dirty, &record->member->dirty, true);
     rf_lease_record_unref(record);
 }
 
@@ -269,7 +260,7 @@ void rf_lease_record_end(struct rf_leases *leases, struct rf_lease_record *recor
     record->value.fields.member.since_ms = since_ms;
     rf_lease_record_republish(leases, record);
     rf_lease_record_set_deadline(leases, record, leases->time.now_ns + RF_LEASES_DEPARTED_S * RF_S);
-    rf_lease_link_set(&leases->dirty, &record->member->dirty, true);
+    rf_list_set(&leases->dirty, &record->member->dirty, true);
 }
 
 bool rf_lease_put_tombstone(struct rf_leases *leases, const struct rf_lease_member *member,
@@ -423,7 +414,7 @@ static void set_lapsed(struct rf_leases *leases, struct rf_lease_table *table, u
         const uint32_t listed_s = ttl_s + RF_LEASES_DEPARTED_S;
         if (ttl_s != 0 &&
             ((low < ttl_s && ttl_s <= high) || (low < listed_s && listed_s <= high))) {
-            rf_lease_link_set(&leases->dirty, &record->member->dirty, true);
+            rf_list_set(&leases->dirty, &record->member->dirty, true);
         }
     }
 }

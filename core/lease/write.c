@@ -118,7 +118,7 @@ static int put(struct rf_leases *leases, const struct rf_lease_member *member,
 {
     struct rf_lease_facts facts = facts_of(leases, member, request);
     struct rf_lease kept;
-    if (facts.listed != NULL && member->kept.is_linked && facts.listed->member.instance != 0 &&
+    if (facts.listed != NULL && member->is_kept && facts.listed->member.instance != 0 &&
         rf_lease_is_named(request, facts.listed)) {
         /* The instance continues as it is listed, although its record may say that it expired. */
         kept = *facts.listed;
@@ -339,7 +339,7 @@ static struct rf_lease_check_result own_result(const struct rf_leases *leases,
 void rf_leases_visit_checks(const struct rf_leases *leases, rf_leases_visit_check *visit,
                             void *context)
 {
-    RF_LIST_EACH(member, &leases->checked, struct rf_lease_member, checked.link) {
+    RF_LIST_EACH(member, &leases->checked, struct rf_lease_member, checked) {
         RF_LEASE_RECORD_EACH(at, member) {
             if (!at->is_newest || at->value.fields.check == NULL) {
                 continue;

@@ -121,17 +121,8 @@ static void drop_watched(struct rf_watches *watches, struct rf_watched *watched)
 
 void rf_watches_resume(struct rf_watches *watches, struct rf_watcher *watcher)
 {
-    if (rf_watcher_first(watcher) != NULL && !watcher->is_queued) {
-        watcher->is_queued = true;
-        rf_list_append(&watches->queue, &watcher->in_queue);
-    }
-}
-
-static void leave_queue(struct rf_watches *watches, struct rf_watcher *watcher)
-{
-    if (watcher->is_queued) {
-        watcher->is_queued = false;
-        rf_list_remove(&watches->queue, &watcher->in_queue);
+    if (rf_watcher_first(watcher) != NULL) {
+        rf_list_set(&watches->queue, &watcher->in_queue, true);
     }
 }
 
@@ -140,7 +131,7 @@ struct rf_watcher *rf_watches_take(struct rf_watches *watches)
     struct rf_watcher *watcher = RF_LIST_FIRST(&watches->queue, struct rf_watcher, in_queue);
     if (watcher != NULL) {
         RF_ASSERT(rf_watcher_first(watcher) != NULL);
-        leave_queue(watches, watcher);
+        rf_list_set(&watches->queue, &watcher->in_queue, false);
     }
     return watcher;
 }
@@ -204,7 +195,7 @@ void rf_watch_end(struct rf_watches *watches, struct rf_watch *watch)
     }
     rf_list_remove(watch->is_due ? &watcher->due : &watcher->others, &watch->in_watcher);
     if (watcher->due.first == NULL) {
-        leave_queue(watches, watcher);
+        rf_list_set(&watches->queue, &watcher->in_queue, false);
     }
     rf_list_remove(&watched->watches, &watch->in_group);
     if (--watched->watches_count == 0) {
@@ -448,7 +439,7 @@ void rf_watch_notified(struct rf_watches *watches, struct rf_watch *watch,
             (struct rf_watch_charge){watch->group, watch->lane};
     }
     set_due(watch, is_more);
-    leave_queue(watches, watch->watcher);
+    rf_list_set(&watches->queue, &watch->watcher->in_queue, false);
     if (!is_more) {
         rf_watches_resume(watches, watch->watcher);
     }

@@ -58,9 +58,8 @@ struct rf_watcher {
     struct rf_list others;         /* all other watches */
     struct rf_list_link in_queue;  /* in rf_watches.queue */
     struct rf_pending_write *held; /* the last PUT of each lease that the connection holds */
-    bool is_queued;
-    bool is_closed_by_client; /* the connection has received a FIN or RST */
-    uint16_t count;           /* of its watches */
+    bool is_closed_by_client;      /* the connection has received a FIN or RST */
+    uint16_t count;                /* of its watches */
     /* Private to the protocol; here they use what would be padding. */
     uint8_t phase;
     bool awaits_ring;

@@ -107,10 +107,7 @@ void rf_writes_collect(struct rf_writes *writes,
 {
     struct rf_list returned = {0};
     rf_write_inbox_take(writes->inbox, &returned);
-    while (returned.first != NULL) {
-        struct rf_pending_write *pending =
-            RF_CONTAINER(returned.first, struct rf_pending_write, link);
-        rf_list_remove(&returned, &pending->link);
+    for (struct rf_pending_write *pending; (pending = rf_pending_write_pop(&returned)) != NULL;) {
         if (pending->origin.watcher == NULL) {
             dispose(pending);
         } else if (pending->needs_recheck) {

@@ -152,4 +152,10 @@ void rf_pending_write_submit(struct rf_pending_write *pending, struct rf_write_i
 /* Tells the consumer that nobody waits for a submitted write. It still returns. */
 void rf_pending_write_abandon(struct rf_pending_write *pending);
 
+/* Removes the first write of a list and returns it, or returns NULL. */
+static inline struct rf_pending_write *rf_pending_write_pop(struct rf_list *list)
+{
+    return RF_LIST_POP(list, struct rf_pending_write, link);
+}
+
 #endif

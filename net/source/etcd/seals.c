@@ -76,7 +76,6 @@ struct group {
     uint64_t deadline_ns;
     uint64_t retry_ns;
     struct rf_list_link link;
-    bool is_active;
     char text[];
 };
 
@@ -218,16 +217,6 @@ static struct group *find_group(const struct rf_etcd_seals *seals, const char *n
     return (struct group *)rf_tree_find(seals->groups, rf_slice_text(name), NULL);
 }
 
-static void set_active(struct rf_etcd_seals *seals, struct group *group, bool is_active)
-{
-    if (is_active && !group->is_active) {
-        rf_list_append(&seals->active, &group->link);
-    } else if (!is_active && group->is_active) {
-        rf_list_remove(&seals->active, &group->link);
-    }
-    group->is_active = is_active;
-}
-
 static struct group *add_group(struct rf_etcd_seals *seals, const char *name)
 {
     struct group *group = calloc(1, sizeof(*group) + rf_text_size(name));
@@ -361,7 +350,7 @@ int rf_etcd_seals_update(struct rf_etcd_seals *seals, const struct rf_etcd_group
         add_candidate(group, false);
     }
     group->is_listed |= seals->is_listing;
-    set_active(seals, group, true);
+    rf_list_set(&seals->active, &group->link, true);
     return 0;
 }
 
@@ -428,7 +417,7 @@ static void sweep_departed(struct rf_etcd_seals *seals, uint64_t now_ns)
             if (now_ns - departed->since.ns >= RF_ETCD_DEPARTED_S * RF_S) {
                 forget_departed(seals, group, departed->id);
                 group->is_due = true;
-                set_active(seals, group, true);
+                rf_list_set(&seals->active, &group->link, true);
             }
         }
     }
@@ -635,12 +624,12 @@ static uint64_t run_group(struct rf_etcd_seals *seals, struct group *group, stru
     group->is_listed &= group->chosen.revision == 0 && is_behind(group) && !group->is_stale;
     if (!is_behind(group) && is_blank(&group->latest.keys) && rf_tree_count(group->departed) == 0 &&
         rf_tree_remove(&seals->groups, NULL, group->name) == 0) {
-        set_active(seals, group, false);
+        rf_list_set(&seals->active, &group->link, false);
         free_group(group);
         return UINT64_MAX;
     }
     if (is_sealed(group)) {
-        set_active(seals, group, false);
+        rf_list_set(&seals->active, &group->link, false);
         return UINT64_MAX;
     }
     return rf_earlier(is_behind(group) ? group->deadline_ns : UINT64_MAX,
@@ -694,8 +683,8 @@ bool rf_etcd_seals_propose(struct rf_etcd_seals *seals, struct rf_etcd_time now,
         group->retry_ns = now.ns + RF_ETCD_SEAL_RETRY_MS * RF_MS;
         /* Move the group to the end of `active`, so that the next calls propose seals for the other
          * groups first. */
-        set_active(seals, group, false);
-        set_active(seals, group, true);
+        rf_list_set(&seals->active, &group->link, false);
+        rf_list_set(&seals->active, &group->link, true);
         return true;
     }
     return false;

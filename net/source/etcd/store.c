@@ -8,6 +8,7 @@
 
 #include "core/base/list.h"
 #include "core/base/text.h"
+#include "net/source/etcd/client.h"
 
 /* The estimated number of bytes that the allocator and the trees add to each item. */
 enum { OVERHEAD_SIZE = 64 };
@@ -24,13 +25,12 @@ struct entry {
 struct group {
     struct rf_etcd_group public;
     struct rf_list_link link;
-    bool is_touched; /* the group has changed since the last commit */
     char name[];
 };
 
 struct table {
     struct rf_tree *groups; /* the tree does not own its items; clear_table frees them */
-    struct rf_list touched;
+    struct rf_list touched; /* the groups that have changed since the last commit */
     size_t size;
 };
 
@@ -126,11 +126,6 @@ void rf_etcd_store_begin_list(struct rf_etcd_store *store)
     store->is_listing = true;
 }
 
-static struct rf_slice slice_of(ProtobufCBinaryData bytes)
-{
-    return rf_slice(bytes.data, bytes.len);
-}
-
 static size_t group_size(const char *name)
 {
     return sizeof(struct group) + rf_text_size(name) + 8 * (size_t)OVERHEAD_SIZE;
@@ -152,10 +147,7 @@ static struct group *touch_group(struct table *table, const char *name)
         }
         table->size += group_size(name);
     }
-    if (!group->is_touched) {
-        group->is_touched = true;
-        rf_list_append(&table->touched, &group->link);
-    }
+    rf_list_set(&table->touched, &group->link, true);
     return group;
 }
 
@@ -187,7 +179,7 @@ static const struct entry *make_entry(struct rf_etcd_store *store, const struct 
     size_t value_size = 0;
     struct rf_error err = {0};
     const int code =
-        rf_etcd_value_parse(name->kind, slice_of(pair->value), &value, &value_size, &err);
+        rf_etcd_value_parse(name->kind, rf_etcd_slice(pair->value), &value, &value_size, &err);
     const size_t size = sizeof(struct entry) + rf_text_size(name->group) + rf_text_size(name->id);
     struct entry *entry = code != -ENOMEM ? malloc(size) : NULL;
     if (entry == NULL) {
@@ -212,7 +204,7 @@ static const struct entry *make_entry(struct rf_etcd_store *store, const struct 
         value->fields.member.group = entry->public.group;
         value->fields.member.id = entry->public.id;
     } else {
-        store->config.skipped(store->config.context, slice_of(pair->key), err.text);
+        store->config.skipped(store->config.context, rf_etcd_slice(pair->key), err.text);
     }
     return entry;
 }
@@ -256,9 +248,9 @@ int rf_etcd_store_apply(struct rf_etcd_store *store, const Etcd__KeyValue *pair,
 {
     struct rf_etcd_name name;
     struct rf_error why = {0};
-    if (rf_etcd_key_parse(store->config.prefix, slice_of(pair->key), &name, &why) < 0) {
+    if (rf_etcd_key_parse(store->config.prefix, rf_etcd_slice(pair->key), &name, &why) < 0) {
         if (!is_deleted) {
-            store->config.skipped(store->config.context, slice_of(pair->key), why.text);
+            store->config.skipped(store->config.context, rf_etcd_slice(pair->key), why.text);
         }
         return 0;
     }
@@ -340,7 +332,6 @@ int rf_etcd_store_commit(struct rf_etcd_store *store, int64_t revision, struct r
             return fail_memory(err);
         }
         rf_list_remove(&table->touched, &group->link);
-        group->is_touched = false;
         drop_if_empty(table, group);
     }
     return 0;

@@ -11,7 +11,6 @@ struct rf_kubernetes_group {
     struct rf_map_key key;
     struct rf_list_link in_changed;
     struct rf_list_link in_holding;
-    bool is_changed;
     uint64_t hold_end_ns; /* 0: not holding */
     struct rf_list slices;
     char name[];
@@ -36,10 +35,7 @@ static struct rf_endpoint_slice *find_slice(const struct rf_kubernetes_groups *g
 
 static void touch(struct rf_kubernetes_groups *groups, struct rf_kubernetes_group *group)
 {
-    if (!group->is_changed) {
-        group->is_changed = true;
-        rf_list_append(&groups->changed, &group->in_changed);
-    }
+    rf_list_set(&groups->changed, &group->in_changed, true);
 }
 
 static void end_hold(struct rf_kubernetes_groups *groups, struct rf_kubernetes_group *group)
@@ -282,7 +278,6 @@ int rf_kubernetes_groups_flush(struct rf_kubernetes_groups *groups, struct rf_er
         if (!put_group(groups->context, group)) {
             return rf_error_set(err, -ENOMEM, "out of memory");
         }
-        group->is_changed = false;
         rf_list_remove(&groups->changed, &group->in_changed);
         if (group->slices.first == NULL) {
             end_hold(groups, group);

@@ -92,12 +92,7 @@ static void free_body(struct rf_reflector *reflector, struct channel *channel)
 /* Returns NULL at the end. */
 static struct rf_endpoint_slice *take_listed(struct rf_reflector *reflector)
 {
-    struct rf_endpoint_slice *slice =
-        RF_LIST_FIRST(&reflector->listed, struct rf_endpoint_slice, link);
-    if (slice != NULL) {
-        rf_list_remove(&reflector->listed, &slice->link);
-    }
-    return slice;
+    return RF_LIST_POP(&reflector->listed, struct rf_endpoint_slice, link);
 }
 
 static void forget_list(struct rf_reflector *reflector)

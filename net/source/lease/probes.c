@@ -46,11 +46,8 @@ static void end(struct rf_probe *probe)
 
 static struct rf_pending_write *take_waiting(struct rf_probes *probes)
 {
-    struct rf_pending_write *write = RF_LIST_FIRST(&probes->waiting, struct rf_pending_write, link);
-    if (write != NULL) {
-        rf_list_remove(&probes->waiting, &write->link);
-        probes->waiting_count--;
-    }
+    struct rf_pending_write *write = rf_pending_write_pop(&probes->waiting);
+    probes->waiting_count -= write != NULL;
     return write;
 }
 

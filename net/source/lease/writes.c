@@ -116,15 +116,6 @@ static bool settle(struct rf_lease_writes *writes, struct rf_pending_write *writ
     return true;
 }
 
-static struct rf_pending_write *pop(struct rf_list *list)
-{
-    struct rf_pending_write *write = RF_LIST_FIRST(list, struct rf_pending_write, link);
-    if (write != NULL) {
-        rf_list_remove(list, &write->link);
-    }
-    return write;
-}
-
 /* ---- tokens ---- */
 
 static bool may_write(const struct rf_token *token, enum rf_lease_op op,
@@ -391,7 +382,7 @@ bool rf_lease_writes_execute(struct rf_lease_writes *writes)
     if (writes->taken.first == NULL) {
         rf_write_queue_take(&writes->queue, &writes->taken);
     }
-    struct rf_pending_write *write = pop(&writes->taken);
+    struct rf_pending_write *write = rf_pending_write_pop(&writes->taken);
     if (write == NULL) {
         return false;
     }
@@ -427,7 +418,7 @@ uint64_t rf_lease_writes_review(struct rf_lease_writes *writes)
     uint64_t next_ns = UINT64_MAX;
     struct rf_list before = writes->waiting;
     writes->waiting = (struct rf_list){0};
-    for (struct rf_pending_write *write; (write = pop(&before)) != NULL;) {
+    for (struct rf_pending_write *write; (write = rf_pending_write_pop(&before)) != NULL;) {
         const bool is_shown = write != writes->unreported &&
                               rf_catalog_shows(writes->catalog, write->request.lease.member.group,
                                                &write->ring_wait, now_ns);
@@ -451,7 +442,7 @@ void rf_lease_writes_flush(struct rf_lease_writes *writes)
         rf_lease_wake(writes->shared, RF_THREAD_CHECKS);
     }
     writes->wakes_streams = writes->wakes_checks = false;
-    for (struct rf_pending_write *write; (write = pop(&writes->done)) != NULL;) {
+    for (struct rf_pending_write *write; (write = rf_pending_write_pop(&writes->done)) != NULL;) {
         rf_pending_write_complete(write);
     }
 }
@@ -461,7 +452,7 @@ void rf_lease_writes_fini(struct rf_lease_writes *writes)
     rf_write_queue_take(&writes->queue, &writes->taken);
     struct rf_list *const lists[] = {&writes->taken, &writes->waiting};
     for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++) {
-        for (struct rf_pending_write *write; (write = pop(lists[i])) != NULL;) {
+        for (struct rf_pending_write *write; (write = rf_pending_write_pop(lists[i])) != NULL;) {
             (void)rf_error_set(&write->result, -ESHUTDOWN, "this registry is shutting down");
             rf_pending_write_complete(write);
         }

@@ -243,8 +243,9 @@ static void follow_view(struct run *run, int slot)
             continue;
         }
         struct entry *entry = &registry->ring[view.member.id[0] - 'a'];
-        *entry = (struct entry){
-            .is_running = is_running, .is_kept = view.member.is_kept, .is_unhealthy = view.member.is_unhealthy};
+        *entry = (struct entry){.is_running = is_running,
+                                .is_kept = view.member.is_kept,
+                                .is_unhealthy = view.member.is_unhealthy};
         if (is_running) {
             entry->instance = view.lease->member.instance;
             entry->is_waiting = view.member.failure == RF_FAILURE_NEVER_PASSED;

@@ -26,11 +26,7 @@ struct rf_admin {
 static struct rf_pending_write *take_next(struct rf_admin *admin)
 {
     rf_write_queue_take(&admin->queue, &admin->taken);
-    struct rf_pending_write *pending = RF_LIST_FIRST(&admin->taken, struct rf_pending_write, link);
-    if (pending != NULL) {
-        rf_list_remove(&admin->taken, &pending->link);
-    }
-    return pending;
+    return rf_pending_write_pop(&admin->taken);
 }
 
 static void execute(const struct rf_admin *admin, struct rf_pending_write *pending)

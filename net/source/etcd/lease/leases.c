@@ -313,9 +313,8 @@ static bool add_job(struct rf_etcd_leases *self, enum rf_etcd_task task, const c
 static void take_submitted(struct rf_etcd_leases *self)
 {
     struct rf_etcd_job *job;
-    while ((job = RF_LIST_FIRST(&self->submitted, struct rf_etcd_job, link)) != NULL) {
+    while ((job = RF_LIST_POP(&self->submitted, struct rf_etcd_job, link)) != NULL) {
         const struct rf_member *member = &job->order.request.lease.member;
-        rf_list_remove(&self->submitted, &job->link);
         rf_etcd_jobs_add(
             &self->jobs, job,
             rf_etcd_table_hash(&self->table, member->group,

@@ -16,8 +16,7 @@ static void fail_all(struct rf_etcd_renewals *renewals, const struct rf_error *f
     renewals->stream = NULL;
     renewals->is_leader = renewals->is_at_leader = false;
     struct rf_etcd_renewal *renewal;
-    while ((renewal = RF_LIST_FIRST(&renewals->sent, struct rf_etcd_renewal, link)) != NULL) {
-        rf_list_remove(&renewals->sent, &renewal->link);
+    while ((renewal = RF_LIST_POP(&renewals->sent, struct rf_etcd_renewal, link)) != NULL) {
         renewals->callback(renewals->context, renewal, INT64_MAX, failure);
     }
 }

@@ -79,12 +79,7 @@ static struct rf_etcd_record *next_checked(const struct rf_etcd_record *record)
 void rf_etcd_table_queue(struct rf_etcd_table *table, struct rf_etcd_record *record,
                          enum rf_etcd_queue queue, bool is_queued)
 {
-    if (is_queued && !record->is_queued[queue]) {
-        rf_list_append(&table->queues[queue], &record->links[queue]);
-    } else if (!is_queued && record->is_queued[queue]) {
-        rf_list_remove(&table->queues[queue], &record->links[queue]);
-    }
-    record->is_queued[queue] = is_queued;
+    rf_list_set(&table->queues[queue], &record->links[queue], is_queued);
 }
 
 static void release_keys(const struct rf_etcd_record *record)
@@ -192,7 +187,8 @@ static void update_charges(struct rf_etcd_table *table, struct rf_etcd_record *r
                            const struct rf_etcd_instance after[2], uint64_t now_ns)
 {
     const bool is_departed = after[0].entry == NULL && after[1].entry == NULL;
-    if (is_departed && record->is_queued[RF_ETCD_DEPARTED]) {
+    if (is_departed &&
+        rf_list_has(&table->queues[RF_ETCD_DEPARTED], &record->links[RF_ETCD_DEPARTED])) {
         return;
     }
     rf_lease_charge_clear(&table->accounts, &record->charges);
@@ -252,7 +248,8 @@ static void update_record(struct rf_etcd_table *table, struct rf_etcd_record *re
     forget_revocations(record);
 
     const bool is_checked = after[0].check != NULL || after[1].check != NULL;
-    table->checks_version += is_checked || record->is_queued[RF_ETCD_CHECKED];
+    table->checks_version +=
+        is_checked || rf_list_has(&table->queues[RF_ETCD_CHECKED], &record->links[RF_ETCD_CHECKED]);
     rf_etcd_table_queue(table, record, RF_ETCD_CHECKED, is_checked);
     rf_etcd_table_queue(table, record, RF_ETCD_DIRTY, false);
     rf_etcd_table_queue(table, record, RF_ETCD_DUE,

@@ -31,7 +31,6 @@ enum rf_etcd_queue {
 struct rf_etcd_record {
     struct rf_map_key key;
     struct rf_list_link links[RF_ETCD_QUEUES_COUNT];
-    bool is_queued[RF_ETCD_QUEUES_COUNT];
     struct rf_lease_charge *charges;
     uint64_t departed_ns;
     struct rf_etcd_instance {

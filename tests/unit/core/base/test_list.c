@@ -60,11 +60,28 @@ static void any_thing_can_be_taken_out_and_come_back(void **state)
     expect(&list, "b");
 }
 
+static void a_thing_is_queued_once_until_it_is_popped(void **state)
+{
+    (void)state;
+    struct thing things[] = {{.name = 'a'}, {.name = 'b'}};
+    struct rf_list list = {0};
+    for (size_t i = 0; i < 4; i++) {
+        rf_list_set(&list, &things[i % 2].link, true);
+    }
+    expect(&list, "ab");
+    assert_ptr_equal(RF_LIST_POP(&list, struct thing, link), &things[0]);
+    rf_list_set(&list, &things[0].link, false);
+    expect(&list, "b");
+    rf_list_set(&list, &things[1].link, false);
+    assert_null(RF_LIST_POP(&list, struct thing, link));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(things_are_in_the_order_in_which_they_came),
         cmocka_unit_test(any_thing_can_be_taken_out_and_come_back),
+        cmocka_unit_test(a_thing_is_queued_once_until_it_is_popped),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
