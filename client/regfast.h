@@ -93,15 +93,14 @@ struct regfast_options {
     uint32_t background;   /* 1: run the client in a background thread, and make it thread-safe */
     uint32_t in_order;     /* 1: try the registries in the given order; 0: in random order, which
                               spreads the load */
-    uint32_t discover;     /* 1: also use the other members of the group `registry-group`, after the
-                              listed registries */
+    uint32_t no_discovery; /* 1: use only the given registries; 0: learn the others from them */
     uint32_t heartbeat_ms; /* heartbeat interval while a group is watched; 0: 2000 */
     /* File with the CA certificates to trust, in PEM format, or "system" for the system's CAs. It
      * turns on TLS 1.3. NULL: the variable REGFAST_CA; without that, plaintext */
     const char *ca_file;
     /* The host name or IP address that a registry's certificate must have. NULL: the variable
      * REGFAST_SERVER_NAME; without that "registry-group.regfast", which `regfast secure` puts in
-     * every certificate, or with "system" the host of each address */
+     * every certificate, or with "system" the given host */
     const char *server_name;
     /* File with the token. NULL: `token`, or else the variable REGFAST_TOKEN_FILE, or else none */
     const char *token_file;
@@ -489,8 +488,7 @@ REGFAST_API int regfast_ping(struct regfast_client *client, uint64_t *ret_time_n
 struct regfast_watch;
 
 enum {
-    REGFAST_WATCHES_MAX =
-        256, /* maximum number of watches per client; the option `discover` uses one */
+    REGFAST_WATCHES_MAX = 255, /* maximum number of watches per client */
 };
 
 /*
@@ -789,6 +787,8 @@ enum regfast_registration_state {
     REGFAST_REGISTRATION_WAITING, /* another member has this id: the library joins as soon as the id
                                      is free */
     REGFAST_REGISTRATION_LEFT,    /* it has left, or was rejected or deleted */
+    REGFAST_REGISTRATION_LOST, /* no registry has renewed its lease for a whole TTL, so its keys may
+                                  have moved; the library keeps trying */
 };
 
 struct regfast_register_options {
@@ -912,7 +912,7 @@ REGFAST_API const char *regfast_registration_addr(const struct regfast_registrat
  * service that crashes and restarts at another address thus gets its keys back within 3 s after the
  * old instance is declared failed. Two instances that are both meant to run need different ids.
  *
- * Errors: -ETIMEDOUT it has not joined yet, and the message says which address failed and why;
+ * Errors: -ETIMEDOUT it has not joined yet or has lost its lease, and the message says why;
  * -EEXIST another member has this id, and the library keeps waiting; -EPERM the weight is not
  * allowed beside a Go registry, and the registration has ended; -ESHUTDOWN it has left. For a
  * lease, -EEXIST also means that a Go registry is alive; and the registration has ended after

@@ -69,14 +69,14 @@ static int read_options(const struct regfast_options *options, struct regfast_op
             return code;
         }
     }
-    if (known.background > 1 || known.in_order > 1 || known.discover > 1) {
+    if (known.background > 1 || known.in_order > 1 || known.no_discovery > 1) {
         return rf_error_set(err, -EINVAL, "option %s %u: allowed 0, 1",
                             known.background > 1 ? "background"
                             : known.in_order > 1 ? "in_order"
-                                                 : "discover",
+                                                 : "no_discovery",
                             known.background > 1 ? known.background
                             : known.in_order > 1 ? known.in_order
-                                                 : known.discover);
+                                                 : known.no_discovery);
     }
     if (known.connect_timeout_ms == 0) {
         known.connect_timeout_ms = CONNECT_TIMEOUT_MS_DEFAULT;
@@ -102,9 +102,7 @@ static int client_init(struct regfast_client *client, const char *registries,
         code = rf_registries_init(&client->registries, registries, options->in_order == 1,
                                   rf_random_seed(), err);
     }
-    if (code == 0 && options->discover == 1) {
-        code = rf_client_discover(client, err);
-    }
+    client->discovers = options->no_discovery == 0;
     if (code == 0 && options->background == 1) {
         code = rf_client_start_thread(client, err);
     }
@@ -153,7 +151,8 @@ int regfast_open(const char *registries, const struct regfast_options *options,
 int rf_client_open_plaintext(const char *registries, struct regfast_client **ret_client,
                              struct rf_error *err)
 {
-    return open_client(registries, NULL, false, ret_client, err);
+    const struct regfast_options options = {.size = sizeof(options), .no_discovery = 1};
+    return open_client(registries, &options, false, ret_client, err);
 }
 
 void regfast_close(struct regfast_client *client)

@@ -133,6 +133,7 @@ size_t rf_request_encode(const struct rf_request *request)
     case RF_WIRE_REGISTER_CHECKED:
     case RF_WIRE_DEREGISTER:
     case RF_WIRE_DEREGISTER_CRASHED:
+    case RF_WIRE_REGISTRIES:
     case RF_WIRE_AUTH:
         break;
     }

@@ -38,10 +38,8 @@ struct rf_submissions {
 struct rf_client_watches {
     struct rf_list list;
     size_t count;
-    struct regfast_watch *discovery; /* the watch on the registry group, or NULL */
-    uint64_t publish_ns;             /* when a deferred update is next due; 0: there is none */
-    bool is_discovery_pending;       /* applying discovered registries ran out of memory: retry */
-    bool is_incomplete;              /* a watch could not be started on this connection */
+    uint64_t publish_ns; /* when a deferred update is next due; 0: there is none */
+    bool is_incomplete;  /* a watch could not be started on this connection */
 };
 
 enum { RF_DENIALS_MAX = 8 };
@@ -59,6 +57,8 @@ struct regfast_client {
     struct rf_link link;
     struct rf_session session;
     struct rf_registries registries;
+    bool discovers;
+    bool stays_connected;         /* even while idle, to follow the list of registries */
     struct rf_registry *registry; /* NULL while the link is closed */
     uint64_t connect_deadline_ns; /* for a connection attempt without pending calls */
     uint64_t up_ns;               /* when the link came up; 0: it is not up */

@@ -77,4 +77,11 @@ static inline bool rf_is_refusal(int code)
     return code == RF_EAUTH || code == RF_EDENIED || code == RF_ETLS;
 }
 
+/* Whether discovered addresses may be used. Without TLS, nothing proves that one deserves the
+ * token. */
+static inline bool rf_credentials_allow_discovery(const struct rf_credentials *credentials)
+{
+    return credentials->tls != NULL || credentials->token[0] == '\0';
+}
+
 #endif

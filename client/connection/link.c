@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "core/base/assert.h"
+#include "core/base/clock.h"
 
 /* ---- the epoll set ---- */
 
@@ -161,21 +162,23 @@ void rf_link_close(struct rf_link *link)
     rf_lookup_free(link->lookup);
     link->lookup = NULL;
     rf_dial_stop(&link->dial);
+    if (link->registry != NULL && link->dial.addresses_count > 0) {
+        link->registry->first = *rf_dial_resume(&link->dial);
+    }
+    link->registry = NULL;
     close_socket(link);
     link->state = RF_LINK_CLOSED;
     link->is_readable = false;
     link->is_waiting_to_send = false;
 }
 
-int rf_link_start(struct rf_link *link, const struct rf_host_port *host_port,
-                  const struct rf_address *first, struct rf_error *err)
+int rf_link_start(struct rf_link *link, struct rf_registry *registry, struct rf_error *err)
 {
     RF_ASSERT(link->state == RF_LINK_CLOSED);
     RF_ASSERT(link->fd < 0 && link->lookup == NULL);
-    link->first = *first;
-    strcpy(link->host, host_port->host);
+    link->registry = registry;
     link->dial = (struct rf_dial){0};
-    int code = rf_lookup_start(host_port, link->event_fd, &link->lookup, err);
+    int code = rf_lookup_start(&registry->host_port, link->event_fd, &link->lookup, err);
     if (code == 0) {
         link->state = RF_LINK_RESOLVING;
     }
@@ -203,7 +206,8 @@ static int begin_handshake(struct rf_link *link, uint64_t now_ns, struct rf_erro
     link->handshake_deadline_ns = is_only ? UINT64_MAX : now_ns + link->connect_timeout_ns;
     if (credentials->tls != NULL) {
         const char *name = credentials->server_name;
-        return rf_tls_client_new(credentials->tls, name[0] != '\0' ? name : link->host, link->fd,
+        return rf_tls_client_new(credentials->tls,
+                                 name[0] != '\0' ? name : link->registry->trusted_host, link->fd,
                                  &link->tls, err);
     }
     const struct rf_address peer = peer_of(link);
@@ -225,10 +229,12 @@ static int step_handshake(struct rf_link *link, uint64_t now_ns, struct rf_error
     return code;
 }
 
-/* Passes on a result of the handshake. */
+/* Passes on a result of the handshake. Any gossiping node can advertise an address, so a bad
+ * certificate there says nothing about the client's settings. */
 static int close_on_failure(struct rf_link *link, int code)
 {
     if (code < 0) {
+        code = code == RF_ETLS && rf_registry_is_unproven(link->registry) ? -EHOSTUNREACH : code;
         rf_link_reject(link);
         rf_link_close(link);
     }
@@ -240,6 +246,7 @@ static int step_connecting(struct rf_link *link, uint64_t now_ns, struct rf_erro
     RF_ASSERT(link->fd < 0 && link->lookup == NULL);
     int code = rf_dial_step(&link->dial, now_ns, &link->fd);
     if (code == 1) {
+        link->registry->first = *rf_dial_resume(&link->dial);
         change_socket(link, EPOLLIN);
         identify_socket(link);
         code = begin_handshake(link, now_ns, err);
@@ -269,8 +276,10 @@ int rf_link_step(struct rf_link *link, uint64_t now_ns, struct rf_error *err)
             rf_link_close(link);
             return code;
         }
-        rf_dial_start(&link->dial, link->epoll_fd, link->connect_timeout_ns, addresses, code,
-                      &link->first, now_ns);
+        const uint64_t max_ns =
+            rf_registry_is_unproven(link->registry) ? RF_DIAL_DELAY_MS * RF_MS : UINT64_MAX;
+        rf_dial_start(&link->dial, link->epoll_fd, rf_earlier(link->connect_timeout_ns, max_ns),
+                      addresses, code, &link->registry->first, now_ns);
         link->state = RF_LINK_CONNECTING;
     }
     if (link->state == RF_LINK_HANDSHAKING) {
@@ -293,11 +302,6 @@ void rf_link_reject(struct rf_link *link)
     if (link->dial.addresses_count > 0) { /* 0 for an adopted socket */
         rf_dial_reject(&link->dial);
     }
-}
-
-struct rf_address rf_link_resume(const struct rf_link *link)
-{
-    return link->dial.addresses_count > 0 ? *rf_dial_resume(&link->dial) : link->first;
 }
 
 int rf_link_adopt(struct rf_link *link, int fd, struct rf_error *err)

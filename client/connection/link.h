@@ -16,6 +16,7 @@
 
 #include "client/connection/credentials.h"
 #include "client/connection/dial.h"
+#include "client/connection/registries.h"
 #include "client/connection/session.h"
 #include "client/connection/tls.h"
 #include "core/base/error.h"
@@ -40,13 +41,13 @@ struct rf_link {
     bool is_waiting_to_send; /* the send buffer is full */
     uint64_t connect_timeout_ns;
     struct rf_lookup *lookup;
-    struct rf_address first; /* the address to try first once the name is resolved */
+    struct rf_registry
+        *registry; /* borrowed until the link is closed; NULL for an adopted socket */
     struct rf_dial dial;
     struct rf_credentials *credentials; /* borrowed */
     struct rf_tls_client *tls;          /* NULL: plaintext, or no socket */
     uint64_t handshake_deadline_ns;
     bool is_only_registry; /* set by the caller, whose own deadline then limits the handshake */
-    char host[RF_HOST_SIZE_MAX + 1];
 };
 
 /*
@@ -72,18 +73,15 @@ void rf_link_drop(struct rf_link *link);
 RF_NODISCARD int rf_link_after_fork(struct rf_link *link, struct rf_error *err);
 
 /*
- * Starts resolving and connecting; rf_link_step continues. `first` is the result of rf_link_resume
- * after the last connection to this name, or zeroed.
+ * Starts resolving and connecting; rf_link_step continues. The link keeps the
+ * registry's `first` up to date. An unproven registry gets only RF_DIAL_DELAY_MS to accept.
  * Errors: as for rf_lookup_start; the link stays closed.
  */
-RF_NODISCARD int rf_link_start(struct rf_link *link, const struct rf_host_port *host_port,
-                               const struct rf_address *first, struct rf_error *err);
+RF_NODISCARD int rf_link_start(struct rf_link *link, struct rf_registry *registry,
+                               struct rf_error *err);
 
 /* Rejects the connected address: the next connection to this name starts after it. */
 void rf_link_reject(struct rf_link *link);
-
-/* The address to try first next time, normally the one that connected. */
-struct rf_address rf_link_resume(const struct rf_link *link);
 
 /*
  * Returns 1 once connected, or 0 while in progress. The credentials' token may then be sent: the

@@ -42,13 +42,14 @@ static void disconnect(struct regfast_client *client, int code, struct rf_error 
     (void)rf_error_prefix(err, code, "%s", client->registry->text);
     if (client->up_ns != 0 && client->session.has_received) {
         client->registry->has_answered = true;
+        /* If this address is not an advertised one, the advertised ones may be unreachable. */
+        rf_registries_postpone(&client->registries, !client->registry->is_discovered, now_ns);
     }
     if (client->up_ns != 0 && (!client->session.has_received || rf_is_refusal(code))) {
         rf_link_reject(&client->link);
     }
     client->registry->has_refused = false;
     rf_link_close(&client->link);
-    client->registry->first = rf_link_resume(&client->link);
     rf_registries_failed(&client->registries, client->registry, client->up_ns, now_ns);
     client->registry = NULL;
     client->up_ns = 0;
@@ -87,8 +88,8 @@ static void fail_connection(struct regfast_client *client, int code, struct rf_e
     }
     const bool is_refused = rf_is_refusal(code);
     bool was_reached = client->up_ns != 0 && !is_refused && !is_foreign_peer(client, code);
-    if (was_reached && code != -ETIMEDOUT) {
-        rf_registries_postpone_unproven(&client->registries, now_ns);
+    if (was_reached && code != -ETIMEDOUT && client->session.has_received) {
+        rf_registries_postpone(&client->registries, true, now_ns); /* its host is reachable */
     }
     struct rf_registry *registry = client->registry;
     if (is_refused) {
@@ -150,8 +151,9 @@ static uint64_t wanted_ns(const struct regfast_client *client)
         const uint64_t pause_ns = rf_earlier(REFUSAL_PAUSE_MS * RF_MS, client->call_timeout_ns / 8);
         return next->has_refused ? next->failed_ns + pause_ns : 0;
     }
-    return client->watches.count > 0 ? rf_registries_next_const(&client->registries)->backoff_ns
-                                     : UINT64_MAX;
+    return client->watches.count > 0 || client->stays_connected
+               ? rf_registries_next_const(&client->registries)->backoff_ns
+               : UINT64_MAX;
 }
 
 /* Sends calls before watches, so that their replies are not queued behind watch pages. */
@@ -175,6 +177,9 @@ static void begin_session(struct regfast_client *client, uint64_t now_ns)
         }
         code = rf_client_watches_begin(client, now_ns, &err);
     }
+    if (code == 0 && client->discovers && rf_credentials_allow_discovery(&client->credentials)) {
+        code = rf_session_discover(&client->session, &err);
+    }
     if (code < 0) {
         fail_connection(client, code, &err);
     }
@@ -190,8 +195,7 @@ static void begin_connecting(struct regfast_client *client, uint64_t now_ns)
     RF_LIST_EACH(call, &client->calls.list, struct rf_call, link) {
         rf_call_wait(client, call, now_ns);
     }
-    int code =
-        rf_link_start(&client->link, &client->registry->host_port, &client->registry->first, &err);
+    int code = rf_link_start(&client->link, client->registry, &err);
     if (code < 0) {
         fail_connection(client, code, &err);
     }
@@ -357,6 +361,12 @@ static void take_events(struct regfast_client *client)
         switch (event.type) {
         case RF_SESSION_REPLY:
             take_reply(client, &event);
+            break;
+        case RF_SESSION_REGISTRIES:
+            rf_registries_discover(&client->registries, client->registry,
+                                   rf_slice(event.payload, event.header.payload_size),
+                                   event.header.status == RF_WIRE_OK);
+            client->stays_connected = client->lock != NULL;
             break;
         case RF_SESSION_UPDATE:
         case RF_SESSION_HEARTBEAT:

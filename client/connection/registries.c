@@ -17,6 +17,9 @@ enum {
     BACKOFF_MS_LAST = RF_REGISTRY_BACKOFF_MS_MAX * 3 / 2,
 };
 
+/* Its times keep a free entry from being chosen. */
+static const struct rf_registry free_entry = {.failed_ns = UINT64_MAX, .backoff_ns = UINT64_MAX};
+
 static int entry_init(struct rf_registry *entry, const char *text, size_t size,
                       struct rf_error *err)
 {
@@ -35,11 +38,18 @@ static int entry_init(struct rf_registry *entry, const char *text, size_t size,
 static void entry_add(struct rf_registries *registries, const struct rf_registry *from)
 {
     RF_ASSERT(registries->count < RF_REGISTRIES_MAX);
-    struct rf_registry *entry = &registries->entries[registries->count++];
+    struct rf_registry *entry = registries->entries;
+    while (entry->text[0] != '\0') {
+        entry++;
+    }
     *entry = *from;
+    registries->count++;
     entry->rank =
         registries->in_order ? registries->ranked++ : rf_random_next(&registries->random) >> 1;
-    if (!entry->is_configured) {
+    if (entry->is_configured) {
+        entry->trusted_host = entry->host_port.host;
+        registries->configured_count++;
+    } else {
         entry->rank |= UINT64_C(1) << 63; /* after all configured registries */
     }
 }
@@ -47,10 +57,10 @@ static void entry_add(struct rf_registries *registries, const struct rf_registry
 int rf_registries_init(struct rf_registries *registries, const char *text, bool in_order,
                        uint64_t seed, struct rf_error *err)
 {
-    registries->random = (struct rf_random){seed};
-    registries->in_order = in_order;
-    registries->ranked = 0;
-    registries->count = 0;
+    *registries = (struct rf_registries){.random = {seed}, .in_order = in_order};
+    for (size_t i = 0; i < RF_REGISTRIES_MAX; i++) {
+        registries->entries[i] = free_entry;
+    }
     if (text == NULL || text[0] == '\0') {
         return rf_error_set(err, -EINVAL, "no registry given: expected HOST:PORT,...");
     }
@@ -73,64 +83,80 @@ int rf_registries_init(struct rf_registries *registries, const char *text, bool 
     return code < 0 ? rf_error_prefix(err, code, "registries") : 0;
 }
 
-void rf_registries_discovery_begin(struct rf_registries *registries)
+/* Parses the next valid line of `list`. Returns false at its end. */
+static bool take_listed(struct rf_slice *list, struct rf_registry *ret_entry)
 {
-    for (size_t i = 0; i < registries->count; i++) {
-        registries->entries[i].is_discovered = false;
+    const uint8_t *end;
+    while (list->size > 0 && (end = memchr(list->data, '\n', list->size)) != NULL) {
+        const char *line = (const char *)list->data;
+        const size_t size = (size_t)(end - list->data);
+        *list = rf_slice_after(*list, size + 1);
+        if (size < RF_REGISTRY_TEXT_SIZE && entry_init(ret_entry, line, size, NULL) == 0 &&
+            !rf_host_is_any(ret_entry->host_port.host)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The spelling may differ: an entry may lack the port, or be a name for the listed address. */
+static bool is_same(const struct rf_registry *entry, const struct rf_registry *listed)
+{
+    char resolved[RF_ADDRESS_TEXT_SIZE];
+    return (entry->host_port.port == listed->host_port.port &&
+            strcmp(entry->host_port.host, listed->host_port.host) == 0) ||
+           (entry->first.ip_size > 0 &&
+            strcmp(rf_address_format(&entry->first, resolved), listed->text) == 0);
+}
+
+/* A configured address that was never listed may be a load balancer. It counts as gone only if the
+ * client has had to move to a discovered one. */
+static void remove_unlisted(struct rf_registries *registries, const struct rf_registry *current,
+                            struct rf_slice list)
+{
+    for (size_t i = 0; i < RF_REGISTRIES_MAX; i++) {
+        struct rf_registry *entry = &registries->entries[i];
+        struct rf_registry listed;
+        bool is_kept = entry == current || entry->text[0] == '\0';
+        for (struct rf_slice rest = list; !is_kept && take_listed(&rest, &listed);) {
+            is_kept = is_same(entry, &listed);
+        }
+        entry->is_gone = !is_kept && (entry->is_discovered || !current->is_configured);
+        if (entry->is_gone && !entry->is_configured && !entry->is_in_use) {
+            *entry = free_entry;
+            registries->count--;
+        }
     }
 }
 
-void rf_registries_discovery_add(struct rf_registries *registries, const char *text)
+void rf_registries_discover(struct rf_registries *registries, struct rf_registry *current,
+                            struct rf_slice list, bool is_complete)
 {
-    struct rf_registry discovered;
-    if (entry_init(&discovered, text, strlen(text), NULL) < 0) {
-        return;
+    current->has_answered = true;
+    if (is_complete) {
+        remove_unlisted(registries, current, list);
     }
-    for (size_t i = 0; i < registries->count; i++) {
-        const struct rf_host_port *known = &registries->entries[i].host_port;
-        if (known->port == discovered.host_port.port &&
-            strcmp(known->host, discovered.host_port.host) == 0) {
-            registries->entries[i].is_discovered =
-                true; /* the spelling may differ, e.g. without the port */
-            return;
+    for (struct rf_registry listed; take_listed(&list, &listed);) {
+        size_t i = 0;
+        while (i < RF_REGISTRIES_MAX && !is_same(&registries->entries[i], &listed)) {
+            i++;
+        }
+        if (i < RF_REGISTRIES_MAX) {
+            registries->entries[i].is_discovered = true;
+        } else if (registries->count < RF_REGISTRIES_MAX) {
+            listed.is_configured = false;
+            listed.is_discovered = true;
+            listed.trusted_host = current->trusted_host;
+            entry_add(registries, &listed);
         }
     }
-    if (registries->count < RF_REGISTRIES_MAX) {
-        discovered.is_configured = false;
-        discovered.is_discovered = true;
-        entry_add(registries, &discovered);
-    }
-}
-
-struct rf_registry *rf_registries_discovery_end(struct rf_registries *registries,
-                                                struct rf_registry *current)
-{
-    struct rf_registry *ret = NULL;
-    size_t count = registries->count;
-    registries->count = 0;
-    for (size_t i = 0; i < count; i++) {
-        struct rf_registry *from = &registries->entries[i];
-        if (!from->is_configured && !from->is_discovered && from != current) {
-            continue;
-        }
-        struct rf_registry *to = &registries->entries[registries->count++];
-        if (from == current) {
-            ret = to;
-        }
-        if (from != to) {
-            *to = *from;
-        }
-    }
-    RF_ASSERT((ret == NULL) == (current == NULL)); /* the current entry is kept */
-    RF_ASSERT(registries->count > 0);              /* configured entries are kept too */
-    return ret;
 }
 
 const struct rf_registry *rf_registries_next_const(const struct rf_registries *registries)
 {
     RF_ASSERT(registries->count > 0);
     const struct rf_registry *next = &registries->entries[0];
-    for (size_t i = 1; i < registries->count; i++) {
+    for (size_t i = 1; i < RF_REGISTRIES_MAX; i++) {
         const struct rf_registry *entry = &registries->entries[i];
         if (entry->failed_ns < next->failed_ns ||
             (entry->failed_ns == next->failed_ns && entry->rank < next->rank)) {
@@ -147,7 +173,7 @@ struct rf_registry *rf_registries_next(struct rf_registries *registries)
 
 static bool is_listed(const struct rf_registries *registries, const struct rf_registry *registry)
 {
-    return registry >= registries->entries && registry < registries->entries + registries->count;
+    return registry >= registries->entries && registry < registries->entries + RF_REGISTRIES_MAX;
 }
 
 bool rf_registries_mark_incomplete(const struct rf_registries *registries,
@@ -156,7 +182,7 @@ bool rf_registries_mark_incomplete(const struct rf_registries *registries,
     RF_ASSERT(is_listed(registries, registry));
     registry->avoid_until_ns = now_ns + RF_REGISTRY_AVOID_MS * RF_MS;
     registry->state = RF_CLUSTER_UNAVAILABLE;
-    for (size_t i = 0; i < registries->count; i++) {
+    for (size_t i = 0; i < RF_REGISTRIES_MAX; i++) {
         const struct rf_registry *other = &registries->entries[i];
         if (other != registry && other->avoid_until_ns <= now_ns && other->backoff_ns <= now_ns) {
             return true;
@@ -174,7 +200,7 @@ bool rf_registries_mark_state(const struct rf_registries *registries, struct rf_
         registry->avoid_until_ns = now_ns + RF_REGISTRY_AVOID_MS * RF_MS;
         return true;
     }
-    for (size_t i = 0; i < registries->count; i++) {
+    for (size_t i = 0; i < RF_REGISTRIES_MAX; i++) {
         const struct rf_registry *other = &registries->entries[i];
         if (other->avoid_until_ns > now_ns && other->state != RF_CLUSTER_CURRENT &&
             other->state < state) {
@@ -184,12 +210,15 @@ bool rf_registries_mark_state(const struct rf_registries *registries, struct rf_
     return false;
 }
 
-void rf_registries_postpone_unproven(struct rf_registries *registries, uint64_t now_ns)
+void rf_registries_postpone(struct rf_registries *registries, bool includes_unproven,
+                            uint64_t now_ns)
 {
-    for (size_t i = 0; i < registries->count; i++) {
+    for (size_t i = 0; i < RF_REGISTRIES_MAX; i++) {
         struct rf_registry *entry = &registries->entries[i];
-        if (!entry->is_configured && !entry->has_answered) {
-            entry->failed_ns = now_ns + 1; /* after the registry that is failing now */
+        if (entry->is_gone) {
+            entry->failed_ns = now_ns + 2;
+        } else if (includes_unproven && entry->is_discovered && rf_registry_is_unproven(entry)) {
+            entry->failed_ns = now_ns + 1;
         }
     }
 }

@@ -6,9 +6,8 @@
  * Registries that have not failed are used in the configured order, or in a random order to spread
  * clients. The backoff doubles with each consecutive failure.
  *
- * Configured registries come before discovered ones. Behind a port forward a discovered address may
- * be unreachable, so until it has responded it also comes after every registry known to be
- * reachable.
+ * Configured registries come before discovered ones, and are never forgotten. A discovered one is
+ * unproven until it has responded: behind NAT or a load balancer its address may be unreachable.
  */
 #ifndef RF_CLIENT_CONNECTION_REGISTRIES_H
 #define RF_CLIENT_CONNECTION_REGISTRIES_H
@@ -19,6 +18,7 @@
 
 #include "core/base/error.h"
 #include "core/base/random.h"
+#include "core/base/slice.h"
 #include "core/catalog/freshness.h"
 #include "core/value/address.h"
 
@@ -33,25 +33,29 @@ enum {
 
 struct rf_registry {
     struct rf_host_port host_port;
-    char text[RF_REGISTRY_TEXT_SIZE]; /* "HOST:PORT", as configured */
-    uint64_t rank;                    /* breaks ties; lower comes first */
-    struct rf_address first;          /* the resolved address to try first; ip_size 0: any */
-    bool is_configured;               /* never removed by discovery */
-    bool is_discovered;               /* in the latest discovery result */
-    bool has_answered;                /* at least once */
-    bool has_refused;                 /* the last connection: its TLS or its token */
-    uint32_t failures;                /* consecutive */
-    uint64_t failed_ns;               /* 0: never */
-    uint64_t backoff_ns;              /* end of the backoff */
-    uint64_t avoid_until_ns;          /* until then, its data is considered stale or incomplete */
-    enum rf_cluster_state state;      /* that it last reported; valid until then, if not current */
+    char text[RF_REGISTRY_TEXT_SIZE]; /* "HOST:PORT", as configured; "": the entry is free */
+    const char *trusted_host; /* the configured host through which it was discovered, or its own */
+    uint64_t rank;            /* breaks ties; lower comes first */
+    struct rf_address first;  /* the resolved address to try first; ip_size 0: any */
+    bool is_configured;       /* never removed by discovery */
+    bool is_discovered;       /* a registry has listed it, at any time */
+    bool is_gone;             /* it seems to have left the cluster */
+    bool is_in_use;           /* a lease has a connection to it, so discovery keeps it */
+    bool has_answered;        /* at least once */
+    bool has_refused;         /* the last connection: its TLS or its token */
+    uint32_t failures;        /* consecutive */
+    uint64_t failed_ns;       /* 0: never */
+    uint64_t backoff_ns;      /* end of the backoff */
+    uint64_t avoid_until_ns;  /* until then, its data is considered stale or incomplete */
+    enum rf_cluster_state state; /* that it last reported; valid until then, if not current */
 };
 
 struct rf_registries {
     struct rf_random random;
     bool in_order;
-    uint64_t ranked; /* the next rank, if `in_order` */
-    size_t count;
+    uint64_t ranked;         /* the next rank, if `in_order` */
+    size_t count;            /* of the entries that are not free */
+    size_t configured_count; /* the first entries */
     struct rf_registry entries[RF_REGISTRIES_MAX];
 };
 
@@ -63,15 +67,16 @@ RF_NODISCARD int rf_registries_init(struct rf_registries *registries, const char
                                     bool in_order, uint64_t seed, struct rf_error *err);
 
 /*
- * Replaces the discovered registries: call begin, add for each address, and end. Entries that were
- * not added again are removed, except `current` (may be NULL). Invalid addresses are ignored, as
- * are those that do not fit beside the previous entries. `end` returns the new location of
- * `current`.
+ * Applies a reply to REGISTRIES from `current`. Only a list that `is_complete` removes entries, and
+ * no entry moves. Invalid addresses are ignored, as are those that do not fit.
  */
-void rf_registries_discovery_begin(struct rf_registries *registries);
-void rf_registries_discovery_add(struct rf_registries *registries, const char *text);
-struct rf_registry *rf_registries_discovery_end(struct rf_registries *registries,
-                                                struct rf_registry *current);
+void rf_registries_discover(struct rf_registries *registries, struct rf_registry *current,
+                            struct rf_slice list, bool is_complete);
+
+static inline bool rf_registry_is_unproven(const struct rf_registry *registry)
+{
+    return !registry->is_configured && !registry->has_answered;
+}
 
 /* The registry to try next. */
 struct rf_registry *rf_registries_next(struct rf_registries *registries);
@@ -92,11 +97,10 @@ bool rf_registries_mark_incomplete(const struct rf_registries *registries,
 bool rf_registries_mark_state(const struct rf_registries *registries, struct rf_registry *registry,
                               enum rf_cluster_state state, uint64_t now_ns);
 
-/*
- * Call when a registry has closed the connection, which proves that its host is reachable. Moves
- * discovered registries that have never responded behind it.
- */
-void rf_registries_postpone_unproven(struct rf_registries *registries, uint64_t now_ns);
+/* Moves the registries that are gone behind one that fails at `now_ns`, and optionally the unproven
+ * ones too. */
+void rf_registries_postpone(struct rf_registries *registries, bool includes_unproven,
+                            uint64_t now_ns);
 
 /*
  * Records a failure and starts the backoff. `up_ns` is when the connection was established, or 0. A

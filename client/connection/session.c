@@ -90,6 +90,7 @@ int rf_session_begin(struct rf_session *session, uint64_t now_ns, struct rf_erro
     session->watches_count = 0;
     session->request_id = 0;
     session->has_lease = false;
+    session->is_discovering = false;
     session->has_update = false;
     session->is_heartbeat_pending = false;
     session->heartbeat_sent_ns = now_ns;
@@ -155,6 +156,18 @@ int rf_session_lease(struct rf_session *session, const struct rf_lease_request *
         session->out_size +=
             rf_wire_lease_request_encode(session->out + session->out_size,
                                          rf_wire_lease_op(request), session->lease_id, request);
+    }
+    return code;
+}
+
+int rf_session_discover(struct rf_session *session, struct rf_error *err)
+{
+    const int code = reserve_out(session, RF_WIRE_HEADER_SIZE, err);
+    if (code == 0) {
+        session->is_discovering = true;
+        rf_wire_header_store(session->out + session->out_size, RF_WIRE_REGISTRIES, RF_WIRE_OK, 0,
+                             0);
+        session->out_size += RF_WIRE_HEADER_SIZE;
     }
     return code;
 }
@@ -307,10 +320,12 @@ static int reject_foreign_peer(const uint8_t *frame, struct rf_error *err)
                         is_text ? ": it sent " : "", is_text ? rf_text_quote(first, quoted) : "");
 }
 
-/* A connection with a lease carries only lease requests and AUTH. */
-static bool is_lease_reply(const struct rf_session *session, const struct rf_wire_header *header)
+/* Whether the frame answers REGISTRIES or a lease request, which may overtake other requests. A
+ * connection with a lease carries only these and AUTH. */
+static bool is_unordered(const struct rf_session *session, const struct rf_wire_header *header)
 {
-    return session->has_lease && header->op != RF_WIRE_AUTH;
+    return header->op == RF_WIRE_REGISTRIES ? session->is_discovering
+                                            : session->has_lease && header->op != RF_WIRE_AUTH;
 }
 
 /* Checks that a frame with this header is expected. */
@@ -321,7 +336,7 @@ static int check_header(const struct rf_session *session, const uint8_t *frame,
     if (code < 0 && !session->has_received) {
         return reject_foreign_peer(frame, err);
     }
-    if (code < 0 || is_lease_reply(session, header) ||
+    if (code < 0 || is_unordered(session, header) ||
         (header->op == RF_WIRE_NONE && !rf_wire_is_answer(header->status))) {
         return code;
     }
@@ -424,7 +439,7 @@ static int check_rest(const struct rf_session *session, struct rf_error *err)
 {
     const size_t left = session->in_size - session->in_at;
     if (left == 0 || session->expected_count > 0 || session->watches_begun > 0 ||
-        session->has_lease) {
+        session->has_lease || session->is_discovering) {
         return 0;
     }
     if (left >= RF_WIRE_HEADER_SIZE) {
@@ -453,11 +468,13 @@ int rf_session_next(struct rf_session *session, uint64_t now_ns, struct rf_sessi
         if (event.header.op == RF_WIRE_NONE) {
             return rf_session_read_error(&event.header, event.payload, err);
         }
-        if (is_lease_reply(session, &event.header)) {
-            if (event.header.request_id != session->lease_id) {
+        if (is_unordered(session, &event.header)) {
+            const bool is_list = event.header.op == RF_WIRE_REGISTRIES;
+            if (is_list ? !rf_wire_is_answer(event.header.status)
+                        : event.header.request_id != session->lease_id) {
                 continue;
             }
-            event.type = RF_SESSION_UPDATE;
+            event.type = is_list ? RF_SESSION_REGISTRIES : RF_SESSION_UPDATE;
             *ret_event = event;
             return 1;
         }

@@ -27,7 +27,7 @@
 #include "core/wire/wire.h"
 
 enum {
-    RF_SESSION_WATCHES_MAX = 256, /* per connection, including closed ones: the registry's limit */
+    RF_SESSION_WATCHES_MAX = 255, /* including closed ones: the registry's limit, less REGISTRIES */
 };
 
 struct rf_session_expected {
@@ -51,6 +51,7 @@ struct rf_session {
     uint32_t request_id;                   /* of the next request */
     uint32_t lease_id;                     /* the request id of the last lease request */
     bool has_lease;                        /* a lease request was sent */
+    bool is_discovering;                   /* REGISTRIES was sent */
     bool has_update;                       /* a watch has received a reply */
     bool is_heartbeat_pending;             /* a heartbeat or the first WATCH is in flight */
     uint64_t heartbeat_sent_ns;            /* when it was sent, or when the last one was answered */
@@ -61,9 +62,10 @@ struct rf_session {
 };
 
 enum rf_session_event_type {
-    RF_SESSION_REPLY,     /* reply to a request: token, header, payload */
-    RF_SESSION_UPDATE,    /* page of a watch, or reply about the lease: token, header, payload */
-    RF_SESSION_HEARTBEAT, /* reply to a heartbeat: header */
+    RF_SESSION_REPLY,      /* reply to a request: token, header, payload */
+    RF_SESSION_UPDATE,     /* page of a watch, or reply about the lease: token, header, payload */
+    RF_SESSION_HEARTBEAT,  /* reply to a heartbeat: header */
+    RF_SESSION_REGISTRIES, /* the list of registries: header, payload */
 };
 
 struct rf_session_event {
@@ -106,6 +108,10 @@ RF_NODISCARD int rf_session_authenticate(struct rf_session *session, const char 
  */
 RF_NODISCARD int rf_session_lease(struct rf_session *session,
                                   const struct rf_lease_request *request, struct rf_error *err);
+
+/* Asks for the list of registries, now and after each change. A refusal is ignored.
+ * Errors: -ENOMEM. */
+RF_NODISCARD int rf_session_discover(struct rf_session *session, struct rf_error *err);
 
 /* Cancels a request: its reply will be discarded. */
 void rf_session_cancel(struct rf_session *session, const void *token);

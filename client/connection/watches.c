@@ -10,9 +10,6 @@
 #include "core/base/clock.h"
 #include "core/base/text.h"
 
-/* Each registry is a member of this group, with its client address. */
-#define REGISTRIES_GROUP "registry-group"
-
 static struct regfast_watch *first(const struct regfast_client *client)
 {
     return RF_LIST_FIRST(&client->watches.list, struct regfast_watch, link);
@@ -196,39 +193,6 @@ void rf_client_watches_lost(struct regfast_client *client)
     }
 }
 
-static void set_discovered(struct regfast_client *client, const struct regfast_member_list *list)
-{
-    rf_registries_discovery_begin(&client->registries);
-    for (size_t i = 0; i < list->count; i++) {
-        if (list->members[i].state == REGFAST_MEMBER_ALIVE && list->members[i].in_ring) {
-            rf_registries_discovery_add(&client->registries, list->members[i].addr);
-        }
-    }
-    client->registry = rf_registries_discovery_end(&client->registries, client->registry);
-}
-
-/* Applies the registry group. If memory runs out, the next heartbeat retries. */
-static void take_registries(struct regfast_client *client)
-{
-    struct regfast_member_list *list;
-    client->watches.is_discovery_pending =
-        rf_replica_members(client->watches.discovery->replica, &list, NULL) < 0;
-    if (client->watches.is_discovery_pending) {
-        return;
-    }
-    set_discovered(client, list);
-    set_discovered(client, list); /* the first pass may have freed entries */
-    regfast_member_list_free(list);
-}
-
-static void on_changed(struct regfast_watch *watch)
-{
-    watch->client->is_changed = true;
-    if (watch == watch->client->watches.discovery) {
-        take_registries(watch->client);
-    }
-}
-
 /* Errors: RF_EUNAVAILABLE another registry may be in a better state. */
 static int on_state(struct regfast_client *client, enum rf_cluster_state state, uint64_t now_ns,
                     struct rf_error *err)
@@ -247,7 +211,7 @@ static int apply_page(struct regfast_watch *watch, const struct rf_wire_watch_re
         return rf_replica_stale_page(watch->replica, page, now_ns, err);
     }
     int code;
-    if (watch != watch->client->watches.discovery && rf_replica_can_defer(watch->replica, page) &&
+    if (rf_replica_can_defer(watch->replica, page) &&
         !rf_trackers_would_miss(watch->replica, page)) {
         code = defer(watch, page, now_ns, err);
     } else {
@@ -293,7 +257,7 @@ static int on_page(struct regfast_watch *watch, const struct rf_session_event *e
     }
     code = apply_page(watch, &page, now_ns, err);
     if (code == 1) {
-        on_changed(watch);
+        client->is_changed = true;
     }
     if (code >= 0) {
         return 0;
@@ -319,9 +283,6 @@ static int on_heartbeat(struct regfast_client *client, uint64_t now_ns, struct r
         if (code < 0) {
             return code;
         }
-    }
-    if (client->watches.is_discovery_pending) {
-        take_registries(client);
     }
     return on_state(client, worst, now_ns, err);
 }
@@ -377,7 +338,6 @@ int rf_client_watch_new(struct regfast_client *client, const char *group,
 void rf_client_watch_end(struct regfast_watch *watch)
 {
     struct regfast_client *client = watch->client;
-    RF_ASSERT(watch != client->watches.discovery);
     rf_list_remove(&client->watches.list, &watch->link);
     RF_ASSERT(client->watches.count > 0);
     client->watches.count--;
@@ -390,12 +350,6 @@ void rf_client_watch_free(struct regfast_watch *watch)
 {
     rf_replica_free(watch->replica);
     free(watch);
-}
-
-int rf_client_discover(struct regfast_client *client, struct rf_error *err)
-{
-    RF_ASSERT(client->watches.discovery == NULL);
-    return rf_client_watch_new(client, REGISTRIES_GROUP, &client->watches.discovery, err);
 }
 
 void rf_client_watches_free(struct regfast_client *client)

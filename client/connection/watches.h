@@ -74,12 +74,6 @@ RF_NODISCARD int rf_client_watch_new(struct regfast_client *client, const char *
 void rf_client_watch_end(struct regfast_watch *watch);
 void rf_client_watch_free(struct regfast_watch *watch);
 
-/*
- * Starts discovering registries by watching their group.
- * Errors: -ENOMEM.
- */
-RF_NODISCARD int rf_client_discover(struct regfast_client *client, struct rf_error *err);
-
 /* Frees all watches. */
 void rf_client_watches_free(struct regfast_client *client);
 

@@ -12,12 +12,12 @@ int rf_lease_attempt_open(struct rf_lease_attempt *attempt, uint64_t timeout_ns,
     rf_session_init(&attempt->session, timeout_ns); /* without a watch, it sends no heartbeats */
     int code = rf_link_init(&attempt->link, attempt->credentials, timeout_ns, err);
     if (code == 0) {
-        code = rf_link_start(&attempt->link, &attempt->host_port, &attempt->first, err);
+        code = rf_link_start(&attempt->link, attempt->registry, err);
     }
     attempt->is_pending = attempt->has_reply = attempt->is_up = false;
     attempt->is_due = true;
     attempt->deadline_ns = now_ns + timeout_ns;
-    attempt->is_open = true;
+    attempt->is_open = attempt->registry->is_in_use = true;
     if (code < 0) {
         rf_lease_attempt_close(attempt, false);
     }
@@ -32,10 +32,9 @@ void rf_lease_attempt_close(struct rf_lease_attempt *attempt, bool has_failed)
     if (has_failed && attempt->link.state == RF_LINK_UP) {
         rf_link_reject(&attempt->link);
     }
-    attempt->first = rf_link_resume(&attempt->link);
     rf_link_fini(&attempt->link);
     rf_session_fini(&attempt->session);
-    attempt->is_open = false;
+    attempt->is_open = attempt->registry->is_in_use = false;
 }
 
 uint64_t rf_lease_attempt_next_ns(const struct rf_lease_attempt *attempt)
@@ -67,6 +66,9 @@ int rf_lease_attempt_step(struct rf_lease_attempt *attempt, uint64_t now_ns, str
         attempt->is_up = true;
         code = rf_session_begin(&attempt->session, now_ns, err);
         code = code < 0 ? code : authenticate(attempt, err);
+        if (code == 0 && rf_credentials_allow_discovery(attempt->credentials)) {
+            code = rf_session_discover(&attempt->session, err);
+        }
         return code < 0 ? code : 1;
     }
     code = rf_link_receive(&attempt->link, &attempt->session);
@@ -116,6 +118,11 @@ int rf_lease_attempt_receive(struct rf_lease_attempt *attempt,
             if ((code = authenticate(attempt, err)) < 0) {
                 return code;
             }
+        }
+        if (event.type == RF_SESSION_REGISTRIES) {
+            rf_registries_discover(attempt->registries, attempt->registry,
+                                   rf_slice(event.payload, event.header.payload_size),
+                                   event.header.status == RF_WIRE_OK);
         }
     } while (event.type != RF_SESSION_UPDATE);
     attempt->is_pending = false;

@@ -7,10 +7,11 @@
 
 #include "client/connection/link.h"
 
-/* The caller sets the first two fields, and zeroes the rest. */
+/* The caller sets the first three fields, which are borrowed, and zeroes the rest. */
 struct rf_lease_attempt {
-    struct rf_host_port host_port;
-    struct rf_credentials *credentials; /* borrowed */
+    struct rf_registry *registry;
+    struct rf_registries *registries; /* gets those that the registry lists */
+    struct rf_credentials *credentials;
     bool is_open;
     bool is_due;          /* a request is to be sent, once none is pending */
     bool is_pending;      /* a request awaits its reply */
@@ -21,7 +22,6 @@ struct rf_lease_attempt {
     struct rf_link link;  /* valid while it is open */
 
     /* private */
-    struct rf_address first;
     struct rf_session session;         /* valid while it is open */
     bool is_up;                        /* the session has begun */
     char token[RF_TOKEN_SIZE_MAX + 1]; /* for this connection */

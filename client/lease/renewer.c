@@ -21,8 +21,9 @@
 
 enum {
     RENEWALS_PER_TTL = 3,
-    RENEWAL_MS_MAX = 5000, /* so that a silent registry is noticed soon, whatever the TTL */
-    STAGGER_MS_MAX = 1000, /* between the attempts of a round; a reply takes at most 500 ms */
+    RENEWAL_MS_MAX = 5000,    /* so that a silent registry is noticed soon, whatever the TTL */
+    STAGGER_MS_MAX = 1000,    /* between the attempts of a round; a reply takes at most 500 ms */
+    STAGGER_MS_UNLIKELY = 50, /* after an attempt at a registry that is unproven or gone */
     ATTEMPT_TIMEOUT_MS = 5000,
     RETRY_MS_MIN = 100, /* between rounds without a confirmation */
     RETRY_MS_MAX = 2000,
@@ -55,20 +56,20 @@ struct rf_lease_renewer {
     bool has_new_output;    /* it has changed, and no request has been started for that yet */
     bool is_stopping;
 
-    struct rf_lease_attempt *attempts; /* one for each registry, in random order */
-    size_t count;
-    struct rf_lease_attempt *holder; /* NULL: rounds are running */
-    uint64_t outdated;               /* requests up to this sequence number lack the last change */
-    size_t next;                     /* the registry of the next attempt */
-    size_t round_left;               /* attempts that this round has not started */
+    struct rf_registries registries;
+    struct rf_lease_attempt attempts[RF_REGISTRIES_MAX]; /* one for each entry of `registries` */
+    struct rf_lease_attempt *holder;                     /* NULL: rounds are running */
+    uint64_t outdated; /* requests up to this sequence number lack the last change */
+    struct rf_lease_attempt *last_holder; /* starts the next round; may be NULL */
+    uint64_t expiry_ns;                   /* one TTL after the last answered request was sent */
+    size_t round_left;                    /* attempts that this round has not started */
     uint32_t denied;         /* a bit for each registry whose last reply rejected the lease */
     uint32_t failed;         /* ... whose attempt has failed since the last stored request */
     uint32_t refused;        /* ... that has refused access since then */
     struct rf_error refusal; /* the last of those */
     uint64_t next_ns;        /* of the next attempt or round */
     unsigned retries_count;  /* rounds since the last confirmation */
-    struct rf_random random;
-    bool is_stored; /* in this round */
+    bool is_stored;          /* in this round */
     char strings[];
 };
 
@@ -84,7 +85,7 @@ static uint64_t ttl_share_ns(const struct rf_lease_renewer *renewer, uint64_t pa
 
 static uint64_t stagger_ns(const struct rf_lease_renewer *renewer)
 {
-    return ttl_share_ns(renewer, 2 * renewer->count, STAGGER_MS_MAX);
+    return ttl_share_ns(renewer, 2 * renewer->registries.count, STAGGER_MS_MAX);
 }
 
 static bool is_leaving(const struct rf_lease_renewer *renewer)
@@ -92,11 +93,27 @@ static bool is_leaving(const struct rf_lease_renewer *renewer)
     return renewer->request.op == RF_LEASE_DELETE;
 }
 
+static bool is_registered(const struct rf_lease_renewer *renewer)
+{
+    return renewer->state == REGFAST_REGISTRATION_JOINED ||
+           renewer->state == REGFAST_REGISTRATION_WAITING;
+}
+
+static bool have_all_failed(const struct rf_lease_renewer *renewer)
+{
+    return (size_t)__builtin_popcount(renewer->failed) >= renewer->registries.count;
+}
+
+static bool has_all_configured(const struct rf_lease_renewer *renewer, uint32_t bits)
+{
+    return (~bits & ((1U << renewer->registries.configured_count) - 1)) == 0;
+}
+
 /* ---- rounds ---- */
 
 static void close_others(struct rf_lease_renewer *renewer, const struct rf_lease_attempt *kept)
 {
-    for (size_t i = 0; i < renewer->count; i++) {
+    for (size_t i = 0; i < RF_REGISTRIES_MAX; i++) {
         if (&renewer->attempts[i] != kept) {
             rf_lease_attempt_close(&renewer->attempts[i], false);
         }
@@ -110,7 +127,7 @@ static void begin_round(struct rf_lease_renewer *renewer, uint64_t start_ns)
         renewer->status.code = 0;
     }
     renewer->holder = NULL;
-    renewer->round_left = renewer->count;
+    renewer->round_left = renewer->registries.count;
     renewer->next_ns = start_ns;
     renewer->is_stored = false;
 }
@@ -139,7 +156,6 @@ static void end_attempt(struct rf_lease_renewer *renewer, struct rf_lease_attemp
 {
     rf_lease_attempt_close(attempt, true);
     if (renewer->holder == attempt) {
-        renewer->next = (renewer->next + 1) % renewer->count;
         begin_round(renewer, now_ns);
     } else if (renewer->round_left > 0) {
         renewer->next_ns = now_ns;
@@ -149,10 +165,11 @@ static void end_attempt(struct rf_lease_renewer *renewer, struct rf_lease_attemp
 static void report(struct rf_lease_renewer *renewer, const struct rf_lease_attempt *attempt,
                    const char *text)
 {
-    char name[RF_HOST_PORT_TEXT_SIZE];
-    if (renewer->state == REGFAST_REGISTRATION_JOINING) {
-        (void)rf_error_set(&renewer->status, -ETIMEDOUT, "not registered yet: %s: %s",
-                           rf_host_port_format(&attempt->host_port, name), text);
+    if (!is_registered(renewer)) {
+        (void)rf_error_set(&renewer->status, -ETIMEDOUT, "%s: %s: %s",
+                           renewer->state == REGFAST_REGISTRATION_LOST ? "the lease is lost"
+                                                                       : "not registered yet",
+                           attempt->registry->text, text);
     }
 }
 
@@ -162,8 +179,8 @@ static void report(struct rf_lease_renewer *renewer, const struct rf_lease_attem
  */
 static void report_refusal(struct rf_lease_renewer *renewer)
 {
-    const uint32_t all = (1U << renewer->count) - 1;
-    if ((renewer->was_answered ? renewer->failed : renewer->refused) == all) {
+    if (renewer->was_answered ? have_all_failed(renewer)
+                              : has_all_configured(renewer, renewer->refused)) {
         renewer->state = REGFAST_REGISTRATION_JOINING;
         renewer->status = renewer->refusal;
     } else if (renewer->state == REGFAST_REGISTRATION_JOINING) {
@@ -175,7 +192,6 @@ static void report_refusal(struct rf_lease_renewer *renewer)
 static void on_failure(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
                        const struct rf_error *err, uint64_t now_ns)
 {
-    char name[RF_HOST_PORT_TEXT_SIZE];
     const uint32_t bit = 1U << (attempt - renewer->attempts);
     /* A held lease is tried again first: the token file may have a new token. */
     const bool is_counted = !attempt->has_reply;
@@ -184,11 +200,10 @@ static void on_failure(struct rf_lease_renewer *renewer, struct rf_lease_attempt
         renewer->refused |= bit;
         renewer->refusal = *err;
         rf_credentials_explain(&renewer->credentials, &renewer->refusal);
-        (void)rf_error_prefix(&renewer->refusal, err->code, "%s",
-                              rf_host_port_format(&attempt->host_port, name));
+        (void)rf_error_prefix(&renewer->refusal, err->code, "%s", attempt->registry->text);
     }
     if (err->code == RF_ELIMIT && renewer->state == REGFAST_REGISTRATION_JOINED &&
-        renewer->failed == (1U << renewer->count) - 1) {
+        have_all_failed(renewer)) {
         renewer->state = REGFAST_REGISTRATION_JOINING; /* above a quota, the lease will expire */
     }
     if (renewer->refused != 0) {
@@ -212,8 +227,7 @@ static void set_holder(struct rf_lease_renewer *renewer, struct rf_lease_attempt
     } else {
         attempt->is_due = true;
     }
-    renewer->holder = attempt;
-    renewer->next = (size_t)(attempt - renewer->attempts);
+    renewer->holder = renewer->last_holder = attempt;
     renewer->round_left = 0;
     renewer->retries_count = 0;
     renewer->is_stored = false;
@@ -225,7 +239,7 @@ static void on_unconfirmed(struct rf_lease_renewer *renewer, struct rf_lease_att
 {
     end_attempt(renewer, attempt, now_ns);
     renewer->is_stored = true;
-    if (renewer->state == REGFAST_REGISTRATION_JOINING) {
+    if (!is_registered(renewer)) {
         renewer->state = REGFAST_REGISTRATION_JOINED;
         renewer->status.code = 0;
     }
@@ -249,7 +263,7 @@ static void on_denied(struct rf_lease_renewer *renewer, struct rf_lease_attempt 
 {
     renewer->denied |= 1U << (attempt - renewer->attempts);
     if (renewer->state == REGFAST_REGISTRATION_JOINING && !renewer->was_answered &&
-        renewer->denied == (1U << renewer->count) - 1) {
+        has_all_configured(renewer, renewer->denied)) {
         finish(renewer, is_leaving(renewer) ? 0 : -EACCES, text);
     } else {
         report(renewer, attempt, text);
@@ -260,6 +274,10 @@ static void on_denied(struct rf_lease_renewer *renewer, struct rf_lease_attempt 
 static void on_reply(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
                      enum rf_wire_lease_result result, const char *text, uint64_t now_ns)
 {
+    const uint64_t expiry_ns = attempt->sent_ns + renewer->request.lease.member.ttl_s * RF_S;
+    if (result != RF_WIRE_LEASE_INVALID && expiry_ns > renewer->expiry_ns) {
+        renewer->expiry_ns = expiry_ns;
+    }
     if (renewer->holder != NULL && renewer->holder != attempt) {
         return; /* the holder's next reply closes it */
     }
@@ -346,6 +364,7 @@ static void step_attempt(struct rf_lease_renewer *renewer, struct rf_lease_attem
         code = rf_error_set(&err, -ETIMEDOUT, "no reply in time");
     }
     if (code < 0) {
+        err.code = code;
         on_failure(renewer, attempt, &err, now_ns);
     }
 }
@@ -355,20 +374,28 @@ static uint64_t round_pause_ns(struct rf_lease_renewer *renewer)
 {
     const uint64_t max_ms = renewer->is_stored ? RENEWAL_MS_MAX : RETRY_MS_MAX;
     return rf_backoff_ns(renewer->retries_count++, RETRY_MS_MIN * RF_MS,
-                         ttl_share_ns(renewer, RENEWALS_PER_TTL, max_ms), &renewer->random);
+                         ttl_share_ns(renewer, RENEWALS_PER_TTL, max_ms),
+                         &renewer->registries.random);
 }
 
 /* A request that is still pending from before counts as this round's. */
 static void start_next(struct rf_lease_renewer *renewer, uint64_t now_ns)
 {
-    RF_ASSERT(renewer->count > 0);
     if (renewer->round_left == 0) {
         begin_round(renewer, now_ns);
     }
-    struct rf_lease_attempt *attempt = &renewer->attempts[renewer->next];
+    const struct rf_lease_attempt *last = renewer->last_holder;
+    struct rf_registry *registry =
+        last != NULL && last->is_open ? last->registry : rf_registries_next(&renewer->registries);
+    registry->failed_ns = now_ns; /* so that all others come before it is tried again */
+    renewer->last_holder = NULL;
+    struct rf_lease_attempt *attempt = &renewer->attempts[registry - renewer->registries.entries];
+    attempt->registry = registry;
+    attempt->registries = &renewer->registries;
+    attempt->credentials = &renewer->credentials;
     attempt->is_due |= !attempt->is_pending;
-    renewer->next = (renewer->next + 1) % renewer->count;
-    renewer->next_ns = now_ns + stagger_ns(renewer);
+    const bool is_unlikely = registry->is_gone || rf_registry_is_unproven(registry);
+    renewer->next_ns = now_ns + (is_unlikely ? STAGGER_MS_UNLIKELY * RF_MS : stagger_ns(renewer));
     if (--renewer->round_left == 0) {
         renewer->next_ns = is_leaving(renewer) ? UINT64_MAX : now_ns + round_pause_ns(renewer);
     }
@@ -385,7 +412,7 @@ static void start_next(struct rf_lease_renewer *renewer, uint64_t now_ns)
 static size_t step(struct rf_lease_renewer *renewer, struct pollfd *fds, uint64_t *ret_deadline_ns)
 {
     const uint64_t now_ns = rf_clock_ns();
-    for (size_t i = 0; i < renewer->count; i++) {
+    for (size_t i = 0; i < RF_REGISTRIES_MAX; i++) {
         if (renewer->attempts[i].is_open) {
             step_attempt(renewer, &renewer->attempts[i], now_ns);
         }
@@ -401,9 +428,16 @@ static size_t step(struct rf_lease_renewer *renewer, struct pollfd *fds, uint64_
     }
     const bool is_last_round = is_leaving(renewer) && renewer->round_left == 0;
     *ret_deadline_ns = is_last_round ? UINT64_MAX : renewer->next_ns;
+    if (is_registered(renewer) && now_ns >= renewer->expiry_ns) {
+        renewer->state = REGFAST_REGISTRATION_LOST;
+        (void)rf_error_set(&renewer->status, -ETIMEDOUT,
+                           "the lease is lost: no registry has replied");
+    } else if (is_registered(renewer)) {
+        *ret_deadline_ns = rf_earlier(*ret_deadline_ns, renewer->expiry_ns);
+    }
     size_t count = 0;
     fds[count++] = (struct pollfd){.fd = renewer->wake_fd, .events = POLLIN};
-    for (size_t i = 0; i < renewer->count; i++) {
+    for (size_t i = 0; i < RF_REGISTRIES_MAX; i++) {
         const struct rf_lease_attempt *attempt = &renewer->attempts[i];
         if (attempt->is_open) {
             fds[count++] = (struct pollfd){.fd = attempt->link.epoll_fd, .events = POLLIN};
@@ -422,7 +456,7 @@ static void *run(void *context)
     struct rf_lease_renewer *renewer = context;
     (void)pthread_setname_np(pthread_self(), "rf-lease"); /* cosmetic */
     for (;;) {
-        struct pollfd fds[1 + RF_REGISTRIES_CONFIGURED_MAX];
+        struct pollfd fds[1 + RF_REGISTRIES_MAX];
         uint64_t deadline_ns = 0;
         eventfd_t wakes;
         (void)eventfd_read(renewer->wake_fd, &wakes); /* fails if there is none */
@@ -458,7 +492,7 @@ static void after_fork(void)
 static void after_fork_in_child(void)
 {
     RF_LIST_EACH(renewer, &renewers, struct rf_lease_renewer, link) {
-        for (size_t i = 0; i < renewer->count; i++) {
+        for (size_t i = 0; i < RF_REGISTRIES_MAX; i++) {
             struct rf_link *link = &renewer->attempts[i].link;
             if (renewer->attempts[i].is_open) {
                 rf_dial_drop(&link->dial);
@@ -509,29 +543,6 @@ static int set_request(struct rf_lease_renewer *renewer, const struct rf_lease_r
     return code;
 }
 
-static int set_registries(struct rf_lease_renewer *renewer, const char *text, struct rf_error *err)
-{
-    struct rf_registries *registries = malloc(sizeof(*registries));
-    if (registries == NULL) {
-        return rf_error_set(err, -ENOMEM, "no memory for a registration");
-    }
-    int code = rf_registries_init(registries, text, false, rf_random_seed(), err);
-    if (code == 0) {
-        renewer->attempts = calloc(registries->count, sizeof(renewer->attempts[0]));
-        code = renewer->attempts == NULL
-                   ? rf_error_set(err, -ENOMEM, "no memory for a registration")
-                   : 0;
-    }
-    for (; renewer->attempts != NULL && renewer->count < registries->count; renewer->count++) {
-        struct rf_registry *registry = rf_registries_next(registries);
-        registry->failed_ns = 1; /* so that it is not chosen again */
-        renewer->attempts[renewer->count].host_port = registry->host_port;
-        renewer->attempts[renewer->count].credentials = &renewer->credentials;
-    }
-    free(registries);
-    return code;
-}
-
 static int start_thread(struct rf_lease_renewer *renewer, struct rf_error *err)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
@@ -555,7 +566,6 @@ static void destroy(struct rf_lease_renewer *renewer)
     }
     (void)pthread_cond_destroy(&renewer->has_stepped);
     rf_credentials_fini(&renewer->credentials);
-    free(renewer->attempts);
     free(renewer);
 }
 
@@ -571,13 +581,13 @@ int rf_lease_renewer_start(const struct rf_lease_request *request, const char *r
     }
     rf_cond_init(&renewer->has_stepped);
     renewer->wake_fd = -1;
-    renewer->random = (struct rf_random){rf_random_seed()};
     renewer->on_state = on_state;
     renewer->context = context;
     (void)rf_error_set(&renewer->status, -ETIMEDOUT, "not registered yet: no registry has replied");
     int code;
     if ((code = set_request(renewer, request, err)) < 0 ||
-        (code = set_registries(renewer, registries, err)) < 0 ||
+        (code = rf_registries_init(&renewer->registries, registries, false, rf_random_seed(),
+                                   err)) < 0 ||
         (code = rf_credentials_init(&renewer->credentials, credentials, err)) < 0 ||
         (code = start_thread(renewer, err)) < 0) {
         destroy(renewer);

@@ -44,8 +44,8 @@ void rf_lease_renewer_free(struct rf_lease_renewer *renewer);
 
 /*
  * Copies the advertised address to `addr`. Returns 0 if the lease is stored.
- * Errors: -ETIMEDOUT not yet; -EEXIST it waits for the id; a refusal (rf_is_refusal); and two that
- *         are final: -EACCES no registry accepts the request, -EIDRM the instance was deleted.
+ * Errors: -ETIMEDOUT not yet, or no longer; -EEXIST it waits for the id; a refusal (rf_is_refusal);
+ * and two that are final: -EACCES no registry accepts the request, -EIDRM the instance was deleted.
  */
 int rf_lease_renewer_status(struct rf_lease_renewer *renewer, char addr[RF_NAME_SIZE_MAX + 1],
                             struct rf_error *err);

@@ -64,30 +64,14 @@ static void log_capped(struct rf_reconciler *reconciler, const char *id, uint32_
     }
 }
 
-static void track_go_registry(struct rf_reconciler *reconciler, const char *id, bool is_go)
-{
-    const uint64_t hash = XXH3_64bits(id, strlen(id));
-    uint64_t *slot = &reconciler->go_registries[hash % RF_RECONCILER_GO_COUNT];
-    if (is_go || *slot == hash) {
-        *slot = is_go ? hash : 0;
-    }
-}
-
 /* Returns the id of a registry that runs the legacy Go implementation, or NULL. Only the registries
  * in the ring of RF_REGISTRY_GROUP are considered. */
-static const char *find_go_registry(const struct rf_reconciler *reconciler,
-                                    const struct rf_catalog *catalog)
+static const char *find_go_registry(const struct rf_catalog *catalog)
 {
     const struct rf_group *group =
         rf_catalog_group(catalog, RF_REGISTRY_GROUP, strlen(RF_REGISTRY_GROUP));
-    bool is_any_known = false;
-    for (size_t i = 0; i < RF_RECONCILER_GO_COUNT; i++) {
-        is_any_known |= reconciler->go_registries[i] != 0;
-    }
-    RF_TREE_EACH(struct rf_member, member, group != NULL && is_any_known ? group->members : NULL) {
-        const uint64_t hash = XXH3_64bits(member->id, strlen(member->id));
-        if (rf_member_is_in_ring(member) &&
-            reconciler->go_registries[hash % RF_RECONCILER_GO_COUNT] == hash) {
+    RF_TREE_EACH(struct rf_member, member, group != NULL ? group->members : NULL) {
+        if (rf_member_is_in_ring(member) && member->is_go_registry) {
             return member->id;
         }
     }
@@ -98,10 +82,9 @@ static const char *find_go_registry(const struct rf_reconciler *reconciler,
 static void log_default_placement(struct rf_reconciler *reconciler,
                                   const struct rf_member *registry, const char *announced)
 {
-    const bool is_go = announced == NULL && registry->weight == RF_REPLICAS_GO;
+    const bool is_go = registry->is_go_registry;
     const char *theirs = is_go ? rf_placement_name(RF_PLACEMENT_CRC32) : announced;
     const char *ours = RF_PLACEMENT_SPEC_TEXT(reconciler->default_spec);
-    track_go_registry(reconciler, registry->id, is_go);
     if (theirs != NULL && strcmp(theirs, ours) != 0 &&
         should_log(reconciler, registry->id, theirs)) {
         rf_log(&reconciler->log, RF_LOG_WARN,
@@ -776,8 +759,8 @@ static void log_omitted(struct rf_reconciler *reconciler, const struct rf_group 
 void rf_reconciler_log_groups(struct rf_reconciler *reconciler, const struct rf_catalog *before,
                               const struct rf_catalog *after)
 {
-    const char *go_id = find_go_registry(reconciler, after);
-    const bool is_go_new = go_id != NULL && find_go_registry(reconciler, before) == NULL;
+    const char *go_id = find_go_registry(after);
+    const bool is_go_new = go_id != NULL && find_go_registry(before) == NULL;
     for (struct rf_tree_diff diff = rf_tree_compare(before->groups, after->groups);
          rf_tree_diff_next(&diff);) {
         if (diff.after == NULL) {

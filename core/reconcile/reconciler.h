@@ -33,7 +33,6 @@ enum {
      * again when a source next reports the member. */
     RF_RECONCILER_LINES_MAX = 60,
     /* Slots in the direct-mapped cache of registries that run the legacy Go implementation. */
-    RF_RECONCILER_GO_COUNT = 64,
 };
 
 /* X(field, metric family, label values): see core/metrics/counters.h. `history_failing` is written
@@ -75,7 +74,6 @@ struct rf_reconciler {
     struct rf_placement_spec default_spec; /* this registry's default placement */
     struct rf_reconciler_counters counters;
     uint64_t logged[RF_RECONCILER_LOGGED_COUNT];
-    uint64_t go_registries[RF_RECONCILER_GO_COUNT]; /* hashes of the Go registries' ids */
 
     struct rf_log_limit log_limit;
     struct rf_reconciler_source sources[RF_MEMBER_SOURCES_COUNT];

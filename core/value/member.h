@@ -103,8 +103,9 @@ struct rf_member {
     bool is_unhealthy; /* its health check fails, as last reported */
 
     /* What its source and the reconciler add. */
-    bool in_panic; /* unhealthy and active, but kept in the ring by its group's panic mode */
-    bool is_kept;  /* its lease has lapsed, but this registry may have missed a renewal */
+    bool in_panic;       /* unhealthy and active, but kept in the ring by its group's panic mode */
+    bool is_kept;        /* its lease has lapsed, but this registry may have missed a renewal */
+    bool is_go_registry; /* only registries know it */
     enum rf_member_state state;
     enum rf_member_source source; /* also ranks the member's vote */
     enum rf_member_reason reason;
@@ -141,6 +142,7 @@ enum {
     RF_MEMBER_FIELD("unhealthy", is_unhealthy, FLAG, .uses = RF_FIELD_STORED),                     \
     RF_MEMBER_FIELD("in_panic", in_panic, FLAG, .uses = 0),                                        \
     RF_MEMBER_FIELD("is_kept", is_kept, FLAG, .uses = 0),                                          \
+    RF_MEMBER_FIELD("go_registry", is_go_registry, FLAG, .uses = 0),                               \
     RF_MEMBER_FIELD("state", state, ENUM, .max = RF_MEMBER_STATES_COUNT - 1,                       \
                     .names = rf_member_state_names),                                               \
     RF_MEMBER_FIELD("reason", reason, ENUM, .uses = RF_FIELD_LISTED,                               \

@@ -129,7 +129,7 @@ void rf_connections_flush(struct rf_worker *worker)
         rf_connection_clear_dirty(worker, connection);
         if (connection->sending == NULL && rf_connection_has_output(connection)) {
             bool is_awaited = connection->phase != RF_CONNECTION_SERVING || worker->is_stopping ||
-                              connection->peer.watcher.count > 0;
+                              connection->peer.watcher.due.first != NULL;
             rf_connection_send_filled(worker, connection, is_awaited);
         }
         if (connection->phase == RF_CONNECTION_DRAINING && connection->sending == NULL &&

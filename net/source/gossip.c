@@ -79,6 +79,8 @@ struct rf_member rf_gossip_source_member(const struct rf_gossip_member *node,
     *ret_notes =
         (struct rf_tag_notes){.default_placement = rf_gossip_member_tag(node, RF_PLACEMENT_TAG)};
     read_weight(node, &member, ret_notes);
+    member.is_go_registry = rf_text_is_equal(member.group, RF_REGISTRY_GROUP) &&
+                            ret_notes->default_placement == NULL && member.weight == RF_REPLICAS_GO;
     return member;
 }
 

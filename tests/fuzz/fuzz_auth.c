@@ -58,6 +58,7 @@ static bool is_granted(const struct model *model, uint8_t op, struct rf_slice pa
         return true;
     case RF_WIRE_AUTH:
     case RF_WIRE_GROUPS:
+    case RF_WIRE_REGISTRIES:
         return model->token != 0;
     case RF_WIRE_INFO:
         return model->token != 0 && !has_web;

@@ -68,7 +68,7 @@ static void send_all(struct rf_peer *peer, const struct rf_service_context *cont
             continue;
         }
         const struct rf_wire_header header = rf_wire_header_load(page);
-        RF_ASSERT(header.op == RF_WIRE_WATCH &&
+        RF_ASSERT((header.op == RF_WIRE_WATCH || header.op == RF_WIRE_REGISTRIES) &&
                   result.written == RF_WIRE_HEADER_SIZE + header.payload_size);
     }
     RF_ASSERT(rf_binary_protocol.finish(peer, false));

@@ -119,6 +119,9 @@ static bool take(void)
         case RF_SESSION_HEARTBEAT:
             require(watched > 0);
             break;
+        case RF_SESSION_REGISTRIES:
+            require(false); /* it has not asked */
+            break;
         }
     }
     return code == 0;

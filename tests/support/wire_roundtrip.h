@@ -257,7 +257,7 @@ static inline long wire_reply_again(const struct rf_wire_header *header, const u
 {
     struct rf_slice bytes = {payload, header->payload_size};
     if (header->status != RF_WIRE_OK || header->op == RF_WIRE_PING ||
-        header->op == RF_WIRE_GOSSIP) {
+        header->op == RF_WIRE_GOSSIP || header->op == RF_WIRE_REGISTRIES) {
         (void)wire_touch(bytes);
         return (long)rf_wire_frame_encode(out, out_size, (enum rf_wire_op)header->op,
                                           (enum rf_wire_status)header->status, header->request_id,

@@ -243,6 +243,7 @@ static int run_command(const struct cli_command *command, int arguments_count, c
         struct regfast_options client_options = rf_cli_values.connection;
         client_options.call_timeout_ms = (uint32_t)rf_cli_values.timeout_ms;
         client_options.in_order = 1; /* so that the user knows which registry answers */
+        client_options.no_discovery = command->run != rf_cli_watch;
         int code = regfast_open(rf_cli_values.server, &client_options, &rf_cli_values.client, error,
                                 sizeof(error));
         if (code < 0) {

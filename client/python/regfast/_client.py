@@ -25,7 +25,7 @@ class Client:
     connect_timeout  timeout for connecting to one address
     call_timeout     timeout of a call, including retries
     in_order         try the registries in the given order instead of a random one
-    discover         also use registries that are not in the list
+    discover         learn the other registries from the given ones, and use them too
     background       update watches continuously instead of only during calls
     heartbeat        heartbeat interval while a group is watched
 
@@ -51,7 +51,7 @@ class Client:
         connect_timeout: float | None = None,
         call_timeout: float | None = None,
         in_order: bool = False,
-        discover: bool = False,
+        discover: bool = True,
         background: bool = False,
         heartbeat: float | None = None,
         ca_file: FilePath | None = None,
@@ -68,7 +68,7 @@ class Client:
             connect_timeout_ms=milliseconds(connect_timeout, "connect_timeout"),
             call_timeout_ms=milliseconds(call_timeout, "call_timeout"),
             in_order=in_order,
-            discover=discover,
+            no_discovery=not discover,
             background=background,
             heartbeat_ms=milliseconds(heartbeat, "heartbeat"),
             **credentials_of(ca_file, server_name, token_file, token),

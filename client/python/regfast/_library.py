@@ -35,7 +35,7 @@ class Options(Structure):
         ("call_timeout_ms", c_uint32),
         ("background", c_uint32),
         ("in_order", c_uint32),
-        ("discover", c_uint32),
+        ("no_discovery", c_uint32),
         ("heartbeat_ms", c_uint32),
         ("ca_file", c_char_p),
         ("server_name", c_char_p),
@@ -168,6 +168,7 @@ class CTransfer(Structure):
 
 
 HandoverSend = ctypes.CFUNCTYPE(c_int, c_void_p, POINTER(CTransfer))
+OnState = ctypes.CFUNCTYPE(None, c_void_p, c_int)
 
 
 class RegisterOptions(Structure):
@@ -186,7 +187,7 @@ class RegisterOptions(Structure):
         ("keyring_file", c_char_p),
         ("label", c_char_p),
         ("profile", c_char_p),
-        ("on_state", c_void_p),
+        ("on_state", OnState),
         ("on_state_context", c_void_p),
         ("starts_unhealthy", c_int),
         ("meta", POINTER(CMeta)),

@@ -6,6 +6,7 @@ import ctypes
 import enum
 import errno
 import inspect
+import logging
 import os
 import threading
 import time
@@ -31,6 +32,30 @@ class RegistrationState(enum.IntEnum):
     JOINED = 1  # this process is a member of its group
     WAITING = 2  # another member has this id; the library waits until that member is gone
     LEFT = 3  # it has left, or was rejected or deleted
+    LOST = 4  # no registry has renewed its lease for a whole TTL; the library keeps trying
+
+
+class StateReporter:
+    """Logs a lost lease, and calls `on_state`. It holds no reference to its Registration."""
+
+    def __init__(self, id: str, on_state: Callable[[RegistrationState], object] | None) -> None:
+        self.thread: int | None = None  # while it is in the callback
+        self._id, self._on_state = id, on_state
+        self.callback = _library.OnState(self._call)
+
+    def _call(self, _context: int | None, state: int) -> None:
+        self.thread = threading.get_ident()
+        try:
+            if state == RegistrationState.LOST:
+                logging.getLogger("regfast").warning(
+                    "'%s' has lost its lease: no registry has renewed it within its TTL", self._id
+                )
+            if self._on_state is not None:
+                self._on_state(RegistrationState(state))
+        except Exception:
+            logging.getLogger("regfast").exception("on_state of '%s' has failed", self._id)
+        finally:
+            self.thread = None
 
 
 class Registration:
@@ -46,6 +71,9 @@ class Registration:
     tokens or -allow-leases. `ttl` (default 30) and `close_grace` are whole seconds. A token without
     `encrypt` or `keyring_file` also selects a lease. `ca_file`, `server_name`, `token_file` and
     `token` are as in Client.
+
+    `on_state` is called with each new RegistrationState, usually by a thread of the library. It must
+    not block or use this registration. A lost lease is also a warning of the logger "regfast".
 
     `handover` turns on the steps of regfast_hand_over(3), each limited to `handover_timeout`
     seconds (default 10); `registries` must then be client addresses. A thread of the library calls
@@ -86,11 +114,13 @@ class Registration:
         token: str | None = None,
         handover: Callable[[Transfer], object] | None = None,
         handover_timeout: float | None = None,
+        on_state: Callable[[RegistrationState], object] | None = None,
     ) -> None:
         self._handle = ctypes.c_void_p()
         self._guard = Guard("the registration", is_exclusive=True)
         self._code = 0  # of leaving
         self._sender: Sender | None = None
+        self._reporter = StateReporter(id, on_state)
         # For handover_received, which must work while another thread hands over or drains.
         self._receiver_guard = Guard("the registration", is_exclusive=False)
         self._unfreed: int | None = None  # the handle, also while it leaves
@@ -150,7 +180,10 @@ class Registration:
                 self._sender = Sender(handover, client, group)
                 options.handover_send = self._sender.callback
                 options.handover_watch = self._sender.watch._handle
-                _with_handover.add(self)
+                _with_callbacks.add(self)
+            if lease or on_state is not None:
+                options.on_state = self._reporter.callback
+                _with_callbacks.add(self)
             call("regfast_register", options, ctypes.byref(self._handle))
             self._unfreed = self._handle.value
         except BaseException:
@@ -184,7 +217,7 @@ class Registration:
         self._guard.close(lambda: self._end(0, 0))
 
     def _is_in_callback(self) -> bool:
-        return self._sender is not None and self._sender.thread == threading.get_ident()
+        return threading.get_ident() in (self._reporter.thread, self._sender and self._sender.thread)
 
     def _close(self, drain: float, timeout: float) -> None:
         self._check_thread()
@@ -192,7 +225,7 @@ class Registration:
 
     def _check_thread(self) -> None:
         if self._is_in_callback():
-            raise RuntimeError("the handover callback cannot use its registration")
+            raise RuntimeError("a callback cannot use its registration")
 
     def _run(self, function: Callable[..., T], *arguments: object) -> T:
         def with_handle() -> T:
@@ -303,11 +336,11 @@ def checked(weight: int) -> int:
     return weight
 
 
-_with_handover: "weakref.WeakSet[Registration]" = weakref.WeakSet()
+_with_callbacks: "weakref.WeakSet[Registration]" = weakref.WeakSet()
 
 
 @atexit.register
-def _end_handovers() -> None:
+def _end_callbacks() -> None:
     """The library's thread must not call into an interpreter that is shutting down."""
-    for registration in list(_with_handover):
+    for registration in list(_with_callbacks):
         registration._abandon()

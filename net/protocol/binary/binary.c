@@ -390,6 +390,7 @@ static const struct operation {
     [RF_WIRE_REGISTER_CHECKED] = {rf_binary_answer_lease, RF_METHOD_REGISTER, RF_ACCESS_REGISTER},
     [RF_WIRE_DEREGISTER_CRASHED] = {rf_binary_answer_lease, RF_METHOD_DEREGISTER,
                                     RF_ACCESS_REGISTER},
+    [RF_WIRE_REGISTRIES] = {rf_binary_answer_watch, RF_METHOD_WATCH, RF_ACCESS_LIST},
 };
 
 enum rf_access rf_binary_access(enum rf_wire_op op)

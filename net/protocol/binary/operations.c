@@ -128,10 +128,12 @@ enum answer rf_binary_answer_ping(struct run *run, const struct request *request
 
 enum answer rf_binary_answer_watch(struct run *run, const struct request *request)
 {
-    struct rf_wire_watch_request watch;
+    struct rf_wire_watch_request watch = {.group = RF_SLICE(RF_REGISTRY_GROUP)};
     struct rf_error err = {0};
-    int code =
-        rf_wire_watch_request_decode(request->payload, request->header.payload_size, &watch, &err);
+    int code = request->header.op == RF_WIRE_REGISTRIES
+                   ? 0
+                   : rf_wire_watch_request_decode(request->payload, request->header.payload_size,
+                                                  &watch, &err);
     if (code < 0) {
         return reply_refused(run, &request->header, code, &err);
     }
@@ -139,7 +141,7 @@ enum answer rf_binary_answer_watch(struct run *run, const struct request *reques
         return no_space(run, ERROR_SIZE_MAX);
     }
     run->work_size += WATCH_WORK_SIZE;
-    code = rf_binary_watch_start(run->peer, run->context, &watch, request->header.request_id, &err);
+    code = rf_binary_watch_start(run->peer, run->context, &watch, &request->header, &err);
     return code == 0 ? ANSWERED
                      : reply_error(run, &request->header, rf_code_of_error(code), err.text);
 }
@@ -194,6 +196,6 @@ enum answer rf_binary_answer_unknown(struct run *run, const struct request *requ
 {
     struct rf_error err = {0};
     (void)rf_error_set(&err, RF_EUNSUPPORTED, "operation %u is unknown; supported are 1..%d",
-                       request->header.op, RF_WIRE_DEREGISTER_CRASHED);
+                       request->header.op, RF_WIRE_REGISTRIES);
     return reply_error(run, &request->header, RF_CODE_UNIMPLEMENTED, err.text);
 }

@@ -11,10 +11,13 @@
 #include "net/protocol/binary/watch_page.h"
 #include "net/service/authorize.h"
 
+enum { REGISTRIES_TEXT_SIZE = 8192 }; /* at least 31 addresses */
+
 struct binary_watch {
     struct rf_watch watch; /* first */
     struct rf_watch_cursor cursor;
     uint32_t request_id;
+    uint8_t op;                 /* RF_WIRE_WATCH or RF_WIRE_REGISTRIES */
     enum rf_wire_status status; /* of the last page */
 };
 
@@ -26,14 +29,15 @@ struct cached_page {
 };
 
 int rf_binary_watch_start(struct rf_peer *peer, const struct rf_service_context *context,
-                          const struct rf_wire_watch_request *request, uint32_t request_id,
-                          struct rf_error *err)
+                          const struct rf_wire_watch_request *request,
+                          const struct rf_wire_header *header, struct rf_error *err)
 {
     struct binary_watch *binary = calloc(1, sizeof(*binary));
     if (binary == NULL) {
         return rf_error_set(err, -ENOMEM, "out of memory for a new watch; retry later");
     }
-    binary->request_id = request_id;
+    binary->request_id = header->request_id;
+    binary->op = header->op;
     if (request->instance == context->info->instance) {
         binary->cursor.version = request->version;
     }
@@ -96,6 +100,31 @@ static size_t write_page(struct binary_watch *binary, const struct rf_group *gro
     return size;
 }
 
+/* Writes the addresses of the running regfast registries. Returns the size; 0: it does not fit. */
+static size_t write_registries(struct binary_watch *binary, const struct rf_group *group,
+                               uint8_t *out, size_t space)
+{
+    char text[REGISTRIES_TEXT_SIZE];
+    char *at = text;
+    RF_TREE_EACH(struct rf_member, member, group != NULL ? group->members : NULL) {
+        if (strlen(member->addr) + 1 >= sizeof(text) - (size_t)(at - text)) {
+            break;
+        }
+        if (rf_member_is_in_ring(member) && !member->is_go_registry) {
+            at = stpcpy(stpcpy(at, member->addr), "\n");
+        }
+    }
+    const size_t size =
+        rf_wire_frame_encode(out, space, RF_WIRE_REGISTRIES, RF_WIRE_OK, binary->request_id,
+                             rf_slice(text, (size_t)(at - text)));
+    if (size > 0) {
+        binary->cursor = (struct rf_watch_cursor){.has_sent = true,
+                                                  .is_absent = group == NULL,
+                                                  .version = group != NULL ? group->version : 0};
+    }
+    return size;
+}
+
 enum rf_protocol_status rf_binary_notify(struct rf_peer *peer,
                                          const struct rf_service_context *context, uint8_t *out,
                                          size_t out_size, struct rf_protocol_result *ret_result)
@@ -114,7 +143,9 @@ enum rf_protocol_status rf_binary_notify(struct rf_peer *peer,
         binary->cursor.has_sent = false; /* forces a page, even an empty one */
     }
     if (rf_watch_is_behind(&binary->cursor, group)) {
-        size_t size = write_page(binary, group, context, out, out_size);
+        size_t size = binary->op == RF_WIRE_REGISTRIES
+                          ? write_registries(binary, group, out, out_size)
+                          : write_page(binary, group, context, out, out_size);
         if (size == 0) {
             RF_ASSERT(out_size < RF_WIRE_PAGE_SIZE_MAX);
             ret_result->need = RF_WIRE_PAGE_SIZE_MAX;

@@ -386,7 +386,9 @@ bool rf_lease_writes_execute(struct rf_lease_writes *writes)
     if (write == NULL) {
         return false;
     }
-    if (write->request.op == RF_LEASE_CLOSED) {
+    /* A held connection can outlive its token. execute() then refuses the write. */
+    struct rf_lease_order closed = {.write = write, .request = write->request};
+    if (write->request.op == RF_LEASE_CLOSED && authorize(writes, &closed) == 0) {
         rf_probes_add(writes->probes, write);
         writes->wakes_checks = true;
         return true;

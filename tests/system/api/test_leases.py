@@ -520,6 +520,22 @@ def test_a_frozen_member_loses_its_keys_until_it_resumes(cluster, registry):
     await_member([registry], "frozen", state="failed", reason="expired")
     service.send_signal(signal.SIGCONT)
     await_member([registry], "frozen", state="alive")
+    service.wait_for("lost the lease")
+
+
+def test_a_successor_waits_for_its_first_pass_and_a_crashed_standby_does_not_return(cluster, registry):
+    flag = cluster.dir / "healthy"
+    old = leased(cluster, [registry], "warm", "-ttl", "600s", addr="127.0.0.1:2")
+    old.wait_for("joined group")
+    new = leased(cluster, [registry], "warm", "-check", f"test -e {flag}", "-check-interval", "500ms", "-check-fall", "1")
+    new.wait_for("is listed as .*still trying")
+    assert registry.members("web")["warm"]["addr"] == "127.0.0.1:2"
+    flag.touch()
+    new.wait_for("joined group")
+    registry.hold("web", "warm", status=409, addr="127.0.0.1:3").close()
+    old.kill()
+    new.stop()
+    until(lambda: registry.states("web")["warm"] in ("left", "failed"), "no instance remains")
 
 
 def test_register_waits_as_a_standby_and_ends_when_it_is_deleted(cluster, registry):

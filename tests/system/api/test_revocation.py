@@ -185,6 +185,20 @@ def test_the_reload_of_a_registry_without_tokens_revokes_nothing(cluster):
     assert plain.alive("web") == {"it"}
 
 
+def test_the_connection_of_a_revoked_token_reports_no_crash(cluster):
+    registry = start(cluster, leaked="register:web")
+    body = b'{"addr":"127.0.0.1:1","instance":1,"sequence":1000,"hold":true}'
+    with contextlib.closing(Client(registry.connect, registry.secure.token("leaked")).start_http1(
+            "PUT", "/v1/groups/web/members/it", body)) as held:
+        assert held.next() == "200"
+        registry.secure.run("revoke", "leaked")
+        registry.reload()
+        until(lambda: put(registry, "root", "web", "it", addr="127.0.0.1:1", instance=1, sequence=1).status == 200)
+    registry.hold("web", "later").close()
+    registry.await_alive("base", "it", group="web")
+    assert put(registry, "root", "web", "it", instance=1, sequence=2).status == 200
+
+
 def reason_of(registry, member):
     return registry.members("web")[member]["reason"]
 

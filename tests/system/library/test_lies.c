@@ -110,8 +110,10 @@ static void *serve(void *unused)
 
 static void open_client(const char *registries, uint32_t call_timeout_ms)
 {
-    const struct regfast_options options = {
-        .size = sizeof(options), .call_timeout_ms = call_timeout_ms, .in_order = 1};
+    const struct regfast_options options = {.size = sizeof(options),
+                                            .call_timeout_ms = call_timeout_ms,
+                                            .in_order = 1,
+                                            .no_discovery = 1};
     assert_int_equal(regfast_open(registries, &options, &client, error, sizeof(error)), 0);
 }
 

@@ -181,7 +181,7 @@ static void calls_after_a_cut_do_not_try_what_was_discovered_first(void **state)
 {
     (void)state;
     enum { CUTS_COUNT = 5, SILENT_COUNT = 3 };
-    const struct regfast_options options = {.size = sizeof(options), .discover = 1};
+    const struct regfast_options options = {.size = sizeof(options)};
     uint64_t worst_ms = 0;
     assert_int_equal(regfast_open(served.addr, &options, &client, error, sizeof(error)), 0);
     for (int i = 0; i < SILENT_COUNT; i++) {

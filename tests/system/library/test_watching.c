@@ -40,7 +40,7 @@ static void open_client(const char *registries, bool background, bool discover)
     const struct regfast_options options = {.size = sizeof(options),
                                             .background = background,
                                             .in_order = 1,
-                                            .discover = discover,
+                                            .no_discovery = !discover,
                                             .heartbeat_ms = HEARTBEAT_MS};
     assert_int_equal(regfast_open(registries, &options, &client, error, sizeof(error)), 0);
     assert_int_equal(regfast_watch(client, "web", &watch, error, sizeof(error)), 0);
@@ -400,7 +400,7 @@ static void watch_of_a_group_that_is_not_there_knows_that_and_when_it_comes(void
 }
 
 /* A connection can have 256 watches, ended ones included; a client, 256 at a time. */
-static void watches_are_256_at_a_time_and_any_number_in_turn(void **state)
+static void watches_are_255_at_a_time_and_any_number_in_turn(void **state)
 {
     (void)state;
     static struct regfast_watch *watches[REGFAST_WATCHES_MAX];
@@ -423,7 +423,7 @@ static void watches_are_256_at_a_time_and_any_number_in_turn(void **state)
     }
     assert_int_equal(regfast_watch(client, "more", &one_more, error, sizeof(error)),
                      REGFAST_ELIMIT);
-    assert_string_equal(error, "a client can watch at most 256 groups");
+    assert_string_equal(error, "a client can watch at most 255 groups");
     assert_null(one_more);
     for (int i = 1; i < REGFAST_WATCHES_MAX; i++) {
         assert_int_equal(regfast_watch_wait(watches[i], 0, TIMEOUT_MS, error, sizeof(error)), 0);
@@ -703,7 +703,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(watch_believes_a_registry_with_other_members),
         cmocka_unit_test(watch_is_waited_for_no_longer_while_another_thread_has_the_client),
         cmocka_unit_test(watch_of_a_group_that_is_not_there_knows_that_and_when_it_comes),
-        cmocka_unit_test(watches_are_256_at_a_time_and_any_number_in_turn),
+        cmocka_unit_test(watches_are_255_at_a_time_and_any_number_in_turn),
         cmocka_unit_test(watch_discovers_registries_and_uses_them),
         cmocka_unit_test(watch_discovers_registries_that_replace_as_many),
         cmocka_unit_test(watch_leaves_a_registry_that_accepts_and_says_nothing),

@@ -20,6 +20,7 @@ static int open_registry(const struct cli_options *options, const char *addr,
     struct regfast_options client_options = options->connection;
     client_options.call_timeout_ms = (uint32_t)options->timeout_ms;
     *ret_client = NULL;
+    client_options.no_discovery = 1;
     return regfast_open(addr, &client_options, ret_client, error, REGFAST_ERROR_SIZE);
 }
 

@@ -30,12 +30,26 @@ static void print_joined(const struct cli_member *member)
     free(text);
 }
 
+/* Runs on the library's thread. After a pause, the state is LOST too briefly for polling. */
+static void note_state(void *context, int state)
+{
+    struct cli_member *member = context;
+    if (state == REGFAST_REGISTRATION_LOST) {
+        atomic_store(&member->has_lost_lease, true);
+    }
+}
+
 /*
  * After losing a name conflict or its access, the member waits and joins again. A refusal before
  * the first join is an error in the configuration, and is final.
  */
 static int follow_join(struct cli_member *member, uint64_t now_ns, char error[REGFAST_ERROR_SIZE])
 {
+    const bool is_lost = atomic_exchange(&member->has_lost_lease, false);
+    if (is_lost) {
+        rf_cli_log(member->console, "lost the lease: no registry has renewed it within its TTL, so "
+                                    "other members may own its keys");
+    }
     int code = regfast_registration_wait(member->registration, 0, error, REGFAST_ERROR_SIZE);
     const bool is_revoked = rf_is_refusal(code) && member->was_accepted;
     member->was_accepted |= code == 0 || code == -EEXIST;
@@ -45,7 +59,7 @@ static int follow_join(struct cli_member *member, uint64_t now_ns, char error[RE
     if (is_revoked && member->has_joined) {
         rf_cli_log(member->console, "no longer registered: %s", error);
     }
-    if ((code == -EEXIST || is_revoked) && member->has_joined) {
+    if ((code == -EEXIST || is_revoked || is_lost) && member->has_joined) {
         member->has_joined = false;
         member->reminder = (struct cli_reminder){0};
     }
@@ -101,6 +115,8 @@ int rf_cli_member_step(struct cli_member *member, char error[REGFAST_ERROR_SIZE]
             return 0;
         }
         member->options.starts_unhealthy = health->is_failing;
+        member->options.on_state = note_state;
+        member->options.on_state_context = member;
         code = regfast_register(&member->options, &member->registration, error, REGFAST_ERROR_SIZE);
     }
     code = code < 0 ? code : announce_health(member, error);

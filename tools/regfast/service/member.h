@@ -8,6 +8,8 @@
 #ifndef RF_TOOLS_REGFAST_SERVICE_MEMBER_H
 #define RF_TOOLS_REGFAST_SERVICE_MEMBER_H
 
+#include <stdatomic.h>
+
 #include "tools/regfast/service/checker.h"
 #include "tools/regfast/service/console.h"
 
@@ -22,6 +24,7 @@ struct cli_member {
     struct regfast_registration
         *registration;    /* NULL until registered; the caller leaves and frees it */
     uint64_t deadline_ns; /* of the next step, unless the checker's descriptor is ready earlier */
+    atomic_bool has_lost_lease; /* and that is not logged yet */
     bool has_joined;
     bool was_accepted;  /* it has joined, or waited for its id */
     bool was_unhealthy; /* the health last announced */

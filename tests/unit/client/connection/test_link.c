@@ -24,7 +24,9 @@ static struct rf_error err;
 static void connect_link(const struct rf_host_port *host_port)
 {
     struct pollfd entry = {.fd = link_.epoll_fd, .events = POLLIN};
-    assert_int_equal(rf_link_start(&link_, host_port, &(struct rf_address){0}, &err), 0);
+    static struct rf_registry registry;
+    registry = (struct rf_registry){.host_port = *host_port, .is_configured = true};
+    assert_int_equal(rf_link_start(&link_, &registry, &err), 0);
     int code;
     while ((code = rf_link_step(&link_, rf_clock_ns(), &err)) == 0) {
         assert_int_equal(poll(&entry, 1, -1), 1);

@@ -87,38 +87,36 @@ static void registry_rests_longer_each_time_and_never_too_long(void **state)
     assert_uint_in_range(registry->backoff_ns - now_ns, 25 * ns_per_ms, 75 * ns_per_ms);
 }
 
+static void discover(size_t current, const char *list)
+{
+    rf_registries_discover(&registries, &registries.entries[current], rf_slice_text(list), true);
+}
+
 static void registries_that_are_discovered_come_and_go_and_given_ones_stay(void **state)
 {
     (void)state;
     init("a:1,b:1", true, 1);
-    struct rf_registry *current = &registries.entries[1];
-    rf_registries_discovery_begin(&registries);
-    rf_registries_discovery_add(&registries, "b:1");
-    rf_registries_discovery_add(&registries, "c:1");
-    rf_registries_discovery_add(&registries, "no port:");
-    rf_registries_discovery_add(&registries, "d:1");
-    current = rf_registries_discovery_end(&registries, current);
-    assert_string_equal(current->text, "b:1");
+    discover(1, "b:1\nc:1\nno port:\n\n:1\n0.0.0.0:1\nd:1\ntruncated:1");
     assert_int_equal(registries.count, 4);
     next_is("a:1"); /* given ones come first */
+    rf_registries_discover(&registries, &registries.entries[1], rf_slice_text("b:1\n"), false);
+    assert_int_equal(registries.count, 4); /* a registry that is cut off removes none */
 
-    current = &registries.entries[3];
-    rf_registries_discovery_begin(&registries);
-    rf_registries_discovery_add(&registries, "e:1");
-    current = rf_registries_discovery_end(&registries, current); /* stays while it is in use */
-    assert_string_equal(current->text, "d:1");
+    discover(3, "e:1\n");
+    assert_string_equal(registries.entries[3].text, "d:1"); /* stays while it is in use */
+    assert_string_equal(registries.entries[2].trusted_host, "b");
     assert_int_equal(registries.count, 4);
-    rf_registries_discovery_begin(&registries);
-    assert_null(rf_registries_discovery_end(&registries, NULL));
+    rf_registries_postpone(&registries, true, 1000);
+    fail_next(1010);
+    next_is("e:1"); /* before the given ones, which are gone */
+    discover(0, "");
     assert_int_equal(registries.count, 2);
 
-    rf_registries_discovery_begin(&registries);
-    for (int i = 0; i < 2 * RF_REGISTRIES_MAX; i++) {
-        char text[16];
-        (void)snprintf(text, sizeof(text), "more-%d:1", i);
-        rf_registries_discovery_add(&registries, text);
+    char list[2 * RF_REGISTRIES_MAX * 16];
+    for (int i = 0, size = 0; i < 2 * RF_REGISTRIES_MAX; i++) {
+        size += snprintf(list + size, 16, "more-%d:1\n", i);
     }
-    assert_null(rf_registries_discovery_end(&registries, NULL));
+    discover(0, list);
     assert_int_equal(registries.count, RF_REGISTRIES_MAX);
 }
 
@@ -126,11 +124,8 @@ static void registries_discovered_with_another_spelling_are_the_given_ones(void 
 {
     (void)state;
     init("a,[::1],b:1", true, 1);
-    rf_registries_discovery_begin(&registries);
-    rf_registries_discovery_add(&registries, "a:9800");
-    rf_registries_discovery_add(&registries, "[::1]:9800");
-    rf_registries_discovery_add(&registries, "b");
-    assert_null(rf_registries_discovery_end(&registries, NULL));
+    registries.entries[2].first = (struct rf_address){.ip = {10, 0, 0, 2}, .ip_size = 4, .port = 1};
+    discover(0, "a:9800\n[::1]:9800\nb\n10.0.0.2:1\n");
     assert_int_equal(registries.count, 4); /* b on another port is another one */
     next_is("a");
     assert_string_equal(registries.entries[3].text, "b");
@@ -166,13 +161,6 @@ static void isolated_registry_is_left_once_in_a_while(void **state)
         rf_registries_mark_state(&registries, registry, RF_CLUSTER_STALE, now_ns + ns_per_ms));
 }
 
-static void discover(const char *text)
-{
-    rf_registries_discovery_begin(&registries);
-    rf_registries_discovery_add(&registries, text);
-    (void)rf_registries_discovery_end(&registries, NULL);
-}
-
 static void registries_that_are_discovered_come_last_until_they_have_answered(void **state)
 {
     (void)state;
@@ -180,7 +168,7 @@ static void registries_that_are_discovered_come_last_until_they_have_answered(vo
     for (uint64_t seed = 0; seed < SEEDS_COUNT; seed++) {
         uint64_t now_ns = 1000;
         init("a:1,b:1", false, seed);
-        discover("far:1");
+        discover(0, "far:1\n");
         fail_next(now_ns++);
         assert_string_not_equal(rf_registries_next(&registries)->text, "far:1");
         fail_next(now_ns++);
@@ -188,7 +176,7 @@ static void registries_that_are_discovered_come_last_until_they_have_answered(vo
 
         struct rf_registry *used = &registries.entries[0];
         for (int i = 0; i < 2; i++) { /* its connection is cut, and then it cannot be reached */
-            rf_registries_postpone_unproven(&registries, now_ns);
+            rf_registries_postpone(&registries, true, now_ns);
             rf_registries_failed(&registries, used, now_ns, now_ns);
             now_ns += 10;
             next_is("b:1");
@@ -198,7 +186,7 @@ static void registries_that_are_discovered_come_last_until_they_have_answered(vo
             next_is("far:1");
         }
         registries.entries[2].has_answered = true;
-        rf_registries_postpone_unproven(&registries, now_ns);
+        rf_registries_postpone(&registries, true, now_ns);
         next_is("far:1");
     }
 }

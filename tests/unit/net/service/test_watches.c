@@ -44,7 +44,8 @@ static void watch(struct rf_peer *peer, unsigned number)
     int size = snprintf(name, sizeof(name), "group-%u", number);
     const struct rf_wire_watch_request request = {.group = rf_slice(name, (size_t)size)};
     const struct rf_service_context context = context_of(NULL);
-    assert_int_equal(rf_binary_watch_start(peer, &context, &request, number, NULL), 0);
+    const struct rf_wire_header header = {.op = RF_WIRE_WATCH, .request_id = number};
+    assert_int_equal(rf_binary_watch_start(peer, &context, &request, &header, NULL), 0);
 }
 
 static void table_of_watched_groups_is_as_large_as_they_are_many(void **state)
