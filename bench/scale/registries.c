@@ -74,8 +74,7 @@ static void send_write(struct rf_bench_link *link)
     };
     uint8_t frame[RF_WIRE_LEASE_REQUEST_SIZE_MAX];
     link->is_busy = true;
-    rf_bench_link_send(link, frame,
-                       rf_wire_lease_request_encode(frame, rf_wire_lease_op(&lease), 0, &lease));
+    rf_bench_link_send(link, frame, rf_wire_lease_request_encode(frame, 0, &lease));
 }
 
 static void send_count(struct rf_bench_link *link)

@@ -130,7 +130,6 @@ size_t rf_request_encode(const struct rf_request *request)
     case RF_WIRE_NONE:
     case RF_WIRE_WATCH:
     case RF_WIRE_REGISTER:
-    case RF_WIRE_REGISTER_CHECKED:
     case RF_WIRE_DEREGISTER:
     case RF_WIRE_DEREGISTER_CRASHED:
     case RF_WIRE_REGISTRIES:

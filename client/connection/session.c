@@ -153,9 +153,8 @@ int rf_session_lease(struct rf_session *session, const struct rf_lease_request *
     if (code == 0) {
         session->has_lease = true;
         session->lease_id = session->request_id++;
-        session->out_size +=
-            rf_wire_lease_request_encode(session->out + session->out_size,
-                                         rf_wire_lease_op(request), session->lease_id, request);
+        session->out_size += rf_wire_lease_request_encode(session->out + session->out_size,
+                                                          session->lease_id, request);
     }
     return code;
 }
@@ -494,7 +493,7 @@ int rf_session_next(struct rf_session *session, uint64_t now_ns, struct rf_sessi
             return code;
         }
         const bool is_own_auth = event.header.op == RF_WIRE_AUTH && event.token == session;
-        if (is_own_auth && !rf_session_is_authenticated(event.header.status)) {
+        if (is_own_auth && !rf_wire_is_answer(event.header.status)) {
             return rf_session_read_error(&event.header, event.payload, err);
         }
         if (event.token == NULL || is_own_auth) {

@@ -161,12 +161,6 @@ bool rf_session_is_within_reply(const struct rf_session *session);
 int rf_session_read_error(const struct rf_wire_header *header, const uint8_t *payload,
                           struct rf_error *err);
 
-/* Whether this reply to AUTH lets the client go on. A registry that lacks AUTH has no tokens. */
-static inline bool rf_session_is_authenticated(uint8_t status)
-{
-    return rf_wire_is_answer(status) || status == RF_WIRE_UNSUPPORTED;
-}
-
 /* The registry's state, as far as the status of a reply shows it. */
 static inline enum rf_cluster_state rf_session_state_of(uint8_t status)
 {

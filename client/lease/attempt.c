@@ -113,7 +113,7 @@ int rf_lease_attempt_receive(struct rf_lease_attempt *attempt,
         if (code <= 0) {
             return code;
         }
-        if (event.type == RF_SESSION_REPLY && rf_session_is_authenticated(event.header.status)) {
+        if (event.type == RF_SESSION_REPLY && rf_wire_is_answer(event.header.status)) {
             attempt->is_due = true; /* the registry knows the new token */
             if ((code = authenticate(attempt, err)) < 0) {
                 return code;

@@ -126,11 +126,6 @@ size_t rf_wire_member_decode(struct rf_slice bytes, struct rf_wire_member *ret)
 
 /* ---- REGISTER and DEREGISTER ---- */
 
-static bool is_put(enum rf_wire_op op)
-{
-    return op == RF_WIRE_REGISTER || op == RF_WIRE_REGISTER_CHECKED;
-}
-
 static void take_fields(struct reader *reader, struct rf_wire_lease_request *ret)
 {
     struct rf_lease *lease = &ret->request.lease;
@@ -144,13 +139,11 @@ static void take_fields(struct reader *reader, struct rf_wire_lease_request *ret
     member->weight = (uint32_t)take_number(reader, 2);
     member->ttl_s = (uint32_t)take_number(reader, 2);
     lease->close_grace_s = (uint32_t)take_number(reader, 2);
-    if (ret->op == RF_WIRE_REGISTER_CHECKED) {
-        lease->check_settings.interval_ms = (uint32_t)take_number(reader, 4);
-        lease->check_settings.timeout_ms = (uint32_t)take_number(reader, 4);
-        lease->check_settings.fall = (uint32_t)take_number(reader, 1);
-        lease->check_settings.rise = (uint32_t)take_number(reader, 1);
-        member->failure = (enum rf_failure)take_number(reader, 1);
-    }
+    lease->check_settings.interval_ms = (uint32_t)take_number(reader, 4);
+    lease->check_settings.timeout_ms = (uint32_t)take_number(reader, 4);
+    lease->check_settings.fall = (uint32_t)take_number(reader, 1);
+    lease->check_settings.rise = (uint32_t)take_number(reader, 1);
+    member->failure = (enum rf_failure)take_number(reader, 1);
     lease->check = take_name(reader);
     member->placement = take_name(reader);
     member->hash_key = take_name(reader);
@@ -163,26 +156,26 @@ int rf_wire_lease_request_decode(uint8_t op, const uint8_t *payload, size_t size
 {
     struct reader reader = {.rest = rf_slice(payload, size), .texts = ret->texts};
     struct rf_member *member = &ret->request.lease.member;
-    ret->op = (enum rf_wire_op)op;
-    ret->request = (struct rf_lease_request){.op = is_put(ret->op) ? RF_LEASE_PUT : RF_LEASE_DELETE,
+    const bool is_put = op == RF_WIRE_REGISTER;
+    ret->request = (struct rf_lease_request){.op = is_put ? RF_LEASE_PUT : RF_LEASE_DELETE,
                                              .has_crashed = op == RF_WIRE_DEREGISTER_CRASHED};
     member->group = take_name(&reader);
     member->id = take_name(&reader);
     member->instance = take_number(&reader, 8);
     member->addr = take_name(&reader);
-    if (is_put(ret->op)) {
+    if (is_put) {
         take_fields(&reader, ret);
     }
     if (reader.has_failed || reader.rest.size > 0) {
         return rf_error_set(
             err, RF_EMALFORMED,
             "%s of %zu bytes has a wrong size, an unknown flag, or a NUL in a string",
-            is_put(ret->op) ? "REGISTER" : "DEREGISTER", size);
+            is_put ? "REGISTER" : "DEREGISTER", size);
     }
     return 0;
 }
 
-static uint8_t *put_fields(uint8_t *at, enum rf_wire_op op, const struct rf_lease_request *request)
+static uint8_t *put_fields(uint8_t *at, const struct rf_lease_request *request)
 {
     const struct rf_lease *lease = &request->lease;
     const struct rf_member *member = &lease->member;
@@ -194,13 +187,11 @@ static uint8_t *put_fields(uint8_t *at, enum rf_wire_op op, const struct rf_leas
     at = put_number(at, member->weight, 2);
     at = put_number(at, member->ttl_s, 2);
     at = put_number(at, lease->close_grace_s, 2);
-    if (op == RF_WIRE_REGISTER_CHECKED) {
-        at = put_number(at, lease->check_settings.interval_ms, 4);
-        at = put_number(at, lease->check_settings.timeout_ms, 4);
-        at = put_number(at, lease->check_settings.fall, 1);
-        at = put_number(at, lease->check_settings.rise, 1);
-        at = put_number(at, member->failure, 1);
-    }
+    at = put_number(at, lease->check_settings.interval_ms, 4);
+    at = put_number(at, lease->check_settings.timeout_ms, 4);
+    at = put_number(at, lease->check_settings.fall, 1);
+    at = put_number(at, lease->check_settings.rise, 1);
+    at = put_number(at, member->failure, 1);
     at = put_text(at, lease->check, 1);
     at = put_text(at, member->placement, 1);
     at = put_text(at, member->hash_key, 1);
@@ -210,17 +201,13 @@ static uint8_t *put_fields(uint8_t *at, enum rf_wire_op op, const struct rf_leas
 
 enum rf_wire_op rf_wire_lease_op(const struct rf_lease_request *request)
 {
-    const struct rf_lease *lease = &request->lease;
     if (request->op == RF_LEASE_DELETE) {
         return request->has_crashed ? RF_WIRE_DEREGISTER_CRASHED : RF_WIRE_DEREGISTER;
     }
-    return rf_check_settings_are_set(&lease->check_settings) ||
-                   lease->member.failure != RF_FAILURE_ERROR
-               ? RF_WIRE_REGISTER_CHECKED
-               : RF_WIRE_REGISTER;
+    return RF_WIRE_REGISTER;
 }
 
-size_t rf_wire_lease_request_encode(uint8_t out[RF_WIRE_LEASE_REQUEST_SIZE_MAX], enum rf_wire_op op,
+size_t rf_wire_lease_request_encode(uint8_t out[RF_WIRE_LEASE_REQUEST_SIZE_MAX],
                                     uint32_t request_id, const struct rf_lease_request *request)
 {
     const struct rf_member *member = &request->lease.member;
@@ -228,11 +215,12 @@ size_t rf_wire_lease_request_encode(uint8_t out[RF_WIRE_LEASE_REQUEST_SIZE_MAX],
     at = put_text(at, member->id, 1);
     at = put_number(at, member->instance, 8);
     at = put_text(at, member->addr, 1);
-    if (is_put(op)) {
-        at = put_fields(at, op, request);
+    if (request->op == RF_LEASE_PUT) {
+        at = put_fields(at, request);
     }
     const size_t size = (size_t)(at - out);
-    rf_wire_header_store(out, op, RF_WIRE_OK, request_id, size - RF_WIRE_HEADER_SIZE);
+    rf_wire_header_store(out, rf_wire_lease_op(request), RF_WIRE_OK, request_id,
+                         size - RF_WIRE_HEADER_SIZE);
     return size;
 }
 

@@ -29,7 +29,6 @@ enum rf_wire_lease_result {
 /* Must not be copied: the strings of `request` point into `texts`. */
 struct rf_wire_lease_request {
     struct rf_lease_request request; /* RF_LEASE_PUT or RF_LEASE_DELETE; not validated */
-    enum rf_wire_op op;
     char texts[RF_WIRE_MEMBER_TEXTS_SIZE];
 };
 
@@ -47,16 +46,16 @@ size_t rf_wire_member_encode(uint8_t out[RF_WIRE_MEMBER_SIZE_MAX], const struct 
  * unknown flag or a NUL in a string. The member is not validated. */
 size_t rf_wire_member_decode(struct rf_slice bytes, struct rf_wire_member *ret);
 
-/* `op` is RF_WIRE_REGISTER, RF_WIRE_DEREGISTER or a variant of them. Errors: RF_EMALFORMED. */
+/* `op` is RF_WIRE_REGISTER, RF_WIRE_DEREGISTER or its variant. Errors: RF_EMALFORMED. */
 RF_NODISCARD int rf_wire_lease_request_decode(uint8_t op, const uint8_t *payload, size_t size,
                                               struct rf_wire_lease_request *ret,
                                               struct rf_error *err);
 
-/* The operation that carries all of a PUT or DELETE. */
+/* The operation that carries a PUT or DELETE. */
 enum rf_wire_op rf_wire_lease_op(const struct rf_lease_request *request);
 
-/* Encodes as much of a valid PUT or DELETE as `op` carries, and returns the size of the frame. */
-size_t rf_wire_lease_request_encode(uint8_t out[RF_WIRE_LEASE_REQUEST_SIZE_MAX], enum rf_wire_op op,
+/* Encodes a valid PUT or DELETE, and returns the size of the frame. */
+size_t rf_wire_lease_request_encode(uint8_t out[RF_WIRE_LEASE_REQUEST_SIZE_MAX],
                                     uint32_t request_id, const struct rf_lease_request *request);
 
 /* Returns the size of the frame. */

@@ -70,11 +70,10 @@ enum rf_wire_op {
     RF_WIRE_WATCH = 8,
     RF_WIRE_REGISTER = 9, /* this and the next: lease.h */
     RF_WIRE_DEREGISTER = 10,
-    RF_WIRE_AUTH = 11,             /* the payload is a token, which applies to all later requests */
-    RF_WIRE_GOSSIP = 12,           /* no payload; the reply is the gossip address, as HOST:PORT */
-    RF_WIRE_REGISTER_CHECKED = 13, /* this and the next: lease.h */
+    RF_WIRE_AUTH = 11,   /* the payload is a token, which applies to all later requests */
+    RF_WIRE_GOSSIP = 12, /* no payload; the reply is the gossip address, as HOST:PORT */
+    RF_WIRE_REGISTRIES = 13,
     RF_WIRE_DEREGISTER_CRASHED = 14,
-    RF_WIRE_REGISTRIES = 15,
 };
 
 enum rf_wire_status {

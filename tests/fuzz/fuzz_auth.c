@@ -63,7 +63,6 @@ static bool is_granted(const struct model *model, uint8_t op, struct rf_slice pa
     case RF_WIRE_INFO:
         return model->token != 0 && !has_web;
     case RF_WIRE_REGISTER:
-    case RF_WIRE_REGISTER_CHECKED:
     case RF_WIRE_DEREGISTER:
     case RF_WIRE_DEREGISTER_CRASHED:
         return has_web && is_web;

@@ -52,8 +52,7 @@ static inline long wire_lease_request_again(const struct rf_wire_header *header,
     if (code < 0) {
         return code;
     }
-    const size_t size =
-        rf_wire_lease_request_encode(frame, request.op, header->request_id, &request.request);
+    const size_t size = rf_wire_lease_request_encode(frame, header->request_id, &request.request);
     return wire_copy_frame(frame, size, out, out_size);
 }
 
@@ -137,7 +136,6 @@ static inline long wire_request_again(const struct rf_wire_header *header, const
         return code < 0 ? code : (long)rf_wire_watch_request_encode(out, out_size, id, &request);
     }
     case RF_WIRE_REGISTER:
-    case RF_WIRE_REGISTER_CHECKED:
     case RF_WIRE_DEREGISTER:
     case RF_WIRE_DEREGISTER_CRASHED:
         return wire_lease_request_again(header, payload, out, out_size);
@@ -283,7 +281,6 @@ static inline long wire_reply_again(const struct rf_wire_header *header, const u
     case RF_WIRE_WATCH:
         return wire_watch_again(header, payload, out, out_size);
     case RF_WIRE_REGISTER:
-    case RF_WIRE_REGISTER_CHECKED:
     case RF_WIRE_DEREGISTER:
     case RF_WIRE_DEREGISTER_CRASHED:
         return wire_lease_reply_again(header, payload, out, out_size);

@@ -387,10 +387,9 @@ static const struct operation {
     [RF_WIRE_AUTH] = {rf_binary_answer_auth, RF_METHOD_AUTH,
                       RF_ACCESS_HEALTH}, /* it judges the new token */
     [RF_WIRE_GOSSIP] = {rf_binary_answer_gossip, RF_METHOD_GOSSIP, RF_ACCESS_HEALTH},
-    [RF_WIRE_REGISTER_CHECKED] = {rf_binary_answer_lease, RF_METHOD_REGISTER, RF_ACCESS_REGISTER},
+    [RF_WIRE_REGISTRIES] = {rf_binary_answer_watch, RF_METHOD_WATCH, RF_ACCESS_LIST},
     [RF_WIRE_DEREGISTER_CRASHED] = {rf_binary_answer_lease, RF_METHOD_DEREGISTER,
                                     RF_ACCESS_REGISTER},
-    [RF_WIRE_REGISTRIES] = {rf_binary_answer_watch, RF_METHOD_WATCH, RF_ACCESS_LIST},
 };
 
 enum rf_access rf_binary_access(enum rf_wire_op op)
@@ -402,7 +401,7 @@ enum rf_access rf_binary_access(enum rf_wire_op op)
 static bool is_light(const struct rf_wire_header *header)
 {
     const uint8_t op = header->op;
-    return op == RF_WIRE_REGISTER || op == RF_WIRE_REGISTER_CHECKED ||
+    return op == RF_WIRE_REGISTER ||
            (op != RF_WIRE_MEMBERS && op != RF_WIRE_GROUPS && op != RF_WIRE_INFO &&
             header->payload_size <= RF_LIGHT_KEYS_SIZE_MAX);
 }

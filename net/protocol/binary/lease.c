@@ -11,7 +11,6 @@
 struct call {
     struct rf_list_link link;
     struct rf_pending_write *pending;
-    enum rf_wire_op op;
     uint32_t request_id;
 };
 
@@ -73,8 +72,7 @@ static struct leases *leases_of(struct rf_peer *peer, const struct rf_service_co
 }
 
 static int start(struct rf_peer *peer, const struct rf_service_context *context,
-                 const struct rf_wire_lease_request *decoded, uint32_t request_id,
-                 struct rf_error *err)
+                 const struct rf_lease_request *request, uint32_t request_id, struct rf_error *err)
 {
     struct leases *leases = leases_of(peer, context);
     if (leases != NULL && leases->count == RF_BINARY_LEASES_MAX) {
@@ -86,11 +84,10 @@ static int start(struct rf_peer *peer, const struct rf_service_context *context,
     if (call == NULL) {
         return rf_error_set(err, -ENOMEM, "out of memory for a write; retry on another registry");
     }
-    *call = (struct call){.op = decoded->op, .request_id = request_id};
+    *call = (struct call){.request_id = request_id};
     const struct rf_write_caller caller = {
         .watcher = &peer->watcher, .is_woken = &leases->is_woken, .token = peer->token};
-    const int code =
-        rf_service_start_lease(context, &caller, &decoded->request, &call->pending, err);
+    const int code = rf_service_start_lease(context, &caller, request, &call->pending, err);
     if (code < 0) {
         free(call);
         return code;
@@ -102,19 +99,19 @@ static int start(struct rf_peer *peer, const struct rf_service_context *context,
 }
 
 size_t rf_binary_lease_start(struct rf_peer *peer, const struct rf_service_context *context,
-                             const struct rf_wire_lease_request *decoded, uint32_t request_id,
+                             const struct rf_lease_request *request, uint32_t request_id,
                              uint8_t out[RF_WIRE_LEASE_REPLY_SIZE_MAX])
 {
     struct rf_error err = {0};
-    const int code = start(peer, context, decoded, request_id, &err);
+    const int code = start(peer, context, request, request_id, &err);
     if (code == 0) {
         return 0;
     }
     const struct rf_write_step step = {
         .is_ended = true, .code = rf_code_of_error(code), .message = err.text};
-    rf_requests_count(&context->counters->requests, RF_VIA_BINARY, method_of(&decoded->request),
-                      step.code, 1);
-    return encode(out, decoded->op, request_id, &step);
+    rf_requests_count(&context->counters->requests, RF_VIA_BINARY, method_of(request), step.code,
+                      1);
+    return encode(out, rf_wire_lease_op(request), request_id, &step);
 }
 
 bool rf_binary_leases_step(struct rf_peer *peer, const struct rf_service_context *context,
@@ -133,7 +130,8 @@ bool rf_binary_leases_step(struct rf_peer *peer, const struct rf_service_context
         }
         const struct rf_write_step step = rf_service_step_lease(context, call->pending);
         if (step.is_ended) {
-            *written += encode(out + *written, call->op, call->request_id, &step);
+            *written += encode(out + *written, rf_wire_lease_op(&call->pending->request),
+                               call->request_id, &step);
             end_call(leases, call, step.code);
         } else {
             wake_ns = rf_earlier(wake_ns, step.wake_ns);

@@ -13,7 +13,7 @@ enum { RF_BINARY_LEASES_MAX = 256 }; /* pending writes of a connection */
 
 /* Starts a write. If that fails, it writes the reply to `out` and returns its size; otherwise 0. */
 size_t rf_binary_lease_start(struct rf_peer *peer, const struct rf_service_context *context,
-                             const struct rf_wire_lease_request *decoded, uint32_t request_id,
+                             const struct rf_lease_request *request, uint32_t request_id,
                              uint8_t out[RF_WIRE_LEASE_REPLY_SIZE_MAX]);
 
 /* Appends the replies that are due at out[*written], and adds to *written. False: it

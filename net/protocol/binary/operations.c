@@ -159,8 +159,8 @@ enum answer rf_binary_answer_lease(struct run *run, const struct request *reques
     if (out_space(run) < RF_WIRE_LEASE_REPLY_SIZE_MAX) {
         return no_space(run, RF_WIRE_LEASE_REPLY_SIZE_MAX);
     }
-    run->written +=
-        rf_binary_lease_start(run->peer, run->context, &lease, header->request_id, out_at(run));
+    run->written += rf_binary_lease_start(run->peer, run->context, &lease.request,
+                                          header->request_id, out_at(run));
     return STARTED;
 }
 
@@ -196,6 +196,6 @@ enum answer rf_binary_answer_unknown(struct run *run, const struct request *requ
 {
     struct rf_error err = {0};
     (void)rf_error_set(&err, RF_EUNSUPPORTED, "operation %u is unknown; supported are 1..%d",
-                       request->header.op, RF_WIRE_REGISTRIES);
+                       request->header.op, RF_WIRE_DEREGISTER_CRASHED);
     return reply_error(run, &request->header, RF_CODE_UNIMPLEMENTED, err.text);
 }

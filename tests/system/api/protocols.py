@@ -12,7 +12,7 @@ import raw
 
 V1 = "/regfast.v1.Registry/"
 MATCH, MATCH_MANY, OWNERS, MEMBERS, GROUPS, INFO, PING, WATCH, REGISTER, DEREGISTER, AUTH, GOSSIP = range(1, 13)
-REGISTER_CHECKED, DEREGISTER_CRASHED = 13, 14
+REGISTRIES, DEREGISTER_CRASHED = 13, 14
 CODES = {"200": "ok", "401": "unauthenticated", "403": "denied", "grpc 0": "ok", "grpc 16": "unauthenticated",
          "grpc 7": "denied", 0: "ok", 10: "unauthenticated", 11: "denied"}
 
@@ -107,7 +107,7 @@ class Binary(raw.Connection):
 
 def binary_put(group, member, is_held=False):
     number = struct.pack("<Q", is_held)  # the instance and the sequence
-    return name(group) + name(member) + number + name("10.0.0.9:80") + number + struct.pack("<BHHH4x", is_held, 0, 600, 0)
+    return name(group) + name(member) + number + name("10.0.0.9:80") + number + struct.pack("<BHHH15x", is_held, 0, 600, 0)
 
 
 def binary_watch(group):
@@ -168,8 +168,7 @@ def writes(group, member):
     message = proto(group, member, "10.0.0.9:80")
     yield from over_http(("PUT", path, PUT_BODY), ("DELETE", path))
     yield from over_grpc({V1 + "Register": message, V1 + "Deregister": proto(group, member)})
-    yield from over_binary((REGISTER_CHECKED, binary_put(group, member) + bytes(11)),
-                           (DEREGISTER_CRASHED, name(group) + name(member) + bytes(9)))
+    yield from over_binary((DEREGISTER_CRASHED, name(group) + name(member) + bytes(9)))
     yield from over_binary((REGISTER, binary_put(group, member)), (DEREGISTER, name(group) + name(member) + bytes(9)))
 
 

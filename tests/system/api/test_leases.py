@@ -27,7 +27,7 @@ WRITE = ["-allow-leases", *QUICK]
 NOBODY = "127.0.0.1:1"
 HOLD = {"instance": 1, "sequence": 1, "hold": True}
 PREFACE = b"\xabRFB\x01\0\0\0"
-REGISTER, DEREGISTER, REGISTER_CHECKED = 9, 10, 13
+REGISTER, DEREGISTER = 9, 10
 CONFIRMED, UNCONFIRMED, SUPERSEDED, CONFLICT, DELETED, INVALID = range(6)
 
 
@@ -355,7 +355,7 @@ def frame(op, payload, request_id=1):
 
 
 def register(name, instance=0, is_held=False, ttl=600, weight=None, request_id=1, addr=NOBODY, sequence=1):
-    numbers = struct.pack("<QBHHH", sequence if instance else 0, is_held | (weight is not None) << 1, weight or 0, ttl, 0)
+    numbers = struct.pack("<QBHHH11x", sequence if instance else 0, is_held | (weight is not None) << 1, weight or 0, ttl, 0)
     return frame(REGISTER, sized("web") + sized(name) + struct.pack("<Q", instance) + sized(addr) + numbers + bytes(4) + b"a=b\n", request_id)
 
 
@@ -399,7 +399,7 @@ def test_binary_and_grpc_carry_the_settings_of_a_check(cluster, registry):
     def over_binary(name, timeout_ms):
         numbers = struct.pack("<8xBHHHIIBBB", 0, 0, 600, 0, 500, timeout_ms, 1, 2, 0)
         payload = sized("web") + sized(name) + bytes(8) + sized(addr) + numbers + sized(url) + bytes(3)
-        return connection.ask(frame(REGISTER_CHECKED, payload)) == CONFIRMED
+        return connection.ask(frame(REGISTER, payload)) == CONFIRMED
 
     def over_grpc(name, timeout_ms):
         timeout = bytes([0x80, 1, timeout_ms & 127 | 128, timeout_ms >> 7])  # field 16; 17 is the fall

@@ -128,7 +128,7 @@ def test_a_connection_keeps_its_lease_and_its_watch_while_a_lookup_waits(cluster
     registry = start(cluster)
     write_all(registry, [put("large", f"m{i}", weight=65535) for i in range(LARGE)] + [put("web", "a")])
     client = cluster.enter(closing(raw.Connection(registry.port)))
-    held = name(b"web") + name(b"held") + struct.pack("<Q", 1) + name(b"h:80") + struct.pack("<QBHHH4x", 1, 1, 0, 600, 0)
+    held = name(b"web") + name(b"held") + struct.pack("<Q", 1) + name(b"h:80") + struct.pack("<QBHHH15x", 1, 1, 0, 600, 0)
     client.send(lists.PREFACE + binary(lists.WATCH, name(b"web") + bytes(16)) + binary(lists.REGISTER, held) +
                 binary(lists.MATCH, name(b"large") + b"k") + binary(lists.PING, b"last"))
     assert lease(registry, "web", "other").status == 200

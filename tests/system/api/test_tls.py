@@ -176,7 +176,7 @@ def test_a_held_lease_lasts_until_close_notify(server):
     member = lists.name(b"held") + lists.name(b"m") + struct.pack("<Q", 1) + lists.name(b"127.0.0.1:1")
     client.send(lists.PREFACE)
     for sequence in 1, 2, 3:
-        client.send(binary(lists.REGISTER, member + struct.pack("<QBHHH4x", sequence, 1, 0, 600, 0)))
+        client.send(binary(lists.REGISTER, member + struct.pack("<QBHHH15x", sequence, 1, 0, 600, 0)))
         assert read_frame(client)[0] == 0
     client.socket.tcp.sendall(client.socket.close_notify())
     client.file.read()

@@ -104,7 +104,7 @@ def register(group, name):
     """A frame of the binary protocol."""
     def sized(text):
         return bytes([len(text)]) + text.encode()
-    payload = sized(group) + sized(name) + struct.pack("<Q", 1) + sized("10.0.0.1:80") + struct.pack("<8xBHHH", 0, 0, 600, 0) + bytes(4)
+    payload = sized(group) + sized(name) + struct.pack("<Q", 1) + sized("10.0.0.1:80") + struct.pack("<8xBHHH11x", 0, 0, 600, 0) + bytes(4)
     return struct.pack("<IBBHI", len(payload), 9, 0, 0, 1) + payload
 
 

@@ -16,7 +16,7 @@ from harness import TIMEOUT_S, lease_holder, shifted_clock, until
 OPTIONS = ["-workers", "1", "-gossip-option", "leave-propagate=1ms"]
 NOBODY = "127.0.0.1:1"
 KEYS = [f"user-{number}" for number in range(100)]
-REGISTER, REGISTRIES = 9, 15
+REGISTER, REGISTRIES = 9, 13
 CONFIRMED, CONFLICT = 0, 3
 python = pytest.mark.unsanitized
 
