@@ -25,7 +25,8 @@ struct subject {
     size_t loaded_count;
     struct rf_counter failing;
     char line[LINE_SIZE]; /* the last one of the log */
-    sem_t attempted;      /* posted after each attempt to write */
+    sem_t attempted;      /* posted at each attempt to write */
+    uint64_t written_version;
 };
 
 static void keep_line(void *context, enum rf_log_level level, const char *line)
@@ -95,10 +96,15 @@ static void a_message_that_is_too_large_is_reported_and_the_others_are_saved(voi
     assert_int_equal(rmdir(path), 0);
 }
 
-static void post_attempt(void *context, uint64_t version)
+static void post_attempt(void *context, uint64_t *version, struct rf_log_output *out)
 {
-    (void)version;
+    encode(context, version, out);
     (void)sem_post(&((struct subject *)context)->attempted);
+}
+
+static void note_written(void *context, uint64_t version)
+{
+    ((struct subject *)context)->written_version = version;
 }
 
 static void a_rewritten_file_that_has_failed_is_retried_when_it_is_woken(void **state)
@@ -114,8 +120,8 @@ static void a_rewritten_file_that_has_failed_is_retried_when_it_is_woken(void **
         .log = {.level_max = RF_LOG_WARN, .write = keep_line, .context = &subject},
         .failing = &subject.failing,
         .load = load,
-        .encode = encode,
-        .on_written = post_attempt,
+        .encode = post_attempt,
+        .on_written = note_written,
         .context = &subject};
     struct rf_log_file *file = NULL;
     assert_int_equal(rf_log_file_open(&config, &file, NULL), 0);
@@ -128,6 +134,7 @@ static void a_rewritten_file_that_has_failed_is_retried_when_it_is_woken(void **
     }
     assert_int_equal(rf_counter_get(&subject.failing), 1);
     rf_log_file_close(file);
+    assert_int_equal(subject.written_version, 0);
     assert_int_equal(close(config.dir_fd), 0);
 }
 
