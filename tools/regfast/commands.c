@@ -170,18 +170,18 @@ static const struct cli_command commands[] = {
                 "differ and in what group, and which do not answer. It then exits with 0 if all\n"
                 "agree, 1 if some differ, and 4 if some do not answer. With the grant monitor it\n"
                 "also shows PLACEMENT, and exits with 1 if their tokens files differ.",
-        .example = "$ regfast doctor\n"
-                   "warning   Registry 'r2' has a clock that is 90 s ahead of that of 'r1'.\n"
-                   "          Synchronize its clock.\n"
-                   "          10.0.0.2# timedatectl set-ntp true\n"
-                   "          Runbook: RegfastClockSkew\n"
-                   "\n"
-                   "Critical: 0. Warnings: 1. Registries that answer: 3 of 3. Further failures "
-                   "tolerated: 1.\n"
-                   "$ regfast doctor -agreement\n"
-                   "REGISTRY  ADDR           STATE  VERSION  PLACEMENT  DIGEST            VERDICT\n"
-                   "r1        10.0.0.1:9800  alive       12  v1         5af0c3d2b1e49687  agrees\n"
-                   "r2        10.0.0.2:9800  alive       14  v1         5af0c3d2b1e49687  agrees",
+        .example =
+            "$ regfast doctor\n"
+            "warning   Registry 'r2' has a clock that is 90 s ahead of that of 'r1'.\n"
+            "          Synchronize its clock.\n"
+            "          10.0.0.2# timedatectl set-ntp true\n"
+            "          Runbook: RegfastClockSkew\n"
+            "\n"
+            "Critical: 0. Warnings: 1. Registries that answer: 3 of 3. Failure tolerance: 1.\n"
+            "$ regfast doctor -agreement\n"
+            "REGISTRY  ADDR           STATE  VERSION  PLACEMENT  DIGEST            VERDICT\n"
+            "r1        10.0.0.1:9800  alive       12  v1         5af0c3d2b1e49687  agrees\n"
+            "r2        10.0.0.2:9800  alive       14  v1         5af0c3d2b1e49687  agrees",
         .run = rf_cli_doctor,
         .section = CLI_SECTION_DIAGNOSE,
         .scope = CLI_SCOPE_QUERY | CLI_SCOPE_DOCTOR,

@@ -53,7 +53,7 @@ def test_a_registry_that_is_paused_crashes_and_is_replaced(cluster):
     b, c = (cluster.registry(*FAST, join=a) for _ in range(2))
     a.await_alive(a.id, b.id, c.id)
     expect(a)
-    assert a.regfast("doctor", *LONG).stdout == "No problems found. Registries that answer: 3 of 3. Further failures tolerated: 1.\n"
+    assert a.regfast("doctor", *LONG).stdout == "No problems found. Registries that answer: 3 of 3. Failure tolerance: 1.\n"
     with c.paused():
         expect(a, "critical reachable registry-3", options=("-timeout", "1s"))
         until(lambda: "'registry-3' does not answer" in cluster.regfast(

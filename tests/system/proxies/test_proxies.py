@@ -313,6 +313,8 @@ def test_a_registry_that_is_alone_is_used_only_if_no_other_is_left(site, kind):
     start_proxy(site, kind)
     alone = site.registries.pop(0)
     alone.host.filter(f"ip saddr {site.host.ip} tcp dport {alone.port} accept", "iifname eth0 drop")
+    for registry in site.registries:
+        registry.host.filter(f"ip saddr {alone.host.ip} drop")
 
     def has_only_its_own_member():
         alone.request("PUT", "/v1/groups/rooms/members/only", {"addr": f"{site.host.ip}:8081", "ttl": 600})

@@ -223,7 +223,7 @@ void rf_cli_findings_print(const struct cli_findings *findings, const struct cli
         answered_count += has_answered(&cluster->registries[i]);
     }
     const int tolerance = failure_tolerance(cluster);
-    rf_cli_print("%s. Registries that answer: %zu of %zu. Further failures tolerated: %s.\n",
+    rf_cli_print("%s. Registries that answer: %zu of %zu. Failure tolerance: %s.\n",
                  by_severity[CLI_CRITICAL] + by_severity[CLI_WARNING] == 0
                      ? "No problems found"
                      : CLI_TEXT("Critical: %zu. Warnings: %zu", by_severity[CLI_CRITICAL],
