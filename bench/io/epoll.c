@@ -6,11 +6,11 @@
 #include <stdlib.h>
 #include <sys/socket.h>
 #include <time.h>
-#include <unistd.h>
 
 #include "bench/io/private.h"
 #include "core/base/alloc.h"
 #include "core/base/clock.h"
+#include "core/os/file.h"
 
 int rf_bench_epoll_init(struct rf_bench_io *io, struct rf_error *err)
 {
@@ -22,9 +22,7 @@ int rf_bench_epoll_init(struct rf_bench_io *io, struct rf_error *err)
 
 void rf_bench_epoll_fini(struct rf_bench_io *io)
 {
-    if (io->epoll.fd >= 0) {
-        (void)close(io->epoll.fd);
-    }
+    rf_close(&io->epoll.fd);
     free(io->epoll.buffer);
 }
 

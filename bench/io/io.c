@@ -3,11 +3,11 @@
 
 #include <errno.h>
 #include <stdlib.h>
-#include <unistd.h>
 
 #include "bench/io/private.h"
 #include "core/base/alloc.h"
 #include "core/base/assert.h"
+#include "core/os/file.h"
 
 const char *rf_bench_engine_name(enum rf_bench_engine engine)
 {
@@ -47,9 +47,7 @@ void rf_bench_io_free(struct rf_bench_io *io)
     rf_bench_uring_fini(io); /* first, so that the kernel releases the sockets' buffers */
     rf_bench_epoll_fini(io);
     for (uint32_t i = 0; i < io->sockets_max; i++) {
-        if (io->sockets[i].fd >= 0) {
-            (void)close(io->sockets[i].fd);
-        }
+        rf_close(&io->sockets[i].fd);
     }
     free(io->sockets);
     free(io);

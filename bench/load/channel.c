@@ -10,6 +10,7 @@
 #include <sys/time.h>
 #include <unistd.h>
 
+#include "core/os/file.h"
 #include "core/wire/wire.h"
 
 enum { RECEIVE_SIZE = 16 * 1024 };
@@ -284,9 +285,7 @@ int rf_bench_channel_open(const char *server, enum rf_bench_protocol protocol,
 
 void rf_bench_channel_close(struct rf_bench_channel *channel)
 {
-    if (channel->fd >= 0) {
-        (void)close(channel->fd);
-    }
+    rf_close(&channel->fd);
     SSL_free(channel->ssl);
     free(channel->output);
     *channel = (struct rf_bench_channel){.fd = -1};

@@ -13,6 +13,7 @@
 
 #include "bench/load/load.h"
 #include "core/base/clock.h"
+#include "core/os/file.h"
 
 enum {
     ARGUMENTS_MAX = 64,
@@ -104,9 +105,7 @@ void rf_bench_cluster_stop(struct rf_bench_cluster *cluster)
     if (cluster->directory[0] != '\0') {
         (void)nftw(cluster->directory, remove_entry, OPEN_DIRECTORIES_MAX, FTW_DEPTH | FTW_PHYS);
     }
-    if (cluster->epoll_fd >= 0) {
-        (void)close(cluster->epoll_fd);
-    }
+    rf_close(&cluster->epoll_fd);
 }
 
 uint64_t rf_bench_cluster_cpu_ns(struct rf_bench_cluster *cluster)

@@ -9,6 +9,7 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/os/connect.h"
+#include "core/os/file.h"
 
 bool rf_dial_is_local(int code)
 {
@@ -153,10 +154,7 @@ void rf_dial_stop(struct rf_dial *dial)
 void rf_dial_drop(struct rf_dial *dial)
 {
     for (int i = 0; i < dial->attempts_count; i++) {
-        if (dial->attempts[i].fd >= 0) {
-            (void)close(dial->attempts[i].fd);
-            dial->attempts[i].fd = -1;
-        }
+        rf_close(&dial->attempts[i].fd);
     }
 }
 

@@ -41,8 +41,7 @@ struct rf_link {
     bool is_waiting_to_send; /* the send buffer is full */
     uint64_t connect_timeout_ns;
     struct rf_lookup *lookup;
-    struct rf_registry
-        *registry; /* borrowed until the link is closed; NULL for an adopted socket */
+    struct rf_registry *registry; /* borrowed while open; NULL for an adopted socket */
     struct rf_dial dial;
     struct rf_credentials *credentials; /* borrowed */
     struct rf_tls_client *tls;          /* NULL: plaintext, or no socket */

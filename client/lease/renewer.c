@@ -17,6 +17,7 @@
 #include "core/base/text.h"
 #include "core/base/thread.h"
 #include "core/catalog/lease_request.h"
+#include "core/os/file.h"
 #include "core/value/meta.h"
 
 enum {
@@ -561,9 +562,7 @@ static int start_thread(struct rf_lease_renewer *renewer, struct rf_error *err)
 
 static void destroy(struct rf_lease_renewer *renewer)
 {
-    if (renewer->wake_fd >= 0) {
-        (void)close(renewer->wake_fd);
-    }
+    rf_close(&renewer->wake_fd);
     (void)pthread_cond_destroy(&renewer->has_stepped);
     rf_credentials_fini(&renewer->credentials);
     free(renewer);

@@ -1,14 +1,25 @@
 /* SPDX-License-Identifier: MIT
  *
- * file.h - writing files so that a crash leaves either their old or their new contents.
+ * file.h - closing files, and writing them so that a crash leaves their old or their new contents.
  *
  * All functions block, and return a negative errno on failure.
  */
 #ifndef RF_CORE_OS_FILE_H
 #define RF_CORE_OS_FILE_H
 
+#include <unistd.h>
+
 #include "core/base/error.h"
 #include "core/base/slice.h"
+
+/* Closes *fd unless it is negative, and sets it to -1. */
+static inline void rf_close(int *fd)
+{
+    if (*fd >= 0) {
+        (void)close(*fd);
+    }
+    *fd = -1;
+}
 
 /* Writes all of `contents`. */
 RF_NODISCARD int rf_file_write(int fd, struct rf_slice contents);

@@ -19,6 +19,7 @@
 #include "core/base/alloc.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/os/file.h"
 
 enum {
     STATE_RECEIVING = 1 << 0, /* not paused */
@@ -61,12 +62,8 @@ static void epoll_free(struct rf_engine *base)
 {
     struct engine *engine = engine_of(base);
     RF_ASSERT(engine->due == NULL);
-    if (engine->epoll_fd >= 0) {
-        (void)close(engine->epoll_fd);
-    }
-    if (engine->base.wake_fd >= 0) {
-        (void)close(engine->base.wake_fd);
-    }
+    rf_close(&engine->epoll_fd);
+    rf_close(&engine->base.wake_fd);
     free(engine);
 }
 

@@ -24,6 +24,7 @@
 
 #include "core/base/alloc.h"
 #include "core/base/assert.h"
+#include "core/os/file.h"
 #include "net/engine/uring_ring.h"
 
 enum {
@@ -101,9 +102,7 @@ static void uring_free(struct rf_engine *base)
         io_uring_queue_exit(&engine->ring);
     }
     rf_uring_buffers_fini(&engine->buffers);
-    if (engine->base.wake_fd >= 0) {
-        (void)close(engine->base.wake_fd);
-    }
+    rf_close(&engine->base.wake_fd);
     free(engine);
 }
 

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "core/base/assert.h"
+#include "core/os/file.h"
 #include "net/engine/engine.h"
 #include "net/engine/uring_ring.h"
 
@@ -70,9 +71,7 @@ static int try_receive(struct probe *probe, bool is_multishot)
         (void)complete(&probe->ring, &flags);
     }
     (void)close(pair[0]);
-    if (pair[1] >= 0) {
-        (void)close(pair[1]);
-    }
+    rf_close(&pair[1]);
     if (result == 1) {
         return has_buffer ? 1 : -EINVAL;
     }
@@ -110,12 +109,8 @@ static int try_multishot_accept(struct probe *probe)
     }
     /* An accept that is still armed ends with the ring, which is not used after this test. */
 done:
-    if (peer >= 0) {
-        (void)close(peer);
-    }
-    if (listener >= 0) {
-        (void)close(listener);
-    }
+    rf_close(&peer);
+    rf_close(&listener);
     return result;
 }
 

@@ -13,6 +13,7 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/random.h"
+#include "core/os/file.h"
 #include "core/value/duration.h"
 #include "net/engine/engine.h"
 #include "net/server/worker.h"
@@ -433,10 +434,7 @@ unsigned rf_server_stop(struct rf_server *server, unsigned timeout_ms)
     rf_encoder_free(server->encoder);
     server->encoder = NULL;
     for (unsigned i = 0; i < RF_WORKERS_MAX; i++) {
-        if (server->listener_fds[i] >= 0) {
-            (void)close(server->listener_fds[i]);
-            server->listener_fds[i] = -1;
-        }
+        rf_close(&server->listener_fds[i]);
     }
     return dropped_count;
 }

@@ -45,16 +45,6 @@ struct rf_history {
     bool is_resumed;
 };
 
-static void lock(struct rf_history *history)
-{
-    (void)pthread_mutex_lock(&history->lock); /* cannot fail: this thread does not hold it */
-}
-
-static void unlock(struct rf_history *history)
-{
-    (void)pthread_mutex_unlock(&history->lock);
-}
-
 /* ---- entries ---- */
 
 static void release(struct entry *entry)
@@ -141,10 +131,10 @@ static void trim(struct rf_history *history, const struct rf_catalog *catalog)
     for (struct entry *entry; history->size > TRIMMED_SIZE && (entry = next) != NULL;) {
         next = RF_LIST_NEXT(entry, struct entry, in_history);
         if (!entry->group->is_running || entry->group->size * running_count > SHARES_SIZE) {
-            lock(history);
+            (void)pthread_mutex_lock(&history->lock);
             raise_since(&history->span, entry->change.at_ms);
             drop(history, entry);
-            unlock(history);
+            (void)pthread_mutex_unlock(&history->lock);
         }
     }
 }
@@ -153,7 +143,7 @@ static void trim(struct rf_history *history, const struct rf_catalog *catalog)
 static bool append(struct rf_history *history, const struct rf_change *change)
 {
     struct entry *entry = entry_new(*change);
-    lock(history);
+    (void)pthread_mutex_lock(&history->lock);
     struct group *group = entry != NULL ? rf_map_get(&history->groups, offsetof(struct group, name),
                                                      change->group, NULL)
                                         : NULL;
@@ -171,7 +161,7 @@ static bool append(struct rf_history *history, const struct rf_change *change)
             drop(history, RF_CONTAINER(group->entries.first, struct entry, in_group));
         }
     }
-    unlock(history);
+    (void)pthread_mutex_unlock(&history->lock);
     return group != NULL;
 }
 
@@ -182,11 +172,11 @@ bool rf_history_restore(struct rf_history *history, const struct rf_change *chan
 
 void rf_history_restore_span(struct rf_history *history, const struct rf_history_span *span)
 {
-    lock(history);
+    (void)pthread_mutex_lock(&history->lock);
     const uint64_t since_ms = history->span.since_ms;
     history->span = *span;
     raise_since(&history->span, since_ms);
-    unlock(history);
+    (void)pthread_mutex_unlock(&history->lock);
 }
 
 struct rf_history *rf_history_new(void)
@@ -347,12 +337,12 @@ bool rf_history_add(struct rf_history *history, const struct rf_catalog *before,
             resume_group(history, group, after, now_ms);
         }
     }
-    lock(history);
+    (void)pthread_mutex_lock(&history->lock);
     history->is_resumed = true;
     if (state < RF_CLUSTER_STALE) {
         extend_span(&history->span, now_ms);
     }
-    unlock(history);
+    (void)pthread_mutex_unlock(&history->lock);
     if (history->size > RF_HISTORY_SIZE_MAX) {
         trim(history, after);
     }
@@ -395,7 +385,7 @@ struct rf_history_span rf_history_read(struct rf_history *history,
     struct entry *entries[RF_HISTORY_CHANGES_MAX];
     size_t count = 0;
     const bool is_all = query->group.size == 0;
-    lock(history);
+    (void)pthread_mutex_lock(&history->lock);
     struct rf_history_span span = history->span;
     const struct group *group = is_all ? NULL : find_group(history, query->group);
     struct rf_list_link *link = group != NULL ? group->entries.last : NULL;
@@ -417,7 +407,7 @@ struct rf_history_span rf_history_read(struct rf_history *history,
         span.since_ms = MIN(span.since_ms, MAX(oldest_ms, known_ms));
         raise_since(&span, group->count == RF_HISTORY_CHANGES_MAX ? oldest_ms : 0);
     }
-    unlock(history);
+    (void)pthread_mutex_unlock(&history->lock);
     visit_all(entries, count, visit, context);
     return span;
 }
@@ -425,7 +415,7 @@ struct rf_history_span rf_history_read(struct rf_history *history,
 struct rf_history_span rf_history_follow(struct rf_history *history, uint64_t *version,
                                          rf_history_visitor *visit, void *context)
 {
-    lock(history);
+    (void)pthread_mutex_lock(&history->lock);
     const struct rf_history_span span = history->span;
     size_t count = 0;
     struct rf_list_link *link = history->entries.last;
@@ -441,7 +431,7 @@ struct rf_history_span rf_history_follow(struct rf_history *history, uint64_t *v
         entries[i] = hold(RF_CONTAINER(link, struct entry, in_history));
     }
     *version = entries != NULL ? history->version : *version;
-    unlock(history);
+    (void)pthread_mutex_unlock(&history->lock);
     visit_all(entries, count, visit, context);
     free((void *)entries);
     return span;

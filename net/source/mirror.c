@@ -116,16 +116,6 @@ struct rf_mirror {
     bool is_in_scope;
 };
 
-static void lock(struct rf_mirror *mirror)
-{
-    (void)pthread_mutex_lock(&mirror->lock); /* cannot fail: the caller does not hold the mutex */
-}
-
-static void unlock(struct rf_mirror *mirror)
-{
-    (void)pthread_mutex_unlock(&mirror->lock);
-}
-
 static void wake(int fd)
 {
     (void)eventfd_write(fd, 1); /* fails only if the eventfd is readable already */
@@ -218,7 +208,7 @@ uint64_t rf_mirror_put(struct rf_mirror *mirror, const struct rf_source_group *g
     if (copy == NULL) {
         return 0;
     }
-    lock(mirror);
+    (void)pthread_mutex_lock(&mirror->lock);
     struct entry *entry = rf_map_find(&mirror->entries, group->name, NULL);
     if (entry == NULL &&
         (entry = rf_map_add(&mirror->entries, sizeof(*entry), group->name, NULL)) != NULL) {
@@ -230,26 +220,26 @@ uint64_t rf_mirror_put(struct rf_mirror *mirror, const struct rf_source_group *g
         rf_group_copy_release(copy);
     }
     const uint64_t sequence = entry != NULL ? mirror->sequence : 0;
-    unlock(mirror);
+    (void)pthread_mutex_unlock(&mirror->lock);
     wake(mirror->source.fd);
     return sequence;
 }
 
 void rf_mirror_begin_list(struct rf_mirror *mirror)
 {
-    lock(mirror);
+    (void)pthread_mutex_lock(&mirror->lock);
     mirror->list_number++;
-    unlock(mirror);
+    (void)pthread_mutex_unlock(&mirror->lock);
 }
 
 void rf_mirror_keep(struct rf_mirror *mirror, const char *group)
 {
-    lock(mirror);
+    (void)pthread_mutex_lock(&mirror->lock);
     struct entry *entry = rf_map_find(&mirror->entries, group, NULL);
     if (entry != NULL) {
         entry->list_number = mirror->list_number;
     }
-    unlock(mirror);
+    (void)pthread_mutex_unlock(&mirror->lock);
 }
 
 /* Needs the lock. `namespace` NULL stands for all groups. */
@@ -270,26 +260,26 @@ static void remove_unlisted(struct rf_mirror *mirror, const char *namespace)
 
 void rf_mirror_end_list(struct rf_mirror *mirror)
 {
-    lock(mirror);
+    (void)pthread_mutex_lock(&mirror->lock);
     remove_unlisted(mirror, NULL);
-    unlock(mirror);
+    (void)pthread_mutex_unlock(&mirror->lock);
     wake(mirror->source.fd);
 }
 
 void rf_mirror_confirm_namespace(struct rf_mirror *mirror, size_t index, uint64_t at_ns)
 {
-    lock(mirror);
+    (void)pthread_mutex_lock(&mirror->lock);
     if (mirror->confirmed.namespace_stale_ns[index] == 0) {
         remove_unlisted(mirror, mirror->config.namespaces[index]);
     }
     mirror->confirmed.namespace_stale_ns[index] = at_ns + mirror->config.stale_after_ms * RF_MS;
-    unlock(mirror);
+    (void)pthread_mutex_unlock(&mirror->lock);
     wake(mirror->source.fd);
 }
 
 void rf_mirror_confirm(struct rf_mirror *mirror, uint64_t at_ns, uint64_t version)
 {
-    lock(mirror);
+    (void)pthread_mutex_lock(&mirror->lock);
     struct confirmation *confirmed = &mirror->confirmed;
     if (!confirmed->is_set || confirmed->is_restored || (int64_t)at_ns >= confirmed->at_ns) {
         confirmed->is_set = true;
@@ -299,7 +289,7 @@ void rf_mirror_confirm(struct rf_mirror *mirror, uint64_t at_ns, uint64_t versio
     }
     mirror->status.error[0] = '\0';
     mirror->failures_count = 0;
-    unlock(mirror);
+    (void)pthread_mutex_unlock(&mirror->lock);
     wake(mirror->source.fd);
 }
 
@@ -309,7 +299,7 @@ void rf_mirror_fail(struct rf_mirror *mirror, const char *text)
     (void)snprintf(clean, sizeof(clean), "%s", text);
     rf_text_clean(clean);
     const uint64_t hash = XXH3_64bits(clean, strlen(clean));
-    lock(mirror);
+    (void)pthread_mutex_lock(&mirror->lock);
     bool is_new = strcmp(mirror->status.error, clean) != 0;
     /* The source may try several server addresses in turn, and get a different error text from
      * each. So compare the text with all texts logged during this outage, not only with the
@@ -322,7 +312,7 @@ void rf_mirror_fail(struct rf_mirror *mirror, const char *text)
     if (should_log && mirror->failures_count < FAILURES_MAX) {
         mirror->failures[mirror->failures_count++] = hash;
     }
-    unlock(mirror);
+    (void)pthread_mutex_unlock(&mirror->lock);
     if (should_log) {
         rf_log(&mirror->config.log, RF_LOG_WARN, "source_failed source=%s error=\"%s\"",
                name_of(mirror), clean);
@@ -335,7 +325,7 @@ void rf_mirror_skip(struct rf_mirror *mirror, const char *object, const char *re
     (void)snprintf(text, sizeof(text), "%.255s: %s", object, reason);
     rf_text_clean(text);
     const uint64_t hash = XXH3_64bits(text, strlen(text));
-    lock(mirror);
+    (void)pthread_mutex_lock(&mirror->lock);
     uint64_t *slot = &mirror->skipped[hash % SKIPPED_SLOTS];
     const bool is_new = *slot != hash;
     if (is_new) {
@@ -345,7 +335,7 @@ void rf_mirror_skip(struct rf_mirror *mirror, const char *object, const char *re
         strcpy(mirror->status.skipped, text);
     }
     const bool should_log = is_new && may_log(mirror);
-    unlock(mirror);
+    (void)pthread_mutex_unlock(&mirror->lock);
     if (should_log) {
         rf_log(&mirror->config.log, RF_LOG_WARN,
                "object_skipped source=%s error=\"%s\" text=\"it is left out until this is fixed\"",
@@ -355,18 +345,18 @@ void rf_mirror_skip(struct rf_mirror *mirror, const char *object, const char *re
 
 uint64_t rf_mirror_token(struct rf_mirror *mirror, const char *group)
 {
-    lock(mirror);
+    (void)pthread_mutex_lock(&mirror->lock);
     const struct entry *entry = rf_map_find(&mirror->entries, group, NULL);
     const uint64_t token = entry != NULL ? entry->highest_token : mirror->removed_token;
-    unlock(mirror);
+    (void)pthread_mutex_unlock(&mirror->lock);
     return token;
 }
 
 uint64_t rf_mirror_published(struct rf_mirror *mirror)
 {
-    lock(mirror);
+    (void)pthread_mutex_lock(&mirror->lock);
     const uint64_t published = mirror->published;
-    unlock(mirror);
+    (void)pthread_mutex_unlock(&mirror->lock);
     return published;
 }
 
@@ -388,7 +378,7 @@ static int next(struct rf_source *source, struct rf_source_event *ret_event)
     rf_group_copy_release(mirror->event);
     rf_group_copy_release(mirror->before_event);
     mirror->event = mirror->before_event = NULL;
-    lock(mirror);
+    (void)pthread_mutex_lock(&mirror->lock);
     struct entry *entry = first_of(mirror, UNREPORTED);
     if (entry != NULL) {
         mirror->event = rf_group_copy_retain(entry->group);
@@ -404,7 +394,7 @@ static int next(struct rf_source *source, struct rf_source_event *ret_event)
         (void)eventfd_read(source->fd, &count);
         mirror->reported = mirror->confirmed;
     }
-    unlock(mirror);
+    (void)pthread_mutex_unlock(&mirror->lock);
     *ret_event = (struct rf_source_event){
         .kind = RF_SOURCE_GROUP, .group = mirror->event, .before = mirror->before_event};
     return mirror->event != NULL;
@@ -413,13 +403,13 @@ static int next(struct rf_source *source, struct rf_source_event *ret_event)
 static int snapshot(struct rf_source *source, struct rf_source_event *ret_event)
 {
     struct rf_mirror *mirror = mirror_of(source);
-    lock(mirror);
+    (void)pthread_mutex_lock(&mirror->lock);
     RF_MAP_EACH(entry, &mirror->entries, struct entry) {
         rf_group_copy_release(entry->reported);
         entry->reported = NULL;
         enqueue(mirror, UNREPORTED, entry, mirror->sequence + 1);
     }
-    unlock(mirror);
+    (void)pthread_mutex_unlock(&mirror->lock);
     wake(source->fd);
     *ret_event = (struct rf_source_event){.kind = RF_SOURCE_SNAPSHOT};
     return 0;
@@ -469,7 +459,7 @@ static uint64_t published(struct rf_source *source, const struct rf_catalog *cat
     struct rf_mirror *mirror = mirror_of(source);
     const uint64_t now_ns = rf_clock_ns();
     uint64_t next_ns = stale_at_ns(mirror) > now_ns ? stale_at_ns(mirror) : UINT64_MAX;
-    lock(mirror);
+    (void)pthread_mutex_lock(&mirror->lock);
     struct entry *entry = first_of(mirror, UNREPORTED);
     uint64_t sequence = entry != NULL ? entry->sequences[UNREPORTED] - 1 : mirror->sequence;
     for (struct entry *later = first_of(mirror, UNPUBLISHED); (entry = later) != NULL;) {
@@ -483,7 +473,7 @@ static uint64_t published(struct rf_source *source, const struct rf_catalog *cat
     }
     const bool has_risen = sequence > mirror->published;
     mirror->published = has_risen ? sequence : mirror->published;
-    unlock(mirror);
+    (void)pthread_mutex_unlock(&mirror->lock);
     if (has_risen) {
         wake(mirror->published_fd);
     }
@@ -496,10 +486,10 @@ static uint64_t published(struct rf_source *source, const struct rf_catalog *cat
 static void tick(struct rf_source *source)
 {
     struct rf_mirror *mirror = mirror_of(source);
-    lock(mirror);
+    (void)pthread_mutex_lock(&mirror->lock);
     const bool is_unsaved =
         first_of(mirror, UNSAVED) != NULL || mirror->confirmed.is_set != mirror->is_list_saved;
-    unlock(mirror);
+    (void)pthread_mutex_unlock(&mirror->lock);
     if (is_unsaved) {
         rf_log_file_wake(mirror->file);
     }
@@ -508,13 +498,13 @@ static void tick(struct rf_source *source)
 static void describe(struct rf_source *source, struct rf_external_status *ret_status)
 {
     struct rf_mirror *mirror = mirror_of(source);
-    lock(mirror);
+    (void)pthread_mutex_lock(&mirror->lock);
     const uint64_t now_ns = rf_clock_ns();
     if (now_ns - mirror->skipped_ns > SKIPPED_SHOWN_S * RF_S) {
         mirror->status.skipped[0] = '\0';
     }
     *ret_status = mirror->status;
-    unlock(mirror);
+    (void)pthread_mutex_unlock(&mirror->lock);
     const int64_t since_ns =
         mirror->reported.is_set ? mirror->reported.at_ns : (int64_t)mirror->started_ns;
     ret_status->is_on = true;
@@ -537,7 +527,7 @@ static void encode(void *context, uint64_t *version, struct rf_log_output *out)
 {
     struct rf_mirror *mirror = context;
     RfGroups__Head head = RF_GROUPS__HEAD__INIT;
-    lock(mirror);
+    (void)pthread_mutex_lock(&mirror->lock);
     if (*version == 0) {
         RF_MAP_EACH(entry, &mirror->entries, struct entry) {
             enqueue(mirror, UNSAVED, entry, UINT64_MAX);
@@ -558,12 +548,12 @@ static void encode(void *context, uint64_t *version, struct rf_log_output *out)
         const uint64_t highest_token = entry->highest_token;
         is_done = entry == last;
         dequeue(mirror, UNSAVED, entry);
-        unlock(mirror);
+        (void)pthread_mutex_unlock(&mirror->lock);
         rf_group_encode(group, highest_token, out);
         rf_group_copy_release(group);
-        lock(mirror);
+        (void)pthread_mutex_lock(&mirror->lock);
     }
-    unlock(mirror);
+    (void)pthread_mutex_unlock(&mirror->lock);
     if (confirmed.is_set) {
         const uint64_t age_ns = (uint64_t)((int64_t)rf_clock_ns() - confirmed.at_ns);
         RfGroups__Confirmation saved = RF_GROUPS__CONFIRMATION__INIT;

@@ -4,10 +4,10 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/epoll.h>
-#include <unistd.h>
 
 #include "core/base/alloc.h"
 #include "core/base/clock.h"
+#include "core/os/file.h"
 #include "core/os/loop.h"
 #include "net/server/dns/tcp.h"
 #include "net/server/dns/udp.h"
@@ -138,9 +138,7 @@ void rf_dns_server_free(struct rf_dns_server *server)
     rf_reader_fini(&server->source.reader);
     rf_security_slot_fini(&server->source.security);
     rf_dns_cache_fini(&server->source.cache);
-    if (server->tcp.epoll >= 0) {
-        (void)close(server->tcp.epoll);
-    }
+    rf_close(&server->tcp.epoll);
     free(server);
 }
 

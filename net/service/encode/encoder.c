@@ -42,16 +42,6 @@ struct rf_encoder {
     struct rf_list clients;
 };
 
-static void lock(struct rf_encoder *encoder)
-{
-    (void)pthread_mutex_lock(&encoder->lock);
-}
-
-static void unlock(struct rf_encoder *encoder)
-{
-    (void)pthread_mutex_unlock(&encoder->lock);
-}
-
 static struct rf_body *first_of(const struct rf_list *list)
 {
     return RF_LIST_FIRST(list, struct rf_body, link);
@@ -166,11 +156,11 @@ static void free_garbage(struct rf_encoder *encoder)
     while ((body = first_of(&encoder->garbage)) != NULL) {
         rf_list_remove(&encoder->garbage, &body->link);
         encoder->garbage_size -= rf_body_memory_size(body);
-        unlock(encoder);
+        (void)pthread_mutex_unlock(&encoder->lock);
         if (atomic_fetch_sub(&body->refs, 1) == 1) {
             destroy(body);
         }
-        lock(encoder);
+        (void)pthread_mutex_lock(&encoder->lock);
     }
     rf_hash_table_shrink(&encoder->table);
 }
@@ -207,10 +197,10 @@ static enum rf_body_phase encode(struct rf_encoder *encoder, struct rf_body *bod
         rf_body_stamp(body, &view);
         body->phase = RF_BODY_ENCODING;
         const uint64_t size_max = rf_size_min(encoder->size_max, UINT32_MAX);
-        unlock(encoder);
+        (void)pthread_mutex_unlock(&encoder->lock);
         const bool is_encoded = rf_body_encode(body, &view, &encoder->pool, (uint32_t)size_max);
         phase = is_encoded ? RF_BODY_COMPLETE : RF_BODY_TOO_LARGE;
-        lock(encoder);
+        (void)pthread_mutex_lock(&encoder->lock);
     }
     rf_reader_leave(&encoder->reader);
     return phase;
@@ -228,10 +218,10 @@ static bool admit(struct rf_encoder *encoder, struct rf_body *body)
         encoder->size += size;
         return true;
     }
-    unlock(encoder);
+    (void)pthread_mutex_unlock(&encoder->lock);
     free(body->buffer);
     body->buffer = NULL;
-    lock(encoder);
+    (void)pthread_mutex_lock(&encoder->lock);
     return false;
 }
 
@@ -247,9 +237,9 @@ static void serve_first(struct rf_encoder *encoder)
         rf_hash_table_remove(&encoder->table, &body->by_key);
         add_garbage(encoder, body);
     }
-    unlock(encoder);
+    (void)pthread_mutex_unlock(&encoder->lock);
     wake_clients(encoder);
-    lock(encoder);
+    (void)pthread_mutex_lock(&encoder->lock);
 }
 
 static void await_work(struct rf_encoder *encoder)
@@ -269,7 +259,7 @@ static void *run(void *context)
 {
     struct rf_encoder *encoder = context;
     (void)pthread_setname_np(pthread_self(), "rf-encoder"); /* cosmetic */
-    lock(encoder);
+    (void)pthread_mutex_lock(&encoder->lock);
     while (!encoder->is_stopping || encoder->queue.first != NULL) {
         if (encoder->queue.first != NULL) {
             serve_first(encoder);
@@ -282,7 +272,7 @@ static void *run(void *context)
     }
     evict_used_before(encoder, UINT64_MAX);
     free_garbage(encoder);
-    unlock(encoder);
+    (void)pthread_mutex_unlock(&encoder->lock);
     return NULL;
 }
 
@@ -324,9 +314,9 @@ void rf_encoder_free(struct rf_encoder *encoder)
         return;
     }
     RF_ASSERT(encoder->clients.first == NULL);
-    lock(encoder);
+    (void)pthread_mutex_lock(&encoder->lock);
     encoder->is_stopping = true;
-    unlock(encoder);
+    (void)pthread_mutex_unlock(&encoder->lock);
     (void)pthread_cond_signal(&encoder->has_work);
     (void)pthread_join(encoder->thread, NULL);
     free_stopped(encoder);
@@ -372,13 +362,13 @@ static bool share(const struct rf_service_context *context, const struct rf_body
                   struct rf_body_wait *wait)
 {
     struct rf_encoder *encoder = context->encoder->encoder;
-    lock(encoder);
+    (void)pthread_mutex_lock(&encoder->lock);
     struct rf_body *body = find(encoder, key);
     if (body != NULL) {
         body->refs++;
         hand_out(context, body, wait);
     }
-    unlock(encoder);
+    (void)pthread_mutex_unlock(&encoder->lock);
     return body != NULL;
 }
 
@@ -387,7 +377,7 @@ static void submit(const struct rf_service_context *context, struct rf_body *bod
                    struct rf_body_wait *wait)
 {
     struct rf_encoder *encoder = context->encoder->encoder;
-    lock(encoder);
+    (void)pthread_mutex_lock(&encoder->lock);
     /* Another worker may have been faster. */
     struct rf_body *other = is_encoded ? NULL : find(encoder, body);
     if (other != NULL) {
@@ -401,7 +391,7 @@ static void submit(const struct rf_service_context *context, struct rf_body *bod
         }
         hand_out(context, body, wait);
     }
-    unlock(encoder);
+    (void)pthread_mutex_unlock(&encoder->lock);
     if (!is_encoded) {
         (void)pthread_cond_signal(&encoder->has_work);
     }
@@ -492,7 +482,7 @@ void rf_body_release(struct rf_body *body)
         return;
     }
     body->refs = 1;
-    lock(encoder);
+    (void)pthread_mutex_lock(&encoder->lock);
     add_garbage(encoder, body);
-    unlock(encoder);
+    (void)pthread_mutex_unlock(&encoder->lock);
 }

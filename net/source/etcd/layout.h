@@ -87,8 +87,7 @@ struct rf_etcd_value {
     /* Only RF_ETCD_SEAL uses the remaining fields. */
     uint64_t token; /* the fencing token, 1..RF_FENCING_TOKEN_MAX */
     rf_etcd_digest digest;
-    uint32_t
-        leases_count; /* the leases that await no first check; `fields` has their longest TTL */
+    uint32_t leases_count;              /* the ready leases; `fields` has their longest TTL */
     struct rf_placement_spec placement; /* the default, for members that request no placement */
 };
 

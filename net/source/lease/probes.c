@@ -7,10 +7,10 @@
 #include "net/source/lease/probes.h"
 
 #include <errno.h>
-#include <unistd.h>
 
 #include "core/base/clock.h"
 #include "core/os/connect.h"
+#include "core/os/file.h"
 
 enum { TIMEOUT_MS = 1000 }; /* for a whole probe, including its name lookup */
 
@@ -28,17 +28,9 @@ void rf_probes_add(struct rf_probes *probes, struct rf_pending_write *write)
     probes->waiting_count++;
 }
 
-static void hang_up(struct rf_probe *probe)
-{
-    if (probe->fd >= 0) {
-        (void)close(probe->fd);
-        probe->fd = -1;
-    }
-}
-
 static void end(struct rf_probe *probe)
 {
-    hang_up(probe);
+    rf_close(&probe->fd);
     rf_lookup_free(probe->lookup);
     rf_pending_write_complete(probe->write);
     probe->write = NULL;
@@ -123,7 +115,7 @@ static bool step(struct rf_lease_shared *shared, struct rf_probe *probe, uint64_
         if (code == -EINPROGRESS) {
             return true;
         }
-        hang_up(probe);
+        rf_close(&probe->fd);
         if (code != -ECONNREFUSED) {
             probe->refusals_count = 0;
             probe->attempt++;

@@ -10,6 +10,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "core/os/file.h"
 #include "tools/common/options.h"
 
 enum { MESSAGE_SIZE = 512 };
@@ -38,10 +39,7 @@ void rf_notify_init(struct rf_notify *notify, const struct rf_log *log)
 
 void rf_notify_fini(struct rf_notify *notify)
 {
-    if (notify->fd >= 0) {
-        (void)close(notify->fd); /* sent messages stay queued */
-        notify->fd = -1;
-    }
+    rf_close(&notify->fd); /* sent messages stay queued */
 }
 
 static int send_message(const struct rf_notify *notify, int fd, struct iovec *text)

@@ -67,11 +67,6 @@ static void unlock(const struct rf_etcd_leases *self)
     rf_lease_unlock(self->backend.shared);
 }
 
-static void wake(const struct rf_etcd_leases *self)
-{
-    rf_loop_wake(self->loop);
-}
-
 /* ---- the backend ---- */
 
 static void submit(struct rf_lease_backend *backend, const struct rf_lease_order *order)
@@ -80,7 +75,7 @@ static void submit(struct rf_lease_backend *backend, const struct rf_lease_order
     struct rf_etcd_job *job = self->is_running ? rf_etcd_job_new(RF_ETCD_TASK_ORDER, order) : NULL;
     if (job != NULL) {
         if (self->submitted.first == NULL) {
-            wake(self);
+            rf_loop_wake(self->loop);
         }
         rf_list_append(&self->submitted, &job->link);
     } else if (order->write != NULL) {
@@ -94,7 +89,7 @@ static size_t revoke_leases(struct rf_lease_backend *backend,
                             bool (*is_revoked)(void *context, const struct rf_lease *lease),
                             void *context)
 {
-    wake(of_backend(backend));
+    rf_loop_wake(of_backend(backend)->loop);
     return rf_etcd_table_revoke(&of_backend(backend)->table, NULL, is_revoked, context);
 }
 
@@ -107,7 +102,7 @@ static void visit_checks(struct rf_lease_backend *backend, rf_leases_visit_check
 static int report_check(struct rf_lease_backend *backend, const struct rf_lease *lease,
                         const struct rf_lease_check_result *result)
 {
-    wake(of_backend(backend));
+    rf_loop_wake(of_backend(backend)->loop);
     rf_etcd_table_report(&of_backend(backend)->table, lease, result);
     return 0;
 }
@@ -274,7 +269,7 @@ static void finish_job(struct rf_etcd_jobs *jobs, struct rf_etcd_job *job)
         (void)received_sequence(self, &job->order.request, job->result.instance != 0);
         if (!rf_lease_writes_conclude(self->backend.writes, &job->order) && record != NULL) {
             (void)rf_etcd_table_revoke(&self->table, record, has_token, (char *)lease->token);
-            wake(self);
+            rf_loop_wake(self->loop);
         }
     } else if (job->task == RF_ETCD_TASK_RECORD) {
         self->record_jobs_count--;
@@ -282,7 +277,7 @@ static void finish_job(struct rf_etcd_jobs *jobs, struct rf_etcd_job *job)
             self->records_ns = rf_clock_ns() + RECORD_RETRY_MS * RF_MS;
             rf_etcd_table_queue(&self->table, record, RF_ETCD_DUE, true);
         }
-        wake(self);
+        rf_loop_wake(self->loop);
     }
     unlock(self);
     if (write != NULL) {
