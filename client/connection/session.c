@@ -438,13 +438,14 @@ static int check_rest(const struct rf_session *session, struct rf_error *err)
 {
     const size_t left = session->in_size - session->in_at;
     if (left == 0 || session->expected_count > 0 || session->watches_begun > 0 ||
-        session->has_lease || session->is_discovering) {
+        session->has_lease || (session->is_discovering && left < RF_WIRE_HEADER_SIZE)) {
         return 0;
     }
     if (left >= RF_WIRE_HEADER_SIZE) {
         const struct rf_wire_header next = rf_wire_header_load(session->in + session->in_at);
-        if (next.op == RF_WIRE_NONE &&
-            (next.status == RF_WIRE_UNAUTHENTICATED || next.status == RF_WIRE_DENIED)) {
+        if (is_unordered(session, &next) ||
+            (next.op == RF_WIRE_NONE &&
+             (next.status == RF_WIRE_UNAUTHENTICATED || next.status == RF_WIRE_DENIED))) {
             return 0;
         }
     }

@@ -316,6 +316,14 @@ static void session_refuses_what_is_no_reply(void **state)
     fails(RF_EMALFORMED, "1 bytes after the reply");
 
     begin_again();
+    assert_int_equal(rf_session_discover(&session, NULL), 0);
+    ask(RF_WIRE_MATCH, &tokens[0]);
+    put_match(0);
+    put_match(0);
+    receive_all();
+    fails(RF_EMALFORMED, "bytes after the reply");
+
+    begin_again();
     ask(RF_WIRE_MATCH, &tokens[0]);
     put_match(0);
     stream[6] = 1;
