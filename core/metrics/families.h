@@ -70,9 +70,8 @@
     X(GAUGE, regfast_registries, "count",                                                          \
       "The cluster size, the registries that are heard, and those with a direct peer stream. "     \
       "Each includes this registry. Differing are the connected ones whose catalog has not "       \
-      "equalled this one for 5 s.")                                                                \
-    X(GAUGE, regfast_failure_tolerance, "",                                                        \
-      "How many more registries can fail before this one no longer hears a majority.")             \
+      "equalled this one for 5 s. The failure tolerance is how many more can fail before this "    \
+      "one no longer hears a majority.")                                                           \
     X(GAUGE, regfast_leases_held, "",                                                              \
       "Leases that were last renewed at this registry. With -etcd, those of all registries.")      \
     X(COUNTER, regfast_peer_streams_total, "event",                                                \

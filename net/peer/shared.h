@@ -29,7 +29,7 @@
     X(registries_heard, regfast_registries, "heard")                              \
     X(registries_connected, regfast_registries, "connected")                      \
     X(registries_differing, regfast_registries, "differing")                      \
-    X(failure_tolerance, regfast_failure_tolerance, "")                           \
+    X(failure_tolerance, regfast_registries, "failure_tolerance")                 \
     X(plaintext_peer_frames, regfast_gossip_events_total, "plaintext_peer_frame") \
     X(leases_held, regfast_leases_held, "")                                       \
     X(peer_streams_opened, regfast_peer_streams_total, "opened")                  \

@@ -82,7 +82,7 @@ def test_force_leave_of_a_registry_lowers_the_size(cluster):
         registries[0].await_state("registry-group", dead.id, "failed")
     assert [force_leave(fifth.id), force_leave(fifth.id, "-prune"), force_leave(fourth.id, "-prune")] == [4, 4, 3]
     await_all(3, 1)
-    assert b"\nregfast_failure_tolerance 1\n" in registries[1].request("GET", "/metrics").body
+    assert b'\nregfast_registries{count="failure_tolerance"} 1\n' in registries[1].request("GET", "/metrics").body
     registries[0].kill()
     registries[1].kill()
     registries[2].stop()
