@@ -622,7 +622,8 @@ class Oracle:
             first = {difference: first.get(difference, sample.after) for difference in differences}
             self.counts["compared samples"] += len(views) == 3 and healed < math.inf
             for difference, since in first.items():
-                self.observe("disagreeing", max(since, healed), sample, difference)
+                is_checked = "check" in self.runs[difference[0]][0].fields  # its health may need new check results
+                self.observe("failing" if is_checked else "disagreeing", max(since, healed), sample, difference)
 
 
 def check(cluster, stalls, settings):
