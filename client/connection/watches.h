@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * watches.h - a client's watches. They are restarted on each connection, and their updates are
- * passed to their replicas. With the `discover` option, one internal watch follows the registry
- * group.
+ * passed to their replicas.
  *
  * A refused watch tries each registry once, and then reports the refusal. It leaves the connection
  * to the other watches and calls, repeats its request with each heartbeat, and tries the other

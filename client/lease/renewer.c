@@ -362,7 +362,14 @@ static void step_attempt(struct rf_lease_renewer *renewer, struct rf_lease_attem
         code = rf_lease_attempt_follow_token(attempt, &err);
     }
     if (code == 0 && now_ns >= attempt->deadline_ns) {
-        code = rf_error_set(&err, -ETIMEDOUT, "no reply in time");
+        if (attempt->has_reply && !attempt->link.is_waiting_to_send) {
+            /* A last write without `is_held` tells the registry that the close is not a crash. */
+            renewer->request.lease.sequence++;
+            struct rf_lease_request release = renewer->request;
+            release.is_held = false;
+            code = rf_lease_attempt_send(attempt, &release, &err);
+        }
+        code = code < 0 ? code : rf_error_set(&err, -ETIMEDOUT, "no reply in time");
     }
     if (code < 0) {
         err.code = code;

@@ -11,22 +11,22 @@
 #include "core/metrics/counters.h"
 
 /* X(constant, name in metrics) */
-#define RF_CODES(X)                                                                            \
-    X(OK, "ok")                                                                                \
-    X(CANCELLED, "cancelled") /* the client went away before the reply */                      \
-    X(INVALID_ARGUMENT, "invalid_argument")                                                    \
-    X(DEADLINE_EXCEEDED, "deadline_exceeded")                                                  \
-    X(NOT_FOUND, "not_found")                                                                  \
-    X(ALREADY_EXISTS, "already_exists")                                                        \
-    X(UNAUTHENTICATED, "unauthenticated")                                                      \
-    X(PERMISSION_DENIED, "permission_denied")                                                  \
-    X(UNCONFIRMED, "unconfirmed") /* a write is stored, but no majority has it */              \
-    X(SUPERSEDED, "superseded")   /* a lease is stored as the standby of a greater instance */ \
-    X(DELETED, "deleted")         /* the lease's instance was deleted */                       \
-    X(TOO_LARGE, "too_large")     /* this request exceeds a limit; a retry will not help */    \
-    X(RESOURCE_EXHAUSTED, "resource_exhausted")                                                \
-    X(FAILED_PRECONDITION, "failed_precondition")                                              \
-    X(UNIMPLEMENTED, "unimplemented")                                                          \
+#define RF_CODES(X)                                                                          \
+    X(OK, "ok")                                                                              \
+    X(CANCELLED, "cancelled") /* the client went away before the reply */                    \
+    X(INVALID_ARGUMENT, "invalid_argument")                                                  \
+    X(DEADLINE_EXCEEDED, "deadline_exceeded")                                                \
+    X(NOT_FOUND, "not_found")                                                                \
+    X(ALREADY_EXISTS, "already_exists")                                                      \
+    X(UNAUTHENTICATED, "unauthenticated")                                                    \
+    X(PERMISSION_DENIED, "permission_denied")                                                \
+    X(UNCONFIRMED, "unconfirmed") /* a write is stored, but no majority has it */            \
+    X(SUPERSEDED, "superseded")   /* a lease is stored as the standby of another instance */ \
+    X(DELETED, "deleted")         /* the lease's instance was deleted */                     \
+    X(TOO_LARGE, "too_large")     /* this request exceeds a limit; a retry will not help */  \
+    X(RESOURCE_EXHAUSTED, "resource_exhausted")                                              \
+    X(FAILED_PRECONDITION, "failed_precondition")                                            \
+    X(UNIMPLEMENTED, "unimplemented")                                                        \
     X(UNAVAILABLE, "unavailable") /* retry on another registry */
 
 /* An operation has the same name in every protocol. */

@@ -234,6 +234,28 @@ static struct rf_pending_write **find_held(struct rf_watcher *watcher,
     return link;
 }
 
+/* Lets a write that ends with `code` replace the member's held PUT. A standby is held too, so that
+ * it cannot take over after it has crashed. */
+static void update_held(struct rf_pending_write *pending, enum rf_code code)
+{
+    const struct rf_lease *lease = &pending->request.lease;
+    size_t index;
+    struct rf_pending_write **link = find_held(pending->origin.watcher, &lease->member, &index);
+    struct rf_pending_write *held = *link;
+    if (held != NULL) {
+        if (pending->request.op == RF_LEASE_PUT &&
+            held->request.lease.member.instance == lease->member.instance &&
+            held->request.lease.sequence > lease->sequence) {
+            return; /* pipelined writes may end in any order */
+        }
+        *link = held->origin.next_held;
+        rf_pending_write_free(held);
+    }
+    if (pending->request.is_held && (code == RF_CODE_OK || code == RF_CODE_SUPERSEDED)) {
+        pending->origin.phase = RF_WRITE_HELD;
+    }
+}
+
 int rf_service_start_lease(const struct rf_service_context *context,
                            const struct rf_write_caller *caller,
                            const struct rf_lease_request *request,
@@ -259,6 +281,9 @@ int rf_service_start_lease(const struct rf_service_context *context,
                             count);
     }
     *ret_pending = start(context, caller, &lease, err);
+    if (*ret_pending != NULL && lease.op == RF_LEASE_PUT && !lease.is_held) {
+        update_held(*ret_pending, RF_CODE_CANCELLED); /* the client may close without waiting */
+    }
     return *ret_pending == NULL ? -ENOMEM : 0;
 }
 
@@ -287,28 +312,6 @@ static struct rf_write_step result_of(const struct rf_pending_write *pending)
     step.instance = is_delete ? pending->request.lease.member.instance : result->instance;
     step.ttl_s = is_delete ? 0 : result->ttl_s;
     return step;
-}
-
-/* Lets a write that ends with `code` replace the member's held PUT. A standby is held too, so that
- * it cannot take over after it has crashed. */
-static void update_held(struct rf_pending_write *pending, enum rf_code code)
-{
-    const struct rf_lease *lease = &pending->request.lease;
-    size_t index;
-    struct rf_pending_write **link = find_held(pending->origin.watcher, &lease->member, &index);
-    struct rf_pending_write *held = *link;
-    if (held != NULL) {
-        if (pending->request.op == RF_LEASE_PUT &&
-            held->request.lease.member.instance == lease->member.instance &&
-            held->request.lease.sequence > lease->sequence) {
-            return; /* pipelined writes may end in any order */
-        }
-        *link = held->origin.next_held;
-        rf_pending_write_free(held);
-    }
-    if (pending->request.is_held && (code == RF_CODE_OK || code == RF_CODE_SUPERSEDED)) {
-        pending->origin.phase = RF_WRITE_HELD;
-    }
 }
 
 struct rf_write_step rf_service_step_lease(const struct rf_service_context *context,

@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import leasing
 import pytest
-from harness import TIMEOUT_S, lease_holder, shifted_clock, until
+from harness import TIMEOUT_S, lease_holder, need, run, shifted_clock, until
 
 OPTIONS = ["-workers", "1", "-gossip-option", "leave-propagate=1ms"]
 NOBODY = "127.0.0.1:1"
@@ -189,6 +189,23 @@ def test_a_crash_is_known_at_once_after_a_rolling_restart(cluster):
     until(lambda: re.search(confirmed, lease_holder(service, registries).request("GET", "/metrics").body))
     service.kill()
     until(lambda: all(registry.members("web")["it"]["reason"] == "crashed" for registry in registries), "all know of the crash")
+
+
+@pytest.mark.both_backends
+def test_giving_up_on_a_silent_registry_is_not_a_crash(cluster):
+    """The member's address refuses connections, as it does behind a firewall."""
+    need("ss")
+    registry = start(cluster)
+    registry.hold("web", "base")
+    service = register(cluster, [registry.addr], "it", "-ttl", "600s")
+    service.wait_for("joined group")
+    with registry.paused():
+        until(lambda: run("ss", "-Htn", "state", "close-wait", "src", registry.addr).stdout, "the client gives up")
+        service.kill()  # so that no renewal hides a wrong report
+    until(lambda: leasing.put(registry, "base", instance=1, sequence=2, ttl=600) == 200, "the registry writes again")
+    registry.hold("web", "later").close()
+    registry.await_state("web", "later", "failed")
+    assert registry.alive("web") == {"base", "it"}
 
 
 @pytest.mark.realtime
