@@ -126,7 +126,7 @@ void rf_connections_flush(struct rf_worker *worker)
         if (is_finished(worker, connection)) {
             rf_connection_begin_draining(worker, connection);
         }
-        rf_connection_clear_dirty(worker, connection);
+        rf_list_set(&worker->dirty, &connection->in_dirty, false);
         if (connection->sending == NULL && rf_connection_has_output(connection)) {
             bool is_awaited = connection->phase != RF_CONNECTION_SERVING || worker->is_stopping ||
                               connection->peer.watcher.due.first != NULL;

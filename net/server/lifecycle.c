@@ -49,17 +49,8 @@ void rf_connection_start_timer(struct rf_worker *worker, struct rf_connection *c
 
 void rf_connection_mark_dirty(struct rf_worker *worker, struct rf_connection *connection)
 {
-    if (!connection->is_dirty && connection->phase != RF_CONNECTION_CLOSED) {
-        connection->is_dirty = true;
-        rf_list_append(&worker->dirty, &connection->in_dirty);
-    }
-}
-
-void rf_connection_clear_dirty(struct rf_worker *worker, struct rf_connection *connection)
-{
-    if (connection->is_dirty) {
-        connection->is_dirty = false;
-        rf_list_remove(&worker->dirty, &connection->in_dirty);
+    if (connection->phase != RF_CONNECTION_CLOSED) {
+        rf_list_set(&worker->dirty, &connection->in_dirty, true);
     }
 }
 
@@ -176,7 +167,7 @@ void rf_connection_abort(struct rf_worker *worker, struct rf_connection *connect
     connection->phase = RF_CONNECTION_CLOSED;
     rf_sites_remove(&worker->sites, &connection->address, &connection->in_site);
     timer_stop(worker, connection);
-    rf_connection_clear_dirty(worker, connection);
+    rf_list_set(&worker->dirty, &connection->in_dirty, false);
     rf_buffer_put(&worker->pool, connection->filling);
     connection->filling = NULL;
     rf_engine_close(worker->engine, &connection->socket);

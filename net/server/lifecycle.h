@@ -37,7 +37,6 @@ void rf_connection_finish_draining(struct rf_worker *worker, struct rf_connectio
 
 /* Adds the connection to those that are flushed at the end of this round. */
 void rf_connection_mark_dirty(struct rf_worker *worker, struct rf_connection *connection);
-void rf_connection_clear_dirty(struct rf_worker *worker, struct rf_connection *connection);
 
 /* Has the protocol of the watcher's connection run in this round. `context` is the worker. */
 void rf_connection_wake(void *context, struct rf_watcher *watcher);

@@ -93,7 +93,6 @@ struct rf_connection {
     uint8_t timer;                  /* enum rf_timer_kind: the list it is in */
     bool is_paused;                 /* receiving is paused */
     bool is_peer_done;              /* EOF or close_notify was received */
-    bool is_dirty;                  /* in the worker's `dirty` list */
     uint8_t stall_polls;            /* without progress, up to RF_STALL_POLLS */
     bool is_watch_late;             /* a watch has been due since the previous send */
     uint32_t need;                  /* size that `input` must reach; 0: any new data will do */

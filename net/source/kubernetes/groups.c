@@ -33,11 +33,6 @@ static struct rf_endpoint_slice *find_slice(const struct rf_kubernetes_groups *g
     return NULL;
 }
 
-static void touch(struct rf_kubernetes_groups *groups, struct rf_kubernetes_group *group)
-{
-    rf_list_set(&groups->changed, &group->in_changed, true);
-}
-
 static void end_hold(struct rf_kubernetes_groups *groups, struct rf_kubernetes_group *group)
 {
     if (group->hold_end_ns != 0) {
@@ -65,7 +60,7 @@ static void retire(struct rf_kubernetes_groups *groups, struct rf_endpoint_slice
                    const struct rf_endpoint_slice *next, uint64_t now_ns)
 {
     rf_hash_table_remove(&groups->slices, &slice->by_key);
-    touch(groups, slice->owner);
+    rf_list_set(&groups->changed, &slice->owner->in_changed, true);
     if (next != NULL && next->owner == slice->owner && next->ports == slice->ports) {
         drop(groups, slice);
     } else {
@@ -97,7 +92,7 @@ int rf_kubernetes_groups_put(struct rf_kubernetes_groups *groups, struct rf_endp
     rf_hash_table_insert(&groups->slices, &slice->by_key,
                          rf_map_hash(groups->context->seed, slice->key, NULL));
     rf_list_append(&slice->owner->slices, &slice->link);
-    touch(groups, slice->owner);
+    rf_list_set(&groups->changed, &slice->owner->in_changed, true);
     return 0;
 }
 
@@ -166,7 +161,7 @@ uint64_t rf_kubernetes_groups_expire(struct rf_kubernetes_groups *groups, uint64
         end_hold(groups, group);
         drop_slices(groups, group, true);
         check_families(groups->context, group);
-        touch(groups, group);
+        rf_list_set(&groups->changed, &group->in_changed, true);
     }
     return UINT64_MAX;
 }

@@ -43,6 +43,7 @@ struct rf_etcd_leases {
 
     /* Only the etcd thread uses these. */
     struct rf_etcd_jobs jobs;
+    uint64_t hash_seed; /* secret, because clients choose the names that order the jobs */
     struct rf_reader reader;
     char output[RF_OUTPUT_SIZE_MAX + 1]; /* storage for the current plan's check output */
     size_t record_jobs_count;
@@ -295,7 +296,7 @@ static bool add_job(struct rf_etcd_leases *self, enum rf_etcd_task task, const c
     struct rf_etcd_job *job = rf_etcd_job_new(
         task, &(struct rf_lease_order){.request.lease.member = {.group = group, .id = id}});
     if (job != NULL) {
-        rf_etcd_jobs_add(&self->jobs, job, rf_etcd_table_hash(&self->table, group, id));
+        rf_etcd_jobs_add(&self->jobs, job, rf_map_hash(self->hash_seed, id, group));
     }
     return job != NULL;
 }
@@ -310,10 +311,8 @@ static void take_submitted(struct rf_etcd_leases *self)
     struct rf_etcd_job *job;
     while ((job = RF_LIST_POP(&self->submitted, struct rf_etcd_job, link)) != NULL) {
         const struct rf_member *member = &job->order.request.lease.member;
-        rf_etcd_jobs_add(
-            &self->jobs, job,
-            rf_etcd_table_hash(&self->table, member->group,
-                               rf_lease_op_is_drain(job->order.request.op) ? "" : member->id));
+        const char *id = rf_lease_op_is_drain(job->order.request.op) ? "" : member->id;
+        rf_etcd_jobs_add(&self->jobs, job, rf_map_hash(self->hash_seed, id, member->group));
     }
 }
 
@@ -405,7 +404,7 @@ struct rf_etcd_leases *rf_etcd_leases_new(struct rf_lease_source *source, const 
     rf_lease_source_set_backend(source, &self->backend);
     self->loop = loop;
     self->table.registry = registry;
-    self->table.hash_seed = rf_random_seed();
+    self->hash_seed = rf_random_seed();
     self->jobs.plan = plan_job;
     self->jobs.finish = finish_job;
     self->jobs.log = self->backend.shared->log;

@@ -31,11 +31,6 @@ struct revoked_token {
 
 /* ---- records ---- */
 
-uint64_t rf_etcd_table_hash(const struct rf_etcd_table *table, const char *group, const char *id)
-{
-    return rf_map_hash(table->hash_seed, id, group);
-}
-
 struct rf_etcd_record *rf_etcd_table_find(const struct rf_etcd_table *table, const char *group,
                                           const char *id)
 {

@@ -44,10 +44,9 @@ struct rf_etcd_record {
     char id[];
 };
 
-/* To initialize the table, set the first two fields and zero the rest. */
+/* To initialize the table, set the first field and zero the rest. */
 struct rf_etcd_table {
     const char *registry; /* this registry's name */
-    uint64_t hash_seed;   /* the secret seed of rf_etcd_table_hash */
 
     struct rf_lease_accounts accounts;
     struct rf_map records;
@@ -60,8 +59,6 @@ struct rf_etcd_table {
 };
 
 void rf_etcd_table_fini(struct rf_etcd_table *table);
-
-uint64_t rf_etcd_table_hash(const struct rf_etcd_table *table, const char *group, const char *id);
 
 /* Returns a member's record, or NULL. The next rf_etcd_table_update may free the record. */
 struct rf_etcd_record *rf_etcd_table_find(const struct rf_etcd_table *table, const char *group,
