@@ -488,9 +488,10 @@ class World:
                 if number == 0 or now() < self.began + seconds:
                     self.disturb(fault, scale=1 + number % 2)
             self.is_calm.set()
+            tasks.pop().result()
+            gossip_seconds, leases_are_right = self.settle()  # from the last fault, while the scenarios end
             for task in tasks:
                 task.result()
-            gossip_seconds, leases_are_right = self.settle()
             self.settled.append(gossip_seconds)
             if now() >= self.began + seconds - 30:
                 break
