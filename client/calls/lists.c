@@ -190,7 +190,7 @@ static int decode_members(struct rf_slice payload, struct page *ret_page, struct
     struct rf_wire_member entry;
     for (struct rf_wire_cursor left = reply.members; left.left > 0;
          (void)rf_wire_members_next(&left, &entry)) {
-        ret_page->last = rf_wire_next_name(left);
+        ret_page->last = rf_wire_name_at(left.at + RF_WIRE_MEMBER_HEAD_SIZE);
         if (ret_page->first.size == 0) {
             ret_page->first = ret_page->last;
         }

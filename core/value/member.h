@@ -97,7 +97,7 @@ struct rf_member {
     uint32_t weight;    /* 1..RF_REPLICAS_MAX; 0 unless the member is active */
     /* Not 0 only if a member gossips both `weight` and `replicas`. v1 and crc32 use this one. */
     uint32_t replicas_tag;
-    enum rf_failure failure; /* if unhealthy. Only registries know it; a client's copy has 0. */
+    enum rf_failure failure; /* if unhealthy */
     /* False: `weight` is a number of points for v1 and crc32, and counts as 1 in the others. */
     bool has_weight;
     bool is_unhealthy; /* its health check fails, as last reported */

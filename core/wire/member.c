@@ -6,7 +6,6 @@ enum {
     STATUS_STATE = 0x0f,
     STATUS_UNHEALTHY = 0x10,
     STATUS_IN_PANIC = 0x20,
-    STATUS_ALL = 0x3f,
 
     /* The flags of REGISTER. */
     FLAG_HOLD = 1,
@@ -85,7 +84,7 @@ size_t rf_wire_member_encode(uint8_t out[RF_WIRE_MEMBER_SIZE_MAX], const struct 
 {
     const unsigned status = member->state | (member->is_unhealthy ? STATUS_UNHEALTHY : 0) |
                             (member->in_panic ? STATUS_IN_PANIC : 0);
-    uint8_t *at = put_text(out, member->id, 1);
+    uint8_t *at = put_text(out + RF_WIRE_MEMBER_HEAD_SIZE, member->id, 1);
     at = put_text(at, member->addr, 1);
     at = put_number(at, member->weight, 2);
     at = put_number(at, status, 1);
@@ -97,6 +96,8 @@ size_t rf_wire_member_encode(uint8_t out[RF_WIRE_MEMBER_SIZE_MAX], const struct 
     at = put_number(at, member->instance, 8);
     at = put_text(at, member->output, 1);
     at = put_text(at, member->meta, 2);
+    at = put_number(at, member->failure, 1);
+    rf_store_le16(out, (uint16_t)(at - out - RF_WIRE_MEMBER_HEAD_SIZE));
     return (size_t)(at - out);
 }
 
@@ -106,13 +107,19 @@ size_t rf_wire_member_decode(struct rf_slice bytes, struct rf_wire_member *ret)
     struct rf_member *member = &ret->member;
     *member = (struct rf_member){.has_weight = true};
     ret->is_removed = false;
+    const size_t size = take_number(&reader, RF_WIRE_MEMBER_HEAD_SIZE);
+    if (size > reader.rest.size) {
+        return 0;
+    }
+    reader.rest.size = size;
     member->id = take_name(&reader);
     member->addr = take_name(&reader);
     member->weight = (uint32_t)take_number(&reader, 2);
     const uint64_t status = take_number(&reader, 1);
-    member->state = (enum rf_member_state)(status & STATUS_STATE);
+    const bool is_known = (status & STATUS_STATE) < RF_MEMBER_STATES_COUNT;
+    member->state = is_known ? (enum rf_member_state)(status & STATUS_STATE) : RF_MEMBER_DRAINING;
     member->is_unhealthy = (status & STATUS_UNHEALTHY) != 0;
-    member->in_panic = (status & STATUS_IN_PANIC) != 0;
+    member->in_panic = is_known && (status & STATUS_IN_PANIC) != 0;
     member->hash_key = take_name(&reader);
     member->source = (enum rf_member_source)take_number(&reader, 1);
     member->reason = (enum rf_member_reason)take_number(&reader, 1);
@@ -121,7 +128,9 @@ size_t rf_wire_member_decode(struct rf_slice bytes, struct rf_wire_member *ret)
     member->instance = take_number(&reader, 8);
     member->output = take_name(&reader);
     member->meta = take_meta(&reader, take_number(&reader, 2));
-    return reader.has_failed || status > STATUS_ALL ? 0 : bytes.size - reader.rest.size;
+    const uint64_t failure = take_number(&reader, 1);
+    member->failure = failure < RF_FAILURES_COUNT ? (enum rf_failure)failure : RF_FAILURE_ERROR;
+    return reader.has_failed ? 0 : RF_WIRE_MEMBER_HEAD_SIZE + size;
 }
 
 /* ---- REGISTER and DEREGISTER ---- */

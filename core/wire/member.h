@@ -42,8 +42,9 @@ struct rf_wire_lease_reply {
 /* Encodes the record of a valid, resolved member, and returns its size. */
 size_t rf_wire_member_encode(uint8_t out[RF_WIRE_MEMBER_SIZE_MAX], const struct rf_member *member);
 
-/* Decodes the record at the start of `bytes`, and returns its size. 0: it is truncated, or has an
- * unknown flag or a NUL in a string. The member is not validated. */
+/* Decodes the record at the start of `bytes`, and returns its size. 0: it is truncated, or has a
+ * NUL in a string. Fields and flags of a later release are skipped; its states are read as
+ * draining, and its failures as errors. The member is not validated. */
 size_t rf_wire_member_decode(struct rf_slice bytes, struct rf_wire_member *ret);
 
 /* `op` is RF_WIRE_REGISTER, RF_WIRE_DEREGISTER or its variant. Errors: RF_EMALFORMED. */

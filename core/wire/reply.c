@@ -16,7 +16,7 @@ enum {
     INFO_VALUE_HEAD_SIZE = 3,            /* type, size */
 };
 
-enum { GROUP_PANIC = 1, GROUP_STATE_SHIFT = 1, GROUP_FLAGS_MAX = 7 };
+enum { GROUP_PANIC = 1, GROUP_STATE_SHIFT = 1, GROUP_STATE_MASK = 3 };
 
 /* The first byte of a change. */
 enum { CHANGE_MEMBER = 0, CHANGE_REMOVED = 1 };
@@ -192,7 +192,7 @@ static void load_group_tail(const uint8_t *at, struct rf_wire_group *group)
     group->members_count = rf_load_le32(at);
     group->in_ring_count = rf_load_le16(at + 4);
     group->is_panic = (at[6] & GROUP_PANIC) != 0;
-    group->state = at[6] >> GROUP_STATE_SHIFT;
+    group->state = (at[6] >> GROUP_STATE_SHIFT) & GROUP_STATE_MASK;
     group->version = rf_load_le64(at + 8);
     group->digest = rf_load_le64(at + 16);
 }
@@ -334,8 +334,7 @@ static bool take_member(struct input *input, void *ret_member)
         rf_wire_member_decode(rf_slice(input->at, (size_t)(input->end - input->at)), ret);
     input->at += size;
     ret->member.group = "-"; /* a record has none */
-    return size > 0 && (int)ret->member.state < RF_MEMBER_STATES_COUNT &&
-           rf_member_check(&ret->member, NULL) == 0;
+    return size > 0 && rf_member_check(&ret->member, NULL) == 0;
 }
 
 static bool take_change(struct input *input, void *ret_change)
@@ -350,8 +349,7 @@ static bool take_change(struct input *input, void *ret_change)
 static bool take_group(struct input *input, void *ret_group)
 {
     struct rf_wire_group *ret = ret_group;
-    if (!take_name(input, &ret->name) || input->end - input->at < GROUP_TAIL_SIZE ||
-        rf_load_le16(input->at + 6) > GROUP_FLAGS_MAX) {
+    if (!take_name(input, &ret->name) || input->end - input->at < GROUP_TAIL_SIZE) {
         return false;
     }
     load_group_tail(input->at, ret);
@@ -447,17 +445,19 @@ static int decode_list(const struct list *list, const uint8_t *payload, size_t s
     const uint8_t *first = input.at;
     struct rf_slice before = {NULL, 0};
     for (unsigned i = 0; code == 0 && i < count; i++) {
-        const struct rf_wire_cursor start = {input.at, 1};
+        const uint8_t *start = input.at;
         if (!list->take(&input, &entry)) {
             return rf_error_set(err, RF_EMALFORMED, "%s %u of %u is truncated or out of range",
                                 list->entry_name, i, count);
         }
         if (list->is_page) {
-            if (rf_slice_compare(before, rf_wire_next_name(start)) >= 0) {
+            const struct rf_slice name =
+                rf_wire_name_at(start + (list->take == take_member ? RF_WIRE_MEMBER_HEAD_SIZE : 0));
+            if (rf_slice_compare(before, name) >= 0) {
                 return rf_error_set(err, RF_EMALFORMED, "%s %u of %u is out of order",
                                     list->entry_name, i, count);
             }
-            before = rf_wire_next_name(start);
+            before = name;
         }
     }
     if (code == 0 && input.at != input.end) {
@@ -576,7 +576,7 @@ int rf_wire_watch_reply_decode(const uint8_t *payload, size_t size, struct rf_wi
 
 static struct rf_slice next_name(struct rf_wire_cursor *cursor)
 {
-    const struct rf_slice name = rf_wire_next_name(*cursor);
+    const struct rf_slice name = rf_wire_name_at(cursor->at);
     cursor->at += 1 + name.size;
     return name;
 }
@@ -597,8 +597,8 @@ bool rf_wire_members_next(struct rf_wire_cursor *members, struct rf_wire_member 
     if (members->left == 0) {
         return false;
     }
-    members->at +=
-        rf_wire_member_decode(rf_slice(members->at, RF_WIRE_MEMBER_SIZE_MAX), ret_member);
+    const size_t size = RF_WIRE_MEMBER_HEAD_SIZE + (size_t)rf_load_le16(members->at);
+    members->at += rf_wire_member_decode(rf_slice(members->at, size), ret_member);
     members->left--;
     return true;
 }

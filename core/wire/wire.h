@@ -111,10 +111,12 @@ struct rf_wire_cursor {
     uint32_t left; /* entries */
 };
 
-/* The name of the next group, or the id of the next member, in a page that has one left. */
-static inline struct rf_slice rf_wire_next_name(struct rf_wire_cursor page)
+enum { RF_WIRE_MEMBER_HEAD_SIZE = 2 }; /* a member record starts with the size of its rest */
+
+/* The name whose size byte is at `at`, in a list that has been validated. */
+static inline struct rf_slice rf_wire_name_at(const uint8_t *at)
 {
-    return rf_slice(page.at + 1, page.at[0]);
+    return rf_slice(at + 1, at[0]);
 }
 
 /* ---- group versions ---- */
@@ -371,7 +373,7 @@ enum { RF_WIRE_MEMBER_SIZE_MAX = RF_WIRE_MEMBER_TEXTS_SIZE + 64 }; /* with the n
 
 /* A decoded member record. Do not copy it: the member's strings point into `texts`. */
 struct rf_wire_member {
-    /* Resolved for its group's placement, and without `group` and `failure`. Its `source` and
+    /* Resolved for its group's placement, and without `group`. Its `source` and
      * `reason` may have values of a later release. */
     struct rf_member member;
     bool is_removed; /* only in a watch; the member then has only its id */

@@ -4,7 +4,8 @@
  * again.
  *
  * The encoding is canonical, so every accepted frame must be reproduced byte for byte. Tests and
- * fuzzers thus need no second implementation.
+ * fuzzers thus need no second implementation. The exception is a frame with additions of a later
+ * release, which a decoder skips: its result is RF_EUNSUPPORTED.
  */
 #ifndef RF_TESTS_SUPPORT_WIRE_ROUNDTRIP_H
 #define RF_TESTS_SUPPORT_WIRE_ROUNDTRIP_H
@@ -161,6 +162,21 @@ static inline long wire_owners_again(const struct rf_wire_header *header, const 
     return code < 0 ? code : (long)rf_wire_list_end(&list, false);
 }
 
+/* Whether the valid member record from `at` to `end` has anything that only a later release writes.
+ */
+static inline bool wire_member_is_later(const uint8_t *at, const uint8_t *end)
+{
+    at += RF_WIRE_MEMBER_HEAD_SIZE;
+    at += 1 + *at;     /* id */
+    at += 1 + *at + 2; /* address, weight */
+    const uint8_t status = *at++;
+    at += 1 + *at + 22;         /* hash key, numbers */
+    at += 1 + *at;              /* output */
+    at += 2 + rf_load_le16(at); /* metadata */
+    return status > 0x3f || (status & 0x0f) >= RF_MEMBER_STATES_COUNT || *at >= RF_FAILURES_COUNT ||
+           at + 1 != end;
+}
+
 static inline long wire_members_again(const struct rf_wire_header *header, const uint8_t *payload,
                                       uint8_t *out, size_t out_size)
 {
@@ -172,8 +188,12 @@ static inline long wire_members_again(const struct rf_wire_header *header, const
         code = rf_wire_members_reply_begin(&list, out, out_size, header->request_id, reply.version,
                                            reply.digest, reply.placement);
     }
-    while (code == 0 && rf_wire_members_next(&reply.members, &member)) {
-        code = rf_wire_members_reply_add(&list, &member.member);
+    while (code == 0 && reply.members.left > 0) {
+        const uint8_t *record = reply.members.at;
+        (void)rf_wire_members_next(&reply.members, &member);
+        code = wire_member_is_later(record, reply.members.at)
+                   ? RF_EUNSUPPORTED
+                   : rf_wire_members_reply_add(&list, &member.member);
     }
     return code < 0 ? code : (long)rf_wire_list_end(&list, reply.more);
 }
@@ -190,7 +210,8 @@ static inline long wire_groups_again(const struct rf_wire_header *header, const 
                                           reply.digest);
     }
     while (code == 0 && rf_wire_groups_next(&reply.groups, &group)) {
-        code = rf_wire_groups_reply_add(&list, &group);
+        const uint16_t flags = rf_load_le16(group.name.data + group.name.size + 6);
+        code = flags > 7 ? RF_EUNSUPPORTED : rf_wire_groups_reply_add(&list, &group);
     }
     return code < 0 ? code : (long)rf_wire_list_end(&list, reply.more);
 }
@@ -242,7 +263,12 @@ static inline long wire_watch_again(const struct rf_wire_header *header, const u
     if (code == 0) {
         code = rf_wire_watch_reply_begin(&list, out, out_size, header->request_id, &reply.head);
     }
-    while (code == 0 && rf_wire_watch_next(&reply.changes, &change)) {
+    while (code == 0 && reply.changes.left > 0) {
+        const uint8_t *record = reply.changes.at + 1;
+        (void)rf_wire_watch_next(&reply.changes, &change);
+        if (!change.is_removed && wire_member_is_later(record, reply.changes.at)) {
+            return RF_EUNSUPPORTED;
+        }
         code = change.is_removed
                    ? rf_wire_watch_reply_add_removed(&list, rf_slice_text(change.member.id))
                    : rf_wire_watch_reply_add_member(&list, &change.member);

@@ -297,14 +297,14 @@ static void a_weight_of_nothing_is_taken_of_members_out_of_the_ring_only(void **
             rf_wire_members_reply_begin(&list, out, sizeof(out), 4, 42, 1, rf_slice("v1", 2)), 0);
         assert_int_equal(rf_wire_members_reply_add(&list, &member), 0);
         const size_t size = rf_wire_list_end(&list, false);
-        rf_store_le16(&out[size - 29], 0); /* its weight */
+        rf_store_le16(&out[size - 30], 0); /* its weight */
         const int code = rf_wire_members_reply_decode(out + RF_WIRE_HEADER_SIZE,
                                                       size - RF_WIRE_HEADER_SIZE, &reply, NULL);
         assert_int_equal(code, rf_member_state_is_active(member.state) ? RF_EMALFORMED : 0);
     }
 }
 
-static void only_defined_combinations_of_state_and_flags_are_accepted(void **state)
+static void unknown_states_are_draining_and_unknown_flags_are_ignored(void **state)
 {
     (void)state;
     static const uint8_t valid[] = {0, 1, 2, 3, 4, 0x10, 0x11, 0x12, 0x13, 0x14, 0x30, 0x31};
@@ -316,17 +316,18 @@ static void only_defined_combinations_of_state_and_flags_are_accepted(void **sta
     const size_t size = rf_wire_list_end(&list, false);
     for (int status = 0; status <= UINT8_MAX; status++) {
         struct rf_wire_members_reply reply;
-        out[size - 27] = (uint8_t)status;
+        out[size - 28] = (uint8_t)status;
         const int code = rf_wire_members_reply_decode(out + RF_WIRE_HEADER_SIZE,
                                                       size - RF_WIRE_HEADER_SIZE, &reply, NULL);
-        assert_int_equal(code, memchr(valid, status, sizeof(valid)) != NULL ? 0 : RF_EMALFORMED);
+        const int known = (status & 0x0f) > 4 ? (status & 0x10) | 4 : status & 0x3f;
+        assert_int_equal(code, memchr(valid, known, sizeof(valid)) != NULL ? 0 : RF_EMALFORMED);
         if (code == 0) {
             struct rf_wire_member read;
             assert_true(rf_wire_members_next(&reply.members, &read));
             assert_int_equal(read.member.state | read.member.is_unhealthy << 4 |
                                  read.member.in_panic << 5,
-                             status);
-            assert_int_equal(rf_member_is_in_ring(&read.member), status < 2 || status >= 0x30);
+                             known);
+            assert_int_equal(rf_member_is_in_ring(&read.member), known < 2 || known >= 0x30);
         }
     }
 }
@@ -347,7 +348,34 @@ static void panic_and_state_are_the_only_flags_of_a_group(void **state)
     assert_true(rf_wire_groups_next(&reply.groups, &group) && group.is_panic && group.state == 3);
     assert_int_equal(group.in_ring_count, UINT16_MAX);
     payload[size - 21] = 8; /* the flags, before the version, the digest and "v1" */
-    assert_int_equal(rf_wire_groups_reply_decode(payload, size, &reply, NULL), RF_EMALFORMED);
+    assert_int_equal(rf_wire_groups_reply_decode(payload, size, &reply, NULL), 0);
+    assert_true(rf_wire_groups_next(&reply.groups, &group) && !group.is_panic && group.state == 0);
+}
+
+static void a_member_record_may_be_longer_but_not_shorter(void **state)
+{
+    (void)state;
+    static uint8_t record[RF_WIRE_MEMBER_HEAD_SIZE + UINT16_MAX];
+    const struct rf_member member = {.id = "a",
+                                     .addr = "h:1",
+                                     .weight = 1,
+                                     .has_weight = true,
+                                     .is_unhealthy = true,
+                                     .failure = RF_FAILURE_TIMEOUT};
+    const size_t known_size = rf_wire_member_encode(record, &member);
+    struct rf_wire_member read;
+    for (size_t size = RF_WIRE_MEMBER_HEAD_SIZE; size <= sizeof(record); size++) {
+        rf_store_le16(record, (uint16_t)(size - RF_WIRE_MEMBER_HEAD_SIZE));
+        assert_int_equal(rf_wire_member_decode(rf_slice(record, size - 1), &read), 0);
+        assert_int_equal(rf_wire_member_decode(rf_slice(record, sizeof(record)), &read),
+                         size < known_size ? 0 : size);
+        assert_true(size < known_size || rf_member_is_equal(&read.member, &member));
+    }
+    record[known_size - 1] = RF_FAILURES_COUNT;
+    struct rf_wire_cursor cursor = {record, 1};
+    assert_true(rf_wire_members_next(&cursor, &read));
+    assert_ptr_equal(cursor.at, record + sizeof(record));
+    assert_int_equal(read.member.failure, RF_FAILURE_ERROR);
 }
 
 static void metadata_of_a_member_must_be_canonical(void **state)
@@ -365,7 +393,7 @@ static void metadata_of_a_member_must_be_canonical(void **state)
                          0);
         assert_int_equal(rf_wire_members_reply_add(&list, &member), 0);
         const size_t size = rf_wire_list_end(&list, false) - RF_WIRE_HEADER_SIZE;
-        memcpy(out + RF_WIRE_HEADER_SIZE + size - invalid[i].size, invalid[i].data,
+        memcpy(out + RF_WIRE_HEADER_SIZE + size - 1 - invalid[i].size, invalid[i].data,
                invalid[i].size);
         assert_int_equal(
             rf_wire_members_reply_decode(out + RF_WIRE_HEADER_SIZE, size, &reply, NULL),
@@ -878,8 +906,9 @@ int main(void)
         cmocka_unit_test(wire_document_members_is_read_and_written),
         cmocka_unit_test(wire_document_groups_is_read_and_written),
         cmocka_unit_test(a_weight_of_nothing_is_taken_of_members_out_of_the_ring_only),
-        cmocka_unit_test(only_defined_combinations_of_state_and_flags_are_accepted),
+        cmocka_unit_test(unknown_states_are_draining_and_unknown_flags_are_ignored),
         cmocka_unit_test(panic_and_state_are_the_only_flags_of_a_group),
+        cmocka_unit_test(a_member_record_may_be_longer_but_not_shorter),
         cmocka_unit_test(metadata_of_a_member_must_be_canonical),
         cmocka_unit_test(wire_document_leases_are_read_and_written),
         cmocka_unit_test(wire_document_watch_is_read_and_written),
