@@ -148,6 +148,7 @@ int rf_bench_oracle_build(const struct rf_bench_workload *workload, struct rf_pl
         return rf_error_set(err, -ENOMEM, "answers of %zu members: out of memory", members_count);
     }
     oracle->version = version;
+    oracle->ignores_version = config->groups_count > 1;
     oracle->keys_per_request = config->keys_per_request;
     oracle->answers_count = (uint32_t)members_count;
     oracle->id_mask = config->protocol == RF_BENCH_REGISTRY ? UINT32_MAX : 0;
@@ -200,9 +201,10 @@ static int build_from_list(const struct rf_bench_workload *workload, struct rf_p
 int rf_bench_oracle_fetch(const struct rf_bench_workload *workload, struct regfast_client *client,
                           struct rf_bench_oracle **ret_oracle, struct rf_error *err)
 {
-    char text[REGFAST_ERROR_SIZE];
+    char text[REGFAST_ERROR_SIZE], group[RF_NAME_SIZE_MAX + 1];
     struct regfast_member_list *list;
-    int code = regfast_members(client, workload->config.group, &list, text, sizeof(text));
+    int code = regfast_members(client, rf_bench_group(&workload->config, 0, group), &list, text,
+                               sizeof(text));
     if (code < 0) {
         return rf_error_set(err, code, "%s", text);
     }

@@ -3,7 +3,8 @@
  * oracle.h - the expected reply to each request of a workload, computed from a ring that the
  * benchmark builds itself.
  *
- * An oracle is immutable, and describes one version of the group.
+ * An oracle is immutable, and describes one version of the group. If the workload has several
+ * groups, all must have the members of the first.
  */
 #ifndef RF_BENCH_LOAD_ORACLE_H
 #define RF_BENCH_LOAD_ORACLE_H
@@ -30,6 +31,7 @@ struct rf_bench_answer {
 
 struct rf_bench_oracle {
     uint64_t version;                /* of the group; 0 if replies carry no version */
+    bool ignores_version;            /* each of several groups has its own */
     const uint16_t *slots;           /* indexed by draw */
     struct rf_bench_answer *answers; /* indexed by slot */
     uint32_t answers_count;
@@ -43,6 +45,12 @@ static inline const struct rf_bench_answer *
 rf_bench_oracle_answer(const struct rf_bench_oracle *oracle, uint32_t position)
 {
     return &oracle->answers[oracle->slots[position]];
+}
+
+/* Whether the oracle applies to a reply with this group version. */
+static inline bool rf_bench_oracle_covers(const struct rf_bench_oracle *oracle, uint64_t version)
+{
+    return version == oracle->version || oracle->ignores_version;
 }
 
 /* A possible owner. The strings are borrowed. */

@@ -98,7 +98,7 @@ static bool are_entries_right(const struct reader *reader, const uint8_t *at, co
 
 static bool is_many_right(const struct reader *reader, const uint8_t *payload, size_t size)
 {
-    return size >= 10 && rf_load_le64(payload) == reader->oracle->version &&
+    return size >= 10 && rf_bench_oracle_covers(reader->oracle, rf_load_le64(payload)) &&
            rf_load_le16(payload + 8) == reader->oracle->keys_per_request &&
            are_entries_right(reader, payload + 10, payload + size);
 }
@@ -120,7 +120,7 @@ static void classify(struct reader *reader, const struct rf_wire_header *header,
         note(reader, &totals->wrong, "the reply has another operation", "", 0);
     } else if (oracle == NULL) {
         return;
-    } else if (rf_load_le64(payload) != oracle->version) {
+    } else if (!rf_bench_oracle_covers(oracle, rf_load_le64(payload))) {
         totals->skipped += keys_count;
         totals->newest_version = rf_load_le64(payload);
     } else if (keys_count > 1 && is_many_right(reader, payload, header->payload_size)) {
@@ -179,7 +179,7 @@ static size_t skip_right_matches(struct reader *reader, const uint8_t *data, siz
             break;
         }
         const uint64_t version = rf_load_le64(data + at + VERSION_OFFSET);
-        if (RF_UNLIKELY(version != oracle->version)) {
+        if (RF_UNLIKELY(!rf_bench_oracle_covers(oracle, version))) {
             skipped++;
             reader->totals->newest_version = version;
         }

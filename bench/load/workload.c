@@ -35,6 +35,17 @@ void rf_bench_key(uint32_t number, char ret_key[RF_BENCH_KEY_SIZE])
     memcpy(ret_key, text, RF_BENCH_KEY_SIZE);
 }
 
+const char *rf_bench_group(const struct rf_bench_workload_config *config, uint32_t number,
+                           char text[RF_NAME_SIZE_MAX + 1])
+{
+    if (config->groups_count <= 1) {
+        return config->group;
+    }
+    (void)snprintf(text, RF_NAME_SIZE_MAX + 1, "%s-%05u", config->group,
+                   number % config->groups_count);
+    return text;
+}
+
 /* ---- distributions ---- */
 
 void rf_bench_draw_uniform(uint32_t *draws, size_t draws_count, uint32_t keys_count, uint64_t seed)
@@ -103,11 +114,12 @@ static size_t encode_text(uint8_t *out, size_t out_size, const char *before, uin
 }
 
 static size_t encode_get(uint8_t *out, size_t out_size,
-                         const struct rf_bench_workload_config *config, uint32_t number)
+                         const struct rf_bench_workload_config *config, const char *group,
+                         uint32_t number)
 {
     char before[3 * RF_NAME_SIZE_MAX + 32] = "GET /v1/match/";
     size_t size = strlen(before);
-    for (const uint8_t *at = (const uint8_t *)config->group; *at != '\0'; at++) {
+    for (const uint8_t *at = (const uint8_t *)group; *at != '\0'; at++) {
         const bool is_plain = isalnum(*at) || *at == '-' || *at == '_';
         size += (size_t)snprintf(before + size, 4, is_plain ? "%c" : "%%%02X", *at);
     }
@@ -167,21 +179,22 @@ static size_t encode_match(uint8_t *out, size_t out_size, uint32_t position, con
 static size_t encode(const struct rf_bench_workload_config *config, uint8_t *out, size_t out_size,
                      uint32_t position, const uint32_t *draws)
 {
+    char text[RF_NAME_SIZE_MAX + 1];
+    const char *group = rf_bench_group(config, draws[0], text);
     switch (config->protocol) {
     case RF_BENCH_REGISTRY:
     case RF_BENCH_CEILING:
-        return encode_match(out, out_size, position, config->group, draws,
-                            config->keys_per_request);
+        return encode_match(out, out_size, position, group, draws, config->keys_per_request);
     case RF_BENCH_REDIS:
         return encode_text(out, out_size, "*2\r\n$3\r\nGET\r\n$16\r\n", draws[0], "\r\n");
     case RF_BENCH_MEMCACHED:
         return encode_text(out, out_size, "mg ", draws[0], " v\r\n");
     case RF_BENCH_REGISTRY_GRPC:
     case RF_BENCH_GRPC_GO:
-        return encode_call(out, config->group, draws[0]);
+        return encode_call(out, group, draws[0]);
     case RF_BENCH_REGISTRY_HTTP:
     case RF_BENCH_NGINX:
-        return encode_get(out, out_size, config, draws[0]);
+        return encode_get(out, out_size, config, group, draws[0]);
     }
     return 0;
 }
@@ -200,9 +213,19 @@ static int check(const struct rf_bench_workload_config *config, struct rf_error 
                             config->keys_per_request, per_request_max,
                             rf_bench_protocol_names[config->protocol]);
     }
-    if (!is_store && (config->group[0] == '\0' || strlen(config->group) > RF_NAME_SIZE_MAX)) {
-        return rf_error_set(err, -EINVAL, "group '%.20s': %zu bytes, allowed 1..%d", config->group,
-                            strlen(config->group), RF_NAME_SIZE_MAX);
+    if (config->groups_count > config->keys_count / config->keys_per_request &&
+        config->groups_count > 1) {
+        return rf_error_set(err, -EINVAL, "%u keys are too few for %u groups; raise -keys",
+                            config->keys_count, config->groups_count);
+    }
+    if (config->groups_count > 1 && rf_bench_is_grpc(config->protocol)) {
+        return rf_error_set(err, -EINVAL,
+                            "option -groups is only for the binary protocol and HTTP");
+    }
+    const size_t size_max = RF_NAME_SIZE_MAX - (config->groups_count > 1 ? strlen("-00000") : 0);
+    if (!is_store && (config->group[0] == '\0' || strlen(config->group) > size_max)) {
+        return rf_error_set(err, -EINVAL, "group '%.20s': %zu bytes, allowed 1..%zu", config->group,
+                            strlen(config->group), size_max);
     }
     return 0;
 }

@@ -16,9 +16,11 @@
 
 #include "client/connection/credentials.h"
 #include "core/base/error.h"
+#include "core/value/member.h"
 
 enum {
     RF_BENCH_KEY_SIZE = 16,
+    RF_BENCH_GROUPS_MAX = 60000,
     RF_BENCH_KEYS_MAX = 16 * 1000 * 1000, /* distinct keys; needs 0.5 GiB of requests */
     RF_BENCH_UNIFORM_DRAWS_MIN = 4096,    /* so that connections rarely wrap around */
     RF_BENCH_ZIPF_DRAWS_MIN = 1 << 16,    /* so that rare keys occur */
@@ -53,6 +55,7 @@ static inline bool rf_bench_is_grpc(enum rf_bench_protocol protocol)
 struct rf_bench_workload_config {
     enum rf_bench_protocol protocol;
     const char *group;         /* 1..RF_NAME_SIZE_MAX bytes; not for redis and memcached */
+    uint32_t groups_count;     /* at most keys_count; 0 means 1; see rf_bench_group */
     uint32_t keys_count;       /* distinct keys: 1..RF_BENCH_KEYS_MAX */
     uint32_t keys_per_request; /* 1: MATCH, more: MATCH_MANY; 1 in other protocols */
     double zipf_exponent;      /* above 0: key i is drawn in proportion to 1 / (i + 1)^exponent; 0:
@@ -96,6 +99,13 @@ size_t rf_bench_grpc_message(uint8_t *out, const char *const *texts, size_t coun
 
 /* The text of key `number`: RF_BENCH_KEY_SIZE bytes, no NUL. */
 void rf_bench_key(uint32_t number, char ret_key[RF_BENCH_KEY_SIZE]);
+
+/*
+ * The group in which key `number` is looked up. Several groups are named GROUP-00000 and up, and
+ * the keys are dealt to them in turn. Returns `text` or config->group.
+ */
+const char *rf_bench_group(const struct rf_bench_workload_config *config, uint32_t number,
+                           char text[RF_NAME_SIZE_MAX + 1]);
 
 /* ---- distributions ---- */
 

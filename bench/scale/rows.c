@@ -106,12 +106,18 @@ static void await_members(struct run *run, size_t node)
     rf_bench_link_close(&link);
 }
 
+static const char *group_of(const struct run *run, uint32_t number, char name[RF_BENCH_NAME_SIZE])
+{
+    (void)snprintf(name, RF_BENCH_NAME_SIZE, "group-%05u", number % run->config->groups);
+    return name;
+}
+
 static void register_next(struct run *run, struct rf_bench_link *link, const char *group)
 {
     const uint32_t number = ++run->members_count;
     char name[RF_BENCH_NAME_SIZE];
-    (void)snprintf(name, sizeof(name), "group-%05u", number % run->config->groups);
-    link->member = member_of(group != NULL ? group : name, number, FIRST_PORT);
+    link->member =
+        member_of(group != NULL ? group : group_of(run, number, name), number, FIRST_PORT);
     link->member.is_new = true;
     run->cluster.system->write(link);
 }
@@ -164,8 +170,24 @@ static void measure_rest(struct run *run)
         100 * (double)used_ns / (double)(rf_clock_ns() - start_ns);
 }
 
+static void match_all_groups(struct run *run, size_t node)
+{
+    struct rf_bench_link link;
+    rf_bench_link_open(&link, &run->cluster, node);
+    for (uint32_t i = 0; i < run->config->groups && is_ok(run); i++) {
+        char name[RF_BENCH_NAME_SIZE];
+        show_progress(run, i, run->config->groups);
+        run->cluster.system->match(&link, group_of(run, i, name));
+        (void)rf_bench_link_await(&link);
+    }
+    rf_bench_link_close(&link);
+}
+
 static void measure_memory(struct run *run)
 {
+    for (size_t node = 0; node < RF_BENCH_NODES && run->cluster.system->match != NULL; node++) {
+        match_all_groups(run, node);
+    }
     run->figures[RF_BENCH_MEMORY_MIB] =
         (double)rf_bench_cluster_resident_size(&run->cluster) / RF_BENCH_NODES / (1024 * 1024);
 }
@@ -301,7 +323,7 @@ static void measure_watchers(struct run *run)
 
 /*
  * Looks up a key on each registry until the answer comes from a new version of the group. So each
- * has a ring, and applies each change to it separately.
+ * applies each change separately.
  */
 static void match_everywhere(struct run *run, struct rf_bench_link links[RF_BENCH_NODES])
 {

@@ -10,6 +10,7 @@ import contextlib
 import ctypes
 import dataclasses
 import http.client
+import itertools
 import json
 import os
 import re
@@ -34,9 +35,10 @@ NGINX = shutil.which("nginx") or shutil.which("/usr/sbin/nginx")  # the PATH of 
 ID, ADDR = "instance-000", "10.20.30.100:80"  # the answer of every peer: rf_bench_ceiling_member
 CONNECTIONS_MAX = DEPTH_MAX = 65536
 START_S = 30
+WRITERS, WRITE_DEPTH = 128, 16  # connections that register leases, and requests in flight on each
 PR_SET_PDEATHSIG = 1
 FLAGS = "busy-poll check peers tls json csv".split()
-LOAD_OPTIONS = "threads group keys distribution match-many rate warmup duration busy-poll cpu check seed".split()
+LOAD_OPTIONS = "threads group groups keys distribution match-many rate warmup duration busy-poll cpu check seed".split()
 
 # For each value of -protocols, the registry's name for regfast bench load -protocol, and its peers.
 PROTOCOLS = {"binary": ("registry", "redis", "memcached"), "grpc": ("registry-grpc", "grpc-go"),
@@ -137,38 +139,66 @@ def connect(port):
 
 # ---- servers ----
 
+def register_leases(port, groups, members, weight=1000, headers=None, context=None):
+    """Gives each group the same members, with leases of an hour. `context` is an ssl.SSLContext, for TLS."""
+    fields = "".join(f"{name}: {value}\r\n" for name, value in {"Host": "localhost", **(headers or {})}.items())
+    bodies = [json.dumps({"addr": f"10.{20 + n // 10000}.{30 + n // 100 % 100}.{100 + n % 100}:80", "weight": weight, "ttl": 3600})
+              for n in range(members)]
+    requests = (f"PUT /v1/groups/{group}/members/instance-{n:03} HTTP/1.1\r\n{fields}Content-Length: {len(body)}\r\n\r\n{body}"
+                for group in (quote(group, safe="") for group in groups) for n, body in enumerate(bodies))
+    with contextlib.ExitStack() as cleanup:
+        links = []  # a registry executes one write of each connection at a time
+        for _ in range(min(WRITERS, len(groups) * members)):
+            link = socket.create_connection(("127.0.0.1", port), START_S)
+            link = cleanup.enter_context(context.wrap_socket(link, server_hostname="127.0.0.1") if context else link)
+            links.append((link, cleanup.enter_context(link.makefile("rb"))))
+        while batch := list(itertools.islice(requests, WRITERS * WRITE_DEPTH)):
+            for n, (link, _) in enumerate(links):
+                link.sendall("".join(batch[n::WRITERS]).encode())
+            for n in range(len(batch)):
+                replies = links[n % WRITERS][1]
+                status = replies.readline()
+                while replies.readline().strip():  # the header fields; the body is one line
+                    pass
+                body = replies.readline()
+                if not status.startswith(b"HTTP/1.1 200"):
+                    fail(f"registering members: {body.decode().strip() or 'the registry closed the connection'}")
+            show_progress(f"registering {batch[-1].split()[1]}")
+
+
 def start_registry(cleanup, subject, directory):
+    uses_leases = subject.is_tls or int(options["groups"]) > 1  # fake members have one group, and no gossip key
     extra = options.get("registry-args", "").split()
     given = dict(re.findall(r"(?<!\S)--?([\w-]+)(?=[= ](\S*)|$)", " ".join(extra)))
     settings = {"addr": "127.0.0.1:0", "bind": "127.0.0.1:0", "workers": "1", "id": f"bench-{subject.engine}",
                 "io": subject.engine, "busy-poll": "1ms" if options["busy-poll"] else "0",
-                **({"secure-dir": directory / "secure/registry"} if subject.is_tls else {})}
+                **({"secure-dir": directory / "secure/registry"} if subject.is_tls else {"allow-leases": "true"} if uses_leases else {})}
     subject.facts["server_busy_poll"] = {**settings, **given}["busy-poll"]
     subject.server = start(cleanup, options["baseline" if subject.is_baseline else "registry"], *extra,
                            *(f"-{name}={value}" for name, value in settings.items() if name not in given),
                            cpu=options["server-cpu"], REGFAST_CONFIG=os.environ.get("REGFAST_CONFIG", "none"))
     subject.port = int(printed(subject.server, "port"))
-    api, headers, group = http.client.HTTPConnection("127.0.0.1", subject.port), {}, options["group"]
+    count, members = int(options["groups"]), int(options["members"])
+    groups = [f"{options['group']}-{n:05}" for n in range(count)] if count > 1 else [options["group"]]
+    api, headers, context = http.client.HTTPConnection("127.0.0.1", subject.port), {}, None
+    if subject.is_tls:
+        context = ssl.create_default_context(cafile=directory / "secure/ca.pem")
+        api = http.client.HTTPSConnection("127.0.0.1", subject.port, context=context)
+        headers["Authorization"] = "Bearer " + (directory / "secure/bench.token").read_text().strip()
 
-    def request(method, path, body=None):
-        api.request(method, path, body and json.dumps(body), headers)
+    def has_all_members():
+        api.request("GET", "/v1/groups", None, headers)
         reply = api.getresponse()
         if reply.status != 200:
-            fail(f"{subject.name}: {method} {path}: {reply.read().decode().strip()}")
-        return json.load(reply)
+            fail(f"{subject.name}: GET /v1/groups: {reply.read().decode().strip()}")
+        return set(groups) <= {entry["name"] for entry in json.load(reply)["groups"] if entry["in_ring"] == members}
 
-    if subject.is_tls:  # fake members have no gossip key, so these are leases, which end after an hour
-        api = http.client.HTTPSConnection("127.0.0.1", subject.port,
-                                          context=ssl.create_default_context(cafile=directory / "secure/ca.pem"))
-        headers["Authorization"] = "Bearer " + (directory / "secure/bench.token").read_text().strip()
-        for n in range(int(options["members"])):
-            request("PUT", f"/v1/groups/{quote(group, safe='')}/members/instance-{n:03}",
-                    {"addr": f"10.20.{30 + n // 100}.{100 + n % 100}:80", "weight": int(options["weight"]), "ttl": 3600})
+    if uses_leases:
+        register_leases(subject.port, groups, members, int(options["weight"]), headers, context)
     else:
         printed(start(cleanup, BENCH, "members", "-gossip", printed(subject.server, "bind"),
                       *(f"-{name}={options[name]}" for name in ("group", "members", "weight"))), "members")
-    wait_until(subject.server, "all members", lambda: (group, int(options["members"])) in
-               ((entry["name"], entry["in_ring"]) for entry in request("GET", "/v1/groups")["groups"]))
+    wait_until(subject.server, "all members", has_all_members)
     api.close()
 
 
@@ -378,6 +408,8 @@ def main():
             fail(f"option -protocols: '{protocol:.40}': expected binary, grpc or http, separated by commas", 2)
         if protocol != "binary" and int(options["match-many"]) > 1:
             fail("option -match-many is only for -protocols binary", 2)
+        if protocol == "grpc" and int(options["groups"]) > 1:
+            fail("option -groups is only for -protocols binary and http", 2)
     os.environ.pop("REGFAST_REGISTRIES", None)  # never join a real cluster
     for number in signal.SIGINT, signal.SIGTERM, signal.SIGHUP:
         if signal.getsignal(number) != signal.SIG_IGN:

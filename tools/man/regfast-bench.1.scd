@@ -27,6 +27,9 @@ A registry:
 	Only the binary protocol follows a group that changes. With gRPC and HTTP, answers from a changed group count as
 	wrong. So do HTTP answers with more fields than _id_ and _addr_, such as a fencing token. Use *-check=false* then.
 
+	*-groups* _N_ spreads the keys over the groups _GROUP_-00000 and up, with the binary protocol or HTTP. All answers
+	are compared with the ring of the first, so the groups must have the same members, and must not change.
+
 *members*
 	Adds a group of many fake members to a running registry and answers the registry's probes for all of them. Stop it
 	with a signal. With *-churn* _DURATION_ members fail and come back.
@@ -46,6 +49,7 @@ The host:
 
 	- *-protocols* _LIST_: the protocols to measure. _binary_, the default, has the peers redis-server and memcached.
 	  _grpc_ has grpc-go, which needs the packages golang-go and golang-google-grpc-dev. _http_ has nginx.
+	- *-groups* _N_: registers _N_ groups of *-members* leases each, and looks up keys in all of them in random order.
 	- *-idle* _N_: also measures each server's memory with _N_ open connections, after one request on each.
 	- *-tls*: also measures each registry with TLS and a token, and nginx with the same certificate, in rows that end in
 	  _-tls_. The files are temporary. The members are leases, so the run may take an hour at most.
@@ -63,8 +67,8 @@ A cluster:
 
 	- _propagation_: the time from a write at one node until a watcher on another has it, at 20 changes a second.
 	- _registration_: the CPU time to register one of *-members* in *-groups*, with 64 in flight.
-	- _change_: the CPU time of one change in a group of *-matched-members*, whose ring each registry has.
-	- _memory_: the resident memory of a node. No group is matched.
+	- _change_: the CPU time of one change in a group of *-matched-members*. Each registry answers a lookup after it.
+	- _memory_: the resident memory of a node, after each registry has answered a lookup in each group.
 	- _rest_: CPU use without requests, in percent of one CPU.
 	- _join_: the time until a fourth node has all members.
 	- _watchers_: the CPU time and the delay until one change has reached all *-watchers* of one node.
@@ -153,6 +157,10 @@ Compare the binary protocol with its peers, and plot the results:
 Compare gRPC with grpc-go and HTTP with nginx, in speed and in memory:
 
 	regfast bench compare -protocols grpc,http -grid 64x1,8x32 -idle 10000
+
+Compare lookups among a million members with redis and memcached, which get a million keys:
+
+	regfast bench compare -groups 10000 -keys 1000000 -grid 8x32
 
 Measure a million members and 35 000 watchers, without etcd:
 

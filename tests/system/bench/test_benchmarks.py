@@ -92,6 +92,26 @@ def test_compare_measures_tls_beside_plaintext(bench, tmp_path):
     assert not list(tmp_path.iterdir())
 
 
+@pytest.mark.realtime
+def test_compare_registers_several_groups(bench):
+    found = results(bench("compare", *SHORT_OWN_SERVER, "-groups", "7", "-members", "3", "-protocols", "binary,http",
+                          "-peers=false", "-rounds", "1", "-grid", "2x8", "-json").stdout)
+    assert all(result["checked"] > 0 and result["skipped"] == 0 for result in found)
+
+
+@pytest.mark.realtime
+def test_load_verifies_the_answers_of_each_group(bench, cluster):
+    registry = cluster.registry("-allow-leases")
+    for number, member in enumerate("aab"):
+        registry.hold(f"web-0000{number}", member)
+        registry.await_alive(member, group=f"web-0000{number}")
+    load = ("load", "-s", registry.addr, *SHORT, "-io", "epoll", "-json")
+    for options in (), ("-match-many", "4"), ("-protocol", "registry-http"):
+        assert measured(bench(*load, *options, "-groups", "2").stdout)[0]["skipped"] == 0
+        assert results(bench(*load, *options, "-groups", "3", code=1).stdout)[0]["errors"] > 0
+    assert "raise -keys" in bench(*load, "-groups", "3", "-keys", "2", code=1).stderr
+
+
 def start_load(cluster, registry, requests, *options):
     """Starts a load in the background, and waits until so many requests were answered."""
     load = cluster.start(cluster.build.regfast, "bench", "load", "-s", registry.addr, "--io", "epoll", "--json", *options)

@@ -54,7 +54,7 @@ def test_selected_rows_without_etcd(scale):
     table = run(*scale, *TINY, "-duration", "100ms", "-peers=false", "-rows", "memory").stdout
     header, row = table.split("\n\n")[1].splitlines()
     assert header.lower().split() == ["figure", "unit", "regfast", "etcd", "ratio", "target", "met"]
-    assert row.startswith("memory of a node") and row.split()[-4:] == ["-", "-", "0.50", "-"]
+    assert row.startswith("memory of a node") and row.split()[-4:] == ["-", "-", "0.40", "-"]
 
 
 def test_all_rows_beside_etcd(scale, tmp_path):
