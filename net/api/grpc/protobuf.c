@@ -104,13 +104,28 @@ void rf_protobuf_write(struct rf_writer *out, const ProtobufCMessage *part)
     }
 }
 
+size_t rf_protobuf_begin(struct rf_writer *out)
+{
+    const size_t start = rf_writer_size(out);
+    rf_write_bytes(out, (uint8_t[RF_GRPC_PREFIX_SIZE]){0}, RF_GRPC_PREFIX_SIZE);
+    return start;
+}
+
+void rf_protobuf_end(struct rf_writer *out, size_t start)
+{
+    if (!out->has_failed) {
+        rf_store_be32(out->buffer->data + out->buffer->begin + start + 1,
+                      (uint32_t)(rf_writer_size(out) - start - RF_GRPC_PREFIX_SIZE));
+    }
+}
+
 static struct rf_writer *begin_message(struct rf_rpc *call)
 {
     const bool is_grpc = rf_rpc_is_grpc(call);
     struct rf_writer *out =
         rf_rpc_reply(call, 200, is_grpc ? "application/grpc" : "application/proto");
     if (is_grpc && rf_writer_size(out) == 0) {
-        rf_write_bytes(out, (uint8_t[RF_GRPC_PREFIX_SIZE]){0}, RF_GRPC_PREFIX_SIZE);
+        (void)rf_protobuf_begin(out);
     }
     return out;
 }

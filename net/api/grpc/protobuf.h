@@ -35,6 +35,11 @@ void rf_protobuf_write(struct rf_writer *out, const ProtobufCMessage *part);
 /* Begins the reply for a body that was just attached to it. NULL: does nothing. */
 void rf_protobuf_reply(struct rf_rpc *call, const struct rf_body *body);
 
+/* For a shared body of several gRPC messages: writes the prefix of the next one, and returns its
+ * offset. rf_protobuf_end takes that offset, and stores the size of the message in the prefix. */
+size_t rf_protobuf_begin(struct rf_writer *out);
+void rf_protobuf_end(struct rf_writer *out, size_t start);
+
 /* A field of a request. */
 static inline struct rf_slice rf_protobuf_bytes(ProtobufCBinaryData field)
 {

@@ -17,6 +17,9 @@
 
 enum { DIGEST_TEXT_SIZE = 17, OWNER_WORK_SIZE = 32 };
 
+/* A page of a watch ends with the member that passes this size. Clients accept 4 MiB by default. */
+enum { WATCH_PAGE_SIZE = 1024 * 1024 };
+
 /* Memory for the fields of one member. */
 struct names {
     struct rf_protobuf_name id, group, addr;
@@ -95,16 +98,31 @@ static Regfast__V1__Owner owner_of(const struct rf_member *member, struct names 
     return owner;
 }
 
+/* False: the call has failed. */
+static bool read_key(struct rf_rpc *call, ProtobufCBinaryData text, ProtobufCBinaryData bytes,
+                     struct rf_slice *ret_key)
+{
+    if (text.len > 0 && bytes.len > 0) {
+        rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT, "key and key_bytes are both set; set only one");
+        return false;
+    }
+    *ret_key = rf_protobuf_bytes(text.len > 0 ? text : bytes);
+    return true;
+}
+
 void rf_grpc_match(struct rf_rpc *call, const struct rf_service_context *context,
                    const void *message)
 {
     const Regfast__V1__MatchRequest *request = message;
+    struct rf_slice key;
+    if (!read_key(call, request->key, request->key_bytes, &key)) {
+        return;
+    }
     const struct rf_group *group =
         rf_api_find(call, context, rf_protobuf_bytes(request->group), RF_NEED_OWNER);
     const struct rf_group *next = NULL;
     if (group != NULL && (!request->next_owner || rf_api_find_next(call, context, group, &next))) {
-        const struct rf_member *owner =
-            rf_service_owner(context, group, rf_protobuf_bytes(request->key));
+        const struct rf_member *owner = rf_service_owner(context, group, key);
         struct names names, next_names;
         Regfast__V1__Owner next_owner;
         Regfast__V1__MatchResponse response = REGFAST__V1__MATCH_RESPONSE__INIT;
@@ -112,8 +130,7 @@ void rf_grpc_match(struct rf_rpc *call, const struct rf_service_context *context
         response.addr = rf_protobuf_name(owner->addr, &names.addr);
         response.fencing_token = group->fencing_token;
         if (next != NULL) {
-            next_owner =
-                owner_of(rf_service_next_owner(next, rf_protobuf_bytes(request->key)), &next_names);
+            next_owner = owner_of(rf_service_next_owner(next, key), &next_names);
             response.next_owner = &next_owner;
         }
         rf_protobuf_add(call, &response.base);
@@ -141,7 +158,14 @@ void rf_grpc_match_many(struct rf_rpc *call, const struct rf_service_context *co
                         const void *message)
 {
     const Regfast__V1__MatchManyRequest *request = message;
-    if (!rf_api_admit_keys(call, request->n_keys)) {
+    if (request->n_keys > 0 && request->n_key_bytes > 0) {
+        rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT,
+                    "keys and key_bytes are both set; set only one");
+        return;
+    }
+    const ProtobufCBinaryData *keys = request->n_keys > 0 ? request->keys : request->key_bytes;
+    const size_t count = request->n_keys + request->n_key_bytes;
+    if (!rf_api_admit_keys(call, count)) {
         return;
     }
     const struct rf_group *group =
@@ -149,17 +173,17 @@ void rf_grpc_match_many(struct rf_rpc *call, const struct rf_service_context *co
     const struct rf_group *next = NULL;
     if (group != NULL && (!request->next_owner || rf_api_find_next(call, context, group, &next))) {
         uint16_t slots[RF_WIRE_KEYS_MAX];
-        for (size_t i = 0; i < request->n_keys; i++) {
-            slots[i] = rf_ring_owner(
-                group->ring, rf_service_hash(context, group, rf_protobuf_bytes(request->keys[i])));
+        for (size_t i = 0; i < count; i++) {
+            slots[i] = rf_ring_owner(group->ring,
+                                     rf_service_hash(context, group, rf_protobuf_bytes(keys[i])));
         }
-        call->work_size += rf_work_of_keys(group, request->n_keys, 0);
-        reply_owners(call, group, slots, request->n_keys);
+        call->work_size += rf_work_of_keys(group, count, 0);
+        reply_owners(call, group, slots, count);
     }
-    for (size_t i = 0; next != NULL && i < request->n_keys; i++) {
+    for (size_t i = 0; next != NULL && i < count; i++) {
         struct names names;
         Regfast__V1__Owner owner =
-            owner_of(rf_service_next_owner(next, rf_protobuf_bytes(request->keys[i])), &names);
+            owner_of(rf_service_next_owner(next, rf_protobuf_bytes(keys[i])), &names);
         Regfast__V1__OwnersResponse part = REGFAST__V1__OWNERS_RESPONSE__INIT;
         part.n_next_owners = 1;
         part.next_owners = (Regfast__V1__Owner *[]){&owner};
@@ -172,6 +196,10 @@ void rf_grpc_owners(struct rf_rpc *call, const struct rf_service_context *contex
                     const void *message)
 {
     const Regfast__V1__OwnersRequest *request = message;
+    struct rf_slice key;
+    if (!read_key(call, request->key, request->key_bytes, &key)) {
+        return;
+    }
     if (request->n > RF_WIRE_OWNERS_MAX) {
         rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT, "n %u: allowed 1..%d", request->n,
                     RF_WIRE_OWNERS_MAX);
@@ -184,7 +212,7 @@ void rf_grpc_owners(struct rf_rpc *call, const struct rf_service_context *contex
         rf_api_find(call, context, rf_protobuf_bytes(request->group), RF_NEED_OWNER);
     if (group != NULL) {
         uint16_t slots[RF_WIRE_OWNERS_MAX];
-        const uint64_t hash = rf_service_hash(context, group, rf_protobuf_bytes(request->key));
+        const uint64_t hash = rf_service_hash(context, group, key);
         const size_t wanted = request->n == 0 ? RF_OWNERS_DEFAULT : request->n;
         reply_owners(call, group, slots,
                      rf_ring_owners_counted(group->ring, hash, wanted, slots, &call->work_size));
@@ -363,24 +391,38 @@ static void write_removed(struct rf_writer *out, const char *id)
     rf_protobuf_write(out, &part.base);
 }
 
+static void end_page(struct rf_writer *out, const struct rf_body_view *view, size_t start,
+                     bool more)
+{
+    Regfast__V1__WatchResponse flags = REGFAST__V1__WATCH_RESPONSE__INIT;
+    flags.snapshot = start == 0 && view->base == 0;
+    flags.stale = !more && rf_mark_of(view->state) == RF_MARK_STALE;
+    flags.more = more;
+    rf_protobuf_write(out, &flags.base);
+    rf_protobuf_end(out, start);
+}
+
+/* Only the last page has the version, so that no client can resume from a part of an update. */
 static void encode_update(struct rf_writer *out, const struct rf_body_view *view)
 {
     const struct rf_group *group = view->group;
-    write_version(out, view);
-    struct rf_tree_cursor cursor = rf_group_members(group, rf_slice_text(""), view->base);
-    const struct rf_member *member;
-    while (!out->has_failed && (member = rf_group_next(&cursor)) != NULL) {
-        write_member(out, member, NULL);
-    }
+    size_t start = rf_protobuf_begin(out);
     for (size_t i = 0; view->base > 0 && i < group->tombstones_count; i++) {
         if (group->tombstones[i].version > view->base) {
             write_removed(out, group->tombstones[i].id);
         }
     }
-    Regfast__V1__WatchResponse flags = REGFAST__V1__WATCH_RESPONSE__INIT;
-    flags.snapshot = view->base == 0;
-    flags.stale = rf_mark_of(view->state) == RF_MARK_STALE;
-    rf_protobuf_write(out, &flags.base);
+    struct rf_tree_cursor cursor = rf_group_members(group, rf_slice_text(""), view->base);
+    const struct rf_member *member;
+    while (!out->has_failed && (member = rf_group_next(&cursor)) != NULL) {
+        if (rf_writer_size(out) - start > WATCH_PAGE_SIZE) {
+            end_page(out, view, start, true);
+            start = rf_protobuf_begin(out);
+        }
+        write_member(out, member, NULL);
+    }
+    write_version(out, view);
+    end_page(out, view, start, false);
 }
 
 void rf_grpc_watch(struct rf_rpc *call, const struct rf_service_context *context,
@@ -390,8 +432,9 @@ void rf_grpc_watch(struct rf_rpc *call, const struct rf_service_context *context
     const Regfast__V1__WatchRequest *request = message;
     const struct rf_body *body = rf_rpc_follow(call, context, rf_protobuf_bytes(request->group),
                                                rf_protobuf_bytes(request->since), &format);
-    rf_protobuf_reply(call, body);
-    if (body == NULL && rf_rpc_needs_heartbeat(call)) {
+    if (body != NULL) {
+        (void)rf_rpc_reply(call, 200, "application/grpc"); /* the body has its own prefixes */
+    } else if (rf_rpc_needs_heartbeat(call)) {
         Regfast__V1__WatchResponse heartbeat = REGFAST__V1__WATCH_RESPONSE__INIT;
         heartbeat.heartbeat = true;
         rf_protobuf_add(call, &heartbeat.base);

@@ -6,12 +6,14 @@ import re
 import time
 from base64 import b64decode
 from datetime import datetime
+from urllib.parse import quote
 
 import pytest
 from channels import CLIENTS, HEALTH, V1, Status
 from harness import NO_PROBES, announce, run, until
 from harness.cluster import condition
 from harness.gossip import depart
+from lists import put, write_all
 
 ALICE = {"group": "one", "key": "alice"}
 OWNER = {"id": "one-1", "addr": "10.0.0.1:80"}
@@ -129,6 +131,20 @@ class TestOwnService:
         call = channel.start(V1 + "Match", {"group": "web", "key": "alice"})
         assert (call.result(), call.stale) == (owner(registry, "alice"), False)
 
+    def test_key_bytes(self, registry, channel):
+        keys = [b"alice", *(b"\xff\0%c" % i for i in range(8))]
+        expected = [owner(registry, quote(key)) for key in keys]
+        reply = channel.ask(V1 + "MatchMany", {"group": "web", "key_bytes": keys, "next_owner": True})
+        assert reply == {"owners": expected, "next_owners": expected}
+        for key, member in zip(keys, expected):
+            request = {"group": "web", "key_bytes": key}
+            assert channel.ask(V1 + "Match", {**request, "next_owner": True}) == {**member, "next_owner": member}
+            assert channel.ask(V1 + "Owners", request)["owners"][0] == member
+        for method, fields in (("Match", {"key": "a", "key_bytes": b"a"}), ("Owners", {"key": "a", "key_bytes": b"a"}),
+                               ("MatchMany", {"keys": ["a"], "key_bytes": keys})):
+            assert_status(channel.ask(V1 + method, {"group": "web", **fields}), "INVALID_ARGUMENT", "set only one")
+        assert_status(channel.ask(V1 + "MatchMany", {"group": "web", "key_bytes": [b"k"] * 1025}), "RESOURCE_EXHAUSTED", "1024")
+
     def test_match_many(self, registry, channel):
         keys = [f"{i:0100}" for i in range(32)]
         assert channel.ask(V1 + "MatchMany", {"group": "web", "keys": keys * 32})["owners"] == \
@@ -218,6 +234,33 @@ class TestConnectJson:
         assert channel.ask("/R/Members", {"group": "emptied"}) == {}
         assert channel.ask("/R/Match", {"group": "nope"}) == Status("NOT_FOUND", "group not found")
         assert channel.ask("/R/Match", {"group": "emptied"}) == Status("NOT_FOUND", "no result matched")
+
+
+def test_snapshots_and_deltas_above_4_mib_come_in_pages(cluster, clients):
+    registry = cluster.registry("-allow-leases")
+    write_all(registry, [put("web", "first")])
+    old = registry.get("/v1/groups/web")["version"]
+    added = [f"web-{i:04}" for i in range(1200)]
+    write_all(registry, [put("web", name, meta={f"key{i}": "v" * 240 for i in range(16)}) for name in added])
+    group = until(lambda: len((group := registry.get("/v1/groups/web"))["members"]) > len(added) and group)
+    watches = []
+    for client in CLIENTS:
+        # The fixed window is for grpc-go, as in test_replies_far_above_the_window.
+        channel = clients.channel(cluster, client, registry.addr, window=65535)
+        if client != "connect-node":  # which has no such limit
+            assert_status(channel.ask(V1 + "Members", {"group": "web"}), "RESOURCE_EXHAUSTED")
+        for since, expected in ("", ["first", *added]), (old, added):
+            watches.append(channel.start(V1 + "Watch", {"group": "web", "since": since}))
+            pages = [watches[-1].next()]
+            while pages[-1].get("more"):
+                pages.append(watches[-1].next())
+            assert pages[0].pop("snapshot", False) == (since == "")
+            assert [member["id"] for page in pages for member in page.pop("members")] == expected
+            assert pages.pop() == {field: group[field] for field in ("version", "digest", "placement")} | {"cluster_state": "current"}
+            assert pages == [{"more": True}] * 4
+    write_all(registry, [put("web", "last")])
+    for watch in watches:
+        assert [member["id"] for member in watch.next()["members"]] == ["last"]
 
 
 @over(GRPC)
