@@ -44,8 +44,11 @@ foreach(directory ${CMAKE_C_IMPLICIT_LINK_DIRECTORIES}) # searched by default
 endforeach()
 target_link_libraries(regfast_static INTERFACE ${static_needs})
 
-# Copy the public header, so that users cannot include the private ones beside it.
-configure_file(regfast.h include/regfast.h COPYONLY)
+# Copy the public headers, so that users cannot include the private ones beside them.
+file(GLOB headers RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS regfast.h regfast/*.h)
+foreach(header ${headers})
+    configure_file(${header} include/${header} COPYONLY)
+endforeach()
 foreach(library regfast regfast_static)
     target_include_directories(${library} INTERFACE
                                $<BUILD_INTERFACE:${CMAKE_CURRENT_BINARY_DIR}/include>)
@@ -67,6 +70,7 @@ install(TARGETS regfast regfast_static EXPORT Regfast
         NAMELINK_COMPONENT development
         ARCHIVE DESTINATION ${CMAKE_INSTALL_LIBDIR} COMPONENT development
         INCLUDES DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
+install(DIRECTORY regfast DESTINATION ${CMAKE_INSTALL_INCLUDEDIR} COMPONENT development)
 install(FILES regfast.h DESTINATION ${CMAKE_INSTALL_INCLUDEDIR} COMPONENT development)
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/regfast.pc
         DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig COMPONENT development)

@@ -184,7 +184,7 @@ static int build_from_list(const struct rf_bench_workload *workload, struct rf_p
     }
     size_t count = 0;
     for (size_t i = 0; i < list->count; i++) {
-        const struct regfast_member *member = &list->members[i];
+        const struct regfast_member *member = list->members[i];
         if (member->in_ring) {
             members[count++] = (struct rf_bench_member){member->id, member->addr, member->weight,
                                                         member->hash_key};

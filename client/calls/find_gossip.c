@@ -66,7 +66,7 @@ int rf_client_find_gossip(const struct rf_host_port *registry, struct rf_address
     struct rf_request request = {.op = RF_WIRE_GOSSIP, .client = client, .ret = &gossip};
     code = rf_request_do(&request, &gossip.call, err->text, sizeof(err->text));
     /* A registry that replies "unavailable" has no address yet. */
-    if (code == 0 || (code == RF_EUNAVAILABLE && regfast_server(client)[0] != '\0')) {
+    if (code == 0 || (code == RF_EUNAVAILABLE && regfast_last_registry(client)[0] != '\0')) {
         code = read_gossip(gossip.text, registry, addresses, addresses_max, err);
     } else if (code == RF_EUNAVAILABLE || code == RF_EMALFORMED || code == -ETIMEDOUT) {
         code = rf_error_set(err, RF_ENOTFOUND, "no registry serves clients at %s", text);

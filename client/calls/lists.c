@@ -154,7 +154,7 @@ static int read_list(struct rf_request *request, const struct kind *kind, void *
         code = read_once(request, kind, &pages, &err);
     }
     if (code == 1) {
-        code = rf_error_set(&err, -EAGAIN, "%s: the list changed %d times while it was read",
+        code = rf_error_set(&err, REGFAST_ERETRY, "%s: the list changed %d times while it was read",
                             request->client->server, RESTARTS_MAX);
     }
     rf_client_leave(request->client);
@@ -259,15 +259,18 @@ static int decode_groups(struct rf_slice payload, struct page *ret_page, struct 
 static void *make_groups(const struct pages *pages)
 {
     struct regfast_group_list *list =
-        malloc(sizeof(*list) + pages->count * sizeof(struct regfast_group) + pages->size);
+        malloc(sizeof(*list) + pages->count * (sizeof(struct regfast_group) + sizeof(void *)) +
+               pages->size);
     if (list == NULL) {
         return NULL;
     }
     struct regfast_group *groups = (struct regfast_group *)(list + 1);
-    char *strings = (char *)(groups + pages->count);
+    const struct regfast_group **pointers = (void *)(groups + pages->count);
+    char *strings = (char *)(pointers + pages->count);
     struct rf_wire_cursor left = {pages->data, pages->count};
     struct rf_wire_group group;
     for (size_t i = 0; rf_wire_groups_next(&left, &group); i++) {
+        pointers[i] = &groups[i];
         groups[i].name = put_string(&strings, group.name);
         groups[i].members_count = group.members_count;
         groups[i].in_ring_count = group.in_ring_count;
@@ -281,7 +284,7 @@ static void *make_groups(const struct pages *pages)
     list->version = pages->version;
     list->digest = pages->digest;
     list->count = pages->count;
-    list->groups = groups;
+    list->groups = pointers;
     return list;
 }
 
@@ -320,27 +323,29 @@ static int take_info(struct rf_call *call, const uint8_t *payload, size_t size,
         return code;
     }
     struct regfast_info_list *list =
-        malloc(sizeof(*list) + reply.count * sizeof(struct regfast_info) + size);
+        malloc(sizeof(*list) + reply.count * (sizeof(struct regfast_info) + sizeof(void *)) + size);
     if (list == NULL) {
         return rf_error_set(err, -ENOMEM, "no memory for %u entries", reply.count);
     }
     struct regfast_info *entries = (struct regfast_info *)(list + 1);
-    char *strings = (char *)(entries + reply.count);
+    const struct regfast_info **pointers = (void *)(entries + reply.count);
+    char *strings = (char *)(pointers + reply.count);
     struct rf_wire_info info;
     size_t count = 0;
     while (rf_wire_info_next(&reply.entries, &info)) {
+        pointers[count] = &entries[count];
         if (info.type == RF_WIRE_INFO_TEXT) {
             const char *name = put_string(&strings, info.name);
-            entries[count++] =
-                (struct regfast_info){name, REGFAST_INFO_TEXT, put_string(&strings, info.value), 0};
+            entries[count++] = (struct regfast_info){
+                .name = name, .type = REGFAST_INFO_TEXT, .text = put_string(&strings, info.value)};
         } else if (info.type == RF_WIRE_INFO_U64) {
-            entries[count++] =
-                (struct regfast_info){put_string(&strings, info.name), REGFAST_INFO_U64, NULL,
-                                      rf_load_le64(info.value.data)};
+            entries[count++] = (struct regfast_info){.name = put_string(&strings, info.name),
+                                                     .type = REGFAST_INFO_U64,
+                                                     .number = rf_load_le64(info.value.data)};
         }
     }
     list->count = count;
-    list->entries = entries;
+    list->entries = pointers;
     ((struct info_call *)call)->list = list;
     return 0;
 }

@@ -34,11 +34,6 @@ static_assert((int)REGFAST_KEY_SIZE_MAX ==
 static_assert((int)REGFAST_MEMBER_DRAINING == (int)RF_MEMBER_DRAINING,
               "the states are the internal ones");
 
-const char *regfast_strerror(int code)
-{
-    return rf_strerror(code);
-}
-
 const char *regfast_version(void)
 {
     return RF_VERSION;
@@ -62,12 +57,11 @@ const char *regfast_health_name(enum regfast_health health)
 static int read_options(const struct regfast_options *options, struct regfast_options *ret,
                         struct rf_error *err)
 {
-    struct regfast_options known = {0};
-    if (options != NULL) {
-        int code = rf_client_read_options(&known, sizeof(known), options, options->size, err);
-        if (code < 0) {
-            return code;
-        }
+    struct regfast_options known;
+    const int code =
+        rf_client_read_options("options", options, RF_OPTIONS_SIZE_MIN, &known, sizeof(known), err);
+    if (code < 0) {
+        return code;
     }
     if (known.background > 1 || known.in_order > 1 || known.no_discovery > 1) {
         return rf_error_set(err, -EINVAL, "option %s %u: allowed 0, 1",
@@ -180,12 +174,12 @@ void regfast_close(struct regfast_client *client)
     free(client);
 }
 
-const char *regfast_server(const struct regfast_client *client)
+const char *regfast_last_registry(const struct regfast_client *client)
 {
     return client != NULL ? client->server : "";
 }
 
-enum regfast_cluster_state regfast_server_state(const struct regfast_client *client)
+enum regfast_cluster_state regfast_last_cluster_state(const struct regfast_client *client)
 {
     return client != NULL ? (enum regfast_cluster_state)atomic_load(&client->server_state)
                           : REGFAST_CLUSTER_UNAVAILABLE;

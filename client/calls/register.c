@@ -45,6 +45,7 @@ struct regfast_registration {
     struct rf_gossip *gossip; /* one of these two; both are NULL once it has left */
     struct rf_lease_renewer *lease;
     struct rf_handover *handover; /* NULL: off */
+    pid_t process;                /* that has its threads */
     bool is_weight_accepted;      /* see check_started */
     atomic_bool is_healthy;
     atomic_int state; /* enum regfast_registration_state */
@@ -63,6 +64,14 @@ struct regfast_registration {
 };
 
 /* ---- state ---- */
+
+static int check_handle(const struct regfast_registration *registration, struct rf_error *err)
+{
+    if (registration == NULL) {
+        return rf_error_set(err, -EINVAL, "the registration is NULL");
+    }
+    return registration->process == getpid() ? 0 : REGFAST_EFORKED;
+}
 
 static void state_changed(void *context, int state)
 {
@@ -87,8 +96,9 @@ static void state_set(void *context, enum rf_gossip_state gossip_state)
 
 int regfast_registration_state(struct regfast_registration *registration)
 {
-    if (registration == NULL) {
-        return -EINVAL;
+    const int code = check_handle(registration, NULL);
+    if (code < 0) {
+        return code;
     }
     eventfd_t count;
     (void)eventfd_read(registration->state_fd,
@@ -98,7 +108,8 @@ int regfast_registration_state(struct regfast_registration *registration)
 
 int regfast_registration_fd(const struct regfast_registration *registration)
 {
-    return registration != NULL ? registration->state_fd : -EINVAL;
+    const int code = check_handle(registration, NULL);
+    return code < 0 ? code : registration->state_fd;
 }
 
 /* ---- options ---- */
@@ -254,11 +265,11 @@ static int configure(struct regfast_registration *registration,
     }
     *ret_config = (struct rf_gossip_config){
         .profile = RF_GOSSIP_LAN,
-        .keyring_file = options->keyring_file,
-        .label = options->label,
+        .keyring_file = options->gossip->keyring_file,
+        .label = options->gossip->label,
         .name = options->id,
-        .bind = options->bind == NULL ? BIND_DEFAULT : options->bind,
-        .advertise = options->bind_advertise,
+        .bind = options->gossip->bind == NULL ? BIND_DEFAULT : options->gossip->bind,
+        .advertise = options->gossip->bind_advertise,
         .tags = registration->tags,
         .tags_count = tags_list(registration),
         .find_gossip = rf_client_find_gossip,
@@ -270,13 +281,13 @@ static int configure(struct regfast_registration *registration,
         .on_state = state_set,
         .on_state_context = registration,
     };
-    if (options->gossip_encryption != NULL &&
-        rf_encryption_parse(options->gossip_encryption, &ret_config->encryption, err) < 0) {
+    if (options->gossip->encryption != NULL &&
+        rf_encryption_parse(options->gossip->encryption, &ret_config->encryption, err) < 0) {
         return -EINVAL;
     }
-    return options->profile == NULL
+    return options->gossip->profile == NULL
                ? 0
-               : rf_gossip_profile_parse(options->profile, &ret_config->profile, err);
+               : rf_gossip_profile_parse(options->gossip->profile, &ret_config->profile, err);
 }
 
 static bool are_local(const char *const *seeds, size_t count)
@@ -307,13 +318,14 @@ static int start(struct regfast_registration *registration,
     }
     config.seeds = seeds;
     config.seeds_count = (size_t)seeds_count;
-    if (options->bind == NULL && options->bind_advertise == NULL &&
+    if (options->gossip->bind == NULL && options->gossip->bind_advertise == NULL &&
         are_local(seeds, config.seeds_count)) {
         config.bind = seeds_count > 0 && seeds[0][0] == '[' ? BIND_LOCAL_V6 : BIND_LOCAL;
         config.widens_bind = true;
     }
-    if (options->encrypt != NULL) {
-        code = rf_key_parse(options->encrypt, strlen(options->encrypt), key_bytes, err);
+    if (options->gossip->encrypt != NULL) {
+        code = rf_key_parse(options->gossip->encrypt, strlen(options->gossip->encrypt), key_bytes,
+                            err);
         if (code < 0) {
             return rf_error_prefix(err, code, "encrypt");
         }
@@ -337,10 +349,10 @@ static int start_lease(struct regfast_registration *registration,
     struct rf_lease_request request = {
         .op = RF_LEASE_PUT,
         .lease = {.member = rf_member_from_options(options),
-                  .close_grace_s = options->close_grace_s},
+                  .close_grace_s = options->lease->close_grace_s},
     };
     struct rf_member *member = &request.lease.member;
-    member->ttl_s = options->ttl_s == 0 ? RF_LEASE_TTL_S_DEFAULT : options->ttl_s;
+    member->ttl_s = options->lease->ttl_s == 0 ? RF_LEASE_TTL_S_DEFAULT : options->lease->ttl_s;
     if (registration->handover != NULL) {
         member->has_weight = true;
         member->weight = 0;
@@ -351,7 +363,7 @@ static int start_lease(struct regfast_registration *registration,
         (code = rf_register_read_meta(options, meta, &member->meta, err)) < 0) {
         return code;
     }
-    const struct rf_credentials_options credentials = RF_CREDENTIALS_OPTIONS(options);
+    const struct rf_credentials_options credentials = RF_CREDENTIALS_OPTIONS(options->lease);
     return rf_lease_renewer_start(&request, options->registries, &credentials, state_changed,
                                   registration, &registration->lease, err);
 }
@@ -360,13 +372,11 @@ static int start_lease(struct regfast_registration *registration,
 
 static int check_open(const struct regfast_registration *registration, struct rf_error *err)
 {
-    if (registration == NULL) {
-        return rf_error_set(err, -EINVAL, "the registration is NULL");
-    }
-    if (registration->gossip == NULL && registration->lease == NULL) {
+    const int code = check_handle(registration, err);
+    if (code == 0 && registration->gossip == NULL && registration->lease == NULL) {
         return rf_error_set(err, -ESHUTDOWN, "the registration has left");
     }
-    return 0;
+    return code;
 }
 
 /*
@@ -453,6 +463,7 @@ static int registration_new(const struct regfast_register_options *options,
         free(registration);
         return rf_error_set(err, code, "no descriptor for a registration: %s", rf_strerror(code));
     }
+    registration->process = getpid();
     registration->on_state = options->on_state;
     registration->on_state_context = options->on_state_context;
     registration->default_replicas = RF_REPLICAS_DEFAULT_TEXT;
@@ -466,7 +477,7 @@ static int registration_new(const struct regfast_register_options *options,
 
 void regfast_registration_free(struct regfast_registration *registration)
 {
-    if (registration != NULL) {
+    if (check_handle(registration, NULL) == 0) {
         rf_handover_free(registration->handover);
         rf_gossip_free(registration->gossip);
         rf_lease_renewer_free(registration->lease);
@@ -475,16 +486,30 @@ void regfast_registration_free(struct regfast_registration *registration)
     }
 }
 
+/* Copies the options. Either `gossip` or `lease` of *ret_known then points to its copy. */
 static int read_options(const struct regfast_register_options *options,
-                        struct regfast_register_options *ret_known, struct rf_error *err)
+                        struct regfast_register_options *ret_known,
+                        struct regfast_gossip_options *ret_gossip,
+                        struct regfast_lease_options *ret_lease, struct rf_error *err)
 {
     if (options == NULL) {
         return rf_error_set(err, -EINVAL, "the options are NULL");
     }
-    int code = rf_client_read_options(ret_known, sizeof(*ret_known), options, options->size, err);
-    if (code < 0) {
+    int code;
+    if ((code = rf_client_read_options("options", options, RF_REGISTER_OPTIONS_SIZE_MIN, ret_known,
+                                       sizeof(*ret_known), err)) < 0 ||
+        (code =
+             rf_client_read_options("gossip options", options->gossip, RF_GOSSIP_OPTIONS_SIZE_MIN,
+                                    ret_gossip, sizeof(*ret_gossip), err)) < 0 ||
+        (code = rf_client_read_options("lease options", options->lease, RF_LEASE_OPTIONS_SIZE_MIN,
+                                       ret_lease, sizeof(*ret_lease), err)) < 0) {
         return code;
     }
+    if (options->gossip != NULL && options->lease != NULL) {
+        return rf_error_set(err, -EINVAL, "both `gossip` and `lease` are set: choose one method");
+    }
+    ret_known->gossip = options->lease == NULL ? ret_gossip : NULL;
+    ret_known->lease = options->lease == NULL ? NULL : ret_lease;
     const char *registries = ret_known->registries;
     if (registries == NULL || registries[0] == '\0' || strlen(registries) > REGISTRIES_TEXT_MAX) {
         return rf_error_set(err, -EINVAL, "registries: expected HOST:PORT,... of 1..%d bytes",
@@ -493,26 +518,21 @@ static int read_options(const struct regfast_register_options *options,
     return 0;
 }
 
-bool rf_registration_is_lease(const struct regfast_register_options *options)
-{
-    const struct rf_credentials_options credentials = RF_CREDENTIALS_OPTIONS(options);
-    return options->lease != 0 || (options->encrypt == NULL && options->keyring_file == NULL &&
-                                   rf_credentials_have_token(&credentials));
-}
-
 int regfast_register(const struct regfast_register_options *options,
                      struct regfast_registration **ret_registration, char *errbuf,
                      size_t errbuf_size)
 {
     struct rf_error err = {0};
     struct regfast_register_options known = {0};
+    struct regfast_gossip_options gossip;
+    struct regfast_lease_options lease;
     struct regfast_registration *registration = NULL;
     int code = ret_registration == NULL ? rf_error_set(&err, -EINVAL, "ret_registration is NULL")
-                                        : read_options(options, &known, &err);
+                                        : read_options(options, &known, &gossip, &lease, &err);
     if (code == 0) {
         code = registration_new(&known, &registration, &err);
     }
-    if (code == 0 && rf_registration_is_lease(&known)) {
+    if (code == 0 && known.lease != NULL) {
         code = start_lease(registration, &known, &err);
     } else if (code == 0) {
         char *registries = strdup(known.registries);
@@ -624,8 +644,8 @@ int regfast_set_next_weight(struct regfast_registration *registration, int32_t n
     return rf_client_report(code, &err, errbuf, errbuf_size);
 }
 
-int regfast_hand_over(struct regfast_registration *registration, uint32_t weight, char *errbuf,
-                      size_t errbuf_size)
+int regfast_handover(struct regfast_registration *registration, uint32_t weight, char *errbuf,
+                     size_t errbuf_size)
 {
     struct rf_error err = {0};
     int code = rf_register_check_weight(weight, 0, &err);
@@ -641,7 +661,7 @@ int regfast_hand_over(struct regfast_registration *registration, uint32_t weight
 
 void regfast_handover_received(struct regfast_registration *registration, const char *id)
 {
-    rf_handover_received(registration != NULL ? registration->handover : NULL, id);
+    rf_handover_received(check_handle(registration, NULL) == 0 ? registration->handover : NULL, id);
 }
 
 static int set_health(struct regfast_registration *registration, struct rf_gossip_health health,
@@ -685,11 +705,8 @@ int regfast_set_unhealthy(struct regfast_registration *registration, const char 
     return rf_registration_set_failure(registration, RF_FAILURE_ERROR, output, errbuf, errbuf_size);
 }
 
-int regfast_leave(struct regfast_registration *registration, uint32_t timeout_ms)
+static int leave(struct regfast_registration *registration, uint32_t timeout_ms)
 {
-    if (registration == NULL) {
-        return -EINVAL;
-    }
     rf_handover_stop(registration->handover);
     if (registration->lease != NULL) {
         const int code = rf_lease_renewer_leave(registration->lease, false, timeout_ms);
@@ -732,34 +749,60 @@ int rf_registration_report_crash(struct regfast_registration *registration, uint
     /* A Go registry ignores the health tag. While one is in the cluster, weight 0 is refused, and
      * only a leave moves the keys. */
     if (announce(registration, 0, NULL) == -EPERM) {
-        return regfast_leave(registration, timeout_ms);
+        return leave(registration, timeout_ms);
     }
     wait_ms(timeout_ms < CRASH_GOSSIP_MS ? timeout_ms : CRASH_GOSSIP_MS);
     return code;
 }
 
-int regfast_drain(struct regfast_registration *registration, uint32_t drain_ms,
-                  uint32_t leave_timeout_ms)
+static int drain_and_leave(struct regfast_registration *registration, uint32_t drain_ms,
+                           uint32_t leave_timeout_ms)
 {
-    if (registration == NULL) {
-        return -EINVAL;
-    }
     const int status = check_joined(registration, NULL);
     if (status == -ESHUTDOWN || status == -EPERM || status == -EACCES || status == -EIDRM ||
         rf_is_refusal(status)) {
-        return regfast_leave(registration, leave_timeout_ms); /* it has no keys */
+        return leave(registration, leave_timeout_ms); /* it has no keys */
     }
     (void)rf_handover_run(registration->handover, 0); /* what is not sent in time is lost */
     int code = announce(registration, 0, NULL);
     if (code == -EPERM) {
         /* The Go registry does not support weight 0, so only leaving moves the keys. */
-        code = regfast_leave(registration, leave_timeout_ms);
+        code = leave(registration, leave_timeout_ms);
         wait_ms(drain_ms);
         return code;
     }
     if (code == 0) {
         wait_ms(drain_ms);
     }
-    int leave_code = regfast_leave(registration, leave_timeout_ms);
+    int leave_code = leave(registration, leave_timeout_ms);
     return code < 0 ? code : leave_code;
+}
+
+static int report_leave(int code, char *errbuf, size_t errbuf_size)
+{
+    struct rf_error err = {0};
+    if (code < 0) {
+        (void)rf_error_set(&err, code, "the cluster may not know that this member has left: %s",
+                           regfast_strerror(code));
+    }
+    return rf_client_report(code, &err, errbuf, errbuf_size);
+}
+
+int regfast_leave(struct regfast_registration *registration, uint32_t timeout_ms, char *errbuf,
+                  size_t errbuf_size)
+{
+    struct rf_error err = {0};
+    const int code = check_handle(registration, &err);
+    return code < 0 ? rf_client_report(code, &err, errbuf, errbuf_size)
+                    : report_leave(leave(registration, timeout_ms), errbuf, errbuf_size);
+}
+
+int regfast_drain_and_leave(struct regfast_registration *registration, uint32_t drain_ms,
+                            uint32_t leave_timeout_ms, char *errbuf, size_t errbuf_size)
+{
+    struct rf_error err = {0};
+    const int code = check_handle(registration, &err);
+    return code < 0 ? rf_client_report(code, &err, errbuf, errbuf_size)
+                    : report_leave(drain_and_leave(registration, drain_ms, leave_timeout_ms),
+                                   errbuf, errbuf_size);
 }

@@ -5,13 +5,8 @@
 #ifndef RF_CLIENT_CALLS_REGISTER_H
 #define RF_CLIENT_CALLS_REGISTER_H
 
-#include <stdbool.h>
-
 #include "client/regfast.h"
 #include "core/value/member.h"
-
-/* True with the option `lease`, or with a token and no gossip key. Reads the environment. */
-bool rf_registration_is_lease(const struct regfast_register_options *options);
 
 /* As regfast_set_unhealthy, with the kind of failure. */
 int rf_registration_set_failure(struct regfast_registration *registration, enum rf_failure failure,

@@ -160,33 +160,52 @@ int rf_request_do(struct rf_request *request, struct rf_call *call, char *errbuf
     return rf_client_report(code, &err, errbuf, errbuf_size);
 }
 
-int rf_client_read_options(void *known, size_t known_size, const void *options, size_t size,
-                           struct rf_error *err)
+int rf_client_read_options(const char *name, const void *options, size_t size_min, void *known,
+                           size_t known_size, struct rf_error *err)
 {
-    if (size < known_size) {
-        return rf_error_set(err, -EINVAL,
-                            "options of size %zu: expected at least %zu; was `size` set?", size,
-                            known_size);
+    memset(known, 0, known_size);
+    if (options == NULL) {
+        return 0;
+    }
+    const size_t size = *(const size_t *)options;
+    if (size < size_min) {
+        return rf_error_set(err, -EINVAL, "%s of size %zu: expected at least %zu; was `size` set?",
+                            name, size, size_min);
     }
     const uint8_t *bytes = options;
     for (size_t i = known_size; i < size; i++) {
         if (bytes[i] != 0) {
-            return rf_error_set(
-                err, -EINVAL,
-                "options of %zu bytes, of which this library knows %zu, and the others "
-                "are not 0: is the library older than the program?",
-                size, known_size);
+            return rf_error_set(err, -EINVAL,
+                                "%s of %zu bytes, of which this library knows %zu, and the others "
+                                "are not 0: is the library older than the program?",
+                                name, size, known_size);
         }
     }
-    memcpy(known, options, known_size);
+    memcpy(known, options, size < known_size ? size : known_size);
     return 0;
+}
+
+const char *regfast_strerror(int code)
+{
+    switch (code) {
+    case REGFAST_ENOTREADY:
+        return "the watch has no copy of its group yet";
+    case REGFAST_EQUEUEFULL:
+        return "too many outstanding requests";
+    case REGFAST_ERETRY:
+        return "the list kept changing: retry";
+    case REGFAST_EFORKED:
+        return "the handle belongs to the parent process: create another one after the fork";
+    default:
+        return rf_strerror(code);
+    }
 }
 
 int rf_client_report(int code, const struct rf_error *err, char *errbuf, size_t errbuf_size)
 {
     if (code < 0 && errbuf != NULL && errbuf_size > 0) {
         (void)snprintf(errbuf, errbuf_size, "%s",
-                       err->text[0] != '\0' ? err->text : rf_strerror(code));
+                       err->text[0] != '\0' ? err->text : regfast_strerror(code));
     }
     return code;
 }

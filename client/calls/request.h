@@ -44,12 +44,23 @@ RF_NODISCARD int rf_request_send(const struct rf_request *request, struct rf_cal
 int rf_request_do(struct rf_request *request, struct rf_call *call, char *errbuf,
                   size_t errbuf_size);
 
+/* The smallest `size` of each public struct: that of the first release. These never change. */
+#define RF_SIZE_UP_TO(type, last) (offsetof(struct type, last) + sizeof(((struct type *)0)->last))
+enum {
+    RF_OPTIONS_SIZE_MIN = RF_SIZE_UP_TO(regfast_options, token),
+    RF_REGISTER_OPTIONS_SIZE_MIN =
+        offsetof(struct regfast_register_options, lease) + sizeof(void *),
+    RF_GOSSIP_OPTIONS_SIZE_MIN = RF_SIZE_UP_TO(regfast_gossip_options, profile),
+    RF_LEASE_OPTIONS_SIZE_MIN = RF_SIZE_UP_TO(regfast_lease_options, token),
+    RF_WATCH_STATUS_SIZE_MIN = RF_SIZE_UP_TO(regfast_watch_status, fencing_token),
+};
+
 /*
- * Copies the caller's option struct of `size` bytes into `known`, which has `known_size` bytes. If
- * the caller's struct is larger, the extra bytes must be zero.
+ * Copies the caller's option struct, which starts with its size or is NULL, into `known`. Fields
+ * that it lacks become zero. Fields beyond `known_size` must be zero. `name` is for the message.
  */
-RF_NODISCARD int rf_client_read_options(void *known, size_t known_size, const void *options,
-                                        size_t size, struct rf_error *err);
+RF_NODISCARD int rf_client_read_options(const char *name, const void *options, size_t size_min,
+                                        void *known, size_t known_size, struct rf_error *err);
 
 /* Copies the message to `errbuf` if `code` is negative. Returns `code`. */
 int rf_client_report(int code, const struct rf_error *err, char *errbuf, size_t errbuf_size);

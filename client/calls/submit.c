@@ -41,7 +41,7 @@ static int submit(const struct rf_request *request, const union answer *answer, 
     const struct rf_submissions *all = &client->submissions;
     if (all->count == REGFAST_SUBMITTED_MAX || frame_size > SUBMITTED_SIZE_MAX - all->size) {
         return rf_error_set(
-            err, -EAGAIN,
+            err, REGFAST_EQUEUEFULL,
             "%zu requests of %zu bytes are submitted and not yet collected: at most %d, of "
             "%d bytes",
             all->count, all->size, REGFAST_SUBMITTED_MAX, SUBMITTED_SIZE_MAX);
@@ -135,7 +135,8 @@ static struct rf_call *take_first(struct rf_calls *calls)
     return call;
 }
 
-int regfast_next(struct regfast_client *client, struct regfast_completion *ret_completion)
+int regfast_next_completion(struct regfast_client *client,
+                            struct regfast_completion *ret_completion)
 {
     struct rf_request request = {.op = RF_WIRE_NONE, .client = client, .ret = ret_completion};
     int code = rf_request_begin(&request, NULL);
@@ -181,7 +182,7 @@ int regfast_fd(const struct regfast_client *client)
     if (client == NULL) {
         return -EINVAL;
     }
-    return client->process == getpid() ? client->link.epoll_fd : -EAGAIN;
+    return client->process == getpid() ? client->link.epoll_fd : REGFAST_EFORKED;
 }
 
 int regfast_timeout_ms(struct regfast_client *client)

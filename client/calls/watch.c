@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT */
 #include <errno.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "client/calls/request.h"
 #include "client/connection/watches.h"
@@ -45,16 +44,26 @@ static void get_status(struct regfast_watch *watch, struct regfast_watch_status 
                       RF_STALE_HEARTBEATS * watch->client->session.heartbeat_ns, ret_status);
 }
 
+/* Call before taking the replica's mutex, which may be locked for ever in a forked child. */
+static int check_watch(const struct regfast_watch *watch, const void *ret, struct rf_error *err)
+{
+    if (watch == NULL || ret == NULL) {
+        return rf_error_set(err, -EINVAL, "%s is NULL",
+                            watch == NULL ? "the watch" : "the pointer to the result");
+    }
+    return rf_replica_is_inherited(watch->replica) ? REGFAST_EFORKED : 0;
+}
+
 int regfast_watch_status(struct regfast_watch *watch, struct regfast_watch_status *ret_status)
 {
-    struct regfast_watch_status status = {0};
-    if (watch == NULL || ret_status == NULL || ret_status->size < sizeof(status)) {
-        return -EINVAL;
+    const int code = check_watch(watch, ret_status, NULL);
+    if (code < 0 || ret_status->size < RF_WATCH_STATUS_SIZE_MIN) {
+        return code < 0 ? code : -EINVAL;
     }
-    status.size = ret_status->size;
+    struct regfast_watch_status status = {.size = ret_status->size};
     get_status(watch, &status);
-    memset((uint8_t *)ret_status + sizeof(status), 0, ret_status->size - sizeof(status));
-    *ret_status = status;
+    memset(ret_status, 0, status.size);
+    memcpy(ret_status, &status, status.size < sizeof(status) ? status.size : sizeof(status));
     return 0;
 }
 
@@ -62,31 +71,31 @@ int regfast_watch_members(struct regfast_watch *watch, struct regfast_member_lis
                           char *errbuf, size_t errbuf_size)
 {
     struct rf_error err = {0};
-    int code = 0;
-    if (watch == NULL || ret_list == NULL) {
-        code = rf_error_set(&err, -EINVAL, "%s is NULL",
-                            watch == NULL ? "the watch" : "the pointer to the result");
-    }
-    if (code == 0) {
-        code = rf_replica_members(watch->replica, ret_list, &err);
-    }
+    int code = check_watch(watch, ret_list, &err);
+    code = code < 0 ? code : rf_replica_members(watch->replica, ret_list, &err);
     return rf_client_report(code, &err, errbuf, errbuf_size);
 }
 
-int regfast_reader_new(struct regfast_watch *watch, struct regfast_reader **ret_reader)
+int regfast_reader_new(struct regfast_watch *watch, struct regfast_reader **ret_reader,
+                       char *errbuf, size_t errbuf_size)
 {
-    return watch == NULL || ret_reader == NULL ? -EINVAL
-                                               : rf_replica_reader_new(watch->replica, ret_reader);
+    struct rf_error err = {0};
+    int code = check_watch(watch, ret_reader, &err);
+    code = code < 0 ? code : rf_replica_reader_new(watch->replica, ret_reader);
+    return rf_client_report(code, &err, errbuf, errbuf_size);
 }
 
 int regfast_tracker_new(struct regfast_watch *watch, const char *id,
-                        struct regfast_tracker **ret_tracker)
+                        struct regfast_tracker **ret_tracker, char *errbuf, size_t errbuf_size)
 {
-    if (watch == NULL || id == NULL || id[0] == '\0' || strlen(id) >= REGFAST_NAME_SIZE ||
-        ret_tracker == NULL) {
-        return -EINVAL;
-    }
-    return rf_tracker_new(watch->replica, id, ret_tracker);
+    struct rf_error err = {0};
+    const size_t id_size = id == NULL ? 0 : strlen(id);
+    int code = id_size < 1 || id_size > RF_NAME_SIZE_MAX
+                   ? rf_error_set(&err, -EINVAL, "id of %zu bytes: allowed 1..%d", id_size,
+                                  RF_NAME_SIZE_MAX)
+                   : check_watch(watch, ret_tracker, &err);
+    code = code < 0 ? code : rf_tracker_new(watch->replica, id, ret_tracker);
+    return rf_client_report(code, &err, errbuf, errbuf_size);
 }
 
 static uint64_t count_updates(struct regfast_watch *watch)
@@ -141,7 +150,7 @@ static int wait_in_use(struct regfast_watch *watch, uint64_t updates_seen, uint6
                        struct rf_error *err)
 {
     struct rf_lock *lock = watch->client->lock;
-    if (lock == NULL || watch->client->process != getpid()) {
+    if (lock == NULL) {
         return wait_for_update(watch, updates_seen, deadline_ns, err);
     }
     int code = rf_lock_ref(lock, err);
@@ -156,8 +165,8 @@ int regfast_watch_wait(struct regfast_watch *watch, uint64_t updates_seen, uint3
                        char *errbuf, size_t errbuf_size)
 {
     struct rf_error err = {0};
-    int code = watch == NULL
-                   ? rf_error_set(&err, -EINVAL, "the watch is NULL")
-                   : wait_in_use(watch, updates_seen, rf_clock_ns() + timeout_ms * RF_MS, &err);
+    int code = check_watch(watch, &err, &err);
+    code = code < 0 ? code
+                    : wait_in_use(watch, updates_seen, rf_clock_ns() + timeout_ms * RF_MS, &err);
     return rf_client_report(code, &err, errbuf, errbuf_size);
 }

@@ -30,7 +30,7 @@ int rf_client_enter(struct regfast_client *client, uint64_t deadline_ns, struct 
 {
     if (client->process != getpid()) {
         return client->lock == NULL ? reopen_in_child(client, err)
-                                    : rf_error_set(err, -EINVAL,
+                                    : rf_error_set(err, REGFAST_EFORKED,
                                                    "a background client cannot be used in a child "
                                                    "process: open another client");
     }

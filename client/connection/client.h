@@ -27,7 +27,7 @@
 #include "core/value/address.h"
 #include "core/wire/wire.h"
 
-/* Submitted requests that regfast_next has not returned yet (submit.c). */
+/* Submitted requests that regfast_next_completion has not returned yet (submit.c). */
 struct rf_submissions {
     size_t count;
     size_t size;           /* total bytes of their frames */

@@ -70,7 +70,7 @@ int main(int argc, char **argv)
         regfast_close(client); /* also closes the watch */
         return 1;
     }
-    code = regfast_reader_new(watch, &reader);
+    code = regfast_reader_new(watch, &reader, NULL, 0);
     if (code == 0) {
         code = run_lookups(reader, argv[3]);
         regfast_reader_free(reader);

@@ -12,7 +12,7 @@
  *     PUT KEY EXPIRES VALUE   an entry of a transfer; no reply
  *     END ID                  the end of a transfer from the member ID: OK
  *
- * Shown in regfast_hand_over(3).
+ * Shown in regfast_handover(3).
  */
 #include <arpa/inet.h>
 #include <err.h>
@@ -310,7 +310,7 @@ static int listen_on(const char *ip, char ret_addr[REGFAST_NAME_SIZE])
 static int stop(void)
 {
     struct regfast_registration *ending = registration;
-    const int code = regfast_drain(ending, DRAIN_MS, 12000);
+    const int code = regfast_drain_and_leave(ending, DRAIN_MS, 12000, NULL, 0);
     if (code < 0) {
         warnx("leaving: %s", regfast_strerror(code));
     }
@@ -326,12 +326,17 @@ int main(int argc, char **argv)
     char error[REGFAST_ERROR_SIZE];
     char addr[REGFAST_NAME_SIZE];
     char gossip_addr[REGFAST_NAME_SIZE];
+    const struct regfast_gossip_options gossip = {.size = sizeof(gossip), .bind = gossip_addr};
+    const struct regfast_lease_options lease = {.size = sizeof(lease)};
     struct regfast_register_options options = {
-        .size = sizeof(options), .group = "cache", .addr = addr, .bind = gossip_addr};
+        .size = sizeof(options), .group = "cache", .addr = addr, .gossip = &gossip};
     int option;
     int is_cold = 0;
     while ((option = getopt(argc, argv, ":ln")) == 'l' || option == 'n') {
-        options.lease |= option == 'l';
+        if (option == 'l') {
+            options.gossip = NULL;
+            options.lease = &lease;
+        }
         is_cold |= option == 'n';
     }
     if (option != -1 || argc - optind != 4) {
@@ -363,8 +368,9 @@ int main(int argc, char **argv)
     if (regfast_register(&options, &registration, error, sizeof(error)) < 0) {
         errx(1, "%s", error);
     }
-    if (regfast_reader_new(watch, &reader) < 0 || regfast_tracker_new(watch, id, &tracker) < 0 ||
-        !start_thread(sweep, tracker) || !start_thread(accept_all, &listener)) {
+    if (regfast_reader_new(watch, &reader, NULL, 0) < 0 ||
+        regfast_tracker_new(watch, id, &tracker, NULL, 0) < 0 || !start_thread(sweep, tracker) ||
+        !start_thread(accept_all, &listener)) {
         errx(1, "out of memory, descriptors or threads");
     }
     printf("%s serves on %s\n", id, addr);

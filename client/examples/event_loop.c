@@ -40,7 +40,7 @@ int main(int argc, char **argv)
         struct pollfd entry = {.fd = regfast_fd(client), .events = POLLIN};
         poll(&entry, 1, regfast_timeout_ms(client));
         code = regfast_process(client, error, sizeof(error));
-        while (code >= 0 && regfast_next(client, &done) == 1) {
+        while (code >= 0 && regfast_next_completion(client, &done) == 1) {
             char **key = done.user;
             const struct regfast_owner *owner = &owners[key - &argv[3]];
             if (done.code < 0) {

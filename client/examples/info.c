@@ -46,7 +46,7 @@ int main(int argc, char **argv)
         fail(code, error);
     }
     for (size_t i = 0; i < list->count; i++) {
-        const struct regfast_info *entry = &list->entries[i];
+        const struct regfast_info *entry = list->entries[i];
         if (entry->type == REGFAST_INFO_TEXT) {
             printf("%s: %s\n", entry->name, entry->text);
         } else {
@@ -58,7 +58,7 @@ int main(int argc, char **argv)
     if (code < 0) {
         fail(code, error);
     }
-    printf("%s answers within %" PRIu64 " us\n", regfast_server(client), time_ns / 1000);
+    printf("%s answers within %" PRIu64 " us\n", regfast_last_registry(client), time_ns / 1000);
     regfast_close(client);
     return 0;
 }

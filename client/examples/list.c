@@ -24,7 +24,7 @@ static int print_members(struct regfast_client *client, const char *group)
     }
     printf("%s, version %" PRIu64 "\n", group, list->version);
     for (size_t i = 0; i < list->count; i++) {
-        const struct regfast_member *member = &list->members[i];
+        const struct regfast_member *member = list->members[i];
         printf("    %s at %s, weight %" PRIu32 ", %s\n", member->id, member->addr, member->weight,
                regfast_member_state_name(member->state));
     }
@@ -50,7 +50,7 @@ int main(int argc, char **argv)
         fprintf(stderr, "list: %s\n", error);
     } else {
         for (size_t i = 0; i < list->count && code == 0; i++) {
-            code = print_members(client, list->groups[i].name);
+            code = print_members(client, list->groups[i]->name);
         }
         regfast_group_list_free(list);
     }

@@ -28,7 +28,7 @@ static void *run_lookups(void *argument)
     struct worker *worker = argument;
     struct regfast_reader *reader; /* each thread needs its own */
     struct regfast_owner owner;
-    worker->code = regfast_reader_new(worker->watch, &reader);
+    worker->code = regfast_reader_new(worker->watch, &reader, NULL, 0);
     if (worker->code < 0) {
         return NULL;
     }

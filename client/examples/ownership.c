@@ -12,10 +12,10 @@
 #include <stdio.h>
 #include <string.h>
 
-static void print_moves(const char *what, const struct regfast_move *moves, size_t count)
+static void print_moves(const char *what, const struct regfast_move *const *moves, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
-        printf("%s '%s': %.1f%%\n", what, moves[i].id, 100 * moves[i].share);
+        printf("%s '%s': %.1f%%\n", what, moves[i]->id, 100 * moves[i]->share);
     }
 }
 
@@ -53,8 +53,8 @@ int main(int argc, char **argv)
         regfast_watch(client, argv[2], &watch, error, sizeof(error)) < 0) {
         errx(1, "%s", error);
     }
-    int code = regfast_reader_new(watch, &reader);
-    code = code < 0 ? code : regfast_tracker_new(watch, argv[3], &tracker);
+    int code = regfast_reader_new(watch, &reader, NULL, 0);
+    code = code < 0 ? code : regfast_tracker_new(watch, argv[3], &tracker, NULL, 0);
     while (code >= 0) {
         struct pollfd input = {.fd = regfast_tracker_fd(tracker), .events = POLLIN};
         struct regfast_moves *moves;

@@ -154,9 +154,9 @@ static int run_member(const struct regfast_register_options *options, const sigs
            regfast_registration_addr(registration));
     fflush(stdout);
     sigwait(set, &signal_number);
-    code = regfast_drain(registration, DRAIN_MS, LEAVE_TIMEOUT_MS);
+    code = regfast_drain_and_leave(registration, DRAIN_MS, LEAVE_TIMEOUT_MS, error, sizeof(error));
     if (code < 0) {
-        fprintf(stderr, "service: leaving: %s\n", regfast_strerror(code));
+        fprintf(stderr, "service: %s\n", error);
     }
     regfast_registration_free(registration);
     return code;
@@ -188,13 +188,15 @@ int main(int argc, char **argv)
         fprintf(stderr, "service: cannot start a thread: %s\n", strerror(code));
         return 1;
     }
+    const struct regfast_gossip_options gossip = {.size = sizeof(gossip),
+                                                  .bind = argc == 6 ? argv[5] : NULL};
     const struct regfast_register_options options = {
         .size = sizeof(options),
         .group = argv[1],
         .id = argv[2],
         .addr = addr,
         .registries = argv[4],
-        .bind = argc == 6 ? argv[5] : NULL,
+        .gossip = &gossip,
         .on_state = print_state,
         .on_state_context = argv[2],
     };

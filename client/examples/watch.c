@@ -23,9 +23,9 @@ static int print_members(struct regfast_watch *watch)
         return code;
     }
     regfast_watch_status(watch, &status);
-    printf("%s, update %" PRIu64 ":", status.server, status.updates);
+    printf("%s, update %" PRIu64 ":", status.registry, status.updates);
     for (size_t i = 0; i < list->count; i++) {
-        const struct regfast_member *member = &list->members[i];
+        const struct regfast_member *member = list->members[i];
         printf(" %s %s", member->id, regfast_member_state_name(member->state));
     }
     printf("\n");

@@ -298,6 +298,10 @@ static int check_options(const struct regfast_register_options *options, struct 
         return rf_error_set(err, -EINVAL, "%s is NULL: handover needs a callback and a watch",
                             watch == NULL ? "handover_watch" : "handover_send");
     }
+    if (rf_replica_is_inherited(watch->replica)) {
+        return rf_error_set(err, REGFAST_EFORKED,
+                            "handover_watch belongs to the parent process: create another one");
+    }
     if (watch->client->lock == NULL) {
         return rf_error_set(err, -EINVAL,
                             "handover_watch: open its client with the option background");

@@ -48,17 +48,24 @@ void regfast_reader_free(struct regfast_reader *reader)
     }
 }
 
+/* What a forked child sees instead of its parent's copy. */
+static const struct rf_view inherited_view = {.kind = RF_VIEW_UNKNOWN};
+
 static inline const struct rf_view *enter(const struct regfast_reader *reader)
 {
+    if (RF_UNLIKELY(reader->replica->is_inherited)) {
+        return &inherited_view;
+    }
     return rf_view_of(rf_hazard_enter(&reader->replica->hazard, reader->record));
 }
 
 /* The error for lookups in this view, or 0. */
 static int code_of(const struct rf_view *view)
 {
-    return view->kind == RF_VIEW_UNKNOWN ? -EAGAIN
-           : view->kind == RF_VIEW_EMPTY ? (int)REGFAST_ENOTFOUND
-                                         : 0;
+    return view == &inherited_view         ? REGFAST_EFORKED
+           : view->kind == RF_VIEW_UNKNOWN ? REGFAST_ENOTREADY
+           : view->kind == RF_VIEW_EMPTY   ? (int)REGFAST_ENOTFOUND
+                                           : 0;
 }
 
 static inline bool is_bad_key(const void *key, size_t key_size)
@@ -344,6 +351,9 @@ int regfast_local_ownership(struct regfast_reader *reader, const char *id, const
 {
     if (reader == NULL || id == NULL || ret_ownership == NULL || is_bad_key(key, key_size)) {
         return -EINVAL;
+    }
+    if (reader->replica->is_inherited) {
+        return REGFAST_EFORKED;
     }
     /* The writer extends the time after it has published, and ends it before. Reading it on both
      * sides of the lookup keeps it from being applied to another view. */

@@ -21,21 +21,22 @@ struct regfast_member_list *rf_member_list_allocate(struct rf_member_list_builde
                                                     uint64_t version, uint64_t digest,
                                                     const char *placement)
 {
-    struct regfast_member_list *list =
-        malloc(sizeof(*list) + builder->members_count * sizeof(struct regfast_member) +
-               builder->pairs_count * sizeof(struct regfast_meta) + builder->strings_size +
-               rf_text_size(placement));
+    struct regfast_member_list *list = malloc(
+        sizeof(*list) + builder->members_count * (sizeof(struct regfast_member) + sizeof(void *)) +
+        builder->pairs_count * sizeof(struct regfast_meta) + builder->strings_size +
+        rf_text_size(placement));
     if (list == NULL) {
         return NULL;
     }
     builder->list = list;
     builder->next_member = (struct regfast_member *)(list + 1);
-    builder->next_pair = (struct regfast_meta *)(builder->next_member + builder->members_count);
+    builder->pointers = (void *)(builder->next_member + builder->members_count);
+    builder->next_pair = (struct regfast_meta *)(builder->pointers + builder->members_count);
     builder->next_string = (char *)(builder->next_pair + builder->pairs_count);
     *list = (struct regfast_member_list){.version = rf_wire_version_number(version),
                                          .fencing_token = rf_wire_fencing_token(version),
                                          .digest = digest,
-                                         .members = builder->next_member};
+                                         .members = builder->pointers};
     list->placement = rf_text_put(&builder->next_string, placement);
     return list;
 }
@@ -58,6 +59,7 @@ void rf_member_list_add(struct rf_member_list_builder *builder, const struct rf_
         .instance = member->instance,
         .ttl_s = member->ttl_s,
         .next_weight = rf_member_next_weight(member),
+        .failure = (enum regfast_failure)member->failure,
     };
     char **strings = &builder->next_string;
     out->id = rf_text_put(strings, member->id);
@@ -69,7 +71,7 @@ void rf_member_list_add(struct rf_member_list_builder *builder, const struct rf_
         builder->next_pair->value = rf_text_put(strings, meta.values[i]);
     }
     builder->list->panic |= member->in_panic;
-    builder->list->count++;
+    builder->pointers[builder->list->count++] = out;
 }
 
 struct rf_member rf_member_from_public(const struct regfast_member *member)
@@ -83,6 +85,7 @@ struct rf_member rf_member_from_public(const struct regfast_member *member)
         .ttl_s = member->ttl_s,
         .weight = member->weight,
         .is_unhealthy = member->health == REGFAST_UNHEALTHY,
+        .failure = (enum rf_failure)member->failure,
         .in_panic = member->health == REGFAST_UNHEALTHY && member->in_ring,
         .state = (enum rf_member_state)member->state,
         .source = (enum rf_member_source)member->source,
@@ -109,6 +112,11 @@ struct rf_member rf_member_from_options(const struct regfast_register_options *o
 void regfast_member_list_free(struct regfast_member_list *list)
 {
     free(list);
+}
+
+const char *regfast_failure_name(enum regfast_failure failure)
+{
+    return rf_failure_name((enum rf_failure)failure);
 }
 
 const char *regfast_source_name(enum regfast_source source)

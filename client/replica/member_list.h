@@ -16,6 +16,7 @@ struct rf_member_list_builder {
     size_t strings_size;
     struct regfast_member_list *list;
     struct regfast_member *next_member;
+    const struct regfast_member **pointers;
     struct regfast_meta *next_pair;
     char *next_string;
 };

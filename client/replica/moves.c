@@ -192,7 +192,7 @@ static size_t list_peers(struct rf_moved *moved, struct regfast_move *entries)
 {
     size_t count = 0;
     if (moved->is_all) {
-        entries[count++] = (struct regfast_move){"", "", 1};
+        entries[count++] = (struct regfast_move){.id = "", .addr = "", .share = 1};
     }
     for (size_t i = 0; i < moved->arcs_count; i++) {
         const struct rf_moved_arc *arc = &moved->arcs[i];
@@ -201,7 +201,8 @@ static size_t list_peers(struct rf_moved *moved, struct regfast_move *entries)
     for (size_t i = 0; i < moved->peers_count; i++) {
         struct rf_moved_peer *peer = moved->peers[i];
         if (peer->share > 0) { /* otherwise newer moves have replaced all of its arcs */
-            entries[count] = (struct regfast_move){peer->id, peer->addr, peer->share};
+            entries[count] =
+                (struct regfast_move){.id = peer->id, .addr = peer->addr, .share = peer->share};
             peer->move = &entries[count++];
         }
     }
@@ -211,16 +212,21 @@ static size_t list_peers(struct rf_moved *moved, struct regfast_move *entries)
 struct regfast_moves *rf_moves_take(struct rf_moves *moves)
 {
     const size_t entries_max = moves->lost.peers_count + moves->gained.peers_count + 2;
-    struct result *result = malloc(sizeof(*result) + entries_max * sizeof(result->entries[0]));
+    struct result *result =
+        malloc(sizeof(*result) + entries_max * (sizeof(result->entries[0]) + sizeof(void *)));
     if (result == NULL) {
         return NULL;
     }
     *result = (struct result){.moves = *moves};
     *moves = (struct rf_moves){0};
     struct regfast_moves *public = &result->public;
-    public->lost = result->entries;
+    const struct regfast_move **pointers = (void *)(result->entries + entries_max);
+    for (size_t i = 0; i < entries_max; i++) {
+        pointers[i] = &result->entries[i];
+    }
+    public->lost = pointers;
     public->lost_count = list_peers(&result->moves.lost, result->entries);
-    public->gained = result->entries + public->lost_count;
+    public->gained = pointers + public->lost_count;
     public->gained_count = list_peers(&result->moves.gained, result->entries + public->lost_count);
     return public;
 }
@@ -232,11 +238,11 @@ static int compare_hash(const void *hash, const void *item)
 }
 
 static const struct regfast_move *find(const struct rf_moved *moved,
-                                       const struct regfast_move *entries, const void *key,
+                                       const struct regfast_move *const *entries, const void *key,
                                        size_t key_size)
 {
     if (moved->is_all) {
-        return entries;
+        return entries[0];
     }
     if (moved->arcs_count == 0 || (key == NULL && key_size > 0)) {
         return NULL;

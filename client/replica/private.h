@@ -18,11 +18,14 @@ struct rf_replica {
     struct rf_hazard hazard; /* publishes views; first, for the readers */
     struct rf_loads loads;
     _Atomic(uint64_t) current_until_ns; /* see rf_replica_renew; written under the mutex */
+    bool is_inherited;                  /* from the parent process, so lookups fail */
+    struct rf_list_link link;           /* in the list of all replicas */
 
     /* Writer only. */
     char group[RF_NAME_SIZE_MAX + 1];
-    char server[sizeof(((struct regfast_watch_status *)NULL)->server)]; /* the connected registry */
-    struct rf_placement_spec spec;                                      /* of the received state */
+    char server[sizeof(
+        ((struct regfast_watch_status *)NULL)->registry)]; /* the connected registry */
+    struct rf_placement_spec spec;                         /* of the received state */
     struct rf_member_table *table; /* the received state; NULL: needs a snapshot */
     uint64_t instance;             /* of the last complete update; 0: the next must be a snapshot */
     uint64_t version;

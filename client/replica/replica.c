@@ -12,12 +12,52 @@
 #include "core/base/clock.h"
 #include "core/base/text.h"
 
+/* ---- fork ---- */
+
+static pthread_mutex_t replicas_mutex = PTHREAD_MUTEX_INITIALIZER;
+static struct rf_list replicas;
+static bool has_fork_handlers;
+
+static void lock_replicas(void)
+{
+    (void)pthread_mutex_lock(&replicas_mutex);
+}
+
+static void unlock_replicas(void)
+{
+    (void)pthread_mutex_unlock(&replicas_mutex);
+}
+
+/* Sends all lookups to the slow path, so that the fast path needs no test for a fork. */
+static void after_fork_in_child(void)
+{
+    RF_LIST_EACH(replica, &replicas, struct rf_replica, link) {
+        replica->is_inherited = true;
+        (void)atomic_fetch_or(&replica->hazard.current, RF_HAZARD_SLOW);
+    }
+    unlock_replicas();
+}
+
+static void add_fork_handlers(void)
+{
+    has_fork_handlers = pthread_atfork(lock_replicas, unlock_replicas, after_fork_in_child) == 0;
+}
+
+bool rf_replica_is_inherited(const struct rf_replica *replica)
+{
+    return replica->is_inherited;
+}
+
+/* ---- start and end ---- */
+
 int rf_replica_new(const char *group, struct rf_replica **ret_replica, struct rf_error *err)
 {
     RF_ASSERT(group[0] != '\0' && strlen(group) <= RF_NAME_SIZE_MAX);
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    (void)pthread_once(&once, add_fork_handlers);
     struct rf_replica *replica = aligned_alloc(alignof(struct rf_replica), sizeof(*replica));
     struct rf_view *view = rf_view_new_unknown();
-    if (replica == NULL || view == NULL) {
+    if (replica == NULL || view == NULL || !has_fork_handlers) {
         free(replica);
         free(view);
         return rf_error_set(err, -ENOMEM, "no memory for a watch");
@@ -28,6 +68,9 @@ int rf_replica_new(const char *group, struct rf_replica **ret_replica, struct rf
     strcpy(replica->group, group);
     replica->is_disconnected = true;
     (void)pthread_mutex_init(&replica->mutex, NULL); /* cannot fail without attributes */
+    lock_replicas();
+    rf_list_append(&replicas, &replica->link);
+    unlock_replicas();
     *ret_replica = replica;
     return 0;
 }
@@ -37,6 +80,9 @@ void rf_replica_free(struct rf_replica *replica)
     if (replica == NULL) {
         return;
     }
+    lock_replicas();
+    rf_list_remove(&replicas, &replica->link);
+    unlock_replicas();
     rf_hazard_fini(&replica->hazard);
     rf_loads_fini(&replica->loads);
     rf_member_table_free(replica->table);
@@ -177,7 +223,8 @@ static void note_confirmed(struct rf_replica *replica, uint64_t now_ns)
 {
     replica->refusal[0] = '\0';
     replica->confirmed_ns = now_ns;
-    (void)snprintf(replica->status.server, sizeof(replica->status.server), "%s", replica->server);
+    (void)snprintf(replica->status.registry, sizeof(replica->status.registry), "%s",
+                   replica->server);
 }
 
 /*
@@ -219,6 +266,7 @@ static int swap_view(struct rf_replica *replica, uint64_t instance, uint64_t ver
     rf_loads_enter(&replica->loads, view->group, view->cells, &next);
     (void)pthread_mutex_lock(&replica->mutex);
     rf_trackers_record(replica, view);
+    view->hazard.needs_slow_path |= replica->is_inherited;
     rf_hazard_publish(&replica->hazard, &view->hazard);
     replica->status.version = view->version;
     replica->status.fencing_token = view->fencing_token;
@@ -519,7 +567,7 @@ int rf_replica_members(struct rf_replica *replica, struct regfast_member_list **
     (void)pthread_mutex_unlock(&replica->mutex);
     if (list == NULL) {
         return is_known ? rf_error_set(err, -ENOMEM, "no memory for the members of a group")
-                        : rf_error_set(err, -EAGAIN, "there is no copy of group '%s' yet",
+                        : rf_error_set(err, REGFAST_ENOTREADY, "there is no copy of group '%s' yet",
                                        replica->group);
     }
     *ret_list = list;

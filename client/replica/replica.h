@@ -30,6 +30,9 @@ RF_NODISCARD int rf_replica_new(const char *group, struct rf_replica **ret_repli
 /* All readers must have been freed. NULL is allowed. */
 void rf_replica_free(struct rf_replica *replica);
 
+/* Whether the replica was created before this process was forked. Threads: any. */
+bool rf_replica_is_inherited(const struct rf_replica *replica);
+
 /* Call for each new connection, with the registry's address. Abandons any partial update. */
 void rf_replica_connected(struct rf_replica *replica, const char *server);
 
@@ -110,7 +113,7 @@ void rf_replica_status(struct rf_replica *replica, uint64_t now_ns, uint64_t sta
 
 /*
  * Lists the published members. Free the list with regfast_member_list_free.
- * Errors: -EAGAIN nothing is published yet; -ENOMEM.
+ * Errors: REGFAST_ENOTREADY nothing is published yet; -ENOMEM.
  */
 RF_NODISCARD int rf_replica_members(struct rf_replica *replica,
                                     struct regfast_member_list **ret_list, struct rf_error *err);

@@ -143,7 +143,7 @@ void regfast_tracker_free(struct regfast_tracker *tracker)
 
 int regfast_tracker_fd(const struct regfast_tracker *tracker)
 {
-    return tracker == NULL ? -EINVAL : tracker->fd;
+    return tracker == NULL ? -EINVAL : tracker->process != getpid() ? REGFAST_EFORKED : tracker->fd;
 }
 
 static int take_news(struct regfast_tracker *tracker, uint64_t now_ns,
@@ -165,8 +165,11 @@ static int take_news(struct regfast_tracker *tracker, uint64_t now_ns,
 
 int regfast_tracker_next(struct regfast_tracker *tracker, struct regfast_moves **ret_moves)
 {
-    if (tracker == NULL || ret_moves == NULL || tracker->process != getpid()) {
+    if (tracker == NULL || ret_moves == NULL) {
         return -EINVAL;
+    }
+    if (tracker->process != getpid()) {
+        return REGFAST_EFORKED;
     }
     (void)pthread_mutex_lock(&tracker->replica->mutex);
     const uint64_t now_ns = rf_clock_ns();

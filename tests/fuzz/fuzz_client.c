@@ -60,8 +60,8 @@ static void call_members(struct regfast_client *client, char *error)
         return;
     }
     for (size_t i = 0; i < list->count; i++) {
-        require(list->members[i].addr[0] != '\0' && list->members[i].weight > 0);
-        require(i == 0 || strcmp(list->members[i - 1].id, list->members[i].id) < 0);
+        require(list->members[i]->addr[0] != '\0' && list->members[i]->weight > 0);
+        require(i == 0 || strcmp(list->members[i - 1]->id, list->members[i]->id) < 0);
     }
     regfast_member_list_free(list);
 }
@@ -74,8 +74,8 @@ static void call_groups(struct regfast_client *client, char *error)
         return;
     }
     for (size_t i = 0; i < list->count; i++) {
-        require(list->groups[i].in_ring_count <= list->groups[i].members_count);
-        require(i == 0 || strcmp(list->groups[i - 1].name, list->groups[i].name) < 0);
+        require(list->groups[i]->in_ring_count <= list->groups[i]->members_count);
+        require(i == 0 || strcmp(list->groups[i - 1]->name, list->groups[i]->name) < 0);
     }
     regfast_group_list_free(list);
 }
@@ -88,7 +88,7 @@ static void call_info(struct regfast_client *client, char *error)
         return;
     }
     for (size_t i = 0; i < list->count; i++) {
-        const struct regfast_info *entry = &list->entries[i];
+        const struct regfast_info *entry = list->entries[i];
         require(entry->name[0] != '\0');
         require((entry->type == REGFAST_INFO_TEXT) == (entry->text != NULL));
         require(entry->text == NULL || strlen(entry->text) <= RF_WIRE_INFO_TEXT_SIZE_MAX);
@@ -109,7 +109,7 @@ static void call_watch(struct regfast_client *client, char *error)
     require(code == 0 || code == -ETIMEDOUT);
     require(regfast_watch_status(watch, &status) == 0);
     require((status.state == REGFAST_WATCH_EMPTY) == (status.updates == 0));
-    require(regfast_reader_new(watch, &reader) == 0);
+    require(regfast_reader_new(watch, &reader, NULL, 0) == 0);
     code = regfast_local_match(reader, "k", 1, &owner);
     require((code == 0) == (status.in_ring_count > 0));
     if (code == 0) {

@@ -125,13 +125,14 @@ SCENARIO(a_registration_that_lacks_memory_anywhere_fails_and_leaves_nothing_behi
 {
     char bind[64];
     snprintf(bind, sizeof(bind), "%s:0", fixture_host());
+    const struct regfast_gossip_options gossip = {.size = sizeof(gossip), .bind = bind};
     const struct regfast_register_options options = {
         .size = sizeof(options),
         .id = "web-1",
         .group = "web",
         .addr = "10.0.0.1:80",
         .registries = "127.0.0.1:7370",
-        .bind = bind,
+        .gossip = &gossip,
     };
     size_t descriptors = descriptors_count();
     for (size_t number = 1;; number++) {

@@ -42,17 +42,20 @@ static void skip_scenario(const char *reason)
 }
 
 /* Options that are right, for a registry at `registries`. Lifetime: static, the next call's. */
+static struct regfast_gossip_options gossip_options; /* options_for resets and uses them */
+
 static struct regfast_register_options options_for(const char *registries)
 {
     static char bind[64];
     snprintf(bind, sizeof(bind), "%s:0", fixture_host());
+    gossip_options = (struct regfast_gossip_options){.size = sizeof(gossip_options), .bind = bind};
     return (struct regfast_register_options){
         .size = sizeof(struct regfast_register_options),
         .id = "web-1",
         .group = "web",
         .addr = "10.0.0.1:80",
         .registries = registries,
-        .bind = bind,
+        .gossip = &gossip_options,
     };
 }
 
@@ -82,9 +85,9 @@ SCENARIO(a_registered_service_is_a_member_with_its_tags_until_it_leaves)
     assert_true(node_sees_tag(&registry, "web-1", "weight", "17"));
     assert_true(node_sees_tag(&registry, "web-1", "placement", "crc32"));
     assert_true(node_sees_tag(&registry, "web-1", "hash-key", "cache1:80"));
-    assert_int_equal(regfast_leave(registration, 15000), 0);
+    assert_int_equal(regfast_leave(registration, 15000, NULL, 0), 0);
     assert_soon(node_sees(&registry, "web-1", RF_MEMBER_LEFT));
-    assert_int_equal(regfast_leave(registration, 0), 0);
+    assert_int_equal(regfast_leave(registration, 0, NULL, 0), 0);
     assert_int_equal(regfast_registration_wait(registration, 0, NULL, 0), -ESHUTDOWN);
     regfast_registration_free(registration);
     node_kill(&registry);
@@ -147,7 +150,7 @@ SCENARIO(a_weight_that_changes_is_told_to_all_and_to_those_that_come_later)
     assert_string_equal(error, "weight 65536, allowed 0..65535");
     assert_int_equal(regfast_set_weight(NULL, 1, error, sizeof(error)), -EINVAL);
     assert_string_equal(error, "the registration is NULL");
-    (void)regfast_leave(registration, 15000);
+    (void)regfast_leave(registration, 15000, NULL, 0);
     assert_int_equal(regfast_set_weight(registration, 1, NULL, 0), -ESHUTDOWN);
     regfast_registration_free(registration);
 }
@@ -163,7 +166,7 @@ SCENARIO(who_has_no_weight_for_a_while_can_take_it_back)
     assert_true(node_sees(&registry, "web-1", RF_MEMBER_ALIVE));
     assert_int_equal(regfast_set_weight(registration, 500, NULL, 0), 0);
     assert_soon(node_sees_tag(&registry, "web-1", "replicas", "500"));
-    assert_int_equal(regfast_leave(registration, 15000), 0);
+    assert_int_equal(regfast_leave(registration, 15000, NULL, 0), 0);
     regfast_registration_free(registration);
     node_kill(&registry);
 }
@@ -175,7 +178,7 @@ SCENARIO(who_has_never_joined_has_left_at_once)
     snprintf(registries, sizeof(registries), "%s:%u", fixture_host(), fixture_port());
     struct regfast_register_options options = options_for(registries);
     struct regfast_registration *registration = registered(&options);
-    assert_int_equal(regfast_leave(registration, 0), 0);
+    assert_int_equal(regfast_leave(registration, 0, NULL, 0), 0);
     assert_int_equal(regfast_registration_wait(registration, 0, NULL, 0), -ESHUTDOWN);
     regfast_registration_free(registration);
 }
@@ -188,13 +191,13 @@ SCENARIO(who_drains_has_no_weight_for_a_while_and_then_leaves)
     assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, NULL, 0), 0);
     assert_soon(node_sees_tag(&registry, "web-1", "replicas", "1000"));
     const uint64_t begin_ms = now_ms();
-    assert_int_equal(regfast_drain(registration, 1000, 15000), 0);
+    assert_int_equal(regfast_drain_and_leave(registration, 1000, 15000, NULL, 0), 0);
     assert_true(now_ms() >= begin_ms + 1000);
     assert_soon(node_sees(&registry, "web-1", RF_MEMBER_LEFT));
     assert_true(node_sees_tag(&registry, "web-1", "replicas", "0"));
     assert_true(node_sees_tag(&registry, "web-1", "group", "web"));
     assert_int_equal(log_count("registry", "member_failed"), 0);
-    assert_int_equal(regfast_drain(registration, 1000, 0), 0); /* it has left */
+    assert_int_equal(regfast_drain_and_leave(registration, 1000, 0, NULL, 0), 0); /* it has left */
     regfast_registration_free(registration);
     node_kill(&registry);
 }
@@ -235,12 +238,12 @@ SCENARIO(a_service_with_key_and_label_is_a_member_of_a_sealed_cluster)
 {
     struct node registry = sealed_registry("blue");
     struct regfast_register_options options = options_for(registry.address);
-    options.encrypt = KEY;
-    options.label = "blue";
+    gossip_options.encrypt = KEY;
+    gossip_options.label = "blue";
     struct regfast_registration *registration = registered(&options);
     assert_int_equal(regfast_registration_wait(registration, FIXTURE_EVENTUALLY_MS, NULL, 0), 0);
     assert_soon(node_sees(&registry, "web-1", RF_MEMBER_ALIVE));
-    assert_int_equal(regfast_leave(registration, 15000), 0);
+    assert_int_equal(regfast_leave(registration, 15000, NULL, 0), 0);
     assert_soon(node_sees(&registry, "web-1", RF_MEMBER_LEFT));
     regfast_registration_free(registration);
     node_kill(&registry);
@@ -263,26 +266,24 @@ static void assert_kept_out(const struct node *registry,
 SCENARIO(a_service_with_another_key_or_label_is_kept_out_and_told_why)
 {
     struct node registry = sealed_registry("blue");
-    struct regfast_register_options good = options_for(registry.address);
-    good.encrypt = KEY;
-    good.label = "blue";
-    struct regfast_register_options options = good;
-    options.encrypt = OTHER_KEY;
+    struct regfast_register_options options = options_for(registry.address);
+    gossip_options.label = "blue";
+    gossip_options.encrypt = OTHER_KEY;
     assert_kept_out(&registry, &options,
                     "the peer encrypts with another key: give both the cluster's key");
-    options.encrypt = NULL;
+    gossip_options.encrypt = NULL;
     assert_kept_out(&registry, &options,
                     "the peer encrypts, and this node has no key: give it the cluster's key");
-    options = good;
-    options.label = "red";
+    gossip_options.encrypt = KEY;
+    gossip_options.label = "red";
     assert_kept_out(&registry, &options, "without a reply: check that the labels match");
-    options.label = NULL;
+    gossip_options.label = NULL;
     assert_kept_out(&registry, &options, "without a reply: check that the labels match");
     node_kill(&registry);
 
     struct node plain = node_start_at("plain", NULL);
     options = options_for(plain.address);
-    options.encrypt = KEY;
+    gossip_options.encrypt = KEY;
     assert_kept_out(
         &plain, &options,
         "the peer does not encrypt, and this node has keys: give the peer the cluster's key");
@@ -343,30 +344,37 @@ SCENARIO(wrong_options_are_refused_by_name)
     options.registries = "10.0.0.1:x";
     assert_refused(&options, -EINVAL, "address '10.0.0.1:x': port 'x'");
     options = good;
-    options.encrypt = "short";
+    gossip_options.encrypt = "short";
     assert_refused(&options, -EINVAL, "encrypt: key of 5 characters");
-    options.encrypt = KEY;
-    options.keyring_file = fixture_path("keys");
+    gossip_options.encrypt = KEY;
+    gossip_options.keyring_file = fixture_path("keys");
     assert_refused(&options, -EINVAL,
                    "both a key and a keyring file are set: use only one of them");
-    options.encrypt = NULL;
+    gossip_options.encrypt = NULL;
     assert_refused(&options, -ENOENT, "create it, mode 0600");
-    options = good;
+    gossip_options.keyring_file = NULL;
     char label[257];
     memset(label, 'l', 256);
     label[256] = '\0';
-    options.label = label;
+    gossip_options.label = label;
     assert_refused(&options, -EINVAL, "label of 256 bytes, allowed 0..255");
-    options = good;
-    options.bind = "nonsense";
+    struct regfast_lease_options lease = {0};
+    options.lease = &lease;
+    assert_refused(&options, -EINVAL, "lease options of size 0");
+    lease.size = sizeof(lease);
+    assert_refused(&options, -EINVAL, "both `gossip` and `lease` are set");
+    gossip_options.size = 8;
+    assert_refused(&options, -EINVAL, "gossip options of size 8");
+    options = options_for("127.0.0.1:7370");
+    gossip_options.bind = "nonsense";
     assert_int_equal(regfast_register(&options, NULL, NULL, 0), -EINVAL);
 }
 
 SCENARIO(no_registration_is_refused)
 {
     assert_int_equal(regfast_registration_wait(NULL, 0, NULL, 0), -EINVAL);
-    assert_int_equal(regfast_leave(NULL, 0), -EINVAL);
-    assert_int_equal(regfast_drain(NULL, 0, 0), -EINVAL);
+    assert_int_equal(regfast_leave(NULL, 0, NULL, 0), -EINVAL);
+    assert_int_equal(regfast_drain_and_leave(NULL, 0, 0, NULL, 0), -EINVAL);
     assert_string_equal(regfast_registration_addr(NULL), "");
     regfast_registration_free(NULL);
 }
@@ -388,7 +396,7 @@ SCENARIO(a_bind_address_in_use_is_named)
 {
     struct node other = node_start_at("other", NULL);
     struct regfast_register_options options = options_for(other.address);
-    options.bind = other.address;
+    gossip_options.bind = other.address;
     assert_refused(&options, -EADDRINUSE, other.address);
     node_kill(&other);
 }
@@ -502,9 +510,10 @@ SCENARIO(a_service_whose_old_location_is_silent_waits_for_its_id_and_has_it_when
     other->seeds_count = 1;
     struct node witness = node_start(other);
     struct regfast_register_options options = options_for(registry.address);
-    struct process *old = process_start(
-        "old", ARGUMENTS(regfast_program, "register", "-group", "web", "-id", "web-1", "-addr",
-                         "10.0.0.1:80", "-registries", registry.address, "-bind", options.bind));
+    struct process *old =
+        process_start("old", ARGUMENTS(regfast_program, "register", "-group", "web", "-id", "web-1",
+                                       "-addr", "10.0.0.1:80", "-registries", registry.address,
+                                       "-bind", gossip_options.bind));
     assert_soon(node_sees(&registry, "web-1", RF_MEMBER_ALIVE));
     process_signal(old, SIGSTOP);
 
@@ -571,7 +580,7 @@ SCENARIO(a_weight_stays_10000_until_the_go_registry_has_gone)
     assert_contains(error, "weight 0: only 10000 is allowed while the Go registry 'go'");
     assert_int_equal(regfast_set_weight(stays, 10000, NULL, 0), 0);
 
-    assert_int_equal(regfast_drain(drains, 100, 15000), 0);
+    assert_int_equal(regfast_drain_and_leave(drains, 100, 15000, NULL, 0), 0);
     assert_soon(node_sees(&go, "web_1", RF_MEMBER_LEFT));
     assert_true(node_sees_tag(&go, "web_1", "replicas", "10000"));
     assert_int_equal(log_count("go", "member_update"), 0);
@@ -590,7 +599,7 @@ SCENARIO(a_wrong_weight_is_refused_also_when_the_go_registry_calls_first)
     snprintf(silent, sizeof(silent), "%s:%u", fixture_host(), fixture_port());
     snprintf(bind, sizeof(bind), "%s:%u", fixture_host(), fixture_port());
     struct regfast_register_options options = options_for(silent);
-    options.bind = bind;
+    gossip_options.bind = bind;
     struct regfast_registration *registration = registered(&options);
     assert_int_equal(regfast_set_weight(registration, 5, NULL, 0), 0);
     struct node go = weighted_node("go", RF_REGISTRY_GROUP, "10000", bind);
@@ -603,8 +612,9 @@ SCENARIO(a_wrong_weight_is_refused_also_when_the_go_registry_calls_first)
     assert_contains(error, "weight 5: only 10000");
     assert_soon(regfast_registration_state(registration) == REGFAST_REGISTRATION_LEFT);
     assert_int_equal(node_members_count(&go), 1);
-    assert_int_equal(regfast_drain(registration, UINT32_MAX, 0), 0); /* it has nothing to finish */
-    assert_int_equal(regfast_leave(registration, 0), 0);
+    assert_int_equal(regfast_drain_and_leave(registration, UINT32_MAX, 0, NULL, 0),
+                     0); /* it has nothing to finish */
+    assert_int_equal(regfast_leave(registration, 0, NULL, 0), 0);
     regfast_registration_free(registration);
     node_kill(&go);
 }
@@ -685,13 +695,13 @@ static void any_address(char text[64])
 static void assert_joins(const char *registries)
 {
     struct regfast_register_options options = options_for(registries);
-    options.profile = "local"; /* which leaves soon */
+    gossip_options.profile = "local"; /* which leaves soon */
     struct regfast_registration *registration = registered(&options);
     char error[REGFAST_ERROR_SIZE];
     if (regfast_registration_wait(registration, FIXTURE_SOON_MS, error, sizeof(error)) < 0) {
         fail_msg("%s: %s", registries, error);
     }
-    (void)regfast_leave(registration, 15000);
+    (void)regfast_leave(registration, 15000, NULL, 0);
     regfast_registration_free(registration);
 }
 
@@ -725,7 +735,7 @@ SCENARIO(a_registry_that_is_late_and_then_moves_is_found_at_its_address_for_clie
     any_address(bind);
     any_address(addr);
     struct regfast_register_options options = options_for(addr);
-    options.profile = "local"; /* in which a death is soon seen */
+    gossip_options.profile = "local"; /* in which a death is soon seen */
     struct regfast_registration *registration = registered(&options);
     char error[REGFAST_ERROR_SIZE];
     assert_soon(regfast_registration_wait(registration, 0, error, sizeof(error)) == -ETIMEDOUT &&
@@ -759,7 +769,7 @@ SCENARIO(a_registry_is_found_by_ipv6)
     snprintf(addr, sizeof(addr), "[::1]:%u", fixture_port_of_all());
     struct process *registry = program_start("registry", gossip, addr);
     struct regfast_register_options options = options_for(addr);
-    options.bind = "[::1]:0";
+    gossip_options.bind = "[::1]:0";
     struct regfast_registration *registration = registered(&options);
     assert_int_equal(regfast_registration_wait(registration, FIXTURE_SOON_MS, NULL, 0), 0);
     regfast_registration_free(registration);
@@ -785,7 +795,7 @@ SCENARIO(a_registry_that_advertises_loopback_is_joined_where_it_answered)
         "registry", ARGUMENTS(registry_program, "-id", "registry", "-bind", bind, "-bind-advertise",
                               advertised, "-addr", addr, "-insecure-gossip"));
     struct regfast_register_options options = options_for(addr);
-    options.bind = ":0";
+    gossip_options.bind = ":0";
     struct regfast_registration *registration = registered(&options);
     assert_int_equal(regfast_registration_wait(registration, FIXTURE_SOON_MS, NULL, 0), 0);
     regfast_registration_free(registration);

@@ -106,7 +106,7 @@ static bool lists(const struct registry *registry, const char *group, const char
     }
     bool is_listed = false;
     for (size_t i = 0; i < list->count; i++) {
-        const struct regfast_member *member = &list->members[i];
+        const struct regfast_member *member = list->members[i];
         is_listed |= strcmp(member->id, id) == 0 && member->state == state &&
                      (replicas == 0 || member->weight == replicas);
     }
@@ -188,13 +188,14 @@ static struct regfast_registration *library_service_start(const char *id, const 
     char bind[96];
     char error[REGFAST_ERROR_SIZE];
     snprintf(bind, sizeof(bind), "%s:%u", fixture_host(), fixture_port());
+    const struct regfast_gossip_options gossip = {.size = sizeof(gossip), .bind = bind};
     struct regfast_register_options options = {
         .size = sizeof(options),
         .id = id,
         .group = "web",
         .addr = "10.0.0.77:80",
         .registries = registries,
-        .bind = bind,
+        .gossip = &gossip,
         .weight = 10000,
     };
     struct regfast_registration *registration = NULL;
@@ -239,7 +240,7 @@ SCENARIO(an_agent_becomes_a_matchable_service_and_sees_registry_and_library_memb
     assert_string_equal(output, expected);
     free(output);
 
-    assert_int_equal(regfast_leave(library, 15000), 0);
+    assert_int_equal(regfast_leave(library, 15000, NULL, 0), 0);
     regfast_registration_free(library);
     assert_soon(agent_sees(&agent, "library", "left"));
     registry_stop(&registry);
@@ -302,7 +303,7 @@ SCENARIO(a_service_that_stops_is_out_and_a_changed_one_answers_differently)
 static void *drain(void *argument)
 {
     static int code;
-    code = regfast_drain(argument, 6000, 15000);
+    code = regfast_drain_and_leave(argument, 6000, 15000, NULL, 0);
     return &code;
 }
 
@@ -404,7 +405,7 @@ SCENARIO(who_watches_sees_one_drain_after_the_other_and_believes_it)
     struct regfast_client *client = NULL;
     struct regfast_watch *watch = watch_group(&registry, &client);
     struct regfast_reader *reader = NULL;
-    assert_int_equal(regfast_reader_new(watch, &reader), 0);
+    assert_int_equal(regfast_reader_new(watch, &reader, NULL, 0), 0);
 
     pthread_t thread;
     assert_int_equal(pthread_create(&thread, NULL, drain, first), 0);
@@ -521,7 +522,7 @@ SCENARIO(a_registry_that_knows_only_an_agent_learns_everything_and_agrees)
     assert_eventually(have_equal_digests(&first, &second));
     assert_same_answers(&first, &second);
 
-    assert_int_equal(regfast_leave(library, 15000), 0);
+    assert_int_equal(regfast_leave(library, 15000, NULL, 0), 0);
     regfast_registration_free(library);
     registry_stop(&second);
     registry_stop(&first);
@@ -539,7 +540,7 @@ static size_t listed_in(struct registry *registry, const char *group,
     }
     size_t count = 0;
     for (size_t i = 0; i < list->count; i++) {
-        count += list->members[i].state == state;
+        count += list->members[i]->state == state;
     }
     regfast_member_list_free(list);
     return count;
@@ -569,7 +570,7 @@ SCENARIO(a_registry_that_was_stopped_declares_nobody_dead)
     assert_int_equal(log_count("stopped", "member_failed"), 0);
     assert_true(log_count("stopped", "paused text=") >= 2);
     assert_eventually(have_equal_digests(&first, &stopped));
-    assert_int_equal(regfast_leave(library, 15000), 0);
+    assert_int_equal(regfast_leave(library, 15000, NULL, 0), 0);
     regfast_registration_free(library);
     registry_stop(&stopped);
     registry_stop(&first);
@@ -654,7 +655,7 @@ SCENARIO(registries_library_and_agents_are_quiet_for_a_minute)
     struct quiet_cluster cluster = {.registries = {&first, &second}, .agents = {&a, &b}};
     assert_quiet_minute(check_quiet_cluster, &cluster);
     assert_true(have_equal_digests(&first, &second));
-    assert_int_equal(regfast_leave(library, 15000), 0);
+    assert_int_equal(regfast_leave(library, 15000, NULL, 0), 0);
     regfast_registration_free(library);
     registry_stop(&second);
     registry_stop(&first);

@@ -214,7 +214,7 @@ int main(int argc, char **argv)
     double *sums = malloc(keys_count * sizeof(sums[0]));
     if (sums == NULL || regfast_open(argv[1], &options, &client, error, sizeof(error)) < 0 ||
         regfast_watch(client, "cache", &watch, error, sizeof(error)) < 0 ||
-        regfast_reader_new(watch, &reader) < 0) {
+        regfast_reader_new(watch, &reader, NULL, 0) < 0) {
         errx(1, "%s", error);
     }
     for (size_t i = 0; i < keys_count; i++) {

@@ -110,7 +110,7 @@ static void read_answers(struct reader *reader, struct regfast_reader *local)
     }
     rf_histogram_record(reader->ages[before.state], before.age_ms * 1000000);
     struct answers answers = {
-        .registry = registry_of(before.server),
+        .registry = registry_of(before.registry),
         .version = owners[0].version,
         .said_after_ms = asked_ms - before.age_ms - 1,
         .said_before_ms = update_ms - before.age_ms,
@@ -135,7 +135,7 @@ static void *read_on(void *argument)
 {
     struct reader *reader = argument;
     struct regfast_reader *local = NULL;
-    if (regfast_reader_new(reader->watch, &local) < 0) {
+    if (regfast_reader_new(reader->watch, &local, NULL, 0) < 0) {
         abort(); /* a thread cannot fail the test */
     }
     while (atomic_load(&is_reading)) {
@@ -334,7 +334,7 @@ static void stream_ask(struct stream *stream)
 static void stream_take(struct stream *stream)
 {
     struct regfast_completion completion;
-    while (regfast_next(stream->client, &completion) == 1) {
+    while (regfast_next_completion(stream->client, &completion) == 1) {
         struct lookup *lookup = completion.user;
         if (completion.code == 0 && member_of(lookup->owner.id) >= 0) {
             stream->answered++;
@@ -432,7 +432,7 @@ SCENARIO(the_call_after_a_kill_succeeds_within_its_timeout)
         struct regfast_owner owner;
         char error[REGFAST_ERROR_SIZE] = "";
         assert_int_equal(regfast_match(client, GROUP, "k", 1, &owner, error, sizeof(error)), 0);
-        const int registry = registry_of(regfast_server(client));
+        const int registry = registry_of(regfast_last_registry(client));
         registry_kill(registry);
         kills++;
         const uint64_t asked_ms = now_ms();
@@ -444,7 +444,7 @@ SCENARIO(the_call_after_a_kill_succeeds_within_its_timeout)
         }
         slowest_ms = took_ms > slowest_ms ? took_ms : slowest_ms;
         assert_true(member_of(owner.id) >= 0);
-        assert_int_not_equal(registry_of(regfast_server(client)), registry);
+        assert_int_not_equal(registry_of(regfast_last_registry(client)), registry);
         registry_begin(registry);
         registry_wait(registry);
     }

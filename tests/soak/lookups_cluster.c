@@ -121,8 +121,8 @@ static struct regfast_group group_at(int registry)
         return group;
     }
     for (size_t i = 0; i < list->count; i++) {
-        if (strcmp(list->groups[i].name, GROUP) == 0) {
-            group = list->groups[i];
+        if (strcmp(list->groups[i]->name, GROUP) == 0) {
+            group = *list->groups[i];
         }
     }
     group.name = NULL;
@@ -165,13 +165,15 @@ static void member_begin(int index)
     char addr[32];
     char error[REGFAST_ERROR_SIZE];
     member_text(index, id, addr);
+    const struct regfast_gossip_options gossip = {.size = sizeof(gossip),
+                                                  .bind = members[index].bind};
     const struct regfast_register_options options = {
         .size = sizeof(options),
         .id = id,
         .group = GROUP,
         .addr = addr,
         .registries = seeds,
-        .bind = members[index].bind,
+        .gossip = &gossip,
         .weight = REPLICAS,
     };
     if (regfast_register(&options, &members[index].registration, error, sizeof(error)) < 0) {
@@ -183,7 +185,7 @@ static void member_begin(int index)
 static void member_end(int index, bool leaves)
 {
     if (leaves) {
-        (void)regfast_leave(members[index].registration, LEAVE_TIMEOUT_MS);
+        (void)regfast_leave(members[index].registration, LEAVE_TIMEOUT_MS, NULL, 0);
     }
     regfast_registration_free(members[index].registration);
     members[index].registration = NULL;
@@ -211,7 +213,7 @@ static void *churn(void *argument)
             member_end(index, false);
             break;
         case 3:
-            (void)regfast_drain(member->registration, 200, LEAVE_TIMEOUT_MS);
+            (void)regfast_drain_and_leave(member->registration, 200, LEAVE_TIMEOUT_MS, NULL, 0);
             member_end(index, false);
             break;
         default:

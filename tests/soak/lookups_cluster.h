@@ -21,7 +21,7 @@ void cluster_start(const char *registry_program);
 
 /* "HOST:PORT,..." of all registries, for clients. Lifetime: static. */
 const char *cluster_servers(void);
-/* The registry at that address, as regfast_server gives it. */
+/* The registry at that address, as regfast_last_registry gives it. */
 int registry_of(const char *server);
 const char *registry_server(int registry);
 

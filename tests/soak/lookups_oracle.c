@@ -71,9 +71,9 @@ static void keep(int index, int run, const struct regfast_member_list *list)
     }
     struct known known = {.registry = index, .run = run, .version = list->version};
     for (size_t i = 0; i < list->count; i++) {
-        const int member = member_of(list->members[i].id);
-        if (member >= 0 && is_in_ring(list->members[i].state)) {
-            known.replicas[member] = list->members[i].weight;
+        const int member = member_of(list->members[i]->id);
+        if (member >= 0 && is_in_ring(list->members[i]->state)) {
+            known.replicas[member] = list->members[i]->weight;
         }
     }
     (void)pthread_mutex_lock(&registry->mutex);

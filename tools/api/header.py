@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: MIT
-"""header.py - reads client/regfast.h, whose comments are the documentation of libregfast.
+"""header.py - reads client/regfast.h and its parts, whose comments document libregfast.
 
 The header is regular C of our own, laid out by clang-format: no macros in declarations but
 REGFAST_API, no typedefs. What does not fit is refused with its line, so that the manual
 never silently lacks something.
 """
 
+import os
 import re
 from dataclasses import dataclass, field
 
@@ -167,8 +168,8 @@ def read_declaration(text: str, doc: str, line: int) -> Function | Struct | Enum
     return Function(name, " ".join(returns.split()), parameters, doc, line)
 
 
-def read(path: str) -> list[Page]:
-    """All pages of the header; the first is the head of the file, named "regfast"."""
+def read_file(path: str, pages: list[Page]) -> None:
+    """Appends the pages of one header, and then those of the headers that it includes."""
     with open(path, encoding="utf-8") as file:
         text = file.read()
 
@@ -177,7 +178,6 @@ def read(path: str) -> list[Page]:
 
     code = re.sub(r"^#ifdef __cplusplus\n.*?^#endif\n", blank, text, flags=re.S | re.M)
     code = re.sub(r"^#(?:.*\\\n)*.*$", blank, code, flags=re.M)
-    pages: list[Page] = []
     doc, at = "", 0
     while at < len(code):
         if code[at].isspace():
@@ -214,6 +214,17 @@ def read(path: str) -> list[Page]:
             raise HeaderError(f"line {line}: a declaration without an end, or before the head")
         pages[-1].items.append(read_declaration(code[at:end].strip(), doc, line))
         doc, at = "", end + 1
+    for name in re.findall(r'^#include "(.*)"', text, re.M):
+        try:
+            read_file(os.path.join(os.path.dirname(path), name), pages)
+        except HeaderError as error:
+            raise HeaderError(f"{name}: {error}") from None
+
+
+def read(path: str) -> list[Page]:
+    """All pages of the header; the first is the head of the file, named "regfast"."""
+    pages: list[Page] = []
+    read_file(path, pages)
     names = [page.name for page in pages]
     if len(set(names)) != len(names):
         raise HeaderError(f"two parts of one name among: {' '.join(names)}")

@@ -15,6 +15,7 @@ add_custom_target(man ALL DEPENDS ${outputs})
 set(api ${PROJECT_SOURCE_DIR}/tools/api)
 set(header ${PROJECT_SOURCE_DIR}/client/regfast.h)
 set(directory ${CMAKE_CURRENT_BINARY_DIR}/man3)
+file(GLOB parts CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/client/regfast/*.h)
 file(GLOB examples CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/client/examples/*.c)
 add_custom_command(OUTPUT ${directory}.stamp
                    COMMAND ${CMAKE_COMMAND} -E rm -rf ${directory}
@@ -22,6 +23,6 @@ add_custom_command(OUTPUT ${directory}.stamp
                    COMMAND ${PYTHON3} ${api}/pages ${PROJECT_VERSION} ${header}
                            ${PROJECT_SOURCE_DIR}/client/examples ${directory}
                    COMMAND ${CMAKE_COMMAND} -E touch ${directory}.stamp
-                   DEPENDS ${api}/pages ${api}/header.py ${header} ${examples} VERBATIM)
+                   DEPENDS ${api}/pages ${api}/header.py ${header} ${parts} ${examples} VERBATIM)
 add_custom_target(man3 ALL DEPENDS ${directory}.stamp)
 install(DIRECTORY ${directory}/ DESTINATION ${CMAKE_INSTALL_MANDIR}/man3 COMPONENT development)

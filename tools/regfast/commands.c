@@ -473,6 +473,7 @@ struct cli_options rf_cli_values = {
     .program = &rf_cli_program,
     .connection = {.size = sizeof(struct regfast_options)},
     .registration = {.size = sizeof(struct regfast_register_options)},
+    .gossip = {.size = sizeof(struct regfast_gossip_options)},
 };
 
 static const char *const state_choices[] = {
@@ -568,27 +569,27 @@ static const struct rf_option table[] = {
      "Listen address for gossip, UDP and TCP. Default: any free port on all addresses, or on "
      "127.0.0.1 if the cluster is on loopback.",
      RF_OPTION_BIND, .port_default = 7370, .scope = CLI_SCOPE_REGISTER, .may_be_empty = true,
-     .text = &rf_cli_values.registration.bind},
+     .text = &rf_cli_values.gossip.bind},
     {"bind-advertise", "HOST:PORT", "Gossip address to advertise. Default: -bind.",
      RF_OPTION_HOST_PORT, .port_default = 7370, .scope = CLI_SCOPE_REGISTER, .may_be_empty = true,
-     .text = &rf_cli_values.registration.bind_advertise},
+     .text = &rf_cli_values.gossip.bind_advertise},
     {"encrypt", "KEY",
      "Gossip key: 16, 24 or 32 bytes in base64. Other users can see it in the process list, so "
      "prefer -keyring-file or REGFAST_ENCRYPT, which child processes do not inherit.",
-     RF_OPTION_TEXT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.registration.encrypt},
+     RF_OPTION_TEXT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.gossip.encrypt},
     {"keyring-file", "FILE",
      "File with the gossip keys: a JSON array as Serf writes it, mode 0600. Replaces -encrypt.",
-     RF_OPTION_TEXT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.registration.keyring_file},
+     RF_OPTION_TEXT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.gossip.keyring_file},
     {"gossip-encryption", "STEP",
      "Step of turning on encryption in a running cluster: accept, send or require. See "
      "registry(1). Default: require.",
      RF_OPTION_CHOICE, .choices = encryption_choices, .scope = CLI_SCOPE_REGISTER,
-     .text = &rf_cli_values.registration.gossip_encryption},
+     .text = &rf_cli_values.gossip.encryption},
     {"label", "NAME", "Cluster label, if the registries have one.", RF_OPTION_TEXT,
-     .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.registration.label},
+     .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.gossip.label},
     {"profile", "PROFILE", "Gossip timing preset: lan, wan or local. Use the same on all members.",
      RF_OPTION_CHOICE, .choices = profile_choices, .scope = CLI_SCOPE_REGISTER,
-     .default_value = "lan", .text = &rf_cli_values.registration.profile},
+     .default_value = "lan", .text = &rf_cli_values.gossip.profile},
     {"drain", "DURATION",
      "Time between leaving the ring and stopping, for requests in progress. Default: 2s for run, 0 "
      "for register.",

@@ -139,7 +139,7 @@ static void print_groups(const struct input *input, const char *head, const char
     struct regfast_group_list *list;
     if (client != NULL && regfast_groups(client, &list, NULL, 0) == 0) {
         for (size_t i = 0; i < list->count; i++) {
-            print_word(head, prefix, list->groups[i].name);
+            print_word(head, prefix, list->groups[i]->name);
         }
         regfast_group_list_free(list);
     }
@@ -152,7 +152,7 @@ static void print_members(const struct input *input, const char *head, const cha
     struct regfast_member_list *list;
     if (client != NULL && regfast_members(client, input->group, &list, NULL, 0) == 0) {
         for (size_t i = 0; i < list->count; i++) {
-            print_word(head, prefix, list->members[i].id);
+            print_word(head, prefix, list->members[i]->id);
         }
         regfast_member_list_free(list);
     }

@@ -7,7 +7,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/calls/register.h"
 #include "client/connection/credentials.h"
 #include "core/value/entries.h"
 #include "core/value/member.h"
@@ -83,14 +82,13 @@ static int check_credentials(void)
     return code < 0 ? rf_cli_fail(-EINVAL, "%s", err.text) : CLI_OK;
 }
 
+/* A token without a gossip key selects a lease too. */
 static int read_lease(void)
 {
     struct cli_options *values = &rf_cli_values;
-    values->registration.lease = values->lease;
-    values->registration.ca_file = values->connection.ca_file;
-    values->registration.server_name = values->connection.server_name;
-    values->registration.token_file = values->connection.token_file;
-    values->lease = rf_registration_is_lease(&values->registration);
+    const struct rf_credentials_options credentials = RF_CREDENTIALS_OPTIONS(&values->connection);
+    values->lease |= rf_credentials_have_token(&credentials) && values->gossip.encrypt == NULL &&
+                     values->gossip.keyring_file == NULL;
     if (!values->lease && (values->ttl_ms > 0 || values->close_grace_ms > 0)) {
         return rf_cli_fail(-EINVAL, "-ttl and -close-grace need -lease");
     }
@@ -100,9 +98,15 @@ static int read_lease(void)
                            is_ttl ? "ttl" : "close-grace",
                            is_ttl ? values->ttl_ms : values->close_grace_ms);
     }
-    values->registration.lease = values->lease;
-    values->registration.ttl_s = values->ttl_ms / 1000;
-    values->registration.close_grace_s = values->close_grace_ms / 1000;
+    static struct regfast_lease_options lease;
+    lease = (struct regfast_lease_options){.size = sizeof(lease),
+                                           .ttl_s = values->ttl_ms / 1000,
+                                           .close_grace_s = values->close_grace_ms / 1000,
+                                           .ca_file = credentials.ca_file,
+                                           .server_name = credentials.server_name,
+                                           .token_file = credentials.token_file};
+    values->registration.lease = values->lease ? &lease : NULL;
+    values->registration.gossip = values->lease ? NULL : &values->gossip;
     return values->lease ? check_credentials() : CLI_OK;
 }
 
@@ -187,22 +191,22 @@ static int read_meta(void)
 }
 
 /* An empty key usually comes from a missing secret, and must not turn encryption off. */
-static int take_key(struct regfast_register_options *registration)
+static int take_key(struct regfast_gossip_options *gossip)
 {
     const char *key = getenv("REGFAST_ENCRYPT"); /* set by exec, so it stays valid after unsetenv */
-    if (key != NULL && registration->encrypt == NULL && registration->keyring_file == NULL) {
+    if (key != NULL && gossip->encrypt == NULL && gossip->keyring_file == NULL) {
         if (key[0] == '\0') {
             return rf_cli_fail(
                 -EINVAL, "REGFAST_ENCRYPT is set but empty; set it to the gossip key, or unset it");
         }
-        registration->encrypt = key;
+        gossip->encrypt = key;
     }
     return CLI_OK;
 }
 
 static void warn_unless_current(int status)
 {
-    const enum regfast_cluster_state state = regfast_server_state(rf_cli_values.client);
+    const enum regfast_cluster_state state = regfast_last_cluster_state(rf_cli_values.client);
     if ((status != CLI_OK && status != CLI_NOT_FOUND) ||
         (state != REGFAST_CLUSTER_ALONE && state != REGFAST_CLUSTER_STALE)) {
         return;
@@ -225,7 +229,7 @@ static int run_command(const struct cli_command *command, int arguments_count, c
         return CLI_USAGE;
     }
     if ((command->scope & CLI_SCOPE_REGISTER) != 0 &&
-        (take_key(&rf_cli_values.registration) != CLI_OK || read_lease() != CLI_OK ||
+        (take_key(&rf_cli_values.gossip) != CLI_OK || read_lease() != CLI_OK ||
          read_own_weight() != CLI_OK || read_meta() != CLI_OK || set_seeds() != CLI_OK)) {
         return CLI_USAGE;
     }

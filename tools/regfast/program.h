@@ -54,6 +54,7 @@ struct cli_options {
     bool version;
     /* register and run. NULL: not given. */
     struct regfast_register_options registration;
+    struct regfast_gossip_options gossip;
     struct rf_option_list meta; /* KEY=VALUE */
     bool lease;
     uint32_t ttl_ms, close_grace_ms;

@@ -116,7 +116,7 @@ static void route(struct regfast_reader *reader, const char *key, const char *re
 static struct regfast_reader *new_reader(struct regfast_watch *watch)
 {
     struct regfast_reader *reader;
-    if (regfast_reader_new(watch, &reader) < 0) {
+    if (regfast_reader_new(watch, &reader, NULL, 0) < 0) {
         errx(1, "out of memory");
     }
     return reader;
@@ -397,7 +397,7 @@ static void follow(struct regfast_watch *watch, const sigset_t *signals)
 {
     struct regfast_tracker *tracker;
     const int signal_fd = signalfd(-1, signals, 0);
-    if (signal_fd < 0 || regfast_tracker_new(watch, worker.id, &tracker) < 0) {
+    if (signal_fd < 0 || regfast_tracker_new(watch, worker.id, &tracker, NULL, 0) < 0) {
         errx(1, "out of memory or file descriptors");
     }
     struct pollfd fds[] = {{signal_fd, POLLIN, 0}, {regfast_tracker_fd(tracker), POLLIN, 0}};
@@ -433,13 +433,13 @@ static void run_worker(struct regfast_watch *watch, const char *registries)
 
     char error[REGFAST_ERROR_SIZE];
     struct regfast_registration *registration;
+    const struct regfast_lease_options lease = {.size = sizeof(lease), .ttl_s = TTL_S};
     const struct regfast_register_options options = {.size = sizeof(options),
                                                      .group = GROUP,
                                                      .id = worker.id,
                                                      .addr = worker.addr,
                                                      .registries = registries,
-                                                     .lease = 1,
-                                                     .ttl_s = TTL_S};
+                                                     .lease = &lease};
     if (regfast_register(&options, &registration, error, sizeof(error)) < 0 ||
         regfast_registration_wait(registration, RETRY_S * 1000, error, sizeof(error)) < 0) {
         errx(1, "%s", error);
@@ -447,7 +447,7 @@ static void run_worker(struct regfast_watch *watch, const char *registries)
     follow(watch, &signals);
 
     /* There is nothing to hand over: the store has every confirmed update. */
-    regfast_leave(registration, TTL_S * 1000);
+    regfast_leave(registration, TTL_S * 1000, NULL, 0);
     regfast_registration_free(registration);
     shutdown(worker.listener, SHUT_RDWR);
     for (size_t i = 0; i < THREADS; i++) {

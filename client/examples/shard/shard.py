@@ -182,16 +182,15 @@ class Worker:
         for _ in range(THREADS):
             threading.Thread(target=self.serve, daemon=True).start()
         # It leaves at the end of the block. There is nothing to hand over: the store has every confirmed update.
-        with regfast.Registration(
-            group=GROUP, id=self.id, addr=self.addr, registries=registries, lease=True, ttl=TTL_S
-        ) as registration, self.watch.track(self.id) as tracker:
-            registration.wait(RETRY_S)
+        with regfast.register(
+            GROUP, id=self.id, addr=self.addr, registries=registries, lease=True, ttl=TTL_S, drain=0, timeout=RETRY_S
+        ), self.watch.track(self.id) as tracker:
             for moves in tracker:
                 self.drop_lost(moves)
 
 
 def main(registries, *worker):
-    with regfast.Client(registries, background=True) as client, client.watch(GROUP) as watch:
+    with regfast.Client(registries) as client, client.watch(GROUP, timeout=0) as watch:
         if worker:
             Worker(watch, *worker).run(registries)
         else:

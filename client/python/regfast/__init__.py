@@ -12,44 +12,43 @@ key. Each key is owned by one member of the group.
 
 For frequent lookups, keep a local copy of the group, which needs no network round trip:
 
-    with regfast.Client("10.0.0.1:9800", background=True) as client, client.watch("web") as watch:
-        watch.wait()
+    with regfast.Client("10.0.0.1:9800") as client, client.watch("web") as watch:
         print(watch.match("alice").addr)
 
-Use regfast.register to make a server a member of a group, and regfast.watch to follow a group's
-changes with asyncio.
+Use regfast.register to make a server a member of a group, and regfast.AsyncClient with asyncio.
 
 A key is bytes or str; a str is encoded as UTF-8. Failed calls raise regfast.Error. The wheel
 includes libregfast.so.0; other installations use the system's copy. To use a different one, set the
 environment variable REGFAST_LIBRARY to its path.
 """
 
-from ._changes import Change, Changes, watch
-from ._client import Client
+from ._async_client import AsyncClient
+from ._changes import Change
+from ._client import Client, watch
 from ._handover import Transfer
-from ._library import DeniedError, Error, NotFoundError, RefusedError, TLSError
+from ._library import DeniedError, Error, ForkedError, NotFoundError, RefusedError, TLSError
 from ._library import UnauthenticatedError, UnavailableError, version
-from ._membership import Membership, register
-from ._register import Registration, RegistrationState
+from ._register import Registration, RegistrationState, register
 from ._tracker import Move, Moves, Tracker
-from ._values import ClusterState, Group, GroupList, Health, Member, MemberList, MemberState
-from ._values import Owner, Ownership, Reason, Source
-from ._watch import Watch, WatchState, WatchStatus
+from ._values import ClusterState, Failure, Group, GroupList, Health, Member, MemberList, MemberState
+from ._values import Owner, Ownership, Reason, Source, WatchState
+from ._watch import Watch, WatchStatus
 
 __all__ = [
+    "AsyncClient",
     "Change",
-    "Changes",
     "Client",
     "ClusterState",
     "DeniedError",
     "Error",
+    "Failure",
+    "ForkedError",
     "Group",
     "GroupList",
     "Health",
     "Member",
     "MemberList",
     "MemberState",
-    "Membership",
     "Move",
     "Moves",
     "NotFoundError",

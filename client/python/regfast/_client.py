@@ -2,20 +2,26 @@
 """The client: regfast_open(3), regfast_match(3), regfast_members(3), regfast_groups(3)."""
 
 import ctypes
+import os
+import threading
 from collections.abc import Callable, Sequence
 from types import TracebackType
 from typing import Self
 
 from . import _library
-from ._guard import Guard, T
-from ._library import FilePath, bytes_of, call, credentials_of, key_of, lib, text_of
+from ._guard import Guard, T, renew_in_children
+from ._library import FilePath, Registries, bytes_of, call, key_of, lib, registries_of
+from ._library import secret_of, strings_of, text_of
 from ._values import ClusterState, Group, GroupList, MemberList, Owner
-from ._values import c_keys_of, member_list_of, owner_of, owners_of_count
+from ._values import c_keys_of, entries_of, member_list_of, owner_of, owners_of_count
 from ._watch import Watch
+
+CALL_TIMEOUT_S = 3.0  # the default of the library
 
 
 class Client:
-    """A client for the registries "HOST:PORT,HOST:PORT,...".
+    """A client for the registries "HOST:PORT,HOST:PORT,...", or a list of such addresses. The default
+    is the variable REGFAST_REGISTRIES, or else 127.0.0.1:9800.
 
     It connects on the first call. If the connection breaks, the call is retried once on another
     registry. Close the client, or use it in a `with` statement.
@@ -26,7 +32,7 @@ class Client:
     call_timeout     timeout of a call, including retries
     in_order         try the registries in the given order instead of a random one
     discover         learn the other registries from the given ones, and use them too
-    background       update watches continuously instead of only during calls
+    background       False: start no thread, and update watches only during calls
     heartbeat        heartbeat interval while a group is watched
 
     For a registry with TLS and tokens; None selects the environment variable:
@@ -39,20 +45,20 @@ class Client:
     Both files are read again for each connection. If no registry accepts the client, a call raises
     a RefusedError.
 
-    The client is thread-safe; without `background`, calls are serialized. After os.fork the
-    child gets its own connection. The child can only close a client that has `background`, or
-    that another thread was using during the fork.
+    The client is thread-safe; without `background`, calls are serialized. In a forked child it
+    reads both files again, and gets its own connection and thread on first use. Only a client
+    without `background` that another thread was using during the fork is closed in the child.
     """
 
     def __init__(
         self,
-        registries: str,
+        registries: Registries = None,
         *,
         connect_timeout: float | None = None,
         call_timeout: float | None = None,
         in_order: bool = False,
         discover: bool = True,
-        background: bool = False,
+        background: bool = True,
         heartbeat: float | None = None,
         ca_file: FilePath | None = None,
         server_name: str | None = None,
@@ -63,7 +69,11 @@ class Client:
         self._guard = Guard("the client", is_exclusive=not background)
         self._is_background = background
         self._watches: set[Watch] = set()
-        options = _library.Options(
+        self._call_timeout = call_timeout or CALL_TIMEOUT_S
+        self._process = os.getpid()  # to which the handle belongs
+        self._lock = threading.RLock()  # for replacing the handle
+        self._registries = bytes_of(registries_of(registries), "registries")
+        self._options = _library.Options(
             size=ctypes.sizeof(_library.Options),
             connect_timeout_ms=milliseconds(connect_timeout, "connect_timeout"),
             call_timeout_ms=milliseconds(call_timeout, "call_timeout"),
@@ -71,9 +81,28 @@ class Client:
             no_discovery=not discover,
             background=background,
             heartbeat_ms=milliseconds(heartbeat, "heartbeat"),
-            **credentials_of(ca_file, server_name, token_file, token),
+            token=secret_of(token, "token"),
+            **strings_of(ca_file=ca_file, server_name=server_name, token_file=token_file),
         )
-        call("regfast_open", bytes_of(registries, "registries"), options, ctypes.byref(self._handle))
+        call("regfast_open", self._registries, self._options, ctypes.byref(self._handle))
+        pin_credentials(self._options)
+        renew_in_children(self)
+
+    def _renew(self) -> None:
+        self._lock = threading.RLock()
+
+    def _reopen(self) -> None:
+        """Replaces the parent's handle. Its watches stay valid, and fail until they are replaced too."""
+        with self._lock:
+            if self._process != os.getpid():
+                handle, self._handle.value = self._handle.value, None
+                lib.regfast_close(handle)
+                call("regfast_open", self._registries, self._options, ctypes.byref(self._handle))
+                self._process = os.getpid()
+
+    def _follow_fork(self) -> None:
+        if self._is_background and self._process != os.getpid():  # otherwise the library reconnects
+            self._guard.run(self._reopen)
 
     def __enter__(self) -> Self:
         return self
@@ -97,26 +126,28 @@ class Client:
 
     def _end(self) -> None:
         for watch in self._watches:
-            watch._free_reader()
+            watch._detach()
         self._watches.clear()
         handle, self._handle.value = self._handle.value, None  # no call, and so no exception, in between
         lib.regfast_close(handle)
 
     def _run(self, function: Callable[..., T], *arguments: object) -> T:
+        self._follow_fork()
         return self._guard.run(function, self._handle, *arguments)
 
     def _call(self, function: str, *arguments: object) -> int:
+        self._follow_fork()
         return self._guard.run(call, function, self._handle, *arguments)
 
     @property
-    def server(self) -> str:
+    def last_registry(self) -> str:
         """The registry that sent the last reply, or "" before the first reply."""
-        return text_of(self._run(lib.regfast_server))
+        return text_of(self._run(lib.regfast_last_registry))
 
     @property
-    def server_state(self) -> ClusterState:
+    def last_cluster_state(self) -> ClusterState:
         """The state of the answer to the last completed call, from any thread."""
-        return ClusterState(self._run(lib.regfast_server_state))
+        return ClusterState._of(self._run(lib.regfast_last_cluster_state))
 
     def match(self, group: str, key: bytes | str) -> Owner:
         """Finds the owner of a key.
@@ -167,10 +198,10 @@ class Client:
                     g.digest,
                     text_of(g.placement),
                     bool(g.panic),
-                    ClusterState(g.cluster_state),
+                    ClusterState._of(g.cluster_state),
                     g.fencing_token or None,
                 )
-                for g in read.groups[: read.count]
+                for g in entries_of(read.groups, read.count)
             )
             return GroupList(read.version, read.digest, groups)
         finally:
@@ -184,21 +215,93 @@ class Client:
             read = c_list.contents
             return {
                 text_of(e.name): text_of(e.text) if e.type == _library.INFO_TEXT else int(e.number)
-                for e in read.entries[: read.count]
+                for e in entries_of(read.entries, read.count)
             }
         finally:
             lib.regfast_info_list_free(c_list)
 
-    def watch(self, group: str) -> Watch:
-        """Starts keeping a local copy of the group, which need not exist yet. Use Watch.wait to
-        wait for the first copy."""
-        return Watch(self, group)
+    def watch(self, group: str, *, timeout: float | None = 30) -> Watch:
+        """Starts keeping a local copy of the group, which need not exist yet, and returns at once.
+
+        A `with` block or an iteration waits for the first copy, and raises UnavailableError after
+        `timeout` seconds; None waits indefinitely, and with 0 a block starts at once. Both raise a
+        RefusedError if no registry accepts the watch. After that the watch survives any outage, and
+        reports a revocation in Change.refusal.
+        """
+        return Watch(self, group, timeout)
 
     def ping(self) -> float:
         """Checks that a registry responds. Returns the round-trip time in seconds."""
         time_ns = ctypes.c_uint64()
         self._call("regfast_ping", ctypes.byref(time_ns))
         return float(time_ns.value) / 1e9
+
+
+class PrivateClient(Client):
+    """The client of an OwningWatch."""
+
+    def __del__(self) -> None:
+        """The watch closes the client, after it has freed its reader."""
+
+
+class OwningWatch(Watch):
+    """A watch that closes its client, also when its last reference is dropped."""
+
+    def _attach(self) -> None:
+        """A reference from the client would keep the watch open."""
+
+    def _end(self) -> None:
+        super()._end()
+        self._client.close()
+
+    def __del__(self) -> None:
+        self.close()
+
+
+def watch(
+    group: str,
+    *,
+    registries: Registries = None,
+    timeout: float | None = 30,
+    connect_timeout: float | None = None,
+    call_timeout: float | None = None,
+    in_order: bool = False,
+    discover: bool = True,
+    heartbeat: float | None = None,
+    ca_file: FilePath | None = None,
+    server_name: str | None = None,
+    token_file: FilePath | None = None,
+    token: str | None = None,
+) -> Watch:
+    """Short for Client(registries, ...).watch(group, timeout=timeout). The client ends with the
+    watch: when that is closed, or its last reference is dropped."""
+    client = PrivateClient(
+        registries,
+        connect_timeout=connect_timeout,
+        call_timeout=call_timeout,
+        in_order=in_order,
+        discover=discover,
+        heartbeat=heartbeat,
+        ca_file=ca_file,
+        server_name=server_name,
+        token_file=token_file,
+        token=token,
+    )
+    return OwningWatch(client, group, timeout)
+
+
+def pin_credentials(options: _library.Options) -> None:
+    """Keeps the options valid for a forked child that has another directory or environment."""
+
+    def absolute(path: bytes | None) -> bytes | None:
+        return os.path.join(os.getcwdb(), path) if path and not os.path.isabs(path) else path
+
+    ca_file = options.ca_file or os.environb.get(b"REGFAST_CA")
+    if ca_file is not None:
+        options.ca_file = ca_file if ca_file == b"system" else absolute(ca_file)
+        options.server_name = options.server_name or os.environb.get(b"REGFAST_SERVER_NAME")
+    if options.token is None:
+        options.token_file = absolute(options.token_file or os.environb.get(b"REGFAST_TOKEN_FILE"))
 
 
 def milliseconds(seconds: float | None, what: str) -> int:

@@ -12,6 +12,10 @@ T = TypeVar("T")
 CLOSE_POLL_S = 0.001
 
 
+class ClosedError(ValueError):
+    """The handle is closed."""
+
+
 class HasLocks(Protocol):
     def _renew(self) -> None:
         """Resets locks in a forked child, where the parent's other threads do not exist."""
@@ -72,7 +76,7 @@ class Guard:
         try:
             self._inside[user] = thread
             if self._is_closed:
-                raise ValueError(f"{self._what} is closed")
+                raise ClosedError(f"{self._what} is closed")
             return function(*arguments)
         finally:
             if user in self._inside:

@@ -1,16 +1,23 @@
 # SPDX-License-Identifier: MIT
-"""The callback of a handover: regfast_hand_over(3)."""
+"""The callback of a handover: regfast_handover(3)."""
 
+import asyncio
+import concurrent.futures
 import ctypes
 import errno
+import inspect
 import logging
 import threading
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from typing import Any
 
 from . import _library
 from ._client import Client
 from ._library import Error, error_of, key_of, local, text_of
+from ._threads import running_loop
+
+CANCEL_POLL_S = 0.05
+NEEDS_LOOP = "handover is asynchronous: call regfast.register in the event loop that is to run it"
 
 
 class Transfer:
@@ -18,7 +25,7 @@ class Transfer:
 
     `id` and `addr` are the receiver's. The callback should return within `timeout` seconds. The
     test raises Error with the name "ECANCELED" when the time is up or either member has ended; let
-    that leave the callback.
+    that leave the callback. The task of an `async def` callback is canceled then too.
     """
 
     def __init__(self, handle: "ctypes._Pointer[_library.CTransfer]") -> None:
@@ -50,13 +57,15 @@ class Sender:
         self.watch = client.watch(group)
         self.thread: int | None = None  # while it is in the callback
         self._send = send
+        self._loop = running_loop()
         self.callback: Any = _library.HandoverSend(self._call)
 
     def _call(self, _context: int | None, handle: "ctypes._Pointer[_library.CTransfer]") -> int:
         self.thread = threading.get_ident()
         transfer = Transfer(handle)
         try:
-            self._send(transfer)
+            if inspect.isawaitable(result := self._send(transfer)):
+                self._await(result, transfer)
             return 0
         except BaseException as error:  # none can pass through the library
             if not (isinstance(error, Error) and error.code == -errno.ECANCELED):
@@ -66,6 +75,27 @@ class Sender:
             with transfer._lock:
                 transfer._handle = None
             self.thread = None
+
+    def _await(self, result: Awaitable[object], transfer: Transfer) -> None:
+        async def send() -> None:
+            await result
+
+        if self._loop is None:
+            raise TypeError(NEEDS_LOOP)
+        future = asyncio.run_coroutine_threadsafe(send(), self._loop)
+        try:
+            while concurrent.futures.wait([future], CANCEL_POLL_S).not_done:
+                _ = b"" in transfer  # raises once the transfer is canceled
+            future.result()
+        finally:
+            future.cancel()
+
+    def check_may_block(self) -> None:
+        """Call before waiting for transfers."""
+        if inspect.iscoroutinefunction(self._send) and running_loop() is self._loop:
+            raise RuntimeError(
+                "this would block the event loop that runs `handover`: use `async with` or asyncio.to_thread"
+            )
 
     def close(self) -> None:
         """Call after the registration is freed."""

@@ -5,6 +5,7 @@ constant with the header."""
 import ctypes
 import errno
 import os
+from collections.abc import Sequence
 from ctypes import POINTER, Structure, c_char, c_char_p, c_int, c_size_t, c_uint32, c_uint64
 from ctypes import c_void_p
 from typing import Any
@@ -22,10 +23,15 @@ EUNAVAILABLE = -5006
 EUNSUPPORTED = -5007
 EDENIED = -5009
 ETLS = -5010
+ENOTREADY = -5100
+EQUEUEFULL = -5101
+ERETRY = -5102
+EFORKED = -5103
 INFO_TEXT = 0
 INFO_U64 = 1
 
 FilePath = str | os.PathLike[str]
+Registries = str | Sequence[str] | None
 
 
 class Options(Structure):
@@ -54,11 +60,12 @@ class COwner(Structure):
         ("fencing_token", c_uint64),
         ("id", c_char * NAME_SIZE),
         ("addr", c_char * NAME_SIZE),
+        ("reserved", c_uint64 * 8),
     ]
 
 
 class COwnership(Structure):
-    _fields_ = [("is_mine", c_int), ("is_current", c_int), ("owner", COwner)]
+    _fields_ = [("is_mine", c_int), ("is_current", c_int), ("owner", COwner), ("reserved", c_uint64 * 4)]
 
 
 class CMove(Structure):
@@ -71,9 +78,9 @@ class CMoves(Structure):
         ("was_stale", c_int),
         ("fencing_token", c_uint64),
         ("lost_count", c_size_t),
-        ("lost", POINTER(CMove)),
+        ("lost", POINTER(POINTER(CMove))),
         ("gained_count", c_size_t),
-        ("gained", POINTER(CMove)),
+        ("gained", POINTER(POINTER(CMove))),
     ]
 
 
@@ -99,6 +106,7 @@ class CMember(Structure):
         ("instance", c_uint64),
         ("ttl_s", c_uint32),
         ("next_weight", ctypes.c_int32),
+        ("failure", c_int),
     ]
 
 
@@ -107,7 +115,7 @@ class CMemberList(Structure):
         ("version", c_uint64),
         ("digest", c_uint64),
         ("count", c_size_t),
-        ("members", POINTER(CMember)),
+        ("members", POINTER(POINTER(CMember))),
         ("placement", c_char_p),
         ("panic", c_int),
         ("fencing_token", c_uint64),
@@ -133,7 +141,7 @@ class CGroupList(Structure):
         ("version", c_uint64),
         ("digest", c_uint64),
         ("count", c_size_t),
-        ("groups", POINTER(CGroup)),
+        ("groups", POINTER(POINTER(CGroup))),
     ]
 
 
@@ -142,7 +150,7 @@ class CInfo(Structure):
 
 
 class CInfoList(Structure):
-    _fields_ = [("count", c_size_t), ("entries", POINTER(CInfo))]
+    _fields_ = [("count", c_size_t), ("entries", POINTER(POINTER(CInfo)))]
 
 
 class CWatchStatus(Structure):
@@ -157,7 +165,7 @@ class CWatchStatus(Structure):
         ("refused", c_uint64),
         ("members_count", c_uint64),
         ("in_ring_count", c_uint64),
-        ("server", c_char * (NAME_SIZE + 16)),
+        ("registry", c_char * (NAME_SIZE + 16)),
         ("error", c_int),
         ("fencing_token", c_uint64),
     ]
@@ -171,6 +179,31 @@ HandoverSend = ctypes.CFUNCTYPE(c_int, c_void_p, POINTER(CTransfer))
 OnState = ctypes.CFUNCTYPE(None, c_void_p, c_int)
 
 
+class GossipOptions(Structure):
+    _fields_ = [
+        ("size", c_size_t),
+        ("bind", c_char_p),
+        ("bind_advertise", c_char_p),
+        ("encrypt", c_char_p),
+        ("keyring_file", c_char_p),
+        ("encryption", c_char_p),
+        ("label", c_char_p),
+        ("profile", c_char_p),
+    ]
+
+
+class LeaseOptions(Structure):
+    _fields_ = [
+        ("size", c_size_t),
+        ("ttl_s", c_uint32),
+        ("close_grace_s", c_uint32),
+        ("ca_file", c_char_p),
+        ("server_name", c_char_p),
+        ("token_file", c_char_p),
+        ("token", c_char_p),
+    ]
+
+
 class RegisterOptions(Structure):
     _fields_ = [
         ("size", c_size_t),
@@ -178,32 +211,20 @@ class RegisterOptions(Structure):
         ("group", c_char_p),
         ("addr", c_char_p),
         ("registries", c_char_p),
-        ("bind", c_char_p),
-        ("bind_advertise", c_char_p),
         ("weight", c_uint32),
         ("placement", c_char_p),
         ("hash_key", c_char_p),
-        ("encrypt", c_char_p),
-        ("keyring_file", c_char_p),
-        ("label", c_char_p),
-        ("profile", c_char_p),
         ("on_state", OnState),
         ("on_state_context", c_void_p),
         ("starts_unhealthy", c_int),
         ("meta", POINTER(CMeta)),
         ("meta_count", c_size_t),
-        ("lease", c_int),
-        ("ttl_s", c_uint32),
-        ("close_grace_s", c_uint32),
-        ("ca_file", c_char_p),
-        ("server_name", c_char_p),
-        ("token_file", c_char_p),
-        ("token", c_char_p),
-        ("gossip_encryption", c_char_p),
         ("handover_send", HandoverSend),
         ("handover_context", c_void_p),
         ("handover_watch", c_void_p),
         ("handover_timeout_ms", c_uint32),
+        ("gossip", POINTER(GossipOptions)),
+        ("lease", POINTER(LeaseOptions)),
     ]
 
 
@@ -224,6 +245,8 @@ STRUCTS: dict[str, type[Structure]] = {
     "regfast_info_list": CInfoList,
     "regfast_watch_status": CWatchStatus,
     "regfast_transfer": CTransfer,
+    "regfast_gossip_options": GossipOptions,
+    "regfast_lease_options": LeaseOptions,
     "regfast_register_options": RegisterOptions,
 }
 
@@ -235,8 +258,8 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "regfast_version": (c_char_p, []),
     "regfast_open": (c_int, [c_char_p, POINTER(Options), POINTER(c_void_p), *ERRBUF]),
     "regfast_close": (None, [c_void_p]),
-    "regfast_server": (c_char_p, [c_void_p]),
-    "regfast_server_state": (c_int, [c_void_p]),
+    "regfast_last_registry": (c_char_p, [c_void_p]),
+    "regfast_last_cluster_state": (c_int, [c_void_p]),
     "regfast_match": (c_int, [c_void_p, c_char_p, c_char_p, c_size_t, POINTER(COwner), *ERRBUF]),
     "regfast_match_many": (
         c_int,
@@ -258,14 +281,14 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "regfast_watch_wait": (c_int, [c_void_p, c_uint64, c_uint32, *ERRBUF]),
     "regfast_watch_status": (c_int, [c_void_p, POINTER(CWatchStatus)]),
     "regfast_watch_members": (c_int, [c_void_p, POINTER(POINTER(CMemberList)), *ERRBUF]),
-    "regfast_reader_new": (c_int, [c_void_p, POINTER(c_void_p)]),
+    "regfast_reader_new": (c_int, [c_void_p, POINTER(c_void_p), *ERRBUF]),
     "regfast_reader_free": (None, [c_void_p]),
     "regfast_local_match": (c_int, [c_void_p, c_char_p, c_size_t, POINTER(COwner)]),
     "regfast_local_match_many": (c_int, [c_void_p, POINTER(CKey), c_size_t, POINTER(COwner)]),
     "regfast_local_next_owner": (c_int, [c_void_p, c_char_p, c_size_t, POINTER(COwner)]),
     "regfast_local_owners": (c_int, [c_void_p, c_char_p, c_size_t, c_size_t, POINTER(COwner)]),
     "regfast_local_ownership": (c_int, [c_void_p, c_char_p, c_char_p, c_size_t, POINTER(COwnership)]),
-    "regfast_tracker_new": (c_int, [c_void_p, c_char_p, POINTER(c_void_p)]),
+    "regfast_tracker_new": (c_int, [c_void_p, c_char_p, POINTER(c_void_p), *ERRBUF]),
     "regfast_tracker_free": (None, [c_void_p]),
     "regfast_tracker_fd": (c_int, [c_void_p]),
     "regfast_tracker_next": (c_int, [c_void_p, POINTER(POINTER(CMoves))]),
@@ -279,13 +302,13 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "regfast_registration_wait": (c_int, [c_void_p, c_uint32, *ERRBUF]),
     "regfast_set_weight": (c_int, [c_void_p, c_uint32, *ERRBUF]),
     "regfast_set_next_weight": (c_int, [c_void_p, ctypes.c_int32, *ERRBUF]),
-    "regfast_hand_over": (c_int, [c_void_p, c_uint32, *ERRBUF]),
+    "regfast_handover": (c_int, [c_void_p, c_uint32, *ERRBUF]),
     "regfast_handover_received": (None, [c_void_p, c_char_p]),
     "regfast_transfer_includes": (c_int, [POINTER(CTransfer), c_char_p, c_size_t]),
     "regfast_set_healthy": (c_int, [c_void_p, c_int, *ERRBUF]),
     "regfast_set_unhealthy": (c_int, [c_void_p, c_char_p, *ERRBUF]),
-    "regfast_leave": (c_int, [c_void_p, c_uint32]),
-    "regfast_drain": (c_int, [c_void_p, c_uint32, c_uint32]),
+    "regfast_leave": (c_int, [c_void_p, c_uint32, *ERRBUF]),
+    "regfast_drain_and_leave": (c_int, [c_void_p, c_uint32, c_uint32, *ERRBUF]),
     "regfast_registration_free": (None, [c_void_p]),
 }
 
@@ -363,6 +386,10 @@ class TLSError(RefusedError):
     """The registry has no TLS or no valid certificate, or a token needs TLS."""
 
 
+class ForkedError(Error):
+    """A forked child has used a registration or a tracker of its parent."""
+
+
 REFUSALS = {EUNAUTHENTICATED: UnauthenticatedError, EDENIED: DeniedError, ETLS: TLSError}
 NAMES = {
     EMALFORMED: "REGFAST_EMALFORMED",
@@ -374,12 +401,18 @@ NAMES = {
     EUNAUTHENTICATED: "REGFAST_EUNAUTHENTICATED",
     EDENIED: "REGFAST_EDENIED",
     ETLS: "REGFAST_ETLS",
+    ENOTREADY: "REGFAST_ENOTREADY",
+    EQUEUEFULL: "REGFAST_EQUEUEFULL",
+    ERETRY: "REGFAST_ERETRY",
+    EFORKED: "REGFAST_EFORKED",
 }
 
 
 def error_of(code: int, text: str) -> Error:
     if code == ENOTFOUND:
         return NotFoundError(code, text)
+    if code == EFORKED:
+        return ForkedError(code, text)
     if code in (EUNAVAILABLE, -errno.ETIMEDOUT, -errno.EHOSTUNREACH):
         return UnavailableError(code, text)
     return REFUSALS.get(code, Error)(code, text)
@@ -400,6 +433,8 @@ def text_of(data: bytes | None) -> str:
 
 
 def bytes_of(text: str, what: str) -> bytes:
+    if not isinstance(text, str):
+        raise TypeError(f"{what} {text!r}: expected str, not {type(text).__name__}")
     if "\0" in text:
         raise ValueError(f"{what} {text!r}: has a NUL")
     return text.encode("utf-8", "surrogateescape")
@@ -412,13 +447,13 @@ def secret_of(secret: str | None, what: str) -> bytes | None:
     return None if secret is None else secret.encode()
 
 
-def credentials_of(
-    ca_file: FilePath | None, server_name: str | None, token_file: FilePath | None, token: str | None
-) -> dict[str, bytes | None]:
-    """The fields for TLS and the token, which both option structs have."""
-    texts = {"ca_file": ca_file, "server_name": server_name, "token_file": token_file}
-    fields = {name: bytes_of(os.fspath(text), name) for name, text in texts.items() if text is not None}
-    return {**fields, "token": secret_of(token, "token")}
+def strings_of(**texts: FilePath | None) -> dict[str, bytes]:
+    """The string fields of an option struct, without those that are None."""
+    return {
+        name: bytes_of(os.fspath(text) if isinstance(text, os.PathLike) else text, name)
+        for name, text in texts.items()
+        if text is not None
+    }
 
 
 def key_of(key: bytes | str) -> bytes:
@@ -426,7 +461,20 @@ def key_of(key: bytes | str) -> bytes:
         return key.encode("utf-8", "surrogateescape")
     if type(key) is bytes:
         return key
-    return bytes(memoryview(key))  # memoryview rejects an int, which bytes() would accept
+    try:
+        return bytes(memoryview(key))  # memoryview rejects an int, which bytes() would accept
+    except TypeError:
+        raise TypeError(f"a key is str or bytes, not {type(key).__name__}") from None
+
+
+def registries_of(registries: Registries) -> str:
+    """The addresses as "HOST:PORT,...". The default is that of the command line."""
+    if registries is None:
+        return os.environ.get("REGFAST_REGISTRIES", "") or "127.0.0.1:9800"
+    try:
+        return registries if isinstance(registries, str) else ",".join(registries)
+    except TypeError:
+        raise TypeError(f'registries {registries!r}: expected "HOST:PORT,..." or a list of "HOST:PORT"') from None
 
 
 def version() -> str:

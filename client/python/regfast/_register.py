@@ -3,36 +3,40 @@
 
 import atexit
 import ctypes
-import enum
 import errno
 import inspect
 import logging
+import math
 import os
 import threading
 import time
 import weakref
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from types import TracebackType
 from typing import Self
 
 from . import _library
 from ._client import Client, milliseconds
-from ._guard import Guard, T, renew_in_children
-from ._handover import Sender, Transfer
-from ._library import FilePath, bytes_of, call, credentials_of, error_of, lib, secret_of, text_of
+from ._guard import ClosedError, Guard, T
+from ._handover import NEEDS_LOOP, Sender, Transfer
+from ._library import FilePath, Registries, bytes_of, call, error_of, lib, registries_of
+from ._library import secret_of, strings_of, text_of
+from ._threads import in_thread, running_loop
+from ._values import Constant
 
 SLICE_S = 0.5  # maximum time in one blocking call, so that Python can handle signals
+LEAVE_TIMEOUT_S = 12.0
 
 
-class RegistrationState(enum.IntEnum):
+class RegistrationState(Constant):
     """The state of a registration."""
 
-    JOINING = 0  # it has not reached a registry or another member yet, or no registry accepts its lease
-    JOINED = 1  # this process is a member of its group
-    WAITING = 2  # another member has this id; the library waits until that member is gone
-    LEFT = 3  # it has left, or was rejected or deleted
-    LOST = 4  # no registry has renewed its lease for a whole TTL; the library keeps trying
+    JOINING = "joining"  # it has not reached a registry or another member yet, or no registry accepts its lease
+    JOINED = "joined"  # this process is a member of its group
+    WAITING = "waiting"  # another member has this id; the library waits until that member is gone
+    LEFT = "left"  # it has left, or was rejected or deleted
+    LOST = "lost"  # no registry has renewed its lease for a whole TTL; the library keeps trying
+    UNKNOWN = "unknown"  # a value of a newer library
 
 
 class StateReporter:
@@ -46,12 +50,12 @@ class StateReporter:
     def _call(self, _context: int | None, state: int) -> None:
         self.thread = threading.get_ident()
         try:
-            if state == RegistrationState.LOST:
+            if RegistrationState._of(state) is RegistrationState.LOST:
                 logging.getLogger("regfast").warning(
                     "'%s' has lost its lease: no registry has renewed it within its TTL", self._id
                 )
             if self._on_state is not None:
-                self._on_state(RegistrationState(state))
+                self._on_state(RegistrationState._of(state))
         except Exception:
             logging.getLogger("regfast").exception("on_state of '%s' has failed", self._id)
         finally:
@@ -59,130 +63,35 @@ class StateReporter:
 
 
 class Registration:
-    """Registers this process as a member of a group, until it leaves.
+    """This process as a member of a group, until it leaves. regfast.register creates it.
 
-    regfast.register wraps this in a block that waits for the join and drains at the end.
-
-    `addr` is the address at which clients reach this process. `registries` lists client or
-    gossip addresses of registries: "HOST:PORT,...". The default `weight` is usually 1000. The
-    other options are those of regfast_register(3).
-
-    With `lease` it registers by lease instead of gossip, at client addresses of registries with
-    tokens or -allow-leases. `ttl` (default 30) and `close_grace` are whole seconds. A token without
-    `encrypt` or `keyring_file` also selects a lease. `ca_file`, `server_name`, `token_file` and
-    `token` are as in Client.
-
-    `on_state` is called with each new RegistrationState, usually by a thread of the library. It must
-    not block or use this registration. A lost lease is also a warning of the logger "regfast".
-
-    `handover` turns on the steps of regfast_hand_over(3), each limited to `handover_timeout`
-    seconds (default 10); `registries` must then be client addresses. A thread of the library calls
-    it with a Transfer for each member that will get keys from this one. It sends their entries and
-    an end mark, on which the receiver calls `handover_received`. If it raises an exception, that is
-    logged, and it is called again. It must not use this registration.
-
-    The registries need not be running yet: the library retries until one responds, and `wait`
-    waits for that. At the end of a `with` block the process leaves the group.
-
-    It is thread-safe, but cannot be used in a forked child.
+    It is thread-safe. It stays with the process that has created it: in a forked child its methods
+    raise ForkedError, except that `leave` and the end of a block do nothing.
     """
 
     def __init__(
         self,
-        *,
-        id: str,
-        group: str,
-        addr: str,
-        registries: str,
-        weight: int | None = None,
-        placement: str | None = None,
-        hash_key: str | None = None,
-        meta: Mapping[str, str] | None = None,
-        bind: str | None = None,
-        bind_advertise: str | None = None,
-        encrypt: str | None = None,
-        keyring_file: str | None = None,
-        gossip_encryption: str | None = None,
-        label: str | None = None,
-        profile: str | None = None,
-        lease: bool = False,
-        ttl: int | None = None,
-        close_grace: int = 0,
-        ca_file: FilePath | None = None,
-        server_name: str | None = None,
-        token_file: FilePath | None = None,
-        token: str | None = None,
-        handover: Callable[[Transfer], object] | None = None,
-        handover_timeout: float | None = None,
-        on_state: Callable[[RegistrationState], object] | None = None,
+        options: _library.RegisterOptions,
+        reporter: StateReporter | None,
+        sender: Sender | None,
+        drain: float,
+        timeout: float,
     ) -> None:
         self._handle = ctypes.c_void_p()
+        self._process = os.getpid()
         self._guard = Guard("the registration", is_exclusive=True)
-        self._code = 0  # of leaving
-        self._sender: Sender | None = None
-        self._reporter = StateReporter(id, on_state)
-        # For handover_received, which must work while another thread hands over or drains.
-        self._receiver_guard = Guard("the registration", is_exclusive=False)
+        self._reporter, self._sender, self._drain, self._timeout = reporter, sender, drain, timeout
+        self._leave_error: _library.Error | None = None
+        # For `state` and `handover_received`, which must work while another thread hands over or drains.
+        self._shared_guard = Guard("the registration", is_exclusive=False)
         self._unfreed: int | None = None  # the handle, also while it leaves
-        if handover is None and handover_timeout is not None:
-            raise ValueError("handover_timeout needs handover")
-        if handover is not None and (not callable(handover) or inspect.iscoroutinefunction(handover)):
-            raise TypeError("handover: expected a plain function, which runs on a thread of the library")
-        if weight is not None and not 1 <= weight <= 65535:
-            raise ValueError(f"weight {weight}: allowed 1..65535")
-        if ttl is not None and not 1 <= ttl <= 3600:
-            raise ValueError(f"ttl {ttl} s: allowed 1..3600")
-        if not 0 <= close_grace <= 3600:
-            raise ValueError(f"close_grace {close_grace} s: allowed 0..3600")
-        has_token = token is not None or token_file is not None or "REGFAST_TOKEN_FILE" in os.environ
-        lease = lease or (has_token and encrypt is None and keyring_file is None)
-        if not lease and (ttl is not None or close_grace):
-            raise ValueError("ttl and close_grace need lease=True")
-        texts = {
-            "id": id,
-            "group": group,
-            "addr": addr,
-            "registries": registries,
-            "placement": placement,
-            "hash_key": hash_key,
-            "bind": bind,
-            "bind_advertise": bind_advertise,
-            "keyring_file": keyring_file,
-            "gossip_encryption": gossip_encryption,
-            "label": label,
-            "profile": profile,
-        }
-        pairs = [(bytes_of(k, "meta key"), bytes_of(v, "meta")) for k, v in (meta or {}).items()]
-        options = _library.RegisterOptions(
-            size=ctypes.sizeof(_library.RegisterOptions),
-            weight=weight or 0,
-            lease=bool(lease),
-            ttl_s=ttl or 0,
-            close_grace_s=close_grace,
-            meta=(_library.CMeta * len(pairs))(*pairs),
-            meta_count=len(pairs),
-            handover_timeout_ms=milliseconds(handover_timeout, "handover_timeout"),
-            encrypt=secret_of(encrypt, "encrypt"),
-            **credentials_of(ca_file, server_name, token_file, token),
-            **{name: bytes_of(text, name) for name, text in texts.items() if text is not None},
-        )
-        renew_in_children(self)
         try:
-            if handover is not None:
-                client = Client(
-                    registries,
-                    background=True,
-                    ca_file=ca_file,
-                    server_name=server_name,
-                    token_file=token_file,
-                    token=token,
-                )
-                self._sender = Sender(handover, client, group)
-                options.handover_send = self._sender.callback
-                options.handover_watch = self._sender.watch._handle
+            if sender is not None:
+                options.handover_send = sender.callback
+                options.handover_watch = sender.watch._handle
                 _with_callbacks.add(self)
-            if lease or on_state is not None:
-                options.on_state = self._reporter.callback
+            if reporter is not None:
+                options.on_state = reporter.callback
                 _with_callbacks.add(self)
             call("regfast_register", options, ctypes.byref(self._handle))
             self._unfreed = self._handle.value
@@ -190,20 +99,38 @@ class Registration:
             self._end(0, 0)  # a traceback would keep it registered
             raise
 
-    def _renew(self) -> None:
-        self._handle = ctypes.c_void_p()  # the library's thread is in the parent
-        self._unfreed = None
-
     def __enter__(self) -> Self:
+        try:
+            self._check_may_block()
+            self._await_join(threading.Event())
+        except BaseException:
+            self._close(0)
+            raise
         return self
 
-    def __exit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        traceback: TracebackType | None,
-    ) -> None:
-        self._close(0, 12)
+    def __exit__(self, *_: object) -> None:
+        self._close(self._drain)
+
+    async def __aenter__(self) -> Self:
+        try:
+            await in_thread(self._await_join)
+        except BaseException:
+            await in_thread(lambda _: self._close(0), must_finish=True)
+            raise
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await in_thread(lambda _: self._close(self._drain), must_finish=True)
+
+    def _await_join(self, canceled: threading.Event) -> None:
+        self._check_process()
+        deadline = time.monotonic() + self._timeout
+        while self._timeout > 0 and not canceled.is_set():
+            try:
+                return self.wait(min(SLICE_S, self._timeout))
+            except _library.Error as error:
+                if error.code not in (-errno.ETIMEDOUT, -errno.EEXIST) or time.monotonic() >= deadline:
+                    raise
 
     def __del__(self) -> None:
         if not getattr(self, "_unfreed", None):
@@ -217,9 +144,9 @@ class Registration:
         self._guard.close(lambda: self._end(0, 0))
 
     def _is_in_callback(self) -> bool:
-        return threading.get_ident() in (self._reporter.thread, self._sender and self._sender.thread)
+        return threading.get_ident() in (caller.thread for caller in (self._reporter, self._sender) if caller)
 
-    def _close(self, drain: float, timeout: float) -> None:
+    def _close(self, drain: float, timeout: float = LEAVE_TIMEOUT_S) -> None:
         self._check_thread()
         self._guard.close(lambda: self._end(drain, timeout))
 
@@ -227,14 +154,18 @@ class Registration:
         if self._is_in_callback():
             raise RuntimeError("a callback cannot use its registration")
 
-    def _run(self, function: Callable[..., T], *arguments: object) -> T:
-        def with_handle() -> T:
-            if not self._handle:
-                raise ValueError("the registration belongs to the parent process")
-            return function(self._handle, *arguments)
+    def _check_process(self) -> None:
+        if self._process != os.getpid():
+            raise error_of(_library.EFORKED, "the registration belongs to the parent process: use it there")
 
+    def _check_may_block(self) -> None:
+        if self._sender is not None:
+            self._sender.check_may_block()
+
+    def _run(self, function: Callable[..., T], *arguments: object) -> T:
+        self._check_process()
         self._check_thread()
-        return self._guard.run(with_handle)
+        return self._guard.run(function, self._handle, *arguments)
 
     def _call(self, function: str, *arguments: object) -> int:
         return self._run(lambda handle: call(function, handle, *arguments))
@@ -247,7 +178,11 @@ class Registration:
     @property
     def state(self) -> RegistrationState:
         """The current state, which can change at any time."""
-        return RegistrationState(self._run(lib.regfast_registration_state))
+        self._check_process()
+        try:
+            return RegistrationState._of(self._shared_guard.run(lib.regfast_registration_state, self._unfreed))
+        except ClosedError:
+            return RegistrationState.LEFT
 
     def wait(self, timeout: float = 10.0) -> None:
         """Waits until this process has joined.
@@ -277,17 +212,19 @@ class Registration:
         """Only announces a weight, 0..65535. None withdraws the announcement, as set_weight does."""
         self._call("regfast_set_next_weight", -1 if weight is None else checked(weight))
 
-    def hand_over(self, weight: int) -> int:
+    def handover(self, weight: int) -> int:
         """Announces a weight, waits for the transfers in both directions, and then sets it. Returns
         the number of transfers that were incomplete after `handover_timeout`, normally 0."""
-        return self._call("regfast_hand_over", checked(weight))
+        self._check_may_block()
+        return self._call("regfast_handover", checked(weight))
 
     def handover_received(self, id: str) -> None:
         """Reports that a whole transfer from the member `id` has arrived. It is ignored unless this
         member waits for transfers."""
         name = bytes_of(id, "id")
-        with suppress(ValueError):  # it has left
-            self._receiver_guard.run(self._report, name)
+        self._check_process()
+        with suppress(ClosedError):  # it has left
+            self._shared_guard.run(self._report, name)
 
     def _report(self, id: bytes) -> None:
         if self._unfreed is not None:
@@ -301,15 +238,17 @@ class Registration:
         else:
             self._call("regfast_set_unhealthy", bytes_of(output, "output"))
 
-    def leave(self, drain: float = 0.0, timeout: float = 12.0) -> None:
-        """Leaves the group, after the handover and draining for `drain` seconds; 1.5 is a good value.
+    def leave(self, drain: float | None = None, timeout: float = LEAVE_TIMEOUT_S) -> None:
+        """Leaves the group, after the handover and draining for `drain` seconds. None selects the
+        `drain` of regfast.register.
 
         Raises UnavailableError if some members may not have been notified within `timeout`
         seconds. The registration has ended in any case.
         """
-        self._close(drain, timeout)
-        if self._code < 0:
-            raise error_of(self._code, "not all members know that this process has left")
+        self._check_may_block()
+        self._close(self._drain if drain is None else drain, timeout)
+        if self._leave_error is not None:
+            raise self._leave_error
 
     def _end(self, drain: float, timeout: float) -> None:
         drain_ms, timeout_ms = int(drain * 1000), int(timeout * 1000)
@@ -317,17 +256,145 @@ class Registration:
             if self._handle:
                 self._unfreed, self._handle.value = self._handle.value, None  # no call, and so no exception
                 if drain_ms > 0 or (self._sender is not None and timeout_ms > 0):
-                    self._code = lib.regfast_drain(self._unfreed, drain_ms, timeout_ms)
+                    call("regfast_drain_and_leave", self._unfreed, drain_ms, timeout_ms)
                 else:
-                    self._code = lib.regfast_leave(self._unfreed, timeout_ms)
+                    call("regfast_leave", self._unfreed, timeout_ms)
+        except _library.ForkedError:
+            pass  # a child that exits passes through its parent's blocks
+        except _library.Error as error:
+            self._leave_error = error
         finally:
-            self._receiver_guard.close(self._free)
+            self._shared_guard.close(self._free)
 
     def _free(self) -> None:
         handle, self._unfreed = self._unfreed, None
         lib.regfast_registration_free(handle)
         if self._sender is not None:
             self._sender.close()
+
+
+def register(
+    group: str,
+    *,
+    id: str,
+    addr: str,
+    registries: Registries = None,
+    weight: int | None = None,
+    placement: str | None = None,
+    hash_key: str | None = None,
+    meta: Mapping[str, str] | None = None,
+    starts_unhealthy: bool = False,
+    drain: float = 1.5,
+    timeout: float | None = 30,
+    bind: str | None = None,
+    bind_advertise: str | None = None,
+    encrypt: str | None = None,
+    keyring_file: FilePath | None = None,
+    gossip_encryption: str | None = None,
+    label: str | None = None,
+    profile: str | None = None,
+    lease: bool = False,
+    ttl: int | None = None,
+    close_grace: int = 0,
+    ca_file: FilePath | None = None,
+    server_name: str | None = None,
+    token_file: FilePath | None = None,
+    token: str | None = None,
+    handover: Callable[[Transfer], object] | None = None,
+    handover_timeout: float | None = None,
+    on_state: Callable[[RegistrationState], object] | None = None,
+) -> Registration:
+    """Makes this process a member of the group, usually for a `with` or `async with` block:
+
+        with regfast.register("web", id="web-1", addr="10.0.3.7:80", registries="10.0.0.1:9800"):
+            wait_for_sigterm()
+
+    It returns at once, and the library retries until a registry responds. The block starts once the
+    process has joined. If that takes more than `timeout` seconds, Error is raised. None waits
+    indefinitely, and with 0 the block starts at once. At the end of the block the member hands over
+    if it has `handover`, drains for `drain` seconds, and then leaves. Keep serving requests during
+    that time. Without a block, keep the result, and call its `wait` and `leave`.
+
+    `addr` is the address at which clients reach this process. `registries` is as in Client, and may
+    also list gossip addresses. The default `weight` is usually 1000. With `starts_unhealthy` the
+    member has no keys until `set_healthy(True)`. The other options are those of regfast_register(3).
+
+    With `lease` it registers by lease instead of gossip, at client addresses of registries with
+    tokens or -allow-leases. `ttl` (default 30) and `close_grace` are whole seconds. `ca_file`,
+    `server_name`, `token_file` and `token` are as in Client.
+
+    `on_state` is called with each new RegistrationState, usually by a thread of the library. It must
+    not block or use this registration. A lost lease is also a warning of the logger "regfast".
+
+    `handover` turns on the steps of regfast_handover(3), each limited to `handover_timeout` seconds
+    (default 10); `registries` must then be client addresses. It is called with a Transfer for each
+    member that will get keys from this one: a plain function on a thread of the library, and an
+    `async def` in the event loop that calls `register`. It sends the entries and an end mark, on
+    which the receiver calls `handover_received`. If it raises an exception, that is logged, and it
+    is called again. It must not use this registration.
+    """
+    if handover is None and handover_timeout is not None:
+        raise ValueError("handover_timeout needs handover")
+    if handover is not None and not callable(handover):
+        raise TypeError(f"handover {handover!r}: expected a function that takes a Transfer")
+    if inspect.iscoroutinefunction(handover) and running_loop() is None:
+        raise TypeError(NEEDS_LOOP)
+    if inspect.iscoroutinefunction(on_state):
+        raise TypeError("on_state: expected a plain function, which runs on a thread of the library")
+    if weight is not None and not 1 <= weight <= 65535:
+        raise ValueError(f"weight {weight}: allowed 1..65535")
+    if ttl is not None and not 1 <= ttl <= 3600:
+        raise ValueError(f"ttl {ttl} s: allowed 1..3600")
+    if not 0 <= close_grace <= 3600:
+        raise ValueError(f"close_grace {close_grace} s: allowed 0..3600")
+    if not 0 <= drain <= 86400:
+        raise ValueError(f"drain {drain} s: allowed 0..86400")
+
+    gossip = strings_of(
+        bind=bind,
+        bind_advertise=bind_advertise,
+        keyring_file=keyring_file,
+        encryption=gossip_encryption,
+        label=label,
+        profile=profile,
+    )
+    credentials = strings_of(ca_file=ca_file, server_name=server_name, token_file=token_file)
+    if lease and (gossip or encrypt is not None):
+        raise ValueError(f"{', '.join(gossip) or 'encrypt'}: only for gossip, so not with lease=True")
+    if not lease and (ttl is not None or close_grace):
+        raise ValueError("ttl and close_grace need lease=True")
+    if not lease and handover is None and (credentials or token is not None):
+        raise ValueError(f"{', '.join(credentials) or 'token'}: gossip has no TLS or tokens; add lease=True")
+
+    registries = registries_of(registries)
+    pairs = [_library.CMeta(bytes_of(k, "meta key"), bytes_of(v, "meta")) for k, v in (meta or {}).items()]
+    options = _library.RegisterOptions(
+        size=ctypes.sizeof(_library.RegisterOptions),
+        weight=weight or 0,
+        starts_unhealthy=bool(starts_unhealthy),
+        meta=(_library.CMeta * len(pairs))(*pairs),
+        meta_count=len(pairs),
+        handover_timeout_ms=milliseconds(handover_timeout, "handover_timeout"),
+        **strings_of(id=id, group=group, addr=addr, registries=registries, placement=placement, hash_key=hash_key),
+    )
+    if lease:
+        options.lease.contents = _library.LeaseOptions(
+            size=ctypes.sizeof(_library.LeaseOptions),
+            ttl_s=ttl or 0,
+            close_grace_s=close_grace,
+            token=secret_of(token, "token"),
+            **credentials,
+        )
+    else:
+        options.gossip.contents = _library.GossipOptions(
+            size=ctypes.sizeof(_library.GossipOptions), encrypt=secret_of(encrypt, "encrypt"), **gossip
+        )
+    sender = None
+    if handover is not None:
+        client = Client(registries, ca_file=ca_file, server_name=server_name, token_file=token_file, token=token)
+        sender = Sender(handover, client, group)
+    reporter = StateReporter(id, on_state) if lease or on_state is not None else None
+    return Registration(options, reporter, sender, drain, math.inf if timeout is None else timeout)
 
 
 def checked(weight: int) -> int:

@@ -15,7 +15,8 @@ from dataclasses import dataclass
 from typing import Any, Protocol, Self
 
 from . import _library
-from ._library import bytes_of, error_of, key_of, lib, local, text_of
+from ._library import bytes_of, call, error_of, key_of, lib, local, text_of
+from ._values import entries_of
 
 SLICE_S = 0.5  # a wait notices within this time that the tracker was closed
 
@@ -47,8 +48,8 @@ class Moves:
 
     def _read(self) -> Self:
         read = self._handle.contents
-        self.lost = tuple(map(move_of, read.lost[: read.lost_count]))
-        self.gained = tuple(map(move_of, read.gained[: read.gained_count]))
+        self.lost = tuple(map(move_of, entries_of(read.lost, read.lost_count)))
+        self.gained = tuple(map(move_of, entries_of(read.gained, read.gained_count)))
         self.is_current = bool(read.is_current)
         self.was_stale = bool(read.was_stale)
         self.fencing_token: int | None = read.fencing_token or None
@@ -90,7 +91,8 @@ class Tracker:
     """Collects the keys that one member loses and gains. Watch.track creates it.
 
     Call `wait`, or iterate with `for` or `async for`, which end when the tracker is closed. Close
-    it, or use it in a `with` statement. Closing the watch also closes it.
+    it, or use it in a `with` statement. Closing the watch also closes it. In a forked child it
+    raises ForkedError.
     """
 
     def __init__(self, watch: TrackerOwner, id: str) -> None:
@@ -99,13 +101,15 @@ class Tracker:
         watch._run(self._start, id)
 
     def _start(self, watch_handle: ctypes.c_void_p, id: str) -> None:
+        name = bytes_of(id, "id")
+        if not 0 < len(name) < _library.NAME_SIZE:
+            raise ValueError(f"id {id!r}: allowed 1..{_library.NAME_SIZE - 1} bytes")
         self._watch._trackers.add(self)
-        code = lib.regfast_tracker_new(watch_handle, bytes_of(id, "id"), ctypes.byref(self._handle))
-        if code < 0:
+        try:
+            call("regfast_tracker_new", watch_handle, name, ctypes.byref(self._handle))
+        except BaseException:
             self.close()
-            if code == -errno.EINVAL:
-                raise ValueError(f"id {id!r}: allowed 1..{_library.NAME_SIZE - 1} bytes")
-            raise error_of(code, text_of(lib.regfast_strerror(code)))
+            raise
 
     def __enter__(self) -> Self:
         return self
@@ -124,7 +128,7 @@ class Tracker:
         with self._watch._lock:
             code = function(self._handle, *arguments)
         if code == -errno.EINVAL:
-            raise ValueError("the tracker is closed, or belongs to the parent process")
+            raise ValueError("the tracker is closed")
         if code < 0:
             raise error_of(code, text_of(lib.regfast_strerror(code)))
         return code

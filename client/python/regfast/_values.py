@@ -5,73 +5,93 @@ import ctypes
 import enum
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import Any, Self
 
 from . import _library
 from ._library import key_of, text_of
 
 
-class MemberState(enum.IntEnum):
+class Constant(enum.StrEnum):
+    """The values are the names of the HTTP API, in the order of the C enum. UNKNOWN is the last."""
+
+    @classmethod
+    def _of(cls, number: int) -> Self:
+        names = cls._member_names_
+        return cls[names[min(number, len(names) - 1)]]
+
+
+class MemberState(Constant):
     """ALIVE and LEAVING members are in the ring while they are healthy."""
 
-    ALIVE = 0
-    LEAVING = 1  # has announced that it will leave
-    LEFT = 2
-    FAILED = 3
-    DRAINING = 4  # has weight 0, and finishes its work
-    UNKNOWN = -1  # a state of a newer library
-
-    @classmethod
-    def _missing_(cls, value: object) -> "MemberState":
-        return cls.UNKNOWN
+    ALIVE = "alive"
+    LEAVING = "leaving"  # has announced that it will leave
+    LEFT = "left"
+    FAILED = "failed"
+    DRAINING = "draining"  # has weight 0, and finishes its work
+    UNKNOWN = "unknown"  # a state of a newer library
 
 
-class Health(enum.IntEnum):
-    """The result of a member's health check, as last reported."""
+class Health(Constant):
+    """The result of a member's health check, as last reported. Only HEALTHY is true."""
 
-    HEALTHY = 0
-    UNHEALTHY = 1
+    HEALTHY = "healthy"
+    UNHEALTHY = "unhealthy"
+    UNKNOWN = "unknown"  # a value of a newer library
+
+    def __bool__(self) -> bool:
+        return self is Health.HEALTHY
 
 
-class Source(enum.IntEnum):
+class Failure(Constant):
+    """How the check of an unhealthy member fails, which decides whether panic mode applies to it."""
+
+    ERROR = "error"
+    TIMEOUT = "timeout"
+    NEVER_PASSED = "never_passed"
+    UNKNOWN = "unknown"  # a value of a newer library
+
+
+class Source(Constant):
     """How a member has registered."""
 
-    GOSSIP = 0
-    LEASE = 1
-    ETCD = 2
-    KUBERNETES = 3
-    UNKNOWN = -1  # a source of a newer registry
-
-    @classmethod
-    def _missing_(cls, value: object) -> "Source":
-        return cls.UNKNOWN
+    GOSSIP = "gossip"
+    LEASE = "lease"
+    ETCD = "etcd"
+    KUBERNETES = "kubernetes"
+    UNKNOWN = "unknown"  # a source of a newer registry
 
 
-class Reason(enum.IntEnum):
+class Reason(Constant):
     """Why a member has its state and health."""
 
-    REGISTERED = 0
-    REPLACED = 1  # it took over from another instance with its id
-    RECOVERED = 2  # its check passes again
-    DRAINING = 3
-    STOPPED = 4  # a planned stop
-    CRASHED = 5
-    EXPIRED = 6  # its lease was not renewed
-    CHECK_FAILED = 7
-    DRAINED = 8  # by an operator
-    UNKNOWN = -1  # a reason of a newer registry
-
-    @classmethod
-    def _missing_(cls, value: object) -> "Reason":
-        return cls.UNKNOWN
+    REGISTERED = "registered"
+    REPLACED = "replaced"  # it took over from another instance with its id
+    RECOVERED = "recovered"  # its check passes again
+    DRAINING = "draining"
+    STOPPED = "stopped"  # a planned stop
+    CRASHED = "crashed"
+    EXPIRED = "expired"  # its lease was not renewed
+    CHECK_FAILED = "check_failed"
+    DRAINED = "drained"  # by an operator
+    UNKNOWN = "unknown"  # a reason of a newer registry
 
 
-class ClusterState(enum.IntEnum):
+class ClusterState(Constant):
     """How far a registry can vouch for its answer about a group."""
 
-    CURRENT = 0  # it hears a majority of the registries
-    ALONE = 1  # it has no majority, and lists the members that it hears itself
-    STALE = 2  # it may miss members, or list dead ones
-    UNAVAILABLE = 3  # it knows too little to answer
+    CURRENT = "current"  # it hears a majority of the registries
+    ALONE = "alone"  # it has no majority, and lists the members that it hears itself
+    STALE = "stale"  # it may miss members, or list dead ones
+    UNAVAILABLE = "unavailable"  # it knows too little to answer
+    UNKNOWN = "unknown"  # a value of a newer library
+
+
+class WatchState(Constant):
+    EMPTY = "empty"  # there is no copy yet
+    LIVE = "live"  # the copy is current
+    STALE = "stale"  # the copy may be old: no registry has confirmed it for a while
+    ALONE = "alone"  # like LIVE, but the registry has no majority
+    UNKNOWN = "unknown"  # a value of a newer library
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,6 +133,7 @@ class Member:
     instance: int = 0  # of its lease
     ttl: int = 0  # of its lease, in seconds
     next_weight: int | None = None  # the weight that it has announced
+    failure: Failure | None = None  # None: it is healthy
 
     @property
     def is_running(self) -> bool:
@@ -127,7 +148,7 @@ class MemberList:
     version: int
     digest: int  # equal on all registries that agree
     members: tuple[Member, ...]
-    placement: str = "v1"  # the algorithm that maps keys to members
+    placement: str = "v2"  # the algorithm that maps keys to members
     panic: bool = False  # panic mode: the ring has unhealthy members
     fencing_token: int | None = None  # as in Owner
 
@@ -166,6 +187,11 @@ class GroupList:
         return iter(self.groups)
 
 
+def entries_of(pointers: Any, count: int) -> list[Any]:
+    """The structs of a list of the library, which are valid until the list is freed."""
+    return [pointer.contents for pointer in pointers[:count]]
+
+
 def owner_of(owner: _library.COwner) -> Owner:
     return Owner(text_of(owner.id), text_of(owner.addr), owner.version, owner.fencing_token or None)
 
@@ -189,24 +215,25 @@ def member_of(m: _library.CMember) -> Member:
         id=text_of(m.id),
         addr=text_of(m.addr),
         weight=m.weight,
-        state=MemberState(m.state),
-        health=Health(m.health),
+        state=MemberState._of(m.state),
+        health=Health._of(m.health),
         in_ring=bool(m.in_ring),
         hash_key=text_of(m.hash_key) if m.hash_key else None,
         meta={text_of(pair.key): text_of(pair.value) for pair in m.meta[: m.meta_count]},
-        source=Source(m.source),
-        reason=Reason(m.reason),
+        source=Source._of(m.source),
+        reason=Reason._of(m.reason),
         since=m.since_ms / 1000,
         output=text_of(m.output) if m.output else None,
         instance=m.instance,
         ttl=m.ttl_s,
         next_weight=None if m.next_weight < 0 else m.next_weight,
+        failure=Failure._of(m.failure) if m.health else None,
     )
 
 
 def member_list_of(c_list: "ctypes._Pointer[_library.CMemberList]") -> MemberList:
     read = c_list.contents
-    members = tuple(map(member_of, read.members[: read.count]))
+    members = tuple(map(member_of, entries_of(read.members, read.count)))
     return MemberList(
         read.version,
         read.digest,
@@ -226,4 +253,5 @@ def c_keys_of(keys: Sequence[bytes | str]) -> "ctypes.Array[_library.CKey]":
     """The array also keeps the keys' bytes alive."""
     if isinstance(keys, str):
         raise TypeError("expected several keys, and this is one: a str")
-    return (_library.CKey * len(keys))(*((data, len(data)) for data in map(key_of, keys)))
+    pairs: list[Any] = [(data, len(data)) for data in map(key_of, keys)]
+    return (_library.CKey * len(keys))(*pairs)

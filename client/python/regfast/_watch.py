@@ -2,33 +2,34 @@
 """Local copies of groups: regfast_watch(3), regfast_local_match(3)."""
 
 import ctypes
-import enum
 import errno
+import math
+import os
 import sys
 import threading
 import time
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from types import TracebackType
 from typing import Protocol, Self
 
 from . import _library
-from ._guard import Guard, T, renew_in_children
+from ._changes import Change, change_of
+from ._guard import ClosedError, Guard, T, renew_in_children
 from ._library import bytes_of, call, error_of, key_of, lib, local, text_of, unchecked_local_match
+from ._threads import in_thread
 from ._tracker import Tracker
-from ._values import MemberList, Owner, Owners, Ownership
+from ._values import MemberList, Owner, Owners, Ownership, WatchState
 from ._values import c_keys_of, member_list_of, owner_of, owners_of_count
 
-SLICE_S = 0.5  # maximum time in one blocking call, so that Python can handle signals
+SLICE_S = 0.1  # maximum time in one blocking call, which delays signal handlers and `close`
+# Member lists are built for at most one part in PACE_PERIOD of the time, as rings are in the library.
+PACE_PERIOD = 5
+PACE_BURST_S = 0.025
+PACE_MAX_S = 0.5
 HAS_GIL = getattr(sys, "_is_gil_enabled", lambda: True)()
 SIZES = tuple(ctypes.c_size_t(size) for size in range(256))
-
-
-class WatchState(enum.IntEnum):
-    EMPTY = 0  # there is no copy yet
-    LIVE = 1  # the copy is current
-    STALE = 2  # the copy may be old: no registry has confirmed it for a while
-    ALONE = 3  # like LIVE, but the registry has no majority
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +37,7 @@ class WatchStatus:
     """The freshness of a watch's copy."""
 
     state: WatchState
-    version: int  # of the group, counted by `server`
+    version: int  # of the group, counted by `registry`
     digest: int
     age: float  # seconds since a registry last confirmed the copy
     updates: int  # number of changes to the copy
@@ -44,9 +45,18 @@ class WatchStatus:
     refused: int  # updates refused because the registry was missing members
     members_count: int  # including left and failed members
     in_ring_count: int  # members in the ring
-    server: str  # the registry that sent the copy; "" if there is none
+    registry: str  # the registry that sent the copy; "" if there is none
     is_refused: bool = False  # no registry accepts the watch; Watch.wait raises the reason
     fencing_token: int | None = None  # of the copy, as in Owner
+
+
+@dataclass(frozen=True, slots=True)
+class Iteration:
+    """What the consumer of a watch's changes has seen."""
+
+    change: Change | None = None
+    seen: tuple[int, WatchState, bool] = (0, WatchState.EMPTY, False)  # updates, state, is_refused
+    ready: float = 0.0  # the earliest time.monotonic() for building the next member list
 
 
 class WatchOwner(Protocol):
@@ -54,9 +64,12 @@ class WatchOwner(Protocol):
 
     _guard: Guard
     _is_background: bool
+    _call_timeout: float
     _watches: set["Watch"]
 
     def _run(self, function: Callable[..., T], *arguments: object) -> T: ...
+
+    def close(self) -> None: ...
 
 
 class Watch:
@@ -65,11 +78,25 @@ class Watch:
     Lookups need no network, and keep working while no registry is reachable; `status` reports
     the age of the copy. The watch is thread-safe.
 
-    Close it, or use it in a `with` statement. Closing the client also closes it.
+    `with` and `async with` wait for the first copy, and close the watch at the end. Closing the
+    client also closes it.
+
+    `for` and `async for` give one consumer each Change, until the watch is closed. Changes are not
+    queued, and a canceled wait loses none. Lookups may be ahead of the last Change.
+
+    In a forked child the watch starts again on its first use, which blocks until a new copy has
+    arrived. After the client's `call_timeout` it raises UnavailableError or a RefusedError, and so
+    do later uses, at once, until there is a copy. The parent's copy is never used.
     """
 
-    def __init__(self, client: WatchOwner, group: str) -> None:
+    def __init__(self, client: WatchOwner, group: str, timeout: float | None) -> None:
         self._client = client
+        self._timeout = math.inf if timeout is None else timeout
+        self._process = os.getpid()  # to which the handles belong
+        self._restart_deadline: float | None = None  # while a forked child has no copy
+        self._updates = 0  # in the last status
+        self._parent_updates = 0  # a child counts on from these
+        self._iteration = Iteration()
         self._guard = Guard("the watch", is_exclusive=False)
         self._lock = threading.RLock()  # guards reader and trackers; reentrant for signal handlers
         self._handle = ctypes.c_void_p()
@@ -86,17 +113,56 @@ class Watch:
             raise
 
     def _start(self, client_handle: ctypes.c_void_p) -> None:
-        self._client._watches.add(self)
+        self._attach()
         call("regfast_watch", client_handle, bytes_of(self.group, "group"), ctypes.byref(self._handle))
-        code = lib.regfast_reader_new(self._handle, ctypes.byref(self._reader))
-        if code < 0:
-            raise error_of(code, text_of(lib.regfast_strerror(code)))
+        call("regfast_reader_new", self._handle, ctypes.byref(self._reader))
+
+    def _attach(self) -> None:
+        """Lets the client free the reader before it closes."""
+        self._client._watches.add(self)
+
+    def _restart(self, client_handle: ctypes.c_void_p) -> None:
+        """Replaces the parent's handles. The parent's trackers stay, and raise ForkedError."""
+        with self._lock:
+            if self._process != os.getpid():
+                self._free_reader()
+                self._free_handle()
+                self._start(client_handle)
+                self._parent_updates = self._updates
+                self._restart_deadline = time.monotonic() + self._client._call_timeout
+                self._process = os.getpid()
+
+    def _follow_fork(self) -> None:
+        if self._process != os.getpid():
+            self._guard.run(self._client._run, self._restart)
+
+    def _await_restart(self) -> None:
+        """In a forked child, waits for the first copy since the fork."""
+        self._follow_fork()
+        if (deadline := self._restart_deadline) is not None:
+            self.wait(0, deadline - time.monotonic())
 
     def _renew(self) -> None:
         self._lock = threading.RLock()
 
     def __enter__(self) -> Self:
+        try:
+            self._await_copy(threading.Event())
+        except BaseException:
+            self.close()
+            raise
         return self
+
+    async def __aenter__(self) -> Self:
+        try:
+            await in_thread(self._await_copy)
+        except BaseException:
+            await self.__aexit__()
+            raise
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await in_thread(lambda _: self.close())
 
     def __exit__(
         self,
@@ -117,42 +183,51 @@ class Watch:
             pass  # the client is closed or was interrupted; the watch ends with it
 
     def _stop(self) -> None:
-        self._free_reader()
-        handle, self._handle.value = self._handle.value, None  # no call, and so no exception, in between
-        lib.regfast_watch_close(handle)
+        self._detach()
+        self._free_handle()
         self._client._watches.discard(self)
 
+    def _free_handle(self) -> None:
+        handle, self._handle.value = self._handle.value, None  # no call, and so no exception, in between
+        lib.regfast_watch_close(handle)
+
     def _free_reader(self) -> None:
-        """Call before the watch's handle is closed."""
+        reader, self._reader.value = self._reader.value, None  # also for a match that has begun
+        lib.regfast_reader_free(reader)
+
+    def _detach(self) -> None:
+        """Frees what depends on the watch's handle."""
         with self._lock:
-            reader, self._reader.value = self._reader.value, None  # also for a match that has begun
-            lib.regfast_reader_free(reader)
+            self._free_reader()
             for tracker in self._trackers.copy():
                 tracker.close()
 
     def _run(self, function: Callable[..., T], *arguments: object) -> T:
-        return self._guard.run(self._client._guard.run, function, self._handle, *arguments)
+        return self._guard.run(lambda: self._client._guard.run(function, self._handle, *arguments))
 
     def _call(self, function: str, *arguments: object) -> int:
-        return self._guard.run(self._client._guard.run, call, function, self._handle, *arguments)
+        return self._guard.run(lambda: self._client._guard.run(call, function, self._handle, *arguments))
 
     @property
     def status(self) -> WatchStatus:
+        """The freshness of the copy. It never waits, so it is EMPTY at first, also in a forked child."""
+        self._follow_fork()
         read = _library.CWatchStatus(size=ctypes.sizeof(_library.CWatchStatus))
         code = self._run(lib.regfast_watch_status, read)
         if code < 0:
             raise error_of(code, text_of(lib.regfast_strerror(code)))
+        self._updates = updates = read.updates and self._parent_updates + read.updates
         return WatchStatus(
-            state=WatchState(read.state),
+            state=WatchState._of(read.state),
             version=read.version,
             digest=read.digest,
             age=read.age_ms / 1000,
-            updates=read.updates,
+            updates=updates,
             resyncs=read.resyncs,
             refused=read.refused,
             members_count=read.members_count,
             in_ring_count=read.in_ring_count,
-            server=text_of(read.server),
+            registry=text_of(read.registry),
             is_refused=read.error != 0,
             fencing_token=read.fencing_token or None,
         )
@@ -162,11 +237,14 @@ class Watch:
         for the first copy. Raises UnavailableError if nothing changes for `timeout` seconds.
 
         Raises a RefusedError, within a second, while no registry accepts the watch. It keeps trying."""
+        self._follow_fork()
+        updates_seen = max(0, updates_seen - self._parent_updates)
         deadline = time.monotonic() + timeout
         while True:
             left = max(0.0, deadline - time.monotonic())
             try:
                 self._call("regfast_watch_wait", updates_seen, int(min(left, SLICE_S) * 1000))
+                self._restart_deadline = None
                 return self.status
             except _library.Error as error:
                 if error.code != -errno.ETIMEDOUT or left <= SLICE_S:
@@ -174,6 +252,7 @@ class Watch:
 
     def members(self) -> MemberList:
         """Lists the members of the group from the copy."""
+        self._await_restart()
         c_list = ctypes.POINTER(_library.CMemberList)()
         try:
             self._call("regfast_watch_members", ctypes.byref(c_list))
@@ -184,13 +263,14 @@ class Watch:
     def _error_of(self, code: int) -> Exception:
         if not self._reader:
             return ValueError("the watch is closed")
-        if code == -errno.EAGAIN:
+        if code == _library.ENOTREADY:
             return error_of(code, f"group '{self.group}': there is no copy of it yet; call wait() first")
         if code == _library.ENOTFOUND:
             return error_of(code, f"group '{self.group}': none of its members can get keys")
         return error_of(code, text_of(lib.regfast_strerror(code)))
 
     def _lookup(self, function: str, *arguments: object) -> int:
+        self._await_restart()
         with self._lock:
             code: int = getattr(local, function)(self._reader, *arguments)  # NULL gives EINVAL
         if code < 0:
@@ -200,8 +280,8 @@ class Watch:
     def match(self, key: bytes | str) -> Owner:
         """Finds the owner of a key.
 
-        Raises NotFoundError if the ring is empty, and Error with the name "EAGAIN" if there is
-        no copy yet: call `wait` first.
+        Raises NotFoundError if the ring is empty, and Error with the name "REGFAST_ENOTREADY" if
+        there is no copy yet: call `wait` first.
         """
         # This path avoids calls of Python functions, and creates no Owner.
         try:
@@ -213,10 +293,9 @@ class Watch:
         except IndexError:
             result = (owner := _library.COwner()), ctypes.byref(owner)
         owner, address = result
-        if HAS_GIL and (size := len(data)) < 256:  # the call keeps the GIL, which guards the reader
-            if code := unchecked_local_match(self._reader, data, SIZES[size], address):
-                raise self._error_of(code)
-        else:
+        # The call keeps the GIL, which guards the reader. If it fails, as it does after a fork,
+        # _lookup repeats it.
+        if not HAS_GIL or (size := len(data)) > 255 or unchecked_local_match(self._reader, data, SIZES[size], address):
             self._lookup("regfast_local_match", data, len(data), owner)
         found = self._owners[owner.id, owner.addr, owner.version, owner.fencing_token]
         self._results.append(result)
@@ -258,4 +337,62 @@ class Watch:
         has count as gained."""
         if not self._client._is_background:
             raise ValueError("a tracker needs a client with background=True")
+        self._follow_fork()
         return Tracker(self, id)
+
+    def _await_copy(self, canceled: threading.Event) -> None:
+        deadline = time.monotonic() + self._timeout
+        while self._timeout > 0 and not canceled.is_set():
+            try:
+                self.wait(0, SLICE_S)
+                return
+            except _library.UnavailableError:
+                if time.monotonic() >= deadline:
+                    raise
+
+    def _await_change(self, canceled: threading.Event) -> Iteration:
+        """The caller stores the result, so that a canceled wait loses nothing. The result has no
+        change if the watch is closed."""
+        last = self._iteration
+        seen, ready = last.seen, last.ready
+        with suppress(ClosedError):
+            if last.change is None:
+                self._await_copy(canceled)
+            while not canceled.wait(max(0.0, ready - time.monotonic())):
+                refusal = None
+                try:
+                    self.wait(seen[0], SLICE_S)
+                except _library.UnavailableError:
+                    pass
+                except _library.RefusedError as error:
+                    if self.status.state is WatchState.EMPTY:
+                        raise
+                    refusal = error
+                status = self.status
+                refusal = refusal if status.is_refused else None
+                if status.updates and seen != (status.updates, status.state, bool(refusal)):
+                    seen = status.updates, status.state, bool(refusal)
+                    ready, before = max(ready, time.monotonic() - PACE_BURST_S), time.thread_time()
+                    change = change_of(last.change, self.members(), status.state, refusal)
+                    ready += min(PACE_PERIOD * (time.thread_time() - before), PACE_MAX_S)
+                    if change is not None:
+                        return Iteration(change, seen, ready)
+        return Iteration()
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Change:
+        self._iteration = self._await_change(threading.Event())
+        if self._iteration.change is None:
+            raise StopIteration
+        return self._iteration.change
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> Change:
+        self._iteration = await in_thread(self._await_change)
+        if self._iteration.change is None:
+            raise StopAsyncIteration
+        return self._iteration.change

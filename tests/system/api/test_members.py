@@ -46,7 +46,7 @@ def test_a_gossiping_member_shows_why_it_has_its_state(cluster, registry):
     assert (failed["reason"], failed["source"], failed["meta"]) == ("check_failed", "gossip", {"café": "a=b", "zone": "eu 1"})
     assert began - 1 <= datetime.fromisoformat(failed["since"]).timestamp() <= time.time() + 1
     failed.pop("share")
-    assert failed.pop("failure") == "never_passed"  # the binary protocol does not carry it
+    assert failed["failure"] == "never_passed"
     assert json.loads(registry.regfast("members", "web", "-json").stdout)["members"] == [failed]
     assert registry.regfast("members", "web").stdout.endswith(
         f"\tcheck_failed: {failed['output']}\t{failed['since']}\tgossip\tcafé=a=b,zone=eu 1\n")

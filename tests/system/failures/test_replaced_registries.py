@@ -160,8 +160,8 @@ def test_a_member_says_that_it_has_lost_its_lease(cluster, regfast, caplog):
     registry = start(cluster)
     service = register(cluster, [registry.addr], "command", "-ttl", "2s")
     states = queue.SimpleQueue()
-    member = cluster.enter(regfast.Registration(id="library", group="web", addr=NOBODY, registries=registry.addr, lease=True, ttl=2,
-                                                on_state=states.put))
+    member = cluster.enter(regfast.register(id="library", group="web", addr=NOBODY, registries=registry.addr, lease=True, ttl=2,
+                                            on_state=states.put, drain=0))
     member.wait(TIMEOUT_S)
     service.wait_for("joined group")
     registry.send_signal(signal.SIGSTOP)

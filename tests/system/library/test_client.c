@@ -69,7 +69,7 @@ static void client_matches_as_the_catalog_does(void **state)
     }
     assert_int_equal(regfast_match(client, "web", NULL, 0, &owner, NULL, 0), 0);
     assert_string_equal(owner.id, expected_owner("web", "", 0));
-    assert_string_equal(regfast_server(client), served.addr);
+    assert_string_equal(regfast_last_registry(client), served.addr);
 }
 
 static void client_matches_many_keys_in_one_call_and_in_several_requests(void **state)
@@ -139,11 +139,11 @@ static void client_lists_members_with_their_states(void **state)
     struct regfast_member_list *list;
     assert_int_equal(regfast_members(client, "web", &list, error, sizeof(error)), 0);
     assert_int_equal(list->count, 4);
-    assert_string_equal(list->members[0].id, "web-1");
-    assert_string_equal(list->members[2].addr, "10.0.0.3:80");
-    assert_int_equal(list->members[2].weight, 300);
-    assert_int_equal(list->members[2].state, REGFAST_MEMBER_LEAVING);
-    assert_string_equal(regfast_member_state_name(list->members[3].state), "failed");
+    assert_string_equal(list->members[0]->id, "web-1");
+    assert_string_equal(list->members[2]->addr, "10.0.0.3:80");
+    assert_int_equal(list->members[2]->weight, 300);
+    assert_int_equal(list->members[2]->state, REGFAST_MEMBER_LEAVING);
+    assert_string_equal(regfast_member_state_name(list->members[3]->state), "failed");
     assert_true(list->version > 1 && list->digest != 0);
     regfast_member_list_free(list);
 
@@ -151,7 +151,7 @@ static void client_lists_members_with_their_states(void **state)
     struct regfast_owner owner;
     assert_int_equal(regfast_members(client, "gone", &list, NULL, 0), 0);
     assert_int_equal(list->count, 1);
-    assert_int_equal(list->members[0].state, REGFAST_MEMBER_LEFT);
+    assert_int_equal(list->members[0]->state, REGFAST_MEMBER_LEFT);
     regfast_member_list_free(list);
     assert_int_equal(regfast_match(client, "gone", "k", 1, &owner, NULL, 0), REGFAST_ENOTFOUND);
 }
@@ -176,28 +176,28 @@ static void client_lists_of_many_pages_are_complete_and_in_order(void **state)
     assert_int_equal(members->count, MEMBERS_COUNT);
     for (int i = 0; i < MEMBERS_COUNT; i++) {
         (void)snprintf(id, sizeof(id), "big-%05d", i);
-        assert_string_equal(members->members[i].id, id);
-        assert_string_equal(members->members[i].addr, addr);
+        assert_string_equal(members->members[i]->id, id);
+        assert_string_equal(members->members[i]->addr, addr);
     }
     regfast_member_list_free(members);
 
     struct regfast_group_list *groups;
     assert_int_equal(regfast_groups(client, &groups, error, sizeof(error)), 0);
     assert_int_equal(groups->count, MEMBERS_COUNT + 3); /* big, gone, solo-..., web */
-    assert_string_equal(groups->groups[0].name, "big");
-    assert_int_equal(groups->groups[0].in_ring_count, MEMBERS_COUNT);
-    assert_string_equal(groups->groups[2].name, "solo-00000");
-    assert_string_equal(groups->groups[MEMBERS_COUNT + 2].name, "web");
-    assert_int_equal(groups->groups[MEMBERS_COUNT + 2].members_count, 4);
-    assert_int_equal(groups->groups[MEMBERS_COUNT + 2].in_ring_count, 3);
+    assert_string_equal(groups->groups[0]->name, "big");
+    assert_int_equal(groups->groups[0]->in_ring_count, MEMBERS_COUNT);
+    assert_string_equal(groups->groups[2]->name, "solo-00000");
+    assert_string_equal(groups->groups[MEMBERS_COUNT + 2]->name, "web");
+    assert_int_equal(groups->groups[MEMBERS_COUNT + 2]->members_count, 4);
+    assert_int_equal(groups->groups[MEMBERS_COUNT + 2]->in_ring_count, 3);
     regfast_group_list_free(groups);
 }
 
 static const struct regfast_info *find_info(const struct regfast_info_list *list, const char *name)
 {
     for (size_t i = 0; i < list->count; i++) {
-        if (strcmp(list->entries[i].name, name) == 0) {
-            return &list->entries[i];
+        if (strcmp(list->entries[i]->name, name) == 0) {
+            return list->entries[i];
         }
     }
     fail_msg("no '%s' in info", name);
@@ -310,7 +310,7 @@ static void client_goes_to_the_next_registry_when_its_own_ends(void **state)
     served_stop(&other);
     assert_int_equal(regfast_match(both, "web", "k", 1, &owner, error, sizeof(error)), 0);
     assert_string_equal(owner.id, expected_owner("web", "k", 1));
-    assert_string_equal(regfast_server(both), served.addr);
+    assert_string_equal(regfast_last_registry(both), served.addr);
     regfast_close(both);
 }
 
@@ -320,8 +320,8 @@ static uint64_t info_number(const char *name)
     uint64_t number = UINT64_MAX;
     assert_int_equal(regfast_info(client, &list, error, sizeof(error)), 0);
     for (size_t i = 0; i < list->count; i++) {
-        if (strcmp(list->entries[i].name, name) == 0) {
-            number = list->entries[i].number;
+        if (strcmp(list->entries[i]->name, name) == 0) {
+            number = list->entries[i]->number;
         }
     }
     regfast_info_list_free(list);

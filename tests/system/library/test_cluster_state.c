@@ -69,7 +69,7 @@ static void answered_by(const char *group, const struct served *served)
     if (ask(group) < 0) {
         fail_msg("%s", error);
     }
-    assert_string_equal(regfast_server(client), served->addr);
+    assert_string_equal(regfast_last_registry(client), served->addr);
 }
 
 static uint64_t connections_count(const struct served *served)
@@ -88,7 +88,7 @@ static void isolated_registry_is_left_for_a_better_one(void **state)
     end();
     begin(RF_CLUSTER_ALONE, RF_CLUSTER_CURRENT);
     answered_by("web", &second);
-    assert_int_equal(regfast_server_state(client), REGFAST_CLUSTER_CURRENT);
+    assert_int_equal(regfast_last_cluster_state(client), REGFAST_CLUSTER_CURRENT);
     end();
     begin(RF_CLUSTER_ALONE, RF_CLUSTER_CURRENT);
     answered_by("db", &second); /* which the first one denies */
@@ -105,13 +105,13 @@ static void registry_that_is_alone_is_preferred_to_a_stale_one(void **state)
               i == 0 ? RF_CLUSTER_STALE : RF_CLUSTER_ALONE);
         for (int call = 0; call < CALLS_COUNT; call++) {
             answered_by("web", alone);
-            assert_int_equal(regfast_server_state(client), REGFAST_CLUSTER_ALONE);
+            assert_int_equal(regfast_last_cluster_state(client), REGFAST_CLUSTER_ALONE);
         }
         assert_int_equal(ask("nobody"), REGFAST_ENOTFOUND);
         assert_true(connections_count(&first) + connections_count(&second) <= 4);
         served_stop(alone);
         answered_by("web", stale);
-        assert_int_equal(regfast_server_state(client), REGFAST_CLUSTER_STALE);
+        assert_int_equal(regfast_last_cluster_state(client), REGFAST_CLUSTER_STALE);
         served_begin(alone, NULL);
         end();
     }
@@ -171,12 +171,12 @@ static void eventually(struct regfast_watch *watch, enum regfast_watch_state sta
     struct regfast_watch_status status = {.size = sizeof(status)};
     for (uint64_t end_ms = served_now_ms() + TIMEOUT_MS; served_now_ms() < end_ms;) {
         assert_int_equal(regfast_watch_status(watch, &status), 0);
-        if (status.state == (uint32_t)state && strcmp(status.server, server) == 0) {
+        if (status.state == (uint32_t)state && strcmp(status.registry, server) == 0) {
             return;
         }
         (void)regfast_watch_wait(watch, status.updates, 10, error, sizeof(error));
     }
-    fail_msg("state %u of '%s', expected %d of '%s'", status.state, status.server, (int)state,
+    fail_msg("state %u of '%s', expected %d of '%s'", status.state, status.registry, (int)state,
              server);
 }
 
@@ -224,8 +224,8 @@ static void copy_follows_a_registry_that_is_alone_if_none_is_current(void **stat
                      0);
     assert_int_equal(regfast_watch_members(watch, &list, error, sizeof(error)), 0);
     assert_int_equal(list->digest, status.digest);
-    assert_int_equal(list->members[0].meta_count, 1);
-    assert_string_equal(list->members[0].meta[0].value, "b");
+    assert_int_equal(list->members[0]->meta_count, 1);
+    assert_string_equal(list->members[0]->meta[0].value, "b");
     regfast_member_list_free(list);
     set_cluster_state(&second, RF_CLUSTER_CURRENT);
     eventually(watch, REGFAST_WATCH_LIVE, second.addr);

@@ -176,7 +176,7 @@ def test_python_with_a_token(regfast, secure, registry):
             finally:
                 os._exit(1)
         assert os.waitpid(child, 0)[1] == 0 and client.match("shop", "alice").id == "shop-1"
-    with regfast.register("shop-py", id="py", addr=":80", registries=registry.addr, ttl=60, drain=0, ca_file=secure.ca,
+    with regfast.register("shop-py", id="py", addr=":80", registries=registry.addr, lease=True, drain=0, ca_file=secure.ca,
                           token_file=secure.token_file("writer")):
         registry.await_state("shop-py", "py", "alive")
     registry.await_state("shop-py", "py", "left")
@@ -522,7 +522,7 @@ def test_refused_calls_and_watches_cause_few_connections(regfast, cluster, secur
     proxies = [Counter(cluster, registry.addr) for _ in range(2)]
     began = time.monotonic()
     with regfast.Client(",".join(proxy.addr for proxy in proxies), ca_file=secure.ca, token_file=secure.token_file(token),
-                        background=True, call_timeout=20) as client, client.watch("shop"):
+                        background=True, call_timeout=20) as client, client.watch("shop", timeout=0):
         for number in itertools.takewhile(lambda _: time.monotonic() < began + 1.5, itertools.count()):
             with pytest.raises(regfast.RefusedError):
                 client.match(f"shop-{number}", "alice")

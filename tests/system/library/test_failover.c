@@ -73,11 +73,11 @@ static void match_is_right(const void *key, size_t key_size)
 static int current(void)
 {
     for (int i = 0; i < REGISTRIES_COUNT; i++) {
-        if (strcmp(regfast_server(client), registries[i].addr) == 0) {
+        if (strcmp(regfast_last_registry(client), registries[i].addr) == 0) {
             return i;
         }
     }
-    fail_msg("'%s' is none of %s", regfast_server(client), all);
+    fail_msg("'%s' is none of %s", regfast_last_registry(client), all);
     return -1;
 }
 
@@ -178,7 +178,7 @@ static void registries_are_found_by_name_and_those_without_address_are_passed_ov
     (void)snprintf(by_name, sizeof(by_name), "localhost%s", strchr(local.addr, ':'));
     assert_int_equal(regfast_open(by_name, &options, &client, error, sizeof(error)), 0);
     match_is_right("k", 1);
-    assert_string_equal(regfast_server(client), by_name);
+    assert_string_equal(regfast_last_registry(client), by_name);
     regfast_close(client);
     served_stop(&local);
     (void)snprintf(by_name, sizeof(by_name), "nowhere.invalid:1,%s", registries[0].addr);
@@ -232,7 +232,7 @@ static void take(int count)
         int waiting = regfast_process(client, error, sizeof(error));
         assert_true(waiting >= 0);
         for (int i = 0; i < waiting; i++) {
-            assert_int_equal(regfast_next(client, &done), 1);
+            assert_int_equal(regfast_next_completion(client, &done), 1);
             if (done.code < 0) {
                 fail_msg("%s", done.error);
             }
@@ -246,7 +246,7 @@ static void take(int count)
         }
     }
     struct regfast_completion none;
-    assert_int_equal(regfast_next(client, &none), 0);
+    assert_int_equal(regfast_next_completion(client, &none), 0);
 }
 
 static void submitted_requests_are_each_answered_once(void **state)
@@ -284,11 +284,11 @@ static void submitted_without_keys_is_done_at_once(void **state)
         regfast_submit_match_many(client, "web", NULL, 0, NULL, owners, error, sizeof(error)), 0);
     assert_int_equal(regfast_timeout_ms(client), 0);
     assert_int_equal(regfast_process(client, error, sizeof(error)), 1);
-    assert_int_equal(regfast_next(client, &done), 1);
+    assert_int_equal(regfast_next_completion(client, &done), 1);
     assert_ptr_equal(done.user, owners);
     assert_int_equal(done.code, 0);
     assert_string_equal(done.error, "");
-    assert_int_equal(regfast_next(client, &done), 0);
+    assert_int_equal(regfast_next_completion(client, &done), 0);
     regfast_close(client);
 }
 
@@ -309,13 +309,13 @@ static void submitted_requests_mix_with_calls_that_wait(void **state)
     match_is_right("k", 1); /* answered in order, so the others are too */
     assert_int_equal(regfast_timeout_ms(client), 0);
     assert_int_equal(regfast_process(client, error, sizeof(error)), 2);
-    assert_int_equal(regfast_next(client, &done), 1);
+    assert_int_equal(regfast_next_completion(client, &done), 1);
     assert_ptr_equal(done.user, many);
     assert_int_equal(done.code, 0);
     for (int i = 0; i < KEYS_COUNT; i++) {
         assert_string_equal(many[i].id, served_owner(&oracle, "web", keys[i].data, keys[i].size));
     }
-    assert_int_equal(regfast_next(client, &done), 1);
+    assert_int_equal(regfast_next_completion(client, &done), 1);
     assert_ptr_equal(done.user, owners);
     assert_int_equal(done.code, REGFAST_ENOTFOUND);
     char expected[64];
@@ -339,7 +339,7 @@ static void submitted_requests_are_bounded_and_may_be_abandoned(void **state)
     assert_int_equal(count, REGFAST_SUBMITTED_MAX);
     assert_int_equal(
         regfast_submit_match(client, "web", "k", 1, &owners[0], NULL, error, sizeof(error)),
-        -EAGAIN);
+        REGFAST_EQUEUEFULL);
     assert_non_null(strstr(error, "4096 requests"));
     regfast_close(client);
     assert_int_equal(regfast_open(all, NULL, &client, error, sizeof(error)), 0);
@@ -362,7 +362,7 @@ static void submitted_requests_that_nobody_answers_say_why(void **state)
         struct pollfd entry = {.fd = regfast_fd(client), .events = POLLIN};
         assert_true(poll(&entry, 1, regfast_timeout_ms(client)) >= 0);
     }
-    assert_int_equal(regfast_next(client, &done), 1);
+    assert_int_equal(regfast_next_completion(client, &done), 1);
     assert_int_equal(done.code, REGFAST_EUNAVAILABLE);
     assert_string_equal(done.error, "127.0.0.1:1: cannot connect: Connection refused");
     regfast_close(client);
@@ -389,9 +389,9 @@ static void submitting_misused_says_so(void **state)
     assert_int_equal(
         regfast_submit_match_many(client, "web", large, 2, owners, NULL, error, sizeof(error)),
         REGFAST_ELIMIT);
-    assert_int_equal(regfast_next(NULL, &done), -EINVAL);
-    assert_int_equal(regfast_next(client, NULL), -EINVAL);
-    assert_int_equal(regfast_next(client, &done), 0);
+    assert_int_equal(regfast_next_completion(NULL, &done), -EINVAL);
+    assert_int_equal(regfast_next_completion(client, NULL), -EINVAL);
+    assert_int_equal(regfast_next_completion(client, &done), 0);
     assert_int_equal(regfast_fd(NULL), -EINVAL);
     assert_int_equal(regfast_timeout_ms(NULL), -1);
     assert_int_equal(regfast_timeout_ms(client), -1);
@@ -521,13 +521,12 @@ static struct regfast_watch *inherited;
 static int use_in_child(void)
 {
     struct regfast_owner owner;
-    struct regfast_watch_status before = {.size = sizeof(before)};
-    int code = regfast_fd(client) == -EAGAIN ? 0 : -1; /* it has none yet */
+    struct regfast_watch_status status = {.size = sizeof(status)};
+    int code = regfast_fd(client) == REGFAST_EFORKED ? 0 : -1; /* it has none yet */
     if (code == 0) {
         code = regfast_match(client, "web", "k", 1, &owner, NULL, 0);
     }
     struct pollfd entry = {.fd = regfast_fd(client), .events = POLLIN};
-    (void)regfast_watch_status(inherited, &before);
     for (int i = 0; i < SUBMITTED_COUNT && code == 0; i++) {
         code = regfast_submit_match(client, "web", &i, sizeof(i), &owners[i], NULL, NULL, 0);
     }
@@ -535,13 +534,13 @@ static int use_in_child(void)
         struct regfast_completion done;
         (void)poll(&entry, 1, regfast_timeout_ms(client));
         code = regfast_process(client, NULL, 0);
-        while (code >= 0 && regfast_next(client, &done) == 1) {
+        while (code >= 0 && regfast_next_completion(client, &done) == 1) {
             code = done.code;
             left--;
         }
     }
     if (code == 0) {
-        code = before.state == REGFAST_WATCH_LIVE ? 0 : -1;
+        code = regfast_watch_status(inherited, &status) == REGFAST_EFORKED ? 0 : -1;
     }
     regfast_watch_close(inherited);
     regfast_close(client);
@@ -683,7 +682,7 @@ static void client_is_quiet_about_a_connection_that_only_a_child_has_still(void 
     (void)close(listener);
     (void)close(accepted);
     struct pollfd entry = {.fd = regfast_fd(client), .events = POLLIN};
-    while (regfast_next(client, &done) == 0) {
+    while (regfast_next_completion(client, &done) == 0) {
         (void)poll(&entry, 1, regfast_timeout_ms(client));
         assert_true(regfast_process(client, error, sizeof(error)) >= 0);
     }
@@ -722,10 +721,10 @@ static int refuse_in_child(void)
     struct regfast_owner owner;
     struct regfast_watch *none;
     int code = regfast_match(client, "web", "k", 1, &owner, error, sizeof(error));
-    bool is_refused = code == -EINVAL &&
+    bool is_refused = code == REGFAST_EFORKED &&
                       strstr(error, "cannot be used in a child process") != NULL &&
-                      regfast_watch(client, "web", &none, NULL, 0) == -EINVAL &&
-                      regfast_process(client, NULL, 0) == -EINVAL;
+                      regfast_watch(client, "web", &none, NULL, 0) == REGFAST_EFORKED &&
+                      regfast_process(client, NULL, 0) == REGFAST_EFORKED;
     regfast_watch_close(inherited);
     regfast_close(client);
     return is_refused ? 0 : 1;

@@ -365,7 +365,7 @@ static void next_owner_is_the_owner_after_the_change(void **state)
     struct regfast_owner owner;
     char predicted[KEYS_COUNT];
     char after[KEYS_COUNT];
-    assert_int_equal(regfast_reader_new(watch, &reader), 0);
+    assert_int_equal(regfast_reader_new(watch, &reader, NULL, 0), 0);
     put("a", WEIGHT, 0);
     await_ring_of(1);
     assert_int_equal(regfast_local_next_owner(reader, "k", 1, &owner), REGFAST_ENOTFOUND);

@@ -11,8 +11,9 @@ from harness import TOP, need, run
 
 HERE = Path(__file__).parent
 HEADER = TOP / "client/regfast.h"
+HEADERS = [HEADER, *(TOP / "client/regfast").glob("*.h")]
 WARNINGS = ("-Wall", "-Wextra", "-Werror", "-pedantic")
-DECLARED = sorted(re.findall(r"REGFAST_API [^(;]*\b(regfast_\w+)\(", HEADER.read_text()))
+DECLARED = sorted(re.findall(r"REGFAST_API [^(;]*\b(regfast_\w+)\(", "".join(map(Path.read_text, HEADERS))))
 
 
 class Installation:
@@ -148,5 +149,7 @@ def test_the_manual_is_reproducible(installed, tmp_path):
     ("-EINVAL an address is not HOST:PORT", r"-EIO; \g<0>", "the condition is not documented"),
 ])
 def test_the_generator_of_the_manual_refuses_a_malformed_header(tmp_path, pattern, replacement, error):
-    (tmp_path / "regfast.h").write_text(re.sub(pattern, replacement, HEADER.read_text()))
+    (tmp_path / "regfast").mkdir()
+    for header in HEADERS:
+        (tmp_path / header.relative_to(HEADER.parent)).write_text(re.sub(pattern, replacement, header.read_text()))
     assert error in generate_pages(0, tmp_path / "regfast.h", tmp_path / "pages", code=1).stderr

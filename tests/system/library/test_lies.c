@@ -422,7 +422,7 @@ static void lies_of_silence_leave_each_submitted_request_its_time(void **state)
         struct pollfd entry = {.fd = regfast_fd(client), .events = POLLIN};
         (void)poll(&entry, 1, regfast_timeout_ms(client));
         assert_true(regfast_process(client, error, sizeof(error)) >= 0);
-        for (; regfast_next(client, &done) == 1; left--) {
+        for (; regfast_next_completion(client, &done) == 1; left--) {
             assert_int_equal(done.code, -ETIMEDOUT);
             assert_non_null(strstr(done.error, "no reply in time"));
             assert_true(now_ms() - *(uint64_t *)done.user >= CALL_TIMEOUT_MS);
@@ -478,7 +478,7 @@ static void lies_of_silence_to_one_thread_keep_no_other_from_the_client(void **s
     (void)poll(NULL, 0, POLL_MS); /* it waits for its reply by now */
     assert_int_equal(regfast_process(client, error, sizeof(error)), 0);
     assert_true(regfast_timeout_ms(client) > 0);
-    assert_int_equal(regfast_next(client, &done), 0);
+    assert_int_equal(regfast_next_completion(client, &done), 0);
     assert_int_equal(
         regfast_submit_match(client, "web", "k", 1, &owner, NULL, error, sizeof(error)), 0);
     assert_int_equal(regfast_watch(client, "web", &watch, error, sizeof(error)), 0);
@@ -507,7 +507,7 @@ static void answered_by_another_than(const char *registry)
     if (ask() < 0) {
         fail_msg("%s", error);
     }
-    assert_string_equal(regfast_server(client), served.addr);
+    assert_string_equal(regfast_last_registry(client), served.addr);
     served_stop(&served);
 }
 
@@ -636,7 +636,7 @@ static void lies_in_pages_do_not_make_a_client_read_for_ever(void **state)
     assert_non_null(strstr(error, "overlaps the previous one"));
     stop_server();
     start(send_new_versions);
-    assert_int_equal(regfast_members(client, "web", &list, error, sizeof(error)), -EAGAIN);
+    assert_int_equal(regfast_members(client, "web", &list, error, sizeof(error)), REGFAST_ERETRY);
     assert_non_null(strstr(error, "changed 8 times"));
     stop_server();
     assert_null(list);
@@ -670,7 +670,7 @@ static void lies_in_options_and_registries_are_refused(void **state)
     assert_string_equal(error, "registries: the list ', ,' is empty");
     assert_null(none);
     regfast_close(NULL);
-    assert_string_equal(regfast_server(NULL), "");
+    assert_string_equal(regfast_last_registry(NULL), "");
 }
 
 int main(void)

@@ -84,7 +84,7 @@ def test_misuse(regfast, registry, watch):
     for name in ("", "x" * 256):
         with pytest.raises(ValueError, match="allowed 1..255 bytes"):
             watch.track(name)
-    with regfast.Client("127.0.0.1:1") as client:
+    with regfast.Client("127.0.0.1:1", background=False) as client:
         assert client.watch("web").ownership("a", "k") == regfast.Ownership(False, False, None)
         with pytest.raises(ValueError, match="background=True"):
             client.watch("web").track("a")
@@ -125,7 +125,7 @@ def test_a_frozen_registry_ends_the_copy_and_its_return_is_reported(regfast, reg
 def test_pages_that_waited_in_the_socket_confirm_nothing(regfast, registry):
     """Without `background` the client reads only when asked, like a process that was paused."""
     put(registry, "a")
-    with regfast.Client(registry.addr, heartbeat=0.3) as client:
+    with regfast.Client(registry.addr, background=False, heartbeat=0.3) as client:
         watch = client.watch("web")
 
         def is_current():

@@ -46,7 +46,7 @@ def services(registry):
 
 @pytest.fixture
 def client(regfast, registry):
-    with regfast.Client(registry.addr, call_timeout=20) as client:
+    with regfast.Client(registry.addr, call_timeout=20, background=False) as client:
         yield client
 
 
@@ -58,8 +58,8 @@ def test_a_member_with_a_key_joins_a_cluster_without_one_in_the_first_step(regfa
     options = {"id": "a", "group": "web", "addr": "a:80", "registries": registry.gossip, "bind": f"{cluster.ip}:0",
                "encrypt": "A" * 22 + "=="}
     with pytest.raises(regfast.Error, match="expected accept, send or require"):
-        regfast.Registration(**options, gossip_encryption="yes")
-    with regfast.Registration(**options, gossip_encryption="accept"):
+        regfast.register(**options, gossip_encryption="yes", drain=0)
+    with regfast.register(**options, gossip_encryption="accept", drain=0):
         registry.await_alive("a", group="web")
 
 
@@ -90,7 +90,7 @@ def in_child(body):
 def test_all_calls(regfast, registry, services, client):
     owner = client.match("web", "alice")
     assert owner.id in services and owner.addr == f"10.0.0.{owner.id[-1]}:80"
-    assert client.server == registry.addr
+    assert client.last_registry == registry.addr
     assert client.match("web", b"alice") == owner
     assert client.match("web", b"\0\xff").id in services and client.match("web", b"").id in services
 
@@ -127,7 +127,7 @@ def test_all_calls(regfast, registry, services, client):
 @quick
 def test_tries_the_next_registry(regfast, registry):
     with regfast.Client(f"{NOBODY},{registry.addr}", call_timeout=20, in_order=True, discover=True) as client:
-        assert client.ping() > 0 and client.server == registry.addr
+        assert client.ping() > 0 and client.last_registry == registry.addr
 
 
 # ---- Watches ----
@@ -137,7 +137,7 @@ def test_watch_in_the_background(regfast, registry, services):
     with regfast.Client(registry.addr, call_timeout=20, background=True, heartbeat=1) as client, client.watch("web") as watch:
         status = watch.wait(timeout=TIMEOUT_S)
         until(lambda: watch.status.state is regfast.WatchState.LIVE)
-        assert (status.members_count, status.in_ring_count, status.server) == (3, 3, registry.addr)
+        assert (status.members_count, status.in_ring_count, status.registry) == (3, 3, registry.addr)
         assert watch.members() == client.members("web") and status.digest == watch.members().digest
         for key in (*keys, b"", b"\0\xff"):
             assert watch.match(key) == client.match("web", key)
@@ -183,7 +183,7 @@ def test_watch_driven_by_calls(regfast, client):
     watch = client.watch("nobody")
     with pytest.raises(regfast.Error) as raised:
         watch.match("alice")
-    assert raised.value.name == "EAGAIN"
+    assert raised.value.name == "REGFAST_ENOTREADY"
     watch.wait(timeout=TIMEOUT_S)
     with pytest.raises(regfast.NotFoundError):
         watch.match("alice")
@@ -198,8 +198,8 @@ def test_watch_driven_by_calls(regfast, client):
 
 @pytest.fixture
 def registration(regfast, cluster):
-    return lambda registries, name="py-1": regfast.Registration(
-        id=name, group="web", addr="10.0.0.1:80", registries=registries, bind=f"{cluster.ip}:0")
+    return lambda registries, name="py-1": regfast.register(
+        id=name, group="web", addr="10.0.0.1:80", registries=registries, bind=f"{cluster.ip}:0", drain=0, timeout=0)
 
 
 @pytest.mark.parametrize("seed", ["addr", "gossip"])
@@ -233,10 +233,10 @@ def test_drains(registry, registration):
 def test_metadata_and_a_failed_check_reach_lists_and_watches(regfast, registry):
     options = {"id": "a", "group": "web", "addr": "10.0.0.1:80", "registries": registry.gossip}
     with pytest.raises(regfast.Error, match="key 'a=b'"):
-        regfast.Registration(**options, meta={"a=b": ""})
-    with regfast.Registration(**options, meta={"zone": "é", "a": ""}) as member, \
+        regfast.register(**options, meta={"a=b": ""}, drain=0)
+    with regfast.register(**options, meta={"zone": "é", "a": ""}, drain=0) as member, \
             regfast.Client(registry.addr, background=True) as client, client.watch("web") as watch:
-        assert client.server_state is regfast.ClusterState.UNAVAILABLE
+        assert client.last_cluster_state is regfast.ClusterState.UNAVAILABLE
         member.wait(timeout=TIMEOUT_S)
         member.set_healthy(False, "disk full")
         watch.wait(timeout=TIMEOUT_S)
@@ -245,7 +245,7 @@ def test_metadata_and_a_failed_check_reach_lists_and_watches(regfast, registry):
         assert (listed.meta, listed.output) == ({"a": "", "zone": "é"}, "disk full")
         assert (listed.source, listed.reason) == (regfast.Source.GOSSIP, regfast.Reason.CHECK_FAILED)
         assert {listed} == {copied} and listed.since == copied.since == pytest.approx(time.time(), abs=3 * TIMEOUT_S)
-        assert client.server_state is regfast.ClusterState.CURRENT
+        assert client.last_cluster_state is regfast.ClusterState.CURRENT
 
 
 @quick
@@ -257,7 +257,7 @@ def test_says_why_it_has_not_joined(regfast, registration):
     with pytest.raises(regfast.Error, match="only printable"):
         registration(NOBODY, "no\ttab")
     with pytest.raises(ValueError, match="weight 65536"):
-        regfast.Registration(id="a", group="web", addr=":80", registries=":1", weight=65536)
+        regfast.register(id="a", group="web", addr=":80", registries=":1", weight=65536, drain=0)
 
 
 # ---- regfast.register and regfast.watch ----
@@ -320,7 +320,7 @@ async def test_a_slow_consumer_gets_one_difference_after_a_cancelled_wait(regfas
         with pytest.raises(KeyError), register("a") as registration:
             for weight in (1, 2, 3):
                 registration.set_weight(weight)
-                until(lambda: [member.weight for member in web._follower.newest[0]] == [weight])
+                until(lambda: [member.weight for member in web.members()] == [weight])
             assert [member.weight for member in (await next_change(web)).joined] == [3]
             for is_healthy, health in ((False, "UNHEALTHY"), (True, "HEALTHY")):
                 registration.set_healthy(is_healthy)
@@ -355,7 +355,7 @@ def test_a_lease_follows_its_registration_and_ends_with_its_process(regfast, clu
     reader, writer = os.pipe()
 
     def exit_before_a_worker():
-        registration = regfast.Registration(group="web", **options)
+        registration = regfast.register(group="web", **options, drain=0)
         registration.wait(TIMEOUT_S)
         if os.fork() == 0:
             os.close(writer)
@@ -475,7 +475,7 @@ def test_nobody_answers(regfast):
     with regfast.Client(NOBODY, connect_timeout=1, call_timeout=1) as client:
         with pytest.raises(regfast.UnavailableError, match=NOBODY) as raised:
             client.match("web", "alice")
-        assert (raised.value.name, client.server) == ("REGFAST_EUNAVAILABLE", "")
+        assert (raised.value.name, client.last_registry) == ("REGFAST_EUNAVAILABLE", "")
 
 
 @quick
@@ -492,7 +492,7 @@ def test_invalid_arguments(regfast):
     assert raised.value.name == "EINVAL"
     with pytest.raises(ValueError):
         regfast.Client(NOBODY, call_timeout=-1)
-    with regfast.Client(NOBODY) as client, client.watch("web") as watch:
+    with regfast.Client(NOBODY, background=False) as client, client.watch("web", timeout=0) as watch:
         with pytest.raises(ValueError):
             client.match("we\0b", "alice")
         for group, key in (("", "alice"), ("g" * 256, "alice"), ("web", b"k" * 100000)):
@@ -508,7 +508,7 @@ def test_invalid_arguments(regfast):
 
 @quick
 def test_keys_are_bytes_or_text(regfast):
-    with regfast.Client(NOBODY) as client, client.watch("web") as watch:
+    with regfast.Client(NOBODY, background=False) as client, client.watch("web", timeout=0) as watch:
         for match in (functools.partial(client.match, "web"), watch.match):
             for key in (5, True, None, 1.5, [1, 2]):
                 with pytest.raises(TypeError):
@@ -595,7 +595,7 @@ def test_an_exception_from_a_signal_handler_leaves_nothing_in_use(regfast, regis
                     signal.setitimer(signal.ITIMER_REAL, 0.0001 + number * 1e-6)
                     while True:
                         assert client.match("registry-group", "k").id == watch.match("k").id == registry.id
-                        assert watch.status.in_ring_count == 1 and client.server
+                        assert watch.status.in_ring_count == 1 and client.last_registry
                 assert not client._guard._inside and not watch._guard._inside
             assert in_threads(lambda: client.match("registry-group", "k").id) == [registry.id] * 4
 
@@ -650,7 +650,7 @@ def test_closing_again_completes_an_interrupted_close(regfast, what):
         for point in itertools.count():
             client = regfast.Client(NOBODY)
             watch = client.watch("web")
-            registration = regfast.Registration(id="a", group="web", addr="a:1", registries=NOBODY, lease=True)
+            registration = regfast.register(id="a", group="web", addr="a:1", registries=NOBODY, lease=True, drain=0)
             close = {"client": client.close, "watch": watch.close, "registration": registration.leave}[what]
             interrupt = interrupted_at(point, close)
             close()
@@ -690,7 +690,7 @@ def test_an_interrupted_call_frees_what_it_got(regfast, registry, client, monkey
             interrupted_at(point, function)
             assert not any(counts.values()), point
     watches = []
-    for point in range(30):
+    for point in range(60):
         interrupted_at(point, lambda: watches.append(client.watch("web")))
         assert counts["watch"] == len(watches), point
     assert watches
@@ -710,7 +710,7 @@ def test_local_matches_share_their_owners_until_the_group_changes(registry, clie
 
 def test_a_signal_handler_that_asks_is_refused(regfast):
     def body():
-        with regfast.Client(NOBODY) as client, client.watch("web") as watch:
+        with regfast.Client(NOBODY, background=False) as client, client.watch("web", timeout=0) as watch:
             with pytest.raises(RuntimeError, match="the client is in use"), interrupted_by(client.ping):
                 with pytest.raises(regfast.UnavailableError):
                     watch.wait(timeout=3)
@@ -753,9 +753,9 @@ def test_a_client_works_in_a_child_and_afterwards_in_the_parent(client):
     assert client.ping() > 0
 
 
-def test_a_registration_stays_with_the_parent(registry, registration):
+def test_a_registration_stays_with_the_parent(regfast, registry, registration):
     def use():
-        with pytest.raises(ValueError, match="belongs to the parent"):
+        with pytest.raises(regfast.ForkedError, match="belongs to the parent"):
             member.wait()
         member.leave()
 
@@ -783,8 +783,8 @@ def test_the_wheel_needs_no_compiler_no_network_and_no_library(build, cluster):
     maps = python("-c", f"""if True:
         import importlib.metadata, ssl, regfast
         assert regfast.version() == importlib.metadata.version("regfast")
-        regfast.Registration(id="a", group="web", addr="a:80", bind="{cluster.ip}:0",
-                             registries="{registry.gossip}", encrypt="{key}").wait({TIMEOUT_S})
+        regfast.register(id="a", group="web", addr="a:80", bind="{cluster.ip}:0",
+                         registries="{registry.gossip}", encrypt="{key}", drain=0).wait({TIMEOUT_S})
         print(open("/proc/self/maps").read())""")
     assert "site-packages/regfast/libregfast.so.0" in maps and not re.search("libck|libxxhash", maps)
 
@@ -808,7 +808,7 @@ def test_pip_installs_the_sources(regfast, tmp_path):
 @quick
 def test_ctypes_has_the_structs_and_constants_of_the_header(regfast, build):
     library = regfast._library
-    header = re.sub(r"(?s)/\*.*?\*/", "", (TOP / "client/regfast.h").read_text())
+    header = re.sub(r"(?s)/\*.*?\*/", "", "".join(map(Path.read_text, [TOP / "client/regfast.h", *TOP.glob("client/regfast/*.h")])))
     facts = []
     for name, struct in library.STRUCTS.items():
         body = re.search(rf"struct {name} {{(.*?)}};", header, re.DOTALL)[1]
@@ -821,10 +821,13 @@ def test_ctypes_has_the_structs_and_constants_of_the_header(regfast, build):
     for name in re.findall(r"(?m)^ +REGFAST_(\w+)(?: = .*|,)", header):
         if hasattr(library, name):
             facts.append(f"REGFAST_{name} == {getattr(library, name)}")
-        elif name.endswith("HEALTHY"):
-            facts.append(f"REGFAST_{name} == {int(regfast.Health[name])}")
-        elif name.startswith("MEMBER_"):
-            facts.append(f"REGFAST_{name} == {int(regfast.MemberState[name.removeprefix('MEMBER_')])}")
+    for kind in regfast._values.Constant.__subclasses__():
+        name = re.sub("(?=[A-Z])", "_", kind.__name__).lower()
+        constants = re.findall(r"REGFAST_\w+", re.search(rf"(?s)enum regfast{name} {{(.*?)}}", header)[1])
+        for number, constant in enumerate(constants):
+            assert constant.endswith(f"_{kind._of(number).name}")
+            facts.append(f"{constant} == {number}")
+        assert kind._of(len(constants)) is kind._of(255) is kind.UNKNOWN
     run(build.cache["CMAKE_C_COMPILER"], "-fsyntax-only", "-include", TOP / "client/regfast.h", "-xc", "-",
         input="".join(f'_Static_assert({fact}, "{fact}");\n' for fact in facts))
     assert set(library.NAMES.values()) == set(re.findall(r"(REGFAST_\w+) = -\d", header))

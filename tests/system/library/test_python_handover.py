@@ -25,8 +25,8 @@ def join(regfast, cluster, registry):
     def join(name, handover=None, lease=True, **options):
         if handover:
             options = {"handover": handover, "handover_timeout": TIMEOUT_S * 2} | options
-        join.members[name] = regfast.Registration(id=name, group="web", addr=f"{name}:80", registries=registry.addr,
-                                                  lease=lease, bind=f"{cluster.ip}:0", **options)
+        join.members[name] = regfast.register(id=name, group="web", addr=f"{name}:80", registries=registry.addr,
+                                              lease=lease, bind=None if lease else f"{cluster.ip}:0", **options, drain=0)
         return join.members[name]
 
     join.members = {}
@@ -90,7 +90,7 @@ def test_entries_follow_their_keys(registry, join, watch, lease):
     await_owners(registry, "a", "b")
     until(is_in_place)
     before = len(entries["b"])
-    assert b.hand_over(5000) == 0 and 0 < before < len(entries["b"])  # it receives during the call
+    assert b.handover(5000) == 0 and 0 < before < len(entries["b"])  # it receives during the call
     until(is_in_place)
     a.leave()
     assert entries == {"a": set(), "b": set(KEYS)}
@@ -113,7 +113,7 @@ def test_a_callback_that_fails_is_logged_and_called_again(registry, join, caplog
     await_owners(registry, "a")
     join("b")
     await_owners(registry, "a", "b")
-    assert a.hand_over(0) == 0
+    assert a.handover(0) == 0
     assert [record.exc_info[0] for record in caplog.records] == [ConnectionError, SystemExit, RuntimeError]
     assert caplog.messages[0] == "the transfer to 'b' has failed"
     with pytest.raises(ValueError, match="has ended"):
@@ -133,7 +133,7 @@ def test_the_time_limit_cancels_a_transfer_silently(regfast, registry, join, cap
 
     a, _ = join("a", send, handover_timeout=0.5), join("b")
     await_owners(registry, "a", "b")
-    assert a.hand_over(0) == 1
+    assert a.handover(0) == 1
     await_owners(registry, "b")
     assert ended.wait(TIMEOUT_S)
     a.leave()
@@ -161,8 +161,8 @@ def test_the_interpreter_may_exit_during_a_callback(regfast, registry, join):
             began.set()
             while ("k" in transfer) is not None:
                 time.sleep(0.01)
-        a = regfast.Registration(id="a", group="web", addr="a:80", registries="{registry.addr}", lease=True,
-                                 handover=send, handover_timeout=5)
+        a = regfast.register(id="a", group="web", addr="a:80", registries="{registry.addr}", lease=True,
+                             handover=send, handover_timeout=5, drain=0)
         with regfast.Client("{registry.addr}", background=True) as client:
             watch = client.watch("web")
             a.wait(60)
@@ -178,8 +178,8 @@ def test_the_interpreter_may_exit_during_a_callback(regfast, registry, join):
 def join_with(regfast, cluster):
     """join_with(token, id) returns a Registration at join_with.registry, which is secured."""
     def join_with(token, name, **options):
-        member = regfast.Registration(id=name, group="web", addr=f"{name}:80", registries=join_with.registry.addr,
-                                      ca_file=secure.ca, token_file=secure.token_file(token), **options)
+        member = regfast.register(id=name, group="web", addr=f"{name}:80", registries=join_with.registry.addr,
+                                  lease=True, ca_file=secure.ca, token_file=secure.token_file(token), **options, drain=0)
         cluster.defer(member._abandon)
         return member
 
@@ -200,7 +200,7 @@ def test_a_token_that_cannot_read_is_reported_and_delays_nothing(regfast, join_w
     a = join_with("no-read", "a", handover=print, handover_timeout=TIMEOUT_S * 2)
     until(lambda: "lacks the grant read" in failure_of(a, regfast.RefusedError, TIMEOUT_S))
     await_owners(join_with.registry, "a")
-    assert a.hand_over(500) == 1
+    assert a.handover(500) == 1
     a.leave()
 
 
@@ -225,12 +225,12 @@ def test_wrong_arguments(regfast, join):
     async def send(transfer):
         pass
 
-    with pytest.raises(TypeError, match="plain function"):
+    with pytest.raises(TypeError, match="in the event loop"):
         join("a", send)
     with pytest.raises(ValueError, match="needs handover"):
         join("a", handover_timeout=1)
     with pytest.raises(regfast.Error, match="handover is off"):
-        join("a").hand_over(1)
+        join("a").handover(1)
     with pytest.raises(ValueError, match="allowed 0..65535"):
         join.members["a"].set_next_weight(-1)
 
@@ -311,7 +311,7 @@ def test_a_member_that_an_operator_drains_waits_for_no_transfer(registry, join):
     join("b", acknowledge(join, "b"))
     until(lambda: weights(registry, "b") == (0, 1000))
     registry.regfast("drain", "web", "b")
-    until(lambda: not join.members["b"].hand_over(500))
+    until(lambda: not join.members["b"].handover(500))
     registry.regfast("undrain", "web", "b")
     until(lambda: weights(registry, "b") == (500, None))
 

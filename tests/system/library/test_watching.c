@@ -72,7 +72,7 @@ static void eventually(bool (*is_so)(const struct regfast_watch_status *status))
         if (served_now_ms() > end_ms) {
             fail_msg("state %u, updates %llu, refused %llu, full copies %llu, of '%s'", now.state,
                      (unsigned long long)now.updates, (unsigned long long)now.refused,
-                     (unsigned long long)now.resyncs, now.server);
+                     (unsigned long long)now.resyncs, now.registry);
         }
         (void)regfast_watch_wait(watch, now.updates, 10, error, sizeof(error));
     }
@@ -90,7 +90,7 @@ static bool is_stale(const struct regfast_watch_status *now)
 
 static bool is_live_at_second(const struct regfast_watch_status *now)
 {
-    return is_live(now) && strcmp(now->server, second.addr) == 0;
+    return is_live(now) && strcmp(now->registry, second.addr) == 0;
 }
 
 static bool has_five_alive(const struct regfast_watch_status *now)
@@ -108,7 +108,7 @@ static void answers_as(struct served *served)
 {
     struct regfast_reader *reader;
     struct regfast_owner owner;
-    assert_int_equal(regfast_reader_new(watch, &reader), 0);
+    assert_int_equal(regfast_reader_new(watch, &reader, NULL, 0), 0);
     for (int i = 0; i < KEYS_COUNT; i++) {
         assert_int_equal(regfast_local_match(reader, &i, sizeof(i), &owner), 0);
         assert_string_equal(owner.id, served_owner(served, "web", &i, sizeof(i)));
@@ -122,8 +122,8 @@ static uint64_t info_number(const char *name)
     uint64_t number = UINT64_MAX;
     assert_int_equal(regfast_info(client, &list, error, sizeof(error)), 0);
     for (size_t i = 0; i < list->count; i++) {
-        if (strcmp(list->entries[i].name, name) == 0) {
-            number = list->entries[i].number;
+        if (strcmp(list->entries[i]->name, name) == 0) {
+            number = list->entries[i]->number;
         }
     }
     regfast_info_list_free(list);
@@ -147,7 +147,7 @@ static void watch_knows_what_the_registry_knows_and_what_changes(void **state)
     served_begin(&first, NULL);
     open_client(first.addr, false, false);
     assert_int_equal(status().state, REGFAST_WATCH_EMPTY);
-    assert_int_equal(regfast_watch_members(watch, &list, error, sizeof(error)), -EAGAIN);
+    assert_int_equal(regfast_watch_members(watch, &list, error, sizeof(error)), REGFAST_ENOTREADY);
     assert_int_equal(regfast_watch_wait(watch, 0, TIMEOUT_MS, error, sizeof(error)), 0);
     answers_as(&first);
     assert_int_equal(regfast_watch_members(watch, &list, error, sizeof(error)), 0);
@@ -156,12 +156,12 @@ static void watch_knows_what_the_registry_knows_and_what_changes(void **state)
     assert_int_equal(list->version, asked->version);
     assert_int_equal(list->digest, asked->digest);
     for (size_t i = 0; i < list->count; i++) {
-        assert_string_equal(list->members[i].id, asked->members[i].id);
-        assert_int_equal(list->members[i].state, asked->members[i].state);
+        assert_string_equal(list->members[i]->id, asked->members[i]->id);
+        assert_int_equal(list->members[i]->state, asked->members[i]->state);
     }
     regfast_member_list_free(list);
     regfast_member_list_free(asked);
-    assert_string_equal(status().server, first.addr);
+    assert_string_equal(status().registry, first.addr);
     assert_int_equal(status().resyncs, 0);
 
     put_two_more(&first);
@@ -256,11 +256,11 @@ static void watch_goes_on_with_another_registry_when_its_own_ends(void **state)
     served_begin(&second, NULL);
     open_client_of_both(true);
     assert_int_equal(regfast_watch_wait(watch, 0, TIMEOUT_MS, error, sizeof(error)), 0);
-    assert_string_equal(status().server, first.addr);
+    assert_string_equal(status().registry, first.addr);
     put_two_more(&second);
     served_stop(&first);
     eventually(has_five_alive);
-    assert_string_equal(status().server, second.addr);
+    assert_string_equal(status().registry, second.addr);
     answers_as(&second);
     regfast_close(client);
     served_stop(&second);
@@ -275,7 +275,7 @@ static void watch_answers_while_every_registry_is_gone_and_goes_on_when_one_is_b
     served_begin(&first, NULL);
     open_client(first.addr, true, false);
     eventually(is_live);
-    assert_int_equal(regfast_reader_new(watch, &reader), 0);
+    assert_int_equal(regfast_reader_new(watch, &reader, NULL, 0), 0);
     assert_int_equal(regfast_local_match(reader, "k", 1, &before), 0);
     served_stop(&first);
     eventually(is_stale);
@@ -308,7 +308,7 @@ static void watch_is_not_emptied_by_a_registry_that_knows_less(void **state)
     served_publish(&second);
     open_client_of_both(true);
     eventually(is_live);
-    assert_int_equal(regfast_reader_new(watch, &reader), 0);
+    assert_int_equal(regfast_reader_new(watch, &reader, NULL, 0), 0);
     served_stop(&first);
     eventually(has_refused);
     assert_int_equal(status().state, REGFAST_WATCH_STALE);
@@ -386,7 +386,7 @@ static void watch_of_a_group_that_is_not_there_knows_that_and_when_it_comes(void
     regfast_watch_close(watch);
     assert_int_equal(regfast_watch(client, "later", &watch, error, sizeof(error)), 0);
     eventually(is_live);
-    assert_int_equal(regfast_reader_new(watch, &reader), 0);
+    assert_int_equal(regfast_reader_new(watch, &reader, NULL, 0), 0);
     assert_int_equal(regfast_local_match(reader, "k", 1, &owner), REGFAST_ENOTFOUND);
     uint64_t updates = status().updates;
     served_put(&first, "later", "l-1", "10.1.0.1:80", 10, RF_MEMBER_ALIVE);
@@ -452,7 +452,7 @@ static void watch_discovers_registries_and_uses_them(void **state)
     eventually(is_live_at_second);
     struct regfast_owner owner;
     assert_int_equal(regfast_match(client, "web", "k", 1, &owner, error, sizeof(error)), 0);
-    assert_string_equal(regfast_server(client), second.addr);
+    assert_string_equal(regfast_last_registry(client), second.addr);
     regfast_close(client);
     served_stop(&second);
 }
@@ -679,7 +679,7 @@ static void watch_misused_says_so(void **state)
     assert_string_equal(error, "the watch is NULL");
     assert_int_equal(regfast_watch_status(NULL, &now), -EINVAL);
     assert_int_equal(regfast_watch_members(NULL, &list, error, sizeof(error)), -EINVAL);
-    assert_int_equal(regfast_reader_new(NULL, &reader), -EINVAL);
+    assert_int_equal(regfast_reader_new(NULL, &reader, NULL, 0), -EINVAL);
     regfast_watch_close(NULL);
     assert_int_equal(regfast_watch(client, "web", &watch, error, sizeof(error)), 0);
     now.size = 1;

@@ -46,8 +46,9 @@ static struct regfast_member_list *fetch(struct scan *scan, const struct cli_reg
     if (scan->silent == NULL) {
         const int code =
             regfast_members(registry->client, group, &list, scan->error, sizeof(scan->error));
-        scan->changing_count += code == -EAGAIN;
-        scan->silent = code < 0 && code != REGFAST_ENOTFOUND && code != -EAGAIN ? registry : NULL;
+        scan->changing_count += code == REGFAST_ERETRY;
+        scan->silent =
+            code < 0 && code != REGFAST_ENOTFOUND && code != REGFAST_ERETRY ? registry : NULL;
     }
     return list;
 }
@@ -74,23 +75,24 @@ static void report(const struct scan *scan, const char *group, struct cli_findin
 static bool is_current(const struct cli_registry *registry)
 {
     return registry->groups != NULL &&
-           regfast_server_state(registry->client) == REGFAST_CLUSTER_CURRENT;
+           regfast_last_cluster_state(registry->client) == REGFAST_CLUSTER_CURRENT;
 }
 
 /* ---- agreement ---- */
 
 static int compare_id(const void *id, const void *member)
 {
-    return strcmp(id, ((const struct regfast_member *)member)->id);
+    return strcmp(id, (*(const struct regfast_member *const *)member)->id);
 }
 
 /* Whether `list`, which may be NULL, has this member in its ring too, and alike. */
 static bool has_in_ring(const struct regfast_member_list *list, const struct regfast_member *member)
 {
-    const struct regfast_member *other =
+    const struct regfast_member *const *found =
         list == NULL || list->count == 0
             ? NULL
-            : bsearch(member->id, list->members, list->count, sizeof(*member), compare_id);
+            : bsearch(member->id, list->members, list->count, sizeof(void *), compare_id);
+    const struct regfast_member *other = found != NULL ? *found : NULL;
     return other != NULL && other->in_ring && other->weight == member->weight &&
            strcmp(other->addr, member->addr) == 0 &&
            rf_text_is_equal(other->hash_key, member->hash_key);
@@ -136,7 +138,7 @@ static void compare_group(void *context, const struct cli_registry *registry, co
     size_t count = 0;
     for (size_t side = 0; side < 2 && are_read; side++) {
         for (size_t i = 0; lists[side] != NULL && i < lists[side]->count; i++) {
-            const struct regfast_member *member = &lists[side]->members[i];
+            const struct regfast_member *member = lists[side]->members[i];
             if (member->in_ring && !has_in_ring(lists[1 - side], member) &&
                 count++ < FINDINGS_PER_TOPIC_MAX) {
                 report_difference(scan, registry, group, member->id,
@@ -182,15 +184,15 @@ static void report_members(const struct scan *scan, const char *group,
     size_t count = 0;
     size_t total = 0;
     for (size_t i = 0; i < list->count; i++) {
-        count += matches(&list->members[i]);
-        total += has_not_left(&list->members[i]);
+        count += matches(list->members[i]);
+        total += has_not_left(list->members[i]);
     }
     const char *what = finding.problem;
     /* An outage of the group lasts even if its members keep changing, as in a crash loop. */
     const bool is_outage = finding.severity == CLI_CRITICAL;
     const size_t reported_max = is_outage ? 1 : FINDINGS_PER_TOPIC_MAX;
     for (size_t i = 0, reported = 0; i < list->count && reported < reported_max; i++) {
-        const struct regfast_member *member = &list->members[i];
+        const struct regfast_member *member = list->members[i];
         char problem[CLI_TEXT_SIZE];
         char command[CLI_TEXT_SIZE];
         if (matches(member)) {
@@ -216,8 +218,8 @@ static void check_members(const struct scan *scan, const char *group,
     bool has_ring = false;
     bool have_all_left = true;
     for (size_t i = 0; i < list->count; i++) {
-        has_ring |= list->members[i].in_ring != 0;
-        have_all_left &= !has_not_left(&list->members[i]);
+        has_ring |= list->members[i]->in_ring != 0;
+        have_all_left &= !has_not_left(list->members[i]);
     }
     if (have_all_left) {
         report(scan, group,
@@ -338,7 +340,7 @@ static void check_shares(const struct scan *scan, const char *group,
     struct rf_weighted_member *members = rf_alloc(2 * list->count * sizeof(*members));
     size_t count = 0;
     for (size_t i = 0; i < list->count; i++) {
-        const struct regfast_member *member = &list->members[i];
+        const struct regfast_member *member = list->members[i];
         if (member->in_ring) {
             members[count++] =
                 (struct rf_weighted_member){member->id, member->hash_key, member->weight};
@@ -361,7 +363,7 @@ static void check_token(const struct scan *scan, const char *group,
 {
     bool is_in_etcd = false;
     for (size_t i = 0; i < list->count; i++) {
-        is_in_etcd |= list->members[i].in_ring && list->members[i].source == REGFAST_SOURCE_ETCD;
+        is_in_etcd |= list->members[i]->in_ring && list->members[i]->source == REGFAST_SOURCE_ETCD;
     }
     if (is_in_etcd && list->fencing_token == 0) {
         report(scan, group,
@@ -409,7 +411,7 @@ static void check_each_group(struct scan *scan)
 {
     size_t counts[2] = {0}; /* of the groups without and with members out of the ring */
     for (size_t i = 0; i < scan->source->groups->count; i++) {
-        const struct regfast_group *group = &scan->source->groups->groups[i];
+        const struct regfast_group *group = scan->source->groups->groups[i];
         if (strcmp(group->name, CLI_REGISTRY_GROUP) == 0) {
             continue;
         }

@@ -22,9 +22,9 @@ static const char *find_stopped(const struct doctor *doctor)
     for (size_t i = 0; i < doctor->cluster.seeds_count; i++) {
         const struct regfast_member_list *list = doctor->cluster.seeds[i].list;
         for (size_t k = 0; list != NULL && k < list->count; k++) {
-            if (list->members[k].state == REGFAST_MEMBER_LEFT &&
-                !rf_cli_cluster_has(&doctor->cluster, list->members[k].id)) {
-                return list->members[k].id;
+            if (list->members[k]->state == REGFAST_MEMBER_LEFT &&
+                !rf_cli_cluster_has(&doctor->cluster, list->members[k]->id)) {
+                return list->members[k]->id;
             }
         }
     }

@@ -38,7 +38,7 @@ static void add_listed(struct cli_cluster *cluster, const struct regfast_member_
                        const char *listed_by)
 {
     for (size_t i = 0; i < list->count; i++) {
-        const struct regfast_member *member = &list->members[i];
+        const struct regfast_member *member = list->members[i];
         if (member->state == REGFAST_MEMBER_LEFT || rf_cli_cluster_has(cluster, member->id)) {
             continue;
         }
@@ -117,8 +117,8 @@ void rf_cli_cluster_clear(struct cli_cluster *cluster)
 static const struct regfast_info *find_entry(const struct cli_registry *registry, const char *name)
 {
     for (size_t i = 0; registry->info != NULL && i < registry->info->count; i++) {
-        if (strcmp(registry->info->entries[i].name, name) == 0) {
-            return &registry->info->entries[i];
+        if (strcmp(registry->info->entries[i]->name, name) == 0) {
+            return registry->info->entries[i];
         }
     }
     return NULL;
@@ -219,15 +219,15 @@ void rf_cli_cluster_query(struct cli_cluster *cluster)
 
 static int compare_name(const void *name, const void *group)
 {
-    return strcmp(name, ((const struct regfast_group *)group)->name);
+    return strcmp(name, (*(const struct regfast_group *const *)group)->name);
 }
 
 static const struct regfast_group *find_group(const struct cli_registry *registry, const char *name)
 {
     const struct regfast_group_list *list = registry->groups; /* sorted by name */
-    return list->count == 0
-               ? NULL
-               : bsearch(name, list->groups, list->count, sizeof(list->groups[0]), compare_name);
+    const struct regfast_group *const *found =
+        bsearch(name, list->groups, list->count, sizeof(void *), compare_name);
+    return found != NULL ? *found : NULL;
 }
 
 /* 0 for an unknown group, which answers like a group with an empty ring. */
@@ -249,14 +249,14 @@ void rf_cli_cluster_each_difference(const struct cli_cluster *cluster, cli_on_di
         const struct cli_registry *registry = &cluster->registries[i];
         RF_ASSERT(!registry->differs || registry->groups != NULL);
         for (size_t at = 0; registry->differs && at < registry->groups->count; at++) {
-            const struct regfast_group *group = &registry->groups->groups[at];
+            const struct regfast_group *group = registry->groups->groups[at];
             uint64_t digest = digest_of(most, group->name);
             if (digest != group->digest) {
                 visit(context, registry, group->name, group->digest, digest);
             }
         }
         for (size_t at = 0; registry->differs && at < most->groups->count; at++) {
-            const struct regfast_group *group = &most->groups->groups[at];
+            const struct regfast_group *group = most->groups->groups[at];
             if (group->digest != 0 && find_group(registry, group->name) == NULL) {
                 visit(context, registry, group->name, 0, group->digest);
             }

@@ -108,7 +108,7 @@ static int check_names(const struct cli_options *options)
     }
     bool is_known = options->arguments_count < 2;
     for (size_t i = 0; !is_known && i < list->count; i++) {
-        is_known = strcmp(list->members[i].id, options->arguments[1]) == 0;
+        is_known = strcmp(list->members[i]->id, options->arguments[1]) == 0;
     }
     regfast_member_list_free(list);
     return is_known ? CLI_OK

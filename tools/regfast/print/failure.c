@@ -24,7 +24,7 @@ static void join_names(const struct regfast_group_list *list, char ret_names[NAM
     for (size_t i = 0; i < list->count; i++) {
         const char *before = i == 0 ? "" : i + 1 == list->count ? " and " : ", ";
         used += (size_t)snprintf(ret_names + used, NAMES_SIZE - used, "%s%s", before,
-                                 RF_QUOTED(list->groups[i].name));
+                                 RF_QUOTED(list->groups[i]->name));
         if (used >= NAMES_SIZE) {
             return; /* truncated */
         }
@@ -35,7 +35,12 @@ static int fail_no_group(const char *server, const char *group,
                          const struct regfast_group_list *list)
 {
     char names[NAMES_SIZE] = "";
-    const char *meant = rf_suggest(group, list->groups, list->count, sizeof(list->groups[0]));
+    const char **known = rf_alloc(list->count * sizeof(known[0]));
+    for (size_t i = 0; i < list->count; i++) {
+        known[i] = list->groups[i]->name;
+    }
+    const char *meant = rf_suggest(group, known, list->count, sizeof(known[0]));
+    free(known);
     const char *quoted = RF_QUOTED(group);
     if (meant != NULL) {
         return rf_cli_fail(REGFAST_ENOTFOUND, "%s has no group %s; did you mean '%s'?", server,
@@ -59,9 +64,9 @@ static int fail_group(struct regfast_client *client, const char *group, const ch
     }
     bool exists = false;
     for (size_t i = 0; i < list->count; i++) {
-        exists = exists || strcmp(list->groups[i].name, group) == 0;
+        exists = exists || strcmp(list->groups[i]->name, group) == 0;
     }
-    const char *server = regfast_server(client);
+    const char *server = regfast_last_registry(client);
     int status =
         exists ? rf_cli_fail(
                      REGFAST_ENOTFOUND,

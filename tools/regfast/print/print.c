@@ -132,8 +132,7 @@ json_t *rf_cli_json_member(const struct regfast_member *member)
                                member->next_weight >= 0 ? json_integer(member->next_weight) : NULL,
                                "state", regfast_member_state_name(member->state), "health",
                                regfast_health_name(member->health), "in_ring", member->in_ring);
-    struct rf_member fields = rf_member_from_public(member);
-    fields.is_unhealthy = false; /* the binary protocol does not carry the kind of failure */
+    const struct rf_member fields = rf_member_from_public(member);
     RF_FIELD_EACH(field, rf_member_fields, RF_FIELD_LISTED) {
         if (rf_member_shows(&fields, field)) {
             set_field(object, &fields, field);

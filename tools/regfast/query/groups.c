@@ -37,7 +37,7 @@ struct selection {
 static void find_problems(struct entry *entry)
 {
     for (size_t i = 0; i < entry->list->count; i++) {
-        const struct regfast_member *member = &entry->list->members[i];
+        const struct regfast_member *member = entry->list->members[i];
         const struct regfast_member *worst = entry->problem;
         const enum cli_rank rank = rf_cli_rank(member);
         const bool is_running = rank != CLI_RANK_FAILED && rank != CLI_RANK_LEFT;
@@ -106,7 +106,7 @@ static int add_groups(struct selection *selection, const struct cli_options *opt
     selection->entries = rf_alloc(selection->groups->count * sizeof(selection->entries[0]));
     int status = CLI_OK;
     for (size_t i = 0; status == CLI_OK && i < selection->groups->count; i++) {
-        status = add_group(selection, options, &selection->groups->groups[i], needs_members);
+        status = add_group(selection, options, selection->groups->groups[i], needs_members);
     }
     if (!options->json) {
         qsort(selection->entries, selection->count, sizeof(selection->entries[0]), compare_entries);
@@ -247,8 +247,8 @@ static int print_overview_json(const struct cli_options *options, const struct s
                               "omitted", rf_cli_json_omitted(&entry->listing), "members",
                               rf_cli_json_listing(&entry->listing)));
     }
-    return rf_cli_print_json(
-        json_pack("{s:s, s:o}", "server", regfast_server(options->client), "groups", groups));
+    return rf_cli_print_json(json_pack("{s:s, s:o}", "server",
+                                       regfast_last_registry(options->client), "groups", groups));
 }
 
 /* The last rank that the overview shows. */
@@ -305,7 +305,7 @@ static void print_overview(const struct cli_options *options, const struct selec
     const struct regfast_group_list *groups = selection->groups;
     const bool has_services =
         groups->count > 1 ||
-        (groups->count == 1 && strcmp(groups->groups[0].name, CLI_REGISTRY_GROUP) != 0);
+        (groups->count == 1 && strcmp(groups->groups[0]->name, CLI_REGISTRY_GROUP) != 0);
     if (rf_terminal(stdout).is_tty && !has_services) {
         printf("\nNo service is registered. To register one, see: regfast help register\n"
                "After a registry restart, running services rejoin within a minute.\n");

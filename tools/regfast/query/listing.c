@@ -81,8 +81,8 @@ void rf_cli_listing_init(struct cli_listing *listing, const struct cli_options *
     *listing = (struct cli_listing){.members = members};
     size_t count = 0;
     for (size_t i = 0; i < list->count; i++) {
-        if (rf_cli_matches(&options->filter, &list->members[i])) {
-            members[count++] = &list->members[i];
+        if (rf_cli_matches(&options->filter, list->members[i])) {
+            members[count++] = list->members[i];
         }
     }
     qsort((void *)members, count, sizeof(const void *), compare_ranks);

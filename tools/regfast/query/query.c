@@ -134,7 +134,7 @@ static int print_info(const struct regfast_info_list *list)
     static const struct rf_column columns[] = {{"NAME", RF_VERBATIM}, {"VALUE", RF_PROSE}};
     struct rf_table table = {RF_TABLE(columns), .is_list = true};
     for (size_t i = 0; i < list->count; i++) {
-        const struct regfast_info *entry = &list->entries[i];
+        const struct regfast_info *entry = list->entries[i];
         rf_table_add(&table, "%s", entry->name);
         if (entry->type == REGFAST_INFO_TEXT) {
             rf_table_add(&table, "%s", entry->text);
@@ -150,7 +150,7 @@ static int print_info_json(const struct regfast_info_list *list)
 {
     json_t *object = json_object();
     for (size_t i = 0; i < list->count; i++) {
-        const struct regfast_info *entry = &list->entries[i];
+        const struct regfast_info *entry = list->entries[i];
         bool is_text = entry->type == REGFAST_INFO_TEXT;
         (void)json_object_set_new(object, entry->name,
                                   is_text ? rf_cli_json_name(entry->text)
@@ -182,7 +182,7 @@ static int fail_stale(const struct cli_options *options)
     struct regfast_info_list *list;
     if (regfast_info(options->client, &list, NULL, 0) == 0) {
         for (size_t i = 0; i < list->count; i++) {
-            const struct regfast_info *entry = &list->entries[i];
+            const struct regfast_info *entry = list->entries[i];
             if (strcmp(entry->name, "cluster_state") == 0 && entry->type == REGFAST_INFO_TEXT) {
                 has_joined = strcmp(entry->text, "unavailable") != 0;
             }
@@ -193,7 +193,7 @@ static int fail_stale(const struct cli_options *options)
         REGFAST_EUNAVAILABLE,
         has_joined ? "%s answers, but it is stale: it is not synchronized with the other registries"
                    : "%s answers, but it has not joined any of its -registries; see its log",
-        regfast_server(options->client));
+        regfast_last_registry(options->client));
 }
 
 int rf_cli_ping(const struct cli_options *options)
@@ -205,15 +205,16 @@ int rf_cli_ping(const struct cli_options *options)
     if (code < 0) {
         return rf_cli_fail_call(options, NULL, code, error);
     }
-    if (regfast_server_state(options->client) == REGFAST_CLUSTER_STALE) {
+    if (regfast_last_cluster_state(options->client) == REGFAST_CLUSTER_STALE) {
         return fail_stale(options);
     }
     if (options->json) {
-        return rf_cli_print_json(json_pack("{s:s, s:I}", "server", regfast_server(options->client),
-                                           "time_ns", (json_int_t)time_ns));
+        return rf_cli_print_json(json_pack("{s:s, s:I}", "server",
+                                           regfast_last_registry(options->client), "time_ns",
+                                           (json_int_t)time_ns));
     }
     struct rf_table table = {RF_TABLE(columns), .is_list = true};
-    rf_table_add(&table, "%s", regfast_server(options->client));
+    rf_table_add(&table, "%s", regfast_last_registry(options->client));
     rf_table_add(&table, "%" PRIu64 " us", time_ns / 1000);
     rf_table_print(&table, stdout);
     return CLI_OK;

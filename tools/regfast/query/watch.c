@@ -94,7 +94,7 @@ static int print_change(struct watcher *watcher, const struct regfast_watch_stat
     format_time(text);
     return rf_cli_print_json(rf_cli_json_with_token(
         json_pack("{s:s, s:s, s:o, s:s, s:I, s:o, s:o}", "time", text, "change", change, "group",
-                  rf_cli_json_name(watcher->group), "server", status->server, "version",
+                  rf_cli_json_name(watcher->group), "server", status->registry, "version",
                   (json_int_t)status->version, "member", rf_cli_json_member(member), "was",
                   was != NULL ? rf_cli_json_member(was) : json_null()),
         status->fencing_token));
@@ -109,7 +109,7 @@ static int print_state(const struct watcher *watcher, const struct regfast_watch
         format_time(text);
         return rf_cli_print_json(
             json_pack("{s:s, s:s, s:o, s:s, s:I, s:o}", "time", text, "change", state, "group",
-                      rf_cli_json_name(watcher->group), "server", status->server, "age_ms",
+                      rf_cli_json_name(watcher->group), "server", status->registry, "age_ms",
                       (json_int_t)status->age_ms, "why", rf_cli_json_name(why)));
     }
     (void)rf_cli_fail(0, "watch '%s': %s%s%s", watcher->group, state, why[0] != '\0' ? ": " : "",
@@ -172,9 +172,9 @@ static int print_changes(struct watcher *watcher, const struct regfast_watch_sta
     size_t new_at = 0;
     int code = CLI_OK;
     while (code == CLI_OK && (old_at < old_count || new_at < new_count)) {
-        const struct regfast_member *was = &before->members[old_at]; /* either may be the end */
-        const struct regfast_member *is = &after->members[new_at];
-        int order = old_at == old_count ? 1 : new_at == new_count ? -1 : strcmp(was->id, is->id);
+        const struct regfast_member *was = old_at < old_count ? before->members[old_at] : NULL;
+        const struct regfast_member *is = new_at < new_count ? after->members[new_at] : NULL;
+        int order = old_at >= old_count ? 1 : new_at >= new_count ? -1 : strcmp(was->id, is->id);
         if (order < 0) {
             code = print_change(watcher, status, "removed", was, was);
         } else if (order > 0) {
@@ -242,7 +242,7 @@ static int handle_state(struct watcher *watcher, const struct regfast_watch_stat
     }
     watcher->state = status->state;
     return status->state != REGFAST_WATCH_EMPTY
-               ? print_state(watcher, status, is_alone ? "alone" : "live", status->server)
+               ? print_state(watcher, status, is_alone ? "alone" : "live", status->registry)
                : CLI_OK;
 }
 

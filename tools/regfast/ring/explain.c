@@ -47,14 +47,14 @@ static int query_once(struct regfast_client *client, struct explanation *explana
     if (code < 0) {
         return code;
     }
-    bool is_same = strcmp(regfast_server(client), ring->server) == 0;
+    bool is_same = strcmp(regfast_last_registry(client), ring->server) == 0;
     code = regfast_owners(client, ring->group, key, strlen(key), OWNERS_MAX, explanation->reported,
                           error, REGFAST_ERROR_SIZE);
     if (code < 0) {
         return code;
     }
     explanation->reported_count = (size_t)code;
-    return is_same && strcmp(regfast_server(client), ring->server) == 0 &&
+    return is_same && strcmp(regfast_last_registry(client), ring->server) == 0 &&
            explanation->match.version == ring->list->version &&
            explanation->reported[0].version == ring->list->version;
 }
@@ -81,8 +81,8 @@ static int query(const struct cli_options *options, const char *group,
         }
         rf_cli_ring_free(&explanation->ring);
     }
-    return rf_cli_fail(-EAGAIN, "group '%s' changed during each of %d attempts; retry", group,
-                       ATTEMPTS_MAX);
+    return rf_cli_fail(REGFAST_ERETRY, "group '%s' changed during each of %d attempts; retry",
+                       group, ATTEMPTS_MAX);
 }
 
 static const struct regfast_member *owner_at(const struct explanation *explanation, size_t index)

@@ -17,11 +17,11 @@ int rf_cli_ring_load(const struct cli_options *options, const char *group, struc
     if (code < 0) {
         return rf_cli_fail_call(options, group, code, error);
     }
-    ring->server = rf_strdup(regfast_server(options->client));
+    ring->server = rf_strdup(regfast_last_registry(options->client));
     ring->in_ring = rf_alloc(ring->list->count * sizeof(const void *));
     ring->members = rf_alloc(ring->list->count * sizeof(ring->members[0]));
     for (size_t i = 0; i < ring->list->count; i++) {
-        const struct regfast_member *member = &ring->list->members[i];
+        const struct regfast_member *member = ring->list->members[i];
         if (member->in_ring) {
             ring->members[ring->members_count] =
                 (struct rf_weighted_member){member->id, member->hash_key, member->weight};
@@ -59,6 +59,16 @@ static struct rf_ring_candidate candidate_of(const struct regfast_member *member
                                           member->reason == REGFAST_REASON_CHECK_FAILED};
 }
 
+/* Returns list->count if no member has the id. */
+static size_t index_of(const struct regfast_member_list *list, const char *id)
+{
+    size_t at = 0;
+    while (at < list->count && strcmp(list->members[at]->id, id) != 0) {
+        at++;
+    }
+    return at;
+}
+
 int rf_cli_next_ring_build(const struct cli_ring *ring, const struct rf_weighted_member *changes,
                            size_t changes_count, struct cli_next_ring *next)
 {
@@ -68,12 +78,11 @@ int rf_cli_next_ring_build(const struct cli_ring *ring, const struct rf_weighted
     next->members = rf_alloc(most * sizeof(next->members[0]));
     size_t count = 0;
     for (; count < list->count; count++) {
-        candidates[count] = candidate_of(&list->members[count]);
+        candidates[count] = candidate_of(list->members[count]);
     }
     for (size_t i = 0; i < changes_count; i++) {
-        const struct regfast_member *member = rf_cli_ring_find(ring, changes[i].id);
-        struct rf_ring_candidate *candidate =
-            &candidates[member != NULL ? (size_t)(member - list->members) : count++];
+        const size_t at = index_of(list, changes[i].id);
+        struct rf_ring_candidate *candidate = &candidates[at < list->count ? at : count++];
         candidate->member = changes[i];
         candidate->is_unhealthy &= candidate->is_in_ring;
     }
@@ -88,12 +97,8 @@ int rf_cli_next_ring_build(const struct cli_ring *ring, const struct rf_weighted
 
 const struct regfast_member *rf_cli_ring_find(const struct cli_ring *ring, const char *id)
 {
-    for (size_t i = 0; i < ring->list->count; i++) {
-        if (strcmp(ring->list->members[i].id, id) == 0) {
-            return &ring->list->members[i];
-        }
-    }
-    return NULL;
+    const size_t at = index_of(ring->list, id);
+    return at < ring->list->count ? ring->list->members[at] : NULL;
 }
 
 double rf_cli_share(unsigned __int128 positions)

@@ -208,7 +208,7 @@ static int check_changes(struct plan *plan, const struct cli_options *options)
 static bool has_next_weights(const struct regfast_member_list *list)
 {
     for (size_t i = 0; i < list->count; i++) {
-        if (list->members[i].next_weight >= 0) {
+        if (list->members[i]->next_weight >= 0) {
             return true;
         }
     }

@@ -56,8 +56,9 @@ static int leave(const struct cli_member *member, uint32_t drain_ms)
     if (member->registration == NULL) {
         return CLI_OK;
     }
-    int code = drain_ms > 0 ? regfast_drain(member->registration, drain_ms, LEAVE_TIMEOUT_MS)
-                            : regfast_leave(member->registration, LEAVE_TIMEOUT_MS);
+    int code = drain_ms > 0 ? regfast_drain_and_leave(member->registration, drain_ms,
+                                                      LEAVE_TIMEOUT_MS, NULL, 0)
+                            : regfast_leave(member->registration, LEAVE_TIMEOUT_MS, NULL, 0);
     regfast_registration_free(member->registration);
     rf_cli_console_flush(member->console);
     if (code < 0) {

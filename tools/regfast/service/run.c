@@ -234,7 +234,7 @@ static bool serve(struct run *run)
 /* Such a lease keeps its keys through a crash, and ends when the registry finds its port closed. */
 static bool has_close_grace(const struct run *run)
 {
-    return run->config.options.registration.close_grace_s > 0;
+    return run->config.options.close_grace_ms > 0;
 }
 
 static void leave(struct run *run)
@@ -243,7 +243,7 @@ static void leave(struct run *run)
     if (registration == NULL) {
         return;
     }
-    if (!run->has_crashed && regfast_leave(registration, LEAVE_TIMEOUT_MS) < 0) {
+    if (!run->has_crashed && regfast_leave(registration, LEAVE_TIMEOUT_MS, NULL, 0) < 0) {
         rf_cli_log(&run->console, "left, but the leave may not have reached all members");
     } else if (run->has_crashed && !has_close_grace(run)) {
         (void)rf_registration_report_crash(registration, LEAVE_TIMEOUT_MS); /* it only saves time */

@@ -55,7 +55,7 @@ static void take_submitted(struct regfast_client *client, struct regfast_owner *
 {
     struct regfast_completion done = {.code = -EINPROGRESS};
     AGAIN(regfast_submit_match(client, "web", "k", 1, owner, owner, error, sizeof(error)));
-    while (regfast_next(client, &done) == 0) {
+    while (regfast_next_completion(client, &done) == 0) {
         struct pollfd entry = {.fd = regfast_fd(client), .events = POLLIN};
         (void)poll(&entry, 1, regfast_timeout_ms(client));
         assert_true(regfast_process(client, error, sizeof(error)) >= 0);

@@ -438,7 +438,7 @@ static void nobody_to_ask_counts_nothing(void **state)
     (void)state;
     struct regfast_owner owner;
     struct regfast_load load = {0};
-    assert_int_equal(regfast_match_bounded(reader, "k", 1, 0, &owner, &load), -EAGAIN);
+    assert_int_equal(regfast_match_bounded(reader, "k", 1, 0, &owner, &load), REGFAST_ENOTREADY);
     assert_int_equal(transmit(), 1);
     assert_int_equal(regfast_match_bounded(reader, "k", 1, 0, &owner, &load), REGFAST_ENOTFOUND);
     assert_int_equal(regfast_local_match(reader, "k", 1, &owner), REGFAST_ENOTFOUND);

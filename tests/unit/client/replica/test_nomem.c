@@ -81,7 +81,7 @@ static void assert_published(const struct oracle *oracle)
     struct regfast_owner owner;
     int code = regfast_local_match(reader, "k", 1, &owner);
     if (oracle == NULL) {
-        assert_int_equal(code, -EAGAIN);
+        assert_int_equal(code, REGFAST_ENOTREADY);
     } else {
         assert_int_equal(code, 0);
         assert_int_equal(owner.version, oracle->version);

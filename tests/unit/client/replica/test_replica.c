@@ -218,17 +218,17 @@ static void assert_published(const struct server *server)
     assert_int_equal(status.in_ring_count, group == NULL ? 0 : group->in_ring_count);
     assert_int_equal(status.state, REGFAST_WATCH_LIVE);
     assert_int_equal(status.age_ms, 0);
-    assert_int_equal(status.server[7] - '0', server - servers);
+    assert_int_equal(status.registry[7] - '0', server - servers);
 
     struct regfast_member_list *list = NULL;
     assert_int_equal(rf_replica_members(replica, &list, NULL), 0);
     assert_int_equal(list->version, version);
     assert_int_equal(list->count, status.members_count);
     for (size_t i = 0; group != NULL && i < list->count; i++) {
-        assert_string_equal(list->members[i].id, rf_group_member_at(group, i)->id);
-        assert_string_equal(list->members[i].addr, rf_group_member_at(group, i)->addr);
-        assert_int_equal(list->members[i].weight, rf_group_member_at(group, i)->weight);
-        assert_int_equal(list->members[i].state, rf_group_member_at(group, i)->state);
+        assert_string_equal(list->members[i]->id, rf_group_member_at(group, i)->id);
+        assert_string_equal(list->members[i]->addr, rf_group_member_at(group, i)->addr);
+        assert_int_equal(list->members[i]->weight, rf_group_member_at(group, i)->weight);
+        assert_int_equal(list->members[i]->state, rf_group_member_at(group, i)->state);
     }
     regfast_member_list_free(list);
     assert_answers(group, version);
@@ -443,12 +443,12 @@ static void replica_that_knows_nothing_says_so(void **state)
     struct regfast_owner owner;
     struct regfast_member_list *list = NULL;
     struct rf_error err = {0};
-    assert_int_equal(regfast_local_match(reader, "k", 1, &owner), -EAGAIN);
-    assert_int_equal(rf_replica_members(replica, &list, &err), -EAGAIN);
+    assert_int_equal(regfast_local_match(reader, "k", 1, &owner), REGFAST_ENOTREADY);
+    assert_int_equal(rf_replica_members(replica, &list, &err), REGFAST_ENOTREADY);
     assert_true(strstr(err.text, "web") != NULL);
     assert_int_equal(status_now().state, REGFAST_WATCH_EMPTY);
     connect_to(&servers[0]);
-    assert_int_equal(regfast_local_match(reader, "k", 1, &owner), -EAGAIN);
+    assert_int_equal(regfast_local_match(reader, "k", 1, &owner), REGFAST_ENOTREADY);
     assert_int_equal(take_update(), 1); /* there is no such group: that is known */
     assert_published(&servers[0]);
 }

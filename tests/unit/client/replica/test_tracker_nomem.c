@@ -255,8 +255,8 @@ static void a_join_and_an_empty_ring_name_the_other_member_and_the_share(void **
     struct regfast_moves *moves = take();
     assert_true(moves->is_current && !moves->was_stale);
     assert_true(moves->lost_count == 0 && moves->gained_count == 1);
-    assert_string_equal(moves->gained[0].id, "");
-    assert_float_equal(moves->gained[0].share, 1, 1e-6);
+    assert_string_equal(moves->gained[0]->id, "");
+    assert_float_equal(moves->gained[0]->share, 1, 1e-6);
     regfast_moves_free(moves);
 
     put(2, 2000);
@@ -264,10 +264,10 @@ static void a_join_and_an_empty_ring_name_the_other_member_and_the_share(void **
     transmit();
     moves = take();
     assert_true(moves->lost_count == 2 && moves->gained_count == 0);
-    assert_string_equal(moves->lost[0].addr, "10.0.0.1:2");
-    assert_string_equal(moves->lost[1].id, "m2");
-    assert_float_equal(moves->lost[0].share, 0.25, 0.03);
-    assert_float_equal(moves->lost[1].share, 0.5, 0.03);
+    assert_string_equal(moves->lost[0]->addr, "10.0.0.1:2");
+    assert_string_equal(moves->lost[1]->id, "m2");
+    assert_float_equal(moves->lost[0]->share, 0.25, 0.03);
+    assert_float_equal(moves->lost[1]->share, 0.5, 0.03);
     regfast_moves_free(moves);
 
     put(7, 0); /* moves no key */
@@ -279,8 +279,8 @@ static void a_join_and_an_empty_ring_name_the_other_member_and_the_share(void **
     }
     transmit();
     moves = take();
-    assert_true(moves->lost_count == 1 && moves->lost[0].id[0] == '\0');
-    assert_float_equal(moves->lost[0].share, 0.25, 0.03);
+    assert_true(moves->lost_count == 1 && moves->lost[0]->id[0] == '\0');
+    assert_float_equal(moves->lost[0]->share, 0.25, 0.03);
     assert_true(ownership_of(1).is_current && ownership_of(1).owner.id[0] == '\0');
     regfast_moves_free(moves);
 }
@@ -322,8 +322,8 @@ static void a_new_placement_moves_all_keys(void **state)
         }
     }
     struct regfast_moves *moves = take(); /* arcs of two placements cannot be merged */
-    assert_true(moves->lost[0].share == 1 && moves->gained[0].share == 1);
-    assert_ptr_equal(regfast_moves_lost(moves, "k", 1), moves->lost);
+    assert_true(moves->lost[0]->share == 1 && moves->gained[0]->share == 1);
+    assert_ptr_equal(regfast_moves_lost(moves, "k", 1), moves->lost[0]);
     regfast_moves_free(moves);
 }
 
@@ -369,7 +369,7 @@ static void too_many_members_count_as_all_keys(void **state)
     }
     transmit();
     struct regfast_moves *moves = take();
-    assert_true(moves->lost_count == 1 && moves->lost[0].share == 1 && moves->gained_count == 0);
+    assert_true(moves->lost_count == 1 && moves->lost[0]->share == 1 && moves->gained_count == 0);
     regfast_moves_free(moves);
 }
 
@@ -384,7 +384,7 @@ static void too_many_arcs_count_as_all_keys(void **state)
     }
     transmit();
     struct regfast_moves *moves = take();
-    assert_true(moves->lost_count == 1 && moves->lost[0].share == 1);
+    assert_true(moves->lost_count == 1 && moves->lost[0]->share == 1);
     regfast_moves_free(moves);
 }
 
@@ -409,7 +409,7 @@ static void a_failed_allocation_hides_no_lost_key(void **state)
         for (int key = 0; key < KEYS; key++) {
             assert_true(!keys[key].is_lost || regfast_moves_lost(moves, &key, sizeof(key)));
         }
-        imprecise += moves != NULL && moves->lost[0].share == 1;
+        imprecise += moves != NULL && moves->lost[0]->share == 1;
         regfast_moves_free(moves);
         tear_down(state);
         start(state);

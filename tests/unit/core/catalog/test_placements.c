@@ -105,9 +105,9 @@ static void assert_copy_agrees(const struct rf_group *group)
     assert_int_equal(rf_replica_members(replica, &list, NULL), 0);
     assert_string_equal(list->placement, group->spec_text);
     for (size_t i = 0; i < group->members_count; i++) {
-        assert_int_equal(list->members[i].weight, rf_group_member_at(group, i)->weight);
+        assert_int_equal(list->members[i]->weight, rf_group_member_at(group, i)->weight);
         assert_true(
-            rf_text_is_equal(list->members[i].hash_key, rf_group_member_at(group, i)->hash_key));
+            rf_text_is_equal(list->members[i]->hash_key, rf_group_member_at(group, i)->hash_key));
     }
     regfast_member_list_free(list);
     for (int i = 0; i < KEYS; i++) {

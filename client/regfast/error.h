@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * error.h - error codes, and the version of the library.
+ */
+#ifndef REGFAST_H
+#error "include <regfast.h> instead"
+#endif
+
+/* ---- regfast_strerror: error codes, and the version of the library ---- */
+
+/*
+ * All other codes are -errno. The most common: -EINVAL an argument is invalid; -ETIMEDOUT there was
+ * no reply in time; -ENOMEM this process is out of memory; -EMFILE it has too many open files;
+ * -EREMOTEIO the registry had an internal error.
+ */
+enum {
+    REGFAST_EMALFORMED = -5000,       /* a protocol error between the registry and this library */
+    REGFAST_EVERSION = -5002,         /* the registry uses another version of the protocol */
+    REGFAST_ELIMIT = -5003,           /* a limit was reached; the message names it */
+    REGFAST_ENOTFOUND = -5005,        /* the group does not exist, or its ring is empty */
+    REGFAST_EUNAVAILABLE = -5006,     /* no registry is reachable and synchronized */
+    REGFAST_EUNSUPPORTED = -5007,     /* the registry is too old for this function */
+    REGFAST_EUNAUTHENTICATED = -5004, /* the token is missing, unknown or revoked */
+    REGFAST_EDENIED = -5009,          /* the token lacks a grant, or the registry requires TLS */
+    REGFAST_ETLS = -5010,             /* no valid certificate, no TLS, or a token that needs TLS */
+    REGFAST_ENOTREADY = -5100,        /* the watch has no copy of its group yet */
+    REGFAST_EQUEUEFULL = -5101,       /* too many requests are submitted and not yet collected */
+    REGFAST_ERETRY = -5102,           /* a list kept changing while it was read */
+    REGFAST_EFORKED = -5103,          /* the handle belongs to the parent of this process */
+};
+
+/* Describes a code in a few words.
+ * Lifetime: until the thread's next call. */
+REGFAST_API const char *regfast_strerror(int code);
+
+/* The version of the library at run time, for example "0.1.0". It may be newer than this header. */
+REGFAST_API const char *regfast_version(void);

@@ -1,0 +1,178 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * lists.h - the lists of members, groups and status entries.
+ */
+#ifndef REGFAST_H
+#error "include <regfast.h> instead"
+#endif
+
+/* ---- regfast_members: list the members of a group ---- */
+
+enum regfast_member_state {
+    REGFAST_MEMBER_ALIVE = 0,    /* running */
+    REGFAST_MEMBER_LEAVING = 1,  /* has announced that it will leave, and still serves its keys */
+    REGFAST_MEMBER_LEFT = 2,     /* has left gracefully; not in the ring */
+    REGFAST_MEMBER_FAILED = 3,   /* has crashed, or its lease has expired; not in the ring */
+    REGFAST_MEMBER_DRAINING = 4, /* running with weight 0, to finish its work; not in the ring */
+};
+
+/* The name of a state: "alive", "leaving", "left", "failed", "draining", or "unknown". */
+REGFAST_API const char *regfast_member_state_name(enum regfast_member_state state);
+
+/* The result of a member's health check, as last reported. */
+enum regfast_health {
+    REGFAST_HEALTHY = 0,   /* its check passes, or it has none */
+    REGFAST_UNHEALTHY = 1, /* its check fails; not in the ring, except in panic mode */
+};
+
+/* The name of a health value: "healthy", "unhealthy", or "unknown". */
+REGFAST_API const char *regfast_health_name(enum regfast_health health);
+
+/* How the check of an unhealthy member fails, which decides whether panic mode applies to it. */
+enum regfast_failure {
+    REGFAST_FAILURE_ERROR = 0,   /* a refusal or a bad answer, or the member has not said how */
+    REGFAST_FAILURE_TIMEOUT = 1, /* its latest checks have only timed out */
+    REGFAST_FAILURE_NEVER_PASSED = 2, /* it has not been healthy yet */
+};
+
+/* The name of a failure: "error", "timeout", "never_passed", or "unknown". */
+REGFAST_API const char *regfast_failure_name(enum regfast_failure failure);
+
+/* How a member has registered. */
+enum regfast_source {
+    REGFAST_SOURCE_GOSSIP = 0,     /* it gossips */
+    REGFAST_SOURCE_LEASE = 1,      /* it renews a lease */
+    REGFAST_SOURCE_ETCD = 2,       /* it has a key in etcd, perhaps through a lease */
+    REGFAST_SOURCE_KUBERNETES = 3, /* it is an endpoint of a Service */
+};
+
+/* The name of a source: "gossip", "lease", "etcd", "kubernetes", or "unknown". */
+REGFAST_API const char *regfast_source_name(enum regfast_source source);
+
+/* Why a member has its state and health. */
+enum regfast_reason {
+    REGFAST_REASON_REGISTERED = 0,   /* it has joined, or come back */
+    REGFAST_REASON_REPLACED = 1,     /* it took over from another instance with its id */
+    REGFAST_REASON_RECOVERED = 2,    /* its check passes again */
+    REGFAST_REASON_DRAINING = 3,     /* it has set its weight to 0 */
+    REGFAST_REASON_STOPPED = 4,      /* a planned stop */
+    REGFAST_REASON_CRASHED = 5,      /* it ended without leaving */
+    REGFAST_REASON_EXPIRED = 6,      /* its lease was not renewed */
+    REGFAST_REASON_CHECK_FAILED = 7, /* its check fails */
+    REGFAST_REASON_DRAINED = 8,      /* by an operator; `output` may say why */
+};
+
+/* The name of a reason: "registered", "check_failed" and so on, or "unknown". */
+REGFAST_API const char *regfast_reason_name(enum regfast_reason reason);
+
+/* One pair of a member's metadata. Both strings are UTF-8 without control characters. */
+struct regfast_meta {
+    const char *key;   /* not empty, and without "=" */
+    const char *value; /* may be empty */
+};
+
+struct regfast_member {
+    const char *id;
+    const char *addr;
+    uint32_t weight;
+    enum regfast_member_state state;
+    enum regfast_health health;
+    int in_ring;                     /* 1: it can own keys; 0: it cannot */
+    const char *hash_key;            /* the string that the placement hashes; NULL: the id */
+    const struct regfast_meta *meta; /* sorted by key */
+    size_t meta_count;
+    enum regfast_source source;
+    enum regfast_reason reason;
+    uint64_t since_ms;            /* Unix time at which it got its state and health */
+    const char *output;           /* of its failed check; NULL: none */
+    uint64_t instance;            /* of its lease; otherwise 0 */
+    uint32_t ttl_s;               /* of its lease; otherwise 0 */
+    int32_t next_weight;          /* the weight that it has announced, 0..65535; -1: none */
+    enum regfast_failure failure; /* only if it is unhealthy */
+};
+
+struct regfast_member_list {
+    uint64_t version; /* of the group, as in struct regfast_owner */
+    uint64_t digest;  /* of the group: equal on all registries that agree */
+    size_t count;
+    const struct regfast_member *const *members; /* sorted by id */
+    const char *placement;  /* the algorithm that maps keys to members, such as "v2" or "nginx" */
+    int panic;              /* 1: panic mode: the ring has unhealthy members */
+    uint64_t fencing_token; /* as in struct regfast_owner */
+};
+
+/*
+ * Lists all members of the group, including those that recently left or failed.
+ * Ownership: Free *ret_list, which includes its strings, with regfast_member_list_free.
+ * Errors: REGFAST_ENOTFOUND the group does not exist; REGFAST_ERETRY the group kept changing while
+ * the list was read: retry.
+ */
+REGFAST_API int regfast_members(struct regfast_client *client, const char *group,
+                                struct regfast_member_list **ret_list, char *errbuf,
+                                size_t errbuf_size);
+REGFAST_API void regfast_member_list_free(struct regfast_member_list *list);
+
+/* ---- regfast_groups: list the groups ---- */
+
+struct regfast_group {
+    const char *name;
+    uint32_t members_count; /* including left and failed members */
+    uint32_t in_ring_count; /* members in the ring */
+    uint64_t version;
+    uint64_t digest;
+    const char *placement;                    /* as in struct regfast_member_list */
+    int panic;                                /* as in struct regfast_member_list */
+    enum regfast_cluster_state cluster_state; /* of this group, on the registry that answered */
+    uint64_t fencing_token;                   /* as in struct regfast_owner */
+};
+
+struct regfast_group_list {
+    uint64_t version; /* of the entire catalog, on the registry that answered */
+    uint64_t digest;  /* of the entire catalog: equal on all registries that agree */
+    size_t count;
+    const struct regfast_group *const *groups; /* sorted by name */
+};
+
+/*
+ * Lists all groups that the token may read.
+ * Ownership: Free *ret_list, which includes its strings, with regfast_group_list_free.
+ * Errors: REGFAST_ERETRY the groups kept changing while the list was read: retry.
+ */
+REGFAST_API int regfast_groups(struct regfast_client *client, struct regfast_group_list **ret_list,
+                               char *errbuf, size_t errbuf_size);
+REGFAST_API void regfast_group_list_free(struct regfast_group_list *list);
+
+/* ---- regfast_info: query the status of a registry ---- */
+
+enum regfast_info_type {
+    REGFAST_INFO_TEXT = 0,
+    REGFAST_INFO_U64 = 1,
+};
+
+struct regfast_info {
+    const char *name;
+    enum regfast_info_type type;
+    const char *text; /* for REGFAST_INFO_TEXT; otherwise NULL */
+    uint64_t number;  /* for REGFAST_INFO_U64; otherwise 0 */
+};
+
+struct regfast_info_list {
+    size_t count;
+    const struct regfast_info *const *entries; /* in the order in which the registry sent them */
+};
+
+/*
+ * Queries a registry's status: its version, gossip address, counters and more. The command `regfast
+ * info` shows all entries. A token needs the grant `monitor`.
+ * Ownership: Free *ret_list, which includes its strings, with regfast_info_list_free.
+ */
+REGFAST_API int regfast_info(struct regfast_client *client, struct regfast_info_list **ret_list,
+                             char *errbuf, size_t errbuf_size);
+REGFAST_API void regfast_info_list_free(struct regfast_info_list *list);
+
+/*
+ * Checks that a registry responds. Unless it is NULL, *ret_time_ns receives the round-trip time in
+ * nanoseconds. This includes connecting only if the connection was lost.
+ */
+REGFAST_API int regfast_ping(struct regfast_client *client, uint64_t *ret_time_ns, char *errbuf,
+                             size_t errbuf_size);

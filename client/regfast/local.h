@@ -1,0 +1,218 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * local.h - lookups and ownership in a local copy.
+ */
+#ifndef REGFAST_H
+#error "include <regfast.h> instead"
+#endif
+
+/*
+ * ---- regfast_local_match: find the owner of a key without the network ----
+ *
+ * These functions use the local copy of a group (regfast_watch). Each thread needs its own reader.
+ * A lookup takes nanoseconds, uses no lock, allocation or system call, and gives the same answer as
+ * the registry.
+ *
+ * Lookups keep working while no registry is reachable; regfast_watch_status reports the age of the
+ * copy. A current registry is believed at once. The one exception is a group of gossiping members
+ * that another registry does not know at all, as after a restart without -data-dir.
+ */
+
+/*
+ * One thread's handle for lookups in a watch.
+ * Threads: Any thread may create or free a reader at any time. Use it from one thread at a time. It
+ * needs 64 bytes, which the watch keeps for reuse.
+ */
+struct regfast_reader;
+
+/*
+ * Creates a reader.
+ * Ownership: Free *ret_reader with regfast_reader_free, before you close its watch.
+ * Errors: -EINVAL an argument is NULL; -ENOMEM.
+ */
+REGFAST_API int regfast_reader_new(struct regfast_watch *watch, struct regfast_reader **ret_reader,
+                                   char *errbuf, size_t errbuf_size);
+
+/* Frees the reader. NULL is allowed. */
+REGFAST_API void regfast_reader_free(struct regfast_reader *reader);
+
+/*
+ * Finds the owner of a key.
+ * Errors: REGFAST_ENOTFOUND the group's ring is empty; REGFAST_ENOTREADY there is no copy yet;
+ * -EINVAL an argument is NULL, or the key is longer than REGFAST_KEY_SIZE_MAX.
+ */
+REGFAST_API int regfast_local_match(struct regfast_reader *reader, const void *key, size_t key_size,
+                                    struct regfast_owner *ret_owner);
+
+/*
+ * Finds the owners of many keys, all in the same version of the group. It is faster than one call
+ * per key. On failure the contents of ret_owners are undefined.
+ * Errors: REGFAST_ENOTFOUND the group's ring is empty; REGFAST_ENOTREADY there is no copy yet;
+ * -EINVAL an argument is NULL, or a key is longer than REGFAST_KEY_SIZE_MAX.
+ */
+REGFAST_API int regfast_local_match_many(struct regfast_reader *reader,
+                                         const struct regfast_key *keys, size_t keys_count,
+                                         struct regfast_owner *ret_owners);
+
+/*
+ * Finds the owner of a key and its successors on the ring, like regfast_owners. On failure the
+ * contents of ret_owners are undefined.
+ * Returns the number of members found, which is less than `count` if the ring is smaller.
+ * Errors: REGFAST_ENOTFOUND the group's ring is empty; REGFAST_ENOTREADY there is no copy yet;
+ * -EINVAL an argument is invalid.
+ */
+REGFAST_API int regfast_local_owners(struct regfast_reader *reader, const void *key,
+                                     size_t key_size, size_t count,
+                                     struct regfast_owner *ret_owners);
+
+/*
+ * ---- regfast_local_ownership: know which keys a member owns, loses and gains ----
+ *
+ * A member watches its own group. It checks each request with regfast_local_ownership, and uses a
+ * tracker to learn when to drop state or close connections.
+ *
+ * Members learn of a change at different times, so two may briefly both believe that they own a
+ * key. To have a single writer, let a store check the `fencing_token`.
+ */
+
+struct regfast_ownership {
+    int is_mine; /* 1: the owner has the given id */
+    /* 1: a current registry has answered a heartbeat that was sent less than twice the client's
+     * `heartbeat_ms` ago. 0: this process is cut off or was paused, or its registry is alone or
+     * stale, so others may have taken over its keys */
+    int is_current;
+    /* From the same version of the copy as `is_mine`. All zero if there is no copy yet, or the ring
+     * is empty */
+    struct regfast_owner owner;
+    uint64_t reserved[4]; /* for later versions */
+};
+
+/*
+ * Finds whether the member `id` owns a key, in the local copy. It reads the clock, and uses no
+ * lock. A registry that is alone may be on the smaller side of a partition; to keep working with
+ * one, also accept REGFAST_WATCH_ALONE from regfast_watch_status. A pause during which the
+ * monotonic clock stands still, such as a suspend of the host, goes unnoticed until the next
+ * heartbeat.
+ * Errors: -EINVAL an argument is NULL, or the key is longer than REGFAST_KEY_SIZE_MAX.
+ */
+REGFAST_API int regfast_local_ownership(struct regfast_reader *reader, const char *id,
+                                        const void *key, size_t key_size,
+                                        struct regfast_ownership *ret_ownership);
+
+/*
+ * Collects the keys that one member loses and gains.
+ * Threads: any. A forked child must create its own.
+ */
+struct regfast_tracker;
+
+/* Keys that have moved to or from one other member. */
+struct regfast_move {
+    /* The other member. "": there is none or it is unknown, as with the first copy, an empty ring
+     * or a new placement */
+    const char *id;
+    const char *addr; /* of the other member, or "" */
+    double share;     /* of all the group's keys: 0..1 */
+};
+
+/* What has happened since the previous result. A key that went away and came back, or the other way
+ * round, is both lost and gained; regfast_local_ownership says where it is now. */
+struct regfast_moves {
+    int is_current; /* as in struct regfast_ownership */
+    /* 1: the copy has become current again. Keys may have gone and come back unseen in between, so
+     * drop all state that another owner may have made obsolete */
+    int was_stale;
+    uint64_t fencing_token; /* of the copy after these moves, as in struct regfast_owner */
+    size_t lost_count;
+    const struct regfast_move *const *lost; /* by receiver, sorted by id */
+    size_t gained_count;
+    const struct regfast_move *const *gained; /* by previous owner, sorted by id */
+};
+
+/*
+ * Starts tracking the keys of the member `id`. Those that it already has count as gained.
+ *
+ * Moves are merged until you collect them. Beyond 4096 other members or 262144 ranges of keys in
+ * one direction, or if memory runs out, all keys count as moved, with the id "".
+ *
+ * A registry sends a busy group's changes in batches, and another member that joins and leaves
+ * within one batch is not seen.
+ * Ownership: Free *ret_tracker with regfast_tracker_free, before you close its watch.
+ * Errors: -EINVAL an argument is NULL, or `id` is empty or too long; -ENOMEM; -EMFILE too many
+ * open files.
+ */
+REGFAST_API int regfast_tracker_new(struct regfast_watch *watch, const char *id,
+                                    struct regfast_tracker **ret_tracker, char *errbuf,
+                                    size_t errbuf_size);
+
+/* Frees the tracker. NULL is allowed. */
+REGFAST_API void regfast_tracker_free(struct regfast_tracker *tracker);
+
+/*
+ * A descriptor that is readable while regfast_tracker_next has a result. Poll it, but do not read
+ * it. Without the option `background`, also poll regfast_fd and call regfast_process.
+ * Lifetime: as long as the tracker.
+ * Errors: -EINVAL the tracker is NULL.
+ */
+REGFAST_API int regfast_tracker_fd(const struct regfast_tracker *tracker);
+
+/*
+ * Collects what has happened, without waiting. A move can be collected as soon as a lookup shows
+ * it.
+ * Returns 1, or 0 if no key has moved and `is_current` has not changed.
+ * Ownership: Free *ret_moves with regfast_moves_free. It may outlive the tracker.
+ * Errors: -EINVAL an argument is NULL; -ENOMEM: nothing is lost, retry.
+ */
+REGFAST_API int regfast_tracker_next(struct regfast_tracker *tracker,
+                                     struct regfast_moves **ret_moves);
+
+/*
+ * Find whether a key is among those lost, or gained.
+ * Returns the entry of `lost` or `gained` for the key's latest such move, or NULL.
+ */
+REGFAST_API const struct regfast_move *regfast_moves_lost(const struct regfast_moves *moves,
+                                                          const void *key, size_t key_size);
+REGFAST_API const struct regfast_move *regfast_moves_gained(const struct regfast_moves *moves,
+                                                            const void *key, size_t key_size);
+
+/* Frees the result, with its strings. NULL is allowed. */
+REGFAST_API void regfast_moves_free(struct regfast_moves *moves);
+
+/*
+ * ---- regfast_match_bounded: consistent hashing with bounded loads ----
+ *
+ * A hot key can overload its owner. regfast_match_bounded then sends some of its requests to the
+ * next members on the ring. While no member is overloaded, the result equals that of
+ * regfast_local_match.
+ *
+ * The load is this process's number of in-flight requests, each counted from regfast_match_bounded
+ * to regfast_load_done.
+ */
+
+/* An in-flight request. You provide the storage; all zero means no request. */
+struct regfast_load {
+    void *opaque[2];
+    uint64_t reserved[2]; /* for later versions */
+};
+
+/*
+ * Selects the first member on the ring that has spare capacity, and counts a request against it. A
+ * member's capacity is its weighted share of all in-flight requests, multiplied by `factor`.
+ *
+ * `factor` is greater than 1; 0 means 1.25. Values closer to 1 spread the load more evenly, but
+ * send fewer requests to the key's owner.
+ *
+ * Errors: REGFAST_ENOTFOUND the group's ring is empty; REGFAST_ENOTREADY there is no copy yet;
+ * -EINVAL an argument is NULL, the key is longer than REGFAST_KEY_SIZE_MAX, or `factor` is neither
+ * 0 nor greater than 1.
+ * Method: "Consistent Hashing with Bounded Loads", 2017.
+ */
+REGFAST_API int regfast_match_bounded(struct regfast_reader *reader, const void *key,
+                                      size_t key_size, double factor,
+                                      struct regfast_owner *ret_owner,
+                                      struct regfast_load *ret_load);
+
+/*
+ * Marks a request as completed, whether or not it succeeded. Any reader of the same watch may be
+ * used. A load that is already completed or all zero is ignored.
+ */
+REGFAST_API void regfast_load_done(struct regfast_reader *reader, struct regfast_load *load);

@@ -1,0 +1,255 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * register.h - registration of this process as a member.
+ */
+#ifndef REGFAST_H
+#error "include <regfast.h> instead"
+#endif
+
+/* ---- regfast_register: make this process a member of a group ---- */
+
+struct regfast_registration;
+struct regfast_transfer;
+
+/* The state of a registration. */
+enum regfast_registration_state {
+    REGFAST_REGISTRATION_JOINING, /* it has not reached a registry or another member yet, or no
+                                     registry accepts its lease */
+    REGFAST_REGISTRATION_JOINED,  /* this process is a member of its group */
+    REGFAST_REGISTRATION_WAITING, /* another member has this id: the library joins as soon as the id
+                                     is free */
+    REGFAST_REGISTRATION_LEFT,    /* it has left, or was rejected or deleted */
+    REGFAST_REGISTRATION_LOST, /* no registry has renewed its lease for a whole TTL, so its keys may
+                                  have moved; the library keeps trying */
+};
+
+/* The options of a member that gossips. */
+struct regfast_gossip_options {
+    size_t size; /* sizeof(struct regfast_gossip_options) */
+    /* HOST:PORT for this member's gossip. NULL: a free port on all interfaces, or on 127.0.0.1
+     * while `registries` and all members' gossip addresses are loopback addresses */
+    const char *bind;
+    const char *bind_advertise; /* HOST:PORT at which others reach `bind`; NULL: `bind` itself */
+    const char *encrypt;        /* the key: 16, 24 or 32 bytes in base64; NULL: no encryption */
+    /* Keyring file in Serf's format, mode 0600. The library rewrites it when the cluster's keys
+     * are rotated. NULL: none */
+    const char *keyring_file;
+    /* The step of turning on encryption in a running cluster; it needs a key. "accept" sends
+     * plaintext and accepts both, "send" encrypts and accepts both. NULL or "require": only
+     * encrypted gossip is accepted */
+    const char *encryption;
+    const char *label;   /* cluster label, at most 255 bytes; NULL: none */
+    const char *profile; /* failure detection timing, which must match the registries': "lan", "wan"
+                            or "local"; NULL: "lan" */
+};
+
+/* The options of a member that renews a lease. */
+struct regfast_lease_options {
+    size_t size;    /* sizeof(struct regfast_lease_options) */
+    uint32_t ttl_s; /* 1..3600; 0: 30 */
+    /* Seconds that the lease outlives a crash of this process, at most `ttl_s` */
+    uint32_t close_grace_s;
+    const char *ca_file;     /* as in struct regfast_options */
+    const char *server_name; /* as in struct regfast_options */
+    const char *token_file;  /* as in struct regfast_options */
+    const char *token;       /* as in struct regfast_options */
+};
+
+/* The options of any member. They alone choose between gossip and a lease: the environment does
+ * not. */
+struct regfast_register_options {
+    size_t size;       /* sizeof(struct regfast_register_options) */
+    const char *id;    /* name of this member, unique in the cluster: 1 to 128 bytes of
+                          printable UTF-8; required */
+    const char *group; /* name of the group; required */
+    const char *addr;  /* HOST:PORT at which clients reach this member; required. If HOST is empty,
+                          the  library uses this host's source address for the first of `registries`,
+                          or else for  the default route, and advertises the new address when it
+                          changes. With `lease` it uses the source address of the connection */
+    /* "HOST:PORT,...": 1 to 64 registries; required. Each may be a client address, usually port
+     * 9800, or a gossip address, usually port 7370. The default port is 7370. The gossip address
+     * of any other member also works. With `lease` they are 1 to 16 client addresses (default port
+     * 9800), tried in random order, of registries with tokens or -allow-leases */
+    const char *registries;
+    uint32_t weight; /* 1..65535; 0: the default, usually 1000 */
+    /* The algorithm that maps the group's keys to members: "v2", "crc32", "nginx", "ketama",
+     * "ring_hash" or "haproxy". Use the same one for all members. NULL: the registries' default */
+    const char *placement;
+    /* The string that the placement hashes for this member, such as "cache1:80" from an nginx
+     * server line. NULL: `addr`. The placements "v2" and "crc32" hash the id instead */
+    const char *hash_key;
+    /* Called with each new enum regfast_registration_state, on the library's thread or from
+     * regfast_leave. It must not block or call functions on this registration. NULL: none */
+    void (*on_state)(void *context, int state);
+    void *on_state_context; /* the `context` of `on_state` */
+    /* Non-zero: join as unhealthy, for a service that is not ready yet. It has no keys, even in
+     * panic mode, until it is first set healthy */
+    int starts_unhealthy;
+    /* Metadata that clients see in struct regfast_member: up to 256 pairs with unique keys, and
+     * 4096 bytes of keys and values. A gossiping member has about 400 bytes, and cannot use the
+     * keys group, addr, replicas, weight, hash-key, placement, check, check-failure, check-output,
+     * default-placement and peer-version. No member can use the key next-weight */
+    const struct regfast_meta *meta;
+    size_t meta_count; /* number of pairs in `meta` */
+    /* Turns on handover: see regfast_handover. It sends one transfer, and returns 0 once the
+     * receiver has it. NULL: no handover */
+    int (*handover_send)(void *context, const struct regfast_transfer *transfer);
+    void *handover_context; /* the `context` of `handover_send` */
+    /* For handover: a watch of `group` on a `background` client. Close it after the registration
+     * is freed */
+    struct regfast_watch *handover_watch;
+    uint32_t handover_timeout_ms; /* time limit of one handover; 0: 10000 */
+    /* Registers by gossip, with these options. NULL: its defaults, unless `lease` is set */
+    const struct regfast_gossip_options *gossip;
+    /* Registers by lease, with these options; `gossip` must then be NULL. NULL: by gossip */
+    const struct regfast_lease_options *lease;
+};
+
+/*
+ * Registers this process as a member of a group. The library starts a gossip thread that joins the
+ * cluster and answers its probes.
+ *
+ * This function does not wait for the join. The registries need not be running yet: the library
+ * retries indefinitely. regfast_registration_wait reports whether the member has joined, or why
+ * not.
+ *
+ * The default weight is chosen once, before joining. It is 10000 if the cluster has a Go registry
+ * or most running members of the group have 10000, and otherwise 1000. With a placement other than
+ * "v2" and "crc32" it is always 1. A Go registry supports only one weight per group, so only 10000
+ * is allowed beside it. With another weight the process does not join, and
+ * regfast_registration_wait reports the reason.
+ *
+ * With `lease`, the thread instead holds a connection to one registry, and fails over to the
+ * others. Of two processes with the same id, the newer one is listed once it has been healthy, and
+ * the other waits as its standby. If the member is deleted at a registry, the registration ends. If
+ * its token is revoked, the state returns to REGFAST_REGISTRATION_JOINING, and the member is
+ * registered again when access returns.
+ *
+ * The process may fork workers. They do not inherit the registration's sockets, so its id becomes
+ * free even if they outlive it.
+ *
+ * Ownership: All strings are copied. Free *ret_registration with regfast_registration_free.
+ * Errors: -EINVAL an option is invalid, and the message names it; REGFAST_ELIMIT there are too many
+ * registries, or `group`, `addr`, `hash_key` and `meta` exceed the 512 bytes of gossip tags;
+ * -ENOENT `keyring_file`, the CA file or the token file does not exist; -EHOSTUNREACH the host name
+ * in `bind` cannot be resolved; -EADDRINUSE, -EADDRNOTAVAIL the address `bind` cannot be used;
+ * -ENOMEM.
+ */
+REGFAST_API int regfast_register(const struct regfast_register_options *options,
+                                 struct regfast_registration **ret_registration, char *errbuf,
+                                 size_t errbuf_size);
+
+/*
+ * The advertised address: the option `addr`, with an empty host filled in. It may change when the
+ * host's address changes.
+ * Lifetime: until the next call of another function on this registration.
+ */
+REGFAST_API const char *regfast_registration_addr(const struct regfast_registration *registration);
+
+/*
+ * Waits until this member has joined, that is, until it sees another live member or registry. With
+ * `timeout_ms` 0 it only checks. With handover it also waits until the weight is announced, but not
+ * for the transfers, and reports a refusal of `handover_watch`.
+ *
+ * If another member has the same id, the library waits indefinitely for the id to become free. A
+ * service that crashes and restarts at another address thus gets its keys back within 3 s after the
+ * old instance is declared failed. Two instances that are both meant to run need different ids.
+ *
+ * Errors: -ETIMEDOUT it has not joined yet or has lost its lease, and the message says why;
+ * -EEXIST another member has this id, and the library keeps waiting; -EPERM the weight is not
+ * allowed beside a Go registry, and the registration has ended; -ESHUTDOWN it has left. For a
+ * lease, -EEXIST also means that a Go registry is alive; and the registration has ended after
+ * -EACCES, no registry allows leases, and -EIDRM, the member was deleted. After
+ * REGFAST_EUNAUTHENTICATED, REGFAST_EDENIED or REGFAST_ETLS, no registry accepts the lease, and the
+ * library keeps trying.
+ */
+REGFAST_API int regfast_registration_wait(struct regfast_registration *registration,
+                                          uint32_t timeout_ms, char *errbuf, size_t errbuf_size);
+
+/*
+ * Reports the registration's state, which can change at any time. For example, if another member
+ * takes the id during a network outage, this one goes back to waiting.
+ * Returns an enum regfast_registration_state.
+ * Errors: -EINVAL the registration is NULL.
+ */
+REGFAST_API int regfast_registration_state(struct regfast_registration *registration);
+
+/*
+ * A descriptor that is readable if the state has changed since the last call of
+ * regfast_registration_state. Poll it, but do not read it.
+ * Lifetime: as long as the registration.
+ * Errors: -EINVAL the registration is NULL.
+ */
+REGFAST_API int regfast_registration_fd(const struct regfast_registration *registration);
+
+/*
+ * Sets the weight, 0..65535, and returns at once. Clients see the change within about a second.
+ * With weight 0 the member is removed from the ring and listed as REGFAST_MEMBER_DRAINING, until it
+ * gets a weight again. If another process waits for its id meanwhile, the member leaves, and that
+ * process takes over at once.
+ * Errors: -EINVAL the weight is too large; -ESHUTDOWN it has left; -ETIMEDOUT the gossip thread did
+ * not respond, and the weight may still change later; -EPERM a Go registry is in the cluster, and
+ * the weight is not 10000.
+ */
+REGFAST_API int regfast_set_weight(struct regfast_registration *registration, uint32_t weight,
+                                   char *errbuf, size_t errbuf_size);
+
+/*
+ * Sets this member's health, and returns at once. With `is_healthy` 0 the member is removed from
+ * the ring and listed as REGFAST_UNHEALTHY. It keeps its weight, and gets the same keys back when
+ * it recovers. You may call this after every check: only changes are sent.
+ *
+ * If the ring would have no healthy member, the group enters panic mode, and its unhealthy members
+ * stay in the ring if they have ever been healthy. A Go registry treats every member as healthy.
+ * Errors: -ESHUTDOWN it has left; -EPERM its weight was rejected; -ETIMEDOUT the gossip thread did
+ * not respond: retry; REGFAST_ELIMIT `group` and `addr` leave less than the required 13 bytes of
+ * gossip metadata.
+ */
+REGFAST_API int regfast_set_healthy(struct regfast_registration *registration, int is_healthy,
+                                    char *errbuf, size_t errbuf_size);
+
+/*
+ * Like regfast_set_healthy with 0, and publishes why: `output` appears in struct regfast_member. It
+ * is truncated to 64 bytes, and left out if the gossip tags have no room. NULL is allowed.
+ * Errors: as regfast_set_healthy.
+ */
+REGFAST_API int regfast_set_unhealthy(struct regfast_registration *registration, const char *output,
+                                      char *errbuf, size_t errbuf_size);
+
+/*
+ * Leaves the group gracefully: notifies the cluster, so that the keys move at once. This usually
+ * takes one to two seconds and at most 11 s, so 12000 is a good `timeout_ms`. With 0 it does not
+ * wait, and the cluster will probably have to detect the member as failed.
+ *
+ * Returns 0 once the cluster has been notified, and also if there are no other members or it has
+ * already left.
+ * Errors: the registration has ended in any case. -ETIMEDOUT some members may not have been
+ * notified. -EHOSTUNREACH no member has responded for several seconds, because this host is
+ * isolated or they are down. Any survivors will detect the member as failed. A lease
+ * also has the refusals of regfast_registration_wait.
+ */
+REGFAST_API int regfast_leave(struct regfast_registration *registration, uint32_t timeout_ms,
+                              char *errbuf, size_t errbuf_size);
+
+/*
+ * Leaves without losing requests. It hands over if handover is on, sets the weight to 0, waits for
+ * `drain_ms`, and then leaves.
+ * Keep serving requests on other threads until this function returns.
+ *
+ * Clients see the new weight within about a second. If they cache lookups for longer, increase
+ * `drain_ms`. With 0 it leaves at once. `leave_timeout_ms` is passed to regfast_leave. If all
+ * members of a group drain at the same time, its ring is empty.
+ *
+ * A Go registry does not support weight 0. Beside one, this function leaves first and then waits
+ * for `drain_ms`.
+ * Errors: as regfast_leave; -ETIMEDOUT also if the gossip thread did not respond.
+ */
+REGFAST_API int regfast_drain_and_leave(struct regfast_registration *registration,
+                                        uint32_t drain_ms, uint32_t leave_timeout_ms, char *errbuf,
+                                        size_t errbuf_size);
+
+/*
+ * Frees the registration. Call regfast_leave or regfast_drain_and_leave first; otherwise the
+ * cluster treats it as a crash, which takes some seconds to detect. NULL is allowed.
+ */
+REGFAST_API void regfast_registration_free(struct regfast_registration *registration);
