@@ -1,0 +1,123 @@
+// SPDX-License-Identifier: MIT
+
+package regfast
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"sync"
+)
+
+const (
+	systemCAs         = "system"
+	defaultServerName = "registry-group.regfast"
+)
+
+// credentials has the CAs and the token. While a file is unreadable, its last contents are used.
+type credentials struct {
+	caFile, serverName, tokenFile string
+
+	mu    sync.Mutex
+	roots *x509.CertPool
+	token string
+}
+
+func newCredentials(o *Options) (*credentials, error) {
+	var err error
+	// An empty variable usually comes from a missing secret, and must not turn security off.
+	choose := func(option, variable string) string {
+		value, isSet := os.LookupEnv(variable)
+		if option == "" && isSet && value == "" {
+			err = fmt.Errorf("%s is set but empty; give it a value, or unset it", variable)
+		}
+		return cmp.Or(option, value)
+	}
+	c := &credentials{
+		caFile:     choose(o.CAFile, "REGFAST_CA"),
+		serverName: choose(o.ServerName, "REGFAST_SERVER_NAME"),
+		token:      o.Token,
+	}
+	if o.Token == "" {
+		c.tokenFile = choose(o.TokenFile, "REGFAST_TOKEN_FILE")
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case o.Token != "" && o.TokenFile != "":
+		return nil, errors.New("set only one of Token and TokenFile")
+	case o.Token != "" && !isToken(o.Token):
+		return nil, errors.New("the option Token must have 1 to 255 printable characters")
+	case c.serverName != "" && c.caFile == "":
+		return nil, errors.New("a server name needs TLS; set CAFile or REGFAST_CA")
+	}
+	if c.caFile != systemCAs { // no public CA issues a certificate for the default name
+		c.serverName = cmp.Or(c.serverName, defaultServerName)
+	}
+	return c, errors.Join(c.readCAs(), c.readToken())
+}
+
+func isToken(text string) bool {
+	return text != "" && len(text) <= maxNameSize &&
+		!strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r > '~' })
+}
+
+func (c *credentials) readCAs() error {
+	if c.caFile == "" || c.caFile == systemCAs {
+		return nil
+	}
+	pem, err := os.ReadFile(c.caFile)
+	if err != nil {
+		return fmt.Errorf("CA file: %w", err)
+	}
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM(pem) {
+		return fmt.Errorf("CA file %q: expected certificates in PEM format", c.caFile)
+	}
+	c.roots = roots
+	return nil
+}
+
+func (c *credentials) readToken() error {
+	if c.tokenFile == "" {
+		return nil
+	}
+	data, err := os.ReadFile(c.tokenFile)
+	token := strings.TrimSpace(string(data))
+	switch {
+	case err != nil && strings.Contains(c.tokenFile, "rft_"): // keeps the secret out of logs
+		return errors.New("the token file cannot be read; expected a path, not a token")
+	case err != nil:
+		return fmt.Errorf("token file: %w", err)
+	case !isToken(token):
+		return fmt.Errorf("token file %q: expected one line with a token", c.tokenFile)
+	}
+	c.token = token
+	return nil
+}
+
+func (c *credentials) currentToken() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	_ = c.readToken() // the last token stays
+	return c.token
+}
+
+// tlsConfig returns nil for plaintext. The host is one that the user has given.
+func (c *credentials) tlsConfig(host string) *tls.Config {
+	if c.caFile == "" {
+		return nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	_ = c.readCAs() // the last CAs stay
+	return &tls.Config{
+		RootCAs:    c.roots,
+		ServerName: cmp.Or(c.serverName, host),
+		MinVersion: tls.VersionTLS13,
+	}
+}

@@ -1,0 +1,258 @@
+// SPDX-License-Identifier: MIT
+
+package regfast
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+)
+
+const (
+	defaultPort = "9800"
+	maxGiven    = 16
+	maxLearned  = 32
+
+	// hedgeDelay is how long a lookup or a watch waits for one registry before it also tries the next.
+	hedgeDelay = 250 * time.Millisecond
+	// settleDelay is how long a search that has an answer waits for a better one.
+	settleDelay = 750 * time.Millisecond
+)
+
+// A target is an address of a registry.
+type target struct {
+	addr      string
+	givenHost string // through which it was found; a learned name is never trusted for TLS
+	isLearned bool
+}
+
+func parseTarget(text string) (target, error) {
+	host, port, err := net.SplitHostPort(text)
+	if err != nil {
+		host, port, err = net.SplitHostPort(text + ":" + defaultPort)
+	}
+	number, portErr := strconv.ParseUint(port, 10, 16)
+	if err != nil || portErr != nil || number == 0 || host == "" || strings.ContainsAny(host, " /") {
+		return target{}, fmt.Errorf("%w: registry %q: expected HOST:PORT", ErrInvalid, text)
+	}
+	return target{addr: net.JoinHostPort(host, port), givenHost: host}, nil
+}
+
+// registries has the addresses that the user has given, and those that registries have listed.
+type registries struct {
+	given   []target
+	inOrder bool
+
+	mu      sync.Mutex
+	learned []target
+}
+
+// learn applies a reply to REGISTRIES. Only a current registry's list removes addresses.
+func (r *registries) learn(from target, f frame) {
+	state, err := f.result()
+	if err != nil {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if state == Current {
+		r.learned = nil
+	}
+	for addr := range strings.FieldsSeq(string(f.payload)) {
+		t, err := parseTarget(addr)
+		if err != nil || net.ParseIP(t.givenHost).IsUnspecified() {
+			continue
+		}
+		t.givenHost, t.isLearned = from.givenHost, true
+		if len(r.learned) < maxLearned && !slices.Contains(r.learned, t) {
+			r.learned = append(r.learned, t)
+		}
+	}
+}
+
+// candidates returns the given registries before the learned ones, which may be unreachable. The
+// registry of the previous connection comes last of its kind.
+func (r *registries) candidates(previous *conn) []target {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return append(r.arrange(r.given, previous), r.arrange(r.learned, previous)...)
+}
+
+func (r *registries) arrange(targets []target, previous *conn) []target {
+	targets = slices.Clone(targets)
+	if !r.inOrder {
+		rand.Shuffle(len(targets), func(i, j int) { targets[i], targets[j] = targets[j], targets[i] })
+	}
+	if previous != nil {
+		if i := slices.Index(targets, previous.target); i >= 0 {
+			targets = append(slices.Delete(targets, i, i+1), previous.target)
+		}
+	}
+	return targets
+}
+
+// resolve returns a target for each address of a host name, or nil if t has an IP address.
+func (t target) resolve(ctx context.Context) ([]target, error) {
+	if _, err := netip.ParseAddrPort(t.addr); err == nil {
+		return nil, nil
+	}
+	host, port, _ := net.SplitHostPort(t.addr) // parseTarget has checked it
+	ips, err := net.DefaultResolver.LookupHost(ctx, host)
+	var targets []target
+	for _, ip := range ips[:min(len(ips), maxGiven)] {
+		t.addr = net.JoinHostPort(ip, port)
+		targets = append(targets, t)
+	}
+	return targets, err
+}
+
+// An outcome is the result of trying one registry.
+type outcome[T any] struct {
+	target
+	conn     *conn // nil if there is none
+	value    T
+	state    ClusterState
+	err      error
+	resolved []target // instead of a result, if the target was a host name
+}
+
+// The ranks of outcomes. Among errors, those that say what is wrong are preferred.
+const (
+	rankNoReply = iota
+	rankUnavailable
+	rankRefusal
+	rankAnswer // plus its ClusterState
+)
+
+func (o outcome[T]) rank() int {
+	switch {
+	case o.err == nil || o.state != Unavailable:
+		return rankAnswer + int(o.state)
+	case isRefusal(o.err) || errors.Is(o.err, ErrLimit):
+		return rankRefusal
+	case errors.Is(o.err, ErrUnavailable): // a registry has said so
+		return rankUnavailable
+	}
+	return rankNoReply
+}
+
+// failure returns the outcome's error for the user, with the registry's address.
+func (o outcome[T]) failure() error {
+	switch {
+	case o.err == nil:
+		return nil
+	case o.rank() == rankNoReply:
+		return fmt.Errorf("%w: %w (registry %s)", ErrUnavailable, o.err, o.addr)
+	}
+	return fmt.Errorf("%w (registry %s)", o.err, o.addr)
+}
+
+// A search tries the registries in turn until one is current, without waiting for a slow one before
+// it tries the next. Lookups, watches and leases all fail over in this way.
+type search[T any] struct {
+	client   *Client
+	previous *conn         // is tried first if it is open, and never closed; may be nil
+	stagger  time.Duration // between the starts of two attempts
+	timeout  time.Duration // of one attempt
+	try      func(context.Context, *conn) (T, ClusterState, error)
+
+	refusals int // counted by run: the given registries that have refused a new connection's request
+}
+
+func (s *search[T]) attempt(ctx context.Context, to target, cn *conn) outcome[T] {
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+	defer cancel()
+	o := outcome[T]{target: to, conn: cn}
+	if cn == nil {
+		ctx, cancel := context.WithTimeout(ctx, s.client.options.Timeout)
+		defer cancel()
+		if o.resolved, o.err = to.resolve(ctx); o.resolved == nil && o.err == nil {
+			o.conn, o.err = s.client.dial(ctx, to)
+		}
+	}
+	if o.conn != nil {
+		o.value, o.state, o.err = s.try(ctx, o.conn)
+	}
+	return o
+}
+
+// run returns the best outcome, whose connection the caller must close. All attempts have ended.
+func (s *search[T]) run(ctx context.Context) outcome[T] {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var (
+		queue    = s.client.registries.candidates(s.previous)
+		tried    = map[string]bool{}
+		outcomes = make(chan outcome[T])
+		running  int
+		best     *outcome[T]
+		timer    = time.NewTimer(s.stagger)
+	)
+	start := func(to target, cn *conn) {
+		running++
+		go func() { outcomes <- s.attempt(ctx, to, cn) }()
+	}
+	startNext := func() {
+		to := queue[0]
+		tried[to.addr] = true
+		start(to, nil)
+		if to.isLearned {
+			timer.Reset(s.stagger / 4)
+		} else {
+			timer.Reset(s.stagger)
+		}
+	}
+	if s.previous.isOpen() {
+		start(s.previous.target, s.previous)
+	} else {
+		startNext()
+	}
+	for isSettling := false; running > 0; {
+		select {
+		case <-timer.C:
+			if isSettling {
+				cancel()
+			}
+		case o := <-outcomes:
+			running--
+			if o.resolved != nil {
+				queue = append(s.client.registries.arrange(o.resolved, s.previous), queue...)
+			} else if best = s.keepBetter(best, &o); best.state == Current {
+				cancel()
+			}
+		}
+		queue = slices.DeleteFunc(queue, func(t target) bool { return tried[t.addr] })
+		isSettling = len(queue) == 0 && best != nil && best.rank() >= rankAnswer
+		if isSettling {
+			timer.Reset(min(settleDelay, 3*s.stagger))
+		} else if len(queue) > 0 && ctx.Err() == nil {
+			startNext()
+		}
+	}
+	if best == nil { // ctx ended just after a name was resolved
+		return outcome[T]{target: queue[0], err: ctx.Err()}
+	}
+	return *best
+}
+
+// keepBetter returns the better outcome, and closes the connection of the other. best may be nil.
+func (s *search[T]) keepBetter(best, other *outcome[T]) *outcome[T] {
+	if isRefusal(other.err) && !other.isLearned && (other.conn == nil || other.conn != s.previous) {
+		s.refusals++
+	}
+	if best == nil || other.rank() > best.rank() {
+		best, other = other, best
+	}
+	if other != nil && other.conn != s.previous {
+		other.conn.close()
+	}
+	return best
+}

@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: MIT
+
+package ring
+
+import (
+	"hash/crc32"
+	"slices"
+	"strconv"
+	"unsafe"
+)
+
+// crcPosition mirrors the circle, because crc32 searches downward and this package upward.
+func crcPosition(data []byte) uint64 { return uint64(^crc32.ChecksumIEEE(data)) << 32 }
+
+// crcHash avoids the allocation of []byte(key). The checksum only reads the bytes.
+func crcHash(key string) uint64 {
+	return crcPosition(unsafe.Slice(unsafe.StringData(key), len(key)))
+}
+
+// crcPoints returns the sorted points. It takes those of unchanged members from a previous ring.
+func crcPoints(members []Member, previous *Ring) []uint64 {
+	if previous == nil || previous.points == nil {
+		previous = &Ring{}
+	}
+	oldIndex := make(map[Member]int, len(previous.members))
+	for i, m := range previous.members {
+		oldIndex[m] = i
+	}
+	newIndex := slices.Repeat([]int{-1}, len(previous.members))
+	var added []uint64
+	var text []byte
+	for i, m := range members {
+		if old, ok := oldIndex[m]; ok {
+			newIndex[old] = i
+			continue
+		}
+		for n := range int64(m.Weight) {
+			text = append(strconv.AppendInt(text[:0], n, 10), m.ID...)
+			added = append(added, crcPosition(text)|uint64(i))
+		}
+	}
+	slices.Sort(added)
+
+	points := make([]uint64, 0, len(previous.points)+len(added))
+	for _, point := range previous.points {
+		if i := newIndex[point&memberMask]; i >= 0 {
+			point = point&^memberMask | uint64(i)
+			for len(added) > 0 && added[0] < point {
+				points, added = append(points, added[0]), added[1:]
+			}
+			points = append(points, point)
+		}
+	}
+	return append(points, added...)
+}

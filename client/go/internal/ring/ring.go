@@ -1,0 +1,173 @@
+// SPDX-License-Identifier: MIT
+
+// Package ring computes the placements v2 and crc32 of docs/reference/placements.md.
+//
+// Both use a circle of 2^64 positions in 1024 sectors. Only the upper 42 bits of a position count,
+// so a point is one integer: its position, with the index of its member in the lower bits. Points
+// therefore sort by position, and then by id.
+package ring
+
+import (
+	"errors"
+	"iter"
+	"slices"
+	"sync/atomic"
+
+	"github.com/zeebo/xxh3"
+)
+
+const (
+	sectors     = 1024
+	sectorShift = 54
+	offsetShift = 22
+	memberMask  = 1<<offsetShift - 1
+
+	// A registry's own limits are lower. These only bound the memory that a faulty peer can use.
+	maxMembers = 1 << 20
+	maxWeight  = 1 << 27
+)
+
+// A Member has a weight of 1 to 65535.
+type Member struct {
+	ID     string
+	Weight int
+}
+
+// A Ring maps hashes to the indexes of its members. It is safe for concurrent use.
+type Ring struct {
+	members       []Member
+	weight        int
+	full, partial []layer  // of v2
+	points        []uint64 // of crc32, sorted
+
+	scans atomic.Uint32 // lookups since the ring has been without a cache
+	cache atomic.Pointer[[sectors]table]
+}
+
+// Supports reports whether New knows the placement.
+func Supports(placement string) bool { return placement == "v2" || placement == "crc32" }
+
+// New returns the ring of one or more members, which are sorted by id. It keeps the slice. A
+// previous ring of the group saves work, and may be nil.
+func New(placement string, members []Member, previous *Ring) (*Ring, error) {
+	r := &Ring{members: members}
+	for _, m := range members {
+		if r.weight += m.Weight; r.weight > maxWeight || len(members) > maxMembers {
+			return nil, errors.New("the ring is larger than a registry allows")
+		}
+	}
+	if placement == "crc32" {
+		r.points = crcPoints(members, previous)
+	} else {
+		r.full, r.partial = layersOf(members)
+	}
+	return r, nil
+}
+
+// Size returns the approximate number of bytes that the ring uses without its cache.
+func (r *Ring) Size() int {
+	return 24*len(r.members) + 16*(len(r.full)+len(r.partial)) + 8*len(r.points)
+}
+
+// Hash returns the position of a key.
+func (r *Ring) Hash(key string) uint64 {
+	if r.points != nil {
+		return crcHash(key)
+	}
+	return xxh3.HashString(key) &^ memberMask
+}
+
+// Owner returns the member that has the first point at or after a result of Hash.
+func (r *Ring) Owner(hash uint64) int {
+	if points := r.cached(hash); points != nil {
+		return int(points[0] & memberMask)
+	}
+	return r.search(hash)
+}
+
+// search is Owner without the cache.
+func (r *Ring) search(hash uint64) int {
+	if r.points == nil {
+		return r.scan(hash)
+	}
+	i, _ := slices.BinarySearch(r.points, hash)
+	return int(r.points[i%len(r.points)] & memberMask)
+}
+
+// Owners returns the first n distinct members from a hash on, or all if there are fewer.
+func (r *Ring) Owners(hash uint64, n int) []int {
+	owners := make([]int, 0, min(n, len(r.members)))
+	seen := make([]uint64, len(r.members)/64+1)
+	var buffer sorter
+	for ; ; hash = nextSector(hash) {
+		points := r.cached(hash)
+		if points == nil {
+			points = r.sector(hash>>sectorShift, &buffer)
+		}
+		for _, point := range points {
+			member := int(point & memberMask)
+			if point < hash || seen[member/64]&(1<<(member%64)) != 0 {
+				continue
+			}
+			seen[member/64] |= 1 << (member % 64)
+			if owners = append(owners, member); len(owners) == cap(owners) {
+				return owners
+			}
+		}
+	}
+}
+
+// nextSector returns the first position of the following sector. It wraps around.
+func nextSector(position uint64) uint64 { return (position>>sectorShift + 1) << sectorShift }
+
+// sector returns the points of a sector in order. An extra point at the sector's last position
+// stands for the first point beyond it. The result is valid until the buffer is used again.
+func (r *Ring) sector(sector uint64, buffer *sorter) []uint64 {
+	start := sector << sectorShift
+	next := nextSector(start)
+	if r.points == nil {
+		buffer.input = r.appendPoints(buffer.input[:0], sector)
+		buffer.sort()
+	} else {
+		low, _ := slices.BinarySearch(r.points, start)
+		high, _ := slices.BinarySearch(r.points, next-1)
+		buffer.output = append(buffer.output[:0], r.points[low:high]...)
+	}
+	return append(buffer.output, (next-1)&^memberMask|uint64(r.search(next)))
+}
+
+// An Arc is a range of positions, including both ends, with its owners in two rings.
+type Arc struct {
+	First, Last uint64
+	From, To    int
+}
+
+// Share returns the arc's fraction of the circle.
+func (a Arc) Share() float64 { return (float64(a.Last-a.First) + 1) / (1 << 64) }
+
+// Arcs divides the circle at the points of two rings of one placement, in ascending order.
+func Arcs(from, to *Ring) iter.Seq[Arc] {
+	return func(yield func(Arc) bool) {
+		var buffers [2]sorter
+		for sector := range uint64(sectors) {
+			a, b := from.sector(sector, &buffers[0]), to.sector(sector, &buffers[1])
+			for first := sector << sectorShift; first>>sectorShift == sector; {
+				a, b = skipTo(a, first), skipTo(b, first)
+				last := min(a[0], b[0]) | memberMask
+				if !yield(Arc{first, last, int(a[0] & memberMask), int(b[0] & memberMask)}) {
+					return
+				}
+				first = last + 1
+			}
+		}
+	}
+}
+
+// skipTo drops the points before a position of their sector.
+func skipTo(points []uint64, position uint64) []uint64 {
+	i := 0
+	for points[i] < position {
+		i++
+	}
+	return points[i:]
+}

@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: MIT
+
+package ring
+
+import (
+	"math"
+	"slices"
+
+	"github.com/zeebo/xxh3"
+)
+
+// A layer has at most one point of a member in each sector.
+type layer struct {
+	a, b   uint32
+	member uint32
+	points uint32
+}
+
+// splitMix returns the low and the high half of output n of SplitMix64.
+func splitMix(seed, n uint64) (low, high uint32) {
+	x := seed + (n+1)*0x9e3779b97f4a7c15
+	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
+	x = (x ^ x>>27) * 0x94d049bb133111eb
+	x ^= x >> 31
+	return uint32(x), uint32(x >> 32)
+}
+
+func layersOf(members []Member) (full, partial []layer) {
+	full = make([]layer, 0, len(members))
+	for i, m := range members {
+		seed := xxh3.HashString(m.ID)
+		points := (m.Weight*sectors + 500) / 1000
+		for n := uint64(0); points > 0; n++ {
+			a, b := splitMix(seed, n)
+			if points >= sectors {
+				full = append(full, layer{a, b, uint32(i), sectors})
+			} else {
+				partial = append(partial, layer{a, b, uint32(i), uint32(points)})
+			}
+			points -= sectors
+		}
+	}
+	return full, partial
+}
+
+// covers reports whether the layer has a point in the sector.
+func (l layer) covers(sector uint64) bool {
+	x := (uint32(sector) ^ l.a) * (l.a>>10 | 1) % sectors
+	x = (x ^ x>>5 ^ l.b) * (l.b>>10 | 1) % sectors
+	return ((x^x>>5)+l.a>>20)%sectors < l.points
+}
+
+// point returns the layer's point, relative to the start of the sector with the words p and q.
+func (l layer) point(p, q uint32) uint64 {
+	return uint64((l.a+p)*(l.b+q))<<offsetShift | uint64(l.member)
+}
+
+// scan finds the owner of a hash by computing the points of its sector.
+func (r *Ring) scan(hash uint64) int {
+	for ; ; hash = nextSector(hash) {
+		sector, from := hash>>sectorShift, hash%(1<<sectorShift)
+		p, q := splitMix(0, sector)
+		// The distance to a point before the hash wraps around, and so exceeds a sector.
+		nearest := uint64(math.MaxUint64)
+		for _, l := range r.full {
+			nearest = min(nearest, l.point(p, q)-from)
+		}
+		for _, l := range r.partial {
+			if distance := l.point(p, q) - from; distance < nearest && l.covers(sector) {
+				nearest = distance
+			}
+		}
+		if nearest < 1<<sectorShift {
+			return int(nearest & memberMask)
+		}
+	}
+}
+
+// appendPoints appends the points of a sector, in no particular order.
+func (r *Ring) appendPoints(points []uint64, sector uint64) []uint64 {
+	points = slices.Grow(points, len(r.full)+len(r.partial))
+	p, q := splitMix(0, sector)
+	for _, l := range r.full {
+		points = append(points, sector<<sectorShift|l.point(p, q))
+	}
+	for _, l := range r.partial {
+		if l.covers(sector) {
+			points = append(points, sector<<sectorShift|l.point(p, q))
+		}
+	}
+	return points
+}

@@ -1,0 +1,303 @@
+// SPDX-License-Identifier: MIT
+
+package regfast
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strconv"
+	"time"
+)
+
+const (
+	unset = -1 // instead of a weight
+
+	maxRenewalInterval = 5 * time.Second // so that a silent registry is noticed soon, whatever the TTL
+	maxStandbyInterval = time.Second
+	maxRetryInterval   = 2 * time.Second
+	releaseTimeout     = 100 * time.Millisecond
+)
+
+const (
+	failureError = iota
+	failureTimeout
+	failureNeverPassed
+)
+
+const (
+	resultConfirmed = iota
+	resultUnconfirmed
+	resultSuperseded
+	resultConflict
+	resultDeleted
+	resultInvalid
+)
+
+var errNotRegistered = fmt.Errorf("%w: not registered yet", ErrUnavailable)
+
+// fields has the parts of a lease that can change.
+type fields struct {
+	weight, nextWeight int
+	isUnhealthy        bool
+	failure            uint8
+	output             string
+}
+
+// A write is one REGISTER or DEREGISTER, with its result.
+type write struct {
+	fields   fields
+	sequence uint64
+	sent     time.Time
+	result   uint8
+	message  string
+}
+
+// send counts a final result as Current, and one that other registries should get too as Alone.
+func (w write) send(ctx context.Context, cn *conn, op uint8, request []byte) (write, ClusterState, error) {
+	payload, _, err := cn.roundTrip(ctx, op, request)
+	if err != nil {
+		return w, Unavailable, err
+	}
+	d := decoder{rest: payload}
+	w.result = d.u8()
+	d.take(8 + 2) // the instance and the TTL
+	w.message = cleanText(string(d.rest))
+	switch {
+	case d.err != nil || w.result > resultInvalid:
+		return w, Unavailable, errMalformed
+	case w.result == resultInvalid:
+		return w, Unavailable, fmt.Errorf("%w: %s", ErrInvalid, w.message)
+	case w.result == resultUnconfirmed:
+		return w, Alone, nil
+	}
+	return w, Current, nil
+}
+
+// put sends the latest fields with the next sequence number.
+func (r *Registration) put(ctx context.Context, cn *conn, hold bool) (write, ClusterState, error) {
+	const holdFlag, weightFlag, unhealthyFlag = 1, 2, 4
+	s := &r.service
+	r.mu.Lock()
+	r.fillHost(cn.localIP)
+	r.sequence++
+	w, addr := write{fields: r.fields, sequence: r.sequence, sent: time.Now()}, r.addr
+	r.mu.Unlock()
+
+	var flags uint8
+	if hold {
+		flags |= holdFlag
+	}
+	if w.fields.weight != unset {
+		flags |= weightFlag
+	}
+	if w.fields.isUnhealthy {
+		flags |= unhealthyFlag
+	}
+	b := append(le.AppendUint64(r.encodeIdentity(addr), w.sequence), flags)
+	b = le.AppendUint16(b, uint16(max(w.fields.weight, 0)))
+	b = le.AppendUint16(b, uint16(s.TTL/time.Second))
+	b = le.AppendUint16(b, uint16(s.CloseGrace/time.Second))
+	b = append(b, make([]byte, 4+4+1+1)...) // the settings of a check by the registry, which is off
+	b = appendNames(append(b, w.fields.failure), "", s.Placement, s.HashKey, w.fields.output)
+	meta := map[string]string{}
+	maps.Copy(meta, s.Meta)
+	if w.fields.nextWeight != unset {
+		meta[nextWeightKey] = strconv.Itoa(w.fields.nextWeight)
+	}
+	for _, key := range slices.Sorted(maps.Keys(meta)) {
+		b = fmt.Appendf(b, "%s=%s\n", key, meta[key])
+	}
+	return w.send(ctx, cn, opRegister, b)
+}
+
+func (r *Registration) encodeIdentity(addr string) []byte {
+	return appendNames(le.AppendUint64(appendNames(nil, r.service.Group, r.service.ID), r.instance), addr)
+}
+
+// fillHost completes an address without a host, and keeps the result while this host still has it.
+func (r *Registration) fillHost(source net.IP) {
+	host, port, _ := net.SplitHostPort(r.service.Addr) // Register has checked it
+	addr := net.JoinHostPort(source.String(), port)
+	if host != "" && !net.ParseIP(host).IsUnspecified() || addr == r.addr {
+		return
+	}
+	if r.addr != r.service.Addr {
+		host, _, _ = net.SplitHostPort(r.addr)
+		if probe, err := net.ListenPacket("udp", net.JoinHostPort(host, "0")); err == nil {
+			probe.Close()
+			return
+		}
+	}
+	r.addr = addr
+}
+
+// newSearch returns a search that starts with the holder, and reaches all registries within a period.
+func (r *Registration) newSearch(period time.Duration) *search[write] {
+	return &search[write]{
+		client:   r.client,
+		previous: r.holder,
+		stagger:  min(period/time.Duration(len(r.client.registries.candidates(nil))+1), time.Second),
+		timeout:  min(max(period, time.Second), maxRenewalInterval),
+	}
+}
+
+// renew sends the lease whenever that is due or its fields change.
+func (r *Registration) renew() {
+	expiry := time.AfterFunc(r.service.TTL, func() { r.mu.update(r.checkExpiry) })
+	defer expiry.Stop()
+	var logged error
+	for failures := 0; r.ctx.Err() == nil; {
+		r.followToken()
+		o, isRefusedByAll := r.round()
+		var err error
+		r.mu.update(func() {
+			r.record(o, isRefusedByAll)
+			expiry.Reset(time.Until(r.expiry))
+			err = r.err
+		})
+		if err != nil && err != ErrClosed && (logged == nil || isRefusal(err) != isRefusal(logged)) {
+			r.log.Warn("regfast: the member is not registered", "error", err)
+		} else if err == nil && logged != nil {
+			r.log.Info("regfast: the member is registered", "registry", o.addr)
+		}
+		logged = err
+
+		interval := min(r.service.TTL/3, maxRenewalInterval)
+		if errors.Is(err, ErrStandby) {
+			interval = min(interval, maxStandbyInterval)
+		}
+		if o.state == Current {
+			failures = 0
+		} else {
+			interval = backoff(failures, 100*time.Millisecond, min(interval, maxRetryInterval))
+			failures++
+		}
+		if o.err != nil {
+			sleep(r.ctx, interval)
+		} else {
+			r.awaitChange(o.value, interval)
+		}
+	}
+}
+
+// awaitChange returns when a write is outdated or older than the interval, or its connection ends.
+func (r *Registration) awaitChange(w write, interval time.Duration) {
+	ctx, cancel := context.WithDeadline(r.ctx, w.sent.Add(interval))
+	defer cancel()
+	defer context.AfterFunc(r.holder.ctx, cancel)()
+	_ = r.mu.await(ctx, func() bool { return r.fields != w.fields }) // either way a write is due
+}
+
+// followToken moves the held connection to a replaced token, once the registry knows that.
+func (r *Registration) followToken() {
+	cn, token := r.holder, r.client.credentials.currentToken()
+	if !cn.isOpen() || cn.token == token {
+		return
+	}
+	ctx, cancel := context.WithTimeout(r.ctx, min(r.service.TTL/6, time.Second))
+	defer cancel()
+	if isRefusal(cn.authenticate(ctx, token)) {
+		_ = cn.authenticate(ctx, cn.token) // the next write shows a failure
+	}
+}
+
+// round renews the lease at the best registry, whose connection becomes the holder.
+//
+// A registry takes the end of a held connection for a crash, unless a write with a greater sequence
+// number has followed. So new connections compete without holding the lease, and can be closed
+// freely. The winner then repeats the write, to hold the lease with the greatest number.
+func (r *Registration) round() (o outcome[write], isRefusedByAll bool) {
+	s := r.newSearch(r.service.TTL / 2)
+	s.try = func(ctx context.Context, cn *conn) (write, ClusterState, error) {
+		return r.put(ctx, cn, cn == r.holder)
+	}
+	o = s.run(r.ctx)
+	isNew := o.conn != r.holder
+	if isNew && r.ctx.Err() != nil { // leave still needs the holder
+		o.conn.close()
+		o.err = ErrClosed
+		return o, false
+	}
+	if isNew {
+		if r.holder.isOpen() && (o.err != nil || o.value.result != resultConfirmed) {
+			ctx, cancel := context.WithTimeout(r.ctx, releaseTimeout)
+			_, _, _ = r.put(ctx, r.holder, false) // it only has to precede the close
+			cancel()
+		}
+		r.holder.close()
+		r.holder = o.conn
+	}
+	// Only this goroutine's attempts write the sequence number, and they have ended.
+	if o.state == Current && (isNew || o.value.sequence != r.sequence) {
+		o = s.attempt(r.ctx, o.target, o.conn)
+	}
+	return o, s.refusals >= len(r.client.registries.given)
+}
+
+// The caller of hasEnded, isStored, checkExpiry and record holds mu.
+
+func (r *Registration) hasEnded() bool { return r.err == ErrClosed || r.err == ErrDeleted }
+func (r *Registration) isStored() bool { return r.err == nil || errors.Is(r.err, ErrStandby) }
+
+func (r *Registration) checkExpiry() {
+	if r.isStored() && time.Until(r.expiry) <= 0 {
+		r.err = ErrLeaseLost
+		r.mu.broadcast()
+	}
+}
+
+func (r *Registration) record(o outcome[write], isRefusedByAll bool) {
+	w, err, wasStored := o.value, o.failure(), !r.expiry.IsZero()
+	switch {
+	case r.hasEnded():
+	case err == nil && w.result == resultDeleted:
+		r.err = ErrDeleted
+		r.cancel()
+	case err == nil:
+		r.err, r.stored, r.expiry = nil, w.fields, w.sent.Add(r.service.TTL)
+		if w.result == resultSuperseded || w.result == resultConflict {
+			r.err = fmt.Errorf("%w: %s", ErrStandby, w.message)
+		}
+	case isRefusal(err) && !wasStored && !isRefusedByAll:
+		// A service must not give up because the registry that would accept it is restarting.
+		r.err = fmt.Errorf("%w: %v", errNotRegistered, err)
+	case isRefusal(err) || errors.Is(err, ErrLimit) || !wasStored:
+		r.err = err
+	case time.Until(r.expiry) <= 0:
+		r.err = fmt.Errorf("%w: %v", ErrLeaseLost, err)
+	}
+}
+
+// leave implements Close.
+func (r *Registration) leave() error {
+	c := r.client
+	defer c.mu.update(func() { delete(c.registrations, r) })
+	var last error
+	r.mu.update(func() {
+		if last = r.err; last != ErrDeleted {
+			r.err = ErrClosed
+		}
+	})
+	r.cancel()
+	r.tasks.Wait()
+	defer r.holder.close()
+	if w := r.watch.Load(); w != nil {
+		defer w.Close()
+	}
+	if r.sequence == 0 || last == ErrDeleted || r.expiry.IsZero() && isRefusal(last) {
+		return nil // no registry has the lease
+	}
+	ctx, cancel := context.WithTimeout(c.ctx, c.options.Timeout)
+	defer cancel()
+	s := r.newSearch(c.options.Timeout)
+	s.try = func(ctx context.Context, cn *conn) (write, ClusterState, error) {
+		return write{}.send(ctx, cn, opDeregister, r.encodeIdentity(""))
+	}
+	o := s.run(ctx)
+	o.conn.close()
+	return o.failure()
+}

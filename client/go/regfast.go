@@ -1,0 +1,124 @@
+// SPDX-License-Identifier: MIT
+
+// Package regfast finds the server that owns a key, and registers servers with a regfast registry.
+//
+// The members of a group share its keys by consistent hashing. A [Client] asks a registry for the
+// owner of a key. A [Watch] keeps a copy of the group, and gives the same answers without the
+// network. A [Registration] makes this process a member. [Transport] routes HTTP requests by key,
+// and the module regfast/regfastgrpc routes gRPC calls.
+//
+// A key is a string of any bytes. All methods are safe for concurrent use.
+package regfast
+
+import (
+	"errors"
+	"fmt"
+	"time"
+)
+
+// The errors of this package wrap these values. Test for them with [errors.Is].
+var (
+	// ErrNotFound means that the group does not exist, or that its ring is empty.
+	ErrNotFound = errors.New("regfast: not found")
+	// ErrUnavailable means that no registry is reachable and synchronized.
+	ErrUnavailable = errors.New("regfast: no registry is available")
+	// ErrInvalid means that an argument or an option is invalid.
+	ErrInvalid = errors.New("regfast: invalid argument")
+	// ErrLimit means that a limit or a quota was reached.
+	ErrLimit = errors.New("regfast: limit reached")
+	// ErrUnauthenticated means that the token is missing, unknown or revoked.
+	ErrUnauthenticated = errors.New("regfast: unauthenticated")
+	// ErrDenied means that the token lacks a grant, or the registry requires TLS or allows no leases.
+	ErrDenied = errors.New("regfast: permission denied")
+	// ErrTLS means that the registry has no valid certificate, or that the token needs TLS.
+	ErrTLS = errors.New("regfast: no secure connection")
+	// ErrStandby means that another process has the member's id. The registration waits for it.
+	ErrStandby = errors.New("regfast: waiting for the id")
+	// ErrLeaseLost means that no registry has renewed the lease for a whole TTL.
+	ErrLeaseLost = errors.New("regfast: the lease is lost")
+	// ErrDeleted means that someone has deleted the member, which ends its registration.
+	ErrDeleted = errors.New("regfast: the member was deleted at a registry")
+	// ErrClosed means that the value or its client has been closed.
+	ErrClosed = errors.New("regfast: closed")
+)
+
+// isRefusal reports whether err needs a change of the configuration, rather than a retry.
+func isRefusal(err error) bool {
+	return errors.Is(err, ErrUnauthenticated) || errors.Is(err, ErrDenied) ||
+		errors.Is(err, ErrTLS) || errors.Is(err, ErrInvalid)
+}
+
+// Limits of a request to a registry.
+const (
+	MaxKeySize = 65264 // bytes of a key
+	MaxOwners  = 1024  // members of a replica set
+	MaxWeight  = 65535 // weight of a member
+)
+
+// A ClusterState says how far an answer can be trusted.
+type ClusterState uint8
+
+// The cluster states, from worst to best.
+const (
+	Unavailable ClusterState = iota // there is no answer
+	Stale                           // the answer may miss members, or list dead ones
+	Alone                           // the registry has no majority, and lists the members that it hears
+	Current                         // the registry hears a majority of the registries
+)
+
+// String returns the state's name in lower case.
+func (s ClusterState) String() string {
+	return nameOf(uint8(s), "unavailable", "stale", "alone", "current")
+}
+
+// An Owner is the member to which a key is mapped.
+type Owner struct {
+	ID   string
+	Addr string // as the member has registered it, usually HOST:PORT
+
+	// FencingToken stands for one membership of a group in etcd, and is greater for later ones. A
+	// store that refuses lower tokens keeps former owners from writing. It is 0 if there is none.
+	FencingToken uint64
+
+	// State says how far this answer can be trusted.
+	State ClusterState
+}
+
+// A Member is one instance of a service. Snapshots share their members, so do not modify one.
+type Member struct {
+	ID         string
+	Addr       string
+	Weight     int
+	NextWeight int    // the weight that it has announced for a handover, or -1
+	State      string // "alive", "leaving", "left", "failed" or "draining"
+	Reason     string // for its state and health, such as "registered" or "check_failed"
+	Since      time.Time
+	InRing     bool // whether it can own keys
+	Healthy    bool
+	Failure    string // if it is unhealthy: "error", "timeout" or "never_passed"
+	Output     string // of its failed check
+	HashKey    string // empty if the placement hashes the id
+	Meta       map[string]string
+	Source     string        // "gossip", "lease", "etcd" or "kubernetes"
+	Instance   uint64        // of its lease, or 0
+	TTL        time.Duration // of its lease, or 0
+
+	digest uint64 // its term of the group's digest
+}
+
+// isActive reports whether the member is in the ring as long as it is healthy.
+func (m *Member) isActive() bool { return m.State == "alive" || m.State == "leaving" }
+
+func nameOf(value uint8, names ...string) string {
+	if int(value) < len(names) {
+		return names[value]
+	}
+	return "unknown"
+}
+
+func checkRange[T int | time.Duration](what string, value, low, high T) error {
+	if value < low || value > high {
+		return fmt.Errorf("%w: %s is %v, allowed are %v to %v", ErrInvalid, what, value, low, high)
+	}
+	return nil
+}

@@ -1,0 +1,351 @@
+// SPDX-License-Identifier: MIT
+
+package regfast
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"regfast/internal/ring"
+)
+
+// A Service describes this process as a member of a group. Group, ID and Addr are required.
+type Service struct {
+	Group string
+
+	// ID determines which keys the member owns, so keep it across restarts. Of two processes with one
+	// id, the newer one is listed once it has been healthy, and the other is its standby.
+	ID string
+
+	// Addr is the HOST:PORT at which clients reach the member. If HOST is empty or unspecified, as in
+	// the address of a listener on all interfaces, the source address toward a registry is used.
+	Addr string
+
+	// Weight is 1 to MaxWeight. With 0 the registry chooses the group's default, usually 1000.
+	Weight int
+
+	// Placement is the member's vote for the algorithm of its group. The registries have the default.
+	Placement string
+
+	// HashKey is the string that a placement other than v2 and crc32 hashes. The default is Addr.
+	HashKey string
+
+	// Meta is shown to clients. It has up to 256 pairs with 4096 bytes, without control characters.
+	Meta map[string]string
+
+	// TTL is how long the lease outlives its last renewal: 1 to 3600 whole seconds, by default 30.
+	TTL time.Duration
+
+	// CloseGrace is how long the lease outlives a crash of this process, in whole seconds up to TTL.
+	CloseGrace time.Duration
+
+	// StartUnhealthy keeps the member out of the ring until SetHealth(nil) is called.
+	StartUnhealthy bool
+
+	// DrainDelay is how long Shutdown waits for clients to notice. The default is 2 seconds.
+	DrainDelay time.Duration
+
+	// Handover, if set, moves the member's entries along with its keys when members of the group start,
+	// stop or change their weights. It needs the placement v2 or crc32, and the grant read.
+	//
+	// It is called concurrently, for each member that is about to get keys from this one. It sends the
+	// entries that the transfer includes, and then an end mark, even if there were none. The receiver
+	// then calls [Registration.HandoverReceived]. A transfer is repeated after an error, or if its keys
+	// change. The function must return when ctx ends, and must not close the registration.
+	Handover func(ctx context.Context, t *Transfer) error
+
+	// HandoverTimeout limits one handover. The default is 10 seconds.
+	HandoverTimeout time.Duration
+}
+
+func (s *Service) check() error {
+	errs := []error{
+		checkName("Group", s.Group),
+		checkName("ID", s.ID),
+		checkName("Addr", s.Addr),
+		checkName("Placement", cmp.Or(s.Placement, "v2")),
+		checkName("HashKey", cmp.Or(s.HashKey, "none")),
+		checkRange("Weight", s.Weight, 0, MaxWeight),
+		checkRange("TTL", s.TTL, time.Second, time.Hour),
+		checkRange("CloseGrace", s.CloseGrace, 0, s.TTL),
+		checkRange("DrainDelay", s.DrainDelay, 0, time.Hour),
+		checkRange("HandoverTimeout", s.HandoverTimeout, 0, time.Hour),
+	}
+	invalid := func(format string, args ...any) {
+		errs = append(errs, fmt.Errorf("%w: %s", ErrInvalid, fmt.Sprintf(format, args...)))
+	}
+	_, port, _ := net.SplitHostPort(s.Addr) // after an error the port is empty
+	if number, err := strconv.ParseUint(port, 10, 16); err != nil || number == 0 {
+		invalid("Addr %q: expected HOST:PORT, with a port of 1 to 65535", s.Addr)
+	}
+	if s.TTL%time.Second != 0 || s.CloseGrace%time.Second != 0 {
+		invalid("TTL %v and CloseGrace %v: expected whole seconds", s.TTL, s.CloseGrace)
+	}
+	if s.Handover != nil && s.Placement != "" && !ring.Supports(s.Placement) {
+		invalid("Placement %q: Handover needs v2 or crc32", s.Placement)
+	}
+	pairs, size := len(s.Meta), 0
+	if s.Handover != nil { // the next weight is sent as metadata
+		pairs, size = pairs+1, len(nextWeightKey+"65535")
+	}
+	for key, value := range s.Meta {
+		size += len(key) + len(value)
+		if key == "" || key == nextWeightKey || strings.Contains(key, "=") || strings.ContainsFunc(key+value, isControl) {
+			invalid("Meta[%q]: expected no control characters, and a key without '=' other than %q", key, nextWeightKey)
+		}
+	}
+	errs = append(errs, checkRange("the number of pairs in Meta", pairs, 0, 256), checkRange("the size of Meta", size, 0, 4096))
+	return cmp.Or(errs...)
+}
+
+// A Registration keeps this process in a group by renewing a lease. It holds a connection to one
+// registry, which therefore notices a crash at once, and fails over without moving a key.
+type Registration struct {
+	client   *Client
+	service  Service
+	instance uint64
+	log      *slog.Logger
+	ctx      context.Context // ends with the registration
+	cancel   context.CancelFunc
+	tasks    sync.WaitGroup
+	close    func() error
+	holder   *conn                 // belongs to renew, and afterwards to leave
+	watch    atomic.Pointer[Watch] // is opened on first use, with mu held
+	endJoin  func()                // ends the handover of the start
+	weighing chan struct{}         // is held during a change of the weight
+
+	mu       monitor
+	fields   fields // that the member should have
+	stored   fields // that a registry has last stored
+	addr     string
+	sequence uint64
+	expiry   time.Time // of the lease; zero until a registry has stored it
+	err      error
+	handover handoverState
+}
+
+var lastInstance struct {
+	sync.Mutex
+	value uint64
+}
+
+// newInstance increases within a process, since a deleted instance cannot be used again.
+func newInstance() uint64 {
+	lastInstance.Lock()
+	defer lastInstance.Unlock()
+	lastInstance.value = max(lastInstance.value+1, uint64(time.Now().UnixMilli()))
+	return lastInstance.value
+}
+
+// Register makes this process a member of a group. Listen at the service's address first. The
+// registries need tokens or the option -allow-leases.
+//
+// Register does not wait: the registration keeps trying, and [Registration.Wait] reports the result.
+// It fails only with [ErrInvalid] or [ErrClosed].
+func (c *Client) Register(s Service) (*Registration, error) {
+	s.Meta = maps.Clone(s.Meta)
+	s.TTL = cmp.Or(s.TTL, 30*time.Second)
+	s.DrainDelay = cmp.Or(s.DrainDelay, 2*time.Second)
+	s.HandoverTimeout = cmp.Or(s.HandoverTimeout, 10*time.Second)
+	if err := s.check(); err != nil {
+		return nil, err
+	}
+	r := &Registration{
+		client:   c,
+		service:  s,
+		instance: newInstance(),
+		log:      c.options.Logger.With("group", s.Group, "id", s.ID),
+		endJoin:  func() {},
+		weighing: make(chan struct{}, 1),
+		fields:   fields{weight: cmp.Or(s.Weight, unset), nextWeight: unset},
+		addr:     s.Addr,
+		err:      errNotRegistered,
+	}
+	if s.StartUnhealthy {
+		r.fields.isUnhealthy, r.fields.failure = true, failureNeverPassed
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.isClosed {
+		return nil, ErrClosed
+	}
+	c.registrations[r] = true
+	r.ctx, r.cancel = context.WithCancel(c.ctx)
+	r.close = sync.OnceValue(r.leave)
+	if s.Handover != nil {
+		r.startHandover()
+	}
+	r.tasks.Go(r.renew)
+	return r, nil
+}
+
+// Err returns nil while the member is registered, and otherwise the reason. After [ErrDeleted] and
+// [ErrClosed] the registration has ended. After any other error, such as [ErrUnavailable],
+// [ErrStandby], [ErrLeaseLost] or [ErrDenied], it keeps trying.
+func (r *Registration) Err() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.checkExpiry()
+	return r.err
+}
+
+// Changed returns a channel that is closed when the result of Err may have changed. Call it before
+// Err, so that you miss no change.
+func (r *Registration) Changed() <-chan struct{} {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.mu.changed()
+}
+
+// Wait waits until the member is registered with its latest weight and health. With handover it does
+// not wait for the transfers. It returns the error of Err if the registration has ended or the
+// registries refuse it. If ctx ends, the result wraps both that error and the error of ctx.
+func (r *Registration) Wait(ctx context.Context) error {
+	return r.wait(ctx, func() bool {
+		return r.err == nil && r.stored == r.fields && (!r.handover.isStarting || r.fields.isUnhealthy)
+	})
+}
+
+func (r *Registration) wait(ctx context.Context, isDone func() bool) (err error) {
+	ctxErr := r.mu.await(ctx, func() bool {
+		if r.checkExpiry(); isDone() {
+			err = nil
+			return true
+		}
+		err = cmp.Or(r.err, ErrUnavailable)
+		return r.hasEnded() || isRefusal(err) || errors.Is(err, ErrLimit)
+	})
+	if ctxErr != nil {
+		return fmt.Errorf("%w: %w", err, ctxErr)
+	}
+	return err
+}
+
+// Addr returns the advertised address. A missing host is filled in with the first connection.
+func (r *Registration) Addr() string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.addr
+}
+
+// SetHealth reports the result of the service's own check, and returns at once. After an error the
+// member leaves the ring, and clients see the error's text. With nil it gets the same keys back. Only
+// changes are sent. If no member of a group is healthy, those that once were keep their keys.
+func (r *Registration) SetHealth(err error) {
+	failure, output := uint8(failureError), ""
+	if err != nil {
+		output = cleanText(err.Error())
+	}
+	if netErr, ok := errors.AsType[net.Error](err); ok && netErr.Timeout() {
+		failure = failureTimeout
+	}
+	r.mu.update(func() {
+		r.fields.isUnhealthy, r.fields.output = err != nil, output
+		if err == nil || r.fields.failure != failureNeverPassed {
+			r.fields.failure = failure
+		}
+	})
+}
+
+// SetWeight changes the weight to 0 to [MaxWeight], after a handover if that is on. With 0 the member
+// drains: it stays listed, and owns no keys.
+//
+// It waits until a registry has stored the weight, for at most the client's timeout. If that fails,
+// the registration keeps sending the new weight. An incomplete handover is only logged.
+func (r *Registration) SetWeight(ctx context.Context, weight int) error {
+	if err := checkRange("the weight", weight, 0, MaxWeight); err != nil {
+		return err
+	}
+	r.endJoin()
+	select {
+	case r.weighing <- struct{}{}:
+		defer func() { <-r.weighing }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if r.service.Handover != nil {
+		r.handOver(ctx, weight)
+	}
+	r.takeWeight(weight)
+	ctx, cancel := context.WithTimeout(ctx, r.client.options.Timeout)
+	defer cancel()
+	return r.wait(ctx, func() bool {
+		return r.isStored() && r.stored.weight == weight && r.stored.nextWeight == unset
+	})
+}
+
+// Shutdown leaves the group without losing requests: it hands over, sets the weight to 0, waits for
+// the DrainDelay, and calls Close. Keep serving until it returns. If ctx ends, it skips to Close.
+func (r *Registration) Shutdown(ctx context.Context) error {
+	if r.Err() != nil { // it has no keys
+		return r.Close()
+	}
+	err := r.SetWeight(ctx, 0)
+	select {
+	case <-time.After(r.service.DrainDelay):
+	case <-r.ctx.Done():
+	case <-ctx.Done():
+		err = ctx.Err()
+	}
+	return cmp.Or(r.Close(), err)
+}
+
+// Close leaves the group at once. It fails if no registry has stored that within the client's timeout.
+// The registration has ended in any case, and its lease then expires.
+func (r *Registration) Close() error { return r.close() }
+
+// Watch returns a watch of the member's own group, which the registration closes. The first call
+// starts it. A token needs the grant read for it, and so for Ownership and Track.
+func (r *Registration) Watch() (*Watch, error) {
+	if w := r.watch.Load(); w != nil {
+		return w, nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.hasEnded() {
+		return nil, r.err
+	}
+	if r.watch.Load() == nil {
+		w, err := r.client.Watch(r.service.Group)
+		if err != nil {
+			return nil, err
+		}
+		r.watch.Store(w)
+	}
+	return r.watch.Load(), nil
+}
+
+// Ownership is like [Watch.Ownership] for this member. The keys of a process that has the same id at
+// another address are not its own.
+func (r *Registration) Ownership(ctx context.Context, key string) (Ownership, error) {
+	w, err := r.Watch()
+	if err != nil {
+		return Ownership{}, err
+	}
+	o, err := w.Ownership(ctx, r.service.ID, key)
+	o.Mine = o.Mine && o.Addr == r.Addr()
+	return o, err
+}
+
+// Track is like [Watch.Track] for this member. It loses all keys when another process takes its id.
+func (r *Registration) Track() (*Tracker, error) {
+	w, err := r.Watch()
+	if err != nil {
+		return nil, err
+	}
+	return w.track(r.isSelf), nil
+}
+
+func (r *Registration) isSelf(m *Member) bool {
+	return m.ID == r.service.ID && m.Instance == r.instance
+}

@@ -1,0 +1,134 @@
+// SPDX-License-Identifier: MIT
+
+package regfast
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"regfast/internal/ring"
+)
+
+// A Snapshot is one version of a group. It never changes, and must not be modified.
+type Snapshot struct {
+	Group        string
+	Placement    string    // the algorithm that maps keys to members, such as "v2"
+	Members      []*Member // sorted by id, including those that have recently left or failed
+	Digest       uint64    // equal digests mean equal owners
+	FencingToken uint64    // as in Owner
+
+	instance, version uint64 // of the registry that has sent it
+	owners            *owners
+	nextOwners        func() (*owners, error) // those of the next ring, computed on first use
+}
+
+// owners has the members in a ring. Snapshots share it while no key changes its owner.
+type owners struct {
+	placement string
+	members   []*Member
+	ring      *ring.Ring // nil if it is empty, or only a registry can compute the placement
+}
+
+// newOwners returns previous if that is equivalent. previous may be nil.
+func newOwners(placement string, members []*Member, previous *owners) (*owners, error) {
+	var previousRing *ring.Ring
+	if previous != nil && previous.placement == placement {
+		if slices.EqualFunc(members, previous.members, isSameOwner) {
+			return previous, nil
+		}
+		previousRing = previous.ring
+	}
+	o := &owners{placement: placement, members: members}
+	if len(members) == 0 || !ring.Supports(placement) {
+		return o, nil
+	}
+	weights := make([]ring.Member, len(members))
+	for i, m := range members {
+		weights[i] = ring.Member{ID: m.ID, Weight: m.Weight}
+	}
+	var err error
+	o.ring, err = ring.New(placement, weights, previousRing)
+	return o, err
+}
+
+func isSameOwner(a, b *Member) bool {
+	return a == b || a.ID == b.ID && a.Addr == b.Addr && a.Weight == b.Weight &&
+		a.HashKey == b.HashKey && a.Instance == b.Instance
+}
+
+// of returns the owner of a key. There must be a ring.
+func (o *owners) of(key string) *Member { return o.members[o.ring.Owner(o.ring.Hash(key))] }
+
+// prepare makes a received snapshot ready for lookups. previous may be nil.
+func (s *Snapshot) prepare(previous *owners) (err error) {
+	inRing := slices.DeleteFunc(slices.Clone(s.Members), func(m *Member) bool { return !m.InRing })
+	s.owners, err = newOwners(s.Placement, inRing, previous)
+	s.nextOwners = sync.OnceValues(func() (*owners, error) {
+		return newOwners(s.Placement, nextMembers(s.Members), s.owners)
+	})
+	return err
+}
+
+// nextMembers returns the members that will be in the ring once all have their next weights.
+func nextMembers(members []*Member) []*Member {
+	var next []*Member
+	hasHealthy, willHaveHealthy := false, false
+	for _, m := range members {
+		hasHealthy = hasHealthy || m.Healthy && m.InRing
+		if m.NextWeight > 0 {
+			changed := *m
+			changed.Weight = m.NextWeight
+			m = &changed
+		} else if m.NextWeight == 0 || !m.isActive() {
+			continue
+		}
+		willHaveHealthy = willHaveHealthy || m.Healthy
+		next = append(next, m)
+	}
+	// The change may start or end panic mode, which keeps unhealthy members in the ring.
+	return slices.DeleteFunc(next, func(m *Member) bool {
+		isKept := m.InRing || hasHealthy && m.Reason == "check_failed"
+		if willHaveHealthy {
+			isKept = m.InRing && hasHealthy
+		}
+		return !m.Healthy && !isKept
+	})
+}
+
+// NextOwner returns the member that will own a key after the handovers that are announced, or else
+// its present owner. It fails with [ErrNotFound] if that ring is empty, and with
+// [errors.ErrUnsupported] for a placement other than v2 and crc32.
+func (s *Snapshot) NextOwner(key string) (*Member, error) {
+	next, err := s.nextOwners()
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("%w: %w", ErrLimit, err)
+	case len(next.members) == 0:
+		return nil, s.emptyRing()
+	case next.ring == nil:
+		return nil, fmt.Errorf("regfast: next owner in the placement %q: %w; use v2 or crc32",
+			s.Placement, errors.ErrUnsupported)
+	}
+	return s.Member(next.of(key).ID), nil
+}
+
+// Member returns the member with an id, or nil.
+func (s *Snapshot) Member(id string) *Member {
+	if i, ok := findMember(s.Members, id); ok {
+		return s.Members[i]
+	}
+	return nil
+}
+
+func findMember(members []*Member, id string) (int, bool) {
+	return slices.BinarySearchFunc(members, id, func(m *Member, id string) int {
+		return strings.Compare(m.ID, id)
+	})
+}
+
+func (s *Snapshot) emptyRing() error {
+	return fmt.Errorf("%w: group %q has no member in its ring", ErrNotFound, s.Group)
+}

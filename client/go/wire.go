@@ -1,0 +1,247 @@
+// SPDX-License-Identifier: MIT
+
+package regfast
+
+// This file has the encodings of docs/reference/binary-protocol.md.
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+)
+
+const (
+	preface       = "\xabRFB\x01\x00\x00\x00"
+	headerSize    = 12
+	maxReplySize  = 1<<20 - headerSize
+	maxNameSize   = 255
+	maxBatchKeys  = 1024
+	nextWeightKey = "next-weight"
+)
+
+const (
+	opConnectionError = 0
+	opMatchMany       = 2
+	opOwners          = 3
+	opPing            = 7
+	opWatch           = 8
+	opRegister        = 9
+	opDeregister      = 10
+	opAuth            = 11
+	opRegistries      = 13
+)
+
+const (
+	statusOK              = 0
+	statusNotFound        = 1
+	statusTooLarge        = 4
+	statusStale           = 7
+	statusAlone           = 8
+	statusNotFoundAlone   = 9
+	statusUnauthenticated = 10
+	statusDenied          = 11
+)
+
+var (
+	le           = binary.LittleEndian
+	errMalformed = errors.New("malformed reply; check that this is a registry's client address")
+)
+
+type frame struct {
+	op, status uint8
+	id         uint32
+	payload    []byte
+}
+
+func (f frame) encode() []byte {
+	b := le.AppendUint32(make([]byte, 0, headerSize+len(f.payload)), uint32(len(f.payload)))
+	b = le.AppendUint32(append(b, f.op, f.status, 0, 0), f.id)
+	return append(b, f.payload...)
+}
+
+func readFrame(r io.Reader) (frame, error) {
+	var header [headerSize]byte
+	if _, err := io.ReadFull(r, header[:]); err != nil {
+		return frame{}, err
+	}
+	size := le.Uint32(header[:])
+	if size > maxReplySize || le.Uint16(header[6:]) != 0 {
+		return frame{}, errMalformed
+	}
+	f := frame{header[4], header[5], le.Uint32(header[8:]), make([]byte, size)}
+	_, err := io.ReadFull(r, f.payload)
+	return f, err
+}
+
+// result interprets the status. ErrNotFound is an answer too, so it comes with a state.
+func (f frame) result() (ClusterState, error) {
+	state, kind := Unavailable, ErrUnavailable
+	switch f.status {
+	case statusOK:
+		return Current, nil
+	case statusAlone:
+		return Alone, nil
+	case statusStale:
+		return Stale, nil
+	case statusNotFound:
+		state, kind = Current, ErrNotFound
+	case statusNotFoundAlone:
+		state, kind = Alone, ErrNotFound
+	case statusTooLarge:
+		kind = ErrLimit
+	case statusUnauthenticated:
+		kind = ErrUnauthenticated
+	case statusDenied:
+		kind = ErrDenied
+	}
+	return state, fmt.Errorf("%w: %s", kind, cleanText(string(f.payload)))
+}
+
+// cleanText returns at most maxNameSize bytes of valid UTF-8 without control characters.
+func cleanText(text string) string {
+	text = strings.ToValidUTF8(text[:min(len(text), maxNameSize)], "")
+	return strings.Join(strings.FieldsFunc(text, unicode.IsControl), " ")
+}
+
+func isControl(r rune) bool { return r < 0x20 || r == 0x7f }
+
+func checkName(what, name string) error {
+	if name == "" || len(name) > maxNameSize || strings.ContainsFunc(name, isControl) {
+		return fmt.Errorf("%w: %s %.64q: expected 1 to %d bytes without control characters",
+			ErrInvalid, what, name, maxNameSize)
+	}
+	return nil
+}
+
+func appendNames(b []byte, names ...string) []byte {
+	for _, name := range names {
+		b = append(append(b, byte(len(name))), name...)
+	}
+	return b
+}
+
+// fencingToken extracts the token from a group version.
+func fencingToken(version uint64) uint64 {
+	if version>>63 == 0 {
+		return 0
+	}
+	return version &^ (1 << 63)
+}
+
+// A decoder reads the fields of a payload. Beyond its end it sets err, and returns zeros.
+type decoder struct {
+	rest []byte
+	err  error
+}
+
+func (d *decoder) require(ok bool) {
+	if !ok {
+		d.err = errMalformed
+	}
+}
+
+func (d *decoder) take(size int) []byte {
+	if d.require(size <= len(d.rest)); d.err != nil {
+		return make([]byte, size)
+	}
+	b := d.rest[:size]
+	d.rest = d.rest[size:]
+	return b
+}
+
+func (d *decoder) u8() uint8    { return d.take(1)[0] }
+func (d *decoder) u16() int     { return int(le.Uint16(d.take(2))) }
+func (d *decoder) u32() uint32  { return le.Uint32(d.take(4)) }
+func (d *decoder) u64() uint64  { return le.Uint64(d.take(8)) }
+func (d *decoder) text() string { return string(d.take(int(d.u8()))) }
+
+func (d *decoder) flag() bool {
+	value := d.u8()
+	d.require(value <= 1)
+	return value == 1
+}
+
+func (d *decoder) name() string {
+	name := d.text()
+	d.require(name != "" && !strings.ContainsFunc(name, isControl))
+	return name
+}
+
+func (d *decoder) end() error {
+	d.require(len(d.rest) == 0)
+	return d.err
+}
+
+// decodeMember reads a member record. It skips fields that a newer registry has appended.
+func decodeMember(record []byte) (*Member, error) {
+	const stateMask, draining, unhealthyFlag, panicFlag = 0x0f, 4, 0x10, 0x20
+	d := decoder{rest: record}
+	m := &Member{ID: d.name(), Addr: d.name(), Weight: d.u16(), NextWeight: -1}
+
+	status := d.u8()
+	state, inPanic := status&stateMask, status&panicFlag != 0
+	if state > draining { // unknown to this version
+		state, inPanic = draining, false
+	}
+	m.State = nameOf(state, "alive", "leaving", "left", "failed", "draining")
+	m.Healthy = status&unhealthyFlag == 0
+	m.InRing = m.isActive() && (m.Healthy || inPanic)
+	d.require(!inPanic || m.isActive() && !m.Healthy)
+	d.require(!m.isActive() || m.Weight > 0)
+
+	m.HashKey = d.text()
+	m.Source = nameOf(d.u8(), "gossip", "lease", "etcd", "kubernetes")
+	m.Reason = nameOf(d.u8(), "registered", "replaced", "recovered", "draining", "stopped",
+		"crashed", "expired", "check_failed", "drained")
+	m.TTL = time.Duration(d.u32()) * time.Second
+	m.Since = time.UnixMilli(int64(d.u64()))
+	m.Instance = d.u64()
+	m.Output = d.text()
+	for line := range strings.Lines(string(d.take(d.u16()))) {
+		key, value, ok := strings.Cut(strings.TrimSuffix(line, "\n"), "=")
+		d.require(ok)
+		m.addMeta(key, value)
+	}
+	failure := d.u8()
+	if failure > failureNeverPassed {
+		failure = failureError
+	}
+	if !m.Healthy {
+		m.Failure = nameOf(failure, "error", "timeout", "never_passed")
+	}
+	return m, d.err
+}
+
+func (m *Member) addMeta(key, value string) {
+	if key == nextWeightKey {
+		if weight, err := strconv.ParseUint(value, 10, 16); err == nil {
+			if m.State != "left" && m.State != "failed" && m.Reason != "drained" {
+				m.NextWeight = int(weight)
+			}
+			return
+		}
+	}
+	if m.Meta == nil {
+		m.Meta = map[string]string{}
+	}
+	m.Meta[key] = value
+}
+
+// decodeOwners reads a reply to MATCH_MANY or OWNERS, which must have low to high owners.
+func decodeOwners(payload []byte, state ClusterState, low, high int) ([]Owner, error) {
+	d := decoder{rest: payload}
+	token, count := fencingToken(d.u64()), d.u16()
+	if count < low || count > high {
+		return nil, errMalformed
+	}
+	owners := make([]Owner, count)
+	for i := range owners {
+		owners[i] = Owner{d.name(), d.name(), token, state}
+	}
+	return owners, d.end()
+}

@@ -1,0 +1,14 @@
+# SPDX-License-Identifier: MIT
+"""Runs the Go tools on the modules in client/go. tools/test --ci installs a Go that is new enough."""
+from .cluster import TOP
+from .process import need, run
+
+MODULE = TOP / "client/go"
+
+
+def go(*arguments, cwd=MODULE, env=None, **options):
+    """Runs `go ARGUMENT...`, as harness.run does. The time limit allows for an empty build cache."""
+    __tracebackhide__ = True
+    need("go")
+    environment = {"GOFLAGS": "-buildvcs=false", "GO111MODULE": "on", "GOWORK": "off"} | (env or {})
+    return run("go", *arguments, cwd=cwd, env=environment, timeout=1800, **options)
