@@ -2,7 +2,6 @@
 """The callback of a handover: regfast_handover(3)."""
 
 import asyncio
-import concurrent.futures
 import ctypes
 import errno
 import inspect
@@ -83,9 +82,13 @@ class Sender:
         if self._loop is None:
             raise TypeError(NEEDS_LOOP)
         future = asyncio.run_coroutine_threadsafe(send(), self._loop)
+        done = threading.Event()
+        future.add_done_callback(lambda _: done.set())
         try:
-            while concurrent.futures.wait([future], CANCEL_POLL_S).not_done:
+            while not done.wait(CANCEL_POLL_S):
                 _ = b"" in transfer  # raises once the transfer is canceled
+            if future.cancelled():
+                raise error_of(-errno.ECANCELED, "the event loop has canceled the transfer")
             future.result()
         finally:
             future.cancel()

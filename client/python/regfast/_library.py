@@ -359,7 +359,7 @@ class Error(Exception):
     @property
     def name(self) -> str:
         """The name of the code, for example "REGFAST_ENOTFOUND" or "ETIMEDOUT"."""
-        return NAMES.get(self.code) or errno.errorcode.get(-self.code, str(self.code))
+        return NAMES.get(self.code, errno.errorcode.get(-self.code, str(self.code)))
 
 
 class NotFoundError(Error, LookupError):
@@ -470,7 +470,7 @@ def key_of(key: bytes | str) -> bytes:
 def registries_of(registries: Registries) -> str:
     """The addresses as "HOST:PORT,...". The default is that of the command line."""
     if registries is None:
-        return os.environ.get("REGFAST_REGISTRIES", "") or "127.0.0.1:9800"
+        return os.environ.get("REGFAST_REGISTRIES") or "127.0.0.1:9800"
     try:
         return registries if isinstance(registries, str) else ",".join(registries)
     except TypeError:

@@ -19,3 +19,8 @@ add_test(NAME library.handover COMMAND test_handover epoll)
 add_test(NAME library.network COMMAND test_network epoll)
 set_tests_properties(library.lies library.cluster_state library.handover library.network PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 300
                      LABELS "library;threads;realtime")
+
+# For test_newer_library.py, which also runs it with another libregfast.so.
+add_executable(whole_api whole_api.c)
+target_link_libraries(whole_api PRIVATE regfast)
+set_target_properties(whole_api PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)

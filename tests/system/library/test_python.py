@@ -7,6 +7,7 @@ import ctypes
 import dis
 import functools
 import gc
+import inspect
 import itertools
 import os
 import pickle
@@ -420,10 +421,12 @@ async def test_a_restart_of_the_registry_changes_no_member(regfast, registry, re
 @quick
 @in_event_loop
 async def test_a_watch_ends_by_break_and_by_close(watch_web):
+    gc.collect()
+    descriptors = len(os.listdir("/proc/self/fd"))
     async for change in watch_web():
         assert len(change.members) == 0
         break
-    until(lambda: not has_threads())
+    until(lambda: not has_threads() and len(os.listdir("/proc/self/fd")) <= descriptors)
     web = watch_web()
     asyncio.get_running_loop().call_later(0.1, web.close)
     with pytest.raises(StopAsyncIteration):
@@ -466,6 +469,100 @@ def test_the_programs_of_the_readme(regfast, cluster, registry):
     start(own).wait_for("True True")
     member.stop()
     follower.wait_for("gone web-1")
+
+
+@quick
+def test_a_member_starts_unhealthy_and_its_values_print_as_in_http(regfast, registry, register, watch_web):
+    with watch_web() as web, register("a", starts_unhealthy=True) as registration:
+        member, = next(change.joined for change in web if change.joined)
+        assert not member.health and not member.in_ring and member.failure is regfast.Failure.NEVER_PASSED
+        listed = registry.members("web")["a"]
+        for name in "state", "health", "source", "reason", "failure":
+            assert str(getattr(member, name)) == listed[name]
+        registration.set_healthy(True)
+        member, = next(change.changed for change in web if change.changed)
+        assert member.health and member.failure is None
+    assert list(web) == [] and registration.state is regfast.RegistrationState.LEFT
+
+
+@quick
+def test_registries_are_a_list_or_come_from_the_environment(regfast, registry, register, monkeypatch):
+    monkeypatch.setenv("REGFAST_REGISTRIES", registry.addr)
+    for registries in None, [NOBODY, registry.addr]:
+        with regfast.Client(registries, call_timeout=20) as client, regfast.watch("web", registries=registries):
+            assert client.ping() > 0
+    with register("a", registries=None), pytest.raises(TypeError, match="registries 9800"):
+        regfast.Client(9800)
+
+
+@quick
+def test_only_the_program_chooses_a_lease(cluster, registry, register, monkeypatch):
+    (cluster.dir / "token").write_text("rft_x")
+    monkeypatch.setenv("REGFAST_TOKEN_FILE", str(cluster.dir / "token"))
+    with register("a"):
+        assert until(lambda: registry.members("web"))["a"]["source"] == "gossip"
+    with pytest.raises(ValueError, match="token: .* add lease=True"):
+        register("a", token="rft_x")
+    with pytest.raises(ValueError, match="bind: only for gossip"):
+        register("a", lease=True)
+
+
+@in_event_loop
+async def test_the_asynchronous_client_has_all_calls_and_does_not_block_the_loop(regfast, registry, services, client):
+    assert {name for name in dir(regfast.Client) if name[0] != "_"} <= set(dir(regfast.AsyncClient))
+    async with regfast.AsyncClient(registry.addr, call_timeout=TIMEOUT_S) as asynchronous:
+        with registry.paused():
+            canceled, *calls = [asyncio.create_task(asynchronous.match("web", key)) for key in ("k", *KEYS[:100])]
+            assert not (await asyncio.wait(calls, timeout=0.1))[0]
+            canceled.cancel()
+        assert await asyncio.gather(*calls) == client.match_many("web", KEYS[:100])
+        for name, *arguments in ("match_many", "web", KEYS), ("owners", "web", "k", 2), ("members", "web"), ("groups",):
+            assert await getattr(asynchronous, name)(*arguments) == getattr(client, name)(*arguments)
+        assert await asynchronous.ping() > 0 and (await asynchronous.info())["groups"] == 2
+        with pytest.raises(regfast.NotFoundError):
+            await asynchronous.match("nobody", "k")
+        assert await asyncio.to_thread(in_child, lambda: asyncio.run(asynchronous.ping())) == 0
+    with pytest.raises(ValueError, match="closed"):
+        await asynchronous.ping()
+
+
+@in_event_loop
+async def test_asynchronous_calls_do_not_queue_up_behind_a_silent_registry(regfast, registry):
+    async with regfast.AsyncClient(registry.addr, call_timeout=0.2) as client:
+        with registry.paused():
+            errors = await asyncio.gather(*(client.ping() for _ in range(200)), return_exceptions=True)
+    assert {type(error) for error in errors} == {regfast.UnavailableError} and "earlier calls" in str(errors[-1])
+
+
+# ---- Types ----
+
+def test_mypy_accepts_the_module_and_finds_wrong_arguments(tmp_path):
+    pytest.importorskip("mypy")
+    program = """import regfast
+async def send(transfer: regfast.Transfer) -> None:
+    async with regfast.AsyncClient(["a", "b"]) as client, client.watch("g") as watch:
+        (await client.match("g", "k")).id + watch.match(b"k").addr
+        watch.match(42)  # wrong
+regfast.register("g", id="a", addr=":1", weight=3, handover=send, starts_unhealthy=True)
+regfast.register("g", id="a", addr=":1", wieght=3)  # wrong
+regfast.register("g", id="a", addr=":1", handover=5)  # wrong
+regfast.watch("g", heartbaet=1)  # wrong
+regfast.AsyncClient(call_timeout="1")  # wrong
+"""
+    (tmp_path / "program.py").write_text(program)
+    found = run(sys.executable, "-m", "mypy", "--strict", "--cache-dir", os.devnull, "program.py", MODULE / "regfast",
+                cwd=tmp_path, env={"PYTHONPATH": None}, code=1, timeout=600).stdout
+    wrong = [f"program.py:{number}" for number, line in enumerate(program.splitlines(), 1) if "# wrong" in line]
+    assert re.findall(r"(\S+): error", found) == wrong, found
+
+
+@quick
+def test_each_way_to_connect_has_the_options_of_the_client(regfast):
+    def options(function):
+        return {str(parameter) for name, parameter in inspect.signature(function).parameters.items()
+                if name not in ("background", "group", "timeout")}
+
+    assert options(regfast.Client) == options(regfast.AsyncClient) == options(regfast.watch)
 
 
 # ---- Errors ----
@@ -511,7 +608,7 @@ def test_keys_are_bytes_or_text(regfast):
     with regfast.Client(NOBODY, background=False) as client, client.watch("web", timeout=0) as watch:
         for match in (functools.partial(client.match, "web"), watch.match):
             for key in (5, True, None, 1.5, [1, 2]):
-                with pytest.raises(TypeError):
+                with pytest.raises(TypeError, match="a key is str or bytes"):
                     match(key)
             for key in (bytearray(b"k"), memoryview(b"k")):
                 with pytest.raises(regfast.Error):
@@ -753,10 +850,83 @@ def test_a_client_works_in_a_child_and_afterwards_in_the_parent(client):
     assert client.ping() > 0
 
 
+@quick
+@pytest.mark.parametrize("kind", ["background", "foreground", "own client"])
+def test_a_watch_starts_again_in_a_child(regfast, cluster, kind):
+    """Each use is the first one of a child, after a member has left that the inherited copy still has."""
+    registry = cluster.registry("-allow-leases")
+    client = cluster.enter(regfast.Client(registry.addr, call_timeout=TIMEOUT_S, background=kind != "foreground"))
+    own = functools.partial(regfast.watch, registries=registry.addr, call_timeout=TIMEOUT_S)
+    watch = cluster.enter((own if kind == "own client" else client.watch)("web", timeout=0))
+
+    def put(name, weight):
+        registry.write("PUT", f"/v1/groups/web/members/{name}", {"addr": "a:1", "ttl": 600, "weight": weight, "instance": 1})
+        registry.await_state("web", name, "alive" if weight else "draining")
+
+    def await_both():
+        put("b", 1000)
+        until(lambda: client.ping() and watch.status.version == client.members("web").version)
+
+    def check(use, generations=2):
+        put("b", 0)
+        assert ids(use()) == {"a"}
+        await_both()  # it keeps following the group
+        assert generations == 1 or in_child(lambda: check(use, 1)) == 0
+        watch.close()
+
+    def after_a_wait():
+        watch.wait(updates, TIMEOUT_S)
+        return watch.owners("k", 2)
+
+    put("a", 1000)
+    for use in (lambda: map(watch.match, KEYS), lambda: watch.match_many(KEYS), lambda: watch.owners("k", 2),
+                lambda: map(watch.next_owner, KEYS[:50]), lambda: [watch.ownership("a", key).owner for key in KEYS[:50]],
+                lambda: [member for member in watch.members() if member.in_ring], after_a_wait,
+                lambda: itertools.chain(*in_threads(lambda: list(map(watch.match, KEYS))))):
+        await_both()
+        updates = watch.status.updates
+        assert in_child(lambda: check(use)) == 0
+
+
+def test_a_child_without_a_registry_raises_until_it_has_a_copy(regfast, registry):
+    def use():
+        for lookup in watch.match, watch.next_owner, functools.partial(watch.ownership, "a"):
+            with pytest.raises(regfast.UnavailableError):
+                lookup("k")
+        assert watch.status.state is regfast.WatchState.EMPTY
+        os.kill(registry.pid, signal.SIGCONT)
+        assert ids(next(watch).joined) == {watch.match("k").id} == {registry.id}
+        with pytest.raises(regfast.ForkedError):
+            next(tracker)
+        assert watch.track(registry.id).wait(0).gained
+
+    with regfast.watch("registry-group", registries=registry.addr, call_timeout=1) as watch, watch.track("a") as tracker:
+        with registry.paused():
+            assert in_child(use) == 0
+
+
+def test_a_child_keeps_the_credentials_of_its_parent(regfast, cluster, monkeypatch):
+    def use():
+        os.chdir("/")
+        os.environ.clear()
+        assert watch.match("k").id == registry.id
+
+    secure = cluster.secure()
+    registry = cluster.registry(*secure.options)
+    registry.await_alive(registry.id)
+    monkeypatch.chdir(cluster.dir)
+    monkeypatch.setenv("REGFAST_CA", os.path.relpath(secure.ca))
+    with regfast.watch("registry-group", registries=registry.addr, call_timeout=TIMEOUT_S,
+                       token_file=os.path.relpath(secure.token_file("root"))) as watch:
+        assert in_child(use) == 0
+
+
 def test_a_registration_stays_with_the_parent(regfast, registry, registration):
     def use():
-        with pytest.raises(regfast.ForkedError, match="belongs to the parent"):
-            member.wait()
+        for call in (member.wait, member.__enter__, lambda: member.state, lambda: member.set_weight(1),
+                     lambda: member.set_healthy(False), lambda: member.handover(1), lambda: member.handover_received("b")):
+            with pytest.raises(regfast.ForkedError, match="belongs to the parent"):
+                call()
         member.leave()
 
     with registration(registry.addr) as member:

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Next weights and handover in the Python module."""
+import asyncio
 import gc
 import re
 import sys
@@ -137,6 +138,52 @@ def test_the_time_limit_cancels_a_transfer_silently(regfast, registry, join, cap
     await_owners(registry, "b")
     assert ended.wait(TIMEOUT_S)
     a.leave()
+    assert not caplog.records
+
+
+def test_an_asynchronous_callback_runs_in_the_loop_and_is_called_again(registry, join, caplog):
+    loops, sent = [], set()
+
+    async def send(transfer):
+        loops.append(asyncio.get_running_loop())
+        await asyncio.sleep(0.1)
+        if len(loops) == 1:
+            raise TimeoutError
+        sent.update(key for key in KEYS if key in transfer)
+
+    async def main():
+        async with join("a", send) as a:
+            await_owners(registry, "a")
+            join("b")
+            await_owners(registry, "a", "b")
+            owned = {key for key in KEYS if registry.get(f"/v1/match/web/{key}")["id"] == "a"}
+            for blocking in a.leave, lambda: a.handover(0):
+                with pytest.raises(RuntimeError, match="would block the event loop"):
+                    blocking()
+        assert sent == owned and loops == [asyncio.get_running_loop()] * 2
+
+    asyncio.run(main())
+    assert [record.exc_info[0] for record in caplog.records] == [TimeoutError]
+
+
+def test_the_time_limit_cancels_an_asynchronous_callback(regfast, registry, join, caplog):
+    canceled = asyncio.Event()
+
+    async def send(transfer):
+        try:
+            await asyncio.Future()
+        finally:
+            canceled.set()
+
+    async def main():
+        a, _ = join("a", send, handover_timeout=0.5), join("b")
+        while not canceled.is_set():  # on a busy machine the time may be up before the call
+            a.set_weight(1000)
+            await asyncio.to_thread(await_owners, registry, "a", "b")
+            await asyncio.to_thread(a.handover, 0)
+            await asyncio.sleep(0.1)
+
+    asyncio.run(asyncio.wait_for(main(), TIMEOUT_S))
     assert not caplog.records
 
 

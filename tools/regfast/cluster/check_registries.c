@@ -451,7 +451,7 @@ static void check_settings(const struct round *round)
          "Give all the same -etcd and -kubernetes, and restart those that you change.", RESTART},
         {"program_version", "versions", CLI_WARNING, CLI_CHECK_VERSIONS,
          "Finish the upgrade, one registry at a time. On each host that is behind:",
-         "apt-get install --only-upgrade regfast-registry"},
+         "apt install ./regfast_*.deb ./regfast-registry_*.deb"},
     };
     for (size_t i = 0; i < sizeof(settings) / sizeof(settings[0]); i++) {
         const struct cli_registry *pair[2];

@@ -1,0 +1,79 @@
+# SPDX-License-Identifier: MIT
+"""The recipes of docs/guides/python-servers.md, with the real servers."""
+import collections
+import contextlib
+import http.client
+import itertools
+import re
+import signal
+import sys
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from harness import TIMEOUT_S, TOP, until
+
+pytestmark = [pytest.mark.unsanitized, pytest.mark.realtime]  # a caller must notice a drain before it ends
+
+PAGE = (TOP / "docs/guides/python-servers.md").read_text()
+COMMANDS = dict(zip(("gunicorn", "uvicorn", "uvicorn with workers"), re.findall(r"(?m)^\$ (.*)", PAGE), strict=True))
+
+
+def get(addr, key):
+    with contextlib.closing(http.client.HTTPConnection(addr, timeout=TIMEOUT_S)) as connection:
+        connection.request("GET", f"/{key}")
+        response = connection.getresponse()
+        assert response.status == 200
+        return response.read().decode().strip('"')
+
+
+@pytest.mark.parametrize("server", COMMANDS)
+def test_a_rolling_restart_fails_no_request(regfast, cluster, server):
+    for module in "gunicorn", "uvicorn", "fastapi":
+        pytest.importorskip(module)
+    for name, text in re.findall(r"(?s)```python\n# (\S+)\n(.*?)```", PAGE):
+        (cluster.dir / name).write_text(text)
+    registry = cluster.registry("-allow-leases")
+    # A new registry would wait for 30 s before it confirms that a group is empty.
+    registry.write("PUT", "/v1/groups/web/members/spare", {"addr": "spare:1", "weight": 0, "ttl": 3600})
+    watch = cluster.enter(regfast.watch("web", registries=registry.addr, timeout=TIMEOUT_S))
+    ports = {name: cluster.reserve_port(cluster.ip) for name in ("web-1", "web-2")}
+    served, ended = collections.Counter(), threading.Event()
+
+    def start(name):
+        words = COMMANDS[server].replace("web-1", name).replace("8081", str(ports[name])).replace("127.0.0.1", cluster.ip).split()
+        programs = {"python3": sys.executable, "regfast": cluster.build.regfast}
+        return cluster.start("env", *(programs.get(word, word) for word in words), name=name, cwd=cluster.dir,
+                             env={"REGFAST_REGISTRIES": registry.addr, "PYTHONDONTWRITEBYTECODE": 1})
+
+    def call():
+        for key in itertools.takewhile(lambda _: not ended.is_set(), map(str, itertools.count())):
+            owner = watch.match(key)
+            assert get(owner.addr, key) in ports
+            served[owner.id] += 1
+            time.sleep(0.002)
+
+    def await_requests(name):
+        before = served[name]
+        until(lambda: served[name] > before + 20 or any(caller.done() for caller in callers), f"{name} serves")
+
+    members = {name: start(name) for name in ports}
+    until(lambda: watch.status.in_ring_count == 2)
+    with ThreadPoolExecutor(2) as pool:
+        callers = [pool.submit(call) for _ in range(2)]
+        try:
+            for name, other in itertools.permutations(ports):
+                await_requests(name)
+                members[name].terminate()
+                assert members[name].wait() in (0, -signal.SIGTERM)  # newer versions of uvicorn raise the signal again
+                registry.await_state("web", name, "left")
+                until(lambda: {get(f"{cluster.ip}:{ports[other]}", key) for key in range(40)} == {other}, "the workers follow")
+                assert "Traceback" not in members[name].log()
+                members[name] = start(name)
+                await_requests(name)
+        finally:
+            ended.set()
+    for caller in callers:
+        caller.result()
+    print(f"{server}: {served.total()} requests, none failed")
