@@ -38,6 +38,7 @@ struct rf_handover {
     struct rf_hazard_record *held, *spare;
     uint64_t join_deadline_ns; /* 0: the member is not ready */
     uint32_t join_weight;      /* that it has announced; 0: none yet */
+    uint64_t join_instance; /* of the registry that sent the copy when the weight was announced */
 
     /* Guards the fields below. Only the thread writes `plan`. */
     pthread_mutex_t mutex;
@@ -126,6 +127,18 @@ static uint32_t weight_to_take(const struct rf_handover *handover)
                : rf_group_default_weight(view != NULL ? view->group : NULL, handover->id);
 }
 
+/*
+ * A single registry that restarts without a data directory lists each member only once it has
+ * renewed its lease, and this member may be the first. Members that had ended would still be
+ * listed.
+ */
+static bool are_senders_forgotten(const struct rf_handover *handover)
+{
+    const struct rf_view *view = handover->plan.view;
+    return handover->join_weight != 0 && view->instance != handover->join_instance &&
+           (view->group == NULL || view->group->members_count == 1);
+}
+
 /* Announces the weight when that is due. Returns whether it is time to take it. */
 static bool can_take_weight(struct rf_handover *handover, uint64_t now_ns)
 {
@@ -143,10 +156,11 @@ static bool can_take_weight(struct rf_handover *handover, uint64_t now_ns)
         return now_ns >= handover->join_deadline_ns;
     }
     if (!handover->plan.has_other_owner) {
-        return true;
+        return !are_senders_forgotten(handover);
     }
     if (handover->join_weight == 0) {
         handover->join_weight = weight_to_take(handover);
+        handover->join_instance = handover->plan.view->instance;
         return !announce(handover, handover->join_weight);
     }
     return count_pending(handover, handover->join_weight) == 0;

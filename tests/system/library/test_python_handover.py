@@ -352,6 +352,21 @@ def test_a_join_outlasts_a_restart_of_the_registry(registry, join):
     await_owners(registry, "a", "b")
 
 
+def test_a_joiner_that_returns_first_to_a_restarted_registry_still_waits_for_its_sender(registry, join):
+    renewal = "PUT", "/v1/groups/web/members/a", {"addr": "a:80", "ttl": 3600}
+    registry.write(*renewal)
+    b = join("b", acknowledge(join, "b"))
+    until(lambda: weights(registry, "b") == (0, 1000))
+    registry.kill()
+    registry = registry.again()
+    until(lambda: [member.id for member in b._sender.watch.members()] == ["b"])
+    time.sleep(0.3)
+    assert weights(registry, "b") == (0, 1000)
+    registry.write(*renewal)
+    b.handover_received("a")
+    await_owners(registry, "a", "b")
+
+
 def test_a_member_that_an_operator_drains_waits_for_no_transfer(registry, join):
     join("a")
     await_owners(registry, "a")
