@@ -25,11 +25,12 @@ static void describe(const struct local_feed *feed, uint32_t number, char id[ID_
 
 static int begin_page(struct local_feed *feed, bool is_snapshot, struct rf_wire_list *list)
 {
-    const struct rf_wire_watch_head head = {.instance = INSTANCE,
-                                            .version = feed->version,
-                                            .digest = feed->digest,
-                                            .is_snapshot = is_snapshot,
-                                            .placement = RF_SLICE("v1")};
+    const struct rf_wire_watch_head head = {
+        .instance = INSTANCE,
+        .version = feed->version,
+        .digest = rf_digest_group(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), feed->digest),
+        .is_snapshot = is_snapshot,
+        .placement = RF_SLICE("v2")};
     return rf_wire_watch_reply_begin(list, feed->frame, RF_WIRE_PAGE_SIZE_MAX, 1, &head);
 }
 
@@ -73,12 +74,13 @@ static int build(struct local_feed *feed, struct rf_error *err)
         char addr[ID_SIZE];
         struct rf_member member;
         describe(feed, i, ids[i], addr, &member);
-        members[i] = (struct rf_ring_member){.id = ids[i], .replicas = feed->replicas};
+        members[i] =
+            (struct rf_ring_member){.id = ids[i], .replicas = rf_v2_points_count(feed->replicas)};
         feed->digest += rf_digest_member(&member);
     }
     code = code < 0
                ? rf_error_set(err, code, "%u members: out of memory", feed->members_count)
-               : rf_ring_build(RF_PLACEMENT_V1, members, feed->members_count, &feed->ring, err);
+               : rf_ring_build(RF_PLACEMENT_V2, members, feed->members_count, &feed->ring, err);
     free(members);
     free(ids);
     return code;

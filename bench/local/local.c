@@ -65,7 +65,7 @@ static void run_bare(struct worker *worker, size_t count)
     for (size_t i = 0; i < count; i++) {
         const uint64_t key[2] = {worker->next_key + i, key_tail};
         sum += rf_ring_owner_inline(worker->feed->ring,
-                                    rf_placement_hash_inline(RF_PLACEMENT_V1, key, sizeof(key)));
+                                    rf_placement_hash_inline(RF_PLACEMENT_V2, key, sizeof(key)));
     }
     worker->sum += sum;
 }
@@ -78,7 +78,7 @@ static void run_bare_batch(struct worker *worker, size_t count)
         uint16_t slots[BATCH];
         for (size_t i = 0; i < BATCH; i++) {
             const uint64_t key[2] = {worker->next_key + done + i, key_tail};
-            hashes[i] = rf_placement_hash_inline(RF_PLACEMENT_V1, key, sizeof(key));
+            hashes[i] = rf_placement_hash_inline(RF_PLACEMENT_V2, key, sizeof(key));
         }
         rf_ring_owner_batch(worker->feed->ring, hashes, BATCH, slots);
         for (size_t i = 0; i < BATCH; i++) {
@@ -264,7 +264,7 @@ static int check_agreement(const struct local_feed *feed, struct regfast_reader 
         struct regfast_owner owner;
         int code = regfast_local_match(reader, key, sizeof(key), &owner);
         const uint16_t slot = rf_ring_owner_inline(
-            feed->ring, rf_placement_hash_inline(RF_PLACEMENT_V1, key, sizeof(key)));
+            feed->ring, rf_placement_hash_inline(RF_PLACEMENT_V2, key, sizeof(key)));
         if (code < 0 || strcmp(owner.id, rf_ring_member(feed->ring, slot)->id) != 0) {
             return rf_error_set(err, -EIO, "key %llu: the ring returns %s, but the library %s",
                                 (unsigned long long)i, rf_ring_member(feed->ring, slot)->id,

@@ -54,7 +54,7 @@ static int place_points(struct baseline *baseline, const struct rf_ring_member *
         if (points == NULL) {
             return -ENOMEM;
         }
-        rf_placement_points(RF_PLACEMENT_V1, members[i].id, 0, members[i].replicas, points);
+        rf_placement_points(RF_PLACEMENT_V2, members[i].id, 0, members[i].replicas, points);
         for (uint32_t point = 0; point < members[i].replicas; point++) {
             baseline->pairs[at++] =
                 (struct baseline_pair){.hash = points[point], .owner = (uint16_t)i};

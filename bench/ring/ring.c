@@ -55,7 +55,7 @@ struct subject {
 static inline uint64_t hash_of(uint64_t number)
 {
     const uint64_t key[2] = {number, 0x6b65792d6b65792d};
-    return rf_placement_hash_inline(RF_PLACEMENT_V1, key, sizeof(key));
+    return rf_placement_hash_inline(RF_PLACEMENT_V2, key, sizeof(key));
 }
 
 /*
@@ -260,7 +260,7 @@ static int time_add(struct rf_ring **ring, struct group group, double *ret_ms, s
     if (code == -EAGAIN) {
         rf_ring_free(*ring);
         *ring = NULL;
-        code = rf_ring_build(RF_PLACEMENT_V1, group.members, group.count, ring, err);
+        code = rf_ring_build(RF_PLACEMENT_V2, group.members, group.count, ring, err);
         *ret_ms = (now_ns() - start_ns) / 1e6;
     }
     return code;
@@ -312,7 +312,7 @@ static int make_subject(struct subject *subject, const struct rf_ring_member *me
                         struct result results[METHODS_COUNT], struct rf_error *err)
 {
     double start_ns = now_ns();
-    int code = rf_ring_build(RF_PLACEMENT_V1, members, count, &subject->ring, err);
+    int code = rf_ring_build(RF_PLACEMENT_V2, members, count, &subject->ring, err);
     double built_ns = now_ns();
     if (code == 0) {
         code = baseline_init(&subject->baseline, members, count, err);

@@ -22,20 +22,21 @@ enum {
 };
 
 struct regfast_reader {
-    struct rf_replica *replica;
+    alignas(64) struct rf_replica *replica;
     struct rf_hazard_record *record;
+    size_t scans_count; /* not yet added to the replica's */
 };
 
 int rf_replica_reader_new(struct rf_replica *replica, struct regfast_reader **ret_reader)
 {
-    struct regfast_reader *reader = malloc(sizeof(*reader));
+    struct regfast_reader *reader = aligned_alloc(alignof(struct regfast_reader), sizeof(*reader));
     struct rf_hazard_record *record =
         reader == NULL ? NULL : rf_hazard_record_acquire(&replica->hazard);
     if (record == NULL) {
         free(reader);
         return -ENOMEM;
     }
-    *reader = (struct regfast_reader){replica, record};
+    *reader = (struct regfast_reader){.replica = replica, .record = record};
     *ret_reader = reader;
     return 0;
 }
@@ -71,6 +72,16 @@ static int code_of(const struct rf_view *view)
 static inline bool is_bad_key(const void *key, size_t key_size)
 {
     return key_size > REGFAST_KEY_SIZE_MAX || (key == NULL && key_size > 0);
+}
+
+/* Counts lookups in a view that has a ring, so that the writer can tell when a table pays. */
+static inline void count_scans(struct regfast_reader *reader, const struct rf_view *view,
+                               size_t count)
+{
+    if (!rf_ring_has_table(view->ring) && (reader->scans_count += count) >= RF_LOOKUPS_PER_SAMPLE) {
+        atomic_fetch_add(&reader->replica->scans_count, reader->scans_count);
+        reader->scans_count = 0;
+    }
 }
 
 /* ---- lookups ---- */
@@ -118,6 +129,7 @@ __attribute__((noinline)) static int match_any(struct regfast_reader *reader, co
     const struct rf_view *view = enter(reader);
     const int code = code_of(view);
     if (code == 0) {
+        count_scans(reader, view, 1);
         copy_owner(view, rf_ring_owner_inline(view->ring, hash_any(view, key, key_size)),
                    ret_owner);
     }
@@ -125,18 +137,19 @@ __attribute__((noinline)) static int match_any(struct regfast_reader *reader, co
     return code;
 }
 
-/* Finishes a lookup, inside the open section, if the ring's line was ambiguous. */
-__attribute__((noinline, cold)) static int match_exact(struct regfast_reader *reader, uint64_t hash,
-                                                       struct regfast_owner *ret_owner)
+/* Finishes a lookup, inside the open section, if there is no table or its line was ambiguous. */
+__attribute__((noinline)) static int match_exact(struct regfast_reader *reader, uint64_t hash,
+                                                 struct regfast_owner *ret_owner)
 {
     const struct rf_view *view = rf_view_of(rf_hazard_held(reader->record));
+    count_scans(reader, view, 1);
     copy_owner(view, rf_ring_owner(view->ring, hash), ret_owner);
     rf_hazard_leave(reader->record);
     return 0;
 }
 
 /*
- * The fast path: a key of 1 to 16 bytes, unfenced readers, a v1 view with short names, and an
+ * The fast path: a key of 1 to 16 bytes, unfenced readers, a v2 view with short names, and an
  * unambiguous line. Everything else leaves by a tail call, so this path makes no calls and saves no
  * registers. `flatten` inlines the part of the hash that such keys need.
  */
@@ -175,7 +188,7 @@ __attribute__((flatten)) static int match_batch(const struct rf_view *view,
     for (size_t i = 0; i < count; i++) {
         const void *key = keys[i].data;
         const size_t key_size = keys[i].size;
-        if (RF_LIKELY(view->kind == RF_VIEW_V1 && key != NULL && key_size - 1 < KEY_SIZE_SHORT)) {
+        if (RF_LIKELY(view->kind == RF_VIEW_V2 && key != NULL && key_size - 1 < KEY_SIZE_SHORT)) {
             hashes[i] = XXH3_64bits(key, key_size);
         } else if (is_bad_key(key, key_size)) {
             return -EINVAL;
@@ -200,6 +213,7 @@ int regfast_local_match_many(struct regfast_reader *reader, const struct regfast
     int code = code_of(view);
     for (size_t done = 0; code == 0 && done < keys_count; done += BATCH) {
         const size_t left = keys_count - done;
+        count_scans(reader, view, left < BATCH ? left : BATCH);
         code = match_batch(view, keys + done, left < BATCH ? left : BATCH, ret_owners + done);
     }
     rf_hazard_leave(reader->record);
@@ -217,6 +231,7 @@ int regfast_local_owners(struct regfast_reader *reader, const void *key, size_t 
     const struct rf_view *view = enter(reader);
     int code = code_of(view);
     if (code == 0) {
+        count_scans(reader, view, count);
         code = (int)rf_ring_owners(view->ring, hash_any(view, key, key_size), count, slots);
         for (int i = 0; i < code; i++) {
             copy_owner(view, slots[i], &ret_owners[i]);
@@ -322,6 +337,7 @@ int regfast_match_bounded(struct regfast_reader *reader, const void *key, size_t
         code = code_of(view);
         if (code == 0) {
             uint16_t slot;
+            count_scans(reader, view, 1);
             is_assigned = assign(replica, view, hash_any(view, key, key_size), factor, &slot);
             if (is_assigned) {
                 copy_owner(view, slot, ret_owner);

@@ -18,10 +18,12 @@ struct rf_replica {
     struct rf_hazard hazard; /* publishes views; first, for the readers */
     struct rf_loads loads;
     _Atomic(uint64_t) current_until_ns; /* see rf_replica_renew; written under the mutex */
+    _Atomic(uint64_t) scans_count;      /* lookups without a table, since `scans_since_ns` */
     bool is_inherited;                  /* from the parent process, so lookups fail */
     struct rf_list_link link;           /* in the list of all replicas */
 
     /* Writer only. */
+    uint64_t scans_since_ns;
     char group[RF_NAME_SIZE_MAX + 1];
     char server[sizeof(
         ((struct regfast_watch_status *)NULL)->registry)]; /* the connected registry */

@@ -12,6 +12,11 @@
 #include "core/base/clock.h"
 #include "core/base/text.h"
 
+enum {
+    SCANS_WINDOW_MS = 2000, /* a table is built if it pays for itself within this time */
+    TABLE_POINTS_MAX = 20 * 1024 * 1024, /* about 256 MiB; a larger v2 ring is always scanned */
+};
+
 /* ---- fork ---- */
 
 static pthread_mutex_t replicas_mutex = PTHREAD_MUTEX_INITIALIZER;
@@ -282,9 +287,23 @@ static int swap_view(struct rf_replica *replica, uint64_t instance, uint64_t ver
     return 0;
 }
 
+/* Whether the readers' recent scans have cost as much as building a table. */
+static bool table_pays(struct rf_replica *replica, const struct rf_ring *ring, uint64_t now_ns)
+{
+    if (ring == NULL || rf_ring_has_table(ring) || rf_ring_points_count(ring) > TABLE_POINTS_MAX) {
+        return false;
+    }
+    const bool pays = atomic_load(&replica->scans_count) >= rf_ring_break_even(ring);
+    if (pays || now_ns >= replica->scans_since_ns + SCANS_WINDOW_MS * RF_MS) {
+        atomic_store(&replica->scans_count, 0);
+        replica->scans_since_ns = now_ns;
+    }
+    return pays;
+}
+
 /*
- * Once readers have left the old views, frees their cells, and replaces a ring with an overlay by a
- * faster one. That needs a table without unpublished changes.
+ * Once readers have left the old views, frees their cells, and replaces the ring by a faster one:
+ * with a table, or without an overlay. That needs a member table without unpublished changes.
  */
 static void tidy(struct rf_replica *replica, uint64_t now_ns)
 {
@@ -293,9 +312,14 @@ static void tidy(struct rf_replica *replica, uint64_t now_ns)
     }
     rf_loads_sweep(&replica->loads);
     const struct rf_view *view = rf_replica_view(replica);
-    if (replica->table != NULL && replica->committed == NULL &&
-        !rf_member_table_has_changes(replica->table) &&
-        rf_member_table_update_rings(replica->table, now_ns).is_changed &&
+    if (replica->table == NULL || replica->committed != NULL || replica->is_updating ||
+        rf_member_table_has_changes(replica->table)) {
+        return;
+    }
+    if (table_pays(replica, view->ring, now_ns)) {
+        rf_member_table_build_table(replica->table, replica->group);
+    }
+    if (rf_member_table_update_rings(replica->table, now_ns).is_changed &&
         commit(replica, NULL) == 0) {
         (void)swap_view(replica, view->instance, rf_view_wire_version(view),
                         NULL); /* or with the next update */

@@ -174,9 +174,9 @@ int rf_view_new(const struct rf_view_source *source, struct rf_loads *loads,
     view->version = rf_wire_version_number(source->version);
     view->fencing_token = rf_wire_fencing_token(source->version);
     view->kind = ring == NULL                                 ? RF_VIEW_EMPTY
-                 : rf_ring_placement(ring) == RF_PLACEMENT_V1 ? RF_VIEW_V1
+                 : rf_ring_placement(ring) == RF_PLACEMENT_V2 ? RF_VIEW_V2
                                                               : RF_VIEW_OTHER;
-    view->hazard.needs_slow_path = view->kind != RF_VIEW_V1 || !is_short;
+    view->hazard.needs_slow_path = view->kind != RF_VIEW_V2 || !is_short;
     view->group = group;
     view->instance = source->instance;
     view->shared = shared;

@@ -28,13 +28,13 @@ static_assert(sizeof(struct rf_view_owner) == 64, "an answer is a cache line");
 enum rf_view_kind {
     RF_VIEW_UNKNOWN, /* no update has been published yet */
     RF_VIEW_EMPTY,   /* the ring is empty */
-    RF_VIEW_V1,      /* a ring with placement v1 */
+    RF_VIEW_V2,      /* a ring with placement v2 */
     RF_VIEW_OTHER,   /* a ring with another placement */
 };
 
 struct rf_shared_catalog; /* private to view.c */
 
-/* The fast path reads only the first cache line. It requires a v1 ring and short names. */
+/* The fast path reads only the first cache line. It requires a v2 ring and short names. */
 struct rf_view {
     alignas(64) struct rf_hazard_value hazard;
     const struct rf_ring *ring;         /* NULL: empty */

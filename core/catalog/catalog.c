@@ -17,6 +17,8 @@ static_assert(offsetof(struct rf_group_block, group) == 0, "rf_group_block_of ca
 static_assert(offsetof(struct rf_group, name) == 0 && offsetof(struct rf_member, id) == 0,
               "the keys of trees");
 
+enum { TABLE_RETRY_MS = 250 }; /* between requests for a table that the budget may refuse */
+
 /* ---- records ---- */
 
 struct rf_record *rf_record_new(const struct rf_member *member, struct rf_placement_spec spec)
@@ -236,6 +238,30 @@ void rf_group_request(const struct rf_group *group)
     }
 }
 
+uint64_t rf_ring_use_lookups(const struct rf_ring_use *use, uint64_t now_ns)
+{
+    const uint64_t then_s = atomic_load(&use->lookups_s);
+    const uint64_t age_s = now_ns / RF_S > then_s ? now_ns / RF_S - then_s : 0;
+    return age_s < 64 ? atomic_load(&use->lookups) >> age_s : 0;
+}
+
+void rf_group_add_sample(const struct rf_group *group, uint64_t now_ns)
+{
+    struct rf_ring_use *use = rf_group_block_of(group)->use;
+    if (use == NULL || use->requests == NULL) { /* not cached, or from rf_group_without */
+        return;
+    }
+    const uint64_t count = rf_ring_use_lookups(use, now_ns) + RF_LOOKUPS_PER_SAMPLE;
+    atomic_store(&use->lookups, count); /* a race only loses a sample */
+    atomic_store(&use->lookups_s, now_ns / RF_S);
+    if (!rf_ring_has_table(group->ring) && count >= rf_ring_break_even(group->ring) &&
+        now_ns >= atomic_load(&use->table_retry_ns)) {
+        atomic_store(&use->table_retry_ns, now_ns + TABLE_RETRY_MS * RF_MS);
+        atomic_store(&use->is_table_wanted, true);
+        push_request(use);
+    }
+}
+
 void rf_group_request_without(const struct rf_catalog *catalog, const struct rf_group *group,
                               struct rf_slice id, uint64_t since_ns)
 {
@@ -439,8 +465,11 @@ static void check_slots(const struct rf_group *group)
         uint16_t found = 0;
         RF_ASSERT(member == rf_group_member(group, rf_slice_text(in_ring->id)));
         RF_ASSERT(rf_group_find_slot(group, member->id, &found) && found == slot);
+        const uint32_t points_count = group->spec.placement == RF_PLACEMENT_V2
+                                          ? rf_v2_points_count(member->weight)
+                                          : member->weight;
         RF_ASSERT(member->hash_key == NULL
-                      ? member->weight == in_ring->replicas
+                      ? points_count == in_ring->replicas
                       : strcmp(member->hash_key, rf_ring_member_hash_key(in_ring)) == 0);
         RF_ASSERT(rf_member_is_in_ring(member));
         rf_wire_owner_short_init(&owner, member->id, member->addr);
@@ -490,8 +519,10 @@ void rf_group_check(const struct rf_group *group)
     RF_ASSERT(rf_digest_group(group->spec, digest) == group->digest);
     RF_ASSERT(in_ring_count == group->in_ring_count);
     RF_ASSERT(memcmp(state_counts, group->state_counts, sizeof(state_counts)) == 0);
-    RF_ASSERT(group->used_ns != NULL || (group->ring == NULL) == (in_ring_count == 0));
-    RF_ASSERT(group->previous == NULL || (group->ring == NULL && group->previous->ring != NULL));
+    RF_ASSERT((group->used_ns != NULL && group->spec.placement != RF_PLACEMENT_V2) ||
+              (group->ring == NULL) == (in_ring_count == 0));
+    RF_ASSERT(group->previous == NULL ||
+              (!rf_ring_has_shares(group->ring) && rf_ring_has_shares(group->previous->ring)));
     if (group->ring != NULL) {
         RF_ASSERT(rf_ring_placement(group->ring) == group->spec.placement);
         check_slots(group);

@@ -38,6 +38,7 @@ enum {
     RF_GROUP_WITHOUT_MAX = 8,                       /* see rf_group_without */
     RF_CATALOG_SHARDS = 64,                         /* a change copies one shard of the index */
     RF_RING_USE_MS = 100,                           /* see rf_group_touch */
+    RF_LOOKUPS_PER_SAMPLE = 1024,                   /* see rf_group_count_lookups */
 };
 
 /* Records the removal of a member, which may have been added again since. */
@@ -51,8 +52,8 @@ struct rf_group {
     const char *name; /* first: the key in rf_catalog.groups */
     size_t name_size; /* bytes, without the NUL */
     uint64_t version; /* the catalog version of its last change; local to this node */
-    /* NULL: no member is in the ring, or the ring is not built. A ring can appear and disappear
-     * without a new version. */
+    /* NULL: no member is in the ring, or the placement is not v2 and the ring is not built. A ring
+     * can be replaced without a new version. */
     const struct rf_ring *ring;
     /* With a ring: its pre-encoded members, in pages of RF_GROUP_PAGE_SLOTS slots. `owners` are for
      * MATCH replies, `entries` for list replies. The size is 0 for a member that is too long. */
@@ -66,7 +67,8 @@ struct rf_group {
     uint8_t source; /* the external rf_member_source that it belongs to, otherwise 0 */
     const struct rf_wire_owner_short *const *entries;
     const struct rf_member *const *const *slots; /* see rf_group_slot */
-    /* While a large ring is being rebuilt: the last version of the group that has one. */
+    /* While a large ring is being rebuilt: the last version of the group that has one. In v2: a
+     * recent version whose ring has a table or shares, if this one lacks them. */
     const struct rf_group *previous;
 
     uint64_t digest; /* of the members in the ring; equal on all nodes that agree */
@@ -247,6 +249,12 @@ static inline const struct rf_group *rf_group_for_lookups(const struct rf_group 
     return RF_LIKELY(group->ring != NULL) || group->previous == NULL ? group : group->previous;
 }
 
+/* The newest version whose ring has shares, or else the group itself. */
+static inline const struct rf_group *rf_group_for_shares(const struct rf_group *group)
+{
+    return group->previous != NULL ? group->previous : group;
+}
+
 /* The member in a slot below rf_ring_slots_count of the group's ring, or NULL if it is free. */
 static inline const struct rf_member *rf_group_slot(const struct rf_group *group, uint16_t slot)
 {
@@ -267,10 +275,10 @@ bool rf_group_find_slot(const struct rf_group *group, const char *id, uint16_t *
 struct rf_tree_cursor rf_group_slots(const struct rf_group *group);
 const struct rf_member *rf_group_next_slot(struct rf_tree_cursor *cursor, uint16_t *ret_slot);
 
-/* The fraction of all keys that a member owns, 0..1; 0 without a ring. Cost: O(log members). */
+/* The fraction of all keys that a member owns, 0..1; 0 without shares. Cost: O(log members). */
 float rf_group_share(const struct rf_group *group, const struct rf_member *member);
 
-/* The largest share; 0 without a ring. Cost: O(members in the ring). */
+/* The largest share; 0 without shares. Cost: O(members in the ring). */
 float rf_group_share_max(const struct rf_group *group);
 
 /*
@@ -291,6 +299,23 @@ static inline void rf_group_touch(const struct rf_catalog *catalog, const struct
     }
 }
 
+/* The part of rf_group_count_lookups that writes to shared memory. */
+void rf_group_add_sample(const struct rf_group *group, uint64_t now_ns);
+
+/*
+ * Records up to RF_LOOKUPS_PER_SAMPLE lookups, and requests a v2 group's table once it pays. They
+ * are sampled by `sequence`, a number that is random or that the caller increases between calls.
+ * Threads: any, inside a read section. Lock-free.
+ */
+static inline void rf_group_count_lookups(const struct rf_group *group, size_t count,
+                                          uint64_t sequence, uint64_t now_ns)
+{
+    /* Fibonacci hashing, so that requests which cycle through groups sample all of them. */
+    if (RF_UNLIKELY(sequence * 0x9e3779b97f4a7c15 < count * (UINT64_MAX / RF_LOOKUPS_PER_SAMPLE))) {
+        rf_group_add_sample(group, now_ns);
+    }
+}
+
 /*
  * The group as it would be after the member `id` had left, or NULL if that is not cached. It has
  * only running members, a ring unless none of them is in it, and the version of `group` from which
@@ -301,10 +326,10 @@ static inline void rf_group_touch(const struct rf_catalog *catalog, const struct
 const struct rf_group *rf_group_without(const struct rf_group *group, struct rf_slice id);
 
 /*
- * Ask the writer for the group's ring, or for rf_group_without. The answer is a later catalog. A
- * request may be dropped, so repeat it after each notification. Of the requests for different ids,
- * the one that has waited longest, `since_ns`, is served next or after one other.
- * Threads: any, inside a read section. Lock-free.
+ * Ask the writer for the group's ring with its shares, or for rf_group_without. The answer is a
+ * later catalog. A request may be dropped, so repeat it after each notification. Of the requests
+ * for different ids, the one that has waited longest, `since_ns`, is served next or after one
+ * other. Threads: any, inside a read section. Lock-free.
  */
 void rf_group_request(const struct rf_group *group);
 void rf_group_request_without(const struct rf_catalog *catalog, const struct rf_group *group,

@@ -26,7 +26,8 @@ static uint8_t longest_wait(const struct rf_wait_counts *waits, uint64_t ignored
 
 struct candidate {
     struct rf_member_table_entry *entry;
-    uint32_t points;
+    uint32_t points; /* see rf_member_points */
+    uint32_t rank;   /* the same, but the weight in v2, where layers hide its differences */
 };
 
 /* Those who stay come first. */
@@ -39,7 +40,7 @@ static int compare_candidates(const void *left, const void *right)
     if (x->source != y->source) {
         return x->source < y->source ? -1 : 1;
     }
-    return a->points != b->points ? (a->points < b->points ? -1 : 1) : strcmp(x->id, y->id);
+    return a->rank != b->rank ? (a->rank < b->rank ? -1 : 1) : strcmp(x->id, y->id);
 }
 
 /* Decides which members are left out. Returns false if out of memory. */
@@ -48,7 +49,7 @@ static bool apply_limits(const struct rf_member_table *table, struct rf_member_t
     const struct rf_totals *totals = &group->totals;
     const enum rf_placement placement = totals->spec.placement;
     if (!group->has_omitted &&
-        rf_member_table_fits(table, totals->points[placement], totals->in_ring_count)) {
+        rf_member_table_fits(table, placement, totals->points[placement], totals->in_ring_count)) {
         return true;
     }
     struct candidate *candidates = calloc(totals->in_ring_count + 1, sizeof(candidates[0]));
@@ -59,7 +60,10 @@ static bool apply_limits(const struct rf_member_table *table, struct rf_member_t
     RF_LIST_EACH(entry, &group->running, struct rf_member_table_entry, in_group) {
         const struct rf_member member = rf_record_unresolved(entry->record);
         if (rf_member_is_in_ring(&member)) {
-            candidates[count++] = (struct candidate){entry, rf_member_points(placement, &member)};
+            const uint32_t points = rf_member_points(placement, &member);
+            const uint32_t weight = rf_member_resolve(totals->spec, member).weight;
+            candidates[count++] =
+                (struct candidate){entry, points, placement == RF_PLACEMENT_V2 ? weight : points};
         }
     }
     qsort(candidates, count, sizeof(candidates[0]), compare_candidates);
@@ -67,8 +71,8 @@ static bool apply_limits(const struct rf_member_table *table, struct rf_member_t
     size_t omitted_count = 0;
     for (size_t i = 0; i < count; i++) {
         struct rf_member_table_entry *entry = candidates[i].entry;
-        const bool fits =
-            rf_member_table_fits(table, points_count + candidates[i].points, i + 1 - omitted_count);
+        const bool fits = rf_member_table_fits(
+            table, placement, points_count + candidates[i].points, i + 1 - omitted_count);
         points_count += fits ? candidates[i].points : 0;
         omitted_count += !fits;
         if (entry->is_omitted == fits) {

@@ -52,9 +52,7 @@ static uint64_t hash_with_spec(struct rf_placement_spec spec, uint64_t sum)
 
 uint64_t rf_digest_group(struct rf_placement_spec spec, uint64_t members_sum)
 {
-    return spec.placement == RF_PLACEMENT_V1 || members_sum == 0
-               ? members_sum
-               : hash_with_spec(spec, members_sum);
+    return members_sum == 0 ? 0 : hash_with_spec(spec, members_sum);
 }
 
 uint64_t rf_digest_catalog(struct rf_placement_spec spec, uint64_t groups_sum)

@@ -92,6 +92,7 @@ struct edit {
 struct update {
     const struct rf_group *group;
     const struct rf_group_ring *old; /* NULL: a build */
+    bool with_table;
     struct rf_tree *in_ring;
     struct edit *edits;
     size_t edits_count;
@@ -223,6 +224,7 @@ static int change_ring(const struct update *update, const struct rf_ring_member 
 {
     const struct rf_group_ring *old = update->old;
     if (old != NULL && update->removed_count + added_count == 0 &&
+        rf_ring_has_table(old->ring) == update->with_table &&
         !(rf_ring_has_overlay(old->ring) && rf_ring_can_patch(old->ring))) {
         old->shared->refs++;
         *ret_shared = old->shared;
@@ -236,8 +238,12 @@ static int change_ring(const struct update *update, const struct rf_ring_member 
     for (size_t i = 0; i < added_count; i++) {
         ret_slots[i] = (uint16_t)i; /* as a build assigns them */
     }
+    const struct rf_ring_change change = {update->removed_slots, update->removed_count, added,
+                                          added_count, ret_slots};
     const int code =
-        old == NULL
+        !update->with_table
+            ? rf_ring_derive(old != NULL ? old->ring : NULL, &change, &shared->ring, NULL)
+        : old == NULL
             ? rf_ring_build(update->group->spec.placement, added, added_count, &shared->ring, NULL)
             : rf_ring_patch(old->ring, update->removed_slots, update->removed_count, added,
                             added_count, ret_slots, &shared->ring, NULL);
@@ -370,15 +376,17 @@ static struct rf_group_ring *assemble(struct update *update, struct rf_shared_ri
     return ring;
 }
 
-/* `from` may be NULL for a build. */
-static int derive(const struct rf_group *from, const struct rf_group *group, bool is_build,
+enum method { BUILD_TABLE, PATCH_TABLE, NO_TABLE };
+
+/* `from` may be NULL, except for a patch. */
+static int derive(const struct rf_group *from, const struct rf_group *group, enum method method,
                   struct rf_group_ring **ret_ring)
 {
     RF_ASSERT(group->in_ring_count > 0);
-    struct update update = {.group = group};
+    struct update update = {.group = group, .with_table = method != NO_TABLE};
     if (from != NULL) {
         const struct rf_group_ring *old = rf_group_block_of(from)->ring;
-        update.old = is_build ? NULL : old;
+        update.old = method == BUILD_TABLE ? NULL : old;
         update.in_ring = rf_tree_retain(old->in_ring);
     }
     struct rf_shared_ring *shared = NULL;
@@ -399,14 +407,21 @@ static int derive(const struct rf_group *from, const struct rf_group *group, boo
 int rf_group_ring_build(const struct rf_group *from, const struct rf_group *group,
                         struct rf_group_ring **ret_ring)
 {
-    return derive(from, group, true, ret_ring);
+    return derive(from, group, BUILD_TABLE, ret_ring);
 }
 
 int rf_group_ring_patch(const struct rf_group *from, const struct rf_group *group,
                         struct rf_group_ring **ret_ring)
 {
-    return from->spec.placement == group->spec.placement ? derive(from, group, false, ret_ring)
-                                                         : -EAGAIN;
+    return from->spec.placement == group->spec.placement
+               ? derive(from, group, PATCH_TABLE, ret_ring)
+               : -EAGAIN;
+}
+
+int rf_group_ring_derive(const struct rf_group *from, const struct rf_group *group,
+                         struct rf_group_ring **ret_ring)
+{
+    return derive(from, group, NO_TABLE, ret_ring);
 }
 
 /* ---- for readers ---- */
@@ -439,7 +454,8 @@ const struct rf_member *rf_group_next_slot(struct rf_tree_cursor *cursor, uint16
 
 static float share_of(const struct rf_ring *ring, uint16_t slot)
 {
-    return (float)rf_ring_share(ring, slot) / (float)RF_RING_POSITIONS;
+    return rf_ring_has_shares(ring) ? (float)rf_ring_share(ring, slot) / (float)RF_RING_POSITIONS
+                                    : 0;
 }
 
 float rf_group_share(const struct rf_group *group, const struct rf_member *member)

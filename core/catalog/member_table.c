@@ -160,8 +160,8 @@ struct rf_member_table_group *rf_groups_next(const struct rf_member_table *table
     return link == NULL ? NULL : RF_CONTAINER(link - queue, struct rf_member_table_group, links);
 }
 
-static struct rf_member_table_group *find_group(const struct rf_member_table *table,
-                                                const char *name)
+struct rf_member_table_group *rf_member_table_find_group(const struct rf_member_table *table,
+                                                         const char *name)
 {
     struct rf_hash_table_link *link = rf_hash_table_find(&table->groups, hash_of(table, name, ""));
     for (; link != NULL; link = rf_hash_table_next(link)) {
@@ -177,7 +177,7 @@ static struct rf_member_table_group *find_group(const struct rf_member_table *ta
 struct rf_member_table_sums rf_member_table_sums(const struct rf_member_table *table,
                                                  const char *group)
 {
-    const struct rf_member_table_group *found = find_group(table, group);
+    const struct rf_member_table_group *found = rf_member_table_find_group(table, group);
     return found == NULL ? (struct rf_member_table_sums){0}
                          : (struct rf_member_table_sums){
                                rf_totals_digest(&found->totals), found->totals.members_count,
@@ -246,20 +246,31 @@ void rf_member_table_group_free(struct rf_member_table *table, struct rf_member_
 
 /* ---- admission ---- */
 
-bool rf_member_table_fits(const struct rf_member_table *table, uint64_t points_count,
-                          size_t members_count)
+bool rf_member_table_fits(const struct rf_member_table *table, enum rf_placement placement,
+                          uint64_t points_count, size_t members_count)
 {
+    if (placement == RF_PLACEMENT_V2) {
+        return members_count <= RF_RING_SLOTS_MAX && points_count <= RF_RING_LAYERS_MAX;
+    }
     return members_count <= RF_RING_SLOTS_MAX && points_count <= RF_RING_POINTS_MAX &&
            rf_group_ring_size_bound(points_count, members_count) <= table->catalog->rings_size_max;
 }
 
-static int refuse_ring(const struct rf_member *member, uint64_t points_count, size_t members_count,
-                       size_t size_max, struct rf_error *err)
+static int refuse_ring(const struct rf_member *member, enum rf_placement placement,
+                       uint64_t points_count, size_t members_count, size_t size_max,
+                       struct rf_error *err)
 {
     if (members_count > RF_RING_SLOTS_MAX) {
         return rf_error_set(err, RF_ELIMIT,
                             "member %s: group %s has reached the limit of %d members in its ring",
                             RF_QUOTED(member->id), RF_QUOTED(member->group), RF_RING_SLOTS_MAX);
+    }
+    if (placement == RF_PLACEMENT_V2) {
+        return rf_error_set(err, RF_ELIMIT,
+                            "member %s: group %s would have %llu layers, allowed %d; use smaller "
+                            "weights: each 1000, or part of it, is a layer",
+                            RF_QUOTED(member->id), RF_QUOTED(member->group),
+                            (unsigned long long)points_count, RF_RING_LAYERS_MAX);
     }
     if (points_count > RF_RING_POINTS_MAX) {
         return rf_error_set(
@@ -296,11 +307,15 @@ static int check_ring(const struct rf_member_table *table, const struct rf_total
         points_count += rf_member_points(placement, member);
         count++;
     }
-    const bool grows = points_count > old_points_count || count > totals->in_ring_count;
+    const bool is_other_unit =
+        (placement == RF_PLACEMENT_V2) != (totals->spec.placement == RF_PLACEMENT_V2);
+    const bool grows =
+        is_other_unit || points_count > old_points_count || count > totals->in_ring_count;
     const bool stays_out = entry != NULL && entry->is_omitted && points_count == old_points_count;
-    return rf_member_table_fits(table, points_count, count) || (!grows && !stays_out)
+    return rf_member_table_fits(table, placement, points_count, count) || (!grows && !stays_out)
                ? 0
-               : refuse_ring(member, points_count, count, table->catalog->rings_size_max, err);
+               : refuse_ring(member, placement, points_count, count, table->catalog->rings_size_max,
+                             err);
 }
 
 static int validate(const struct rf_member *member, struct rf_error *err)
@@ -321,7 +336,7 @@ int rf_member_table_check_put(const struct rf_member_table *table, const struct 
     }
     const struct rf_member_table_entry *entry = find_entry(table, member->group, member->id);
     const struct rf_member_table_group *group =
-        entry != NULL ? entry->group : find_group(table, member->group);
+        entry != NULL ? entry->group : rf_member_table_find_group(table, member->group);
     if (entry == NULL && table->entries.count >= RF_MEMBERS_MAX) {
         return rf_error_set(err, RF_ELIMIT, "member %s: the limit of %d members is reached",
                             RF_QUOTED(member->id), RF_MEMBERS_MAX);
@@ -417,7 +432,7 @@ static void remove_entry(struct rf_member_table *table, struct rf_member_table_e
 static int insert_entry(struct rf_member_table *table, uint8_t source,
                         const struct rf_member *member, struct rf_error *err)
 {
-    struct rf_member_table_group *group = find_group(table, member->group);
+    struct rf_member_table_group *group = rf_member_table_find_group(table, member->group);
     group = group != NULL ? group : add_group(table, member->group);
     struct rf_member_table_entry *entry =
         group != NULL && rf_hash_table_reserve(&table->entries) ? malloc(sizeof(*entry)) : NULL;
@@ -493,7 +508,7 @@ int rf_member_table_remove(struct rf_member_table *table, const char *group, con
 void rf_member_table_set_origin(struct rf_member_table *table, const char *group,
                                 struct rf_group_origin origin)
 {
-    struct rf_member_table_group *found = find_group(table, group);
+    struct rf_member_table_group *found = rf_member_table_find_group(table, group);
     if (found != NULL && (found->origin.source != origin.source ||
                           found->origin.fencing_token != origin.fencing_token)) {
         found->origin = origin;
@@ -616,7 +631,7 @@ size_t rf_member_table_sweep_from(struct rf_member_table *table, uint8_t source,
 void rf_member_table_sweep_group(struct rf_member_table *table, const char *group,
                                  rf_member_table_on_sweep *on_sweep, void *context)
 {
-    struct rf_member_table_group *found = find_group(table, group);
+    struct rf_member_table_group *found = rf_member_table_find_group(table, group);
     for (int i = 0; found != NULL && i < 2; i++) {
         struct rf_member_table_entry *next = RF_LIST_FIRST(
             i == 0 ? &found->running : &found->departed, struct rf_member_table_entry, in_group);

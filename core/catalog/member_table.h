@@ -158,17 +158,24 @@ RF_NODISCARD int rf_member_table_commit(struct rf_member_table *table,
 /* ---- rings ---- */
 
 struct rf_ring_cache_config {
-    size_t size_max;       /* bytes of all rings, and therefore of one */
+    size_t size_max;       /* bytes of all tables, and therefore of one */
     uint64_t large_points; /* from this size, a ring is built by a job */
     int wake_fd;           /* an eventfd that rf_group_request writes to; borrowed */
 };
 
 /*
  * Call it before the first put. From then on a ring is built only after rf_group_request, and
- * follows its group's changes until it is evicted as the least recently used.
+ * follows its group's changes until it is evicted as the least recently used. A v2 group always has
+ * its ring, and only the table is cached: see v2_cache.c.
  */
 void rf_member_table_cache_rings(struct rf_member_table *table,
                                  const struct rf_ring_cache_config *config);
+
+/*
+ * Where rings are not cached: builds the table of a v2 group for the next commit. Does nothing for
+ * other groups, or if out of memory.
+ */
+void rf_member_table_build_table(struct rf_member_table *table, const char *name);
 
 struct rf_ring_progress {
     bool is_changed;  /* commit the result */

@@ -37,7 +37,8 @@ enum rf_group_queue {
     RF_GROUPS_UNPUBLISHED,
     RF_GROUPS_RING_DUE, /* rf_member_table_update_rings has work for it */
     RF_GROUPS_JOB_DUE,
-    RF_GROUPS_CACHED, /* it uses ring memory */
+    RF_GROUPS_CACHED,   /* it uses ring memory */
+    RF_GROUPS_OPTIONAL, /* it is a v2 group with a table, or with outdated shares */
     RF_GROUP_QUEUES_COUNT,
 };
 
@@ -61,11 +62,12 @@ struct rf_member_table_group {
     struct rf_wait_counts waits;      /* of the running members in `current` */
 
     struct rf_ring_use *use; /* NULL if rings are not cached */
-    bool wants_ring;         /* it was requested, and has not been evicted since */
-    bool needs_build;        /* only a job can give it a ring, or a better one */
-    bool was_built_last;     /* its last job was a build */
-    size_t rings_size;       /* bytes, in `current` */
-    uint64_t sorted_ns; /* the last use of its oldest ring when the cache was sorted; 0: later */
+    bool wants_ring;     /* it was requested, and has not been evicted since; in v2, its shares */
+    bool wants_table;    /* v2 only */
+    bool needs_build;    /* only a job can give it a ring, or a better one */
+    bool was_built_last; /* its last job was a build */
+    size_t rings_size;   /* bytes, in `current` */
+    uint64_t sorted_ns;  /* the last use of its oldest ring when the cache was sorted; 0: later */
     uint64_t answered_version; /* the newest from which lookups could get an answer */
 
     char name[];
@@ -89,7 +91,8 @@ struct rf_member_table {
     struct rf_ring_requests requests;
     struct rf_ring_job *job; /* in progress */
     bool job_awaits_room;    /* new small rings must not take it */
-    size_t lagging_count;    /* groups whose current block has a `previous` one */
+    size_t lagging_count;    /* groups whose lookups use a `previous` version */
+    uint64_t sweep_at_ns;
 };
 
 /* ---- member_table.c ---- */
@@ -105,6 +108,9 @@ struct rf_member_table_group *rf_groups_next(const struct rf_member_table *table
                                              enum rf_group_queue queue,
                                              const struct rf_member_table_group *group);
 
+struct rf_member_table_group *rf_member_table_find_group(const struct rf_member_table *table,
+                                                         const char *name);
+
 /* Frees a group with its entries. */
 void rf_member_table_group_free(struct rf_member_table *table, struct rf_member_table_group *group);
 
@@ -112,9 +118,9 @@ void rf_member_table_group_free(struct rf_member_table *table, struct rf_member_
 void rf_member_table_entry_touch(struct rf_member_table_entry *entry);
 void rf_member_table_entry_clean(struct rf_member_table_entry *entry);
 
-/* Whether a ring of this size is within the limits. */
-bool rf_member_table_fits(const struct rf_member_table *table, uint64_t points_count,
-                          size_t members_count);
+/* Whether a ring of this size (see rf_member_points) is within the limits. */
+bool rf_member_table_fits(const struct rf_member_table *table, enum rf_placement placement,
+                          uint64_t points_count, size_t members_count);
 
 /* ---- ring_cache.c ---- */
 
@@ -124,13 +130,13 @@ void rf_ring_cache_install(struct rf_member_table *table, struct rf_member_table
 
 /*
  * Gives the group's next block, a changed copy of the current one, the ring that it should have.
- * Errors: -ENOMEM, only if rings are not cached.
+ * Errors: -ENOMEM, only in v2, or if rings are not cached.
  */
 RF_NODISCARD int rf_ring_cache_follow(struct rf_member_table *table,
                                       struct rf_member_table_group *group,
                                       struct rf_group_block *next);
 
-/* The version of a group that has a ring, or NULL. `block` may be NULL. */
+/* The version of a group that has a ring. NULL if there is none, or `block` is NULL or v2. */
 struct rf_group_block *rf_ring_cache_ring_block(const struct rf_group_block *block);
 
 /*
@@ -155,5 +161,32 @@ void rf_ring_cache_mark_built(struct rf_member_table *table, struct rf_ring_use 
 bool rf_ring_cache_needs_without(const struct rf_member_table *table,
                                  const struct rf_member_table_group *group, uint64_t hash,
                                  const struct rf_record **ret_excluded);
+
+/* ---- v2_cache.c ---- */
+
+/*
+ * Gives `next`, a v2 block with members in its ring, that ring. It carries over the table or shares
+ * of the version `from` if it can. `from` may be NULL. Errors: -ENOMEM; nothing has changed.
+ */
+int rf_v2_cache_derive(const struct rf_member_table_group *group, struct rf_group_block *from,
+                       struct rf_group_block *next);
+
+/* The same for a copy of the current block, which it installs. Returns false if out of memory. */
+bool rf_v2_cache_replace(struct rf_member_table *table, struct rf_member_table_group *group,
+                         struct rf_group_block *from);
+
+/* The bytes of a v2 table in any block, or 0; and whether it is behind or has an overlay. */
+size_t rf_v2_cache_size(const struct rf_group_block *block);
+bool rf_v2_cache_needs_patch(const struct rf_group_block *block);
+
+/* Drops the table that saves least. Returns false if there is none, or if out of memory. */
+bool rf_v2_cache_evict(struct rf_member_table *table, uint64_t now_ns);
+
+/* Returns whether the group's table fits, after dropping tables that save much less. */
+bool rf_v2_cache_admit(struct rf_member_table *table, const struct rf_member_table_group *group,
+                       uint64_t now_ns);
+
+/* Drops idle tables and outdated shares, at most once a second. */
+void rf_v2_cache_sweep(struct rf_member_table *table, uint64_t now_ns);
 
 #endif

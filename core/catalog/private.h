@@ -55,6 +55,10 @@ struct rf_ring_use {
     _Atomic(uint64_t) used_ns;
     _Atomic(uint64_t) wanted_without;  /* rf_member_hash of the id; 0: none */
     _Atomic(uint64_t) wanted_since_ns; /* of that request */
+    _Atomic(uint64_t) lookups;         /* as of the second `lookups_s`; see rf_ring_use_lookups */
+    _Atomic(uint64_t) lookups_s;
+    _Atomic(uint64_t) table_retry_ns; /* the earliest next request for a v2 table */
+    atomic_bool is_table_wanted;
     atomic_bool is_wanted;
     atomic_bool is_queued;    /* in `requests`, which then also keeps it allocated */
     struct rf_ring_use *next; /* there */
@@ -67,6 +71,9 @@ struct rf_ring_use {
 };
 
 void rf_ring_use_release(struct rf_ring_use *use);
+
+/* The estimated number of recent lookups. They count half as much with each second. */
+uint64_t rf_ring_use_lookups(const struct rf_ring_use *use, uint64_t now_ns);
 
 /* The allocation of a group, followed by its name. Each pointer in it is a counted reference. */
 struct rf_group_block {
@@ -87,6 +94,11 @@ static inline struct rf_group_block *rf_group_block_of(const struct rf_group *gr
     return (struct rf_group_block *)group;
 }
 
+static inline bool rf_block_is_v2(const struct rf_group_block *block)
+{
+    return block != NULL && block->group.spec.placement == RF_PLACEMENT_V2;
+}
+
 /* Copies a block, with a reference to everything in it. Returns NULL if out of memory. */
 struct rf_group_block *rf_group_block_copy(const struct rf_group_block *block);
 struct rf_group_block *rf_group_block_retain(struct rf_group_block *block);
@@ -94,7 +106,7 @@ void rf_group_block_release(struct rf_group_block *block);
 
 /*
  * Replaces the ring and the previous version in a block that is not shared yet. It takes over the
- * references. At most one is not NULL.
+ * references. Only a v2 group can have both.
  */
 void rf_group_block_set_ring(struct rf_group_block *block, struct rf_group_ring *ring,
                              struct rf_group_block *previous);
@@ -131,7 +143,7 @@ struct rf_group_ring {
     size_t refs;
     size_t size;                   /* bytes, including the ring */
     struct rf_shared_ring *shared; /* it stays if, for example, only an address changes */
-    const struct rf_ring *ring;
+    struct rf_ring *ring;
     struct rf_tree *in_ring; /* the members in the ring; a value is the slot + 1 */
     size_t pages_count;
     const struct rf_wire_owner_short **owners; /* as in struct rf_group */
@@ -148,19 +160,26 @@ static inline uint64_t rf_group_ring_size_bound(uint64_t points_count, size_t me
 }
 
 /*
- * Builds the ring of a group that has members in it. `from` is NULL, or another version with a
- * ring, which saves visiting the departed members. Threads: without `from`, any, while the group is
- * alive. Errors: -ENOMEM.
+ * Builds the ring and table of a group that has members in it. `from` is NULL, or another version
+ * with a ring, which saves visiting the departed members. Threads: without `from`, any, while the
+ * group is alive. Errors: -ENOMEM.
  */
 RF_NODISCARD int rf_group_ring_build(const struct rf_group *from, const struct rf_group *group,
                                      struct rf_group_ring **ret_ring);
 
 /*
- * Derives the ring of `group`, which has members in it, from another version that has one.
+ * Derives the ring of `group`, which has members in it, from another version that has a table.
  * Errors: -EAGAIN as for rf_ring_patch; -ENOMEM.
  * Cost: that of the differences; O(members in the ring) if rf_placement_counts_by_group.
  */
 RF_NODISCARD int rf_group_ring_patch(const struct rf_group *from, const struct rf_group *group,
                                      struct rf_group_ring **ret_ring);
+
+/*
+ * The same for a v2 group, from NULL or any version with a v2 ring. The result has no table.
+ * Errors: -ENOMEM.
+ */
+RF_NODISCARD int rf_group_ring_derive(const struct rf_group *from, const struct rf_group *group,
+                                      struct rf_group_ring **ret_ring);
 
 #endif

@@ -4,6 +4,7 @@
  *
  * A ring follows its group by patches. If a patch is not possible, a small ring is rebuilt at
  * once. A large one is built by a job, and lookups use the group's previous version meanwhile.
+ * That applies to the placements that need a table. v2_cache.c gets the budget that they leave.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -29,7 +30,8 @@ void rf_member_table_cache_rings(struct rf_member_table *table,
 
 struct rf_group_block *rf_ring_cache_ring_block(const struct rf_group_block *block)
 {
-    const struct rf_group *group = block != NULL ? rf_group_for_lookups(&block->group) : NULL;
+    const struct rf_group *group =
+        block != NULL && !rf_block_is_v2(block) ? rf_group_for_lookups(&block->group) : NULL;
     return group != NULL && group->ring != NULL ? rf_group_block_of(group) : NULL;
 }
 
@@ -54,11 +56,16 @@ static size_t size_bound(const struct rf_member_table *table,
 static size_t size_of(const struct rf_group_block *block)
 {
     const struct rf_group_block *ringed = rf_ring_cache_ring_block(block);
-    size_t size = ringed != NULL ? ringed->ring->size : 0;
+    size_t size = ringed != NULL ? ringed->ring->size : rf_v2_cache_size(block);
     for (size_t i = 0; block != NULL && i < RF_GROUP_WITHOUT_MAX; i++) {
         size += block->without[i] != NULL ? block->without[i]->without_size : 0;
     }
     return size;
+}
+
+static bool is_lagging(const struct rf_group_block *block)
+{
+    return block != NULL && rf_group_for_lookups(&block->group) != &block->group;
 }
 
 void rf_ring_cache_install(struct rf_member_table *table, struct rf_member_table_group *group,
@@ -67,20 +74,28 @@ void rf_ring_cache_install(struct rf_member_table *table, struct rf_member_table
     const size_t size = size_of(block);
     table->catalog->rings_size += size - group->rings_size;
     group->rings_size = size;
-    table->lagging_count -= group->current != NULL && group->current->group.previous != NULL;
-    table->lagging_count += block != NULL && block->group.previous != NULL;
+    table->lagging_count -= is_lagging(group->current);
+    table->lagging_count += is_lagging(block);
+    const bool is_v2 = rf_block_is_v2(block);
+    const bool changes_kind = is_v2 != rf_block_is_v2(group->current);
     rf_group_block_release(group->current);
     group->current = block;
     table->has_built = true;
     rf_groups_add(table, RF_GROUPS_UNPUBLISHED, group);
     (size > 0 ? rf_groups_add : rf_groups_remove)(table, RF_GROUPS_CACHED, group);
     group->sorted_ns = size > 0 ? group->sorted_ns : 0;
-    if (block != NULL && (block->group.in_ring_count == 0 || rf_ring_cache_ring_block(block))) {
+    const bool is_optional =
+        is_v2 && (rf_v2_cache_size(block) > 0 || block->group.previous != NULL);
+    (is_optional ? rf_groups_add : rf_groups_remove)(table, RF_GROUPS_OPTIONAL, group);
+    if (block != NULL &&
+        (is_v2 || block->group.in_ring_count == 0 || rf_ring_cache_ring_block(block))) {
         group->answered_version = rf_group_for_lookups(&block->group)->version;
     }
-    if (block == NULL || block->group.in_ring_count == 0) {
-        group->wants_ring = group->needs_build = false;
-    } else if (block->ring != NULL ? rf_ring_has_overlay(block->group.ring) : group->wants_ring) {
+    if (block == NULL || block->group.in_ring_count == 0 || changes_kind) {
+        group->wants_ring = group->wants_table = group->needs_build = false;
+    } else if (is_v2                 ? rf_v2_cache_needs_patch(block)
+               : block->ring != NULL ? rf_ring_has_overlay(block->group.ring)
+                                     : group->wants_ring) {
         rf_groups_add(table, RF_GROUPS_RING_DUE, group);
     }
 }
@@ -130,6 +145,9 @@ int rf_ring_cache_follow(struct rf_member_table *table, struct rf_member_table_g
         if (next->without[i] != NULL && !awaits_first_use(next->without[i]->use, rf_clock_ns())) {
             drop_without(next, i); /* it is outdated */
         }
+    }
+    if (rf_block_is_v2(next) && next->group.in_ring_count > 0) {
+        return rf_v2_cache_derive(group, group->current, next);
     }
     struct rf_group_block *from = rf_ring_cache_ring_block(group->current);
     if (next->group.in_ring_count == 0 || (from == NULL && table->caches_rings)) {
@@ -261,7 +279,7 @@ bool rf_ring_cache_make_room(struct rf_member_table *table,
     const size_t size = size_bound(table, group);
     while (table->catalog->rings_size > 0 &&
            table->catalog->rings_size + size > table->catalog->rings_size_max) {
-        if (!evict(table, now_ns)) {
+        if (!rf_v2_cache_evict(table, now_ns) && !evict(table, now_ns)) {
             return false;
         }
     }
@@ -284,8 +302,13 @@ static bool has_several_rings(const struct rf_member_table *table)
  */
 static bool enforce_budget(struct rf_member_table *table, uint64_t now_ns)
 {
-    while (table->catalog->rings_size > table->catalog->rings_size_max &&
-           has_several_rings(table)) {
+    while (table->catalog->rings_size > table->catalog->rings_size_max) {
+        if (rf_v2_cache_evict(table, now_ns)) {
+            continue;
+        }
+        if (!has_several_rings(table)) {
+            break;
+        }
         if (!evict(table, now_ns)) {
             return false;
         }
@@ -329,14 +352,18 @@ bool rf_ring_cache_needs_without(const struct rf_member_table *table,
 /* Returns whether a request needs no work. */
 static bool take_request(struct rf_member_table *table, struct rf_member_table_group *group)
 {
-    bool is_answered = false;
-    if (atomic_exchange(&group->use->is_wanted, false)) {
-        is_answered = group->current == NULL || group->current->group.in_ring_count == 0 ||
-                      group->current->ring != NULL;
-        if (!is_answered) {
-            group->wants_ring = true;
-            rf_groups_add(table, RF_GROUPS_RING_DUE, group);
-        }
+    const struct rf_group_block *block = group->current;
+    const bool has_members = block != NULL && block->group.in_ring_count > 0;
+    const bool is_wanted = atomic_exchange(&group->use->is_wanted, false);
+    const bool is_table_wanted = atomic_exchange(&group->use->is_table_wanted, false);
+    bool is_answered = is_wanted && (!has_members || rf_ring_has_shares(block->group.ring));
+    if (!rf_block_is_v2(block) && is_wanted && !is_answered) {
+        group->wants_ring = true;
+        rf_groups_add(table, RF_GROUPS_RING_DUE, group);
+    } else if (rf_block_is_v2(block) && has_members && rf_v2_cache_size(block) == 0) {
+        group->wants_ring |= is_wanted && !is_answered;
+        group->wants_table |= is_table_wanted;
+        need_build(table, group); /* rf_ring_job_take decides what to build, if anything */
     }
     const uint64_t hash = atomic_load(&group->use->wanted_without);
     const struct rf_record *excluded;
@@ -386,6 +413,13 @@ static bool admit_small(struct rf_member_table *table, const struct rf_member_ta
 static bool update_ring(struct rf_member_table *table, struct rf_member_table_group *group,
                         uint64_t now_ns, uint64_t *points_left)
 {
+    if (rf_block_is_v2(group->current)) {
+        if (rf_v2_cache_needs_patch(group->current) &&
+            rf_ring_can_patch(rf_group_for_shares(&group->current->group)->ring)) {
+            (void)rf_v2_cache_replace(table, group, group->current); /* or in the next round */
+        }
+        return !rf_v2_cache_needs_patch(group->current);
+    }
     struct rf_group_block *from = rf_ring_cache_ring_block(group->current);
     const bool is_current = from != NULL && from == group->current;
     if (is_current ? !rf_ring_has_overlay(from->group.ring)
@@ -424,6 +458,7 @@ struct rf_ring_progress rf_member_table_update_rings(struct rf_member_table *tab
             rf_groups_remove(table, RF_GROUPS_RING_DUE, group);
         }
     }
+    rf_v2_cache_sweep(table, now_ns);
     progress.is_waiting = !enforce_budget(table, now_ns) ||
                           table->queues[RF_GROUPS_RING_DUE].first != NULL ||
                           (table->job == NULL && table->queues[RF_GROUPS_JOB_DUE].first != NULL);

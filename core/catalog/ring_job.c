@@ -10,9 +10,11 @@
 #include "core/base/assert.h"
 #include "core/catalog/member_table_private.h"
 #include "core/catalog/weighted.h"
+#include "core/ring/arcs.h"
 
 struct rf_ring_job {
     struct rf_group_block *source; /* the group when the job was taken */
+    bool with_table;               /* false: only the shares of a v2 ring */
     int code;
     struct rf_group_ring *ring; /* the result of a build */
 
@@ -41,6 +43,7 @@ static struct rf_ring_job *job_new(const struct rf_member_table *table,
     }
     rf_group_block_set_ring(source, NULL, NULL); /* an old ring would block patches */
     *job = (struct rf_ring_job){.source = source,
+                                .with_table = !rf_block_is_v2(source) || group->wants_table,
                                 .is_without = is_without,
                                 .excluded = excluded,
                                 .default_spec = excluded != NULL ? table->catalog->default_spec
@@ -48,7 +51,7 @@ static struct rf_ring_job *job_new(const struct rf_member_table *table,
                                 .size_max = table->catalog->rings_size_max,
                                 .panic_threshold = table->catalog->panic_threshold};
     if (excluded == NULL) {
-        group->use->building = is_without ? NULL : &source->group;
+        group->use->building = is_without || rf_block_is_v2(source) ? NULL : &source->group;
         return job;
     }
     RF_LIST_EACH(entry, &group->running, struct rf_member_table_entry, in_group) {
@@ -68,13 +71,19 @@ struct rf_ring_job *rf_ring_job_take(struct rf_member_table *table, uint64_t now
         const uint64_t hash = atomic_load(&group->use->wanted_without);
         const struct rf_record *excluded = NULL;
         bool is_without = rf_ring_cache_needs_without(table, group, hash, &excluded);
+        const bool is_v2 = rf_block_is_v2(group->current);
+        if (is_v2) {
+            group->wants_table = group->wants_table && rf_v2_cache_admit(table, group, now_ns);
+            group->needs_build = group->wants_table || group->wants_ring;
+        }
         if (!is_without && !group->needs_build) {
             rf_groups_remove(table, RF_GROUPS_JOB_DUE, group);
             continue;
         }
         /* A group that always needs a build must not starve its other requests. */
         is_without &= !group->needs_build || group->was_built_last;
-        const bool adds_ring = is_without || rf_ring_cache_ring_block(group->current) == NULL;
+        const bool adds_ring =
+            is_without || (!is_v2 && rf_ring_cache_ring_block(group->current) == NULL);
         if (adds_ring && (!rf_ring_cache_make_room(table, group, now_ns) || table->has_built)) {
             table->job_awaits_room = true;
             return NULL; /* evicted rings are freed first */
@@ -136,7 +145,6 @@ static int make_without(struct rf_ring_job *job, struct rf_member_table *table)
     const struct rf_group_block empty = {.group.name = ""};
     job->without = rf_group_block_copy(
         catalog->groups_count > 0 ? rf_group_block_of(rf_catalog_group_at(catalog, 0)) : &empty);
-    size += catalog->rings_size;
     rf_catalog_free(catalog);
     struct rf_ring_use *use = job->without != NULL ? calloc(1, sizeof(*use)) : NULL;
     if (use == NULL) {
@@ -144,7 +152,7 @@ static int make_without(struct rf_ring_job *job, struct rf_member_table *table)
     }
     use->refs = 1;
     job->without->use = use;
-    job->without->without_size = size;
+    job->without->without_size = size + (job->without->ring != NULL ? job->without->ring->size : 0);
     job->without->group.used_ns = &use->used_ns;
     job->without->group.version = job->source->group.version;
     return 0;
@@ -153,7 +161,11 @@ static int make_without(struct rf_ring_job *job, struct rf_member_table *table)
 void rf_ring_job_run(struct rf_ring_job *job)
 {
     if (!job->is_without) {
-        job->code = rf_group_ring_build(NULL, &job->source->group, &job->ring);
+        job->code = (job->with_table ? rf_group_ring_build
+                                     : rf_group_ring_derive)(NULL, &job->source->group, &job->ring);
+        if (job->code == 0 && !job->with_table) {
+            job->code = rf_ring_add_shares(job->ring->ring, NULL);
+        }
         return;
     }
     struct rf_member_table *table = NULL;
@@ -207,6 +219,12 @@ static void use_ring(struct rf_member_table *table, struct rf_member_table_group
     if (old == NULL) {
         rf_ring_cache_mark_built(table, group->use, now_ns);
     }
+    if (rf_block_is_v2(next)) {
+        group->wants_ring = false;
+        group->wants_table &= !job->with_table;
+        (void)rf_v2_cache_derive(group, job->source, next); /* without memory, readers ask again */
+        return;
+    }
     /* Without memory, it is tried again. */
     (void)rf_ring_cache_derive(table, group, job->source, next);
     if (next->ring == NULL && group->answered_version > job->source->group.version) {
@@ -224,7 +242,9 @@ int rf_ring_job_end(struct rf_member_table *table, struct rf_ring_job *job, uint
     job->source->use->building = NULL;
     struct rf_member_table_group *group = job->source->use->group;
     int code = 0;
-    if (group != NULL && group->current != NULL && (job->is_without || group->needs_build)) {
+    if (group != NULL && group->current != NULL &&
+        (job->is_without ||
+         (group->needs_build && rf_block_is_v2(group->current) == rf_block_is_v2(job->source)))) {
         rf_groups_remove(table, RF_GROUPS_JOB_DUE, group);
         rf_groups_add(table, RF_GROUPS_JOB_DUE, group); /* its next job, if any, is last */
         struct rf_group_block *next = job->code == 0 ? rf_group_block_copy(group->current) : NULL;

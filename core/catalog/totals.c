@@ -140,7 +140,7 @@ uint32_t rf_member_points(enum rf_placement placement, const struct rf_member *m
     uint32_t count = 0;
     const int code = rf_placement_spec_count_points(spec, &alone, 1, &count, NULL);
     RF_ASSERT(code == 0);
-    return count;
+    return placement == RF_PLACEMENT_V2 ? rf_v2_layers_count(count) : count;
 }
 
 static uint64_t digest_under(enum rf_placement placement, const struct rf_member *member)
@@ -163,7 +163,7 @@ static void count_member(struct rf_totals *totals, const struct rf_member *membe
         for (int i = 0; i < RF_PLACEMENTS_COUNT; i++) {
             totals->points[i] += sign * rf_member_points((enum rf_placement)i, member);
         }
-        totals->digest_by_id += sign * digest_under(RF_PLACEMENT_V1, member);
+        totals->digest_by_id += sign * digest_under(RF_PLACEMENT_V2, member);
         totals->digest_by_hash_key += sign * digest_under(RF_PLACEMENT_NGINX, member);
     }
 }

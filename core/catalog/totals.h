@@ -40,6 +40,7 @@ struct rf_member rf_member_resolve(struct rf_placement_spec spec, struct rf_memb
 /*
  * The points that count toward the limits for a member in the ring. They do not depend on the other
  * members: for ketama they are the mean, and a ring_hash ring has only a few thousand in total.
+ * The limit of v2 counts layers instead.
  */
 uint32_t rf_member_points(enum rf_placement placement, const struct rf_member *member);
 

@@ -24,7 +24,10 @@ int rf_weighted_ring_init(struct rf_placement_spec spec, const struct rf_weighte
             made.indexes[slots_count++] = i;
         }
     }
-    if (slots_count > 0) {
+    if (slots_count > 0 && spec.placement == RF_PLACEMENT_V2) {
+        const struct rf_ring_change change = {.added = placed, .added_count = slots_count};
+        code = rf_ring_derive(NULL, &change, &made.ring, err);
+    } else if (slots_count > 0) {
         code = rf_ring_build(spec.placement, placed, slots_count, &made.ring, err);
     }
     free(counts);

@@ -15,7 +15,7 @@ struct rf_weighted_ring {
 
 /*
  * Computes the members' point counts for `spec` and builds their ring. A member gets no slot if its
- * weight is 0 or too small relative to the others.
+ * weight is 0 or too small relative to the others. A v2 ring gets no table.
  *
  * Ownership: strings are copied. Free *ret_ring with rf_weighted_ring_fini; it is unchanged on
  * failure.
@@ -29,7 +29,7 @@ RF_NODISCARD int rf_weighted_ring_init(struct rf_placement_spec spec,
 /* Accepts a zeroed struct. */
 void rf_weighted_ring_fini(struct rf_weighted_ring *weighted);
 
-/* The positions (core/ring/arcs.h) that members[index] owns. */
+/* The positions (core/ring/arcs.h) that members[index] owns. Call rf_ring_add_shares first. */
 unsigned __int128 rf_weighted_ring_share(const struct rf_weighted_ring *weighted, size_t index);
 
 /* A running member, with the weight that it would have. */

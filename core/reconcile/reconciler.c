@@ -21,7 +21,7 @@
 
 RF_COUNTERS_INFO(rf_reconciler_counters_info, RF_RECONCILER_COUNTERS);
 
-/* In the placements v1 and crc32, the weight is a number of ring points. A weight below this was
+/* In the placements v2 and crc32, the weight is a number of ring points. A weight below this was
  * probably meant as a relative weight, so it causes a warning. */
 enum { POINTS_LIKELY_MIN = 10 };
 
@@ -746,11 +746,13 @@ static void log_omitted(struct rf_reconciler *reconciler, const struct rf_group 
     if (group->omitted_count > 0 && old_count == 0) {
         rf_log(&reconciler->log, RF_LOG_WARN,
                "group_too_large group=%s omitted_count=%zu text=\"%s "
-               "until the ring fits: use smaller weights, or raise -max-ring-memory on all "
-               "registries\"",
+               "until the ring fits: use smaller weights%s\"",
                RF_QUOTED(group->name), group->omitted_count,
                rf_group_is_partial(group) ? "it is unavailable here"
-                                          : "its heaviest members are left out");
+                                          : "its heaviest members are left out",
+               group->spec.placement == RF_PLACEMENT_V2
+                   ? ""
+                   : ", or raise -max-ring-memory on all registries");
     } else if (group->omitted_count == 0 && old_count > 0) {
         rf_log(&reconciler->log, RF_LOG_INFO, "group_fits group=%s", RF_QUOTED(group->name));
     }

@@ -13,6 +13,8 @@
 #include <string.h>
 
 #include "core/ring/line.h"
+#include "core/ring/points.h"
+#include "core/ring/scan.h"
 
 enum {
     PAIRS_CAPACITY_MIN = 64,
@@ -154,60 +156,150 @@ struct walk {
     size_t left;   /* remaining points, including this one */
     uint64_t last; /* the last position of the current arc; UINT64_MAX after the last point */
     uint16_t slot;
+
+    /* Without a table, at.line is a sector, and these are its points. */
+    struct rf_ring_point *points; /* followed by the scratch space of load_sector */
+    size_t points_count;
 };
 
-static void walk_to(struct walk *walk, struct rf_ring_cursor at, size_t left)
+static void collect(void *user, struct rf_ring_point point)
 {
-    walk->at = at;
-    walk->left = left;
-    walk->last = left > 0 ? rf_ring_cursor_hash(walk->ring, at) : UINT64_MAX;
-    walk->slot = rf_ring_cursor_slot(walk->ring, at);
+    struct walk *walk = user;
+    walk->points[walk->ring->layers_count + walk->points_count++] = point;
 }
 
-static struct walk walk_begin(const struct rf_ring *ring)
+/* A bucket sort, with as many buckets as points. */
+static void load_sector(struct walk *walk, uint64_t sector)
 {
-    struct walk walk = {.ring = ring, .last = UINT64_MAX, .slot = RF_RING_NO_SLOT};
-    if (ring != NULL) {
-        walk_to(&walk, rf_ring_cursor_find(ring, 0), ring->points_count);
+    const struct rf_ring *ring = walk->ring;
+    const uint64_t first = sector << RF_V2_SECTOR_SHIFT;
+    walk->at = (struct rf_ring_cursor){.line = sector};
+    walk->points_count = 0;
+    (void)rf_ring_scan(ring, first, first | RF_V2_SECTOR_SPAN, collect, walk);
+    const size_t count = walk->points_count;
+    struct rf_ring_point *found = &walk->points[ring->layers_count];
+    uint32_t *ends = memset(&found[count], 0, count * sizeof(ends[0]));
+    for (size_t i = 0; i < count; i++) {
+        ends[rf_ring_part_of(found[i].hash * RF_V2_SECTORS, count)]++;
     }
-    return walk;
+    for (size_t i = 1; i < count; i++) {
+        ends[i] += ends[i - 1];
+    }
+    for (size_t i = 0; i < count; i++) {
+        walk->points[--ends[rf_ring_part_of(found[i].hash * RF_V2_SECTORS, count)]] = found[i];
+    }
+    const int code = rf_ring_points_sort(ring, walk->points, count, NULL);
+    RF_ASSERT(code == 0 || code == -EEXIST); /* the points are sorted in both cases */
+}
+
+/* Reads the point at walk->at. */
+static void read_point(struct walk *walk)
+{
+    if (walk->points == NULL) {
+        walk->last = rf_ring_cursor_hash(walk->ring, walk->at);
+        walk->slot = rf_ring_cursor_slot(walk->ring, walk->at);
+    } else {
+        while (walk->at.at == walk->points_count) {
+            load_sector(walk, (walk->at.line + 1) % RF_V2_SECTORS);
+        }
+        walk->last = walk->points[walk->at.at].hash;
+        walk->slot = walk->points[walk->at.at].slot;
+    }
+    walk->last = walk->left > 0 ? walk->last : UINT64_MAX;
+}
+
+/* Returns false if out of memory. Free walk->points at the end. */
+static bool walk_begin(struct walk *walk, const struct rf_ring *ring)
+{
+    *walk = (struct walk){.ring = ring, .last = UINT64_MAX, .slot = RF_RING_NO_SLOT};
+    if (ring == NULL) {
+        return true;
+    }
+    if (ring->block != NULL) {
+        walk->at = rf_ring_cursor_find(ring, 0);
+    } else {
+        walk->points = calloc(ring->layers_count, 2 * sizeof(walk->points[0]) + sizeof(uint32_t));
+        if (walk->points == NULL) {
+            return false;
+        }
+        load_sector(walk, 0);
+    }
+    walk->left = ring->points_count;
+    read_point(walk);
+    return true;
 }
 
 static void pass(struct walk *walk, uint64_t position)
 {
     while (walk->left > 0 && walk->last == position) {
-        walk_to(walk, rf_ring_cursor_next(walk->ring, walk->at), walk->left - 1);
+        walk->at = walk->points == NULL ? rf_ring_cursor_next(walk->ring, walk->at)
+                                        : (struct rf_ring_cursor){walk->at.line, walk->at.at + 1};
+        walk->left--;
+        read_point(walk);
     }
+}
+
+/* The first point at or after `hash`, wrapping. */
+static struct rf_ring_point point_at(const struct rf_ring *ring, uint64_t hash)
+{
+    if (ring->block == NULL) {
+        return rf_ring_scan_next(ring, hash);
+    }
+    const struct rf_ring_cursor at = rf_ring_cursor_find(ring, hash);
+    return (struct rf_ring_point){.hash = rf_ring_cursor_hash(ring, at),
+                                  .slot = rf_ring_cursor_slot(ring, at)};
 }
 
 /* Sums the arcs whose owner differs. `same` maps slots of `after` to slots of `before`. */
 static bool find_moves(const struct rf_ring *before, const struct rf_ring *after,
                        const uint16_t *same, struct pairs *pairs)
 {
-    struct walk old_walk = walk_begin(before);
-    struct walk new_walk = walk_begin(after);
-    for (unsigned __int128 first = 0; first < RF_RING_POSITIONS;) {
+    struct walk old_walk = {0};
+    struct walk new_walk = {0};
+    bool is_ok = walk_begin(&old_walk, before) && walk_begin(&new_walk, after);
+    for (unsigned __int128 first = 0; is_ok && first < RF_RING_POSITIONS;) {
         const uint64_t last = old_walk.last < new_walk.last ? old_walk.last : new_walk.last;
         const unsigned __int128 size = last - first + 1;
         const uint16_t from = old_walk.slot;
         const uint16_t to = new_walk.slot;
-        if (from != (same != NULL ? same[to] : to) && !add_to_pair(pairs, from, to, size)) {
-            return false;
-        }
+        is_ok = from == (same != NULL ? same[to] : to) || add_to_pair(pairs, from, to, size);
         pass(&old_walk, last);
         pass(&new_walk, last);
         first += size;
     }
-    return true;
+    free(old_walk.points);
+    free(new_walk.points);
+    return is_ok;
 }
 
 /* ---- public ---- */
+
+int rf_ring_add_shares(struct rf_ring *ring, struct rf_error *err)
+{
+    if (ring == NULL || ring->shares != NULL) {
+        return 0;
+    }
+    struct walk walk;
+    uint64_t *shares = calloc(ring->slots_count, sizeof(shares[0]));
+    if (shares == NULL || !walk_begin(&walk, ring)) {
+        free(shares);
+        return rf_ring_fail(ring->points_count, err);
+    }
+    for (uint64_t previous = rf_ring_scan_previous(ring, 0); walk.left > 0; pass(&walk, previous)) {
+        shares[walk.slot] += walk.last - previous;
+        previous = walk.last;
+    }
+    free(walk.points);
+    ring->shares = shares;
+    return 0;
+}
 
 unsigned __int128 rf_ring_share(const struct rf_ring *ring, uint16_t slot)
 {
     RF_ASSERT(slot < ring->slots_count);
     /* The owner of position 0 owns at least one position, so its share of 0 means 2^64. */
-    const bool has_all = ring->shares[slot] == 0 && slot == rf_ring_line_first(ring, 0);
+    const bool has_all = ring->shares[slot] == 0 && rf_ring_member(ring, slot) != NULL &&
+                         slot == rf_ring_owner(ring, 0);
     return has_all ? RF_RING_POSITIONS : ring->shares[slot];
 }
 
@@ -242,10 +334,10 @@ static bool report_lost(const struct rf_ring *after, const char *id, uint64_t fi
         return report(user, first, last, RF_RING_NO_SLOT);
     }
     for (;;) {
-        const struct rf_ring_cursor at = rf_ring_cursor_find(after, first);
-        const uint64_t point = rf_ring_cursor_hash(after, at);
-        const uint64_t end = point < first || point > last ? last : point; /* below: wrapped */
-        const uint16_t to = rf_ring_cursor_slot(after, at);
+        const struct rf_ring_point point = point_at(after, first);
+        const bool has_wrapped = point.hash < first;
+        const uint64_t end = has_wrapped || point.hash > last ? last : point.hash;
+        const uint16_t to = point.slot;
         if (strcmp(rf_ring_member(after, to)->id, id) != 0 && !report(user, first, end, to)) {
             return false;
         }
@@ -256,10 +348,34 @@ static bool report_lost(const struct rf_ring *after, const char *id, uint64_t fi
     }
 }
 
+static bool each_lost_by_scans(const struct rf_ring *before, uint16_t slot,
+                               const struct rf_ring *after, rf_ring_arc_fn *report, void *user)
+{
+    const struct rf_ring_member *member = rf_ring_member(before, slot);
+    struct rf_ring_point *points = NULL;
+    bool is_ok = rf_ring_points_make(before, &slot, 1, &points, NULL) == 0;
+    uint64_t wraps_after = UINT64_MAX; /* the last point, if the member has the first */
+    for (size_t i = 0; is_ok && i < member->replicas; i++) {
+        const uint64_t last = points[i].hash;
+        if ((i > 0 && points[i - 1].hash == last) || point_at(before, last).slot != slot) {
+            continue; /* an equal point comes first */
+        }
+        const uint64_t from = rf_ring_scan_previous(before, last);
+        wraps_after = from < last ? wraps_after : from;
+        is_ok = report_lost(after, member->id, from < last ? from + 1 : 0, last, report, user);
+    }
+    free(points);
+    return is_ok && (wraps_after == UINT64_MAX ||
+                     report_lost(after, member->id, wraps_after + 1, UINT64_MAX, report, user));
+}
+
 bool rf_ring_each_lost(const struct rf_ring *before, uint16_t slot, const struct rf_ring *after,
                        rf_ring_arc_fn *report, void *user)
 {
     RF_ASSERT(after == NULL || before->placement == after->placement);
+    if (before->block == NULL) {
+        return each_lost_by_scans(before, slot, after, report, user);
+    }
     const char *id = rf_ring_member(before, slot)->id;
     struct rf_ring_cursor at = rf_ring_cursor_find(before, 0);
     struct rf_ring_cursor previous = at;
@@ -307,12 +423,9 @@ static void find_point(const struct rf_ring *ring, uint64_t stored,
 void rf_ring_locate(const struct rf_ring *ring, uint64_t hash,
                     struct rf_ring_location *ret_location)
 {
-    const struct rf_ring_cursor first = rf_ring_cursor_find(ring, hash);
-    struct rf_ring_location location = {.lines_count = ring->lines_count,
-                                        .slot = rf_ring_cursor_slot(ring, first)};
-    location.line = rf_ring_line_of(ring, hash, &location.residue);
-    location.line_points = (uint32_t)rf_ring_line_count(ring, location.line);
-    find_point(ring, rf_ring_cursor_hash(ring, first), &location);
+    const struct rf_ring_point first = point_at(ring, hash);
+    struct rf_ring_location location = {.slot = first.slot};
+    find_point(ring, first.hash, &location);
     RF_ASSERT(location.slot == rf_ring_owner(ring, hash));
     *ret_location = location;
 }

@@ -18,7 +18,16 @@
 
 enum { RF_RING_NO_SLOT = UINT16_MAX }; /* never a valid slot */
 
-/* The positions that `slot` (below rf_ring_slots_count) owns, or 0 if it is free. Cost: O(1). */
+/*
+ * Computes the shares of a ring if it lacks them, before other threads can see it. NULL is allowed.
+ * Errors: -ENOMEM. Cost: O(points), and 36 bytes per layer.
+ */
+RF_NODISCARD int rf_ring_add_shares(struct rf_ring *ring, struct rf_error *err);
+
+/*
+ * The positions that `slot` (below rf_ring_slots_count) owns, or 0 if it is free. The ring must
+ * have shares. Cost: O(1).
+ */
 unsigned __int128 rf_ring_share(const struct rf_ring *ring, uint16_t slot);
 
 /* Positions that move from slot `from` of the old ring to slot `to` of the new ring. */
@@ -47,21 +56,18 @@ typedef bool rf_ring_arc_fn(void *user, uint64_t first, uint64_t last, uint16_t 
 /*
  * Reports, in ascending order, the arcs that `slot` owns in `before` and another member owns in
  * `after`. If `after` is NULL, all its arcs go to RF_RING_NO_SLOT. With the rings swapped it
- * reports what a member gains. Returns false if `report` has stopped it. Cost: reads the slots of
- * all points of `before`, but hashes only the points around those arcs.
+ * reports what a member gains. Returns false if `report` has stopped it, or if out of memory.
+ * Cost: reads the slots of all points of `before`, but hashes only the points around those arcs.
+ * Without a table, three scans for each point of the member.
  */
 bool rf_ring_each_lost(const struct rf_ring *before, uint16_t slot, const struct rf_ring *after,
                        rf_ring_arc_fn *report, void *user);
 
 /* The location of a hash in a ring. */
 struct rf_ring_location {
-    uint64_t line; /* 0..lines_count - 1; depends on the ring's update history */
-    uint64_t lines_count;
-    uint64_t point;       /* position of the point that owns the hash */
-    uint32_t line_points; /* number of points in that line */
-    uint32_t number;  /* index of the point among its member's points; the first of equal ones */
-    uint16_t residue; /* of the hash in its line */
-    uint16_t slot;    /* the owner */
+    uint64_t point;  /* position of the point that owns the hash */
+    uint32_t number; /* index of the point among its member's points; the first of equal ones */
+    uint16_t slot;   /* the owner */
 };
 
 /* Cost: rehashes the owner's points. */

@@ -171,7 +171,8 @@ __attribute__((flatten)) static void read_sector(const struct build *build, uint
         const uint64_t hash = ring.position_bits == 32
                                   ? (uint64_t)record.value << 32
                                   : rf_ring_hash_of_number(&ring, record.slot, record.value);
-        points[i] = (struct rf_ring_point){hash, record.slot, (uint16_t)record.value};
+        points[i] =
+            (struct rf_ring_point){hash, record.slot, rf_ring_mark(&ring, hash, record.value)};
         digit_ends[digit_of(&ring, hash)]++;
     }
     for (size_t digit = 1; digit < 1 << RADIX_BITS; digit++) {

@@ -11,13 +11,13 @@
 #define RF_CORE_RING_INLINE_H
 
 #include "core/ring/search.h"
-#include "core/ring/v1.h"
+#include "core/ring/v2.h"
 
 /* rf_placement_hash. */
 static inline uint64_t rf_placement_hash_inline(enum rf_placement placement, const void *key,
                                                 size_t key_size)
 {
-    if (RF_LIKELY(placement == RF_PLACEMENT_V1)) {
+    if (RF_LIKELY(placement == RF_PLACEMENT_V2)) {
         return XXH3_64bits(key, key_size);
     }
     return rf_placement_hash(placement, key, key_size);
@@ -27,7 +27,7 @@ static inline uint64_t rf_placement_hash_inline(enum rf_placement placement, con
 static inline uint64_t rf_placement_spec_hash_inline(struct rf_placement_spec spec, const void *key,
                                                      size_t key_size)
 {
-    if (RF_LIKELY(spec.placement == RF_PLACEMENT_V1)) {
+    if (RF_LIKELY(spec.placement == RF_PLACEMENT_V2)) {
         return XXH3_64bits(key, key_size);
     }
     return rf_placement_spec_hash(spec, key, key_size);

@@ -32,7 +32,23 @@ size_t rf_ring_slots_count(const struct rf_ring *ring)
 
 size_t rf_ring_size(const struct rf_ring *ring)
 {
-    return ring->size + ring->block->size + (ring->overlay != NULL ? ring->overlay->size : 0);
+    return ring->size + (ring->block != NULL ? ring->block->size : 0) +
+           (ring->overlay != NULL ? ring->overlay->size : 0);
+}
+
+uint64_t rf_ring_serial(const struct rf_ring *ring)
+{
+    return ring->serial;
+}
+
+bool rf_ring_has_table(const struct rf_ring *ring)
+{
+    return ring != NULL && ring->block != NULL;
+}
+
+bool rf_ring_has_shares(const struct rf_ring *ring)
+{
+    return ring != NULL && ring->shares != NULL;
 }
 
 /* ---- invariants ---- */
@@ -55,7 +71,7 @@ static void check_member(const struct rf_ring *ring, size_t slot, struct sums *s
 {
     const struct rf_ring_member *member = rf_ring_member(ring, (uint16_t)slot);
     RF_ASSERT(member->id[0] != '\0');
-    RF_ASSERT(member->replicas >= 1 && member->replicas <= RF_REPLICAS_MAX);
+    RF_ASSERT(member->replicas >= 1 && member->replicas <= rf_v2_points_count(RF_REPLICAS_MAX));
     for (uint32_t done = 0; done < member->replicas; done += CHUNK_POINTS) {
         uint64_t hashes[CHUNK_POINTS];
         const uint32_t left = member->replicas - done;
@@ -65,7 +81,6 @@ static void check_member(const struct rf_ring *ring, size_t slot, struct sums *s
             sums->points += hashes[i] * factor_of(slot);
         }
     }
-    sums->points_count += member->replicas;
     sums->shares += ring->shares[slot] * factor_of(slot);
 }
 
@@ -103,6 +118,11 @@ static void check_line(const struct rf_ring *ring, uint64_t k, struct rf_ring_po
 
 void rf_ring_check(const struct rf_ring *ring)
 {
+    RF_ASSERT(rf_ring_points_sum(ring, NULL, ring->slots_count) == ring->points_count);
+    if (ring->block == NULL) {
+        RF_ASSERT(ring->placement == RF_PLACEMENT_V2 && ring->layers_count <= RF_RING_LAYERS_MAX);
+        return;
+    }
     RF_ASSERT((uintptr_t)ring->lines % RF_RING_LINE_SIZE == 0);
     RF_ASSERT(ring->lines_count >= 1 && ring->points_count >= 1);
     RF_ASSERT(ring->points_count <= RF_RING_POINTS_MAX && ring->slots_count <= RF_RING_SLOTS_MAX);
@@ -124,7 +144,6 @@ void rf_ring_check(const struct rf_ring *ring)
     }
     RF_ASSERT(members_count == ring->members_count);
     RF_ASSERT(of_lines.points_count == ring->points_count);
-    RF_ASSERT(of_members.points_count == ring->points_count);
     RF_ASSERT(of_lines.shares == of_members.shares);
     RF_ASSERT(of_lines.points == of_members.points || rf_ring_takes_nearest(ring->placement));
 }

@@ -11,6 +11,8 @@
 
 #include <string.h>
 
+#include "core/ring/scan.h"
+
 /* ---- one point ---- */
 
 static inline struct rf_ring_entry entry_at(const struct rf_ring *ring, struct rf_ring_row row,
@@ -31,6 +33,11 @@ static inline uint16_t slot_at(const struct rf_ring *ring, struct rf_ring_row ro
 
 static inline uint64_t hash_of(const struct rf_ring *ring, uint64_t k, struct rf_ring_entry entry)
 {
+    if (RF_LIKELY(ring->placement == RF_PLACEMENT_V2)) {
+        const bool is_upper_half = (k << 16 | entry.residue) >= ring->lines_count << 15;
+        return rf_v2_position(rf_v2_words(rf_ring_slot(ring, entry.slot)->seed, entry.mark >> 9),
+                              (uint32_t)is_upper_half << 9 | (entry.mark & 511U));
+    }
     if (ring->position_bits == 64) {
         return rf_ring_hash_of_number(ring, entry.slot, entry.mark);
     }
@@ -192,6 +199,9 @@ static inline size_t count_before(const struct rf_ring *ring, struct rf_ring_row
 
 __attribute__((flatten)) uint16_t rf_ring_owner_exact(const struct rf_ring *ring, uint64_t hash)
 {
+    if (ring->block == NULL) {
+        return rf_ring_scan_next(ring, hash).slot;
+    }
     uint16_t residue;
     const struct rf_ring_row row = rf_ring_row(ring, rf_ring_line_of(ring, hash, &residue));
     const size_t at = count_before(ring, row, hash);

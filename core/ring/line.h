@@ -6,7 +6,7 @@
 #define RF_CORE_RING_LINE_H
 
 #include "core/ring/search.h"
-#include "core/ring/v1.h"
+#include "core/ring/v2.h"
 
 /* The bucket of the overlay's index that has line k, or the free one where it belongs. */
 static inline uint32_t *rf_ring_overlay_bucket(const struct rf_ring_overlay *overlay, uint64_t k)
@@ -68,8 +68,8 @@ static inline uint32_t rf_ring_line_next(const struct rf_ring *ring, uint64_t k)
 static inline uint64_t rf_ring_hash_of_number(const struct rf_ring *ring, uint16_t slot,
                                               uint32_t number)
 {
-    if (RF_LIKELY(ring->placement == RF_PLACEMENT_V1)) {
-        return rf_placement_v1_point(rf_ring_slot(ring, slot)->seed, number);
+    if (RF_LIKELY(ring->placement == RF_PLACEMENT_V2)) {
+        return rf_v2_point(rf_ring_slot(ring, slot)->seed, number);
     }
     uint64_t hash;
     rf_placement_points(ring->placement, rf_ring_member_hash_key(&rf_ring_slot(ring, slot)->member),

@@ -106,33 +106,30 @@ void rf_ring_owner_batch(const struct rf_ring *ring, const uint64_t *hashes, siz
 
 static bool has_form(enum rf_ring_form form)
 {
-    switch (form) {
-    case RF_RING_SCALAR:
-        return true;
 #if RF_RING_HAS_X86
-    case RF_RING_SSE2:
-        return true; /* every x86-64 has it */
-    case RF_RING_AVX2:
+    if (form == RF_RING_AVX2) {
         return __builtin_cpu_supports("avx2"); /* also checks kernel support */
-#else
-    case RF_RING_SSE2:
-    case RF_RING_AVX2:
-        return false;
-#endif
     }
-    return false;
+    return form != RF_RING_NEON;
+#elif defined(__aarch64__)
+    return form <= RF_RING_NEON;
+#else
+    return form == RF_RING_SCALAR;
+#endif
 }
 
 enum rf_ring_form rf_ring_form_best(void)
 {
-    return has_form(RF_RING_AVX2)   ? RF_RING_AVX2
-           : has_form(RF_RING_SSE2) ? RF_RING_SSE2
-                                    : RF_RING_SCALAR;
+    enum rf_ring_form form = RF_RING_AVX2;
+    while (!has_form(form)) {
+        form--;
+    }
+    return form;
 }
 
 const char *rf_ring_form_name(enum rf_ring_form form)
 {
-    static const char *const names[] = {"scalar", "sse2", "avx2"};
+    static const char *const names[] = {"scalar", "neon", "sse2", "avx2"};
     return names[form];
 }
 

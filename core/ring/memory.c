@@ -3,6 +3,7 @@
  * memory.c - allocation of a ring's versions, and of the member pages and lines that they share.
  */
 #include <errno.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -11,7 +12,6 @@
 #include "core/base/assert.h"
 #include "core/base/text.h"
 #include "core/ring/private.h"
-#include "core/ring/v1.h"
 #include "core/sync/publish.h"
 #include "core/value/member.h"
 
@@ -27,21 +27,54 @@ enum {
 static_assert(RF_RING_PAGE_SLOTS == 64, "a page's slots are the bits of a word");
 static_assert(sizeof(struct rf_ring_block) <= RF_RING_LINE_SIZE, "the lines start there");
 
+static const struct rf_ring_line ambiguous; /* its first residue equals that of every key, 0 */
+
 /* ---- pages ---- */
 
-/* Copies members[0..count), whose free slots have no id. Returns NULL if out of memory. */
-static struct rf_ring_page *page_new(const struct rf_ring_member *members, size_t count)
+static uint32_t layers_of(enum rf_placement placement, const struct rf_ring_member *member)
+{
+    return placement == RF_PLACEMENT_V2 ? rf_v2_layers_count(member->replicas) : 0;
+}
+
+static void write_layers(struct rf_ring_page *page, size_t first_slot)
+{
+    size_t at = 0;
+    for (size_t i = 0; i < page->slots_count; i++) {
+        for (uint32_t left = page->slots[i].member.replicas, layer = 0; left > 0; layer++, at++) {
+            const struct rf_v2_words words = rf_v2_words(page->slots[i].seed, layer);
+            const uint16_t count = (uint16_t)(left < RF_V2_SECTORS ? left : RF_V2_SECTORS);
+            page->blocks[at / RF_RING_LANES].lows[at % RF_RING_LANES] = words.low;
+            page->blocks[at / RF_RING_LANES].highs[at % RF_RING_LANES] = words.high;
+            page->layers[at] = (struct rf_ring_layer){(uint16_t)(first_slot + i), count};
+            left -= count;
+        }
+    }
+}
+
+/* Copies members[0..count), whose free slots are zeroed. Returns NULL if out of memory. */
+static struct rf_ring_page *page_new(enum rf_placement placement, size_t number,
+                                     const struct rf_ring_member *members, size_t count)
 {
     size_t size = sizeof(struct rf_ring_page) + count * sizeof(struct rf_ring_slot);
+    size_t layers_count = 0;
     for (size_t i = 0; i < count; i++) {
         size += rf_text_size(members[i].id) + rf_text_size(members[i].hash_key);
+        layers_count += layers_of(placement, &members[i]);
     }
-    struct rf_ring_page *page = malloc(size);
-    if (page == NULL) {
+    const size_t blocks_count = (layers_count + RF_RING_LANES - 1) / RF_RING_LANES;
+    size += blocks_count *
+            (sizeof(struct rf_ring_words) + RF_RING_LANES * sizeof(struct rf_ring_layer));
+    struct rf_ring_page *page = NULL;
+    if (posix_memalign((void **)&page, alignof(struct rf_ring_page), size) != 0) {
         return NULL;
     }
-    *page =
-        (struct rf_ring_page){.refs = 1, .size = (uint32_t)size, .slots_count = (uint16_t)count};
+    memset(page, 0, size);
+    *page = (struct rf_ring_page){.refs = 1,
+                                  .size = (uint32_t)size,
+                                  .slots_count = (uint16_t)count,
+                                  .blocks_count = blocks_count,
+                                  .layers = (void *)&page->blocks[blocks_count]};
+    page->slots = (void *)&page->layers[blocks_count * RF_RING_LANES];
     char *texts = (char *)&page->slots[count];
     for (size_t i = 0; i < count; i++) {
         struct rf_ring_slot *slot = &page->slots[i];
@@ -49,9 +82,13 @@ static struct rf_ring_page *page_new(const struct rf_ring_member *members, size_
         if (members[i].id != NULL) {
             slot->member.id = rf_text_put(&texts, members[i].id);
             slot->member.hash_key = rf_text_put(&texts, members[i].hash_key);
-            slot->seed = rf_placement_v1_seed(rf_ring_member_hash_key(&members[i]));
+            const char *text = rf_ring_member_hash_key(&members[i]);
+            slot->seed = XXH3_64bits(text, strlen(text));
             page->members_count++;
         }
+    }
+    if (placement == RF_PLACEMENT_V2) {
+        write_layers(page, number * RF_RING_PAGE_SLOTS);
     }
     return page;
 }
@@ -68,6 +105,7 @@ const struct rf_ring_member *rf_ring_member(const struct rf_ring *ring, uint16_t
 
 /* The state of rf_ring_new. */
 struct plan {
+    enum rf_placement placement;
     const struct rf_ring_change *change;
     uint64_t is_removed[PAGES_MAX]; /* a bit for each slot */
     size_t added_at;                /* the first added member that has no slot yet */
@@ -99,13 +137,14 @@ static struct rf_ring_page *next_page(struct plan *plan, struct rf_ring_page *ol
         }
         count = members[i].id != NULL ? i + 1 : count;
     }
-    return page_new(members, count);
+    return page_new(plan->placement, number, members, count);
 }
 
 /* ---- versions ---- */
 
+/* Sets the numbers of members, points and layers in `next`. */
 static int count_points(const struct rf_ring *previous, const struct rf_ring_change *change,
-                        size_t *ret_count, struct rf_error *err)
+                        struct rf_ring *next, struct rf_error *err)
 {
     const size_t members_count =
         previous->members_count - change->removed_count + change->added_count;
@@ -114,26 +153,32 @@ static int count_points(const struct rf_ring *previous, const struct rf_ring_cha
         return rf_error_set(err, -ERANGE, "ring of %zu members: allowed are 1..%d", members_count,
                             RF_RING_SLOTS_MAX);
     }
-    size_t count = previous->points_count;
+    const enum rf_placement placement = previous->placement;
+    const uint32_t replicas_max =
+        placement == RF_PLACEMENT_V2 ? rf_v2_points_count(RF_REPLICAS_MAX) : RF_REPLICAS_MAX;
+    next->members_count = members_count;
+    next->points_count = previous->points_count;
+    next->layers_count = previous->layers_count;
     for (size_t i = 0; i < change->removed_count; i++) {
         const struct rf_ring_member *member = rf_ring_member(previous, change->removed_slots[i]);
         RF_ASSERT(member != NULL);
-        count -= member->replicas;
+        next->points_count -= member->replicas;
+        next->layers_count -= layers_of(placement, member);
     }
     for (size_t i = 0; i < change->added_count; i++) {
         const struct rf_ring_member *member = &change->added[i];
         RF_ASSERT(member->id[0] != '\0');
-        if (member->replicas < 1 || member->replicas > RF_REPLICAS_MAX) {
-            return rf_error_set(err, -ERANGE, "member '%s': %u replicas, allowed are 1..%d",
-                                member->id, member->replicas, RF_REPLICAS_MAX);
+        if (member->replicas < 1 || member->replicas > replicas_max) {
+            return rf_error_set(err, -ERANGE, "member '%s': %u replicas, allowed are 1..%u",
+                                member->id, member->replicas, replicas_max);
         }
-        count += member->replicas; /* the limits keep it below 2^32 */
+        next->points_count += member->replicas;
+        next->layers_count += layers_of(placement, member);
     }
-    if (count > RF_RING_POINTS_MAX) {
-        return rf_error_set(err, -ERANGE, "ring of %zu points: allowed are 1..%d", count,
-                            RF_RING_POINTS_MAX);
+    if (next->layers_count > RF_RING_LAYERS_MAX) {
+        return rf_error_set(err, -ERANGE, "ring of %zu layers: allowed are 1..%d",
+                            next->layers_count, RF_RING_LAYERS_MAX);
     }
-    *ret_count = count;
     return 0;
 }
 
@@ -141,7 +186,7 @@ static int count_points(const struct rf_ring *previous, const struct rf_ring_cha
 static bool fill_pages(struct rf_ring *ring, const struct rf_ring *previous,
                        const struct rf_ring_change *change)
 {
-    struct plan plan = {.change = change};
+    struct plan plan = {.placement = ring->placement, .change = change};
     for (size_t i = 0; i < change->removed_count; i++) {
         const uint16_t slot = change->removed_slots[i];
         plan.is_removed[slot / RF_RING_PAGE_SLOTS] |= (uint64_t)1 << slot % RF_RING_PAGE_SLOTS;
@@ -160,42 +205,60 @@ static bool fill_pages(struct rf_ring *ring, const struct rf_ring *previous,
     return true;
 }
 
-int rf_ring_new(const struct rf_ring *previous, const struct rf_ring_change *change,
-                struct rf_ring **ret_ring, struct rf_error *err)
+int rf_ring_derive(const struct rf_ring *ring, const struct rf_ring_change *change,
+                   struct rf_ring **ret_ring, struct rf_error *err)
 {
-    size_t points_count = 0;
-    const int code = count_points(previous, change, &points_count, err);
+    static _Atomic(uint64_t) serial;
+    const struct rf_ring empty = {.placement = RF_PLACEMENT_V2, .form = rf_ring_form_best()};
+    ring = ring != NULL ? ring : &empty;
+    struct rf_ring head = {.hot_lines = &ambiguous,
+                           .form = ring->form,
+                           .placement = ring->placement,
+                           .position_bits = rf_placement_bits(ring->placement),
+                           .serial = ++serial};
+    const int code = count_points(ring, change, &head, err);
     if (code < 0) {
         return code;
     }
-    const size_t members_count =
-        previous->members_count - change->removed_count + change->added_count;
-    const size_t slots_max =
-        members_count > previous->slots_count ? members_count : previous->slots_count;
-    const size_t pages_max = slots_max / RF_RING_PAGE_SLOTS + 1;
-    const size_t size =
-        sizeof(struct rf_ring) + slots_max * sizeof(uint64_t) + pages_max * sizeof(void *);
-    struct rf_ring *ring = malloc(size);
-    if (ring == NULL) {
-        return rf_ring_fail(points_count, err);
+    RF_ASSERT(head.points_count > 0);
+    head.mean_gap = UINT64_MAX / head.points_count;
+    const size_t pages_max = ring->pages_count + change->added_count / RF_RING_PAGE_SLOTS + 1;
+    head.size = sizeof(head) + pages_max * sizeof(void *);
+    struct rf_ring *next = malloc(head.size);
+    if (next != NULL) {
+        *next = head;
+        next->pages = (void *)(next + 1);
     }
-    uint64_t *shares = (uint64_t *)(ring + 1);
-    *ring = (struct rf_ring){.form = previous->form,
-                             .placement = previous->placement,
-                             .position_bits = rf_placement_bits(previous->placement),
-                             .pages = (struct rf_ring_page **)(shares + slots_max),
-                             .shares = shares,
-                             .points_count = points_count,
-                             .members_count = members_count,
-                             .size = size};
-    if (previous->slots_count > 0) {
-        memcpy(shares, previous->shares, previous->slots_count * sizeof(shares[0]));
+    if (next == NULL || !fill_pages(next, ring, change)) {
+        rf_ring_free(next);
+        return rf_ring_fail(head.points_count, err);
     }
-    memset(shares + previous->slots_count, 0,
-           (slots_max - previous->slots_count) * sizeof(shares[0]));
-    if (!fill_pages(ring, previous, change)) {
+    *ret_ring = next;
+    return 0;
+}
+
+int rf_ring_new(const struct rf_ring *previous, const struct rf_ring_change *change,
+                struct rf_ring **ret_ring, struct rf_error *err)
+{
+    struct rf_ring *ring = NULL;
+    int code = rf_ring_derive(previous, change, &ring, err);
+    if (code < 0) {
+        return code;
+    }
+    const size_t count =
+        ring->slots_count > previous->slots_count ? ring->slots_count : previous->slots_count;
+    ring->shares = calloc(count + 1, sizeof(ring->shares[0]));
+    ring->size += count * sizeof(ring->shares[0]);
+    if (ring->shares == NULL || ring->points_count > RF_RING_POINTS_MAX) {
+        code = ring->shares == NULL
+                   ? rf_ring_fail(ring->points_count, err)
+                   : rf_error_set(err, -ERANGE, "ring of %zu points: allowed are 1..%d",
+                                  ring->points_count, RF_RING_POINTS_MAX);
         rf_ring_free(ring);
-        return rf_ring_fail(points_count, err);
+        return code;
+    }
+    if (previous->slots_count > 0) {
+        memcpy(ring->shares, previous->shares, previous->slots_count * sizeof(ring->shares[0]));
     }
     *ret_ring = ring;
     return 0;
@@ -261,7 +324,6 @@ static struct rf_ring_overlay *overlay_new(size_t capacity)
 
 bool rf_ring_share_block(struct rf_ring *ring, const struct rf_ring *previous, size_t capacity)
 {
-    static const struct rf_ring_line ambiguous; /* its first residue equals that of every key, 0 */
     use_block(ring, previous->block, previous->lines_count);
     if (capacity == 0) {
         return true;
@@ -304,6 +366,7 @@ void rf_ring_free(struct rf_ring *ring)
         free(ring->block);
     }
     free(ring->overlay);
+    free(ring->shares);
     rf_poison(ring, sizeof(*ring));
     free(ring);
 }

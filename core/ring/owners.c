@@ -5,18 +5,22 @@
  * Walking the ring finds each member within a few points, unless weights are very uneven: a member
  * with one point among millions may come last. Such members are located by hashing their points
  * instead. The walk ends once it has cost as much as that would, which is within a factor of two of
- * the better method (the ski rental problem).
+ * the better method (the ski rental problem). Without a table, scans take the place of the walk.
  */
 #include <string.h>
 
 #include "core/ring/line.h"
 #include "core/ring/points.h"
+#include "core/ring/scan.h"
 
 enum {
     WALK_FIRST = 16,       /* points per member; with equal weights, 1024 of 1024 take 8 each */
     SCAN_MAX = 32,         /* up to this many results, duplicates are found by linear search */
     STEPS_PER_SLOT = 2,    /* the cost of checking a slot, in points walked */
     STEPS_PER_MEMBER = 64, /* of a member whose points are hashed */
+    STEPS_PER_POINT = 32,  /* of hashing one of them */
+    STEPS_PER_LAYER = 16,  /* in v2, instead of all three */
+    SPARSE_POINTS = 32,    /* up to this many in v2, trying all points beats trying the sectors */
     STEPS_PER_WORK = 2,    /* about 5 ns */
     REST_MAX = 1024,       /* members located by hashing their points: 16 KiB of stack */
     CHUNK_POINTS = 256,    /* hashed per batch, on the stack */
@@ -32,6 +36,8 @@ struct search {
     uint16_t *slots; /* [wanted], the first `found` of them set */
     bool has_seen;
     uint64_t seen[RF_RING_SLOTS_MAX / 64 + 1]; /* a bit for each slot, if has_seen */
+    struct rf_ring_point nearest[REST_MAX];    /* sorted candidates for the next results */
+    size_t nearest_count;
 };
 
 static bool is_found(const struct search *search, uint16_t slot)
@@ -62,14 +68,16 @@ static size_t steps_to_hash_rest(const struct search *search)
     if (search->wanted - search->found > REST_MAX) {
         return SIZE_MAX;
     }
+    if (ring->placement == RF_PLACEMENT_V2) {
+        return STEPS_PER_LAYER * ring->layers_count;
+    }
     size_t points_count = ring->points_count;
     for (size_t i = 0; i < search->found; i++) {
         points_count -= rf_ring_member(ring, search->slots[i])->replicas;
     }
     /* A member has a fixed cost too, and moves up a sorted list. */
     const size_t members_count = ring->members_count - search->found;
-    const size_t steps_per_point = ring->placement == RF_PLACEMENT_V1 ? 2 : 32;
-    return STEPS_PER_SLOT * ring->slots_count + steps_per_point * points_count +
+    return STEPS_PER_SLOT * ring->slots_count + STEPS_PER_POINT * points_count +
            STEPS_PER_MEMBER * members_count;
 }
 
@@ -111,10 +119,32 @@ static void walk(struct search *search)
 
 /* ---- members that the walk missed ---- */
 
+/* The distance to a v2 member's first point at or after `hash`. */
+static uint64_t distance_by_sectors(const struct rf_ring_slot *slot, uint64_t hash)
+{
+    uint64_t nearest = UINT64_MAX;
+    for (uint32_t done = 0; done < slot->member.replicas; done += RF_V2_SECTORS) {
+        const struct rf_v2_words layer = rf_v2_words(slot->seed, done / RF_V2_SECTORS);
+        /* After `i` sectors, all points that are nearer than i - 1 sectors have been seen. */
+        for (uint32_t i = 0; i <= (nearest >> RF_V2_SECTOR_SHIFT) + 1; i++) {
+            const uint32_t sector = ((uint32_t)(hash >> RF_V2_SECTOR_SHIFT) + i) % RF_V2_SECTORS;
+            if (done + rf_v2_rank(layer, sector) < slot->member.replicas) {
+                const uint64_t distance = rf_v2_position(layer, sector) - hash;
+                nearest = distance < nearest ? distance : nearest;
+            }
+        }
+    }
+    return nearest;
+}
+
 /* A member's first point at or after `hash`. The result's `hash` is the clockwise distance. */
 static struct rf_ring_point first_point(const struct rf_ring *ring, uint64_t hash, uint16_t slot)
 {
     const struct rf_ring_member *member = rf_ring_member(ring, slot);
+    if (ring->placement == RF_PLACEMENT_V2 && member->replicas > SPARSE_POINTS) {
+        return (struct rf_ring_point){.hash = distance_by_sectors(rf_ring_slot(ring, slot), hash),
+                                      .slot = slot};
+    }
     uint64_t distance = UINT64_MAX;
     uint64_t points[CHUNK_POINTS];
     for (uint32_t done = 0; done < member->replicas; done += CHUNK_POINTS) {
@@ -152,27 +182,62 @@ static void insert_sorted(const struct rf_ring *ring, struct rf_ring_point *poin
     points[at] = point;
 }
 
+static bool has_enough_candidates(const struct search *search)
+{
+    return search->nearest_count == search->wanted - search->found ||
+           search->nearest_count == REST_MAX;
+}
+
+static void add_candidate(void *user, struct rf_ring_point point)
+{
+    struct search *search = user;
+    const bool is_full = has_enough_candidates(search);
+    if (!is_found(search, point.slot) &&
+        (!is_full ||
+         is_nearer(search->ring, &point, &search->nearest[search->nearest_count - 1]))) {
+        search->nearest_count += !is_full;
+        search->steps += search->nearest_count / 16;
+        insert_sorted(search->ring, search->nearest, search->nearest_count, point);
+    }
+}
+
+static void take_candidates(struct search *search)
+{
+    for (size_t i = 0; i < search->nearest_count; i++) {
+        if (!is_found(search, search->nearest[i].slot)) {
+            add_found(search, search->nearest[i].slot);
+        }
+    }
+    search->nearest_count = 0;
+}
+
 /* Appends the nearest members not yet found, in order. */
 static void find_rest(struct search *search)
 {
-    struct rf_ring_point nearest[REST_MAX];
-    size_t wanted = search->wanted - search->found;
-    size_t count = 0;
     for (size_t slot = 0; slot < search->ring->slots_count; slot++) {
-        if (rf_ring_member(search->ring, (uint16_t)slot) == NULL ||
-            is_found(search, (uint16_t)slot)) {
-            continue;
+        if (rf_ring_member(search->ring, (uint16_t)slot) != NULL &&
+            !is_found(search, (uint16_t)slot)) {
+            add_candidate(search, first_point(search->ring, search->hash, (uint16_t)slot));
         }
-        struct rf_ring_point candidate = first_point(search->ring, search->hash, (uint16_t)slot);
-        if (count == wanted && !is_nearer(search->ring, &candidate, &nearest[count - 1])) {
-            continue;
-        }
-        count += count < wanted;
-        insert_sorted(search->ring, nearest, count, candidate);
     }
-    RF_ASSERT(count == wanted);
-    for (size_t i = 0; i < count; i++) {
-        add_found(search, nearest[i].slot);
+    take_candidates(search);
+}
+
+/* Like walk, without a table. */
+static void scan(struct search *search)
+{
+    const struct rf_ring *ring = search->ring;
+    uint64_t first = search->hash;
+    size_t count = search->wanted;
+    while (search->found < search->wanted && search->steps < steps_to_hash_rest(search)) {
+        const uint64_t last = rf_ring_scan_end(ring, first, count);
+        const size_t work = rf_ring_scan(ring, first, last, add_candidate, search);
+        search->steps += STEPS_PER_WORK * work;
+        /* Candidates can be of the same member, so the points after them may still be needed. */
+        first = has_enough_candidates(search) ? search->nearest[search->nearest_count - 1].hash
+                                              : last + 1;
+        count = rf_ring_scan_widen(ring, count);
+        take_candidates(search);
     }
 }
 
@@ -189,13 +254,13 @@ size_t rf_ring_owners_counted(const struct rf_ring *ring, uint64_t hash, size_t 
     search.ring = ring;
     search.hash = hash;
     search.wanted = count < ring->members_count ? count : ring->members_count;
-    search.found = search.steps = 0;
+    search.found = search.steps = search.nearest_count = 0;
     search.slots = ret_slots;
     search.has_seen = search.wanted > SCAN_MAX; /* 8 KiB, not worth clearing for a few results */
     if (search.has_seen) {
         memset(search.seen, 0, (ring->slots_count / 64 + 1) * sizeof(search.seen[0]));
     }
-    walk(&search);
+    (ring->block != NULL ? walk : scan)(&search);
     if (search.found < search.wanted) {
         search.steps += steps_to_hash_rest(&search);
         find_rest(&search);
@@ -232,6 +297,9 @@ static bool find_where(const struct rf_ring *ring, uint64_t hash,
 bool rf_ring_owner_where(const struct rf_ring *ring, uint64_t hash,
                          bool (*accepts)(void *user, uint16_t slot), void *user, uint16_t *ret_slot)
 {
+    if (ring->block == NULL) {
+        return find_where(ring, hash, accepts, user, ret_slot);
+    }
     struct rf_ring_cursor at = rf_ring_cursor_find(ring, hash);
     size_t points_max = ring->points_count < WALK_WHERE ? ring->points_count : WALK_WHERE;
     for (size_t i = 0; i < points_max; i++, at = rf_ring_cursor_next(ring, at)) {

@@ -18,7 +18,7 @@
 #include <strings.h>
 
 #include "core/base/text.h"
-#include "core/ring/v1.h"
+#include "core/ring/v2.h"
 #include "core/value/address.h"
 #include "core/value/crc32.h"
 #include "core/value/hashes.h"
@@ -27,11 +27,11 @@
 #define DIGITS "0123456789"
 #define CRC_X32 0xedb88320U /* x^32 modulo the polynomial of crc32 */
 
-static void points_v1(const char *id, uint32_t first, size_t count, uint64_t *ret_points)
+static void points_v2(const char *id, uint32_t first, size_t count, uint64_t *ret_points)
 {
-    const uint64_t seed = rf_placement_v1_seed(id);
+    const uint64_t seed = XXH3_64bits(id, strlen(id));
     for (size_t i = 0; i < count; i++) {
-        ret_points[i] = rf_placement_v1_point(seed, first + i);
+        ret_points[i] = rf_v2_point(seed, first + (uint32_t)i);
     }
 }
 
@@ -144,9 +144,10 @@ static void points_from(const uint32_t *start, const char *text, uint32_t first,
 {
     if (start == NULL) {
         /* Do not derive a server id from the string: only 20 bits count, so ids would collide. */
-        points_v1(text, first, count, ret_points);
+        const uint64_t seed = XXH3_64bits(text, strlen(text));
         for (size_t i = 0; i < count; i++) {
-            ret_points[i] = ret_points[i] >> 32 << 32;
+            const uint64_t input[2] = {htole64(seed), htole64(first + i)};
+            ret_points[i] = XXH3_64bits(input, sizeof(input)) >> 32 << 32;
         }
         return;
     }
@@ -279,7 +280,7 @@ static void points_uhashring(const char *text, uint32_t first, size_t count, uin
     }
 }
 
-static uint64_t key_v1(const void *key, size_t size)
+static uint64_t key_v2(const void *key, size_t size)
 {
     return XXH3_64bits(key, size);
 }
@@ -328,7 +329,7 @@ static const struct {
     uint64_t (*key)(const void *key, size_t size);
     void (*points)(const char *text, uint32_t first, size_t count, uint64_t *ret_points);
 } placements[RF_PLACEMENTS_COUNT] = {
-    [RF_PLACEMENT_V1] = {"v1", 64, key_v1, points_v1},
+    [RF_PLACEMENT_V2] = {"v2", 64, key_v2, points_v2},
     [RF_PLACEMENT_CRC32] = {"crc32", 32, key_crc32, points_crc32},
     [RF_PLACEMENT_NGINX] = {"nginx", 32, key_nginx, points_nginx},
     [RF_PLACEMENT_KETAMA] = {"ketama", 32, key_ketama, points_ketama},
@@ -355,8 +356,13 @@ int rf_placement_parse(const char *name, enum rf_placement *ret_placement, struc
             return 0;
         }
     }
+    if (strcmp(name, "v1") == 0) {
+        return rf_error_set(
+            err, -EINVAL,
+            "placement 'v1' has been removed: use v2, the default, which gives keys other owners");
+    }
     return rf_error_set(err, -EINVAL,
-                        "placement %s: allowed are v1, crc32, nginx, ketama, ring_hash, haproxy, "
+                        "placement %s: allowed are v2, crc32, nginx, ketama, ring_hash, haproxy, "
                         "ketama_plain, uhashring, haproxy_3.0, haproxy_addr, haproxy_addr_port",
                         RF_QUOTED(name));
 }

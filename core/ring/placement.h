@@ -20,7 +20,7 @@
 
 /* The first point at or after a key owns it, except in HAProxy's placements. */
 enum rf_placement {
-    RF_PLACEMENT_V1,           /* XXH3 */
+    RF_PLACEMENT_V2,           /* XXH3; the only placement whose lookups need no table */
     RF_PLACEMENT_CRC32,        /* the Go registry; a position is the complement of its crc */
     RF_PLACEMENT_NGINX,        /* hash KEY consistent */
     RF_PLACEMENT_KETAMA,       /* twemproxy, libmemcached with weights, npm's memcached */
@@ -37,10 +37,22 @@ enum {
     RF_PLACEMENTS_COUNT = RF_PLACEMENT_HAPROXY_ADDR_PORT + 1,
     RF_POSITION_TEXT_SIZE = 17,
     RF_PLACEMENT_SPEC_TEXT_SIZE = 40, /* the longest is "haproxy_addr_port:source:avalanche" */
+    RF_V2_SECTORS = 1024, /* also the points in a full layer, which stands for a weight of 1000 */
 };
 
+/* The points of a weight in v2, and the layers that hold a number of points. */
+static inline uint32_t rf_v2_points_count(uint32_t weight)
+{
+    return (weight * RF_V2_SECTORS + 500) / 1000;
+}
+
+static inline uint32_t rf_v2_layers_count(uint32_t points_count)
+{
+    return (points_count + RF_V2_SECTORS - 1) / RF_V2_SECTORS;
+}
+
 /*
- * Convert to and from "v1", "crc32", "nginx", ...
+ * Convert to and from "v2", "crc32", "nginx", ...
  * Errors: -EINVAL lists the valid names.
  */
 const char *rf_placement_name(enum rf_placement placement);
@@ -53,7 +65,7 @@ RF_NODISCARD int rf_placement_parse(const char *name, enum rf_placement *ret_pla
  */
 static inline bool rf_placement_is_by_id(enum rf_placement placement)
 {
-    return placement == RF_PLACEMENT_V1 || placement == RF_PLACEMENT_CRC32;
+    return placement == RF_PLACEMENT_V2 || placement == RF_PLACEMENT_CRC32;
 }
 
 /* True for HAProxy's placements, which differ only in the positions of their points. */
@@ -73,7 +85,7 @@ void rf_placement_format(enum rf_placement placement, uint64_t position,
 /*
  * Computes points `first` to `first` + `count` - 1 for the hash key `text`, which may be any
  * string. Points may coincide, even within one member. In HAProxy's placements the hash key is the
- * server id, or IP:PORT; other strings get the upper halves of their v1 points.
+ * server id, or IP:PORT; other strings get pseudorandom points.
  * Cost: O(count); for nginx O(log first + count).
  */
 void rf_placement_points(enum rf_placement placement, const char *text, uint32_t first,
@@ -84,7 +96,7 @@ uint64_t rf_placement_hash(enum rf_placement placement, const void *key, size_t 
 
 /* ---- placement specs ---- */
 
-/* {.placement = P} is P with default settings, and {0} is v1. Only spec.c sets other fields. */
+/* {.placement = P} is P with default settings, and {0} is v2. Only spec.c sets other fields. */
 struct rf_placement_spec {
     enum rf_placement placement;
     uint8_t function; /* key hash function: an index into the table in spec.c; 0: the default */
@@ -127,7 +139,7 @@ uint64_t rf_placement_spec_hash(struct rf_placement_spec spec, const void *key, 
 struct rf_weighted_member {
     const char *id;
     const char *hash_key; /* NULL: the id */
-    uint32_t weight;      /* any value; for placements by id, the number of points */
+    uint32_t weight;      /* any value */
 };
 
 /* Whether a member's number of points depends on the other members: ketama and ring_hash. */
@@ -137,10 +149,10 @@ static inline bool rf_placement_counts_by_group(enum rf_placement placement)
 }
 
 /*
- * Computes each member's number of points, capped at RF_REPLICAS_MAX. The order of `members` is
- * irrelevant, and members of weight 0 are ignored. A light member among heavy ones may get 0
- * points, but if any member has a weight, at least one has points.
- * Errors: -ENOMEM, for ring_hash only.
+ * Computes each member's number of points, capped at RF_REPLICAS_MAX (in v2 the weight is). The
+ * order of `members` is irrelevant, and members of weight 0 are ignored. A light member among heavy
+ * ones may get 0 points, but if any member has a weight, at least one has points. Errors: -ENOMEM,
+ * for ring_hash only.
  */
 RF_NODISCARD int rf_placement_spec_count_points(struct rf_placement_spec spec,
                                                 const struct rf_weighted_member *members,

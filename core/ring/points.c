@@ -94,7 +94,6 @@ int rf_ring_points_make(const struct rf_ring *ring, const uint16_t *slots, size_
         free(hashes);
         return rf_error_set(err, -ENOMEM, "sorting %zu points: out of memory", count);
     }
-    const unsigned bits = ring->position_bits;
     uint32_t *ends = (void *)&hashes[count]; /* of the buckets */
     for (size_t i = 0, at = 0; i < slots_count; i++) {
         const struct rf_ring_member *member = rf_ring_member(ring, slot_at(slots, i));
@@ -115,7 +114,7 @@ int rf_ring_points_make(const struct rf_ring *ring, const uint16_t *slots, size_
         for (uint32_t number = 0, end = replicas_of(ring, slot); number < end; number++) {
             const uint64_t hash = hashes[at++];
             points[--ends[rf_ring_part_of(hash, count)]] =
-                (struct rf_ring_point){hash, slot, rf_ring_mark(bits, hash, number)};
+                (struct rf_ring_point){hash, slot, rf_ring_mark(ring, hash, number)};
         }
     }
     free(hashes);
@@ -130,6 +129,6 @@ void rf_ring_points_move_to_gaps(enum rf_placement placement, struct rf_ring_poi
     for (size_t i = 0; i < count; i++) {
         const uint64_t next = i + 1 < count ? points[i + 1].hash >> 32 : first_again;
         points[i].hash = ((points[i].hash >> 32) + next) / 2 << 32;
-        points[i].mark = rf_ring_mark(32, points[i].hash, 0);
+        points[i].mark = (uint16_t)(points[i].hash >> 32);
     }
 }

@@ -12,12 +12,14 @@
 
 #include "core/base/assert.h"
 #include "core/ring/ring.h"
+#include "core/ring/v2.h"
 
 enum {
     RF_RING_LINE_SIZE = 64,   /* the cache line size of all supported CPUs */
     RF_RING_LINE_POINTS = 15, /* points that fit in a line */
     RF_RING_MEAN_POINTS = 8,  /* mean points per line after a build; the best of 5 to 12 */
     RF_RING_PAGE_SLOTS = 64,  /* members per page: a change copies about 3 KiB */
+    RF_RING_LANES = 8,        /* layers whose words fill a cache line */
 };
 
 /*
@@ -75,42 +77,61 @@ struct rf_ring_overlay {
     struct rf_ring_line lines[];
 };
 
-/* Up to RF_RING_PAGE_SLOTS members, followed by their strings. Versions share pages. */
+struct rf_ring_slot {
+    struct rf_ring_member member; /* id == NULL: free */
+    uint64_t seed;                /* for v2: see rf_v2_words */
+};
+
+/* The words of consecutive v2 layers, arranged for vector instructions. */
+struct rf_ring_words {
+    alignas(RF_RING_LINE_SIZE) uint32_t lows[RF_RING_LANES];
+    uint32_t highs[RF_RING_LANES];
+};
+
+struct rf_ring_layer {
+    uint16_t slot;
+    uint16_t points_count; /* 0: padding */
+};
+
+/* Up to RF_RING_PAGE_SLOTS members with their strings, in one allocation. Versions share pages. */
 struct rf_ring_page {
     size_t refs;
     uint32_t size; /* bytes */
     uint16_t slots_count;
     uint16_t members_count;
-    struct rf_ring_slot {
-        struct rf_ring_member member; /* id == NULL: free */
-        uint64_t seed;                /* for placement v1: rf_placement_v1_seed */
-    } slots[];
+    size_t blocks_count;          /* 0 unless the placement is v2 */
+    struct rf_ring_layer *layers; /* RF_RING_LANES for each block */
+    struct rf_ring_slot *slots;
+    struct rf_ring_words blocks[];
 };
 
-/* One version of a ring. Its allocation includes `pages` and `shares`. */
+/* One version of a ring. Its allocation includes `pages`. */
 struct rf_ring {
-    /* For lookups: the lines of the block. With an overlay, one line that is always ambiguous and
-     * the count 0, so that the fast path needs no test for it. */
+    /* The lines of the block. With an overlay or without a table, one line that is always ambiguous
+     * and the count 0, so that the fast path needs no test for them. */
     const struct rf_ring_line *hot_lines;
     uint64_t hot_count;
     enum rf_ring_form form;
     enum rf_placement placement;
-    unsigned position_bits; /* rf_placement_bits */
+    struct rf_ring_page **pages;
+    size_t pages_count;
+    size_t layers_count;
+    size_t points_count;
+    uint64_t mean_gap; /* positions per point */
 
+    unsigned position_bits; /* rf_placement_bits */
     uint64_t lines_count;
     struct rf_ring_line *lines; /* these three are in `block` */
     union rf_ring_cold *cold;
     struct rf_ring_entry *overflow;
-    struct rf_ring_block *block;
+    struct rf_ring_block *block;     /* NULL: no table */
     struct rf_ring_overlay *overlay; /* NULL: none */
 
-    struct rf_ring_page **pages;
-    uint64_t *shares; /* by slot: the positions that it owns, modulo 2^64 */
-    size_t points_count;
+    uint64_t *shares; /* by slot: the positions that it owns, modulo 2^64; NULL: unknown */
     size_t members_count;
     size_t slots_count;
-    size_t pages_count;
-    size_t size; /* of this allocation and the pages */
+    size_t size; /* of this allocation, the pages and the shares */
+    uint64_t serial;
 };
 
 /* The number of lines that a build gives a ring. */
@@ -153,11 +174,15 @@ static inline const struct rf_ring_line *rf_ring_hot_line(const struct rf_ring *
 
 /*
  * The extra 16 bits needed to recover a point's hash. For 32-bit positions they are the lowest bits
- * of the position. Otherwise they are the point's number, from which the hash is recomputed.
+ * of the position. Otherwise the hash is recomputed: in v2 from the layer and the lower 9 bits of
+ * the sector, and in the other placements from the point's number.
  */
-static inline uint16_t rf_ring_mark(unsigned position_bits, uint64_t hash, uint32_t number)
+static inline uint16_t rf_ring_mark(const struct rf_ring *ring, uint64_t hash, uint32_t number)
 {
-    return (uint16_t)(position_bits == 32 ? hash >> 32 : number);
+    if (ring->placement == RF_PLACEMENT_V2) {
+        return (uint16_t)(number / RF_V2_SECTORS << 9 | (hash >> RF_V2_SECTOR_SHIFT & 511));
+    }
+    return (uint16_t)(ring->position_bits == 32 ? hash >> 32 : number);
 }
 
 /*
@@ -168,20 +193,11 @@ __attribute__((pure, cold)) uint16_t rf_ring_owner_exact(const struct rf_ring *r
 
 /* ---- memory.c ---- */
 
-/* A membership change, as for rf_ring_patch. */
-struct rf_ring_change {
-    const uint16_t *removed_slots;
-    size_t removed_count;
-    const struct rf_ring_member *added;
-    size_t added_count;
-    uint16_t *added_slots; /* receives the slots; may be NULL */
-};
-
 /*
- * Creates a version that has the members of `previous` after the change, but no lines yet. An empty
- * `previous` needs only `placement` and `form`. The shares are those of `previous`, including its
- * removed slots.
- * Errors: -ERANGE too many members or points, or replicas out of range; -ENOMEM.
+ * Creates a version that has the members of `previous` after the change, for a table that is still
+ * to be made. An empty `previous` needs only `placement` and `form`. The shares are those of
+ * `previous`, including its removed slots. Errors: -ERANGE too many members or points, or replicas
+ * out of range; -ENOMEM.
  */
 RF_NODISCARD int rf_ring_new(const struct rf_ring *previous, const struct rf_ring_change *change,
                              struct rf_ring **ret_ring, struct rf_error *err);

@@ -4,7 +4,8 @@
  *
  * A ring is immutable: it is built once, published in a catalog, and read by all workers without
  * locks. A membership change creates a new ring, usually with rf_ring_patch. A lookup reads one
- * cache line.
+ * cache line of the ring's table. In v2 the table is optional: without it, a lookup scans the
+ * members, and has the same result.
  *
  * A member is identified by its slot, a small number that stays the same across rf_ring_patch so
  * that versions can share lines. Slots have no order and differ between nodes; ties are broken
@@ -25,14 +26,15 @@
 
 enum {
     RF_RING_SLOTS_MAX = 65535,             /* members per ring: a slot has 16 bits */
-    RF_RING_POINTS_MAX = 64 * 1024 * 1024, /* points per ring: about 800 MB */
+    RF_RING_POINTS_MAX = 64 * 1024 * 1024, /* points per table: about 800 MB */
+    RF_RING_LAYERS_MAX = 100000,           /* layers per v2 ring: bounds a scan to some 20 us */
 };
 
 struct rf_ring;
 
 struct rf_ring_member {
     const char *id;    /* unique in the ring, NUL-terminated, not empty */
-    uint32_t replicas; /* 1..RF_REPLICAS_MAX */
+    uint32_t replicas; /* points: at least 1, and at most those of the weight RF_REPLICAS_MAX */
     const char
         *hash_key; /* the string hashed for its points, not necessarily unique; NULL: the id */
 };
@@ -43,7 +45,7 @@ static inline const char *rf_ring_member_hash_key(const struct rf_ring_member *m
 }
 
 /*
- * Builds a ring from one or more members in any order. Member i gets slot i.
+ * Builds a ring with a table from one or more members in any order. Member i gets slot i.
  *
  * Ownership: strings are copied. Free *ret_ring with rf_ring_free; it is unchanged on failure.
  * Errors: -ERANGE too many members or points, or replicas out of range; -EEXIST two members have
@@ -55,10 +57,10 @@ RF_NODISCARD int rf_ring_build(enum rf_placement placement, const struct rf_ring
                                struct rf_error *err);
 
 /*
- * Creates the next version of `ring`, without the members in `removed_slots`, which must be in use,
- * and with those in `added`. At least one member must remain. To change a weight, remove and add
- * the member. ret_slots[i] receives the slot of added[i], and may be NULL if nothing is added. All
- * other members keep their slots.
+ * Creates the next version of `ring` and its table, without the members in `removed_slots`, which
+ * must be in use, and with those in `added`. At least one member must remain. To change a weight,
+ * remove and add the member. ret_slots[i] receives the slot of added[i], and may be NULL if nothing
+ * is added. All other members keep their slots.
  *
  * Both versions share their memory, and the new one has the changed lines in an overlay, which
  * makes its lookups a few times slower. When all older versions are freed, patch it again without
@@ -75,6 +77,34 @@ RF_NODISCARD int rf_ring_patch(const struct rf_ring *ring, const uint16_t *remov
                                size_t added_count, uint16_t *ret_slots, struct rf_ring **ret_ring,
                                struct rf_error *err);
 
+/* A membership change, as for rf_ring_patch. */
+struct rf_ring_change {
+    const uint16_t *removed_slots;
+    size_t removed_count;
+    const struct rf_ring_member *added;
+    size_t added_count;
+    uint16_t *added_slots; /* receives the slots; may be NULL */
+};
+
+/*
+ * Like rf_ring_patch for any v2 ring, or for NULL as the empty one, but the result has neither a
+ * table nor shares. The caller ensures that ids are unique.
+ * Errors: -ERANGE too many members or layers, or replicas out of range; -ENOMEM.
+ * Cost: O(members changed + slots / 64).
+ */
+RF_NODISCARD int rf_ring_derive(const struct rf_ring *ring, const struct rf_ring_change *change,
+                                struct rf_ring **ret_ring, struct rf_error *err);
+
+/* The mean cost of a lookup by scan in a v2 ring, in units of about 5 ns. */
+size_t rf_ring_scan_work(const struct rf_ring *ring);
+
+/* How many such lookups cost as much as building the table. */
+uint64_t rf_ring_break_even(const struct rf_ring *ring);
+
+/* A ring with a table has shares too. Both are false for NULL. */
+bool rf_ring_has_table(const struct rf_ring *ring);
+bool rf_ring_has_shares(const struct rf_ring *ring);
+
 bool rf_ring_has_overlay(const struct rf_ring *ring);
 
 /* False while the ring has an overlay, and shares its memory with another version. */
@@ -89,7 +119,7 @@ bool rf_ring_wants_rebuild(const struct rf_ring *ring);
 /*
  * Returns the slot that owns `hash`. Cannot fail, allocate or block.
  * Threads: any.
- * Cost: one cache line; two more in about one lookup in 700.
+ * Cost: one cache line; two more in about one lookup in 700. Without a table, O(layers).
  */
 uint16_t rf_ring_owner(const struct rf_ring *ring, uint64_t hash);
 
@@ -123,14 +153,15 @@ size_t rf_ring_members_count(const struct rf_ring *ring);
 size_t rf_ring_points_count(const struct rf_ring *ring);
 size_t rf_ring_slots_count(const struct rf_ring *ring); /* slots are below this; some may be free */
 size_t rf_ring_size(const struct rf_ring *ring);        /* bytes, including shared ones */
+uint64_t rf_ring_serial(const struct rf_ring *ring);    /* unique in the process; never 0 */
 
 /* The member in a slot, or NULL if it is free. Lifetime: the ring's. */
 const struct rf_ring_member *rf_ring_member(const struct rf_ring *ring, uint16_t slot);
 
-/* The instruction set used to search a line. A ring uses the last one that the CPU supports. */
-enum rf_ring_form { RF_RING_SCALAR, RF_RING_SSE2, RF_RING_AVX2 };
+/* The instruction set of searches and scans. A ring uses the last one that the CPU supports. */
+enum rf_ring_form { RF_RING_SCALAR, RF_RING_NEON, RF_RING_SSE2, RF_RING_AVX2 };
 
-/* "scalar", "sse2", "avx2". */
+/* "scalar", "neon", "sse2", "avx2". */
 const char *rf_ring_form_name(enum rf_ring_form form);
 enum rf_ring_form rf_ring_form_best(void);
 enum rf_ring_form rf_ring_form(const struct rf_ring *ring);

@@ -11,7 +11,7 @@
 #include "core/base/assert.h"
 #include "core/base/text.h"
 #include "core/ring/placement.h"
-#include "core/ring/v1.h"
+#include "core/ring/v2.h"
 #include "core/value/address.h"
 #include "core/value/crc32.h"
 #include "core/value/hashes.h"
@@ -216,7 +216,7 @@ static void narrow_to_tag(const char tag[2], const char **key, size_t *size)
     }
 }
 
-/* Not inlined, so that v1 does not pay for its stack frame. */
+/* Not inlined, so that v2 does not pay for its stack frame. */
 __attribute__((noinline)) static uint64_t hash_by_settings(struct rf_placement_spec spec,
                                                            const char *key, size_t key_size)
 {
@@ -231,7 +231,7 @@ __attribute__((noinline)) static uint64_t hash_by_settings(struct rf_placement_s
     return (uint64_t)(function->has_avalanche ? rf_hash_avalanche(hash) : hash) << 32;
 }
 
-__attribute__((noinline)) static uint64_t hash_long_v1(const void *key, size_t key_size)
+__attribute__((noinline)) static uint64_t hash_long_v2(const void *key, size_t key_size)
 {
     return XXH3_64bits(key, key_size);
 }
@@ -240,8 +240,8 @@ __attribute__((noinline)) static uint64_t hash_long_v1(const void *key, size_t k
 __attribute__((flatten)) uint64_t rf_placement_spec_hash(struct rf_placement_spec spec,
                                                          const void *key, size_t key_size)
 {
-    if (RF_LIKELY(spec.placement == RF_PLACEMENT_V1)) {
-        return key_size <= 16 ? XXH3_64bits(key, key_size) : hash_long_v1(key, key_size);
+    if (RF_LIKELY(spec.placement == RF_PLACEMENT_V2)) {
+        return key_size <= 16 ? XXH3_64bits(key, key_size) : hash_long_v2(key, key_size);
     }
     if (spec.placement == RF_PLACEMENT_CRC32) { /* it has no settings */
         return rf_placement_hash(spec.placement, key, key_size);
@@ -284,7 +284,7 @@ static uint64_t count_member(struct rf_placement_spec spec, uint32_t weight,
                              const struct weights *all)
 {
     switch (spec.placement) {
-    case RF_PLACEMENT_V1:
+    case RF_PLACEMENT_V2:
     case RF_PLACEMENT_CRC32:
         return weight;
     case RF_PLACEMENT_NGINX:
@@ -363,6 +363,9 @@ int rf_placement_spec_count_points(struct rf_placement_spec spec,
     for (size_t i = 0; i < members_count; i++) {
         uint64_t count = members[i].weight == 0 ? 0 : count_member(spec, members[i].weight, &all);
         ret_counts[i] = count < RF_REPLICAS_MAX ? (uint32_t)count : RF_REPLICAS_MAX;
+        if (spec.placement == RF_PLACEMENT_V2) {
+            ret_counts[i] = rf_v2_points_count(ret_counts[i]);
+        }
     }
     return 0;
 }

@@ -95,10 +95,10 @@ struct rf_member {
     uint64_t instance;  /* of its lease, otherwise 0 */
     uint32_t ttl_s;     /* of its lease, otherwise 0 */
     uint32_t weight;    /* 1..RF_REPLICAS_MAX; 0 unless the member is active */
-    /* Not 0 only if a member gossips both `weight` and `replicas`. v1 and crc32 use this one. */
+    /* Not 0 only if a member gossips both `weight` and `replicas`. v2 and crc32 use this one. */
     uint32_t replicas_tag;
     enum rf_failure failure; /* if unhealthy */
-    /* False: `weight` is a number of points for v1 and crc32, and counts as 1 in the others. */
+    /* False: `weight` is a number of points for v2 and crc32, and counts as 1 in the others. */
     bool has_weight;
     bool is_unhealthy; /* its health check fails, as last reported */
 

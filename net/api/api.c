@@ -73,7 +73,7 @@ size_t rf_api_answer(struct rf_rpc *call, const struct rf_service_context *conte
     if (call->is_deferred) {
         call->wake_ns = wake_before_ns;
         call->ring.is_waiting = awaited_ring;
-        return CALL_WORK_SIZE;
+        return CALL_WORK_SIZE + call->work_size;
     }
     call->is_woken = call->is_behind;
     if (call->wait.body != NULL && !rf_rpc_awaits_body(call)) { /* the handler had no use for it */

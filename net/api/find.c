@@ -6,7 +6,7 @@
 #include "net/base/scan.h"
 #include "net/rpc/access.h"
 #include "net/rpc/wait.h"
-#include "net/service/without.h"
+#include "net/service/work.h"
 
 const struct rf_group *rf_api_find(struct rf_rpc *call, const struct rf_service_context *context,
                                    struct rf_slice name, enum rf_need need)
@@ -26,6 +26,7 @@ const struct rf_group *rf_api_find(struct rf_rpc *call, const struct rf_service_
         rf_rpc_fail(call, result.code, "%s", result.message);
     }
     if (result.group != NULL) {
+        call->work_size += need == RF_NEED_OWNER ? rf_work_of_keys(result.group, 1, 0) : 0;
         rf_api_set_version(call, result.group);
     }
     return result.group;
@@ -45,8 +46,9 @@ bool rf_api_find_next(struct rf_rpc *call, const struct rf_service_context *cont
     if (*ret_next != NULL && (*ret_next)->omitted_count > 0) {
         rf_rpc_fail(call, RF_CODE_UNAVAILABLE,
                     "the next ring of the group %s is too large for this registry; announce "
-                    "smaller weights, or raise -max-ring-memory",
-                    RF_QUOTED(group->name));
+                    "smaller weights%s",
+                    RF_QUOTED(group->name),
+                    group->spec.placement == RF_PLACEMENT_V2 ? "" : ", or raise -max-ring-memory");
         return false;
     }
     if (*ret_next != NULL) {
@@ -68,7 +70,7 @@ const struct rf_group *rf_api_with_shares(struct rf_rpc *call,
         call->ring.version_min = group->version;
     }
     const struct rf_group *found =
-        rf_api_find(call, context, rf_slice(group->name, group->name_size), RF_NEED_OWNER);
+        rf_api_find(call, context, rf_slice(group->name, group->name_size), RF_NEED_SHARES);
     if (found != NULL && found->version < call->ring.version_min) { /* it is being rebuilt */
         rf_service_request_ring(context, group);
         rf_rpc_await_ring(call, context);
@@ -250,4 +252,26 @@ bool rf_api_admit_keys(struct rf_rpc *call, size_t count)
                     RF_WIRE_KEYS_MAX);
     }
     return count <= RF_WIRE_KEYS_MAX;
+}
+
+const struct rf_batch *rf_api_match_keys(struct rf_rpc *call,
+                                         const struct rf_service_context *context,
+                                         const struct rf_without *without,
+                                         const struct rf_group *next, const struct rf_slice *keys,
+                                         size_t count)
+{
+    const struct rf_without rings[] = {*without, {.group = next}};
+    struct rf_batch *batches = rf_rpc_state(call, 2 * sizeof(batches[0]), NULL);
+    for (size_t r = 0; batches != NULL && r < 2 && rings[r].group != NULL; r++) {
+        uint64_t hashes[RF_WIRE_KEYS_MAX];
+        for (size_t i = 0; i < count; i++) {
+            hashes[i] = rf_placement_spec_hash(rings[r].group->spec, keys[i].data, keys[i].size);
+        }
+        if (!rf_batch_continue(&batches[r], &rings[r], hashes, count, &call->work_size)) {
+            call->is_deferred = true;
+            return NULL;
+        }
+    }
+    rf_service_count(context, without->group, count);
+    return batches;
 }

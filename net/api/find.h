@@ -11,7 +11,7 @@
 #include "core/value/meta.h"
 #include "net/rpc/body.h"
 #include "net/rpc/request.h"
-#include "net/service/lookup.h"
+#include "net/service/batch.h"
 
 /* rf_service_use. Suspends the call until a ring that it needs is built. */
 const struct rf_group *rf_api_find(struct rf_rpc *call, const struct rf_service_context *context,
@@ -43,7 +43,7 @@ const struct rf_member *rf_api_member_with_share(struct rf_rpc *call,
 /* Whether replies show the shares of a group. Without an owner they are all 0. */
 static inline bool rf_api_has_shares(const struct rf_group *group)
 {
-    return group->ring != NULL || group->in_ring_count == 0;
+    return rf_ring_has_shares(group->ring) || group->in_ring_count == 0;
 }
 
 /* Reads a query parameter that is `word`, "false" or absent. False: the call has failed. */
@@ -78,5 +78,13 @@ void rf_api_reply_discovery(const struct rf_request *request, const struct rf_bo
 
 /* Whether one request may contain `count` keys. */
 bool rf_api_admit_keys(struct rf_rpc *call, size_t count);
+
+/* Looks up admitted keys. Returns two batches, for `without` and for `next` unless that is NULL.
+ * NULL: the call has failed, or its handler runs again in the next turn. */
+const struct rf_batch *rf_api_match_keys(struct rf_rpc *call,
+                                         const struct rf_service_context *context,
+                                         const struct rf_without *without,
+                                         const struct rf_group *next, const struct rf_slice *keys,
+                                         size_t count);
 
 #endif

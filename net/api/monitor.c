@@ -297,7 +297,7 @@ static void write_panic(struct rf_writer *out, const struct rf_group *group)
 
 static void write_largest_share(struct rf_writer *out, const struct rf_group *group)
 {
-    group = rf_group_for_lookups(group);
+    group = rf_group_for_shares(group);
     if (rf_api_has_shares(group)) {
         write_label(out, "regfast_group_largest_share_ratio{group=", group->name);
         rf_write_format(out, "} %.6f\n", (double)rf_group_share_max(group));
@@ -393,8 +393,8 @@ static uint64_t variant_of_groups(const struct rf_body_view *view)
 {
     uint64_t versions[RF_METRICS_GROUPS_MAX] = {0};
     for (size_t i = 0; i < exported_count(view->catalog); i++) {
-        const struct rf_group *group = rf_group_for_lookups(rf_catalog_group_at(view->catalog, i));
-        versions[i] = group->ring != NULL ? group->version : 0;
+        const struct rf_group *group = rf_group_for_shares(rf_catalog_group_at(view->catalog, i));
+        versions[i] = rf_ring_has_shares(group->ring) ? group->version : 0;
     }
     uint64_t former_count = 0;
     for (size_t i = 0; next_former(view->catalog, &i) != NULL;) {
@@ -412,7 +412,7 @@ static bool build_rings(struct rf_rpc *call, const struct rf_service_context *co
     for (; next != NULL && *next < exported_count(catalog); ++*next) {
         const struct rf_group *group = rf_catalog_group_at(catalog, *next);
         const struct rf_slice name = rf_slice(group->name, group->name_size);
-        if (rf_service_use(context, name, RF_NEED_OWNER).unbuilt != NULL) {
+        if (rf_service_use(context, name, RF_NEED_SHARES).unbuilt != NULL) {
             rf_rpc_await_ring(call, context);
             return false;
         }

@@ -16,7 +16,7 @@ static inline struct rf_body_view rf_rpc_view(const struct rf_rpc *call,
                                  .group = group,
                                  .instance = context->info->instance,
                                  .state = call->reply.state,
-                                 .needs_ring = call->needs_shares};
+                                 .needs_shares = call->needs_shares};
 }
 
 /*

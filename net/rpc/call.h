@@ -108,7 +108,7 @@ struct rf_rpc {
     enum rf_method method;        /* set by the router, for metrics */
     bool is_woken;                /* by request data, a change of the watched group, or a write */
     bool is_behind;               /* the handler runs again as soon as its output is sent */
-    bool is_deferred;             /* the last run did nothing, because the worker is busy */
+    bool is_deferred;             /* the last run has left the reply to a later turn */
     bool needs_shares;            /* the client has asked for them */
     size_t work_size;         /* of this run, besides parsing the request and writing the reply */
     struct rf_body_wait wait; /* see rf_rpc_attach_body */

@@ -34,8 +34,11 @@ static const char *message_of(const struct rf_catalog *catalog, enum rf_cluster_
         return messages[state];
     }
     if (rf_group_is_partial(group)) {
-        return "the group's ring is too large for this registry; use smaller weights, or raise "
-               "-max-ring-memory";
+        return group->spec.placement == RF_PLACEMENT_V2
+                   ? "the group's ring is too large; use smaller weights"
+                   : "the group's ring is too large for this registry; use smaller weights, or "
+                     "raise "
+                     "-max-ring-memory";
     }
     return rf_freshness_is_away(&catalog->freshness, group->source, rf_slice_text(group->name))
                ? external_messages[group->source]
@@ -65,11 +68,23 @@ static struct rf_result unavailable(enum rf_cluster_state state, const char *mes
     return (struct rf_result){.code = RF_CODE_UNAVAILABLE, .state = state, .message = message};
 }
 
-static struct rf_result answer_with_ring(const struct rf_catalog *catalog,
-                                         enum rf_cluster_state state, const struct rf_group *group)
+/* The version of the group whose ring meets the need, or NULL. */
+static const struct rf_group *find_ring(const struct rf_group *group, enum rf_need need)
 {
-    const struct rf_group *found = rf_group_for_lookups(group);
-    if (RF_LIKELY(found->ring != NULL)) {
+    if (RF_UNLIKELY(need == RF_NEED_SHARES)) {
+        group = rf_group_for_shares(group);
+        return rf_ring_has_shares(group->ring) ? group : NULL;
+    }
+    group = rf_group_for_lookups(group);
+    return group->ring != NULL ? group : NULL;
+}
+
+static struct rf_result answer_with_ring(const struct rf_catalog *catalog,
+                                         enum rf_cluster_state state, const struct rf_group *group,
+                                         enum rf_need need)
+{
+    const struct rf_group *found = find_ring(group, need);
+    if (RF_LIKELY(found != NULL)) {
         return answer(catalog, state, found);
     }
     struct rf_result result = unavailable(state, rf_ring_unbuilt);
@@ -88,7 +103,7 @@ struct rf_result rf_service_resolve(const struct rf_catalog *catalog, struct rf_
 {
     const enum rf_cluster_state state = rf_catalog_state(catalog, group);
     if (can_answer(group, state, need)) {
-        return need == RF_NEED_OWNER ? answer_with_ring(catalog, state, group)
+        return need >= RF_NEED_OWNER ? answer_with_ring(catalog, state, group, need)
                                      : answer(catalog, state, group);
     }
     if (state >= RF_CLUSTER_STALE) { /* other registries may know the group */
@@ -134,17 +149,17 @@ struct rf_result rf_service_use(const struct rf_service_context *context, struct
                                 enum rf_need need)
 {
     const struct rf_catalog *catalog = context->catalog;
-    if (name.size == 0 || need != RF_NEED_OWNER) {
+    if (name.size == 0 || need < RF_NEED_OWNER) {
         return rf_service_find(catalog, name, need);
     }
     /* This is decided before the result exists, because copying it stalls the CPU. */
     const struct rf_group *group = rf_catalog_group(catalog, name.data, name.size);
     if (can_answer(group, rf_catalog_state(catalog, group), need)) {
-        const struct rf_group *found = rf_group_for_lookups(group);
-        if (RF_LIKELY(found->ring != NULL)) {
-            rf_group_touch(catalog, found, context->now_ns);
-        } else {
+        const struct rf_group *found = find_ring(group, need);
+        if (RF_UNLIKELY(found == NULL)) {
             rf_service_request_ring(context, group);
+        } else if (found->spec.placement != RF_PLACEMENT_V2) {
+            rf_group_touch(catalog, found, context->now_ns);
         }
     }
     return rf_service_resolve(catalog, name, group, need);

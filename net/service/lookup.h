@@ -36,7 +36,8 @@ extern const char rf_ring_unbuilt[];
 enum rf_need {
     RF_NEED_MEMBERS, /* any group will do */
     RF_NEED_IN_RING, /* the group must have a member in its ring */
-    RF_NEED_OWNER,   /* and the ring must be built */
+    RF_NEED_OWNER,   /* and the ring must be built, as it always is in v2 */
+    RF_NEED_SHARES,  /* and its shares must be known */
 };
 
 struct rf_result {
@@ -51,7 +52,8 @@ struct rf_result {
 
 /*
  * Finds a group by its exact name. An empty name is INVALID_ARGUMENT. With RF_NEED_OWNER the result
- * is rf_group_for_lookups, so its version may be an earlier one.
+ * is rf_group_for_lookups, and with RF_NEED_SHARES rf_group_for_shares, so its version may be an
+ * earlier one.
  */
 struct rf_result rf_service_find(const struct rf_catalog *catalog, struct rf_slice name,
                                  enum rf_need need);
@@ -128,11 +130,20 @@ static inline uint64_t rf_service_delta_base(const struct rf_service_context *co
     return has_delta ? known.number : 0;
 }
 
+/* Counts up to RF_WIRE_KEYS_MAX lookups in a group that has a ring. */
+static inline void rf_service_count(const struct rf_service_context *context,
+                                    const struct rf_group *group, size_t count)
+{
+    rf_counter_add(&context->counters->keys_matched, count);
+    rf_group_count_lookups(group, count, rf_counter_get(&context->counters->keys_matched),
+                           context->now_ns);
+}
+
 /* Hashes a key with the group's placement, and counts the lookup. */
 static inline uint64_t rf_service_hash(const struct rf_service_context *context,
                                        const struct rf_group *group, struct rf_slice key)
 {
-    rf_counter_add(&context->counters->keys_matched, 1);
+    rf_service_count(context, group, 1);
     return rf_placement_spec_hash(group->spec, key.data, key.size);
 }
 

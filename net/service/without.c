@@ -5,6 +5,7 @@
 
 #include "core/catalog/weighted.h"
 #include "net/base/scan.h"
+#include "net/service/work.h"
 
 /* Whether the departure of a running member does nothing but remove its own points. */
 static bool only_removes_points(const struct rf_catalog *catalog, const struct rf_group *group,
@@ -87,13 +88,12 @@ int rf_service_next_group(const struct rf_service_context *context, const struct
     return 0;
 }
 
-const struct rf_member *rf_without_owner(const struct rf_without *without, uint64_t hash)
+uint16_t rf_without_slot(const struct rf_without *without, uint64_t hash, size_t *work)
 {
     const struct rf_group *group = without->group;
-    const struct rf_member *owner = rf_group_owner(group, hash);
-    uint16_t slots[2];
-    if (owner == without->skipped && rf_ring_owners(group->ring, hash, 2, slots) == 2) {
-        return rf_group_slot(group, slots[1]);
-    }
-    return owner;
+    uint16_t slots[2] = {rf_ring_owner(group->ring, hash)};
+    *work += rf_work_of_keys(group, 1, 0);
+    return rf_group_slot(group, slots[0]) == without->skipped
+               ? slots[rf_ring_owners_counted(group->ring, hash, 2, slots, work) - 1]
+               : slots[0];
 }

@@ -47,7 +47,7 @@ static inline const struct rf_member *rf_service_next_owner(const struct rf_grou
         next, rf_ring_owner(next->ring, rf_placement_spec_hash(next->spec, key.data, key.size)));
 }
 
-/* `hash` is from rf_service_hash for `without->group`. */
-const struct rf_member *rf_without_owner(const struct rf_without *without, uint64_t hash);
+/* The owner's slot, for a hash in the placement of `without->group`. Adds its cost to *work. */
+uint16_t rf_without_slot(const struct rf_without *without, uint64_t hash, size_t *work);
 
 #endif

@@ -18,12 +18,17 @@ enum {
     /* That includes a MATCH_MANY of this many bytes, and this many owners. */
     RF_LIGHT_KEYS_SIZE_MAX = 256,
     RF_LIGHT_OWNERS_MAX = 4,
+    RF_BATCH_WORK_SIZE = 256 * 1024, /* a turn of a batch of keys: see batch.h */
 };
 
 /* Hashing and finding `count` keys of `size` bytes in total. The other placements may use MD5. */
 static inline size_t rf_work_of_keys(const struct rf_group *group, size_t count, size_t size)
 {
-    return group->spec.placement == RF_PLACEMENT_V1 ? 2 * count + size / 64 : 32 * count + size / 2;
+    if (group->spec.placement != RF_PLACEMENT_V2) {
+        return 32 * count + size / 2;
+    }
+    return (rf_ring_has_table(group->ring) ? 2 : rf_ring_scan_work(group->ring)) * count +
+           size / 64;
 }
 
 /* Summing the counters and histograms of all workers. */

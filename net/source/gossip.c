@@ -28,7 +28,7 @@ static struct rf_gossip_source *self_of(const struct rf_source *source)
     return RF_CONTAINER(source, struct rf_gossip_source, source);
 }
 
-/* The Go registry knows only `replicas`, which v1 and crc32 use. `weight` is for the others. */
+/* The Go registry knows only `replicas`, which v2 and crc32 use. `weight` is for the others. */
 static void read_weight(const struct rf_gossip_member *node, struct rf_member *member,
                         struct rf_tag_notes *notes)
 {

@@ -163,7 +163,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct rf_catalog *held[HELD_COUNT] = {NULL};
     struct rf_member_table *table = NULL;
     const enum rf_placement placement =
-        next_byte(&input) % 2 == 0 ? RF_PLACEMENT_V1 : RF_PLACEMENT_CRC32;
+        next_byte(&input) % 2 == 0 ? RF_PLACEMENT_V2 : RF_PLACEMENT_CRC32;
     const int code = rf_member_table_new(RF_PLACEMENT_SPEC(placement), &table, NULL);
     RF_ASSERT(code == 0);
     while (input.at < input.end) {

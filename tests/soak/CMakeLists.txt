@@ -3,7 +3,7 @@
 add_executable(churn churn.c)
 set_target_properties(churn PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
 target_link_libraries(churn PRIVATE rf_core Threads::Threads)
-foreach(placement v1 crc32)
+foreach(placement v2 crc32)
     add_test(NAME soak.churn_${placement} COMMAND churn --seconds 3 --placement ${placement})
     set_tests_properties(soak.churn_${placement} PROPERTIES TIMEOUT 120 LABELS "soak;threads")
 endforeach()

@@ -8,7 +8,7 @@
  * were committed with, versions never go back. Debug builds overwrite what they free, so a catalog
  * that is freed too early does not pass for one that is not.
  *
- *   churn [--seconds N] [--readers N] [--seed S] [--placement v1|crc32] [--cache] [--fault]
+ *   churn [--seconds N] [--readers N] [--seed S] [--placement v2|crc32] [--cache] [--fault]
  *
  * --cache builds rings on request, as a registry does: with a budget that is too small for all of
  * them, and with jobs on another thread.

@@ -149,7 +149,7 @@ static struct rf_ring *ring_of(const struct known *known, uint8_t ret_members[ME
                 (struct rf_ring_member){.id = ids[i], .replicas = known->replicas[i]};
         }
     }
-    if (count == 0 || rf_ring_build(RF_PLACEMENT_V1, members, count, &ring, NULL) < 0) {
+    if (count == 0 || rf_ring_build(RF_PLACEMENT_V2, members, count, &ring, NULL) < 0) {
         return NULL;
     }
     return ring;
@@ -173,7 +173,7 @@ static size_t first_wrong(const struct answers *answers, const struct known *kno
         *ret_right = ring == NULL
                          ? MEMBERS
                          : members[rf_ring_owner(
-                               ring, rf_placement_hash(RF_PLACEMENT_V1, &key, sizeof(key)))];
+                               ring, rf_placement_hash(RF_PLACEMENT_V2, &key, sizeof(key)))];
         if (*ret_right != answers->owners[i]) {
             return i;
         }

@@ -12,7 +12,7 @@ static struct rf_member_table *table;
 static inline int member_table_set_up(void **state)
 {
     (void)state;
-    return rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &table, NULL);
+    return rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL);
 }
 
 static inline int member_table_tear_down(void **state)

@@ -21,7 +21,7 @@
 #include "core/ring/ring.h"
 
 struct reference_point {
-    uint64_t hash; /* v1: of the point; crc32: the crc itself */
+    uint64_t hash; /* v2: of the point; crc32: the crc itself */
     const char *id;
 };
 
@@ -47,7 +47,7 @@ static inline uint32_t reference_crc32(const void *data, size_t size)
 
 static inline uint64_t reference_point_hash(enum rf_placement placement, const char *id, uint32_t i)
 {
-    if (placement == RF_PLACEMENT_V1) {
+    if (placement == RF_PLACEMENT_V2) {
         uint64_t base = XXH3_64bits(id, strlen(id));
         unsigned char input[16];
         for (int at = 0; at < 8; at++) {
@@ -104,7 +104,7 @@ static inline void reference_free(struct reference *reference)
 /* Converts a lookup hash back to the hash of the definition. */
 static inline uint64_t reference_hash_of(const struct reference *reference, uint64_t hash)
 {
-    return reference->placement == RF_PLACEMENT_V1 ? hash : (uint32_t) ~(hash >> 32);
+    return reference->placement == RF_PLACEMENT_V2 ? hash : (uint32_t) ~(hash >> 32);
 }
 
 /* Index of the first point not below `hash`; points_count if there is none. */
@@ -138,7 +138,7 @@ static inline size_t reference_owner_index(const struct reference *reference, ui
 {
     uint64_t wanted = reference_hash_of(reference, hash);
     size_t at = reference_lower_bound(reference, wanted);
-    if (reference->placement == RF_PLACEMENT_V1) {
+    if (reference->placement == RF_PLACEMENT_V2) {
         return at < reference->points_count ? at : 0;
     }
     if (at < reference->points_count && reference->points[at].hash == wanted) {
@@ -152,7 +152,7 @@ static inline const char *reference_owner(const struct reference *reference, uin
     return reference->points[reference_owner_index(reference, hash)].id;
 }
 
-/* The first distinct ids round the ring: upwards for v1; downwards, but among equal points still
+/* The first distinct ids round the ring: upwards for v2; downwards, but among equal points still
  * by id, for crc32. A member's points all have its id's address, so that no text is compared. */
 static inline size_t reference_owners(const struct reference *reference, uint64_t hash,
                                       size_t count, const char **ret_ids)

@@ -34,7 +34,7 @@ static inline struct rf_member_table *sample_member_table(void)
 {
     struct rf_error err;
     struct rf_member_table *table;
-    if (rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &table, &err) < 0) {
+    if (rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, &err) < 0) {
         abort();
     }
     for (int i = 1; i <= SAMPLE_WEB_COUNT; i++) {

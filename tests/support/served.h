@@ -77,7 +77,7 @@ static inline int served_start(struct served *served, const char *addr, enum rf_
     unsigned pid = (unsigned)getpid();
     (void)snprintf(own, sizeof(own), "127.2.%u.%u:0", pid >> 8 & 255, pid & 255);
     addr = addr == NULL ? own : addr;
-    served_check(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &served->table, err), err);
+    served_check(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &served->table, err), err);
     served_check(rf_member_table_commit(served->table, &catalog, err), err);
     rf_publisher_init(&served->publisher, &catalog->published);
     const struct rf_server_config config = {

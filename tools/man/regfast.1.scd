@@ -245,11 +245,11 @@ Options take one dash or two, before or after the command. *--* ends the options
 ## Options of match
 
 *-placement* PLACEMENT
-	Placement for -servers: nginx, ketama, ring\_hash, haproxy, v1 and others; see docs/reference/placements.md.
+	Placement for -servers: nginx, ketama, ring\_hash, haproxy, v2 and others; see docs/reference/placements.md.
 
 *-servers* LIST
 	Servers to choose from: SERVER[=WEIGHT][@HASH\_KEY],... Write each SERVER as in the program's file. WEIGHT defaults to 1
-	(1000 for v1 and crc32); 0 means down. HASH\_KEY is the name in twemproxy or the id in HAProxy, where the others are
+	(1000 for v2 and crc32); 0 means down. HASH\_KEY is the name in twemproxy or the id in HAProxy, where the others are
 	numbered in order.
 
 *-next-owner*
@@ -334,10 +334,10 @@ Options take one dash or two, before or after the command. *--* ends the options
 
 *-weight* N
 	Relative share of the keys, 1 to 65535. Default: 1000; 10000 if the cluster has a Go registry (which allows no other) or
-	most members have 10000; 1 for placements other than v1 and crc32.
+	most members have 10000; 1 for placements other than v2 and crc32.
 
 *-placement* PLACEMENT
-	Placement of the group: v1, crc32, nginx, ketama, ring\_hash or haproxy. Use the same on all its members. Default: the
+	Placement of the group: v2, crc32, nginx, ketama, ring\_hash or haproxy. Use the same on all its members. Default: the
 	\-placement of the registries.
 
 *-meta* KEY=VALUE
@@ -345,7 +345,7 @@ Options take one dash or two, before or after the command. *--* ends the options
 	4096 by lease.
 
 *-hash-key* TEXT
-	Text that the placement hashes for this member, such as cache1:80 from a server line of nginx. Ignored by v1 and crc32.
+	Text that the placement hashes for this member, such as cache1:80 from a server line of nginx. Ignored by v2 and crc32.
 	Default: -addr.
 
 ## Options of run
@@ -391,7 +391,7 @@ Options take one dash or two, before or after the command. *--* ends the options
 	A member to remove. May be repeated.
 
 *-add* ID[:WEIGHT][@HASH\_KEY]
-	A member to add. WEIGHT defaults to its previous weight, or to the default of register. Placements other than v1 and
+	A member to add. WEIGHT defaults to its previous weight, or to the default of register. Placements other than v2 and
 	crc32 need HASH\_KEY. An ID with a colon needs WEIGHT, and one with an @ needs a final @. May be repeated.
 
 *-weight* ID=N

@@ -124,8 +124,8 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 ## Placement
 
 *-placement* PLACEMENT
-	Placement for members that do not specify one: v1, crc32 (the Go registry's), nginx, ketama, ring\_hash or haproxy. Must
-	be the same on all registries. Default: v1.
+	Placement for members that do not specify one: v2, crc32 (the Go registry's), nginx, ketama, ring\_hash or haproxy. Must
+	be the same on all registries. Default: v2.
 
 ## Clients
 

@@ -94,7 +94,7 @@ static const struct cli_command commands[] = {
         .example = "$ regfast groups\n"
                    "GROUP           IN RING  UNHEALTHY  FAILED  PLACEMENT  REASON   AGE\n"
                    "web                   5          0       1  nginx      crashed   5s\n"
-                   "registry-group        3          0       0  v1         -          -",
+                   "registry-group        3          0       0  v2         -          -",
         .run = rf_cli_groups,
         .section = CLI_SECTION_QUERY,
         .scope = CLI_SCOPE_QUERY | CLI_SCOPE_FILTER,
@@ -180,8 +180,8 @@ static const struct cli_command commands[] = {
             "Critical: 0. Warnings: 1. Registries that answer: 3 of 3. Failure tolerance: 1.\n"
             "$ regfast doctor -agreement\n"
             "REGISTRY  ADDR           STATE  VERSION  PLACEMENT  DIGEST            VERDICT\n"
-            "r1        10.0.0.1:9800  alive       12  v1         5af0c3d2b1e49687  agrees\n"
-            "r2        10.0.0.2:9800  alive       14  v1         5af0c3d2b1e49687  agrees",
+            "r1        10.0.0.1:9800  alive       12  v2         5af0c3d2b1e49687  agrees\n"
+            "r2        10.0.0.2:9800  alive       14  v2         5af0c3d2b1e49687  agrees",
         .run = rf_cli_doctor,
         .section = CLI_SECTION_DIAGNOSE,
         .scope = CLI_SCOPE_QUERY | CLI_SCOPE_DOCTOR,
@@ -597,11 +597,11 @@ static const struct rf_option table[] = {
      .is_given = &rf_cli_values.has_drain, .number32 = &rf_cli_values.drain_ms},
     {"weight", "N",
      "Relative share of the keys, 1 to 65535. Default: 1000; 10000 if the cluster has a Go "
-     "registry (which allows no other) or most members have 10000; 1 for placements other than v1 "
+     "registry (which allows no other) or most members have 10000; 1 for placements other than v2 "
      "and crc32.",
      RF_OPTION_TEXT_LIST, .scope = CLI_SCOPE_REGISTER, .list = &rf_cli_values.weight},
     {"placement", "PLACEMENT",
-     "Placement of the group: v1, crc32, nginx, ketama, ring_hash or haproxy. Use the same on all "
+     "Placement of the group: v2, crc32, nginx, ketama, ring_hash or haproxy. Use the same on all "
      "its members. Default: the -placement of the registries.",
      RF_OPTION_TEXT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.registration.placement},
     {"meta", "KEY=VALUE",
@@ -610,15 +610,15 @@ static const struct rf_option table[] = {
      RF_OPTION_TEXT_LIST, .scope = CLI_SCOPE_REGISTER, .list = &rf_cli_values.meta},
     {"hash-key", "TEXT",
      "Text that the placement hashes for this member, such as cache1:80 from a server line of "
-     "nginx. Ignored by v1 and crc32. Default: -addr.",
+     "nginx. Ignored by v2 and crc32. Default: -addr.",
      RF_OPTION_TEXT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.registration.hash_key},
     {"placement", "PLACEMENT",
-     "Placement for -servers: nginx, ketama, ring_hash, haproxy, v1 and others; see "
+     "Placement for -servers: nginx, ketama, ring_hash, haproxy, v2 and others; see "
      "docs/reference/placements.md.",
      RF_OPTION_TEXT, .scope = CLI_SCOPE_MATCH, .text = &rf_cli_values.registration.placement},
     {"servers", "LIST",
      "Servers to choose from: SERVER[=WEIGHT][@HASH_KEY],... Write each SERVER as in the program's "
-     "file. WEIGHT defaults to 1 (1000 for v1 and crc32); 0 means down. HASH_KEY is the name in "
+     "file. WEIGHT defaults to 1 (1000 for v2 and crc32); 0 means down. HASH_KEY is the name in "
      "twemproxy or the id in HAProxy, where the others are numbered in order.",
      RF_OPTION_TEXT, .scope = CLI_SCOPE_MATCH, .text = &rf_cli_values.servers},
     {"next-owner", NULL,
@@ -655,7 +655,7 @@ static const struct rf_option table[] = {
      .scope = CLI_SCOPE_WHAT_IF, .list = &rf_cli_values.remove},
     {"add", "ID[:WEIGHT][@HASH_KEY]",
      "A member to add. WEIGHT defaults to its previous weight, or to the default of register. "
-     "Placements other than v1 and crc32 need HASH_KEY. An ID with a colon needs WEIGHT, and one "
+     "Placements other than v2 and crc32 need HASH_KEY. An ID with a colon needs WEIGHT, and one "
      "with an @ needs a final @. May be repeated.",
      RF_OPTION_TEXT_LIST, .scope = CLI_SCOPE_WHAT_IF, .list = &rf_cli_values.add},
     {"weight", "ID=N", "Change the weight of a member. May be repeated.", RF_OPTION_TEXT_LIST,

@@ -213,11 +213,11 @@ static const struct rf_option table[] = {
      .flag = &values.insecure_gossip},
     {.name = "placement",
      .value_name = "PLACEMENT",
-     .help = "Placement for members that do not specify one: v1, crc32 (the Go registry's), nginx, "
+     .help = "Placement for members that do not specify one: v2, crc32 (the Go registry's), nginx, "
              "ketama, ring_hash or haproxy. Must be the same on all registries.",
      .type = RF_OPTION_TEXT,
      .scope = HELP_KEYS,
-     .default_value = "v1",
+     .default_value = "v2",
      .text = &values.placement},
     {.name = "dns",
      .value_name = "HOST:PORT",

@@ -85,6 +85,7 @@ static struct outcome answer_group(const struct rf_dns_context *context,
         rf_group_request(result.unbuilt);
     } else if (has_key && result.group != NULL) {
         rf_group_touch(catalog, result.group, context->now_ns);
+        rf_group_count_lookups(result.group, 1, context->random, context->now_ns);
     }
     if (result.group == NULL) {
         return failure(catalog, &result, matches_count);

@@ -171,19 +171,22 @@ void rf_grpc_match_many(struct rf_rpc *call, const struct rf_service_context *co
     const struct rf_group *group =
         rf_api_find(call, context, rf_protobuf_bytes(request->group), RF_NEED_OWNER);
     const struct rf_group *next = NULL;
-    if (group != NULL && (!request->next_owner || rf_api_find_next(call, context, group, &next))) {
-        uint16_t slots[RF_WIRE_KEYS_MAX];
-        for (size_t i = 0; i < count; i++) {
-            slots[i] = rf_ring_owner(group->ring,
-                                     rf_service_hash(context, group, rf_protobuf_bytes(keys[i])));
-        }
-        call->work_size += rf_work_of_keys(group, count, 0);
-        reply_owners(call, group, slots, count);
+    if (group == NULL || (request->next_owner && !rf_api_find_next(call, context, group, &next))) {
+        return;
     }
+    struct rf_slice texts[RF_WIRE_KEYS_MAX];
+    for (size_t i = 0; i < count; i++) {
+        texts[i] = rf_protobuf_bytes(keys[i]);
+    }
+    const struct rf_batch *batches =
+        rf_api_match_keys(call, context, &(struct rf_without){.group = group}, next, texts, count);
+    if (batches == NULL) {
+        return;
+    }
+    reply_owners(call, group, batches[0].slots, count);
     for (size_t i = 0; next != NULL && i < count; i++) {
         struct names names;
-        Regfast__V1__Owner owner =
-            owner_of(rf_service_next_owner(next, rf_protobuf_bytes(keys[i])), &names);
+        Regfast__V1__Owner owner = owner_of(rf_group_slot(next, batches[1].slots[i]), &names);
         Regfast__V1__OwnersResponse part = REGFAST__V1__OWNERS_RESPONSE__INIT;
         part.n_next_owners = 1;
         part.next_owners = (Regfast__V1__Owner *[]){&owner};
@@ -367,7 +370,7 @@ void rf_grpc_members(struct rf_rpc *call, const struct rf_service_context *conte
                      const void *message)
 {
     static const struct rf_body_format format = {.encode = encode_members,
-                                                 .variant = rf_body_has_ring};
+                                                 .variant = rf_body_has_shares};
     const Regfast__V1__MembersRequest *request = message;
     char meta[RF_META_TEXT_SIZE];
     struct rf_member_filter filter;

@@ -116,11 +116,12 @@ static void encode_samples(struct rf_writer *out, const struct rf_body_view *vie
 
 void rf_ui_ring(const struct rf_request *request)
 {
-    static const struct rf_body_format format = {.encode = encode_samples, .is_slow = true};
-    const struct rf_group *group = rf_api_get_group(request, RF_NEED_OWNER);
+    static const struct rf_body_format format = {
+        .encode = encode_samples, .variant = rf_body_has_shares, .is_slow = true};
+    const struct rf_group *group = rf_api_with_shares(
+        request->call, request->context, rf_api_get_group(request, RF_NEED_OWNER), true);
     if (group != NULL) {
         struct rf_body_view view = rf_rpc_view(request->call, request->context, group);
-        view.needs_ring = true;
         rf_rpc_reply_body(request->call, request->context, "application/json", &format, &view);
     }
 }

@@ -177,7 +177,8 @@ static bool exclude(const struct rf_request *request, const struct rf_group *gro
 static const struct rf_member *owner_of(const struct rf_request *request,
                                         const struct rf_without *without, struct rf_slice key)
 {
-    return rf_without_owner(without, rf_service_hash(request->context, without->group, key));
+    const uint64_t hash = rf_service_hash(request->context, without->group, key);
+    return rf_group_slot(without->group, rf_without_slot(without, hash, &request->call->work_size));
 }
 
 /* Reads the parameter `next_owner`. False: the call has failed. */
@@ -194,15 +195,14 @@ static bool read_next_owner(const struct rf_request *request, bool *ret_is_wante
     return true;
 }
 
-/* `next` is NULL if the next ring is empty. */
-static void write_next_owner(struct rf_writer *out, const struct rf_group *next,
-                             struct rf_slice key)
+/* `owner` is NULL if the next ring is empty. */
+static void write_next_owner(struct rf_writer *out, const struct rf_member *owner)
 {
-    if (next == NULL) {
+    if (owner == NULL) {
         rf_write(out, "null");
         return;
     }
-    begin_owner(out, rf_service_next_owner(next, key));
+    begin_owner(out, owner);
     rf_write(out, "}");
 }
 
@@ -219,7 +219,7 @@ void rf_v1_match(const struct rf_request *request)
         begin_owner(out, owner_of(request, &without, key));
         if (wants_next) {
             rf_write(out, ",\"next_owner\":");
-            write_next_owner(out, next, key);
+            write_next_owner(out, next != NULL ? rf_service_next_owner(next, key) : NULL);
         }
         end_owners(request, out, without.group);
     }
@@ -260,20 +260,29 @@ void rf_v1_match_many(const struct rf_request *request)
                             need_of(request));
     }
     struct rf_without without;
+    const struct rf_batch *batches = NULL;
     if (exclude(request, group, &without) &&
         (!wants_next || rf_api_find_next(call, request->context, group, &next))) {
+        struct rf_slice texts[RF_WIRE_KEYS_MAX];
+        for (size_t i = 0; i < json_array_size(keys); i++) {
+            texts[i] = key_at(keys, i);
+        }
+        batches =
+            rf_api_match_keys(call, request->context, &without, next, texts, json_array_size(keys));
+    }
+    if (batches != NULL) {
         call->reply.version =
             (struct rf_version){request->context->info->instance, without.group->version};
         rf_api_set_version(call, next != NULL ? next : without.group);
         struct rf_writer *out = rf_request_reply_json(request);
         rf_write(out, "{\"owners\":[");
         for (size_t i = 0; i < json_array_size(keys); i++) {
-            write_owner(out, owner_of(request, &without, key_at(keys, i)));
+            write_owner(out, rf_group_slot(without.group, batches[0].slots[i]));
         }
         rf_write(out, wants_next ? "],\"next_owners\":[" : "");
         for (size_t i = 0; wants_next && i < json_array_size(keys); i++) {
             rf_write_comma(out);
-            write_next_owner(out, next, key_at(keys, i));
+            write_next_owner(out, next != NULL ? rf_group_slot(next, batches[1].slots[i]) : NULL);
         }
         rf_write(out, "]");
         end_owners(request, out, without.group);
@@ -315,6 +324,9 @@ void rf_v1_owners(const struct rf_request *request)
 void rf_v1_explain(const struct rf_request *request)
 {
     const struct rf_group *group = rf_api_get_group(request, RF_NEED_OWNER);
+    if (group != NULL && !rf_ring_has_shares(group->ring)) {
+        group = rf_api_with_shares(request->call, request->context, group, true);
+    }
     if (group == NULL) {
         return;
     }
@@ -453,7 +465,8 @@ static void encode_group(struct rf_writer *out, const struct rf_body_view *view)
 
 void rf_v1_group(const struct rf_request *request)
 {
-    static const struct rf_body_format list = {.encode = encode_group, .variant = rf_body_has_ring};
+    static const struct rf_body_format list = {.encode = encode_group,
+                                               .variant = rf_body_has_shares};
     static const struct rf_body_format update = {.encode = encode_update};
     struct rf_rpc *call = request->call;
     const struct rf_service_context *context = request->context;

@@ -2,6 +2,7 @@
 #include "net/protocol/binary/binary.h"
 
 #include <errno.h>
+#include <stdlib.h>
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
@@ -9,7 +10,7 @@
 #include "net/protocol/binary/lease.h"
 #include "net/protocol/binary/operations.h"
 #include "net/protocol/binary/watch.h"
-#include "net/service/lookup.h"
+#include "net/service/batch.h"
 #include "net/service/work.h"
 
 enum {
@@ -98,8 +99,8 @@ static struct rf_wire_owner owner_of(const struct rf_member *member)
 static inline uint64_t hash_key(const struct rf_placement_spec *spec, const uint8_t *key,
                                 size_t size)
 {
-    return RF_LIKELY(size <= INLINE_KEY_MAX && spec->placement == RF_PLACEMENT_V1)
-               ? rf_placement_hash_inline(RF_PLACEMENT_V1, key, size)
+    return RF_LIKELY(size <= INLINE_KEY_MAX && spec->placement == RF_PLACEMENT_V2)
+               ? rf_placement_hash_inline(RF_PLACEMENT_V2, key, size)
                : rf_placement_spec_hash(*spec, key, size);
 }
 
@@ -197,6 +198,7 @@ static enum answer reply_owners(struct run *run, size_t *ret_answered)
     }
     run->consumed = (size_t)(matches.frames[i] - run->in);
     *ret_answered = i;
+    rf_service_count(run->context, run->found.group, i);
     return i == matches.count ? ANSWERED : NO_SPACE;
 }
 
@@ -206,6 +208,7 @@ static enum answer reply_no_owner(struct run *run, const struct request *request
     run->work_size += REQUEST_WORK_SIZE;
     const enum answer answer = reply_result(run, &request->header, &run->found);
     *ret_answered = answer == ANSWERED;
+    rf_counter_add(&run->context->counters->keys_matched, *ret_answered);
     run->consumed += *ret_answered * (RF_WIRE_HEADER_SIZE + request->header.payload_size);
     return answer;
 }
@@ -240,7 +243,6 @@ static enum answer answer_matches(struct run *run, const struct request *first)
     }
     run->answered += answered;
     count_requests(run, RF_METHOD_MATCH, run->found.code, answered);
-    rf_counter_add(&run->context->counters->keys_matched, answered);
     if (RF_UNLIKELY(run->context->authorizer != NULL)) {
         rf_count_insecure(run->context, run->peer->token, RF_ACCESS_READ, answered);
     }
@@ -262,6 +264,23 @@ static bool add_owners(struct rf_wire_list *list, const struct rf_group *group,
             return false;
         }
     }
+}
+
+/* Replies with `count` members of run->found, which are the result for `keys_count` keys. */
+static enum answer reply_slots(struct run *run, const struct request *request,
+                               const uint16_t *slots, size_t count, size_t keys_count)
+{
+    const struct rf_group *group = run->found.group;
+    const size_t need = RF_WIRE_OWNERS_REPLY_SIZE_MAX(count);
+    struct rf_wire_list list;
+    const int code =
+        rf_wire_owners_reply_begin(&list, out_at(run), out_space(run), request->header.op,
+                                   request->header.request_id, rf_group_wire_version(group));
+    if (code < 0 || !add_owners(&list, group, slots, count)) {
+        return no_space(run, need);
+    }
+    rf_service_count(run->context, group, keys_count);
+    return wrote(run, rf_wire_list_end(&list, false), need);
 }
 
 /* Hashes up to KEYS_AT_ONCE keys, and returns their number. Stops at a truncated key. */
@@ -292,6 +311,33 @@ static enum answer refuse_match_many(struct run *run, const struct request *requ
     return reply_refused(run, &request->header, code, &err);
 }
 
+/* Answers a MATCH_MANY that may take several turns, with the progress in run->peer->batch. */
+__attribute__((noinline)) static enum answer answer_in_turns(struct run *run,
+                                                             const struct request *request,
+                                                             struct rf_wire_match_many_request many)
+{
+    const struct rf_group *group = run->found.group;
+    uint64_t hashes[RF_WIRE_KEYS_MAX];
+    for (size_t i = 0; i < many.count; i += KEYS_AT_ONCE) {
+        (void)hash_keys(&group->spec, &many.keys, many.keys_end, &hashes[i]);
+    }
+    if (many.keys.left > 0 || many.keys.at != many.keys_end) {
+        return refuse_match_many(run, request);
+    }
+    struct rf_batch *batch = run->peer->batch;
+    if (!rf_batch_continue(batch, &(struct rf_without){.group = group}, hashes, many.count,
+                           &run->work_size)) {
+        return end_turn(run);
+    }
+    return reply_slots(run, request, batch->slots, many.count, many.count);
+}
+
+static void end_batch(struct rf_peer *peer)
+{
+    free(peer->batch);
+    peer->batch = NULL;
+}
+
 /* Keys are validated, hashed and answered in batches, to hide memory latency. A malformed key
  * discards the output so far. */
 static enum answer answer_match_many(struct run *run, const struct request *request)
@@ -308,7 +354,14 @@ static enum answer answer_match_many(struct run *run, const struct request *requ
                    ? refuse_match_many(run, request)
                    : reply_result(run, &request->header, &run->found);
     }
-    run->work_size += rf_work_of_keys(group, many.count, payload_size);
+    const size_t work_size = rf_work_of_keys(group, many.count, payload_size);
+    if (work_size > RF_BATCH_WORK_SIZE && run->peer->batch == NULL) {
+        run->peer->batch = calloc(1, sizeof(struct rf_batch)); /* or it takes one long turn */
+    }
+    if (RF_UNLIKELY(run->peer->batch != NULL)) {
+        return answer_in_turns(run, request, many);
+    }
+    run->work_size += work_size;
     struct rf_wire_list list;
     bool has_space =
         rf_wire_owners_reply_begin(&list, out_at(run), out_space(run), RF_WIRE_MATCH_MANY,
@@ -332,7 +385,7 @@ static enum answer answer_match_many(struct run *run, const struct request *requ
     if (!has_space) {
         return no_space(run, need);
     }
-    rf_counter_add(&run->context->counters->keys_matched, many.count);
+    rf_service_count(run->context, group, many.count);
     return wrote(run, rf_wire_list_end(&list, false), need);
 }
 
@@ -356,15 +409,7 @@ static enum answer answer_owners(struct run *run, const struct request *request)
     uint64_t hash = rf_placement_spec_hash(group->spec, owners.key.data, owners.key.size);
     size_t count = rf_ring_owners_counted(group->ring, hash, owners.count, slots, &run->work_size);
     run->work_size += rf_work_of_keys(group, 1, owners.key.size);
-    size_t need = RF_WIRE_OWNERS_REPLY_SIZE_MAX(count);
-    struct rf_wire_list list;
-    code = rf_wire_owners_reply_begin(&list, out_at(run), out_space(run), RF_WIRE_OWNERS,
-                                      request->header.request_id, rf_group_wire_version(group));
-    if (code < 0 || !add_owners(&list, group, slots, count)) {
-        return no_space(run, need);
-    }
-    rf_counter_add(&run->context->counters->keys_matched, 1);
-    return wrote(run, rf_wire_list_end(&list, false), need);
+    return reply_slots(run, request, slots, count, 1);
 }
 
 /* The payload of each operation with RF_ACCESS_READ begins with its group. */
@@ -429,6 +474,7 @@ static enum answer answer_one(struct run *run, const struct request *request)
         run->answered++;
     }
     if (answer != NO_SPACE) {
+        end_batch(run->peer);
         run->consumed += RF_WIRE_HEADER_SIZE + request->header.payload_size;
     }
     return answer == STARTED ? ANSWERED : answer;
@@ -604,9 +650,15 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
     return status;
 }
 
+static void end_peer(struct rf_peer *peer)
+{
+    end_batch(peer);
+    rf_binary_leases_end(peer);
+}
+
 const struct rf_protocol rf_binary_protocol = {.feed = feed,
                                                .notify = rf_binary_notify,
                                                .finish = rf_binary_finish,
                                                .reauthorize = reauthorize,
-                                               .end = rf_binary_leases_end,
+                                               .end = end_peer,
                                                .wants_bulk = true};

@@ -6,9 +6,9 @@
 #include "core/base/text.h"
 #include "net/service/lookup.h"
 
-uint64_t rf_body_has_ring(const struct rf_body_view *view)
+uint64_t rf_body_has_shares(const struct rf_body_view *view)
 {
-    return view->group->ring != NULL;
+    return rf_ring_has_shares(view->group->ring);
 }
 
 struct rf_body *rf_body_new(const struct rf_body_format *format, const struct rf_body_view *view)
@@ -23,7 +23,7 @@ struct rf_body *rf_body_new(const struct rf_body_format *format, const struct rf
                              .base = view->base,
                              .filter = view->filter,
                              .state = view->state,
-                             .needs_ring = view->needs_ring,
+                             .needs_shares = view->needs_shares,
                              .name_size = name_size,
                              .readable_size = view->readable.size,
                              .key_size = key_size};
@@ -72,11 +72,11 @@ bool rf_body_find_view(const struct rf_body *body, const struct rf_catalog *cata
     if (group == NULL) {
         return false;
     }
-    ret_view->group = body->needs_ring ? rf_group_for_lookups(group) : group;
-    ret_view->needs_ring = body->needs_ring;
+    ret_view->group = body->needs_shares ? rf_group_for_shares(group) : group;
+    ret_view->needs_shares = body->needs_shares;
     ret_view->base = rf_group_has_delta_since(ret_view->group, body->base) ? body->base : 0;
     return rf_catalog_state(catalog, group) == body->state &&
-           (!body->needs_ring || ret_view->group->ring != NULL);
+           (!body->needs_shares || rf_ring_has_shares(ret_view->group->ring));
 }
 
 void rf_body_stamp(struct rf_body *body, const struct rf_body_view *view)

@@ -23,7 +23,7 @@ struct rf_body_view {
     uint64_t base;                  /* only the group's changes after this version; 0: all of it */
     struct rf_member_filter filter; /* for the formats that have one */
     enum rf_cluster_state state;    /* of the group, or of the list of groups */
-    bool needs_ring; /* `group` has a ring, and is rf_group_for_lookups of the newest version */
+    bool needs_shares; /* `group` has shares, and is rf_group_for_shares of the newest version */
 };
 
 /* Static: its address identifies the format. Threads: both functions run on any. */
@@ -49,7 +49,7 @@ struct rf_body {
     uint64_t base;
     struct rf_member_filter filter; /* its `meta` is the end of `name` */
     enum rf_cluster_state state;
-    bool needs_ring;
+    bool needs_shares;
     uint64_t version; /* of the group or catalog that was encoded */
     uint64_t variant;
     struct rf_buffer *buffer; /* from malloc; NULL: empty */
@@ -69,7 +69,7 @@ struct rf_body {
 };
 
 /* The `variant` of a format that shows shares if the group has a ring: 1 if it has. */
-uint64_t rf_body_has_ring(const struct rf_body_view *view);
+uint64_t rf_body_has_shares(const struct rf_body_view *view);
 
 /* ---- for the encoder ---- */
 

@@ -100,7 +100,7 @@ static struct rf_body *find(const struct rf_encoder *encoder, const struct rf_bo
     struct rf_body *queued = NULL;
     for (struct rf_body *body = NULL; (body = next_of_key(encoder, key, body)) != NULL;) {
         if (body->phase == RF_BODY_QUEUED) {
-            queued = body->needs_ring == key->needs_ring ? body : queued;
+            queued = body->needs_shares == key->needs_shares ? body : queued;
         } else if (body->version == key->version && body->variant == key->variant) {
             return body;
         }

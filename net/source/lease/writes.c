@@ -139,6 +139,9 @@ static uint32_t count_points_in(struct rf_placement_spec spec, const struct rf_g
      * weight takes memory too, so the larger of the two weights counts. */
     const int32_t next_weight = rf_meta_next_weight(lease->member.meta);
     member.weight = next_weight > (int32_t)member.weight ? (uint32_t)next_weight : member.weight;
+    if (rf_placement_is_by_id(spec.placement)) {
+        return member.weight;
+    }
     uint32_t points;
     return rf_placement_spec_count_points(spec, &member, 1, &points, NULL) == 0 ? points
                                                                                 : RF_REPLICAS_MAX;

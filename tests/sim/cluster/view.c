@@ -131,7 +131,7 @@ uint64_t rf_sim_digest(const struct rf_sim *sim, size_t index)
             sum += rf_digest_member(&member);
         }
     }
-    return rf_digest_catalog(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), sum);
+    return rf_digest_catalog(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), sum);
 }
 
 /* An independent, order-insensitive hash of the same members and their metadata. */

@@ -380,7 +380,7 @@ class TestLife:
         group = own.get("/v1/groups/db")
         for change in all_see({"db-1": "alive", "db-2": "alive"}):
             assert int(change["members"][0].pop("since_ms")) > 0
-            assert change == {"version": group["version"], "digest": group["digest"], "placement": "v1", "cluster_state": "current",
+            assert change == {"version": group["version"], "digest": group["digest"], "placement": "v2", "cluster_state": "current",
                                       "members": [{"id": "db-2", "addr": "10.0.0.2:80", "state": "alive", "health": "healthy",
                                                    "in_ring": True, "weight": 7, "source": "gossip", "reason": "registered",
                                                    "meta": {"zone": "b"}}]}

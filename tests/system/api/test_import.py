@@ -98,7 +98,7 @@ class TestLists(Case):
         for arguments, text in [
             ("-servers a", "needs -placement"), ("-placement nginx web", "needs -servers"),
             ("-placement ketama:sha1 -servers a", "fnv1a_64"), ("-placement nginx -servers a,a", "'a' is listed twice"),
-            ("-placement nginx -servers a=410", "0..409"), ("-placement v1 -servers a=0", "all weights are 0"),
+            ("-placement nginx -servers a=410", "0..409"), ("-placement v2 -servers a=0", "all weights are 0"),
             ("-placement ketama_plain -servers a=656", "0..655"),
             ("-placement nginx -servers =2", "1..255"), ("-placement haproxy -servers a@1,b@1", "has the hash key '1'"),
             ("-placement ketama -servers a@b=2", "=WEIGHT before @HASH_KEY"), ("-placement nginx -servers ,", "-servers"),
@@ -117,7 +117,7 @@ class TestSamples(Case):
         assert self.regfast(*command.split(), self.directory / "keys.log").stdout.split() == printed.split()
 
     @pytest.mark.parametrize("placement", [
-        "v1", "crc32", "nginx", "ketama", "ketama:one_at_a_time", "ketama:fnv1a_64:tag={}", "ketama:npm", "ketama_plain",
+        "v2", "crc32", "nginx", "ketama", "ketama:one_at_a_time", "ketama:fnv1a_64:tag={}", "ketama:npm", "ketama_plain",
         "ring_hash", "uhashring", "haproxy", "haproxy:djb2", "haproxy_3.0:wt6:avalanche", "haproxy_addr", "haproxy_addr_port:crc32"])
     def test_each_placement_is_found(self, placement):
         servers = ",".join(f"10.0.0.{i}:80" for i in range(1, 8))  # npm rounds differently for seven

@@ -80,7 +80,7 @@ class TestDeparted:
         for i in 0, 24:  # the limit applies to those that match
             assert ids(registry.get(f"/v1/groups/web?meta=zone={i}")) == [f"lost-{i}"]
             assert names(registry, "members", "web", "-meta", f"zone={i}") == [f"lost-{i}"]
-        assert re.fullmatch(r"web 0 0 25 v1 expired \d+[sm]", screen(registry, "groups")[1])
+        assert re.fullmatch(r"web 0 0 25 v2 expired \d+[sm]", screen(registry, "groups")[1])
 
 
 class TestFleet:
@@ -107,7 +107,7 @@ class TestFleet:
         groups = rows(registry, "groups")
         assert [row[0] for row in groups] == ["web", "auth", "cache", "db", "registry-group", *(f"shard-{i}" for i in range(1, 47))]
         assert groups[0][6:8] == ["7", "0"] and groups[0][8].startswith("check_failed: ") and groups[1][6:] == ["0", "0", "-", "-"]
-        assert re.fullmatch(r"web 991 7 0 v1 check_failed: .* \d+[sm]", screen(registry, "groups")[1])
+        assert re.fullmatch(r"web 991 7 0 v2 check_failed: .* \d+[sm]", screen(registry, "groups")[1])
         overview = screen(registry)
         assert overview[1].startswith("web web-17 ") and len(overview) == 13
         assert overview[-1] == "Not shown: 1090 alive; -all shows them."

@@ -141,7 +141,7 @@ def test_leased_and_drained_members_do_not_outvote_the_others(registry):
         assert put(registry, f"one-{number}", group="vote", placement="crc32", weight=1)[0] == 200
         assert put(registry, f"zero-{number}", group="drained", placement="crc32", weight=0)[0] == 200
     until(lambda: (len(registry.members("vote")), len(registry.members("drained"))) == (7, 4), "all are listed")
-    assert placement("vote") == placement("drained") == "v1"
+    assert placement("vote") == placement("drained") == "v2"
     service.stop()
     until(lambda: placement("vote") == "crc32", "the leased members decide")
 

@@ -70,7 +70,7 @@ def test_registries_announce_their_placement_and_warn_once_of_another(cluster, o
     other.stop()  # "leaving" is a second announcement
     text = 'text="clients get different owners for the same key:'
     same = f'{text} start all registries with the same -placement"'
-    assert warnings(ours) == [f"id='other' theirs='v1' ours=crc32 {same}"]
+    assert warnings(ours) == [f"id='other' theirs='v2' ours=crc32 {same}"]
     assert sorted(warnings(other)) == [
-        f"id='app_registry_1' theirs='crc32' ours=v1 {same}",
-        f"id='go_1' theirs='crc32' ours=v1 {text} in a cluster with a Go registry, start this registry with -placement crc32\""]
+        f"id='app_registry_1' theirs='crc32' ours=v2 {same}",
+        f"id='go_1' theirs='crc32' ours=v2 {text} in a cluster with a Go registry, start this registry with -placement crc32\""]

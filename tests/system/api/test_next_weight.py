@@ -48,9 +48,9 @@ def cli_next_owners(registry):
     return [line.split("\t")[3] for line in registry.regfast("match", "-next-owner", "web", *KEYS).stdout.splitlines()]
 
 
-@pytest.mark.parametrize("placement", ["v1", "crc32", "nginx", "ketama", "ring_hash", "haproxy"])
+@pytest.mark.parametrize("placement", ["v2", "crc32", "nginx", "ketama", "ring_hash", "haproxy"])
 def test_the_next_ring_is_the_ring_after_a_stop_a_start_and_a_new_weight(registry, placement):
-    unit = 100 if placement in ("v1", "crc32") else 1
+    unit = 100 if placement in ("v2", "crc32") else 1
     weights = {"a": (2, 0), "b": (0, 3), "c": (1, 4), "d": (2, None), "e": (0, None)}
     for member, (weight, _) in weights.items():
         put(registry, member, weight=weight * unit, placement=placement)
@@ -152,4 +152,4 @@ def test_bad_input_is_named(registry):
     assert "cannot be combined" in registry.get("/v1/match/web/k?next_owner=true&without=a")["message"]
     regfast = registry.cluster.build.regfast
     refuses(2, "is reserved", regfast, "register", "-group", "web", "-id", "b", "-addr", ":80", "-meta", "next-weight=0")
-    refuses(2, "-next-owner needs a group", regfast, "match", "-next-owner", "-placement", "v1", "-servers", "a", "k")
+    refuses(2, "-next-owner needs a group", regfast, "match", "-next-owner", "-placement", "v2", "-servers", "a", "k")

@@ -22,7 +22,7 @@ def test_status_counts_lookups_and_their_latency(registry):
         registry.get(f"/v1/match/registry-group/{key}")
     until(lambda: sum(count for _, count in registry.get("/v1/status")["latency_ns"]) >= 20, "latencies")
     status = registry.get("/v1/status")
-    expected = {"id": "registry-1", "gossip": registry.gossip, "cluster_state": "current", "placement": "v1",
+    expected = {"id": "registry-1", "gossip": registry.gossip, "cluster_state": "current", "placement": "v2",
                 "lookups": 20, "version": registry.get("/v1/groups")["version"]}
     assert {name: status[name] for name in expected} == expected
 
@@ -42,7 +42,7 @@ def test_ring_and_changes_follow_the_members(registry):
     changes = history["changes"]
     assert history["since"] <= changes[-1]["time"] <= changes[0].pop("time") <= history["now"]
     assert changes[0].pop("previous_digest") != registry.get("/v1/groups/web")["digest"]
-    assert changes[0] == {"group": "web", "id": "web-2", "reason": "registered", "before": None, "previous_placement": "v1",
+    assert changes[0] == {"group": "web", "id": "web-2", "reason": "registered", "before": None, "previous_placement": "v2",
                           "after": {"addr": "10.0.0.2:80", "state": "alive", "health": "healthy", "in_ring": True, "weight": 1}}
 
 

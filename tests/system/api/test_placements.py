@@ -223,10 +223,10 @@ class TestPlacements:
 
         self.registry.service("web", "a", "10.0.0.1:80", "-weight", "10000")
         self.registry.service("web", "b", "10.0.0.2:80", "-placement", "nginx")  # takes replicas=10000 by itself
-        assert placements() == ["v1", "nginx"]
+        assert placements() == ["v2", "nginx"]
         assert self.registry.get("/v1/groups/web")["members"][1]["weight"] == 1
         self.registry.service("web", "c", "10.0.0.3:80")
-        assert placements() == ["v1", "v1"]
+        assert placements() == ["v2", "v2"]
         assert self.registry.get("/v1/groups/web")["members"][1]["weight"] == 10000
-        until(lambda: "placement_changed group='web' from=nginx to=v1" in self.registry.log(), "the change is logged")
+        until(lambda: "placement_changed group='web' from=nginx to=v2" in self.registry.log(), "the change is logged")
         assert self.registry.log().count("placement_disputed group='web'") == 1

@@ -327,7 +327,7 @@ def test_a_placement_that_loses_the_vote_saves_no_points(cluster, placement):
     assert refused(put(registry, "app", "web", "1", weight=65535, placement=placement), "65535 more points")
     for member in "1", "2":
         assert put(registry, "root", "proxied", member, placement="nginx").status == 200
-    assert refused(put(registry, "app", "proxied", "3", weight=400, placement="v1"), "64000 more points")
+    assert refused(put(registry, "app", "proxied", "3", weight=400, placement="v2"), "64000 more points")
 
 
 def test_a_new_placement_of_the_group_refuses_no_renewal(cluster):

@@ -196,7 +196,7 @@ def test_registries_leave_out_the_same_members_whenever_they_came(cluster):
 
 def test_any_number_of_placements_gives_all_registries_the_same_owners(cluster):
     first = start(cluster)
-    specs = "crc32 nginx ketama haproxy ring_hash uhashring ketama_plain ketama:npm v1 v1".split()
+    specs = "crc32 nginx ketama haproxy ring_hash uhashring ketama_plain ketama:npm v2 v2".split()
     assert {lease(first, "web", f"m{i}", placement=spec).status for i, spec in enumerate(specs)} == {200}
     second = start(cluster, join=first)
     until(lambda: owners(second, "web") == owners(first, "web"), "both have the same owners")
@@ -205,7 +205,7 @@ def test_any_number_of_placements_gives_all_registries_the_same_owners(cluster):
 
 def test_without_foretells_a_departure_that_changes_the_placement(cluster):
     registry = start(cluster)
-    for i, spec in enumerate(["v1", "v1", "nginx"]):
+    for i, spec in enumerate(["v2", "v2", "nginx"]):
         assert lease(registry, "web", f"m{i}", placement=spec).status == 200
     foretold = owners(registry, "web", "?without=m0")
     assert registry.request("DELETE", "/v1/groups/web/members/m0?instance=1").status == 200

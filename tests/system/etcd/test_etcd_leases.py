@@ -76,7 +76,7 @@ def current(cluster, urls, *options, **settings):
 def test_a_renewal_at_any_registry_puts_nothing(store):
     a, b = store.registry(), store.registry()
     fields = {"weight": 7, "meta": {"zone": "a", "regfast": "x"}, "healthy": False, "output": "why", "failure": "timeout",
-              "placement": "v1", "hash_key": "h", "close_grace": 3, "instance": 5}
+              "placement": "v2", "hash_key": "h", "close_grace": 3, "instance": 5}
     for name, own in ("plain", {"meta": {}}), ("full", fields):
         assert put(a, name, **own) == 200
         before = store.pair(name)

@@ -20,7 +20,7 @@ class Faults:
         urls = self.etcd.urls.split(",")
         self.registries = [cluster.registry("-etcd", ",".join(urls[number:] + urls[:number]), "-data-dir", cluster.dir / str(number),
                                             "-placement", placement, host=self.host)
-                           for number, placement in enumerate(("v1", "crc32", "v1"))]
+                           for number, placement in enumerate(("v2", "crc32", "v2"))]
         self.audit = Audit(cluster, self.registries)
         self.changes = 0
         self.change(10)

@@ -216,7 +216,7 @@ static void client_info_says_what_the_document_promises(void **state)
     assert_int_equal(find_info(list, "version")->number, catalog->version);
     assert_string_equal(find_info(list, "digest")->text, digest);
     assert_string_equal(find_info(list, "engine")->text, rf_server_info(served.server)->engine);
-    assert_string_equal(find_info(list, "placement")->text, "v1");
+    assert_string_equal(find_info(list, "placement")->text, "v2");
     assert_int_equal(find_info(list, "members")->type, REGFAST_INFO_U64);
     assert_int_equal(find_info(list, "members")->number, 5);
     regfast_info_list_free(list);

@@ -39,7 +39,7 @@ def test_the_examples_find_a_service_that_answers_http(build, cluster):
     watch = cluster.start(build.dir / "examples/watch", registry.addr, "web", 600)
     watch.wait_for("(?m)^127.*: web-1 alive web-2 alive$")
     info = example("info")
-    assert "placement: v1" in info.splitlines() and f"\n{registry.addr} answers within " in "\n" + info
+    assert "placement: v2" in info.splitlines() and f"\n{registry.addr} answers within " in "\n" + info
 
     ownership = cluster.start(build.dir / "examples/ownership", registry.addr, "web", "web-2", *KEYS)
     for key, name, _, addr in map(str.split, matches):

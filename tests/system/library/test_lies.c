@@ -609,7 +609,7 @@ static int put_page(const struct rf_wire_header *request, uint64_t version, cons
     struct rf_wire_list list;
     struct rf_member member = {.id = id, .addr = "a", .weight = 1, .state = RF_MEMBER_ALIVE};
     if (rf_wire_members_reply_begin(&list, out, OUT_SIZE, request->request_id, version, 1,
-                                    rf_slice("v1", 2)) < 0 ||
+                                    rf_slice("v2", 2)) < 0 ||
         rf_wire_members_reply_add(&list, &member) < 0) {
         abort();
     }

@@ -115,7 +115,7 @@ def test_all_calls(regfast, registry, services, client):
     assert (groups["web"].members_count, groups["web"].in_ring_count, groups["web"].digest) == (3, 3, members.digest)
 
     info = client.info()
-    assert info["placement"] == "v1" and isinstance(info["connections_open"], int)
+    assert info["placement"] == "v2" and isinstance(info["connections_open"], int)
     assert client.ping() > 0
 
     services["web-2"].send_signal(signal.SIGTERM)

@@ -527,7 +527,7 @@ static void pretend_to_send(int fd, enum manner manner)
                                             .version = 1,
                                             .digest = 42,
                                             .is_snapshot = true,
-                                            .placement = RF_SLICE("v1")};
+                                            .placement = RF_SLICE("v2")};
     const struct rf_member member = {
         .id = "web-1", .addr = "a:1", .weight = 1, .state = RF_MEMBER_ALIVE};
     struct rf_wire_watch_head empty = head;

@@ -107,10 +107,10 @@ def test_settings_that_differ(cluster):
     a, b = cluster.registries(2, *FAST, "-allow-leases")
     c = cluster.registry(*FAST, "-placement", "crc32", join=a)
     finding, = expect(a, "critical placement")
-    assert finding["problem"].endswith("v1 on 'registry-1', v1 on 'registry-2', crc32 on 'registry-3'.")
+    assert finding["problem"].endswith("v2 on 'registry-1', v2 on 'registry-2', crc32 on 'registry-3'.")
     until(lambda: [one.info()["registries_differing"] for one in (a, b, c)] == [1, 1, 2])
     c.stop()
-    c = c.again("-placement", "v1", "-max-ring-memory", "1MiB")
+    c = c.again("-placement", "v2", "-max-ring-memory", "1MiB")
     expect(a)
     until(lambda: [one.info()["registries_differing"] for one in (a, b, c)] == [0, 0, 0])
     for name in "abc":

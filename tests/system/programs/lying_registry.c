@@ -33,7 +33,7 @@ static size_t answer(const struct rf_wire_header *header, uint8_t *out, size_t s
     if (header->op == RF_WIRE_INFO) {
         code = rf_wire_info_reply_begin(&list, out, size, header->request_id);
         RF_ASSERT(code == 0);
-        code = rf_wire_info_reply_add_text(&list, "placement", "v1");
+        code = rf_wire_info_reply_add_text(&list, "placement", "v2");
     } else if (header->op == RF_WIRE_OWNERS) {
         code = rf_wire_owners_reply_begin(&list, out, size, RF_WIRE_OWNERS, header->request_id,
                                           VERSION);
@@ -43,7 +43,7 @@ static size_t answer(const struct rf_wire_header *header, uint8_t *out, size_t s
     } else {
         RF_ASSERT(header->op == RF_WIRE_MEMBERS);
         code = rf_wire_members_reply_begin(&list, out, size, header->request_id, VERSION, 1,
-                                           rf_slice("v1", 2));
+                                           rf_slice("v2", 2));
         for (size_t i = 0; code == 0 && i < 2; i++) {
             code = rf_wire_members_reply_add(&list, &members[i]);
         }

@@ -38,7 +38,7 @@ static int setup(void **state)
     const struct rf_log silent = {.write = NULL};
     assert_non_null(fixture);
     fixture->gossip = fake_gossip_new();
-    assert_int_equal(rf_reconciler_thread_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), SIZE_MAX, &silent,
+    assert_int_equal(rf_reconciler_thread_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), SIZE_MAX, &silent,
                                               &fixture->thread, NULL),
                      0);
     *state = fixture;
@@ -388,7 +388,7 @@ static void reconciler_thread_without_memory_tries_again_when_it_says(void **sta
     enum { EVENTS_COUNT = 60 };
     struct fixture fixture = {.gossip = fake_gossip_new()};
     const struct rf_log log = {.level_max = RF_LOG_ERROR, .write = count_complaint};
-    assert_int_equal(rf_reconciler_thread_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), SIZE_MAX, &log,
+    assert_int_equal(rf_reconciler_thread_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), SIZE_MAX, &log,
                                               &fixture.thread, NULL),
                      0);
     struct rf_reader *reader = new_reader(&fixture);

@@ -21,7 +21,7 @@ def ask(registry, *arguments, code=0):
     return json.loads(registry.regfast(*arguments, "-json", code=code).stdout)
 
 
-@pytest.mark.parametrize("placement, engine_option", [("v1", "epoll"), ("crc32", "uring")])
+@pytest.mark.parametrize("placement, engine_option", [("v2", "epoll"), ("crc32", "uring")])
 def test_what_if_and_explain_predict_what_moves(cluster, placement, engine_option):
     def owners():
         output = registry.regfast("match", "web", "-", input="".join(f"{key}\n" for key in range(1, 2001))).stdout
@@ -82,7 +82,7 @@ def test_agreement_succeeds_if_all_agree(cluster):
     assert report["equal"] and (report["agree"], report["differ"], report["unavailable"]) == (2, 0, 0)
     assert [row["id"] for row in report["registries"]] == ["a", "b"] and report["differences"] == []
     assert report["registries"][0]["digest"] == report["registries"][1]["digest"]
-    assert all(row["placement"] == "v1" and row["version"] > 0 for row in report["registries"])
+    assert all(row["placement"] == "v2" and row["version"] > 0 for row in report["registries"])
 
 
 def test_agreement_asks_a_named_registry_that_the_others_do_not_list(cluster):

@@ -235,7 +235,7 @@ def test_serves_until_sigterm(cluster, engine):
     registry = cluster.registry("-workers", 2, name="a")
     assert (registry.started["engine"], registry.started["workers"]) == (engine, "2")
     info = registry.info()
-    assert (info["engine"], info["placement"], info["gossip"]) == (engine, "v1", registry.gossip)
+    assert (info["engine"], info["placement"], info["gossip"]) == (engine, "v2", registry.gossip)
     assert re.fullmatch("[0-9a-f]{16}", info["digest"])
     registry.await_alive("a")
     assert re.fullmatch(rf"a\t{registry.addr}\t\d+\talive\thealthy\tyes\tregistered\t\S+\tgossip\t-\n",

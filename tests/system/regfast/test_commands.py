@@ -95,9 +95,9 @@ def test_groups_info_and_ping(ask, addr):
     assert [row[:3] for row in rows(ask("groups"))] == [["web", "4", "3"], ["gone", "1", "0"]]
     groups = json.loads(ask("groups", "--json"))
     assert [group["name"] for group in groups["groups"]] == ["gone", "web"] and len(groups["digest"]) == 16
-    assert ["placement", "v1"] in rows(ask("info"))
+    assert ["placement", "v2"] in rows(ask("info"))
     info = json.loads(ask("info", "--json"))
-    assert info["placement"] == "v1" and info["engine"] in ("uring", "epoll") and info["members"] == 5
+    assert info["placement"] == "v2" and info["engine"] in ("uring", "epoll") and info["members"] == 5
     assert info["digest"] == groups["digest"] and info["version"] >= 1 and info["program_version"].count(".") == 2
     assert re.fullmatch(rf"{addr}\t\d+ us\n", ask("ping"))
     ping = json.loads(ask("ping", "--json"))

@@ -55,9 +55,9 @@ def ageless(text):
 
 def test_lists_of_groups_omit_those_whose_members_have_left(shown):
     lines = ["GROUP  IN RING  UNHEALTHY  FAILED  PLACEMENT  REASON         AGE",
-             "web          3          0       1  v1         registered     AGE"]
+             "web          3          0       1  v2         registered     AGE"]
     assert ageless(shown("groups")) == [*lines, "", "-all shows 1 more whose members have all left.", ""]
-    assert ageless(shown("groups", "-all")) == [*lines, "gone         0          0       0  v1         -                -", ""]
+    assert ageless(shown("groups", "-all")) == [*lines, "gone         0          0       0  v2         -                -", ""]
 
 
 def test_lists_of_all_groups_name_their_members(shown):

@@ -21,7 +21,7 @@ enum {
     DRAIN_S_MAX = 24 * 3600,
     SHARE_FACTOR_MAX = 2,   /* between a member's share and what its weight asks for */
     WEIGHT_FACTOR_MAX = 10, /* between the largest weight and the median */
-    POINTS_LIKELY_MIN = 10, /* in v1 and crc32, a smaller weight was probably meant as a factor */
+    POINTS_LIKELY_MIN = 10, /* in v2 and crc32, a smaller weight was probably meant as a factor */
 };
 
 struct scan {
@@ -319,7 +319,8 @@ static void check_ring(const struct scan *scan, const char *group, struct rf_pla
     if (points > RING_POINTS_MAX || rf_weighted_ring_init(spec, members, count, &ring, NULL) < 0) {
         return;
     }
-    for (size_t i = 0; i < count; i++) {
+    const bool has_shares = rf_ring_add_shares(ring.ring, NULL) == 0;
+    for (size_t i = 0; has_shares && i < count; i++) {
         const double share = rf_cli_share(rf_weighted_ring_share(&ring, i));
         const double expected = (double)members[i].weight / (double)weights;
         if (share == 0 || share > SHARE_FACTOR_MAX * expected) {

@@ -68,7 +68,7 @@ static bool undo(const struct search *search, const json_t *group, const json_t 
         (void)json_object_set(past->members, rf_cli_field(member, "id", ""), member);
     }
     const char *digest = rf_cli_field(group, "digest", "0");
-    const char *placement = rf_cli_field(group, "placement", "v1");
+    const char *placement = rf_cli_field(group, "placement", "v2");
     for (size_t i = 0; i < json_array_size(changes); i++) {
         const json_t *change = json_array_get(changes, i);
         const char *id = rf_cli_field(change, "id", NULL);
@@ -79,7 +79,7 @@ static bool undo(const struct search *search, const json_t *group, const json_t 
             (void)json_object_set(past->members, id, json_object_get(change, "before"));
         }
         digest = rf_cli_field(change, "previous_digest", "");
-        placement = rf_cli_field(change, "previous_placement", "v1");
+        placement = rf_cli_field(change, "previous_placement", "v2");
     }
     return rf_placement_spec_parse(placement, &past->spec, NULL) == 0 &&
            has_digest(search, past, digest);

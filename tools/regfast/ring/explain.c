@@ -117,7 +117,11 @@ static int find_successor(struct explanation *explanation)
 
 static int compute(struct explanation *explanation)
 {
-    const struct rf_ring *ring = explanation->ring.placed.ring;
+    struct rf_ring *ring = explanation->ring.placed.ring;
+    struct rf_error err;
+    if (rf_ring_add_shares(ring, &err) < 0) {
+        return rf_cli_fail(err.code, "explain: %s", err.text);
+    }
     explanation->hash =
         rf_placement_spec_hash(explanation->ring.spec, explanation->key, strlen(explanation->key));
     rf_ring_locate(ring, explanation->hash, &explanation->location);
@@ -209,8 +213,6 @@ static void print_ring(const struct explanation *explanation)
                  rf_ring_points_count(ring->placed.ring));
     rf_placement_format(ring->spec.placement, explanation->hash, position);
     rf_cli_print("hash     %s\n", position);
-    rf_cli_print("line     %" PRIu64 " of 0..%" PRIu64 ", points %" PRIu32 "\n", location->line,
-                 location->lines_count - 1, location->line_points);
     rf_placement_format(ring->spec.placement, location->point, position);
     rf_cli_print("point    %s, number %" PRIu32 " of 0..%" PRIu32 " of %s\n", position,
                  location->number, owner->replicas - 1, rf_ring_member_hash_key(owner));
@@ -262,18 +264,17 @@ static int print_json(const struct explanation *explanation)
             ? rf_cli_json_owner(explanation->successor->id, explanation->successor->addr)
             : json_null();
     return rf_cli_print_json(rf_cli_json_with_token(
-        json_pack("{s:o, s:o, s:s, s:I, s:s, s:I, s:I, s:s, s:{s:I, s:I, s:I}, s:{s:s, s:I}, s:o, "
+        json_pack("{s:o, s:o, s:s, s:I, s:s, s:I, s:I, s:s, s:{s:s, s:I}, s:o, "
                   "s:o, s:o, "
                   "s:{s:b, s:o}}",
                   "group", rf_cli_json_name(ring->group), "key", rf_cli_json_name(explanation->key),
                   "server", ring->server, "version", (json_int_t)ring->list->version, "placement",
                   ring->list->placement, "members", (json_int_t)ring->members_count, "points",
-                  (json_int_t)rf_ring_points_count(ring->placed.ring), "hash", hash, "line",
-                  "index", (json_int_t)location->line, "count", (json_int_t)location->lines_count,
-                  "points", (json_int_t)location->line_points, "point", "hash", point, "number",
-                  (json_int_t)location->number, "owners", owners, "takes_over", successor, "shares",
-                  json_shares(explanation), "registry", "agrees", registry_agrees(explanation),
-                  "owner", rf_cli_json_owner(explanation->match.id, explanation->match.addr)),
+                  (json_int_t)rf_ring_points_count(ring->placed.ring), "hash", hash, "point",
+                  "hash", point, "number", (json_int_t)location->number, "owners", owners,
+                  "takes_over", successor, "shares", json_shares(explanation), "registry", "agrees",
+                  registry_agrees(explanation), "owner",
+                  rf_cli_json_owner(explanation->match.id, explanation->match.addr)),
         ring->list->fencing_token));
 }
 

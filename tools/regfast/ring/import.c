@@ -326,7 +326,7 @@ int rf_cli_import(const struct cli_options *options)
     if (status != CLI_OK) {
         return status;
     }
-    spec = placement != NULL ? spec : RF_PLACEMENT_SPEC(RF_PLACEMENT_V1);
+    spec = placement != NULL ? spec : RF_PLACEMENT_SPEC(RF_PLACEMENT_V2);
     do {
         try_placement(&sample, spec, options->servers, &result);
     } while (placement == NULL && rf_placement_spec_next(&spec));

@@ -226,8 +226,10 @@ static int make_after(struct plan *plan)
     const int status =
         rf_cli_next_ring_build(&plan->ring, plan->changes, plan->changes_count, &plan->after);
     struct rf_error err;
-    if (status == CLI_OK && rf_ring_diff(plan->ring.placed.ring, plan->after.placed.ring,
-                                         &plan->moves, &plan->moves_count, &err) < 0) {
+    if (status == CLI_OK && (rf_ring_add_shares(plan->ring.placed.ring, &err) < 0 ||
+                             rf_ring_add_shares(plan->after.placed.ring, &err) < 0 ||
+                             rf_ring_diff(plan->ring.placed.ring, plan->after.placed.ring,
+                                          &plan->moves, &plan->moves_count, &err) < 0)) {
         return rf_cli_fail(err.code, "what-if: %s", err.text);
     }
     return status;

@@ -58,7 +58,7 @@ static int begin(void **state)
                                                     .keys_count = 500,
                                                     .keys_per_request = 1};
     assert_int_equal(rf_bench_workload_init(&workload, &config, NULL), 0);
-    assert_int_equal(rf_bench_oracle_build(&workload, RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), 0,
+    assert_int_equal(rf_bench_oracle_build(&workload, RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), 0,
                                            members, 2, &oracle, NULL),
                      0);
     totals = (struct rf_bench_totals){0};

@@ -43,9 +43,9 @@ static const struct rf_bench_member *owner_of(uint32_t draw)
     for (size_t i = 0; i < MEMBERS; i++) {
         ring_members[i] = (struct rf_ring_member){members[i].id, members[i].replicas, NULL};
     }
-    assert_int_equal(rf_ring_build(RF_PLACEMENT_V1, ring_members, MEMBERS, &ring, NULL), 0);
+    assert_int_equal(rf_ring_build(RF_PLACEMENT_V2, ring_members, MEMBERS, &ring, NULL), 0);
     rf_bench_key(draw, key);
-    uint16_t slot = rf_ring_owner(ring, rf_placement_hash(RF_PLACEMENT_V1, key, sizeof(key)));
+    uint16_t slot = rf_ring_owner(ring, rf_placement_hash(RF_PLACEMENT_V2, key, sizeof(key)));
     rf_ring_free(ring);
     return &members[slot];
 }
@@ -97,7 +97,7 @@ static struct fixture *fixture_new(enum rf_bench_protocol protocol, uint32_t key
                                                     .keys_count = 500,
                                                     .keys_per_request = keys_per_request};
     assert_int_equal(rf_bench_workload_init(&fixture->workload, &config, NULL), 0);
-    assert_int_equal(rf_bench_oracle_build(&fixture->workload, RF_PLACEMENT_SPEC(RF_PLACEMENT_V1),
+    assert_int_equal(rf_bench_oracle_build(&fixture->workload, RF_PLACEMENT_SPEC(RF_PLACEMENT_V2),
                                            VERSION, members, MEMBERS, &fixture->oracle, NULL),
                      0);
     for (uint32_t i = 0; i < REPLIES; i++) {
@@ -372,7 +372,7 @@ static void the_ceiling_gives_everybody_the_same_bytes(void **state)
         uint8_t *reply = fixture->stream;
         rf_bench_oracle_free(fixture->oracle);
         assert_int_equal(rf_bench_oracle_build(&fixture->workload,
-                                               RF_PLACEMENT_SPEC(RF_PLACEMENT_V1),
+                                               RF_PLACEMENT_SPEC(RF_PLACEMENT_V2),
                                                RF_BENCH_CEILING_VERSION, &rf_bench_ceiling_member,
                                                1, &fixture->oracle, NULL),
                          0);

@@ -67,7 +67,7 @@ static void put_error(enum rf_wire_op op, enum rf_wire_status status, uint32_t i
 static void put_update(uint32_t id)
 {
     const struct rf_wire_watch_head head = {
-        .instance = 1, .version = 1, .is_snapshot = true, .placement = RF_SLICE("v1")};
+        .instance = 1, .version = 1, .is_snapshot = true, .placement = RF_SLICE("v2")};
     struct rf_wire_list list;
     assert_int_equal(rf_wire_watch_reply_begin(&list, stream + stream_size,
                                                STREAM_SIZE - stream_size, id, &head),

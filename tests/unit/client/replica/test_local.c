@@ -35,7 +35,7 @@ static int start(void **state)
     (void)state;
     catalog = NULL;
     cursor = (struct rf_watch_cursor){0};
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &table, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL), 0);
     assert_int_equal(rf_replica_new("web", &replica, NULL), 0);
     assert_int_equal(rf_replica_reader_new(replica, &reader), 0);
     rf_replica_connected(replica, "r");
@@ -129,7 +129,7 @@ static void all_forms_answer_as_the_ring_does_for_keys_and_names_of_any_size(voi
     for (size_t i = 0; i < KEYS; i++) {
         struct regfast_owner owner;
         struct regfast_owner some[3];
-        const uint64_t hash = rf_placement_hash(RF_PLACEMENT_V1, keys[i].data, keys[i].size);
+        const uint64_t hash = rf_placement_hash(RF_PLACEMENT_V2, keys[i].data, keys[i].size);
         const struct rf_member *wanted =
             rf_group_slot(group_now(), rf_ring_owner(group_now()->ring, hash));
         uint16_t slots[3];
@@ -219,7 +219,7 @@ static int wanted_of(uint64_t key, double factor)
 {
     uint16_t slots[IDS];
     const struct rf_group *group = group_now();
-    const uint64_t hash = rf_placement_hash(RF_PLACEMENT_V1, &key, sizeof(key));
+    const uint64_t hash = rf_placement_hash(RF_PLACEMENT_V2, &key, sizeof(key));
     const size_t count = rf_ring_owners(group->ring, hash, IDS, slots);
     const double each =
         factor * (double)(sum_of_loads() + 1) / (double)rf_ring_points_count(group->ring);

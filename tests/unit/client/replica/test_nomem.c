@@ -55,7 +55,7 @@ static int transmit(const struct oracle *oracle)
                                                 .version = oracle->version,
                                                 .digest = digest,
                                                 .is_snapshot = part == 0,
-                                                .placement = RF_SLICE("v1")};
+                                                .placement = RF_SLICE("v2")};
         assert_int_equal(rf_wire_watch_reply_begin(&list, frame, sizeof(frame), 1, &head), 0);
         for (int i = part; i < oracle->count; i += 2) {
             describe(i, id, &member);

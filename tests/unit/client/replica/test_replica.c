@@ -251,7 +251,7 @@ static void start_with(enum rf_placement with)
 static int start(void **state)
 {
     (void)state;
-    start_with(RF_PLACEMENT_V1);
+    start_with(RF_PLACEMENT_V2);
     return 0;
 }
 
@@ -412,7 +412,7 @@ static void step(struct rf_random *random, struct in_ring *ring, struct counts *
 static void published_is_what_a_registry_knew_whatever_happens(void **state)
 {
     (void)state;
-    const enum rf_placement placements[] = {RF_PLACEMENT_V1, RF_PLACEMENT_CRC32};
+    const enum rf_placement placements[] = {RF_PLACEMENT_V2, RF_PLACEMENT_CRC32};
     for (int i = 0; i < 2; i++) {
         const uint64_t seed = 20261125 + (uint64_t)i;
         struct rf_random random = {.state = seed};
@@ -596,7 +596,7 @@ static void pages_that_do_not_follow_are_refused(void **state)
     const uint64_t instance = servers[0].instance;
     connect_to(&servers[0]);
     assert_int_equal(
-        take_odd(&(struct rf_wire_watch_head){.instance = instance, .placement = RF_SLICE("v1")},
+        take_odd(&(struct rf_wire_watch_head){.instance = instance, .placement = RF_SLICE("v2")},
                  false),
         RF_EMALFORMED); /* changes to nothing */
     put(&servers[0], 1, 1, RF_MEMBER_ALIVE);
@@ -606,7 +606,7 @@ static void pages_that_do_not_follow_are_refused(void **state)
     struct rf_wire_watch_head head = {.instance = instance,
                                       .version = 1,
                                       .digest = group_of(&servers[0])->digest,
-                                      .placement = RF_SLICE("v1")};
+                                      .placement = RF_SLICE("v2")};
     assert_int_equal(take_odd(&head, false), RF_EMALFORMED); /* back in time */
     connect_to(&servers[0]);
     head.version = 5;
@@ -679,7 +679,7 @@ static void update_over_a_limit_leaves_the_old_answers(void **state)
         struct rf_wire_list list;
         struct rf_wire_watch_reply page;
         const struct rf_wire_watch_head head = {
-            .instance = 77, .version = 1, .is_snapshot = i == 0, .placement = RF_SLICE("v1")};
+            .instance = 77, .version = 1, .is_snapshot = i == 0, .placement = RF_SLICE("v2")};
         assert_int_equal(rf_wire_watch_reply_begin(&list, frame, sizeof(frame), 1, &head), 0);
         for (int j = 0; j < 1000; j++) {
             char id[16];

@@ -57,7 +57,7 @@ static int start(void **state)
 {
     (void)state;
     memset(keys, 0, sizeof(keys));
-    use_placement("v1");
+    use_placement("v2");
     assert_int_equal(rf_replica_new("web", &replica, NULL), 0);
     assert_int_equal(rf_replica_reader_new(replica, &reader), 0);
     assert_int_equal(rf_tracker_new(replica, "m0", &tracker), 0);
@@ -310,7 +310,7 @@ static void a_new_placement_moves_all_keys(void **state)
 {
     (void)state;
     start_with_two();
-    const char *const placements[] = {"ketama", "ketama:fnv1a_64", "v1", "nginx"};
+    const char *const placements[] = {"ketama", "ketama:fnv1a_64", "v2", "nginx"};
     for (size_t i = 0; i < 4; i++) {
         use_placement(placements[i]);
         put(0, 20);

@@ -77,7 +77,7 @@ static void the_first_commit_makes_a_catalog_even_if_it_is_empty(void **state)
     assert_non_null(catalog);
     assert_int_equal(catalog->version, 1);
     assert_int_equal(catalog->groups_count, 0);
-    assert_int_equal(catalog->digest, rf_digest_catalog(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), 0));
+    assert_int_equal(catalog->digest, rf_digest_catalog(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), 0));
     assert_null(group_of(catalog, "web"));
     assert_nothing_to_commit();
     rf_catalog_free(catalog);
@@ -193,7 +193,7 @@ static void leaving_keeps_ring_and_digest_left_and_failed_do_not(void **state)
     assert_null(rf_group_owner(empty, 0));
     assert_int_equal(empty->digest, 0);
     assert_int_equal(empty->members_count, 2);
-    assert_int_equal(catalogs[5]->digest, rf_digest_catalog(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), 0));
+    assert_int_equal(catalogs[5]->digest, rf_digest_catalog(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), 0));
     for (int i = 0; i < 6; i++) {
         rf_catalog_free(catalogs[i]);
     }
@@ -286,8 +286,8 @@ static void group_names_cannot_be_picked_for_one_bucket(void **state)
     for (unsigned i = 0, count = 0; count < COUNT; i++) {
         char name[32];
         int size = snprintf(name, sizeof(name), "group-%u", i);
-        if (rf_placement_hash(RF_PLACEMENT_V1, name, (size_t)size) >> 58 == 0 &&
-            rf_placement_hash(RF_PLACEMENT_V1, name, (size_t)size) % (2 * COUNT) < 64) {
+        if (rf_placement_hash(RF_PLACEMENT_V2, name, (size_t)size) >> 58 == 0 &&
+            rf_placement_hash(RF_PLACEMENT_V2, name, (size_t)size) % (2 * COUNT) < 64) {
             assert_int_equal(put_alive(name, name), 1);
             count++;
         }

@@ -30,9 +30,9 @@ static void digests_are_those_of_the_document(void **state)
                    (unsigned long long)rf_digest_member(&b),
                    (unsigned long long)rf_digest_member(&c),
                    (unsigned long long)(rf_digest_member(&a) + rf_digest_member(&b)),
-                   (unsigned long long)rf_digest_catalog(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), 0),
+                   (unsigned long long)rf_digest_catalog(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), 0),
                    (unsigned long long)rf_digest_catalog(
-                       RF_PLACEMENT_SPEC(RF_PLACEMENT_V1),
+                       RF_PLACEMENT_SPEC(RF_PLACEMENT_V2),
                        rf_digest_member(&a) + rf_digest_member(&b) + rf_digest_member(&c)),
                    (unsigned long long)rf_digest_catalog(
                        RF_PLACEMENT_SPEC(RF_PLACEMENT_CRC32),
@@ -56,7 +56,7 @@ static void a_digest_is_the_hash_of_the_bytes_that_the_document_names(void **sta
                      XXH3_64bits(member_bytes, sizeof(member_bytes) - 1));
     static const char catalog_bytes[] = "\x88\x77\x66\x55\x44\x33\x22\x11"
                                         "\x02v1";
-    assert_int_equal(rf_digest_catalog(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), 0x1122334455667788),
+    assert_int_equal(rf_digest_catalog(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), 0x1122334455667788),
                      XXH3_64bits(catalog_bytes, sizeof(catalog_bytes) - 1));
 }
 

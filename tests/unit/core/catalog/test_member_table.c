@@ -247,8 +247,8 @@ static void run_model(enum rf_placement placement, uint64_t seed)
 static void random_changes_agree_with_a_plain_array(void **state)
 {
     (void)state;
-    run_model(RF_PLACEMENT_V1, 1);
-    run_model(RF_PLACEMENT_V1, 20261123);
+    run_model(RF_PLACEMENT_V2, 1);
+    run_model(RF_PLACEMENT_V2, 20261123);
     run_model(RF_PLACEMENT_CRC32, 3);
 }
 
@@ -273,7 +273,7 @@ static struct rf_catalog *arrive(struct rf_random *random)
     uint32_t order[COUNT];
     struct rf_member_table *table = NULL;
     struct rf_catalog *catalog = NULL;
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &table, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL), 0);
     for (uint32_t i = 0; i < COUNT; i++) {
         const uint32_t j = (uint32_t)rf_random_below(random, i + 1);
         order[i] = order[j];
@@ -350,7 +350,7 @@ static void put_many(struct rf_member_table *table, const char *group, uint32_t 
 static struct rf_member_table *make_member_table(void)
 {
     struct rf_member_table *table = NULL;
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &table, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL), 0);
     return table;
 }
 

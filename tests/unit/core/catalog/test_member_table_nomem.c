@@ -68,11 +68,11 @@ static struct rf_catalog *commit_again(struct rf_member_table *table, uint64_t *
 static uint64_t run_scenario(void)
 {
     struct rf_member_table *table = NULL;
-    int code = rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &table, NULL);
+    int code = rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL);
     check_code(code);
     if (code < 0) {
         assert_null(table);
-        assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &table, NULL), 0);
+        assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL), 0);
     }
     for (uint32_t i = 0; i < 150; i++) {
         char group[16];
@@ -133,7 +133,7 @@ static void a_group_without_memory_does_not_keep_others_from_changing(void **sta
     struct rf_member_table *table = NULL;
     struct rf_catalog *catalogs[4] = {NULL};
     struct rf_error err = {0};
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &table, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL), 0);
     put_alive(table, "a", "a-1", "h:1");
     put_alive(table, "b", "b-1", "h:1");
     put_alive(table, "c", "c-1", "h:1");
@@ -198,7 +198,7 @@ static void a_reader_without_memory_is_not_registered(void **state)
     struct rf_catalog *catalog = NULL;
     struct rf_publisher publisher;
     struct rf_reader reader = {0};
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &table, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL), 0);
     assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
     rf_publisher_init(&publisher, &catalog->published);
     failing_alloc_in = 1;

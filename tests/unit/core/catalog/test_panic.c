@@ -68,7 +68,7 @@ static void the_ring_depends_on_the_members_and_the_threshold_but_not_on_the_pas
     for (size_t first = 0; first < CASES_COUNT; first++) {
         for (size_t second = 0; second < CASES_COUNT; second++) {
             struct rf_member_table *table = NULL;
-            assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &table, NULL),
+            assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL),
                              0);
             for (size_t step = 0; step < (first == second ? 1U : 2U); step++) {
                 const size_t i = step == 0 ? first : second;
@@ -87,7 +87,7 @@ static void a_new_threshold_applies_to_groups_that_do_not_change(void **state)
     (void)state;
     char ring[MEMBERS_MAX + 1];
     struct rf_member_table *table = NULL;
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &table, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL), 0);
     assert_false(commit(table, "htt", ring));
     assert_true(rf_member_table_set_panic_threshold(table, 50));
     assert_true(commit(table, "htt", ring));

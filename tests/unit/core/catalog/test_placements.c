@@ -24,7 +24,7 @@
 enum { IDS = 8, STEPS = 80, KEYS = 20 };
 
 static const char *const ids[IDS] = {"a", "b", "c", "d", "e", "f", "g", "h"};
-static const char *const rules[] = {"v1",           "crc32",     "nginx",
+static const char *const rules[] = {"v2",           "crc32",     "nginx",
                                     "ketama",       "ring_hash", "haproxy",
                                     "ketama_plain", "uhashring", "ketama:fnv1a_64:tag={}"};
 
@@ -44,7 +44,7 @@ static int start(void **state)
     catalog = NULL;
     cursor = (struct rf_watch_cursor){0};
     memset(oracle, 0, sizeof(oracle));
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &table, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL), 0);
     assert_int_equal(rf_replica_new("web", &replica, NULL), 0);
     rf_replica_connected(replica, "r");
     return rf_replica_reader_new(replica, &reader);
@@ -153,7 +153,7 @@ static void assert_ring_as_built(const struct rf_group *group)
 static void assert_digest_as_built(const struct rf_group *group)
 {
     struct rf_member_table *fresh;
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &fresh, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &fresh, NULL), 0);
     for (size_t i = IDS; i-- > 0;) {
         assert_true(oracle[i].id == NULL || rf_member_table_put(fresh, &oracle[i], NULL) == 1);
     }
@@ -225,11 +225,11 @@ static void most_living_members_decide_and_then_the_smaller_name(void **state)
 {
     (void)state;
     assert_int_equal(put("a", NULL, 0), 1);
-    assert_vote("v1", 0);
+    assert_vote("v2", 0);
     assert_int_equal(put("b", "ketama", 0), 1);
     assert_vote("ketama", 1);
-    assert_int_equal(put("c", "v1", 0), 1);
-    assert_vote("v1", 1);
+    assert_int_equal(put("c", "v2", 0), 1);
+    assert_vote("v2", 1);
     assert_int_equal(put("d", "ketama:md5", 0), 1);
     assert_vote("ketama", 2);
     struct rf_member b = {.id = "b",
@@ -246,7 +246,7 @@ static void most_living_members_decide_and_then_the_smaller_name(void **state)
     assert_vote("ketama", 2);
     b.state = RF_MEMBER_FAILED;
     assert_int_equal(rf_member_table_put(table, &b, NULL), 1);
-    assert_vote("v1", 1);
+    assert_vote("v2", 1);
     assert_int_equal(put("a", "v9", 0), -EINVAL);
 }
 
@@ -329,7 +329,7 @@ static void copy_refuses_an_unknown_spec_and_a_new_one_without_all_members(void 
     assert_int_equal(rf_replica_page(replica, &page, 1, &err), RF_EMALFORMED);
     assert_string_equal(err.text, "placement 'v9' is unknown to this library: update libregfast");
     rf_replica_connected(replica, "r");
-    page.head.placement = rf_slice("v1", 2);
+    page.head.placement = rf_slice("v2", 2);
     assert_int_equal(rf_replica_page(replica, &page, 1, NULL), RF_EMALFORMED);
 }
 

@@ -28,7 +28,7 @@ static uint64_t now_ns;
 
 static void start(size_t size_max, uint64_t large_points)
 {
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &table, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL), 0);
     rf_member_table_cache_rings(table, &(struct rf_ring_cache_config){size_max, large_points, -1});
     now_ns = RF_S;
 }
@@ -432,7 +432,7 @@ static uint64_t digest_at_once(size_t g, size_t excluded, size_t size_max)
 {
     struct rf_member_table *fresh = NULL;
     struct rf_catalog *made = NULL;
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &fresh, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &fresh, NULL), 0);
     rf_member_table_cache_rings(fresh, &(struct rf_ring_cache_config){size_max, 1, -1});
     for (size_t i = IDS; i-- > 0;) {
         assert_true(members[g][i].id == NULL || i == excluded ||

@@ -48,7 +48,7 @@ static int setup(void **state)
     fixture->reconciler.log =
         (struct rf_log){.level_max = RF_LOG_DEBUG, .write = keep_line, .context = fixture};
     assert_int_equal(
-        rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &fixture->reconciler.table, NULL),
+        rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &fixture->reconciler.table, NULL),
         0);
     *state = fixture;
     return 0;
@@ -218,7 +218,7 @@ static void light_members_and_placements_beside_go_are_logged_once(void **state)
         {{"b", "web", "b:1", "2", 0},
          "x",
          "",
-         "member_light id='b' group='web' placement=v1 weight=2"},
+         "member_light id='b' group='web' placement=v2 weight=2"},
         {{"c", "web", "c:1", "2", 0}, "x", "", ""},
         {{"d", "one", "d:1", "1", 0}, "placement", "nginx", ""},
         {{"e", "one", "e:1", "1", 0}, "placement", "nginx", ""},
@@ -238,7 +238,7 @@ static void light_members_and_placements_beside_go_are_logged_once(void **state)
          "placement_differs id='go' group='three' theirs='crc32' ours=ketama"},
         {{"go", RF_REGISTRY_GROUP, "g:1", "10000", RF_MEMBER_LEFT}, "x", "", ""},
         {{"i", "four", "i:1", "1", 0}, "placement", "nginx", ""},
-        {{"go", RF_REGISTRY_GROUP, "g:1", "10000", 0}, RF_PLACEMENT_TAG, "v1", ""},
+        {{"go", RF_REGISTRY_GROUP, "g:1", "10000", 0}, RF_PLACEMENT_TAG, "v2", ""},
     };
     struct fixture *fixture = *state;
     for (size_t i = 0; i < sizeof(steps) / sizeof(steps[0]); i++) {

@@ -34,7 +34,7 @@ static int setup(void **state)
     assert_non_null(fixture);
     fixture->transitions = rf_transitions_new(
         &(struct rf_log){.level_max = RF_LOG_DEBUG, .write = keep_line, .context = fixture});
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &fixture->table, NULL),
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &fixture->table, NULL),
                      0);
     assert_int_equal(rf_member_table_commit(fixture->table, &fixture->catalog, NULL), 0);
     return 0;

@@ -115,7 +115,7 @@ static size_t ends_of_arcs(const struct reference *a, const struct reference *b,
         uint64_t hash =
             i < a->points_count ? a->points[i].hash : b->points[i - a->points_count].hash;
         ret_ends[count++] =
-            a->placement == RF_PLACEMENT_V1 ? hash : (uint64_t)(uint32_t)~hash << 32;
+            a->placement == RF_PLACEMENT_V2 ? hash : (uint64_t)(uint32_t)~hash << 32;
     }
     qsort(ret_ends, count, sizeof(ret_ends[0]), compare_hashes);
     return count;
@@ -209,7 +209,7 @@ static void check_pair(enum rf_placement placement, const struct set *old_set,
 static void ring_shares_of_one_member_are_the_circle(void **state)
 {
     (void)state;
-    for (int placement = RF_PLACEMENT_V1; placement <= RF_PLACEMENT_CRC32; placement++) {
+    for (int placement = RF_PLACEMENT_V2; placement <= RF_PLACEMENT_CRC32; placement++) {
         for (uint32_t replicas = 1; replicas <= 100; replicas += 33) {
             struct set set = {.ids = {"a"}, .members = {{set.ids[0], replicas, NULL}}, .count = 1};
             struct rf_ring *ring = build((enum rf_placement)placement, &set);
@@ -253,8 +253,8 @@ static void ring_diff_of_equal_rings_is_nothing_in_whatever_order_members_came(v
     struct set turned = {.ids = {"b", "a"},
                          .members = {{turned.ids[0], 5, NULL}, {turned.ids[1], 9, NULL}},
                          .count = 2};
-    struct rf_ring *a = build(RF_PLACEMENT_V1, &set);
-    struct rf_ring *b = build(RF_PLACEMENT_V1, &turned);
+    struct rf_ring *a = build(RF_PLACEMENT_V2, &set);
+    struct rf_ring *b = build(RF_PLACEMENT_V2, &turned);
     struct rf_ring_move *moves;
     size_t count;
     assert_int_equal(rf_ring_diff(a, b, &moves, &count, NULL), 0);
@@ -291,7 +291,7 @@ static void ring_diff_takes_rings_with_a_past(void **state)
     (void)state;
     struct set set;
     set_make(&set, MEMBERS_MAX, MEMBERS_MAX, 100);
-    struct rf_ring *ring = build(RF_PLACEMENT_V1, &set);
+    struct rf_ring *ring = build(RF_PLACEMENT_V2, &set);
     struct rf_ring *updated = NULL;
     const uint16_t removed[] = {3, 17};
     const struct rf_ring_member added = {"added", 60, NULL};
@@ -304,13 +304,13 @@ static void ring_diff_takes_rings_with_a_past(void **state)
         }
     }
     after.members[after.count++] = added;
-    struct rf_ring *built = build(RF_PLACEMENT_V1, &after);
+    struct rf_ring *built = build(RF_PLACEMENT_V2, &after);
     struct rf_ring_move *moves;
     size_t count;
     assert_int_equal(rf_ring_diff(updated, built, &moves, &count, NULL), 0);
     assert_int_equal(count, 0);
-    struct reference old_reference = reference_new(RF_PLACEMENT_V1, set.members, set.count);
-    struct reference new_reference = reference_new(RF_PLACEMENT_V1, after.members, after.count);
+    struct reference old_reference = reference_new(RF_PLACEMENT_V2, set.members, set.count);
+    struct reference new_reference = reference_new(RF_PLACEMENT_V2, after.members, after.count);
     assert_int_equal(rf_ring_diff(ring, updated, &moves, &count, NULL), 0);
     check_exactly(ring, updated, moves, count, &old_reference, &new_reference);
     free(moves);
@@ -332,7 +332,7 @@ static void ring_locate_names_the_point_of_the_owner(void **state)
         struct reference reference = reference_new(placement, set.members, set.count);
         for (int i = 0; i < 200; i++) {
             uint64_t hash = rf_random_next(&random_state);
-            hash = placement == RF_PLACEMENT_V1 ? hash : hash >> 32 << 32;
+            hash = placement == RF_PLACEMENT_V2 ? hash : hash >> 32 << 32;
             struct rf_ring_location location;
             rf_ring_locate(ring, hash, &location);
             const struct reference_point *point =
@@ -341,8 +341,6 @@ static void ring_locate_names_the_point_of_the_owner(void **state)
             assert_string_equal(id, point->id);
             assert_int_equal(reference_point_hash(placement, id, location.number), point->hash);
             assert_int_equal(reference_hash_of(&reference, location.point), point->hash);
-            assert_true(location.line < location.lines_count);
-            assert_true(location.line_points <= rf_ring_points_count(ring));
         }
         reference_free(&reference);
         rf_ring_free(ring);

@@ -138,13 +138,13 @@ static void a_line_may_have_more_points_than_16_bits_count(void **state)
     uint64_t pair[2] = {0, UINT64_MAX};
     for (unsigned number = 0; (pair[0] ^ pair[1]) >> 47 != 0 || pair[0] >> 62 != 0; number++) {
         (void)snprintf(text, sizeof(text), "%u", number);
-        rf_placement_points(RF_PLACEMENT_V1, text, 0, 2, pair);
+        rf_placement_points(RF_PLACEMENT_V2, text, 0, 2, pair);
     }
     for (size_t i = 0; i < MEMBERS_MAX; i++) {
         members[i] = (struct rf_ring_member){ids[i], 2, text};
     }
     struct rf_ring *ring = NULL;
-    assert_int_equal(rf_ring_build(RF_PLACEMENT_V1, members, MEMBERS_MAX, &ring, NULL), 0);
+    assert_int_equal(rf_ring_build(RF_PLACEMENT_V2, members, MEMBERS_MAX, &ring, NULL), 0);
     toggle(&ring, &members[0]);
     struct rf_ring_location location;
     rf_ring_locate(ring, pair[0], &location);
@@ -162,7 +162,7 @@ static void a_point_takes_12_bytes_as_built_and_13_after_changes(void **state)
         members[i] = (struct rf_ring_member){.id = ids[i], .replicas = 1000};
     }
     struct rf_ring *ring = NULL;
-    assert_int_equal(rf_ring_build(RF_PLACEMENT_V1, members, COUNT, &ring, NULL), 0);
+    assert_int_equal(rf_ring_build(RF_PLACEMENT_V2, members, COUNT, &ring, NULL), 0);
     assert_true(rf_ring_size(ring) < 12.2 * (double)rf_ring_points_count(ring));
     for (size_t gone = 0; gone < COUNT / 4; gone++) {
         toggle(&ring, &members[gone]);

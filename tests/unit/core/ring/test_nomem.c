@@ -17,7 +17,7 @@ static const struct rf_ring_member members[] = {
 static struct rf_ring *build(size_t count)
 {
     struct rf_ring *ring = NULL;
-    assert_int_equal(rf_ring_build(RF_PLACEMENT_V1, members, count, &ring, NULL), 0);
+    assert_int_equal(rf_ring_build(RF_PLACEMENT_V2, members, count, &ring, NULL), 0);
     return ring;
 }
 
@@ -30,7 +30,7 @@ static void ring_build_without_memory_says_so_and_leaves_nothing(void **state)
         struct rf_ring *ring = NULL;
         struct rf_error err = {0};
         failing_alloc_in = failures + 1;
-        code = rf_ring_build(RF_PLACEMENT_V1, members, 5, &ring, &err);
+        code = rf_ring_build(RF_PLACEMENT_V2, members, 5, &ring, &err);
         if (code == 0) {
             failing_alloc_in = 0;
             rf_ring_check(ring);

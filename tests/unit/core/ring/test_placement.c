@@ -58,8 +58,8 @@ static uint64_t parse_hash(enum rf_placement placement, const char *word)
     char *end;
     uint64_t value = strtoull(word, &end, 16);
     assert_int_equal(*end, '\0');
-    assert_int_equal(strlen(word), placement == RF_PLACEMENT_V1 ? 16 : 8);
-    return placement == RF_PLACEMENT_V1 ? value : (uint64_t)(uint32_t)~value << 32;
+    assert_int_equal(strlen(word), placement == RF_PLACEMENT_V2 ? 16 : 8);
+    return placement == RF_PLACEMENT_V2 ? value : (uint64_t)(uint32_t)~value << 32;
 }
 
 static const char *next_word(char **rest)
@@ -182,13 +182,13 @@ static void placement_is_named_and_parsed(void **state)
 {
     (void)state;
     struct rf_error err = {0};
-    enum rf_placement placement = RF_PLACEMENT_V1;
-    assert_string_equal(rf_placement_name(RF_PLACEMENT_V1), "v1");
+    enum rf_placement placement = RF_PLACEMENT_V2;
+    assert_string_equal(rf_placement_name(RF_PLACEMENT_V2), "v2");
     assert_string_equal(rf_placement_name(RF_PLACEMENT_CRC32), "crc32");
     assert_int_equal(rf_placement_parse("crc32", &placement, &err), 0);
     assert_int_equal(placement, RF_PLACEMENT_CRC32);
     assert_int_equal(rf_placement_parse("CRC32", &placement, &err), -EINVAL);
-    assert_string_equal(err.text, "placement 'CRC32': allowed are v1, crc32, nginx, ketama, "
+    assert_string_equal(err.text, "placement 'CRC32': allowed are v2, crc32, nginx, ketama, "
                                   "ring_hash, haproxy, ketama_plain, uhashring, haproxy_3.0, "
                                   "haproxy_addr, haproxy_addr_port");
     assert_int_equal(placement, RF_PLACEMENT_CRC32);

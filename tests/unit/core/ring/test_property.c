@@ -83,7 +83,7 @@ static const char *id_of(const struct rf_ring *ring, uint16_t slot)
 /* A hash that some key may have: under crc32 the lower half is 0. */
 static uint64_t possible(enum rf_placement placement, uint64_t hash)
 {
-    return placement == RF_PLACEMENT_V1 ? hash : hash >> 32 << 32;
+    return placement == RF_PLACEMENT_V2 ? hash : hash >> 32 << 32;
 }
 
 /* Checks `hashes` one by one and as a batch, in every form, against the reference. Comparing ids by
@@ -189,7 +189,7 @@ static void ring_of_any_random_set_answers_as_the_sorted_array(void **state)
     (void)state;
     static const size_t counts[] = {1, 2, 3, 5, 8, 20, 60, 120};
     static const uint32_t replicas[] = {1, 2, 7, 60, 200};
-    for (int placement = RF_PLACEMENT_V1; placement <= RF_PLACEMENT_CRC32; placement++) {
+    for (int placement = RF_PLACEMENT_V2; placement <= RF_PLACEMENT_CRC32; placement++) {
         for (size_t c = 0; c < sizeof(counts) / sizeof(counts[0]); c++) {
             for (size_t r = 0; r < sizeof(replicas) / sizeof(replicas[0]); r++) {
                 struct set set = set_new(counts[c]);
@@ -207,7 +207,7 @@ static void ring_of_any_random_set_answers_as_the_sorted_array(void **state)
 static void ring_of_a_million_points_answers_as_the_sorted_array(void **state)
 {
     (void)state;
-    for (int placement = RF_PLACEMENT_V1; placement <= RF_PLACEMENT_CRC32; placement++) {
+    for (int placement = RF_PLACEMENT_V2; placement <= RF_PLACEMENT_CRC32; placement++) {
         struct set set = set_new(100);
         for (size_t i = 0; i < 100; i++) {
             char id[ID_SIZE];
@@ -242,7 +242,7 @@ static void ring_of_a_million_points_answers_as_the_sorted_array(void **state)
 static void ring_of_points_at_one_position_answers_as_the_sorted_array(void **state)
 {
     (void)state;
-    for (int placement = RF_PLACEMENT_V1; placement <= RF_PLACEMENT_CRC32; placement++) {
+    for (int placement = RF_PLACEMENT_V2; placement <= RF_PLACEMENT_CRC32; placement++) {
         for (uint64_t part = 0; part < 64; part += 21) {
             struct set set = set_new(1000);
             for (size_t number = 0; set.count < 1000; number++) {
@@ -274,7 +274,7 @@ static void shuffle(struct set *set)
 static void ring_owners_of_uneven_weights_are_those_of_the_sorted_array(void **state)
 {
     (void)state;
-    for (int placement = RF_PLACEMENT_V1; placement <= RF_PLACEMENT_CRC32; placement++) {
+    for (int placement = RF_PLACEMENT_V2; placement <= RF_PLACEMENT_CRC32; placement++) {
         for (size_t heavy = 1; heavy <= 4; heavy++) {
             struct set set = set_new(OWNERS_MAX);
             for (size_t i = 0; i < OWNERS_MAX; i++) {
@@ -297,7 +297,7 @@ static void ring_owners_of_uneven_weights_are_those_of_the_sorted_array(void **s
 static void ring_does_not_depend_on_the_order_of_arrival(void **state)
 {
     (void)state;
-    for (int placement = RF_PLACEMENT_V1; placement <= RF_PLACEMENT_CRC32; placement++) {
+    for (int placement = RF_PLACEMENT_V2; placement <= RF_PLACEMENT_CRC32; placement++) {
         struct set set = set_new(200);
         for (size_t i = 0; i < 200; i++) {
             set_add_random(&set, i, 100);
@@ -392,7 +392,7 @@ static void history_check(const struct history *history, struct rf_ring *ring)
 static void ring_of_any_history_equals_the_ring_built_at_once(void **state)
 {
     (void)state;
-    for (int placement = RF_PLACEMENT_V1; placement <= RF_PLACEMENT_CRC32; placement++) {
+    for (int placement = RF_PLACEMENT_V2; placement <= RF_PLACEMENT_CRC32; placement++) {
         struct history history = {.pool = set_new(POOL), .in_count = 1};
         for (size_t i = 0; i < POOL; i++) {
             set_add_random(&history.pool, i, 120);
@@ -417,7 +417,7 @@ static void ring_of_any_history_equals_the_ring_built_at_once(void **state)
 static void ring_change_moves_keys_only_to_or_from_the_changed_member(void **state)
 {
     (void)state;
-    for (int placement = RF_PLACEMENT_V1; placement <= RF_PLACEMENT_CRC32; placement++) {
+    for (int placement = RF_PLACEMENT_V2; placement <= RF_PLACEMENT_CRC32; placement++) {
         struct set set = set_new(51);
         for (size_t i = 0; i < 51; i++) {
             set_add_random(&set, i, 300);
@@ -456,7 +456,7 @@ static void ring_change_moves_keys_only_to_or_from_the_changed_member(void **sta
 }
 
 /* A share's standard deviation is about its mean / sqrt(replicas): 10 % of slack is five of them.
- * Only v1 promises it: a crc is linear, and ids that differ in one byte get related points. */
+ * Only v2 promises it: a crc is linear, and ids that differ in one byte get related points. */
 static void ring_shares_are_in_proportion_to_weights(void **state)
 {
     (void)state;
@@ -470,7 +470,7 @@ static void ring_shares_are_in_proportion_to_weights(void **state)
         set_add(&set, id, weights[i]);
         weights_sum += weights[i];
     }
-    struct rf_ring *ring = build(RF_PLACEMENT_V1, &set);
+    struct rf_ring *ring = build(RF_PLACEMENT_V2, &set);
     size_t keys_of[MEMBERS] = {0};
     for (int key = 0; key < KEYS; key++) {
         keys_of[rf_ring_owner(ring, rf_random_next(&random_state))]++;

@@ -40,9 +40,9 @@ static void ring_of_one_point_owns_the_entire_circle(void **state)
 {
     (void)state;
     static const struct rf_ring_member member = {"only", 1, NULL};
-    struct rf_ring *ring = build(RF_PLACEMENT_V1, &member, 1);
+    struct rf_ring *ring = build(RF_PLACEMENT_V2, &member, 1);
     uint64_t point;
-    rf_placement_points(RF_PLACEMENT_V1, "only", 0, 1, &point);
+    rf_placement_points(RF_PLACEMENT_V2, "only", 0, 1, &point);
     const uint64_t hashes[] = {0, 1, point - 1, point, point + 1, UINT64_MAX};
     for (size_t i = 0; i < COUNT(hashes); i++) {
         assert_string_equal(owner(ring, hashes[i]), "only");
@@ -61,7 +61,7 @@ static void ring_owner_wraps_behind_the_last_point(void **state)
     (void)state;
     static const struct rf_ring_member members[] = {
         {"a", 50, NULL}, {"b", 50, NULL}, {"c", 50, NULL}};
-    for (int placement = RF_PLACEMENT_V1; placement <= RF_PLACEMENT_CRC32; placement++) {
+    for (int placement = RF_PLACEMENT_V2; placement <= RF_PLACEMENT_CRC32; placement++) {
         struct rf_ring *ring = build((enum rf_placement)placement, members, 3);
         uint64_t first = UINT64_MAX;
         uint64_t last = 0;
@@ -75,7 +75,7 @@ static void ring_owner_wraps_behind_the_last_point(void **state)
                 last = points[at] > last ? points[at] : last;
             }
         }
-        uint64_t unit = placement == RF_PLACEMENT_V1 ? 1 : (uint64_t)1 << 32;
+        uint64_t unit = placement == RF_PLACEMENT_V2 ? 1 : (uint64_t)1 << 32;
         assert_string_equal(owner(ring, 0), first_id);
         assert_string_equal(owner(ring, first), first_id);
         assert_string_equal(owner(ring, last + unit), first_id);
@@ -89,11 +89,11 @@ static void ring_batch_of_any_size_writes_exactly_its_slots(void **state)
     (void)state;
     static const struct rf_ring_member members[] = {
         {"a", 500, NULL}, {"b", 500, NULL}, {"c", 500, NULL}};
-    struct rf_ring *ring = build(RF_PLACEMENT_V1, members, 3);
+    struct rf_ring *ring = build(RF_PLACEMENT_V2, members, 3);
     enum { MAX = 300, UNTOUCHED = 777 };
     uint64_t hashes[MAX];
     for (size_t i = 0; i < MAX; i++) {
-        hashes[i] = rf_placement_hash(RF_PLACEMENT_V1, &i, sizeof(i));
+        hashes[i] = rf_placement_hash(RF_PLACEMENT_V2, &i, sizeof(i));
         rf_ring_prefetch(ring, hashes[i]);
     }
     static const size_t counts[] = {0, 1, 2, 3, 63, 64, 65, 128, 129, 299};
@@ -114,7 +114,7 @@ static void ring_form_can_be_forced_to_what_the_cpu_has(void **state)
 {
     (void)state;
     static const struct rf_ring_member member = {"a", 10, NULL};
-    struct rf_ring *ring = build(RF_PLACEMENT_V1, &member, 1);
+    struct rf_ring *ring = build(RF_PLACEMENT_V2, &member, 1);
     assert_int_equal(rf_ring_form(ring), rf_ring_form_best());
     assert_true(rf_ring_force_form(ring, RF_RING_SCALAR));
     assert_string_equal(rf_ring_form_name(rf_ring_form(ring)), "scalar");
@@ -218,7 +218,7 @@ static void ring_patch_keeps_slots_and_reuses_free_ones(void **state)
         {"a", 1000, NULL}, {"b", 50, NULL}, {"c", 1000, NULL}, {"d", 50, NULL}};
     static const struct rf_ring_member added[] = {
         {"e", 60, NULL}, {"b", 20, NULL}, {"f", 10, NULL}};
-    struct rf_ring *ring = build(RF_PLACEMENT_V1, members, 4);
+    struct rf_ring *ring = build(RF_PLACEMENT_V2, members, 4);
     static const uint16_t removed[] = {1};
     uint16_t slots[3];
     struct rf_ring *next = NULL;
@@ -249,7 +249,7 @@ static void ring_patch_without_change_is_a_copy(void **state)
 {
     (void)state;
     static const struct rf_ring_member members[] = {{"a", 100, NULL}, {"b", 100, NULL}};
-    struct rf_ring *ring = build(RF_PLACEMENT_V1, members, 2);
+    struct rf_ring *ring = build(RF_PLACEMENT_V2, members, 2);
     struct rf_ring *next = NULL;
     assert_int_equal(rf_ring_patch(ring, NULL, 0, NULL, 0, NULL, &next, NULL), 0);
     rf_ring_check(next);
@@ -269,7 +269,7 @@ static void ring_stays_small_and_right_as_it_grows_and_shrinks(void **state)
         (void)snprintf(ids[i], sizeof(ids[i]), "node-%zu", i);
         members[i] = (struct rf_ring_member){.id = ids[i], .replicas = 100};
     }
-    struct rf_ring *ring = build(RF_PLACEMENT_V1, members, 3);
+    struct rf_ring *ring = build(RF_PLACEMENT_V2, members, 3);
     for (size_t step = 3; step < 2 * MEMBERS - 3; step++) {
         const bool is_growing = step < MEMBERS;
         const uint16_t slot = is_growing ? 0 : ring_slot_of(ring, ids[2 * MEMBERS - 1 - step]);
@@ -293,7 +293,7 @@ static void a_patch_shares_the_lines_and_leaves_older_versions_as_they_were(void
         {"a", 30000, NULL}, {"b", 30000, NULL}, {"c", 2000, NULL}, {"d", 2000, NULL}};
     static const uint16_t removed[] = {2, 3};
     static uint16_t owners[2][KEYS];
-    struct rf_ring *rings[4] = {build(RF_PLACEMENT_V1, many, COUNT(many))};
+    struct rf_ring *rings[4] = {build(RF_PLACEMENT_V2, many, COUNT(many))};
     for (uint64_t i = 0; i < KEYS; i++) {
         owners[0][i] = rf_ring_owner(rings[0], UINT64_MAX / KEYS * i);
     }
@@ -329,25 +329,25 @@ static void ring_refuses_what_is_out_of_range(void **state)
     struct rf_ring *ring = NULL;
     struct rf_error err = {0};
     struct rf_ring_member member = {.id = "a", .replicas = 0};
-    assert_int_equal(rf_ring_build(RF_PLACEMENT_V1, &member, 1, &ring, &err), -ERANGE);
+    assert_int_equal(rf_ring_build(RF_PLACEMENT_V2, &member, 1, &ring, &err), -ERANGE);
     assert_string_equal(err.text, "member 'a': 0 replicas, allowed are 1..65535");
     member.replicas = RF_REPLICAS_MAX + 1;
-    assert_int_equal(rf_ring_build(RF_PLACEMENT_V1, &member, 1, &ring, &err), -ERANGE);
+    assert_int_equal(rf_ring_build(RF_PLACEMENT_V2, &member, 1, &ring, &err), -ERANGE);
 
     struct rf_ring_member *members = calloc(RF_RING_SLOTS_MAX + 1, sizeof(members[0]));
     assert_non_null(members);
     for (size_t i = 0; i <= RF_RING_SLOTS_MAX; i++) {
         members[i] = (struct rf_ring_member){.id = "same", .replicas = RF_REPLICAS_MAX};
     }
-    assert_int_equal(rf_ring_build(RF_PLACEMENT_V1, members, RF_RING_SLOTS_MAX + 1, &ring, &err),
+    assert_int_equal(rf_ring_build(RF_PLACEMENT_V2, members, RF_RING_SLOTS_MAX + 1, &ring, &err),
                      -ERANGE);
     assert_string_equal(err.text, "ring of 65536 members: allowed are 1..65535");
-    assert_int_equal(rf_ring_build(RF_PLACEMENT_V1, members, 1025, &ring, &err), -ERANGE);
+    assert_int_equal(rf_ring_build(RF_PLACEMENT_V2, members, 1025, &ring, &err), -ERANGE);
     assert_string_equal(err.text, "ring of 67173375 points: allowed are 1..67108864");
     assert_null(ring);
 
     static const struct rf_ring_member first = {"first", 1, NULL};
-    struct rf_ring *one = build(RF_PLACEMENT_V1, &first, 1);
+    struct rf_ring *one = build(RF_PLACEMENT_V2, &first, 1);
     uint16_t *slots = calloc(RF_RING_SLOTS_MAX, sizeof(slots[0]));
     assert_non_null(slots);
     assert_int_equal(rf_ring_patch(one, NULL, 0, members, RF_RING_SLOTS_MAX, slots, &ring, &err),
@@ -367,12 +367,12 @@ static void ring_refuses_one_id_twice(void **state)
         {"a", 1000, NULL}, {"b", 1000, NULL}, {"a", 3, NULL}};
     struct rf_ring *ring = NULL;
     struct rf_error err = {0};
-    assert_int_equal(rf_ring_build(RF_PLACEMENT_V1, members, 3, &ring, &err), -EEXIST);
+    assert_int_equal(rf_ring_build(RF_PLACEMENT_V2, members, 3, &ring, &err), -EEXIST);
     assert_string_equal(err.text, "duplicate member 'a': ids must be unique in a ring");
     assert_int_equal(rf_ring_build(RF_PLACEMENT_CRC32, members, 3, &ring, &err), -EEXIST);
     assert_null(ring);
 
-    struct rf_ring *two = build(RF_PLACEMENT_V1, members, 2);
+    struct rf_ring *two = build(RF_PLACEMENT_V2, members, 2);
     static const struct rf_ring_member twins[] = {{"c", 3, NULL}, {"c", 5, NULL}};
     static const struct rf_ring_member heavy = {"a", 5000, NULL};
     uint16_t slots[2];
@@ -398,7 +398,7 @@ static void owners_cost_far_less_than_the_ring_whatever_the_weights(void **state
         members[i] = (struct rf_ring_member){.id = ids[i], .replicas = i < HEAVY ? 65535 : 1};
     }
     struct rf_ring *ring;
-    assert_int_equal(rf_ring_build(RF_PLACEMENT_V1, members, COUNT, &ring, NULL), 0);
+    assert_int_equal(rf_ring_build(RF_PLACEMENT_V2, members, COUNT, &ring, NULL), 0);
     for (size_t count = 1; count <= COUNT; count++) {
         uint16_t slots[COUNT];
         size_t work = 0;

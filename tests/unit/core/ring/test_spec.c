@@ -43,7 +43,7 @@ static void spec_has_one_text_and_sorts_by_it(void **state)
                                          "ketama:tag=::",
                                          "ketama_plain",
                                          "nginx:binary_addr",
-                                         "v1"};
+                                         "v2"};
     for (size_t i = 0; i < COUNT(sorted); i++) {
         assert_string_equal(RF_PLACEMENT_SPEC_TEXT(spec_of(sorted[i])), sorted[i]);
         assert_true(i == 0 ||
@@ -59,7 +59,7 @@ static void spec_that_is_wrong_is_refused_in_one_clean_line(void **state)
     (void)state;
     static const char *const wrong[] = {"",
                                         ":",
-                                        "v1:",
+                                        "v2:",
                                         "a\nb",
                                         "nginx:md5",
                                         "ketama:sdbm",
@@ -76,7 +76,7 @@ static void spec_that_is_wrong_is_refused_in_one_clean_line(void **state)
         struct rf_error err;
         assert_int_equal(rf_placement_spec_parse(wrong[i], &spec, &err), -EINVAL);
         assert_true(rf_text_is_clean(err.text));
-        assert_string_equal(RF_PLACEMENT_SPEC_TEXT(spec), "v1");
+        assert_string_equal(RF_PLACEMENT_SPEC_TEXT(spec), "v2");
     }
 }
 

@@ -294,7 +294,7 @@ static void a_weight_of_nothing_is_taken_of_members_out_of_the_ring_only(void **
         struct rf_wire_members_reply reply;
         struct rf_wire_list list;
         assert_int_equal(
-            rf_wire_members_reply_begin(&list, out, sizeof(out), 4, 42, 1, rf_slice("v1", 2)), 0);
+            rf_wire_members_reply_begin(&list, out, sizeof(out), 4, 42, 1, rf_slice("v2", 2)), 0);
         assert_int_equal(rf_wire_members_reply_add(&list, &member), 0);
         const size_t size = rf_wire_list_end(&list, false);
         rf_store_le16(&out[size - 30], 0); /* its weight */
@@ -311,7 +311,7 @@ static void unknown_states_are_draining_and_unknown_flags_are_ignored(void **sta
     uint8_t out[VECTOR_SIZE_MAX];
     struct rf_member member = {.id = "a", .addr = "h:1", .weight = 1};
     struct rf_wire_list list;
-    assert_int_equal(rf_wire_members_reply_begin(&list, out, sizeof(out), 4, 42, 1, text("v1")), 0);
+    assert_int_equal(rf_wire_members_reply_begin(&list, out, sizeof(out), 4, 42, 1, text("v2")), 0);
     assert_int_equal(rf_wire_members_reply_add(&list, &member), 0);
     const size_t size = rf_wire_list_end(&list, false);
     for (int status = 0; status <= UINT8_MAX; status++) {
@@ -336,7 +336,7 @@ static void panic_and_state_are_the_only_flags_of_a_group(void **state)
 {
     (void)state;
     uint8_t out[VECTOR_SIZE_MAX];
-    struct rf_wire_group group = {text("g"), 70000, UINT16_MAX, 1, 1, text("v1"), true, 3};
+    struct rf_wire_group group = {text("g"), 70000, UINT16_MAX, 1, 1, text("v2"), true, 3};
     struct rf_wire_groups_reply reply;
     struct rf_wire_list list;
     assert_int_equal(rf_wire_groups_reply_begin(&list, out, sizeof(out), 1, 1, 1), 0);
@@ -347,7 +347,7 @@ static void panic_and_state_are_the_only_flags_of_a_group(void **state)
     assert_int_equal(rf_wire_groups_reply_decode(payload, size, &reply, NULL), 0);
     assert_true(rf_wire_groups_next(&reply.groups, &group) && group.is_panic && group.state == 3);
     assert_int_equal(group.in_ring_count, UINT16_MAX);
-    payload[size - 21] = 8; /* the flags, before the version, the digest and "v1" */
+    payload[size - 21] = 8; /* the flags, before the version, the digest and "v2" */
     assert_int_equal(rf_wire_groups_reply_decode(payload, size, &reply, NULL), 0);
     assert_true(rf_wire_groups_next(&reply.groups, &group) && !group.is_panic && group.state == 0);
 }
@@ -389,7 +389,7 @@ static void metadata_of_a_member_must_be_canonical(void **state)
             .id = "a", .addr = "h:1", .weight = 1, .meta = &"........"[8 - invalid[i].size]};
         struct rf_wire_list list;
         struct rf_wire_members_reply reply;
-        assert_int_equal(rf_wire_members_reply_begin(&list, out, sizeof(out), 4, 42, 1, text("v1")),
+        assert_int_equal(rf_wire_members_reply_begin(&list, out, sizeof(out), 4, 42, 1, text("v2")),
                          0);
         assert_int_equal(rf_wire_members_reply_add(&list, &member), 0);
         const size_t size = rf_wire_list_end(&list, false) - RF_WIRE_HEADER_SIZE;
@@ -470,7 +470,7 @@ static void wire_document_groups_is_read_and_written(void **state)
     assert_int_equal(after.size, 0);
 
     const struct rf_wire_group groups[] = {
-        {text("registry-group"), 3, 3, 7, 1, text("v1"), false, 0},
+        {text("registry-group"), 3, 3, 7, 1, text("v2"), false, 0},
         {text("web"), 5, 4, 42, 0x0123456789abcdef, text("nginx"), false, 0},
     };
     struct rf_wire_groups_reply reply;
@@ -670,7 +670,7 @@ static void wire_replies_that_could_mislead_a_client_are_refused(void **state)
     static const char *const ids[][2] = {{"b", "a"}, {"a", "a"}, {"ab", "a"}};
     for (size_t i = 0; i < 3; i++) {
         assert_int_equal(
-            rf_wire_members_reply_begin(&list, out, sizeof(out), 1, 1, 1, rf_slice("v1", 2)), 0);
+            rf_wire_members_reply_begin(&list, out, sizeof(out), 1, 1, 1, rf_slice("v2", 2)), 0);
         for (size_t j = 0; j < 2; j++) {
             struct rf_member member = {
                 .id = ids[i][j], .addr = "x", .weight = 1, .state = RF_MEMBER_LEFT};
@@ -682,11 +682,11 @@ static void wire_replies_that_could_mislead_a_client_are_refused(void **state)
         assert_string_equal(err.text, "member 1 of 2 is out of order");
     }
     assert_int_equal(
-        rf_wire_members_reply_begin(&list, out, sizeof(out), 1, 1, 1, rf_slice("v1", 2)), 0);
+        rf_wire_members_reply_begin(&list, out, sizeof(out), 1, 1, 1, rf_slice("v2", 2)), 0);
     size_t size = rf_wire_list_end(&list, true);
     assert_int_equal(rf_wire_members_reply_decode(out + 12, size - 12, &page, &err), RF_EMALFORMED);
     struct rf_wire_groups_reply groups;
-    struct rf_wire_group more_alive = {text("g"), 1, 2, 1, 1, text("v1"), false, 0};
+    struct rf_wire_group more_alive = {text("g"), 1, 2, 1, 1, text("v2"), false, 0};
     assert_int_equal(rf_wire_groups_reply_begin(&list, out, sizeof(out), 1, 1, 1), 0);
     assert_int_equal(rf_wire_groups_reply_add(&list, &more_alive), 0);
     size = rf_wire_list_end(&list, false);

@@ -20,7 +20,7 @@ static int set_up(void **state)
     (void)state;
     history = rf_history_new();
     now_ms = 1000000;
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &table, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL), 0);
     assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
     return rf_history_add(history, catalog, catalog, now_ms);
 }

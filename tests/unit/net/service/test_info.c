@@ -54,7 +54,7 @@ static void info_of_as_many_workers_as_there_may_be_fits_its_room(void **state)
         .latencies = latencies_of_workers,
         .others = {{.info = others_info, .counters = others, .count = RF_INFO_OTHERS_MAX}},
     };
-    const struct rf_catalog catalog = {.default_spec = RF_PLACEMENT_SPEC(RF_PLACEMENT_V1)};
+    const struct rf_catalog catalog = {.default_spec = RF_PLACEMENT_SPEC(RF_PLACEMENT_V2)};
     size_t room = RF_INFO_REPLY_SIZE_MAX;
     assert_true(room <= RF_WIRE_REPLY_SIZE_MAX);
     uint8_t *reply = malloc(room);

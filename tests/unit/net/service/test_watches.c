@@ -95,7 +95,7 @@ static void names_cannot_be_picked_for_one_bucket(void **state)
     for (unsigned i = 0; watches.groups.count < RF_WATCHES_CONNECTION_MAX; i++) {
         char name[32];
         int size = snprintf(name, sizeof(name), "group-%u", i);
-        if (rf_placement_hash(RF_PLACEMENT_V1, name, (size_t)size) % 1024 == 0) {
+        if (rf_placement_hash(RF_PLACEMENT_V2, name, (size_t)size) % 1024 == 0) {
             watch(&peers[0], i);
         }
     }
@@ -182,7 +182,7 @@ static int start(void **state)
     (void)state;
     struct rf_catalog *first = NULL;
     memset(peers, 0, sizeof(peers));
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &table, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL), 0);
     change_group(GROUPS, true, "a"); /* a registry without any group is still starting */
     assert_int_equal(rf_member_table_commit(table, &first, NULL), 0);
     rf_publisher_init(&publisher, &first->published);

@@ -50,7 +50,7 @@ static void clear_table(void)
     catalog = NULL;
     rf_reconciler_fini(reconciler);
     rf_member_table_free(reconciler->table);
-    reconciler->default_spec = RF_PLACEMENT_SPEC(RF_PLACEMENT_V1);
+    reconciler->default_spec = RF_PLACEMENT_SPEC(RF_PLACEMENT_V2);
     assert_int_equal(rf_member_table_new(reconciler->default_spec, &reconciler->table, NULL), 0);
 }
 

@@ -48,7 +48,7 @@ static void config_defaults_are_those_of_the_go_registry(void **state)
     assert_int_equal(config.server.detect_timeout_ms, RF_DETECT_TIMEOUT_MS_DEFAULT);
     assert_int_equal(config.server.stall_timeout_ms, RF_STALL_TIMEOUT_MS_DEFAULT);
     assert_int_equal(config.server.idle_timeout_ms, 0);
-    assert_int_equal(config.spec.placement, RF_PLACEMENT_V1);
+    assert_int_equal(config.spec.placement, RF_PLACEMENT_V2);
     assert_int_equal(config.log_level, RF_LOG_INFO);
     /* HOST-PORT, of what a node's name may have only */
     const size_t size = strlen(config.gossip.name);

@@ -41,7 +41,7 @@ static int set_up(void **state)
     cache = (struct rf_dns_cache){0};
     context = (struct rf_dns_context){.counters = &counters, .cache = &cache};
     edns_size = 0;
-    return rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &table, NULL);
+    return rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL);
 }
 
 static int tear_down(void **state)

@@ -548,7 +548,7 @@ static void binary_info_has_facts_and_counters(void **state)
     assert_int_equal(rf_wire_info_reply_decode(payload.data, payload.size, &reply, NULL), 0);
     const char *const texts[][2] = {{"program_version", "1.2.3"}, {"digest", digest},
                                     {"engine", "epoll"},          {"engine_reason", "asked for"},
-                                    {"placement", "v1"},          {"node", "node-1"}};
+                                    {"placement", "v2"},          {"node", "node-1"}};
     for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
         assert_true(find_info(reply.entries, texts[i][0], &entry));
         assert_int_equal(entry.type, RF_WIRE_INFO_TEXT);

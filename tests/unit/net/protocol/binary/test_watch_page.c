@@ -52,7 +52,7 @@ static int start(void **state)
     (void)state;
     catalog = NULL;
     memset(&watcher, 0, sizeof(watcher));
-    return rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &table, NULL);
+    return rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL);
 }
 
 static int tear_down(void **state)

@@ -82,7 +82,7 @@ static void watch(FILE *file)
 
 static void check_changes(FILE *file, const json_t *expected)
 {
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V1), &table, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL), 0);
     json_t *actual =
         json_pack("{soso}", "rings", rings = json_array(), "last", last = json_object());
     rig.on_put = record_ring;

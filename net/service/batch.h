@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * batch.h - looks up the keys of one request over several turns of its connection, because 1024
+ * scans of a very large ring would hold up the worker's other connections.
+ */
+#ifndef RF_NET_SERVICE_BATCH_H
+#define RF_NET_SERVICE_BATCH_H
+
+#include "net/service/without.h"
+
+/* Zeroed: nothing has been looked up. */
+struct rf_batch {
+    uint64_t serial; /* of the ring that `slots` refer to */
+    size_t done_count;
+    size_t work_max; /* per turn */
+    uint16_t slots[RF_WIRE_KEYS_MAX];
+};
+
+/*
+ * Continues with the owners of hashes[0..count), and adds its cost to *work. Returns whether
+ * `slots` has them all. If not, call it again in a later turn.
+ *
+ * All owners are from one version. If the ring has changed, the batch starts again with longer
+ * turns, so that it also ends in a group that keeps changing.
+ */
+bool rf_batch_continue(struct rf_batch *batch, const struct rf_without *without,
+                       const uint64_t *hashes, size_t count, size_t *work);
+
+#endif
