@@ -21,14 +21,15 @@
 #include "bench/local/feed.h"
 #include "client/regfast.h"
 #include "core/base/alloc.h"
+#include "core/base/clock.h"
 #include "core/ring/inline.h"
 
 enum {
     ROUNDS_MAX = 15,
     THREADS_MAX = 2,
-    BATCH = 64,   /* keys per batch call */
-    CHUNK = 8192, /* lookups between clock readings */
-    AGREE_KEYS = 100 * 1000,
+    BATCH = 64,              /* keys per batch call */
+    CHUNK = 8192,            /* lookups between clock readings */
+    AGREE_KEYS = 200 * 1000, /* enough for the library to build its table */
 };
 
 struct set {
@@ -287,6 +288,7 @@ static int measure_rounds(struct local_feed *feed, const struct set *set, const 
         const enum case_id id = (enum case_id)(i % CASES_COUNT);
         struct result result = {0};
         rf_bench_micro_progress(results->set, "case", i + 1, plan->rounds * CASES_COUNT);
+        rf_replica_heartbeat(feed->replica, rf_clock_ns()); /* lets it build the table */
         if (cases[id].has_updates) {
             code = local_feed_start(feed, err);
         }

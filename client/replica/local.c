@@ -292,7 +292,7 @@ static bool has_capacity(void *user, uint16_t slot)
     struct bound *bound = user;
     bound->count_seen = rf_load_count(bound->view->cells[slot]);
     return (double)bound->count_seen <
-           bound->loads_per_point * rf_ring_member(bound->view->ring, slot)->replicas;
+           bound->loads_per_point * rf_view_capacity(bound->view->group, slot);
 }
 
 /* One attempt. Returns false if concurrent requests left no member with spare capacity. */
@@ -302,7 +302,7 @@ static bool assign(struct rf_replica *replica, const struct rf_view *view, uint6
     const uint64_t total = atomic_load(&replica->loads.total); /* includes this request */
     struct bound bound = {
         .view = view,
-        .loads_per_point = factor * (double)total / (double)rf_ring_points_count(view->ring),
+        .loads_per_point = factor * (double)total / (double)view->capacity,
     };
     uint16_t slot = rf_ring_owner_inline(view->ring, hash);
     bool is_found = has_capacity(&bound, slot);

@@ -164,6 +164,7 @@ int rf_view_new(const struct rf_view_source *source, struct rf_loads *loads,
     for (size_t slot = 0; slot < slots_count; slot++) {
         struct rf_view_owner *owner = (struct rf_view_owner *)&view->owners[slot];
         if (rf_group_slot(group, (uint16_t)slot) != NULL) {
+            view->capacity += rf_view_capacity(group, (uint16_t)slot);
             is_short &= fill_owner(owner, rf_group_slot(group, (uint16_t)slot));
         } else {
             memset(owner, 0, sizeof(*owner)); /* a free slot */

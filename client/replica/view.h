@@ -46,6 +46,7 @@ struct rf_view {
 
     const struct rf_group *group;      /* NULL: no members */
     struct rf_load_cell *const *cells; /* by slot */
+    uint64_t capacity;                 /* the sum of rf_view_capacity */
     uint64_t instance;
     struct rf_shared_catalog *shared;
     _Atomic(struct rf_weighted_ring *) next; /* see rf_view_next_ring */
@@ -61,6 +62,13 @@ static inline struct rf_view *rf_view_of(struct rf_hazard_value *value)
 static inline uint64_t rf_view_wire_version(const struct rf_view *view)
 {
     return rf_wire_version(view->version, view->fencing_token);
+}
+
+/* A member's relative capacity for bounded loads: its points, or in v2 its unrounded weight. */
+static inline uint32_t rf_view_capacity(const struct rf_group *group, uint16_t slot)
+{
+    return group->spec.placement == RF_PLACEMENT_V2 ? rf_group_slot(group, slot)->weight
+                                                    : rf_ring_member(group->ring, slot)->replicas;
 }
 
 static inline bool rf_view_has_next_weights(const struct rf_view *view)

@@ -222,7 +222,9 @@ int rf_ring_derive(const struct rf_ring *ring, const struct rf_ring_change *chan
     }
     RF_ASSERT(head.points_count > 0);
     head.mean_gap = UINT64_MAX / head.points_count;
-    const size_t pages_max = ring->pages_count + change->added_count / RF_RING_PAGE_SLOTS + 1;
+    const size_t slots_max =
+        head.members_count > ring->slots_count ? head.members_count : ring->slots_count;
+    const size_t pages_max = slots_max / RF_RING_PAGE_SLOTS + 1;
     head.size = sizeof(head) + pages_max * sizeof(void *);
     struct rf_ring *next = malloc(head.size);
     if (next != NULL) {

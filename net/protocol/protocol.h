@@ -24,7 +24,6 @@ struct rf_peer {
     struct rf_watcher watcher;    /* while it is due, the connection calls `notify` */
     const struct rf_token *token; /* of a protocol that authenticates whole connections */
     void *state;                  /* private to the protocol; `end` frees it */
-    struct rf_batch *batch;       /* likewise: of a MATCH_MANY that takes several turns */
 };
 
 /* How long a stopping server still serves requests after announcing the stop. A busy client may

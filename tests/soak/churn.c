@@ -210,6 +210,12 @@ static const struct rf_group *find_cached(const struct rf_catalog *catalog,
         }
         return NULL;
     }
+    if (found->ring != NULL) { /* v2 gets its tables and shares too */
+        rf_group_add_sample(found, rf_clock_ns());
+        if (found->version % 16 == 0) {
+            rf_group_request(group);
+        }
+    }
     if (is_without && rf_group_member(found, rf_slice_text(id)) != NULL) {
         fail("group '%s' without '%s' has that member", group->name, id);
     }

@@ -145,8 +145,8 @@ static struct rf_ring *ring_of(const struct known *known, uint8_t ret_members[ME
         if (known->replicas[i] > 0) {
             member_text(i, ids[i], addr);
             ret_members[count] = (uint8_t)i;
-            members[count++] =
-                (struct rf_ring_member){.id = ids[i], .replicas = known->replicas[i]};
+            members[count++] = (struct rf_ring_member){
+                .id = ids[i], .replicas = rf_v2_points_count(known->replicas[i])};
         }
     }
     if (count == 0 || rf_ring_build(RF_PLACEMENT_V2, members, count, &ring, NULL) < 0) {

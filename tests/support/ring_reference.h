@@ -45,16 +45,35 @@ static inline uint32_t reference_crc32(const void *data, size_t size)
     return ~crc;
 }
 
+static inline uint64_t reference_splitmix(uint64_t seed, uint64_t index)
+{
+    uint64_t z = seed + (index + 1) * 0x9e3779b97f4a7c15;
+    z = (z ^ (z >> 30)) * 0xbf58476d1ce4e5b9;
+    z = (z ^ (z >> 27)) * 0x94d049bb133111eb;
+    return z ^ (z >> 31);
+}
+
+/* Point i of v2 is in the sector of rank i % 1024 in layer i / 1024. The last layer is cached. */
+static inline uint64_t reference_v2_point(const char *id, uint32_t i)
+{
+    static _Thread_local uint64_t cached, by_rank[1024];
+    const uint64_t layer = reference_splitmix(XXH3_64bits(id, strlen(id)), i / 1024);
+    const uint64_t a = layer & UINT32_MAX, b = layer >> 32;
+    for (uint64_t sector = 0; layer != cached && sector < 1024; sector++) {
+        const uint64_t salt = reference_splitmix(0, sector);
+        const uint64_t offset = (a + salt) * (b + (salt >> 32)) & UINT32_MAX;
+        const uint64_t x = (sector ^ a) * (a / 1024 | 1) % 1024;
+        const uint64_t y = (x ^ x / 32 ^ b) * (b / 1024 | 1) % 1024;
+        by_rank[((y ^ y / 32) + (a >> 20)) % 1024] = sector << 54 | offset << 22 | 0x3fffff;
+    }
+    cached = layer;
+    return by_rank[i % 1024];
+}
+
 static inline uint64_t reference_point_hash(enum rf_placement placement, const char *id, uint32_t i)
 {
     if (placement == RF_PLACEMENT_V2) {
-        uint64_t base = XXH3_64bits(id, strlen(id));
-        unsigned char input[16];
-        for (int at = 0; at < 8; at++) {
-            input[at] = (unsigned char)(base >> 8 * at);
-            input[8 + at] = (unsigned char)((uint64_t)i >> 8 * at);
-        }
-        return XXH3_64bits(input, sizeof(input));
+        return reference_v2_point(id, i);
     }
     char text[600];
     int size = snprintf(text, sizeof(text), "%u%s", i, id);

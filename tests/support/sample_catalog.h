@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "core/catalog/member_table.h"
+#include "core/ring/arcs.h"
 
 enum {
     SAMPLE_WEB_COUNT = 3,
@@ -62,6 +63,11 @@ static inline struct rf_catalog *sample_commit(struct rf_member_table *table)
     if (rf_member_table_commit(table, &catalog, &err) < 0 || catalog == NULL) {
         fprintf(stderr, "sample: no catalog\n");
         abort();
+    }
+    RF_CATALOG_EACH(group, catalog) { /* no writer would answer a request for shares */
+        if (rf_ring_add_shares((struct rf_ring *)group->ring, NULL) < 0) {
+            abort();
+        }
     }
     return catalog;
 }

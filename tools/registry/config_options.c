@@ -239,10 +239,9 @@ static const struct rf_option table[] = {
      .number32 = &values.dns_records_max},
     {.name = "max-ring-memory",
      .value_name = "SIZE",
-     .help =
-         "Memory for the hash rings of all groups, such as 512MiB or 2GiB. A ring is built on its "
-         "first lookup, and takes up to 13 bytes per point. When the memory is used up, the least "
-         "recently used ring is dropped. Use the same value on all registries.",
+     .help = "Memory for the lookup tables of all groups, such as 512MiB or 2GiB. A table takes up "
+             "to 13 bytes per point. In the placement v2 it only speeds up a busy group. The other "
+             "placements need one, so with them use the same value on all registries.",
      .type = RF_OPTION_SIZE,
      .scope = HELP_CLIENTS,
      .min = 1024 * 1024, /* one member of the greatest weight */

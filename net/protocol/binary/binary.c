@@ -311,7 +311,7 @@ static enum answer refuse_match_many(struct run *run, const struct request *requ
     return reply_refused(run, &request->header, code, &err);
 }
 
-/* Answers a MATCH_MANY that may take several turns, with the progress in run->peer->batch. */
+/* Answers a MATCH_MANY that may take several turns. */
 __attribute__((noinline)) static enum answer answer_in_turns(struct run *run,
                                                              const struct request *request,
                                                              struct rf_wire_match_many_request many)
@@ -324,7 +324,13 @@ __attribute__((noinline)) static enum answer answer_in_turns(struct run *run,
     if (many.keys.left > 0 || many.keys.at != many.keys_end) {
         return refuse_match_many(run, request);
     }
-    struct rf_batch *batch = run->peer->batch;
+    struct rf_binary_state *state = rf_binary_state_of(run->peer, run->context);
+    if (state == NULL ||
+        (state->batch == NULL && (state->batch = calloc(1, sizeof(*state->batch))) == NULL)) {
+        return reply_error(run, &request->header, RF_CODE_UNAVAILABLE,
+                           "out of memory; retry on another registry");
+    }
+    struct rf_batch *batch = state->batch;
     if (!rf_batch_continue(batch, &(struct rf_without){.group = group}, hashes, many.count,
                            &run->work_size)) {
         return end_turn(run);
@@ -334,8 +340,11 @@ __attribute__((noinline)) static enum answer answer_in_turns(struct run *run,
 
 static void end_batch(struct rf_peer *peer)
 {
-    free(peer->batch);
-    peer->batch = NULL;
+    struct rf_binary_state *state = peer->state;
+    if (state != NULL) {
+        free(state->batch);
+        state->batch = NULL;
+    }
 }
 
 /* Keys are validated, hashed and answered in batches, to hide memory latency. A malformed key
@@ -355,10 +364,7 @@ static enum answer answer_match_many(struct run *run, const struct request *requ
                    : reply_result(run, &request->header, &run->found);
     }
     const size_t work_size = rf_work_of_keys(group, many.count, payload_size);
-    if (work_size > RF_BATCH_WORK_SIZE && run->peer->batch == NULL) {
-        run->peer->batch = calloc(1, sizeof(struct rf_batch)); /* or it takes one long turn */
-    }
-    if (RF_UNLIKELY(run->peer->batch != NULL)) {
+    if (RF_UNLIKELY(work_size > RF_BATCH_WORK_SIZE)) {
         return answer_in_turns(run, request, many);
     }
     run->work_size += work_size;
@@ -650,15 +656,9 @@ static enum rf_protocol_status feed(struct rf_peer *peer, const struct rf_servic
     return status;
 }
 
-static void end_peer(struct rf_peer *peer)
-{
-    end_batch(peer);
-    rf_binary_leases_end(peer);
-}
-
 const struct rf_protocol rf_binary_protocol = {.feed = feed,
                                                .notify = rf_binary_notify,
                                                .finish = rf_binary_finish,
                                                .reauthorize = reauthorize,
-                                               .end = end_peer,
+                                               .end = rf_binary_leases_end,
                                                .wants_bulk = true};

@@ -14,15 +14,6 @@ struct call {
     uint32_t request_id;
 };
 
-struct leases {
-    struct rf_list calls;
-    size_t count;
-    struct rf_writes *writes;
-    struct rf_request_counters *requests;
-    uint64_t wake_ns; /* UINT64_MAX: never */
-    bool is_woken;
-};
-
 static enum rf_method method_of(const struct rf_lease_request *request)
 {
     return request->op == RF_LEASE_DELETE ? RF_METHOD_DEREGISTER : RF_METHOD_REGISTER;
@@ -51,7 +42,7 @@ static size_t encode(uint8_t *out, enum rf_wire_op op, uint32_t request_id,
     return rf_wire_lease_reply_encode(out, op, request_id, &reply);
 }
 
-static void end_call(struct leases *leases, struct call *call, enum rf_code code)
+static void end_call(struct rf_binary_state *leases, struct call *call, enum rf_code code)
 {
     rf_requests_count(leases->requests, RF_VIA_BINARY, method_of(&call->pending->request), code, 1);
     rf_service_end_write(leases->writes, call->pending);
@@ -60,13 +51,14 @@ static void end_call(struct leases *leases, struct call *call, enum rf_code code
     free(call);
 }
 
-/* Creates the state at the first write. NULL: out of memory. */
-static struct leases *leases_of(struct rf_peer *peer, const struct rf_service_context *context)
+struct rf_binary_state *rf_binary_state_of(struct rf_peer *peer,
+                                           const struct rf_service_context *context)
 {
-    if (peer->state == NULL && (peer->state = malloc(sizeof(struct leases))) != NULL) {
-        *(struct leases *)peer->state = (struct leases){.writes = context->writes,
-                                                        .requests = &context->counters->requests,
-                                                        .wake_ns = UINT64_MAX};
+    if (peer->state == NULL && (peer->state = malloc(sizeof(struct rf_binary_state))) != NULL) {
+        *(struct rf_binary_state *)peer->state =
+            (struct rf_binary_state){.writes = context->writes,
+                                     .requests = &context->counters->requests,
+                                     .wake_ns = UINT64_MAX};
     }
     return peer->state;
 }
@@ -74,7 +66,7 @@ static struct leases *leases_of(struct rf_peer *peer, const struct rf_service_co
 static int start(struct rf_peer *peer, const struct rf_service_context *context,
                  const struct rf_lease_request *request, uint32_t request_id, struct rf_error *err)
 {
-    struct leases *leases = leases_of(peer, context);
+    struct rf_binary_state *leases = rf_binary_state_of(peer, context);
     if (leases != NULL && leases->count == RF_BINARY_LEASES_MAX) {
         return rf_error_set(err, RF_ELIMIT,
                             "this connection has %d pending writes, the limit; wait for a reply",
@@ -117,7 +109,7 @@ size_t rf_binary_lease_start(struct rf_peer *peer, const struct rf_service_conte
 bool rf_binary_leases_step(struct rf_peer *peer, const struct rf_service_context *context,
                            uint8_t *out, size_t out_size, size_t *written)
 {
-    struct leases *leases = peer->state;
+    struct rf_binary_state *leases = peer->state;
     if (!leases->is_woken && context->now_ns < leases->wake_ns) {
         return true;
     }
@@ -145,7 +137,7 @@ bool rf_binary_leases_step(struct rf_peer *peer, const struct rf_service_context
 bool rf_binary_leases_are_authorized(const struct rf_peer *peer,
                                      const struct rf_service_context *context)
 {
-    const struct leases *leases = peer->state;
+    const struct rf_binary_state *leases = peer->state;
     if (leases == NULL) {
         return true;
     }
@@ -165,7 +157,7 @@ bool rf_binary_leases_are_authorized(const struct rf_peer *peer,
 
 uint64_t rf_binary_leases_deadline_ns(const struct rf_peer *peer, uint64_t now_ns)
 {
-    const struct leases *leases = peer->state;
+    const struct rf_binary_state *leases = peer->state;
     if (leases == NULL || leases->count == 0) {
         return 0;
     }
@@ -174,7 +166,7 @@ uint64_t rf_binary_leases_deadline_ns(const struct rf_peer *peer, uint64_t now_n
 
 void rf_binary_leases_end(struct rf_peer *peer)
 {
-    struct leases *leases = peer->state;
+    struct rf_binary_state *leases = peer->state;
     if (leases == NULL) {
         return;
     }
@@ -182,6 +174,7 @@ void rf_binary_leases_end(struct rf_peer *peer)
         struct call *call = RF_CONTAINER(leases->calls.first, struct call, link);
         end_call(leases, call, RF_CODE_CANCELLED);
     }
+    free(leases->batch);
     free(leases);
     peer->state = NULL;
 }

@@ -1,13 +1,28 @@
 /* SPDX-License-Identifier: MIT
  *
  * lease.h - REGISTER and DEREGISTER in the binary protocol. Their replies come when the write is
- * done, between those of later requests. The state is in rf_peer.state, from the first write on.
+ * done, between those of later requests.
  */
 #ifndef RF_NET_PROTOCOL_BINARY_LEASE_H
 #define RF_NET_PROTOCOL_BINARY_LEASE_H
 
 #include "core/wire/member.h"
 #include "net/protocol/protocol.h"
+
+/* The requests of a connection that outlast a turn. It is in rf_peer.state from the first on. */
+struct rf_binary_state {
+    struct rf_batch *batch; /* of the MATCH_MANY that is next in the input, or NULL */
+    struct rf_list calls;   /* the pending writes */
+    size_t count;
+    struct rf_writes *writes;
+    struct rf_request_counters *requests;
+    uint64_t wake_ns; /* UINT64_MAX: never */
+    bool is_woken;
+};
+
+/* Finds or creates the state. NULL: out of memory. */
+struct rf_binary_state *rf_binary_state_of(struct rf_peer *peer,
+                                           const struct rf_service_context *context);
 
 enum { RF_BINARY_LEASES_MAX = 256 }; /* pending writes of a connection */
 

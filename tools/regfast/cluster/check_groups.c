@@ -9,6 +9,7 @@
 
 #include "core/base/clock.h"
 #include "core/base/text.h"
+#include "core/ring/arcs.h"
 #include "tools/regfast/cluster/checks.h"
 #include "tools/regfast/ring/group.h"
 

@@ -221,8 +221,11 @@ static int wanted_of(uint64_t key, double factor)
     const struct rf_group *group = group_now();
     const uint64_t hash = rf_placement_hash(RF_PLACEMENT_V2, &key, sizeof(key));
     const size_t count = rf_ring_owners(group->ring, hash, IDS, slots);
-    const double each =
-        factor * (double)(sum_of_loads() + 1) / (double)rf_ring_points_count(group->ring);
+    double weights = 0;
+    for (size_t i = 0; i < count; i++) {
+        weights += rf_group_slot(group, slots[i])->weight;
+    }
+    const double each = factor * (double)(sum_of_loads() + 1) / weights;
     for (size_t i = 0; i < count; i++) {
         const struct rf_member *member = rf_group_slot(group, slots[i]);
         if ((double)loads[number_of(member->id)] < each * member->weight) {

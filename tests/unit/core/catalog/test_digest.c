@@ -24,21 +24,20 @@ static void digests_are_those_of_the_document(void **state)
     const struct rf_member a = member_of("web", "a", "10.0.0.1:80", 1000);
     const struct rf_member b = member_of("web", "b", "10.0.0.2:80", 65535);
     const struct rf_member c = member_of("grün", "c", "[::1]:443", 1);
+    const uint64_t web = rf_digest_group(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2),
+                                         rf_digest_member(&a) + rf_digest_member(&b));
+    const uint64_t sum =
+        web + rf_digest_group(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), rf_digest_member(&c));
     char line[512];
-    (void)snprintf(line, sizeof(line), "%016llx %016llx %016llx %016llx %016llx %016llx %016llx",
-                   (unsigned long long)rf_digest_member(&a),
-                   (unsigned long long)rf_digest_member(&b),
-                   (unsigned long long)rf_digest_member(&c),
-                   (unsigned long long)(rf_digest_member(&a) + rf_digest_member(&b)),
-                   (unsigned long long)rf_digest_catalog(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), 0),
-                   (unsigned long long)rf_digest_catalog(
-                       RF_PLACEMENT_SPEC(RF_PLACEMENT_V2),
-                       rf_digest_member(&a) + rf_digest_member(&b) + rf_digest_member(&c)),
-                   (unsigned long long)rf_digest_catalog(
-                       RF_PLACEMENT_SPEC(RF_PLACEMENT_CRC32),
-                       rf_digest_member(&a) + rf_digest_member(&b) + rf_digest_member(&c)));
-    assert_string_equal(line, "c4244781227e1089 0cac03180d6a65de 56019e96c5f15479 d0d04a992fe87667 "
-                              "0d79334a5f2be7ad 1e19b1772ea1e11e 714c4fdadcb3162f");
+    (void)snprintf(
+        line, sizeof(line), "%016llx %016llx %016llx %016llx %016llx %016llx %016llx",
+        (unsigned long long)rf_digest_member(&a), (unsigned long long)rf_digest_member(&b),
+        (unsigned long long)rf_digest_member(&c), (unsigned long long)web,
+        (unsigned long long)rf_digest_catalog(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), 0),
+        (unsigned long long)rf_digest_catalog(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), sum),
+        (unsigned long long)rf_digest_catalog(RF_PLACEMENT_SPEC(RF_PLACEMENT_CRC32), sum));
+    assert_string_equal(line, "c4244781227e1089 0cac03180d6a65de 56019e96c5f15479 03c22625c833d1a8 "
+                              "889cfad257848071 96ecf8d4ef7647e8 68703a0f2562bf57");
 }
 
 static void a_digest_is_the_hash_of_the_bytes_that_the_document_names(void **state)
@@ -55,7 +54,7 @@ static void a_digest_is_the_hash_of_the_bytes_that_the_document_names(void **sta
     assert_int_equal(rf_digest_member(&member),
                      XXH3_64bits(member_bytes, sizeof(member_bytes) - 1));
     static const char catalog_bytes[] = "\x88\x77\x66\x55\x44\x33\x22\x11"
-                                        "\x02v1";
+                                        "\x02v2";
     assert_int_equal(rf_digest_catalog(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), 0x1122334455667788),
                      XXH3_64bits(catalog_bytes, sizeof(catalog_bytes) - 1));
 }

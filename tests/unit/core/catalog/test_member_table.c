@@ -383,7 +383,8 @@ static void a_full_ring_refuses_one_member_more_and_stays_as_it_was(void **state
 static void an_excessive_weight_is_refused_where_the_points_end(void **state)
 {
     (void)state;
-    struct rf_member_table *table = make_member_table();
+    struct rf_member_table *table = NULL;
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_CRC32), &table, NULL), 0);
     struct rf_error err = {0};
     put_many(table, "web", 0, 1024, RF_REPLICAS_MAX, RF_MEMBER_ALIVE); /* no commit: 700 MB */
     assert_int_equal(put(table, "web", "x", 1025, RF_MEMBER_ALIVE, &err), RF_ELIMIT);
@@ -395,6 +396,29 @@ static void an_excessive_weight_is_refused_where_the_points_end(void **state)
     assert_int_equal(put(table, "web", "y", 1, RF_MEMBER_ALIVE, NULL), RF_ELIMIT);
     assert_int_equal(put(table, "web", "y", 1, RF_MEMBER_LEFT, NULL), 1);
     assert_int_equal(put(table, "db", "y", 1, RF_MEMBER_ALIVE, NULL), 1);
+    rf_member_table_free(table);
+}
+
+static void a_v2_group_is_limited_by_its_layers_and_not_by_the_budget(void **state)
+{
+    (void)state;
+    struct rf_member_table *table = make_member_table();
+    rf_member_table_cache_rings(table,
+                                &(struct rf_ring_cache_config){.size_max = 1, .wake_fd = -1});
+    struct rf_error err = {0};
+    put_many(table, "web", 0, 1515, 65534, RF_MEMBER_ALIVE); /* 66 layers each */
+    assert_int_equal(put(table, "web", "x", 10001, RF_MEMBER_ALIVE, &err), RF_ELIMIT);
+    assert_non_null(strstr(err.text, "'x': group 'web' would have 100001 layers, allowed 100000"));
+    assert_int_equal(put(table, "web", "x", 10000, RF_MEMBER_ALIVE, NULL), 1);
+    /* Other sources are not refused. The heaviest member is left out, despite its small id. */
+    const struct rf_member heaviest = {.id = "!", .group = "web", .addr = "h:1", .weight = 65535};
+    assert_int_equal(rf_member_table_put(table, &heaviest, NULL), 1);
+    struct rf_catalog *catalog = NULL;
+    assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
+    const struct rf_group *group = rf_catalog_group(catalog, "web", 3);
+    assert_int_equal(rf_ring_members_count(group->ring), 1516);
+    assert_null(rf_group_member(group, rf_slice_text("!")));
+    rf_catalog_free(catalog);
     rf_member_table_free(table);
 }
 
@@ -453,6 +477,7 @@ int main(void)
         cmocka_unit_test(random_changes_agree_with_a_plain_array),
         cmocka_unit_test(any_order_of_arrival_gives_equal_digests_and_answers),
         cmocka_unit_test(a_full_ring_refuses_one_member_more_and_stays_as_it_was),
+        cmocka_unit_test(a_v2_group_is_limited_by_its_layers_and_not_by_the_budget),
         cmocka_unit_test(an_excessive_weight_is_refused_where_the_points_end),
         cmocka_unit_test(the_member_after_the_last_is_refused),
         cmocka_unit_test(the_group_after_the_last_is_refused),

@@ -26,11 +26,17 @@ static struct rf_member_table *table;
 static struct rf_catalog *catalog;
 static uint64_t now_ns;
 
-static void start(size_t size_max, uint64_t large_points)
+static void start_with(enum rf_placement placement, size_t size_max, uint64_t large_points)
 {
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL), 0);
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(placement), &table, NULL), 0);
     rf_member_table_cache_rings(table, &(struct rf_ring_cache_config){size_max, large_points, -1});
     now_ns = RF_S;
+}
+
+/* With a placement that needs tables. */
+static void start(size_t size_max, uint64_t large_points)
+{
+    start_with(RF_PLACEMENT_CRC32, size_max, large_points);
 }
 
 static int tear_down(void **state)
@@ -101,6 +107,13 @@ static void look_up(const char *name)
     }
     assert_non_null(group_of(name)->ring);
     rf_group_touch(catalog, group_of(name), now_ns += RF_MS);
+}
+
+static void count_lookups(const struct rf_group *group, size_t count)
+{
+    for (size_t i = 0; i < count; i += RF_LOOKUPS_PER_SAMPLE) {
+        rf_group_add_sample(group, now_ns);
+    }
 }
 
 static void a_ring_is_built_on_request_without_a_new_version(void **state)
@@ -432,7 +445,7 @@ static uint64_t digest_at_once(size_t g, size_t excluded, size_t size_max)
 {
     struct rf_member_table *fresh = NULL;
     struct rf_catalog *made = NULL;
-    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &fresh, NULL), 0);
+    assert_int_equal(rf_member_table_new(catalog->default_spec, &fresh, NULL), 0);
     rf_member_table_cache_rings(fresh, &(struct rf_ring_cache_config){size_max, 1, -1});
     for (size_t i = IDS; i-- > 0;) {
         assert_true(members[g][i].id == NULL || i == excluded ||
@@ -498,18 +511,23 @@ static void step(struct rf_random *random, struct rf_catalog **held, struct rf_r
     if (group != NULL && rf_group_for_lookups(group)->ring != NULL) {
         assert_ring_as_built(rf_group_for_lookups(group));
         rf_group_touch(catalog, group, now_ns);
+        if (rf_random_below(random, 4) == 0) {
+            rf_group_request(group);
+        } else {
+            count_lookups(rf_group_for_lookups(group), 8192);
+        }
     } else if (group != NULL) {
         rf_group_request(group);
     }
 }
 
-static void run_history(size_t size_max, uint64_t large_points)
+static void run_history(enum rf_placement placement, size_t size_max, uint64_t large_points)
 {
     struct rf_random random = {size_max + large_points};
     struct rf_catalog *held[HELD] = {NULL};
     struct rf_ring_job *job = NULL;
     memset(members, 0, sizeof(members));
-    start(size_max, large_points);
+    start_with(placement, size_max, large_points);
     settle();
     for (int round = 0; round < 30; round++) {
         for (int i = 0; i < 25; i++) {
@@ -531,10 +549,113 @@ static void run_history(size_t size_max, uint64_t large_points)
 static void any_history_ends_as_if_the_members_had_come_at_once(void **state)
 {
     (void)state;
-    run_history(1 << 20, 1 << 20);
-    run_history(1 << 20, 1);
-    run_history(100000, 1000); /* rings are evicted */
-    run_history(20000, 1000);  /* and members are left out */
+    for (enum rf_placement placement = RF_PLACEMENT_V2; placement <= RF_PLACEMENT_CRC32;
+         placement++) {
+        run_history(placement, 1 << 20, 1 << 20);
+        run_history(placement, 1 << 20, 1);
+        run_history(placement, 100000, 1000); /* rings are evicted */
+        run_history(placement, 20000, 1000);  /* and members are left out */
+    }
+}
+
+/* ---- v2 ---- */
+
+/* Three groups of 40 members. The budget holds two of their tables. */
+static void start_v2(void)
+{
+    start_with(RF_PLACEMENT_V2, 1200000, 1);
+    for (size_t i = 0; i < 3 * IDS; i++) {
+        put(names[i % 3], ids[i / 3], 1000);
+    }
+    settle();
+}
+
+/* One second with this many lookups in each group. Returns a bit for each that has a table. */
+static unsigned serve(size_t first_count, size_t second_count, size_t third_count)
+{
+    const size_t counts[] = {first_count, second_count, third_count};
+    now_ns += RF_S;
+    for (size_t g = 0; g < 3; g++) {
+        count_lookups(group_of(names[g]), counts[g]);
+        settle();
+    }
+    unsigned bits = 0;
+    for (size_t g = 0; g < 3; g++) {
+        bits |= (unsigned)rf_ring_has_table(group_of(names[g])->ring) << g;
+    }
+    assert_true(catalog->rings_size <= catalog->rings_size_max);
+    return bits;
+}
+
+static void a_v2_table_exists_only_while_it_pays(void **state)
+{
+    (void)state;
+    start_v2();
+    for (int i = 0; i < 100; i++) {
+        assert_int_equal(serve(2000, 2000, 2000), 0);
+    }
+    assert_int_equal(serve(2000, 100000, 2000), 2);
+    assert_int_equal(catalog->version, 1);
+    now_ns += 20 * RF_S;
+    assert_int_equal(serve(0, 0, 0), 0);
+    assert_int_equal(catalog->rings_size, 0);
+}
+
+static void a_full_budget_keeps_the_v2_tables_that_save_most(void **state)
+{
+    (void)state;
+    start_v2();
+    assert_int_equal(serve(100000, 80000, 100000), 3);
+    const uint64_t built_ns = catalog->ring_built_ns;
+    for (int i = 0; i < 20; i++) {
+        assert_int_equal(serve(100000, 80000, 100000), 3);
+    }
+    assert_int_equal(catalog->ring_built_ns, built_ns);
+    assert_int_equal(serve(100000, 80000, 2000000), 5);
+    const struct rf_member needs_table = {
+        .id = "a", .group = "go", .addr = "h:1", .weight = 40000, .placement = "crc32"};
+    assert_int_equal(rf_member_table_put(table, &needs_table, NULL), 1);
+    settle();
+    look_up("go");
+    assert_int_equal(serve(2000000, 0, 2000000), 4);
+    assert_non_null(group_of("go")->ring);
+}
+
+static void v2_scans_while_a_slow_reader_keeps_its_table_out_of_date(void **state)
+{
+    (void)state;
+    start_v2();
+    assert_int_equal(serve(100000, 0, 0), 1);
+    const uint64_t built_ns = catalog->ring_built_ns;
+    assert_int_equal(rf_member_table_remove(table, names[0], ids[0]), 1);
+    struct rf_catalog *held = commit_and_hold();
+    assert_int_equal(rf_member_table_remove(table, names[0], ids[1]), 1);
+    (void)update();
+    assert_false(rf_ring_has_table(group_of(names[0])->ring) || rf_member_table_is_lagging(table));
+    assert_int_equal(rf_ring_members_count(group_of(names[0])->ring), IDS - 2);
+    rf_catalog_free(held);
+    assert_int_equal(serve(0, 0, 0), 1);
+    assert_int_equal(catalog->ring_built_ns, built_ns);
+    assert_ring_as_built(group_of(names[0]));
+}
+
+static void v2_shares_need_no_table_and_arrive_despite_changes(void **state)
+{
+    (void)state;
+    start_v2();
+    rf_group_request(group_of(names[0]));
+    (void)update();
+    struct rf_ring_job *job = rf_ring_job_take(table, now_ns);
+    put(names[0], "late", 1000);
+    (void)update();
+    finish(job);
+    settle();
+    const struct rf_group *with_shares = rf_group_for_shares(group_of(names[0]));
+    assert_true(with_shares->version == 1 && rf_ring_has_shares(with_shares->ring));
+    assert_ring_as_built(with_shares);
+    assert_int_equal(catalog->rings_size, 0);
+    assert_int_equal(serve(0, 0, 0), 0);
+    assert_null(group_of(names[0])->previous);
 }
 
 int main(void)
@@ -559,6 +680,11 @@ int main(void)
         cmocka_unit_test_teardown(a_change_is_not_final_while_an_older_version_is_being_built,
                                   tear_down),
         cmocka_unit_test_teardown(many_rings_are_evicted_in_the_order_of_their_use, tear_down),
+        cmocka_unit_test_teardown(a_v2_table_exists_only_while_it_pays, tear_down),
+        cmocka_unit_test_teardown(a_full_budget_keeps_the_v2_tables_that_save_most, tear_down),
+        cmocka_unit_test_teardown(v2_scans_while_a_slow_reader_keeps_its_table_out_of_date,
+                                  tear_down),
+        cmocka_unit_test_teardown(v2_shares_need_no_table_and_arrive_despite_changes, tear_down),
         cmocka_unit_test(any_history_ends_as_if_the_members_had_come_at_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

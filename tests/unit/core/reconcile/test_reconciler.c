@@ -508,6 +508,10 @@ static const struct rf_group *commit_web(struct fixture *fixture)
 static void a_member_beyond_a_limit_is_listed_as_soon_as_there_is_room(void **state)
 {
     struct fixture *fixture = *state;
+    rf_member_table_free(fixture->reconciler.table); /* the budget does not limit v2 */
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_CRC32),
+                                         &fixture->reconciler.table, NULL),
+                     0);
     rf_member_table_cache_rings(fixture->reconciler.table,
                                 &(struct rf_ring_cache_config){.size_max = 1 << 20, .wake_fd = -1});
     assert_null(commit_web(fixture));

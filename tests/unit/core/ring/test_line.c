@@ -14,6 +14,7 @@
 
 #include "core/base/random.h"
 #include "core/ring/arcs.h"
+#include "core/ring/line.h"
 #include "tests/support/ring_change.h"
 
 enum { MEMBERS_MAX = 33000, POINTS_MAX = 2 * MEMBERS_MAX, POOL = 48 };
@@ -138,17 +139,19 @@ static void a_line_may_have_more_points_than_16_bits_count(void **state)
     uint64_t pair[2] = {0, UINT64_MAX};
     for (unsigned number = 0; (pair[0] ^ pair[1]) >> 47 != 0 || pair[0] >> 62 != 0; number++) {
         (void)snprintf(text, sizeof(text), "%u", number);
-        rf_placement_points(RF_PLACEMENT_V2, text, 0, 2, pair);
+        rf_placement_points(RF_PLACEMENT_RING_HASH, text, 0, 2, pair);
     }
     for (size_t i = 0; i < MEMBERS_MAX; i++) {
         members[i] = (struct rf_ring_member){ids[i], 2, text};
     }
     struct rf_ring *ring = NULL;
-    assert_int_equal(rf_ring_build(RF_PLACEMENT_V2, members, MEMBERS_MAX, &ring, NULL), 0);
+    assert_int_equal(rf_ring_build(RF_PLACEMENT_RING_HASH, members, MEMBERS_MAX, &ring, NULL), 0);
     toggle(&ring, &members[0]);
     struct rf_ring_location location;
     rf_ring_locate(ring, pair[0], &location);
-    assert_int_equal(location.line_points, POINTS_MAX - 2);
+    uint16_t residue;
+    assert_int_equal(rf_ring_line_count(ring, rf_ring_line_of(ring, pair[0], &residue)),
+                     POINTS_MAX - 2);
     assert_true(rf_ring_share(ring, location.slot) == RF_RING_POSITIONS);
     check_ring(ring, 3);
     rf_ring_free(ring);

@@ -41,7 +41,7 @@ static void ring_build_without_memory_says_so_and_leaves_nothing(void **state)
         assert_null(ring);
         assert_string_equal(err.text, "ring of 760 points: out of memory");
     }
-    assert_int_equal(failures, 6); /* three to work in, the ring, its page and its block */
+    assert_int_equal(failures, 7); /* three to work in, the ring, its page, shares and block */
 }
 
 /* Fails each allocation of one update in turn; returns how many there were. */

@@ -173,9 +173,9 @@ static void placement_gives_the_vectors_of_the_document(void **state)
     rf_ring_free(set.ring);
     /* A document that lost its vectors must not pass. */
     assert_int_equal(counts.hashes, 28);
-    assert_int_equal(counts.points, 36);
-    assert_int_equal(counts.sets, 7);
-    assert_int_equal(counts.owners, 72);
+    assert_int_equal(counts.points, 18);
+    assert_int_equal(counts.sets, 9);
+    assert_int_equal(counts.owners, 75);
 }
 
 static void placement_is_named_and_parsed(void **state)

@@ -330,8 +330,10 @@ static void ring_refuses_what_is_out_of_range(void **state)
     struct rf_error err = {0};
     struct rf_ring_member member = {.id = "a", .replicas = 0};
     assert_int_equal(rf_ring_build(RF_PLACEMENT_V2, &member, 1, &ring, &err), -ERANGE);
-    assert_string_equal(err.text, "member 'a': 0 replicas, allowed are 1..65535");
+    assert_string_equal(err.text, "member 'a': 0 replicas, allowed are 1..67108");
     member.replicas = RF_REPLICAS_MAX + 1;
+    assert_int_equal(rf_ring_build(RF_PLACEMENT_CRC32, &member, 1, &ring, &err), -ERANGE);
+    member.replicas = 67109;
     assert_int_equal(rf_ring_build(RF_PLACEMENT_V2, &member, 1, &ring, &err), -ERANGE);
 
     struct rf_ring_member *members = calloc(RF_RING_SLOTS_MAX + 1, sizeof(members[0]));
@@ -344,6 +346,9 @@ static void ring_refuses_what_is_out_of_range(void **state)
     assert_string_equal(err.text, "ring of 65536 members: allowed are 1..65535");
     assert_int_equal(rf_ring_build(RF_PLACEMENT_V2, members, 1025, &ring, &err), -ERANGE);
     assert_string_equal(err.text, "ring of 67173375 points: allowed are 1..67108864");
+    const struct rf_ring_change too_many = {.added = members, .added_count = 1563};
+    assert_int_equal(rf_ring_derive(NULL, &too_many, &ring, &err), -ERANGE);
+    assert_string_equal(err.text, "ring of 100032 layers: allowed are 1..100000");
     assert_null(ring);
 
     static const struct rf_ring_member first = {"first", 1, NULL};

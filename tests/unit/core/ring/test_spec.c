@@ -163,7 +163,8 @@ static void counts_take_any_weight_and_leave_out_weight_0(void **state)
         assert_int_equal(rf_placement_spec_count_points(spec, members, 4, counts, NULL), 0);
         assert_int_equal(rf_placement_spec_count_points(spec, members + 1, 3, without, NULL), 0);
         assert_int_equal(counts[0], 0);
-        assert_uint_in_range(counts[1], 1, RF_REPLICAS_MAX);
+        assert_uint_in_range(counts[1], 1,
+                             spec.placement == RF_PLACEMENT_V2 ? 67108 : RF_REPLICAS_MAX);
         assert_memory_equal(counts + 1, without, sizeof(without));
         assert_int_equal(counts[3] == 0, rf_placement_counts_by_group(spec.placement));
     }

@@ -332,6 +332,9 @@ static void settings_of_the_registries_change_no_owner_in_etcd(void **state)
 static void a_ring_over_the_budget_is_not_served_in_part(void **state)
 {
     (void)state;
+    rf_member_table_free(reconciler->table); /* the budget does not limit v2 */
+    assert_int_equal(
+        rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_CRC32), &reconciler->table, NULL), 0);
     rf_member_table_cache_rings(reconciler->table,
                                 &(struct rf_ring_cache_config){.size_max = 30000, .wake_fd = -1});
     assert_true(put(ETCD, true, 15, 5) > 0);
