@@ -5,10 +5,10 @@ set_target_properties(churn PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY
 target_link_libraries(churn PRIVATE rf_core Threads::Threads)
 foreach(placement v2 crc32)
     add_test(NAME soak.churn_${placement} COMMAND churn --seconds 3 --placement ${placement})
-    set_tests_properties(soak.churn_${placement} PROPERTIES TIMEOUT 120 LABELS "soak;threads")
+    add_test(NAME soak.churn_cache_${placement} COMMAND churn --seconds 3 --placement ${placement} --cache)
+    set_tests_properties(soak.churn_${placement} soak.churn_cache_${placement}
+                         PROPERTIES TIMEOUT 120 LABELS "soak;threads")
 endforeach()
-add_test(NAME soak.churn_cache COMMAND churn --seconds 3 --cache)
-set_tests_properties(soak.churn_cache PROPERTIES TIMEOUT 120 LABELS "soak;threads")
 if(CMAKE_BUILD_TYPE STREQUAL Debug) # others do not overwrite what they free
     add_test(NAME soak.churn_notices_a_freed_catalog COMMAND churn --seconds 20 --fault)
     set_tests_properties(soak.churn_notices_a_freed_catalog

@@ -179,12 +179,15 @@ static const struct rf_member *slow_owner(const struct rf_catalog *catalog,
     uint64_t owner_distance = 0;
     for (size_t i = 0; i < group->members_count; i++) {
         const struct rf_member *member = rf_group_member_at(group, i);
-        uint64_t points[REPLICAS_MAX];
+        uint64_t points[2 * REPLICAS_MAX];
+        const uint32_t count = group->spec.placement == RF_PLACEMENT_V2
+                                   ? rf_v2_points_count(member->weight)
+                                   : member->weight;
         if (!rf_member_is_in_ring(member)) {
             continue;
         }
-        rf_placement_points(catalog->default_spec.placement, member->id, 0, member->weight, points);
-        for (uint32_t j = 0; j < member->weight; j++) {
+        rf_placement_points(catalog->default_spec.placement, member->id, 0, count, points);
+        for (uint32_t j = 0; j < count; j++) {
             if (owner == NULL || points[j] - hash < owner_distance) {
                 owner = member;
                 owner_distance = points[j] - hash;

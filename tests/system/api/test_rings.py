@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Rings that are built on first use: waiting for them, their budget, and the members that exceed it."""
+"""Placements that need a table: waiting for it, its budget, and the members that exceed it. test_scans.py covers v2."""
 import json
 import re
 import signal
@@ -19,8 +19,9 @@ HEAVY = 30000  # points: two such rings fit 1 MiB, and three do not
 LARGE = 5  # members of weight 65535 whose ring is built by a job
 
 
-def start(cluster, *options, **arguments):
-    return cluster.registry("-allow-leases", "-workers", "1", "-gossip-option", "leave-propagate=1ms", *options, **arguments)
+def start(cluster, *options, placement="crc32", **arguments):
+    return cluster.registry("-allow-leases", "-placement", placement,
+                            "-workers", "1", "-gossip-option", "leave-propagate=1ms", *options, **arguments)
 
 
 def metric(registry, series):
@@ -200,7 +201,7 @@ def test_any_number_of_placements_gives_all_registries_the_same_owners(cluster):
     assert {lease(first, "web", f"m{i}", placement=spec).status for i, spec in enumerate(specs)} == {200}
     second = start(cluster, join=first)
     until(lambda: owners(second, "web") == owners(first, "web"), "both have the same owners")
-    assert second.get("/v1/groups/web")["placement"] == "v1"
+    assert second.get("/v1/groups/web")["placement"] == "v2"
 
 
 def test_without_foretells_a_departure_that_changes_the_placement(cluster):
@@ -213,8 +214,9 @@ def test_without_foretells_a_departure_that_changes_the_placement(cluster):
     assert owners(registry, "web") == foretold
 
 
-def test_without_the_last_healthy_member_the_unhealthy_ones_get_its_keys(cluster):
-    registry = start(cluster)
+@pytest.mark.parametrize("placement", ["v2", "crc32"])
+def test_without_the_last_healthy_member_the_unhealthy_ones_get_its_keys(cluster, placement):
+    registry = start(cluster, placement=placement)
     registry.service("web", "healthy", "healthy:80")
     assert owners(registry, "web", "?without=healthy") == 404
     registry.service("web", "never", "127.0.0.1:1", "-check", "tcp")

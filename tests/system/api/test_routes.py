@@ -73,11 +73,11 @@ CASES = {
     "/v1/explain/web/alice":
         ok(f'{{"placement":"v2","hash":"4da10dd61a0116b0","position":0.303239,"owner":{MEMBER_ONE},"next":{MEMBER_TWO}}}'),
     "/v1/explain/wbe/alice": NO_GROUP,
-    "/v1/groups": ok('{V,"cluster_state":"current","groups":[{"name":"idle","members":1,"in_ring":0,"failed":0,"unhealthy":0,V,"placement":"v1","panic":false,"cluster_state":"current"},'
+    "/v1/groups": ok('{V,"cluster_state":"current","groups":[{"name":"idle","members":1,"in_ring":0,"failed":0,"unhealthy":0,V,"placement":"v2","panic":false,"cluster_state":"current"},'
                      '{"name":"registry-group","members":1,"in_ring":1,"failed":0,"unhealthy":0,V,"placement":"v2","panic":false,"cluster_state":"current"},'
                      '{"name":"web","members":2,"in_ring":2,"failed":0,"unhealthy":0,V,"placement":"v2","panic":false,"cluster_state":"current"}]}'),
     "/v1/groups/web?shares=1": wrong("shares '1': expected true or false"),
-    "/v1/groups/web?shares=true": ok(f'{{"name":"web",V,"placement":"v1","panic":false,"omitted":{{"failed":0,"left":0}},"members":[{MEMBER_ONE},{MEMBER_TWO}]}}'),
+    "/v1/groups/web?shares=true": ok(f'{{"name":"web",V,"placement":"v2","panic":false,"omitted":{{"failed":0,"left":0}},"members":[{MEMBER_ONE},{MEMBER_TWO}]}}'),
     "/v1/groups/wbe": NO_GROUP,
     "/v1/groups/web/members/web-2?shares=true": ok(MEMBER_TWO),
     "/v1/groups/web/members/web-3":

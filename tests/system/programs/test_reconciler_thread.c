@@ -38,8 +38,8 @@ static int setup(void **state)
     const struct rf_log silent = {.write = NULL};
     assert_non_null(fixture);
     fixture->gossip = fake_gossip_new();
-    assert_int_equal(rf_reconciler_thread_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), SIZE_MAX, &silent,
-                                              &fixture->thread, NULL),
+    assert_int_equal(rf_reconciler_thread_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_CRC32), SIZE_MAX,
+                                              &silent, &fixture->thread, NULL),
                      0);
     *state = fixture;
     return 0;

@@ -214,6 +214,15 @@ static uint64_t sum_of_loads(void)
     return sum;
 }
 
+static double sum_of_weights(void)
+{
+    double sum = 0;
+    RF_GROUP_EACH(member, group_now()) {
+        sum += rf_member_is_in_ring(member) ? member->weight : 0;
+    }
+    return sum;
+}
+
 /* Who gets the key: the first one round the ring with spare capacity. */
 static int wanted_of(uint64_t key, double factor)
 {
@@ -221,11 +230,7 @@ static int wanted_of(uint64_t key, double factor)
     const struct rf_group *group = group_now();
     const uint64_t hash = rf_placement_hash(RF_PLACEMENT_V2, &key, sizeof(key));
     const size_t count = rf_ring_owners(group->ring, hash, IDS, slots);
-    double weights = 0;
-    for (size_t i = 0; i < count; i++) {
-        weights += rf_group_slot(group, slots[i])->weight;
-    }
-    const double each = factor * (double)(sum_of_loads() + 1) / weights;
+    const double each = factor * (double)(sum_of_loads() + 1) / sum_of_weights();
     for (size_t i = 0; i < count; i++) {
         const struct rf_member *member = rf_group_slot(group, slots[i]);
         if ((double)loads[number_of(member->id)] < each * member->weight) {
@@ -247,10 +252,9 @@ static void begin(uint64_t key, double factor)
     assert_int_equal(request->number, wanted);
     requests_count++;
     loads[wanted]++;
-    const struct rf_group *group = group_now();
     struct rf_member member = {0};
     assert_true(rf_member_table_find(table, "web", owner.id, &member));
-    const double share = (double)member.weight / (double)rf_ring_points_count(group->ring);
+    const double share = (double)member.weight / sum_of_weights();
     assert_true((double)loads[wanted] <=
                 ceil(factor * (double)sum_of_loads() * share * (1 + 1e-12)));
 }
@@ -578,6 +582,32 @@ static void nobody_is_over_its_capacity_however_many_threads_ask(void **state)
     }
 }
 
+static void a_busy_copy_gets_a_table_and_keeps_its_answers(void **state)
+{
+    (void)state;
+    enum { KEYS = 100000 };
+    static uint8_t expected[KEYS];
+    struct regfast_owner owner;
+    for (int i = 0; i < IDS; i++) {
+        put_number(i, 1000, RF_MEMBER_ALIVE);
+    }
+    assert_int_equal(transmit(), 1);
+    for (int round = 0; round < 2; round++) {
+        rf_replica_heartbeat(replica, 0);
+        assert_int_equal(rf_ring_has_table(rf_replica_view(replica)->ring), round);
+        for (uint64_t key = 0; key < KEYS; key++) {
+            assert_int_equal(regfast_local_match(reader, &key, sizeof(key), &owner), 0);
+            assert_true(round == 0 || expected[key] == number_of(owner.id));
+            expected[key] = (uint8_t)number_of(owner.id);
+        }
+    }
+    put_number(expected[0], 1000, RF_MEMBER_FAILED);
+    assert_int_equal(transmit(), 1);
+    assert_true(rf_ring_has_table(rf_replica_view(replica)->ring));
+    assert_int_equal(regfast_local_match(reader, &(uint64_t){0}, 8, &owner), 0);
+    assert_int_not_equal(number_of(owner.id), expected[0]);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -592,6 +622,8 @@ int main(void)
                                         start, tear_down),
         cmocka_unit_test_setup_teardown(
             member_far_away_with_capacity_is_found_when_all_near_ones_are_full, start, tear_down),
+        cmocka_unit_test_setup_teardown(a_busy_copy_gets_a_table_and_keeps_its_answers, start,
+                                        tear_down),
         cmocka_unit_test_setup_teardown(load_of_a_member_that_left_counts_again_when_it_is_back,
                                         start, tear_down),
         cmocka_unit_test_setup_teardown(nobody_to_ask_counts_nothing, start, tear_down),

@@ -109,8 +109,10 @@ static void make_set(struct named_set *set, char *rest)
         assert_non_null(replicas);
         *replicas = '\0';
         assert_true(count < MEMBERS_MAX);
+        const uint32_t weight = (uint32_t)strtoul(replicas + 1, NULL, 10);
         members[count++] = (struct rf_ring_member){
-            .id = member, .replicas = (uint32_t)strtoul(replicas + 1, NULL, 10)};
+            .id = member,
+            .replicas = placement == RF_PLACEMENT_V2 ? rf_v2_points_count(weight) : weight};
     }
     assert_int_equal(rf_ring_build(placement, members, count, &set->ring, NULL), 0);
     rf_ring_check(set->ring);
