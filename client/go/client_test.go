@@ -327,3 +327,15 @@ func TestWatchesOfOneGroupCloseIndependently(t *testing.T) {
 	Check(second.Close())
 	AwaitRing(t, Must(client.Watch("web")), "a")
 }
+
+func TestMatchInABusyGroupDoesNotAllocate(t *testing.T) {
+	client := Start(t, 1).Client()
+	for _, placement := range []string{"v2", "crc32"} {
+		Must(client.Register(regfast.Service{Group: placement, ID: "a", Addr: ":1", Placement: placement}))
+		watch := Must(client.Watch(placement))
+		AwaitRing(t, watch, "a")
+		if count := testing.AllocsPerRun(10000, func() { Must(watch.Match(t.Context(), "key")) }); count != 0 {
+			t.Errorf("%s: %v allocations for each lookup", placement, count)
+		}
+	}
+}

@@ -1,0 +1,189 @@
+// SPDX-License-Identifier: MIT
+
+// Package bench compares the Go modules with their peers. It is a module of its own, so that users get
+// neither those peers nor staticcheck as dependencies. Run it with: go test -bench . -benchtime 21x
+package bench
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+
+	"github.com/golang/groupcache/consistenthash"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/health"
+	pb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/resolver"
+	"google.golang.org/grpc/resolver/manual"
+
+	"regfast"
+	. "regfast/internal/registrytest"
+	"regfast/regfastgrpc"
+)
+
+var keys = names("user:%011d", 1<<18)
+
+func names(format string, count int) []string {
+	names := make([]string, count)
+	for i := range names {
+		names[i] = fmt.Sprintf(format, i)
+	}
+	return names
+}
+
+func cpuTime(work func()) float64 {
+	var before, after syscall.Rusage
+	Check(syscall.Getrusage(syscall.RUSAGE_SELF, &before))
+	work()
+	Check(syscall.Getrusage(syscall.RUSAGE_SELF, &after))
+	return float64(after.Utime.Nano() + after.Stime.Nano() - before.Utime.Nano() - before.Stime.Nano())
+}
+
+// compare runs both sides in turn after a warm-up, and reports medians of this process's CPU time.
+func compare(b *testing.B, operations int, ours, peer func()) {
+	ours()
+	peer()
+	results := map[string][]float64{}
+	for b.Loop() {
+		x, y := cpuTime(ours)/float64(operations), cpuTime(peer)/float64(operations)
+		for unit, value := range map[string]float64{"ns/op": x, "peer-ns/op": y, "ratio": x / y} {
+			results[unit] = append(results[unit], value)
+		}
+	}
+	for unit, values := range results {
+		slices.Sort(values)
+		b.ReportMetric(values[len(values)/2], unit)
+	}
+}
+
+// watchGroup registers members that need no renewals, and watches them.
+func watchGroup(b *testing.B, cluster *Cluster, ids []string) *regfast.Watch {
+	for _, id := range ids {
+		url := "http://" + cluster.Addrs[0] + "/v1/groups/web/members/" + id
+		body := strings.NewReader(`{"addr": "10.0.0.1:80", "ttl": 3600}`)
+		response := Must(http.DefaultClient.Do(Must(http.NewRequest("PUT", url, body))))
+		Must(io.Copy(io.Discard, response.Body))
+		response.Body.Close()
+	}
+	watch := Must(cluster.Client().Watch("web"))
+	AwaitRing(b, watch, ids...)
+	return watch
+}
+
+func groupcacheRing(ids []string) *consistenthash.Map {
+	ring := consistenthash.New(50, nil)
+	ring.Add(ids...)
+	return ring
+}
+
+func BenchmarkMatch(b *testing.B) {
+	for _, count := range []int{10, 100, 1000} {
+		b.Run(fmt.Sprint(count), func(b *testing.B) {
+			ctx, ids := b.Context(), names("web-%04d", count)
+			watch, peer := watchGroup(b, Start(b, 1), ids), groupcacheRing(ids)
+			ours := func() {
+				for _, key := range keys {
+					if owner, _ := watch.Match(ctx, key); owner.ID == "" {
+						b.Fatal("no owner")
+					}
+				}
+			}
+			compare(b, len(keys), ours, func() {
+				for _, key := range keys {
+					if peer.Get(key) == "" {
+						b.Fatal("no owner")
+					}
+				}
+			})
+			b.ReportMetric(testing.AllocsPerRun(1, ours)/float64(len(keys)), "allocs/match")
+		})
+	}
+}
+
+// BenchmarkJoin lets a member enter and leave a ring of 1000. Our time includes sending that change to
+// the registry, receiving the update, and the first lookup. With "busy", both sides then look up so
+// many keys that we rebuild all our tables.
+func BenchmarkJoin(b *testing.B) {
+	const changes = 10
+	ctx, cluster, ids := b.Context(), Start(b, 1), names("web-%04d", 1000)
+	watch := watchGroup(b, cluster, ids)
+	member := Must(cluster.Client().Register(regfast.Service{Group: "web", ID: "x", Addr: ":1"}))
+	AwaitRing(b, watch, append(ids, "x")...)
+	for name, keys := range map[string][]string{"first": keys[:1], "busy": keys[:50_000]} {
+		b.Run(name, func(b *testing.B) {
+			compare(b, changes, func() {
+				for i := range changes {
+					before := watch.Snapshot()
+					Check(member.SetWeight(ctx, i%2*1000))
+					Must(watch.Next(ctx, before))
+					for _, key := range keys {
+						Must(watch.Match(ctx, key))
+					}
+				}
+			}, func() {
+				for range changes {
+					ring := groupcacheRing(ids)
+					for _, key := range keys {
+						ring.Get(key)
+					}
+				}
+			})
+		})
+	}
+}
+
+// BenchmarkGRPC makes empty calls to five servers in this process, beside round_robin. With "key", the
+// calls of round_robin carry the key as metadata too. Only our calls are checked by the interceptor.
+func BenchmarkGRPC(b *testing.B) {
+	const callers, calls = 32, 6400
+	client, ids := Start(b, 1).Client(), names("web-%d", 5)
+	var plain resolver.State
+	for _, id := range ids {
+		listener := Must(net.Listen("tcp", "127.0.0.1:0"))
+		member := Must(client.Register(regfast.Service{Group: "web", ID: id, Addr: listener.Addr().String()}))
+		server := grpc.NewServer(grpc.UnaryInterceptor(regfastgrpc.UnaryServerInterceptor(member)))
+		pb.RegisterHealthServer(server, health.NewServer())
+		go server.Serve(listener)
+		defer server.Stop()
+		plain.Addresses = append(plain.Addresses, resolver.Address{Addr: member.Addr()})
+	}
+	AwaitRing(b, Must(client.Watch("web")), ids...)
+	load := func(withKey func(context.Context, string) context.Context, target string, options ...grpc.DialOption) func() {
+		conn := Must(grpc.NewClient(target, append(options, grpc.WithTransportCredentials(insecure.NewCredentials()))...))
+		b.Cleanup(func() { conn.Close() })
+		return func() {
+			var running sync.WaitGroup
+			for keys := range slices.Chunk(keys[:calls], calls/callers) {
+				running.Go(func() {
+					for _, key := range keys {
+						Must(pb.NewHealthClient(conn).Check(withKey(context.Background(), key), nil))
+					}
+				})
+			}
+			running.Wait()
+		}
+	}
+	for name, withKey := range map[string]func(context.Context, string) context.Context{
+		"plain": func(ctx context.Context, _ string) context.Context { return ctx },
+		"key": func(ctx context.Context, key string) context.Context {
+			return metadata.AppendToOutgoingContext(ctx, "key-bin", key)
+		},
+	} {
+		b.Run(name, func(b *testing.B) {
+			fixed := manual.NewBuilderWithScheme("fixed")
+			fixed.InitialState(plain)
+			compare(b, calls, load(regfast.WithKey, "regfast:///web", regfastgrpc.WithResolver(client)),
+				load(withKey, "fixed:///web", grpc.WithResolvers(fixed),
+					grpc.WithDefaultServiceConfig(`{"loadBalancingConfig": [{"round_robin": {}}]}`)))
+		})
+	}
+}

@@ -1,0 +1,144 @@
+// SPDX-License-Identifier: MIT
+
+package regfast_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log"
+	"net/http"
+	"net/http/httptest"
+	"os"
+
+	"regfast"
+)
+
+func Example() {
+	ctx := context.Background()
+	client, err := regfast.NewClient(registries, nil) // such as "10.0.0.1:9800,10.0.0.2:9800"
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer client.Close()
+
+	owner, err := client.Match(ctx, "web", "alice")
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(owner.ID, owner.Addr)
+
+	members, err := client.Members(ctx, "web")
+	if err != nil {
+		log.Fatal(err)
+	}
+	for _, m := range members {
+		if m.InRing {
+			fmt.Println(m.ID, m.Addr)
+		}
+	}
+	// Output:
+	// web-1 10.0.0.1:80
+	// web-1 10.0.0.1:80
+}
+
+func ExampleWatch() {
+	ctx := context.Background()
+	client, err := regfast.NewClient(registries, nil)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer client.Close()
+
+	watch, err := client.Watch("web")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer watch.Close()
+	owner, err := watch.Match(ctx, "alice") // only the first lookup waits
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(owner.ID, owner.Addr)
+	// Output: web-1 10.0.0.1:80
+}
+
+func ExampleClient_Register() {
+	ctx := context.Background()
+	client, err := regfast.NewClient(registries, nil)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer client.Close()
+
+	member, err := client.Register(regfast.Service{Group: "carts", ID: "carts-1", Addr: ":8080"})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer member.Shutdown(context.Background())
+	if err := member.Wait(ctx); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("registered at", member.Addr())
+	// Output: registered at 127.0.0.1:8080
+}
+
+func ExampleTracker() {
+	client, err := regfast.NewClient(registries, nil)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer client.Close()
+	watch, err := client.Watch("web")
+	if err != nil {
+		log.Fatal(err)
+	}
+
+	tracker := watch.Track("web-1")
+	defer tracker.Close()
+	moves, err := tracker.Next(context.Background())
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("gained:", moves.IsGained("alice"), "lost:", moves.IsLost("alice"))
+	// Output: gained: true lost: false
+}
+
+func ExampleTransport() {
+	ctx := context.Background()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprintln(w, "shop-1 serves", r.URL)
+	}))
+	defer server.Close()
+	client, err := regfast.NewClient(registries, nil)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer client.Close()
+	_, err = client.Register(regfast.Service{Group: "shop", ID: "shop-1", Addr: server.Listener.Addr().String()})
+	if err != nil {
+		log.Fatal(err)
+	}
+	watch, err := client.Watch("shop")
+	if err != nil {
+		log.Fatal(err)
+	}
+	for s := watch.Snapshot(); s == nil || len(s.Members) == 0; {
+		if s, err = watch.Next(ctx, s); err != nil {
+			log.Fatal(err)
+		}
+	}
+
+	shop := &http.Client{Transport: &regfast.Transport{Watch: watch}}
+	request, err := http.NewRequestWithContext(regfast.WithKey(ctx, "alice"), "GET", "http://shop/cart", nil)
+	if err != nil {
+		log.Fatal(err)
+	}
+	response, err := shop.Do(request)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer response.Body.Close()
+	io.Copy(os.Stdout, response.Body)
+	// Output: shop-1 serves /cart
+}
