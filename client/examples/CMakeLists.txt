@@ -10,5 +10,7 @@ foreach(source ${sources})
 endforeach()
 install(FILES ${sources} hub.js DESTINATION ${CMAKE_INSTALL_DOCDIR}/client/examples
         COMPONENT development)
-install(FILES worker.go DESTINATION ${CMAKE_INSTALL_DOCDIR}/client/examples COMPONENT development)
+# The Go modules, with their examples. A program names this directory in a replace line of its go.mod.
+install(DIRECTORY ../go DESTINATION ${CMAKE_INSTALL_DOCDIR}/client COMPONENT development
+        REGEX "(_test\\.go|/bench|/conformance|/registrytest)$" EXCLUDE)
 add_subdirectory(shard)

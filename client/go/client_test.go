@@ -154,7 +154,7 @@ func TestCallersWithShortDeadlinesFailOver(t *testing.T) {
 	Must(client.Match(ctx, "registry-group", ""))
 	cluster.Signal(0, syscall.SIGSTOP)
 	Until(t, "a call succeeds", func() bool {
-		ctx, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
+		ctx, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
 		defer cancel()
 		return errOf(client.Match(ctx, "registry-group", "")) == nil
 	})

@@ -78,6 +78,12 @@ func (r *registries) learn(from target, f frame) {
 	}
 }
 
+func (r *registries) isListed(addr string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.ContainsFunc(r.learned, func(t target) bool { return t.addr == addr })
+}
+
 // candidates returns the given registries before the learned ones, which may be unreachable. The
 // registry of the previous connection comes last of its kind.
 func (r *registries) candidates(previous *conn) []target {
@@ -223,6 +229,10 @@ func (s *search[T]) run(ctx context.Context) outcome[T] {
 			}
 		case o := <-outcomes:
 			running--
+			// Only at a load balancer could a new connection get another answer than the previous one.
+			if o.rank() >= rankAnswer && s.client.registries.isListed(o.addr) {
+				tried[o.addr] = true
+			}
 			if o.resolved != nil {
 				queue = append(s.client.registries.arrange(o.resolved, s.previous), queue...)
 			} else if best = s.keepBetter(best, &o); best.state == Current {

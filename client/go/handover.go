@@ -64,11 +64,14 @@ func (r *Registration) startHandover() {
 	r.fields.weight = 0
 	r.handover.isStarting = true
 	ctx, cancel := context.WithCancel(r.ctx)
-	r.endJoin = cancel
-	r.weighing <- struct{}{}
+	joined := make(chan struct{})
+	r.endJoin = func() {
+		cancel()
+		<-joined
+	}
 	r.tasks.Go(func() {
 		r.join(ctx)
-		<-r.weighing
+		close(joined)
 	})
 	r.tasks.Go(r.followGroup)
 }

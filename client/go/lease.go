@@ -151,13 +151,16 @@ func (r *Registration) renew() {
 	defer expiry.Stop()
 	var logged error
 	for failures := 0; r.ctx.Err() == nil; {
+		r.mu.Lock()
+		tried := r.fields
+		r.mu.Unlock()
 		r.followToken()
 		o, isRefusedByAll := r.round()
 		var err error
 		r.mu.update(func() {
 			r.record(o, isRefusedByAll)
 			expiry.Reset(time.Until(r.expiry))
-			err = r.err
+			r.tried, err = tried, r.err
 		})
 		if err != nil && err != ErrClosed && (logged == nil || isRefusal(err) != isRefusal(logged)) {
 			r.log.Warn("regfast: the member is not registered", "error", err)
@@ -176,20 +179,23 @@ func (r *Registration) renew() {
 			interval = backoff(failures, 100*time.Millisecond, min(interval, maxRetryInterval))
 			failures++
 		}
-		if o.err != nil {
+		switch {
+		case o.err == nil:
+			r.awaitChange(o.value.fields, o.value.sent.Add(interval), o.conn.ctx)
+		case errors.Is(o.err, ErrLimit): // a lower weight may fit the quota
+			r.awaitChange(tried, time.Now().Add(interval), r.ctx)
+		default:
 			sleep(r.ctx, interval)
-		} else {
-			r.awaitChange(o.value, interval)
 		}
 	}
 }
 
-// awaitChange returns when a write is outdated or older than the interval, or its connection ends.
-func (r *Registration) awaitChange(w write, interval time.Duration) {
-	ctx, cancel := context.WithDeadline(r.ctx, w.sent.Add(interval))
+// awaitChange returns when the fields differ from old, at the deadline, or when the connection ends.
+func (r *Registration) awaitChange(old fields, deadline time.Time, connection context.Context) {
+	ctx, cancel := context.WithDeadline(r.ctx, deadline)
 	defer cancel()
-	defer context.AfterFunc(r.holder.ctx, cancel)()
-	_ = r.mu.await(ctx, func() bool { return r.fields != w.fields }) // either way a write is due
+	defer context.AfterFunc(connection, cancel)()
+	_ = r.mu.await(ctx, func() bool { return r.fields != old }) // either way a write is due
 }
 
 // followToken moves the held connection to a replaced token, once the registry knows that.

@@ -127,6 +127,7 @@ type Registration struct {
 	mu       monitor
 	fields   fields // that the member should have
 	stored   fields // that a registry has last stored
+	tried    fields // that the last round has started with
 	addr     string
 	sequence uint64
 	expiry   time.Time // of the lease; zero until a registry has stored it
@@ -165,7 +166,6 @@ func (c *Client) Register(s Service) (*Registration, error) {
 		service:  s,
 		instance: newInstance(),
 		log:      c.options.Logger.With("group", s.Group, "id", s.ID),
-		endJoin:  func() {},
 		weighing: make(chan struct{}, 1),
 		fields:   fields{weight: cmp.Or(s.Weight, unset), nextWeight: unset},
 		addr:     s.Addr,
@@ -223,7 +223,7 @@ func (r *Registration) wait(ctx context.Context, isDone func() bool) (err error)
 			return true
 		}
 		err = cmp.Or(r.err, ErrUnavailable)
-		return r.hasEnded() || isRefusal(err) || errors.Is(err, ErrLimit)
+		return r.hasEnded() || r.tried == r.fields && (isRefusal(err) || errors.Is(err, ErrLimit))
 	})
 	if ctxErr != nil {
 		return fmt.Errorf("%w: %w", err, ctxErr)
@@ -263,10 +263,9 @@ func (r *Registration) SetHealth(err error) {
 // It waits until a registry has stored the weight, for at most the client's timeout. If that fails,
 // the registration keeps sending the new weight. An incomplete handover is only logged.
 func (r *Registration) SetWeight(ctx context.Context, weight int) error {
-	if err := checkRange("the weight", weight, 0, MaxWeight); err != nil {
+	if err := cmp.Or(checkRange("the weight", weight, 0, MaxWeight), ctx.Err()); err != nil {
 		return err
 	}
-	r.endJoin()
 	select {
 	case r.weighing <- struct{}{}:
 		defer func() { <-r.weighing }()
@@ -274,6 +273,7 @@ func (r *Registration) SetWeight(ctx context.Context, weight int) error {
 		return ctx.Err()
 	}
 	if r.service.Handover != nil {
+		r.endJoin()
 		r.handOver(ctx, weight)
 	}
 	r.takeWeight(weight)
@@ -287,7 +287,10 @@ func (r *Registration) SetWeight(ctx context.Context, weight int) error {
 // Shutdown leaves the group without losing requests: it hands over, sets the weight to 0, waits for
 // the DrainDelay, and calls Close. Keep serving until it returns. If ctx ends, it skips to Close.
 func (r *Registration) Shutdown(ctx context.Context) error {
-	if r.Err() != nil { // it has no keys
+	r.mu.Lock()
+	mayOwnKeys := time.Until(r.expiry) > 0 && !r.hasEnded() && !errors.Is(r.err, ErrStandby)
+	r.mu.Unlock()
+	if !mayOwnKeys {
 		return r.Close()
 	}
 	err := r.SetWeight(ctx, 0)

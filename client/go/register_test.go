@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -66,6 +67,18 @@ func TestStandbyAndDeletion(t *testing.T) {
 	Must(http.DefaultClient.Do(Must(http.NewRequest("DELETE", url, nil)))).Body.Close()
 	wantError(t, successor.SetWeight(ctx, 5), regfast.ErrDeleted)
 	Check(old.Wait(ctx))
+}
+
+func TestWeightAboveTheQuota(t *testing.T) {
+	ctx, cluster := begin(t), StartSecure(t, 1)
+	cluster.Secure("token", "small", "register:*", "points=2000")
+	cluster.Signal(0, syscall.SIGHUP)
+	cluster.Options.TokenFile = cluster.Dir + "/small.token"
+	cluster.AwaitCurrent()
+	a := join(ctx, cluster.Client(), service("a"))
+	wantError(t, a.SetWeight(ctx, 5000), regfast.ErrLimit)
+	Check(a.SetWeight(ctx, 1500))
+	wantError(t, errOf(a.Ownership(ctx, "key")), regfast.ErrDenied)
 }
 
 func TestRegistryRejectsTheFields(t *testing.T) {
@@ -204,6 +217,9 @@ func TestHandoverEndsAtItsTimeout(t *testing.T) {
 		m := watch.Snapshot().Member("c")
 		return m != nil && m.NextWeight == 1000
 	})
+	ended, cancel := context.WithCancel(ctx)
+	cancel()
+	wantError(t, c.SetWeight(ended, 5), context.Canceled) // and the join goes on
 	announced := watch.Snapshot()
 	c.HandoverReceived("b")
 	AwaitRing(t, watch, "b", "c")

@@ -231,17 +231,3 @@ func (m *Member) addMeta(key, value string) {
 	}
 	m.Meta[key] = value
 }
-
-// decodeOwners reads a reply to MATCH_MANY or OWNERS, which must have low to high owners.
-func decodeOwners(payload []byte, state ClusterState, low, high int) ([]Owner, error) {
-	d := decoder{rest: payload}
-	token, count := fencingToken(d.u64()), d.u16()
-	if count < low || count > high {
-		return nil, errMalformed
-	}
-	owners := make([]Owner, count)
-	for i := range owners {
-		owners[i] = Owner{d.name(), d.name(), token, state}
-	}
-	return owners, d.end()
-}

@@ -10,5 +10,6 @@ def go(*arguments, cwd=MODULE, env=None, **options):
     """Runs `go ARGUMENT...`, as harness.run does. The time limit allows for an empty build cache."""
     __tracebackhide__ = True
     need("go")
-    environment = {"GOFLAGS": "-buildvcs=false", "GO111MODULE": "on", "GOWORK": "off"} | (env or {})
+    environment = {"GOFLAGS": "-buildvcs=false -modcacherw", "GO111MODULE": "on", "GOWORK": "off",
+                   "CGO_ENABLED": 1, "CC": "gcc"} | (env or {})  # only the race detector needs cgo
     return run("go", *arguments, cwd=cwd, env=environment, timeout=1800, **options)

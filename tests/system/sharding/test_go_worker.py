@@ -1,22 +1,20 @@
 # SPDX-License-Identifier: MIT
-"""client/examples/worker.go, with real registries."""
+"""client/go/examples/worker, with real registries."""
 import contextlib
 import http.client
 
 import pytest
-from harness import TIMEOUT_S, TOP, need, refuses, run, until
+from harness import TIMEOUT_S, refuses, until
+from harness.go import MODULE, go
 
-SOURCE = TOP / "client/examples/worker.go"
+SOURCE = MODULE / "examples/worker/worker.go"
 KEYS = [f"key-{number}" for number in range(30)]
 
 
 @pytest.fixture(scope="module")
-def program(build, tmp_path_factory):
-    """Without modules or a GOPATH, only the standard library is there."""
-    need("go")
+def program(tmp_path_factory):
     directory = tmp_path_factory.mktemp("go")
-    run("go", "build", "-o", directory / "worker", SOURCE, timeout=600,
-        env={"GO111MODULE": "off", "GOPATH": directory, "GOFLAGS": "", "GOCACHE": build.dir / "go-cache"})
+    go("build", "-o", directory / "worker", SOURCE)
     return directory / "worker"
 
 
@@ -24,7 +22,7 @@ def program(build, tmp_path_factory):
 def start(cluster, program):
     def start(name, *registries):
         addr = f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}"
-        worker = cluster.start(program, name, addr, *(f"http://{registry.addr}" for registry in registries), name=name)
+        worker = cluster.start(program, name, addr, ",".join(registry.addr for registry in registries), name=name)
         worker.addr = addr
         registries[0].await_state("workers", name, "alive")
         return worker
@@ -93,7 +91,11 @@ def test_it_fails_over_and_stops_while_it_is_cut_off(cluster, start, shared_etcd
     worker = start("w1", first, second)
     count(worker, "alice")
     first.kill()
-    assert count(worker, "bob") == "w1 1"  # a new key needs a registry
+    assert count(worker, "bob") == "w1 1"
+    assert second.request("PUT", "/v1/groups/workers/members/w1/drain").status == 200
+    until(lambda: "no member in its ring" in get(worker, "bob")[1], "it follows the second registry")
+    assert second.request("DELETE", "/v1/groups/workers/members/w1/drain").status == 200
+    assert count(worker, "alice") == "w1 1"
     with second.paused():
         until(lambda: get(worker, "alice") == (503, "no current registry is reachable"), "it stops")
     assert count(worker, "alice") == "w1 1"
@@ -107,7 +109,7 @@ def test_it_stops_while_its_registry_is_stale(cluster, start):
     until(lambda: get(worker, "alice") == (503, "no current registry is reachable"), "it stops")
 
 
-def test_more_keys_than_a_batch_takes(cluster, start):
+def test_many_long_keys(cluster, start):
     registry = cluster.registry("-allow-leases")
     w1 = start("w1", registry)
     keys = [f"{number:048}" for number in range(1100)]
@@ -116,4 +118,4 @@ def test_more_keys_than_a_batch_takes(cluster, start):
     start("w2", registry)
     moved = next(key for key in reversed(keys) if owner(registry, key) == "w2")
     until(lambda: count(w1, moved).startswith("w2 "), "w1 forwards")
-    assert "/v1/match/workers: 413" not in w1.log()
+    assert "WARN" not in w1.log()

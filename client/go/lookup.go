@@ -1,0 +1,240 @@
+// SPDX-License-Identifier: MIT
+
+package regfast
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+)
+
+// Match asks a registry for the owner of a key. It fails with [ErrNotFound] if there is none.
+func (c *Client) Match(ctx context.Context, group, key string) (Owner, error) {
+	owners, err := c.MatchMany(ctx, group, []string{key})
+	if err != nil {
+		return Owner{}, err
+	}
+	return owners[0], nil
+}
+
+// MatchMany returns the owner of each key. Up to 1024 keys and 64 KiB share one request, and the
+// group may change between requests.
+func (c *Client) MatchMany(ctx context.Context, group string, keys []string) ([]Owner, error) {
+	owners := make([]Owner, 0, len(keys))
+	for batch := range slices.Chunk(keys, maxBatchKeys) {
+		for len(batch) > 0 {
+			var encoded []byte
+			count := 0
+			for _, key := range batch {
+				if err := checkKey(key); err != nil {
+					return nil, err
+				}
+				if len(encoded)+len(key) > MaxKeySize {
+					break
+				}
+				encoded = append(le.AppendUint16(encoded, uint16(len(key))), key...)
+				count++
+			}
+			found, err := c.lookup(ctx, query{opMatchMany, group, count, encoded})
+			if err != nil {
+				return nil, err
+			}
+			owners, batch = append(owners, found...), batch[count:]
+		}
+	}
+	return owners, nil
+}
+
+// Owners returns the replica set of a key: its owner, followed by the members that would take over.
+// n is 1 to [MaxOwners]. The result is shorter if the ring has fewer members.
+func (c *Client) Owners(ctx context.Context, group, key string, n int) ([]Owner, error) {
+	if err := errors.Join(checkKey(key), checkRange("n", n, 1, MaxOwners)); err != nil {
+		return nil, err
+	}
+	return c.lookup(ctx, query{opOwners, group, n, []byte(key)})
+}
+
+// Members lists a group by id, including members that have recently left or failed. It fails with
+// [ErrNotFound] if there are none. It reads the group on a new connection, so prefer a [Watch] to
+// frequent calls.
+func (c *Client) Members(ctx context.Context, group string) ([]*Member, error) {
+	ctx, end, err := c.beginCall(ctx, group)
+	if err != nil {
+		return nil, err
+	}
+	defer end()
+	o := c.subscribe(ctx, &Snapshot{Group: group}, nil)
+	o.conn.close()
+	switch {
+	case o.err != nil:
+		return nil, c.unlessClosed(o.failure())
+	case o.state == Unavailable:
+		return nil, o.value.notSynchronized()
+	case len(o.value.received.Members) == 0:
+		return nil, fmt.Errorf("%w: no group %q", ErrNotFound, group)
+	}
+	return o.value.received.Members, nil
+}
+
+func checkKey(key string) error { return checkRange("the size of a key", len(key), 0, MaxKeySize) }
+
+// beginCall makes the caller a task until it calls end. The timeout and Close end the new context.
+func (c *Client) beginCall(ctx context.Context, group string) (_ context.Context, end func(), _ error) {
+	if err := cmp.Or(checkName("group", group), ctx.Err()); err != nil {
+		return nil, nil, err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.isClosed {
+		return nil, nil, ErrClosed
+	}
+	c.tasks.Add(1)
+	ctx, cancel := context.WithTimeout(ctx, c.options.Timeout)
+	stop := context.AfterFunc(c.ctx, cancel)
+	return ctx, func() {
+		stop()
+		cancel()
+		c.tasks.Done()
+	}, nil
+}
+
+func (c *Client) unlessClosed(err error) error {
+	if c.ctx.Err() != nil {
+		return ErrClosed
+	}
+	return err
+}
+
+// A query is a MATCH_MANY or OWNERS request.
+type query struct {
+	op    uint8
+	group string
+	count int
+	keys  []byte
+}
+
+func (q query) send(ctx context.Context, cn *conn) ([]Owner, ClusterState, error) {
+	request := append(le.AppendUint16(appendNames(nil, q.group), uint16(q.count)), q.keys...)
+	payload, state, err := cn.roundTrip(ctx, q.op, request)
+	if err != nil {
+		return nil, state, err
+	}
+	d := decoder{rest: payload}
+	token, count := fencingToken(d.u64()), d.u16()
+	d.require(count == q.count || q.op == opOwners && 0 < count && count < q.count)
+	owners := make([]Owner, min(count, q.count))
+	for i := range owners {
+		owners[i] = Owner{d.name(), d.name(), token, state}
+	}
+	if err := d.end(); err != nil {
+		return nil, Unavailable, err
+	}
+	return owners, state, nil
+}
+
+// A settlement records a search that found no current registry, so that not every lookup repeats it.
+type settlement struct {
+	rank  int
+	err   error // if it has left no connection to ask
+	until time.Time
+}
+
+// Beyond maxSettlements groups, all others share one settlement.
+const (
+	maxSettlements = 8
+	otherGroups    = ""
+)
+
+// lookup sends a query on the shared connection. If the answer is late or not current, it has the
+// client search for a better connection, and sends the query again.
+func (c *Client) lookup(ctx context.Context, q query) ([]Owner, error) {
+	ctx, end, err := c.beginCall(ctx, q.group)
+	if err != nil {
+		return nil, err
+	}
+	defer end()
+	deadline, _ := ctx.Deadline()
+	for {
+		c.mu.Lock()
+		cn, settled := c.conn, cmp.Or(c.settled[q.group], c.settled[otherGroups])
+		isSettled, isSearching := time.Now().Before(settled.until), c.searching != nil
+		c.mu.Unlock()
+		o := outcome[[]Owner]{target: c.registries.given[0]}
+		if cn.isOpen() {
+			hedge := time.AfterFunc(min(hedgeDelay, time.Until(deadline)/2), func() { c.replace(cn, q) })
+			o.target = cn.target
+			o.value, o.state, o.err = q.send(ctx, cn)
+			hedge.Stop()
+			isBestKnown := settled.rank > rankNoReply && o.rank() >= settled.rank
+			if o.state == Current || isBestKnown && (isSettled || isSearching) {
+				return o.value, o.failure()
+			}
+		} else if isSettled && settled.err != nil {
+			return nil, c.unlessClosed(settled.err)
+		}
+		if searching := c.replace(cn, q); searching != nil {
+			select {
+			case <-searching:
+			case <-ctx.Done():
+			}
+		}
+		if ctx.Err() != nil {
+			if o.state == Unavailable && !isRefusal(o.err) {
+				o.err = ctx.Err()
+			}
+			return o.value, c.unlessClosed(o.failure())
+		}
+	}
+}
+
+// replace searches for a better connection than old, and returns a channel that is closed afterwards,
+// or nil if old is already replaced. The search outlives callers whose deadlines are too short for it.
+func (c *Client) replace(old *conn, q query) <-chan struct{} {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case c.isClosed:
+		return c.ctx.Done()
+	case c.conn != old:
+		return nil
+	case c.searching == nil:
+		c.searching = make(chan struct{})
+		s := search[[]Owner]{client: c, previous: old, timeout: c.options.Timeout, try: q.send}
+		s.stagger = min(hedgeDelay, s.timeout/8)
+		c.tasks.Go(func() { c.settle(q.group, s.run(c.ctx)) })
+	}
+	return c.searching
+}
+
+// settle ends a search, and keeps its connection for the following lookups.
+func (c *Client) settle(group string, o outcome[[]Owner]) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	close(c.searching)
+	if o.conn != c.conn {
+		c.conn.close()
+	}
+	c.conn, c.searching = o.conn, nil
+
+	now, period := time.Now(), 100*time.Millisecond
+	if o.rank() == rankNoReply {
+		o.conn.close()
+	} else if o.conn != nil {
+		period = 2 * time.Second
+	}
+	maps.DeleteFunc(c.settled, func(g string, s settlement) bool { return g == group || now.After(s.until) })
+	if len(c.settled) >= maxSettlements {
+		group = otherGroups
+	}
+	if o.state != Current {
+		settled := settlement{rank: o.rank(), until: now.Add(period)}
+		if !o.conn.isOpen() {
+			settled.err = o.failure()
+		}
+		c.settled[group] = settled
+	}
+}
