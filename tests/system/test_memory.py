@@ -17,7 +17,7 @@ def resident_mib(process):
 # A member has 0.75 MiB of ring. Rings of four members and more are built on another thread.
 @pytest.mark.parametrize("groups, members", [(1, 200), (25, 8), (100, 2), (200, 1)])
 def test_the_memory_of_departed_groups_is_returned(cluster, groups, members):
-    registry = cluster.registry("-allow-leases", "-workers", "1")
+    registry = cluster.registry("-allow-leases", "-workers", "1", "-placement", "crc32")  # one lookup builds its table
     paths = [f"/v1/groups/g{group}/members/m{group}-{member}" for group in range(groups) for member in range(members)]
 
     def for_all(method, body=None):

@@ -138,8 +138,8 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 	all that fit. Default: 0.
 
 *-max-ring-memory* SIZE
-	Memory for the hash rings of all groups, such as 512MiB or 2GiB. A ring is built on its first lookup, and takes up to 13
-	bytes per point. When the memory is used up, the least recently used ring is dropped. Use the same value on all
+	Memory for the lookup tables of all groups, such as 512MiB or 2GiB. A table takes up to 13 bytes per point. In the
+	placement v2 it only speeds up a busy group. The other placements need one, so with them use the same value on all
 	registries. Default: 256MiB.
 
 *-max-connections* N

@@ -98,7 +98,7 @@ def test_the_next_ring_may_be_empty(registry):
 
 
 def test_a_next_ring_that_is_too_large_is_an_error_and_harms_no_lookup(cluster):
-    registry = cluster.registry("-allow-leases", "-max-ring-memory", "1MiB")
+    registry = cluster.registry("-allow-leases", "-max-ring-memory", "1MiB", "-placement", "crc32")
     for member in "ab":
         put(registry, member, weight=100, next_weight=65535)
     reply = registry.request("GET", "/v1/match/web/k?next_owner=true")

@@ -16,8 +16,8 @@ GO_JSON = "application/json; charset=utf-8"
 ONE, TWO = (f'{{"id":"web-{i}","addr":"10.0.0.{i}:80"}}' for i in (1, 2))
 GO_ONE, GO_TWO = (f'{{"id":"web-{i}","group":"web","addr":"10.0.0.{i}:80"}}' for i in (1, 2))
 DETAILS = '"reason":"registered","since":T,"source":"gossip","meta":{}'
-MEMBER_ONE = ONE[:-1] + ',"state":"alive","health":"healthy","in_ring":true,"weight":1000,' + DETAILS + ',"share":0.478218}'
-MEMBER_TWO = TWO[:-1] + ',"state":"alive","health":"healthy","in_ring":true,"weight":1000,' + DETAILS + ',"share":0.521782}'
+MEMBER_ONE = ONE[:-1] + ',"state":"alive","health":"healthy","in_ring":true,"weight":1000,' + DETAILS + ',"share":0.495735}'
+MEMBER_TWO = TWO[:-1] + ',"state":"alive","health":"healthy","in_ring":true,"weight":1000,' + DETAILS + ',"share":0.504265}'
 
 
 def ok(body):

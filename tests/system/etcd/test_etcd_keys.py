@@ -140,7 +140,7 @@ def test_the_placement_option_of_one_registry_changes_no_owner(cluster, etcd):
 
 def test_a_ring_that_is_too_large_is_unavailable(cluster, etcd):
     etcd.put_all({key(f"m{number}"): endpoint(regfast={"weight": 20000}) for number in range(10)})
-    registry = cluster.registry("-etcd", etcd.urls, "-max-ring-memory", "1MiB")
+    registry = cluster.registry("-etcd", etcd.urls, "-max-ring-memory", "1MiB", "-placement", "crc32")
     registry.wait_for("group_too_large group='web' .*it is unavailable here")
     until(lambda: b"raise -max-ring-memory" in registry.request("GET", "/v1/match/web/key").body)
 

@@ -114,7 +114,7 @@ def test_settings_that_differ(cluster):
     expect(a)
     until(lambda: [one.info()["registries_differing"] for one in (a, b, c)] == [0, 0, 0])
     for name in "abc":
-        put(a, "web", name, weight=60000)
+        put(a, "web", name, weight=60000, placement="crc32")
     assert "'registry-3'" in expect(a, "critical agreement web")[0]["problem"]
     until(lambda: "critical  Group 'web' has different owners" in a.regfast("doctor", "-wait", "2s", code=None).stdout)
 

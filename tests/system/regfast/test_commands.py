@@ -120,7 +120,7 @@ def test_explain_agrees_with_the_registry(ask):
     assert answer["registry"] == {"agrees": True, "owner": answer["owners"][0]}
     assert sum(int(share["positions"], 16) for share in answer["shares"]) == 1 << 64
     assert answer["hash"] == key_hash <= answer["point"]["hash"]  # the next point, without wrapping around
-    assert answer["line"]["index"] == int(key_hash, 16) * answer["line"]["count"] >> 64
+    assert (int(answer["point"]["hash"], 16) >> 54) - (int(key_hash, 16) >> 54) in (0, 1)  # a full layer has a point in each sector
 
 
 @pytest.mark.parametrize("changes", ["-remove web-3", "-add web-9:250", "-weight web-1=700", "-add web-4",
