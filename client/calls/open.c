@@ -41,9 +41,7 @@ const char *regfast_version(void)
 
 const char *regfast_member_state_name(enum regfast_member_state state)
 {
-    return (unsigned)state < (unsigned)RF_MEMBER_STATES_COUNT
-               ? rf_member_state_name((enum rf_member_state)state)
-               : "unknown";
+    return rf_member_state_name((enum rf_member_state)state);
 }
 
 const char *regfast_health_name(enum regfast_health health)

@@ -72,7 +72,9 @@ static void *run(void *context)
     struct regfast_client *client = context;
     struct pollfd entry = {.fd = client->link.epoll_fd, .events = POLLIN};
     while (rf_lock_acquire(client->lock, UINT64_MAX, NULL) == 0) {
+        rf_fork_block();
         rf_client_process(client);
+        rf_fork_unblock();
         client->wake_ns = rf_client_next_ns(client);
         int timeout_ms = rf_timeout_ms(client->wake_ns, rf_clock_ns());
         rf_lock_release(client->lock);

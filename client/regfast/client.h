@@ -1,10 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * client.h - connecting to the registries.
+ * client.h - part of <regfast.h>: connecting to the registries.
  */
-#ifndef REGFAST_H
-#error "include <regfast.h> instead"
-#endif
 
 /* ---- regfast_open: connect to the registries ---- */
 

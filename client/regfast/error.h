@@ -1,10 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * error.h - error codes, and the version of the library.
+ * error.h - part of <regfast.h>: error codes, and the version of the library.
  */
-#ifndef REGFAST_H
-#error "include <regfast.h> instead"
-#endif
 
 /* ---- regfast_strerror: error codes, and the version of the library ---- */
 

@@ -1,10 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * handover.h - moving a member's entries along with its keys.
+ * handover.h - part of <regfast.h>: moving a member's entries along with its keys.
  */
-#ifndef REGFAST_H
-#error "include <regfast.h> instead"
-#endif
 
 /*
  * ---- regfast_handover: move a member's entries along with its keys ----

@@ -1,10 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * lists.h - the lists of members, groups and status entries.
+ * lists.h - part of <regfast.h>: the lists of members, groups and status entries.
  */
-#ifndef REGFAST_H
-#error "include <regfast.h> instead"
-#endif
 
 /* ---- regfast_members: list the members of a group ---- */
 

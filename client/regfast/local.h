@@ -1,10 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * local.h - lookups and ownership in a local copy.
+ * local.h - part of <regfast.h>: lookups and ownership in a local copy.
  */
-#ifndef REGFAST_H
-#error "include <regfast.h> instead"
-#endif
 
 /*
  * ---- regfast_local_match: find the owner of a key without the network ----

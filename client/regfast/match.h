@@ -1,10 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * match.h - lookups at a registry, blocking and asynchronous.
+ * match.h - part of <regfast.h>: lookups at a registry, blocking and asynchronous.
  */
-#ifndef REGFAST_H
-#error "include <regfast.h> instead"
-#endif
 
 /*
  * ---- regfast_match: find the owner of a key ----

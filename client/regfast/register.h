@@ -1,10 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * register.h - registration of this process as a member.
+ * register.h - part of <regfast.h>: registration of this process as a member.
  */
-#ifndef REGFAST_H
-#error "include <regfast.h> instead"
-#endif
 
 /* ---- regfast_register: make this process a member of a group ---- */
 

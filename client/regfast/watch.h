@@ -1,10 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * watch.h - local copies of groups.
+ * watch.h - part of <regfast.h>: local copies of groups.
  */
-#ifndef REGFAST_H
-#error "include <regfast.h> instead"
-#endif
 
 /* ---- regfast_watch: keep an up-to-date local copy of a group ---- */
 

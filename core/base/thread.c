@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 
 #include "core/base/clock.h"
@@ -37,6 +38,39 @@ void rf_thread_each(void *(*run)(void *item), void *items, size_t count, size_t 
             }
         }
     }
+}
+
+static pthread_mutex_t fork_mutex = PTHREAD_MUTEX_INITIALIZER; /* held during a fork */
+static atomic_uint fork_blockers;
+
+static void before_fork(void)
+{
+    (void)pthread_mutex_lock(&fork_mutex);
+    while (atomic_load(&fork_blockers) > 0) {
+        rf_clock_sleep(RF_MS / 10);
+    }
+}
+
+static void after_fork(void)
+{
+    (void)pthread_mutex_unlock(&fork_mutex);
+}
+
+__attribute__((constructor)) static void add_fork_handlers(void)
+{
+    (void)pthread_atfork(before_fork, after_fork, after_fork); /* nobody could handle ENOMEM */
+}
+
+void rf_fork_block(void)
+{
+    (void)pthread_mutex_lock(&fork_mutex);
+    (void)atomic_fetch_add(&fork_blockers, 1);
+    (void)pthread_mutex_unlock(&fork_mutex);
+}
+
+void rf_fork_unblock(void)
+{
+    (void)atomic_fetch_sub(&fork_blockers, 1);
 }
 
 void rf_cond_init(pthread_cond_t *cond)

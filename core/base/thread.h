@@ -26,6 +26,14 @@ RF_NODISCARD int rf_thread_start(pthread_t *ret_thread, void *(*run)(void *), vo
  */
 void rf_thread_each(void *(*run)(void *item), void *items, size_t count, size_t size);
 
+/*
+ * A fork in another thread waits until all sections between these calls have ended. The library's
+ * threads call OpenSSL in such sections, because a child would inherit its global locks in the
+ * locked state. Sections run in parallel, and must not nest or wait for the program.
+ */
+void rf_fork_block(void);
+void rf_fork_unblock(void);
+
 /* Initializes a condition variable whose timed waits use the monotonic clock. */
 void rf_cond_init(pthread_cond_t *cond);
 

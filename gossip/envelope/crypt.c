@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "core/base/assert.h"
+#include "core/base/thread.h"
 #include "gossip/envelope/keyring_private.h"
 
 enum { PAD_SIZE = 16, NONCE_OFFSET = 1, TEXT_OFFSET = 1 + RF_NONCE_SIZE };
@@ -129,8 +130,13 @@ int rf_crypt_seal(struct rf_keyring *keyring, int version, const uint8_t *nonce,
     }
     if (nonce != NULL) {
         memcpy(ret_blob + NONCE_OFFSET, nonce, RF_NONCE_SIZE);
-    } else if (RAND_bytes(ret_blob + NONCE_OFFSET, RF_NONCE_SIZE) != 1) {
-        return -EIO;
+    } else {
+        rf_fork_block();
+        const int result = RAND_bytes(ret_blob + NONCE_OFFSET, RF_NONCE_SIZE);
+        rf_fork_unblock();
+        if (result != 1) {
+            return -EIO;
+        }
     }
     if (!seal_with(keyring->entries[0].seal, ret_blob, text_size, data)) {
         return -EIO;

@@ -921,6 +921,26 @@ def test_a_child_keeps_the_credentials_of_its_parent(regfast, cluster, monkeypat
         assert in_child(use) == 0
 
 
+def test_a_fork_during_a_handshake_leaves_tls_usable(regfast, cluster):
+    """As with gunicorn --preload. OpenSSL holds a global lock for a small part of each handshake, so this takes many forks."""
+    secure = cluster.secure()
+    registry = cluster.registry(*secure.options)
+    registry.await_alive(registry.id)
+    run(sys.executable, "-Bc", f"""if True:
+        import os, regfast, signal
+        for _ in range(40):
+            clients = [regfast.Client("{registry.addr}", call_timeout={TIMEOUT_S}) for _ in range(8)]
+            watches = [client.watch("registry-group") for client in clients]
+            for watch in watches[:4]:
+                if os.fork() == 0:
+                    signal.alarm({TIMEOUT_S})
+                    watch.match("k")
+                    os._exit(0)
+            assert [os.wait()[1] for _ in range(4)] == [0] * 4
+            for client in clients:
+                client.close()""", env={"REGFAST_CA": secure.ca, "REGFAST_TOKEN_FILE": secure.token_file("root")}, timeout=5 * TIMEOUT_S)
+
+
 def test_a_registration_stays_with_the_parent(regfast, registry, registration):
     def use():
         for call in (member.wait, member.__enter__, lambda: member.state, lambda: member.set_weight(1),
