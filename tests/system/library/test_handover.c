@@ -100,7 +100,7 @@ static int take_weight(void *context, uint32_t weight)
 static int send_keys(void *context, const struct regfast_transfer *transfer)
 {
     (void)context;
-    const int receiver = transfer->id[0];
+    const int receiver = (unsigned char)transfer->id[0];
     while (receiver == seen.slow) {
         seen.calls[receiver] = 1;
         if (regfast_transfer_includes(transfer, "", 0) == -ECANCELED) {
