@@ -1,0 +1,247 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * driver.c - libregfast in the conformance suite: see docs/internals/conformance.md.
+ */
+#include <errno.h>
+#include <inttypes.h>
+#include <regfast.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { LINE_SIZE = 4096, OWNERS_MAX = 16, KEYS_COUNT = 100, TIMEOUT_MS = 600000 };
+
+static const char *registries, *group;
+static struct regfast_client *client;
+static struct regfast_watch *watch;
+static struct regfast_reader *reader;
+static struct regfast_tracker *tracker;
+static struct regfast_registration *registration;
+static char *rest; /* of the command */
+
+static char *word(void)
+{
+    return strsep(&rest, " \n");
+}
+
+static uint32_t number(void)
+{
+    return (uint32_t)strtoul(word(), NULL, 10);
+}
+
+static struct regfast_key hex_key(void)
+{
+    char *text = word();
+    const size_t size = strlen(text) / 2;
+    for (size_t i = 0; i < size; i++) {
+        text[i] = (char)strtoul((char[]){text[2 * i], text[2 * i + 1], '\0'}, NULL, 16);
+    }
+    return (struct regfast_key){text, size};
+}
+
+static int print_owners(const struct regfast_owner *owners, int count)
+{
+    if (count > 0) {
+        printf("%" PRIu64, owners[0].fencing_token);
+    }
+    for (int i = 0; i < count; i++) {
+        printf(" %s=%s", owners[i].id, owners[i].addr);
+    }
+    return count;
+}
+
+static int run_remote(void)
+{
+    struct regfast_owner owners[OWNERS_MAX];
+    const uint32_t count = number();
+    const struct regfast_key key = hex_key();
+    const int code =
+        count == 1 ? regfast_match(client, group, key.data, key.size, owners, NULL, 0)
+                   : regfast_owners(client, group, key.data, key.size, count, owners, NULL, 0);
+    if (code >= 0) {
+        printf("%s ", regfast_cluster_state_name(regfast_last_cluster_state(client)));
+    }
+    return print_owners(owners, code == 0 ? 1 : code);
+}
+
+static int run_local(void)
+{
+    struct regfast_owner owners[OWNERS_MAX];
+    const uint32_t count = number();
+    const struct regfast_key key = hex_key();
+    const int code = count == 1 ? regfast_local_match(reader, key.data, key.size, owners)
+                                : regfast_local_owners(reader, key.data, key.size, count, owners);
+    return print_owners(owners, code == 0 ? 1 : code);
+}
+
+static int run_watch(void)
+{
+    int code = regfast_watch(client, group, &watch, NULL, 0);
+    code = code < 0 ? code : regfast_watch_wait(watch, 0, TIMEOUT_MS, NULL, 0);
+    return code < 0 ? code : regfast_reader_new(watch, &reader, NULL, 0);
+}
+
+static int run_status(void)
+{
+    static const char *const names[] = {"empty", "current", "stale", "alone"};
+    struct regfast_watch_status status = {.size = sizeof(status)};
+    const int code = regfast_watch_status(watch, &status);
+    if (code == 0 && status.error == 0) {
+        printf("%s", names[status.state]);
+    }
+    return code < 0 ? code : status.error;
+}
+
+static int run_owns(void)
+{
+    struct regfast_ownership ownership;
+    const char *id = word();
+    const struct regfast_key key = hex_key();
+    const int code = regfast_local_ownership(reader, id, key.data, key.size, &ownership);
+    if (code == 0) {
+        printf("%s %s", ownership.is_mine ? "mine" : "other",
+               ownership.is_current ? "current" : "unsure");
+    }
+    return code;
+}
+
+static int run_track(void)
+{
+    return regfast_tracker_new(watch, word(), &tracker, NULL, 0);
+}
+
+static int run_moves(void)
+{
+    struct regfast_moves *moves = NULL;
+    const int code = regfast_tracker_next(tracker, &moves);
+    for (uint8_t key = 0; code == 1 && key < KEYS_COUNT; key++) {
+        if (regfast_moves_lost(moves, &key, 1) != NULL) {
+            printf(" -%02x", key);
+        }
+        if (regfast_moves_gained(moves, &key, 1) != NULL) {
+            printf(" +%02x", key);
+        }
+    }
+    regfast_moves_free(moves);
+    return code;
+}
+
+static int send_transfer(void *context, const struct regfast_transfer *transfer)
+{
+    (void)context;
+    char keys[LINE_SIZE] = "";
+    for (uint8_t key = 0; key < KEYS_COUNT; key++) {
+        if (regfast_transfer_includes(transfer, &key, 1) == 1) {
+            snprintf(strchr(keys, '\0'), sizeof(" 00"), " %02x", key);
+        }
+    }
+    fprintf(stderr, "transfer %s%s\n", transfer->id, keys);
+    return 0;
+}
+
+static int run_register(void)
+{
+    struct regfast_lease_options lease = {.size = sizeof(lease)};
+    struct regfast_register_options options = {
+        .size = sizeof(options), .group = group, .registries = registries, .lease = &lease};
+    options.id = word();
+    options.addr = word();
+    lease.ttl_s = number();
+    options.handover_timeout_ms = number() * 1000;
+    if (options.handover_timeout_ms > 0) {
+        options.handover_send = send_transfer;
+        options.handover_watch = watch;
+    }
+    return regfast_register(&options, &registration, NULL, 0);
+}
+
+static int run_state(void)
+{
+    static const char *const names[] = {"joining", "joined", "waiting", "left", "lost"};
+    return printf("%s", names[regfast_registration_state(registration)]);
+}
+
+static int run_weight(void)
+{
+    return regfast_set_weight(registration, number(), NULL, 0);
+}
+
+static int run_healthy(void)
+{
+    return regfast_set_healthy(registration, (int)number(), NULL, 0);
+}
+
+static int run_received(void)
+{
+    regfast_handover_received(registration, word());
+    return 0;
+}
+
+static int run_leave(void)
+{
+    return regfast_drain_and_leave(registration, 100, TIMEOUT_MS, NULL, 0);
+}
+
+static int run(const char *name)
+{
+    static const struct {
+        const char *name;
+        int (*run)(void);
+    } commands[] = {
+        {"remote", run_remote}, {"watch", run_watch},       {"local", run_local},
+        {"status", run_status}, {"owns", run_owns},         {"track", run_track},
+        {"moves", run_moves},   {"register", run_register}, {"state", run_state},
+        {"weight", run_weight}, {"healthy", run_healthy},   {"received", run_received},
+        {"leave", run_leave},
+    };
+    for (size_t i = 0; i < sizeof(commands) / sizeof(commands[0]); i++) {
+        if (strcmp(commands[i].name, name) == 0) {
+            return commands[i].run();
+        }
+    }
+    return -EINVAL;
+}
+
+static const char *error_name(int code)
+{
+    switch (code) {
+    case REGFAST_ENOTFOUND:
+        return "not_found";
+    case REGFAST_EUNAVAILABLE:
+    case -ETIMEDOUT:
+        return "unavailable";
+    case REGFAST_EUNAUTHENTICATED:
+        return "unauthenticated";
+    case REGFAST_EDENIED:
+        return "denied";
+    case REGFAST_ETLS:
+        return "tls";
+    default:
+        return regfast_strerror(code);
+    }
+}
+
+int main(int argc, char **argv)
+{
+    const struct regfast_options options = {
+        .size = sizeof(options), .background = 1, .in_order = 1, .heartbeat_ms = 500};
+    if (argc != 3 || regfast_open(argv[1], &options, &client, NULL, 0) < 0) {
+        return 2;
+    }
+    registries = argv[1];
+    group = argv[2];
+    char line[LINE_SIZE];
+    while ((rest = fgets(line, sizeof(line), stdin)) != NULL) {
+        const int code = run(word());
+        if (code < 0) {
+            printf("error %s", error_name(code));
+        }
+        printf("\n");
+        fflush(stdout);
+    }
+    regfast_registration_free(registration);
+    regfast_tracker_free(tracker);
+    regfast_reader_free(reader);
+    regfast_close(client);
+    return 0;
+}

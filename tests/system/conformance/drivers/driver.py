@@ -1,0 +1,86 @@
+# SPDX-License-Identifier: MIT
+"""The Python package in the conformance suite: see docs/internals/conformance.md."""
+import sys
+
+import regfast
+
+SAMPLE = [bytes([number]) for number in range(100)]
+ERRORS = {regfast.NotFoundError: "not_found", regfast.UnavailableError: "unavailable", regfast.DeniedError: "denied",
+          regfast.UnauthenticatedError: "unauthenticated", regfast.TLSError: "tls"}
+
+
+def describe(owners):
+    return [owners[0].fencing_token or 0, *(f"{owner.id}={owner.addr}" for owner in owners)]
+
+
+def send(transfer):
+    sys.stderr.write(" ".join(["transfer", transfer.id, *(key.hex() for key in SAMPLE if key in transfer)]) + "\n")
+
+
+class Driver:
+    """Each method is a command, and returns the words of its reply or None."""
+
+    def __init__(self, registries, group):
+        self.registries, self.group = registries, group
+        self.client = regfast.Client(registries, in_order=True, heartbeat=0.5)
+
+    def remote(self, count, key):
+        key = bytes.fromhex(key)
+        owners = [self.client.match(self.group, key)] if count == "1" else self.client.owners(self.group, key, int(count))
+        return [self.client.last_cluster_state, *describe(owners)]
+
+    def watch(self):
+        self.copy = self.client.watch(self.group)
+        self.copy.wait(timeout=600)
+
+    def local(self, count, key):
+        key = bytes.fromhex(key)
+        return describe([self.copy.match(key)] if count == "1" else self.copy.owners(key, int(count)))
+
+    def status(self):
+        status = self.copy.status
+        if status.is_refused:
+            self.copy.wait(status.updates, timeout=0)  # raises the refusal
+        return ["current" if status.state is regfast.WatchState.LIVE else status.state]
+
+    def owns(self, member, key):
+        ownership = self.copy.ownership(member, bytes.fromhex(key))
+        return ["mine" if ownership.is_mine else "other", "current" if ownership.is_current else "unsure"]
+
+    def track(self, member):
+        self.tracker = self.copy.track(member)
+
+    def moves(self):
+        moves = self.tracker.wait(0)
+        return moves and [sign + key.hex() for sign, find in (("-", moves.lost_to), ("+", moves.gained_from))
+                          for key in SAMPLE if find(key)]
+
+    def register(self, member, addr, ttl, limit):
+        handover = {"handover": send, "handover_timeout": int(limit)} if limit != "0" else {}
+        self.registration = regfast.register(self.group, id=member, addr=addr, registries=self.registries, lease=True,
+                                             ttl=int(ttl), drain=0.1, **handover)
+
+    def state(self):
+        return [self.registration.state]
+
+    def weight(self, weight):
+        self.registration.set_weight(int(weight))
+
+    def healthy(self, flag):
+        self.registration.set_healthy(flag == "1")
+
+    def received(self, member):
+        self.registration.handover_received(member)
+
+    def leave(self):
+        self.registration.leave()
+
+
+driver = Driver(*sys.argv[1:])
+for line in sys.stdin:
+    name, *arguments = line.removesuffix("\n").split(" ")
+    try:
+        reply = getattr(driver, name)(*arguments) or []
+    except regfast.Error as error:
+        reply = ["error", ERRORS.get(type(error), error)]
+    print(*reply, flush=True)

@@ -1,0 +1,362 @@
+# SPDX-License-Identifier: MIT
+"""What every client library must do, against real registries: see docs/internals/conformance.md."""
+import re
+import shutil
+import time
+from urllib.parse import quote
+
+import pytest
+from harness import until
+from harness.placements import vectors
+
+pytestmark = pytest.mark.realtime  # calls, heartbeats and leases have time limits
+
+OPTIONS = "-allow-leases", "-workers", "1", "-gossip-option", "leave-propagate=1ms"
+SAMPLE = [bytes([number]) for number in range(100)]  # the keys that drivers report in moves and transfers
+KEY = b"alice"
+CLOSED, OTHER_CLOSED = "127.0.0.1:1", "127.0.0.1:2"  # addresses that refuse connections
+NO_HANDOVER = 0
+
+
+@pytest.fixture
+def registry(cluster):
+    return cluster.registry(*OPTIONS)
+
+
+def connected(cluster, count):
+    registries = cluster.registries(count, *OPTIONS)
+    until(lambda: all(registry.info()["registries_connected"] == count for registry in registries), "all have their streams")
+    return registries
+
+
+def put(registry, name, group="web", **fields):
+    reply = registry.request("PUT", f"/v1/groups/{group}/members/{quote(name)}", {"addr": "h:80", "ttl": 600, **fields})
+    assert reply.status in (200, 202), reply.body
+    until(lambda: name in registry.members(group), f"{name} is listed")
+
+
+def await_member(registry, name, **fields):
+    until(lambda: fields.items() <= registry.members("web").get(name, {}).items(), f"{name} has {fields}")
+
+
+def await_mark(registry, mark):
+    until(lambda: registry.request("GET", "/v1/groups/web").getheader("regfast-stale") == mark, f"the group is marked {mark}")
+
+
+def listed(*names, token=0):
+    """A driver's reply for members of put()."""
+    return " ".join([str(token), *(f"{name}=h:80" for name in names)])
+
+
+def owners(registry, key, count):
+    return [owner["id"] for owner in registry.get(f"/v1/owners/web/{quote(key, safe='')}?n={count}")["owners"]]
+
+
+def keys_of(registry, name):
+    return {key.hex() for key in SAMPLE if owners(registry, key, 1) == [name]}
+
+
+def watching(driver):
+    driver.do("watch")
+    return driver
+
+
+def joined(driver, name="a", addr=CLOSED, ttl=30, handover=NO_HANDOVER):
+    driver.do("register", name, addr, ttl, handover)
+    driver.reaches("joined", "state")
+    return driver
+
+
+# ---- lookups ----
+
+@pytest.mark.parametrize("placement", ["v2", "crc32"])
+def test_vectors(start, registry, placement):
+    rings = []
+    for number, (weights, answers) in enumerate(vectors(placement)):
+        for name, weight in weights.items():
+            put(registry, name, f"ring-{number}", weight=weight, placement=placement)
+        driver = watching(start(registry, group=f"ring-{number}"))
+        cases = [(key.encode(), names[:count]) for key, names in answers.items() for count in {1, len(names)}]
+        for key, names in cases:
+            assert driver.ask("remote", len(names), key) == "current " + listed(*names), (weights, key)
+        rings.append((driver, cases))
+    assert rings
+    registry.kill()  # so the library must compute the answers itself
+    for driver, cases in rings:
+        for key, names in cases:
+            assert driver.ask("local", len(names), key) == listed(*names), key
+
+
+def test_a_copy_agrees_with_the_registry_after_each_kind_of_change(start, registry):
+    def change(names, **fields):
+        for name in names:
+            version = registry.get("/v1/groups/web").get("version")
+            put(registry, name, **fields)
+            until(lambda: registry.get("/v1/groups/web")["version"] != version)
+        for key in b"\xff\0\xfe", b"k" * 1000, *SAMPLE[:10]:
+            until(lambda: driver.ask("local", 16, key) == listed(*owners(registry, key, 16)), f"both agree after {fields}")
+
+    put(registry, "a")
+    driver = watching(start(registry))
+    change("bcé")
+    change("b", weight=2500)
+    change("c", weight=1)
+    change("a", weight=0)
+    change("b", healthy=False)
+    change("cé", healthy=False)  # panic mode
+    for placement in "crc32", "nginx", "v2":
+        change("abcé", placement=placement, meta={"step": placement})
+    for name in "abcé":
+        registry.request("DELETE", f"/v1/groups/web/members/{quote(name)}")
+    driver.reaches("error not_found", "local", 1, KEY)
+    assert driver.ask("remote", 1, KEY) == "error not_found"
+
+
+def test_a_snapshot_of_several_pages(start, registry):
+    for number in range(40):
+        put(registry, f"m{number}", meta={f"key{i}": "v" * 240 for i in range(16)})
+    assert watching(start(registry)).ask("local", 16, KEY) == listed(*owners(registry, KEY, 16))
+
+
+def test_ownership_and_its_events(start, registry):
+    def await_moves(expected):
+        seen = set()
+        until(lambda: seen.update(driver.ask("moves").split()) or seen >= expected, "the moves are reported")
+        assert seen == expected
+
+    put(registry, "a")
+    driver = watching(start(registry))
+    driver.do("track", "a")
+    await_moves({f"+{key.hex()}" for key in SAMPLE})
+    put(registry, "b")
+    moved = keys_of(registry, "b")
+    await_moves({f"-{key}" for key in moved})
+    for weight, reply in (0, "mine current"), (1000, "other current"):
+        put(registry, "b", weight=weight)
+        driver.reaches(reply, "owns", "a", min(moved))
+    await_moves({sign + key for key in moved for sign in "+-"})  # although the ring is as it was
+
+
+def test_answers_have_the_fencing_token(start, cluster, shared_etcd):
+    registry = cluster.registry(*OPTIONS, "-etcd", shared_etcd.urls, "-etcd-prefix", cluster.ip)
+    registry.wait_for("source_state=current source=etcd")
+    put(registry, "a")
+    driver = watching(start(registry))
+    for name in "bc":
+        put(registry, name)
+        token = until(lambda: registry.get("/v1/groups/web").get("fencing_token"))
+        for count in 1, 3:
+            expected = listed(*owners(registry, KEY, count), token=token)
+            driver.reaches(expected, "local", count, KEY)
+            assert driver.ask("remote", count, KEY) == f"current {expected}"
+
+
+# ---- failures of registries ----
+
+@pytest.mark.parametrize("fault", ["stop", "kill", "pause"])
+def test_failover(start, cluster, fault):
+    """Only the first registry is given, so the library must also have learned the others."""
+    first, second, _ = connected(cluster, 3)
+    driver = watching(joined(start(first), addr="h:80", ttl=10))
+    driver.reaches("current " + listed("a"), "remote", 1, KEY)
+    await_member(second, "a", state="alive")
+    if fault == "pause":
+        cluster.enter(first.paused())
+    else:
+        getattr(first, fault)()
+    assert driver.ask("remote", 1, KEY).endswith(listed("a"))
+    driver.do("weight", 2000)
+    await_member(second, "a", weight=2000)
+    put(second, "b")
+    driver.reaches(listed(*owners(second, KEY, 2)), "local", 2, KEY)
+    assert all(change["after"]["in_ring"] for change in second.get("/v1/groups/web/history")["changes"] if change["id"] == "a")
+
+
+def test_a_copy_outlives_its_registry_and_follows_the_next_one(start, registry):
+    put(registry, "a")
+    driver = watching(start(registry))
+    with registry.paused():
+        driver.reaches("stale", "status")
+        assert driver.ask("owns", "a", KEY) == "mine unsure"
+    driver.reaches("mine current", "owns", "a", KEY)
+    registry.kill()
+    assert driver.ask("remote", 1, KEY) == "error unavailable"
+    assert driver.ask("local", 1, KEY) == listed("a")
+    put(registry.again(), "b")
+    driver.reaches(listed("b"), "local", 2, KEY)
+
+
+def test_a_paused_client_does_not_trust_its_copy(start, registry):
+    put(registry, "a")
+    driver = watching(start(registry))
+    driver.reaches("mine current", "owns", "a", KEY)
+    with driver.paused():
+        put(registry, "a", weight=2000)  # this update waits in the socket, and confirms nothing
+        time.sleep(1.5)
+        registry.kill()
+    for _ in range(20):
+        assert driver.ask("owns", "a", KEY) == "mine unsure"
+
+
+def test_current_is_preferred_to_alone_and_alone_to_stale(start, cluster, registry):
+    """The registries do not know one another, and each lists a member that is named after its state."""
+    stale, alone = (cluster.registry(*OPTIONS, "-cluster-size", 3) for _ in range(2))
+    put(stale, "stale")
+    put(registry, "current")
+    start(alone).do("register", "alone", "h:80", 3, NO_HANDOVER)
+    await_member(alone, "alone", state="alive")
+    await_mark(alone, "alone")
+    await_mark(stale, "1")
+    for best, *registries in (("stale", stale), ("alone", stale, alone), ("alone", alone, stale), ("current", stale, alone, registry)):
+        assert start(*registries).ask("remote", 1, KEY) == f"{best} {listed(best)}"
+        driver = watching(start(*registries))
+        driver.reaches(best, "status")
+        driver.reaches("mine current" if best == "current" else "mine unsure", "owns", best, KEY)
+
+
+# ---- leases ----
+
+def test_health_drain_and_leave(start, registry):
+    driver = joined(start(registry))
+    await_member(registry, "a", addr=CLOSED, state="alive", ttl=30, weight=1000)
+    for words, fields in ((("healthy", 0), {"health": "unhealthy"}), (("healthy", 1), {"health": "healthy"}),
+                          (("weight", 0), {"state": "draining"}), (("weight", 7), {"state": "alive", "weight": 7}),
+                          (("leave",), {"state": "left", "reason": "stopped"})):
+        driver.do(*words)
+        await_member(registry, "a", **fields)
+    assert driver.ask("state") == "left"
+
+
+def test_a_crash_is_noticed_before_the_ttl(start, registry):
+    joined(start(registry), ttl=3600).kill()
+    await_member(registry, "a", state="failed", reason="crashed")
+
+
+def test_a_lost_lease_is_reported_and_regained(start, registry):
+    driver = joined(start(registry), ttl=2)
+    driver.do("weight", 7)
+    with driver.paused():
+        await_member(registry, "a", state="failed", reason="expired")
+    await_member(registry, "a", state="alive")
+    registry.kill()
+    driver.reaches("lost", "state")
+    await_member(registry.again(), "a", state="alive", weight=7)
+    driver.reaches("joined", "state")
+
+
+def test_a_replaced_instance_is_the_standby(start, registry):
+    old = joined(start(registry), ttl=3)
+    new = joined(start(registry), addr=OTHER_CLOSED)
+    old.reaches("waiting", "state")
+    await_member(registry, "a", addr=OTHER_CLOSED, state="alive")
+    new.do("leave")
+    old.reaches("joined", "state")
+    await_member(registry, "a", addr=CLOSED, state="alive")
+
+
+def test_a_replaced_instance_leaves_without_harm(start, registry):
+    old = joined(start(registry))
+    joined(start(registry), addr=OTHER_CLOSED)
+    old.do("leave")
+    put(registry, "later")
+    assert {"addr": OTHER_CLOSED, "state": "alive"}.items() <= registry.members("web")["a"].items()
+
+
+def test_a_deleted_instance_ends(start, registry):
+    driver = joined(start(registry), ttl=3)
+    await_member(registry, "a", state="alive")
+    registry.request("DELETE", f"/v1/groups/web/members/a?instance={registry.members('web')['a']['instance']}")
+    driver.reaches("left", "state")
+    await_member(registry, "a", state="left")
+
+
+# ---- TLS and tokens ----
+
+@pytest.fixture
+def secured(cluster):
+    """A registry with the tokens "old" and "new" for the group web."""
+    secure = cluster.secure()
+    for name in "old", "new":
+        secure.add(name, "read:web", "register:web")
+    return cluster.registry(*secure.options, *OPTIONS[1:])
+
+
+def test_refusals(start, cluster, secured, registry):
+    access = secured.secure.variables("old")
+    for error, driver in (("denied", start(secured, group="db", env=access)),
+                          ("unauthenticated", start(secured, env=access | {"REGFAST_TOKEN_FILE": None})),
+                          ("tls", start(secured, env=access | {"REGFAST_CA": cluster.secure(name="other").ca})),
+                          ("tls", start(secured, env=access | {"REGFAST_SERVER_NAME": "other.example"})),
+                          ("tls", start(registry, env=access))):
+        assert driver.ask("remote", 1, KEY) == driver.ask("watch") == f"error {error}"
+    put(secured, "a")
+    assert start(registry, secured, env=access).ask("remote", 1, KEY) == "current " + listed("a")
+
+
+def test_repeated_refusals_cause_few_connections(start, secured):
+    driver = start(secured, group="db", env=secured.secure.variables("old"))
+    before, end = secured.info()["connections_accepted"], time.monotonic() + 1.5
+    while time.monotonic() < end:
+        assert driver.ask("remote", 1, KEY) == "error denied"
+        time.sleep(0.02)
+    assert secured.info()["connections_accepted"] - before <= 6
+
+
+def test_a_member_recovers_from_a_weight_above_its_quota(start, secured):
+    secured.secure.add("small", "register:web", "points=5000")
+    secured.reload()
+    driver = joined(start(secured, env=secured.secure.variables("small")))
+    driver.ask("weight", 6000)  # a library that waits for the registry reports an error
+    driver.do("weight", 2000)
+    await_member(secured, "a", state="alive", weight=2000)
+
+
+def test_a_revoked_token_is_reported_until_its_file_is_replaced(start, secured):
+    secure = secured.secure
+    driver = watching(joined(start(secured, env=secure.variables("old")), addr="h:80"))
+    driver.reaches("mine current", "owns", "a", KEY)
+    secure.tokens.write_text(re.sub(r"(?m)^old\s.*\n", "", secure.tokens.read_text()))
+    secured.reload()
+    driver.reaches("error unauthenticated", "status")
+    driver.reaches("joining", "state")
+    assert driver.ask("remote", 1, KEY) == "error unauthenticated"
+    assert driver.ask("owns", "a", KEY).endswith("unsure")
+    await_member(secured, "a", state="failed")
+    shutil.move(secure.token_file("new"), secure.token_file("old"))
+    driver.reaches("joined", "state")
+    await_member(secured, "a", state="alive")
+    driver.reaches("mine current", "owns", "a", KEY)
+    driver.reaches("current " + listed("a"), "remote", 1, KEY)
+
+
+# ---- handover ----
+
+def transferred(sender, receiver):
+    return set(sender.wait_for(rf"(?m)^transfer {receiver}\b(.*)\n")[1].split())
+
+
+def test_handover(start, registry):
+    put(registry, "drained", weight=0)  # a new registry cannot vouch for an unknown group
+    members = {}
+    for name in "abc":
+        before = {sender: keys_of(registry, sender) for sender in members}
+        driver = joined(watching(start(registry)), name, handover=600)
+        sent = {sender: transferred(members[sender], name) for sender in members}
+        for sender in members:
+            put(registry, f"{name}-{sender}", "later")
+            assert not registry.members("web")[name].get("in_ring"), f"it has not waited for {sender}"
+            driver.do("received", sender)
+        await_member(registry, name, in_ring=True, weight=1000)
+        assert sent == {sender: keys & keys_of(registry, name) for sender, keys in before.items()}
+        members[name] = driver
+    keys = keys_of(registry, "c")
+    members["c"].do("leave")
+    await_member(registry, "c", state="left")
+    for name in "ab":
+        assert transferred(members["c"], name) == keys & keys_of(registry, name)
+
+
+def test_a_handover_without_a_sender_ends_at_its_time_limit(start, registry):
+    put(registry, "silent")
+    joined(watching(start(registry)), handover=1)
+    await_member(registry, "a", in_ring=True, weight=1000)
