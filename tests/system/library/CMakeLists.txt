@@ -21,6 +21,8 @@ set_tests_properties(library.lies library.cluster_state library.handover library
                      LABELS "library;threads;realtime")
 
 # For test_newer_library.py, which also runs it with another libregfast.so.
-add_executable(whole_api whole_api.c)
-target_link_libraries(whole_api PRIVATE regfast)
-set_target_properties(whole_api PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
+if(NOT RF_SANITIZE) # mold cannot link the shared library with the sanitizers' static runtimes
+    add_executable(whole_api whole_api.c)
+    target_link_libraries(whole_api PRIVATE regfast)
+    set_target_properties(whole_api PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/tests)
+endif()
