@@ -4,13 +4,13 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
-#include <xxhash.h>
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/catalog/digest.h"
 #include "core/catalog/private.h"
 #include "core/catalog/totals.h"
+#include "core/ring/inline.h"
 
 static_assert(offsetof(struct rf_catalog, published) == 0, "rf_catalog_of casts");
 static_assert(offsetof(struct rf_group_block, group) == 0, "rf_group_block_of casts");
@@ -310,6 +310,36 @@ const struct rf_group *rf_catalog_group(const struct rf_catalog *catalog, const 
     return shard == NULL ? NULL : shard->slots[find_slot(shard, hash, name, name_size)].group;
 }
 
+void rf_catalog_prefetch(const struct rf_catalog *catalog, const struct rf_slice *names,
+                         size_t count)
+{
+    const struct rf_group *groups[RF_CATALOG_PREFETCH_MAX];
+    size_t found_count = 0;
+    for (size_t i = 0; i < count; i++) { /* by hash alone, because the name is a cache miss */
+        const uint64_t hash = hash_of_name(catalog, names[i].data, names[i].size);
+        const struct rf_catalog_shard *shard = catalog->shards[shard_of(hash)];
+        for (size_t at = hash; shard != NULL && shard->slots[at &= shard->mask].group != NULL;
+             at++) {
+            if (shard->slots[at].hash == hash) {
+                groups[found_count++] = shard->slots[at].group;
+                rf_prefetch(shard->slots[at].group, sizeof(struct rf_group_block) + names[i].size);
+                break;
+            }
+        }
+    }
+    for (size_t i = 0; i < found_count; i++) {
+        rf_prefetch(groups[i]->ring, sizeof(struct rf_ring) + sizeof(void *));
+        __builtin_prefetch(groups[i]->slots);
+    }
+    for (size_t i = 0; i < found_count; i++) {
+        const size_t pages_count =
+            groups[i]->ring != NULL ? rf_ring_prefetch_pages(groups[i]->ring) : 0;
+        for (size_t page = 0; page < pages_count; page++) {
+            rf_prefetch(groups[i]->slots[page], RF_GROUP_PAGE_SLOTS * sizeof(void *));
+        }
+    }
+}
+
 static void release_shard(struct rf_catalog_shard *shard)
 {
     if (shard != NULL && --shard->refs == 0) {
@@ -472,8 +502,10 @@ static void check_slots(const struct rf_group *group)
                       ? points_count == in_ring->replicas
                       : strcmp(member->hash_key, rf_ring_member_hash_key(in_ring)) == 0);
         RF_ASSERT(rf_member_is_in_ring(member));
-        rf_wire_owner_short_init(&owner, member->id, member->addr);
-        rf_wire_entry_short_init(&entry, member->id, member->addr);
+        if (rf_ring_has_table(group->ring) || rf_wire_short_at(group->owners, slot)->size > 0) {
+            rf_wire_owner_short_init(&owner, member->id, member->addr);
+            rf_wire_entry_short_init(&entry, member->id, member->addr);
+        }
         RF_ASSERT(memcmp(&owner, rf_wire_short_at(group->owners, slot), sizeof(owner)) == 0);
         RF_ASSERT(memcmp(&entry, rf_wire_short_at(group->entries, slot), sizeof(entry)) == 0);
         used_count++;

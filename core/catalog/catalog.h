@@ -56,7 +56,8 @@ struct rf_group {
      * can be replaced without a new version. */
     const struct rf_ring *ring;
     /* With a ring: its pre-encoded members, in pages of RF_GROUP_PAGE_SLOTS slots. `owners` are for
-     * MATCH replies, `entries` for list replies. The size is 0 for a member that is too long. */
+     * MATCH replies, `entries` for list replies. The size is 0 for a member that is too long,
+     * and may be 0 for any member if the ring has no table. */
     const struct rf_wire_owner_short *const *owners;
     _Atomic(uint64_t) *used_ns;    /* see rf_group_touch; NULL if rings are not cached */
     struct rf_placement_spec spec; /* hash keys with this */
@@ -125,6 +126,14 @@ struct rf_catalog {
 /* Finds a group by name, or returns NULL. Cost: O(1). */
 const struct rf_group *rf_catalog_group(const struct rf_catalog *catalog, const void *name,
                                         size_t name_size);
+
+/*
+ * Loads what lookups in these groups will read into the CPU cache. Each lookup follows a chain of
+ * pointers, and taking each step for all groups at once overlaps their cache misses.
+ */
+enum { RF_CATALOG_PREFETCH_MAX = 32 }; /* for `count` */
+void rf_catalog_prefetch(const struct rf_catalog *catalog, const struct rf_slice *names,
+                         size_t count);
 
 /* A group in the order of names; `index` is below groups_count. Cost: O(log groups). */
 static inline const struct rf_group *rf_catalog_group_at(const struct rf_catalog *catalog,

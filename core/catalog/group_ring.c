@@ -26,7 +26,8 @@ struct rf_shared_ring {
     size_t refs;
 };
 
-/* One page of slots. `count` owners follow it, and then as many entries. */
+/* One page of slots. `count` owners follow it, and then as many entries. They are left out
+ * of a ring without a table, where they would take most of the memory and save little time. */
 struct page {
     alignas(64) const struct rf_member *members[RF_GROUP_PAGE_SLOTS];
     size_t refs;
@@ -45,8 +46,9 @@ static size_t page_size(size_t count)
 
 static void set_page(struct rf_group_ring *ring, size_t number, struct page *page)
 {
+    static struct rf_wire_owner_short absent[RF_GROUP_PAGE_SLOTS]; /* never written */
     ring->slots[number] = page->members;
-    ring->owners[number] = (const void *)(page + 1);
+    ring->owners[number] = page->count > 0 ? (const void *)(page + 1) : absent;
     ring->entries[number] = ring->owners[number] + page->count;
 }
 
@@ -282,7 +284,9 @@ static int make_ring(struct update *update, struct rf_shared_ring **ret_shared)
 static struct page *unshare_page(struct rf_group_ring *ring, size_t number)
 {
     const size_t left = rf_ring_slots_count(ring->ring) - number * RF_GROUP_PAGE_SLOTS;
-    const size_t count = left < RF_GROUP_PAGE_SLOTS ? left : RF_GROUP_PAGE_SLOTS;
+    const size_t count = !rf_ring_has_table(ring->ring) ? 0
+                         : left < RF_GROUP_PAGE_SLOTS   ? left
+                                                        : RF_GROUP_PAGE_SLOTS;
     struct page *old = page_at(ring, number);
     if (old != NULL && old->refs == 1) {
         return old;
@@ -295,7 +299,7 @@ static struct page *unshare_page(struct rf_group_ring *ring, size_t number)
     if (old != NULL) {
         struct rf_wire_owner_short *owners = (void *)(page + 1);
         const size_t kept_count = old->count < count ? old->count : count;
-        memcpy(page->members, old->members, kept_count * sizeof(page->members[0]));
+        memcpy(page->members, old->members, sizeof(page->members));
         memcpy(owners, ring->owners[number], kept_count * sizeof(owners[0]));
         memcpy(owners + count, ring->entries[number], kept_count * sizeof(owners[0]));
         release_page(old);
@@ -317,7 +321,7 @@ static bool write_slot(struct rf_group_ring *ring, size_t slot, const struct rf_
     const size_t at = slot % RF_GROUP_PAGE_SLOTS;
     struct rf_wire_owner_short *owners = (void *)(page + 1);
     page->members[at] = member;
-    if (member != NULL) {
+    if (member != NULL && page->count > 0) {
         rf_wire_owner_short_init(&owners[at], member->id, member->addr);
         rf_wire_entry_short_init(&owners[page->count + at], member->id, member->addr);
     }
@@ -354,7 +358,7 @@ static struct rf_group_ring *assemble(struct update *update, struct rf_shared_ri
     *ring = (struct rf_group_ring){
         .refs = 1,
         .size = rf_ring_size(shared->ring) + count * page_size(0) +
-                slots_count * 2 * sizeof(struct rf_wire_owner_short) +
+                (update->with_table ? slots_count : 0) * 2 * sizeof(struct rf_wire_owner_short) +
                 rf_tree_count(update->in_ring) * TREE_ITEM_SIZE,
         .shared = shared,
         .ring = shared->ring,

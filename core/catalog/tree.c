@@ -9,8 +9,8 @@
 #include "core/base/search.h"
 
 enum {
-    FANOUT = 32,     /* a node of about 512 bytes */
-    MERGED_MAX = 24, /* neighbors with so few slots are merged; more would soon be split again */
+    FANOUT = 30,     /* a node fits an allocation of 512 bytes */
+    MERGED_MAX = 22, /* neighbors with so few slots are merged; more would soon be split again */
 };
 
 /* A node. It is never empty. */

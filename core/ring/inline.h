@@ -33,6 +33,29 @@ static inline uint64_t rf_placement_spec_hash_inline(struct rf_placement_spec sp
     return rf_placement_spec_hash(spec, key, key_size);
 }
 
+/* Prefetches `size` bytes at any address. */
+static inline void rf_prefetch(const void *start, size_t size)
+{
+    for (size_t at = 0; at < size + (uintptr_t)start % RF_RING_LINE_SIZE; at += RF_RING_LINE_SIZE) {
+        __builtin_prefetch((const void *)((uintptr_t)start + at));
+    }
+    __asm__ volatile(""); /* gcc drops calls to a function that only prefetches */
+}
+
+/* Prefetches what a scan of a small ring reads. Returns the number of pages, or 0 for other rings.
+ */
+static inline size_t rf_ring_prefetch_pages(const struct rf_ring *ring)
+{
+    enum { PAGES_MAX = 4, LAYER_SIZE = sizeof(struct rf_v2_words) + sizeof(struct rf_ring_layer) };
+    const size_t count =
+        ring->block == NULL && ring->pages_count <= PAGES_MAX ? ring->pages_count : 0;
+    for (size_t i = 0; i < count; i++) {
+        rf_prefetch(ring->pages[i],
+                    sizeof(struct rf_ring_page) + (size_t)RF_RING_PAGE_SLOTS * LAYER_SIZE);
+    }
+    return count;
+}
+
 /* Prefetches the line for `hash`. */
 static inline void rf_ring_prefetch(const struct rf_ring *ring, uint64_t hash)
 {

@@ -14,10 +14,11 @@
 #include "net/service/work.h"
 
 enum {
-    KEYS_AT_ONCE = 64,      /* keys per step of MATCH_MANY; their hashes and slots fit in a page */
-    INLINE_KEY_MAX = 16,    /* bytes; the code of XXH3 for longer keys needs too many registers */
-    TURN_SIZE = 64 * 1024,  /* of work: 30 000 lookups, or two pages */
-    REQUEST_WORK_SIZE = 32, /* of any request but MATCH */
+    KEYS_AT_ONCE = 64,       /* keys per step of MATCH_MANY; their hashes and slots fit in a page */
+    INLINE_KEY_MAX = 16,     /* bytes; the code of XXH3 for longer keys needs too many registers */
+    TURN_SIZE = 64 * 1024,   /* of work: 30 000 lookups, or two pages */
+    REQUEST_WORK_SIZE = 32,  /* of any request but MATCH */
+    CACHED_GROUPS_MAX = 256, /* so few groups stay in the CPU cache without prefetching */
 };
 
 /* The phase of a peer: what the next input is. */
@@ -89,6 +90,7 @@ static const struct rf_group *find_group(struct run *run, struct rf_slice name)
 
 static struct rf_wire_owner owner_of(const struct rf_member *member)
 {
+    rf_prefetch(member + 1, RF_RING_LINE_SIZE); /* its strings follow it */
     return (struct rf_wire_owner){.id = rf_slice_text(member->id),
                                   .addr = rf_slice_text(member->addr)};
 }
@@ -148,7 +150,7 @@ __attribute__((noinline, flatten)) static void parse_matches(const struct rf_gro
 
 /*
  * Answers from request `i` on, and returns the first one that needs the slow path: its owner is
- * too long to be pre-encoded, or the output is nearly full.
+ * not pre-encoded, or the output is nearly full.
  */
 __attribute__((noinline)) static size_t reply_short_owners(struct run *run,
                                                            const struct matches *matches, size_t i)
@@ -156,7 +158,8 @@ __attribute__((noinline)) static size_t reply_short_owners(struct run *run,
     const struct rf_ring *ring = run->found.group->ring;
     const struct rf_wire_owner_short *const *owners = run->found.group->owners;
     const uint64_t version = rf_group_wire_version(run->found.group);
-    const size_t fitting = out_space(run) / RF_WIRE_MATCH_REPLY_SHORT_CAPACITY;
+    const size_t fitting =
+        rf_ring_has_table(ring) ? out_space(run) / RF_WIRE_MATCH_REPLY_SHORT_CAPACITY : 0;
     const size_t end = matches->count - i < fitting ? matches->count : i + fitting;
     uint8_t *restrict out = out_at(run);
     for (; i < end; i++) {
@@ -226,12 +229,38 @@ static enum answer refuse_match(struct run *run, const struct request *request)
     return answer;
 }
 
+/* Prefetches the groups of the next MATCH requests. */
+__attribute__((noinline)) static void prefetch_groups(struct run *run)
+{
+    struct rf_slice names[RF_CATALOG_PREFETCH_MAX];
+    size_t count = 0;
+    size_t at = run->consumed;
+    while (count < RF_CATALOG_PREFETCH_MAX && run->in_size - at >= RF_WIRE_HEADER_SIZE) {
+        const struct rf_wire_header header = rf_wire_header_load(run->in + at);
+        struct rf_wire_match_request match;
+        at += RF_WIRE_HEADER_SIZE;
+        if (header.op != RF_WIRE_MATCH || header.payload_size > run->in_size - at ||
+            rf_wire_match_request_decode(run->in + at, header.payload_size, &match, NULL) < 0) {
+            break;
+        }
+        names[count++] = match.group;
+        at += header.payload_size;
+    }
+    run->prefetched = at;
+    rf_catalog_prefetch(run->context->catalog, names, count);
+}
+
 static enum answer answer_matches(struct run *run, const struct request *first)
 {
     struct rf_wire_match_request match = {0};
     if (rf_wire_match_request_decode(first->payload, first->header.payload_size, &match, NULL) <
         0) {
         return refuse_match(run, first);
+    }
+    if (run->context->catalog->groups_count > CACHED_GROUPS_MAX &&
+        run->consumed >= run->prefetched && run->group_name.size > 0 &&
+        !is_group_of_last(run, match.group)) {
+        prefetch_groups(run);
     }
     const size_t offset = run->written;
     size_t answered = 0;
@@ -258,7 +287,7 @@ static bool add_owners(struct rf_wire_list *list, const struct rf_group *group,
         if (done == count) {
             return true;
         }
-        /* The member is too long to be pre-encoded, or the output is nearly full. */
+        /* The member is not pre-encoded, or the output is nearly full. */
         struct rf_wire_owner owner = owner_of(rf_group_slot(group, slots[done]));
         if (rf_wire_owners_reply_add(list, &owner) < 0) {
             return false;
