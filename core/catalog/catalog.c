@@ -247,7 +247,7 @@ uint64_t rf_ring_use_lookups(const struct rf_ring_use *use, uint64_t now_ns)
 
 void rf_group_add_sample(const struct rf_group *group, uint64_t now_ns)
 {
-    struct rf_ring_use *use = rf_group_block_of(group)->use;
+    struct rf_ring_use *use = group != NULL ? rf_group_block_of(group)->use : NULL;
     if (use == NULL || use->requests == NULL) { /* not cached, or from rf_group_without */
         return;
     }
@@ -310,33 +310,54 @@ const struct rf_group *rf_catalog_group(const struct rf_catalog *catalog, const 
     return shard == NULL ? NULL : shard->slots[find_slot(shard, hash, name, name_size)].group;
 }
 
-void rf_catalog_prefetch(const struct rf_catalog *catalog, const struct rf_slice *names,
-                         size_t count)
+/* Compares only the hash, because reading the name would wait for memory. */
+static const struct rf_group *guess_group(const struct rf_catalog *catalog, struct rf_slice name)
 {
-    const struct rf_group *groups[RF_CATALOG_PREFETCH_MAX];
-    size_t found_count = 0;
-    for (size_t i = 0; i < count; i++) { /* by hash alone, because the name is a cache miss */
-        const uint64_t hash = hash_of_name(catalog, names[i].data, names[i].size);
-        const struct rf_catalog_shard *shard = catalog->shards[shard_of(hash)];
-        for (size_t at = hash; shard != NULL && shard->slots[at &= shard->mask].group != NULL;
-             at++) {
-            if (shard->slots[at].hash == hash) {
-                groups[found_count++] = shard->slots[at].group;
-                rf_prefetch(shard->slots[at].group, sizeof(struct rf_group_block) + names[i].size);
-                break;
-            }
+    const uint64_t hash = hash_of_name(catalog, name.data, name.size);
+    const struct rf_catalog_shard *shard = catalog->shards[shard_of(hash)];
+    for (size_t at = hash; shard != NULL; at++) {
+        const struct rf_catalog_slot slot = shard->slots[at & shard->mask];
+        if (slot.group == NULL || slot.hash == hash) {
+            return slot.group;
         }
     }
-    for (size_t i = 0; i < found_count; i++) {
-        rf_prefetch(groups[i]->ring, sizeof(struct rf_ring) + sizeof(void *));
-        __builtin_prefetch(groups[i]->slots);
-    }
-    for (size_t i = 0; i < found_count; i++) {
-        const size_t pages_count =
-            groups[i]->ring != NULL ? rf_ring_prefetch_pages(groups[i]->ring) : 0;
-        for (size_t page = 0; page < pages_count; page++) {
-            rf_prefetch(groups[i]->slots[page], RF_GROUP_PAGE_SLOTS * sizeof(void *));
+    return NULL;
+}
+
+void rf_catalog_match_ahead(const struct rf_catalog *catalog, struct rf_catalog_match *matches,
+                            size_t count)
+{
+    struct rf_catalog_match *known[RF_CATALOG_AHEAD_MAX];
+    size_t known_count = 0;
+    for (size_t i = 0; i < count; i++) {
+        const struct rf_group *group = matches[i].group = guess_group(catalog, matches[i].name);
+        if (group != NULL) {
+            known[known_count++] = &matches[i];
+            rf_prefetch(group, offsetof(struct rf_group, since));
+            __builtin_prefetch(rf_group_block_of(group) + 1); /* its name */
         }
+    }
+    for (size_t i = 0; i < known_count; i++) {
+        rf_prefetch(known[i]->group->ring, sizeof(struct rf_ring) + sizeof(void *));
+        __builtin_prefetch(known[i]->group->slots);
+    }
+    size_t scanned_count = 0;
+    for (size_t i = 0; i < known_count; i++) {
+        if (rf_ring_prefetch_scan(known[i]->group->ring)) {
+            known[scanned_count++] = known[i];
+        }
+    }
+    const struct rf_member *const *places[RF_CATALOG_AHEAD_MAX];
+    for (size_t i = 0; i < scanned_count; i++) {
+        const struct rf_group *group = known[i]->group;
+        const uint16_t slot =
+            rf_ring_owner(group->ring, XXH3_64bits(known[i]->key.data, known[i]->key.size));
+        places[i] = &group->slots[slot / RF_GROUP_PAGE_SLOTS][slot % RF_GROUP_PAGE_SLOTS];
+        __builtin_prefetch(places[i]);
+    }
+    for (size_t i = 0; i < scanned_count; i++) {
+        known[i]->owner = *places[i];
+        rf_prefetch(*places[i], sizeof(struct rf_record) + RF_RING_LINE_SIZE); /* with strings */
     }
 }
 

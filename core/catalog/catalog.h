@@ -127,13 +127,20 @@ struct rf_catalog {
 const struct rf_group *rf_catalog_group(const struct rf_catalog *catalog, const void *name,
                                         size_t name_size);
 
+struct rf_catalog_match {
+    struct rf_slice name, key;
+    const struct rf_group *group;  /* probably the named one: compare it with rf_catalog_group */
+    const struct rf_member *owner; /* in `group`; NULL unless that takes only a short scan */
+};
+
+enum { RF_CATALOG_AHEAD_MAX = 32 }; /* matches per call */
+
 /*
- * Loads what lookups in these groups will read into the CPU cache. Each lookup follows a chain of
- * pointers, and taking each step for all groups at once overlaps their cache misses.
+ * Looks up keys in different groups. Set `name` and `key`, and zero the rest. Each lookup follows a
+ * chain of pointers, and taking each step for all of them at once overlaps their cache misses.
  */
-enum { RF_CATALOG_PREFETCH_MAX = 32 }; /* for `count` */
-void rf_catalog_prefetch(const struct rf_catalog *catalog, const struct rf_slice *names,
-                         size_t count);
+void rf_catalog_match_ahead(const struct rf_catalog *catalog, struct rf_catalog_match *matches,
+                            size_t count);
 
 /* A group in the order of names; `index` is below groups_count. Cost: O(log groups). */
 static inline const struct rf_group *rf_catalog_group_at(const struct rf_catalog *catalog,

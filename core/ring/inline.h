@@ -42,18 +42,19 @@ static inline void rf_prefetch(const void *start, size_t size)
     __asm__ volatile(""); /* gcc drops calls to a function that only prefetches */
 }
 
-/* Prefetches what a scan of a small ring reads. Returns the number of pages, or 0 for other rings.
- */
-static inline size_t rf_ring_prefetch_pages(const struct rf_ring *ring)
+/* Returns whether a lookup is a short scan, and if so prefetches its layers. NULL is allowed. */
+static inline bool rf_ring_prefetch_scan(const struct rf_ring *ring)
 {
-    enum { PAGES_MAX = 4, LAYER_SIZE = sizeof(struct rf_v2_words) + sizeof(struct rf_ring_layer) };
-    const size_t count =
-        ring->block == NULL && ring->pages_count <= PAGES_MAX ? ring->pages_count : 0;
-    for (size_t i = 0; i < count; i++) {
-        rf_prefetch(ring->pages[i],
-                    sizeof(struct rf_ring_page) + (size_t)RF_RING_PAGE_SLOTS * LAYER_SIZE);
+    enum { WORK_MAX = 64, LAYER_SIZE = sizeof(struct rf_v2_words) + sizeof(struct rf_ring_layer) };
+    if (ring == NULL || ring->block != NULL || rf_ring_scan_work(ring) > WORK_MAX) {
+        return false;
     }
-    return count;
+    for (size_t i = 0, left = ring->members_count; left > 0; i++) { /* assumes one layer each */
+        const size_t count = left < RF_RING_PAGE_SLOTS ? left : RF_RING_PAGE_SLOTS;
+        rf_prefetch(ring->pages[i], sizeof(struct rf_ring_page) + count * LAYER_SIZE);
+        left -= count;
+    }
+    return true;
 }
 
 /* Prefetches the line for `hash`. */

@@ -130,7 +130,7 @@ static inline uint64_t rf_service_delta_base(const struct rf_service_context *co
     return has_delta ? known.number : 0;
 }
 
-/* Counts up to RF_WIRE_KEYS_MAX lookups in a group that has a ring. */
+/* Counts up to RF_WIRE_KEYS_MAX lookups in a group that has a ring, or failed ones with NULL. */
 static inline void rf_service_count(const struct rf_service_context *context,
                                     const struct rf_group *group, size_t count)
 {

@@ -90,7 +90,6 @@ static const struct rf_group *find_group(struct run *run, struct rf_slice name)
 
 static struct rf_wire_owner owner_of(const struct rf_member *member)
 {
-    rf_prefetch(member + 1, RF_RING_LINE_SIZE); /* its strings follow it */
     return (struct rf_wire_owner){.id = rf_slice_text(member->id),
                                   .addr = rf_slice_text(member->addr)};
 }
@@ -174,10 +173,10 @@ __attribute__((noinline)) static size_t reply_short_owners(struct run *run,
     return i;
 }
 
-static enum answer reply_owner(struct run *run, uint32_t request_id, uint64_t hash)
+static enum answer reply_owner(struct run *run, uint32_t request_id, const struct rf_member *member)
 {
     const struct rf_group *group = run->found.group;
-    struct rf_wire_owner owner = owner_of(rf_group_slot(group, rf_ring_owner(group->ring, hash)));
+    struct rf_wire_owner owner = owner_of(member);
     size_t size = rf_wire_match_reply_encode(out_at(run), out_space(run), request_id,
                                              rf_group_wire_version(group), &owner);
     return wrote(run, size, RF_WIRE_MATCH_REPLY_SIZE_MAX);
@@ -186,32 +185,37 @@ static enum answer reply_owner(struct run *run, uint32_t request_id, uint64_t ha
 /* Answers a MATCH for run->found, together with those that follow it for the same group. */
 static enum answer reply_owners(struct run *run, size_t *ret_answered)
 {
+    const struct rf_group *group = run->found.group;
     struct matches matches;
     const uint8_t *at = run->in + run->consumed;
     /* No frame that ends within this size is too large. */
     const size_t size = rf_size_min(run->in_size - run->consumed, RF_WIRE_REQUEST_SIZE_MAX);
-    parse_matches(run->found.group, at, at + size, &matches);
+    parse_matches(group, at, at + size, &matches);
     RF_ASSERT(matches.count > 0);
     const size_t parsed_size = (size_t)(matches.frames[matches.count] - at);
-    run->work_size += rf_work_of_keys(run->found.group, matches.count, parsed_size);
+    run->work_size += rf_work_of_keys(group, matches.count, parsed_size);
     size_t i = reply_short_owners(run, &matches, 0);
     while (i < matches.count &&
-           reply_owner(run, request_id_of(&matches, i), matches.hashes[i]) == ANSWERED) {
+           reply_owner(run, request_id_of(&matches, i),
+                       rf_group_slot(group, rf_ring_owner(group->ring, matches.hashes[i]))) ==
+               ANSWERED) {
         i = reply_short_owners(run, &matches, i + 1);
     }
     run->consumed = (size_t)(matches.frames[i] - run->in);
     *ret_answered = i;
-    rf_service_count(run->context, run->found.group, i);
+    rf_service_count(run->context, group, i);
     return i == matches.count ? ANSWERED : NO_SPACE;
 }
 
-static enum answer reply_no_owner(struct run *run, const struct request *request,
-                                  size_t *ret_answered)
+/* Answers a MATCH with a known owner, or if that is NULL with the error in run->found. */
+static enum answer reply_one(struct run *run, const struct request *request,
+                             const struct rf_member *owner, size_t *ret_answered)
 {
     run->work_size += REQUEST_WORK_SIZE;
-    const enum answer answer = reply_result(run, &request->header, &run->found);
+    const enum answer answer = owner != NULL ? reply_owner(run, request->header.request_id, owner)
+                                             : reply_result(run, &request->header, &run->found);
     *ret_answered = answer == ANSWERED;
-    rf_counter_add(&run->context->counters->keys_matched, *ret_answered);
+    rf_service_count(run->context, run->found.group, *ret_answered);
     run->consumed += *ret_answered * (RF_WIRE_HEADER_SIZE + request->header.payload_size);
     return answer;
 }
@@ -229,13 +233,17 @@ static enum answer refuse_match(struct run *run, const struct request *request)
     return answer;
 }
 
-/* Prefetches the groups of the next MATCH requests. */
-__attribute__((noinline)) static void prefetch_groups(struct run *run)
+/* The MATCH requests that have been looked up ahead, in the order of the input. */
+struct ahead {
+    size_t next, count;
+    struct rf_catalog_match matches[RF_CATALOG_AHEAD_MAX];
+};
+
+__attribute__((noinline)) static void look_ahead(const struct run *run, struct ahead *ahead)
 {
-    struct rf_slice names[RF_CATALOG_PREFETCH_MAX];
-    size_t count = 0;
     size_t at = run->consumed;
-    while (count < RF_CATALOG_PREFETCH_MAX && run->in_size - at >= RF_WIRE_HEADER_SIZE) {
+    ahead->next = ahead->count = 0;
+    while (ahead->count < RF_CATALOG_AHEAD_MAX && run->in_size - at >= RF_WIRE_HEADER_SIZE) {
         const struct rf_wire_header header = rf_wire_header_load(run->in + at);
         struct rf_wire_match_request match;
         at += RF_WIRE_HEADER_SIZE;
@@ -243,30 +251,42 @@ __attribute__((noinline)) static void prefetch_groups(struct run *run)
             rf_wire_match_request_decode(run->in + at, header.payload_size, &match, NULL) < 0) {
             break;
         }
-        names[count++] = match.group;
+        ahead->matches[ahead->count++] =
+            (struct rf_catalog_match){.name = match.group, .key = match.key};
         at += header.payload_size;
     }
-    run->prefetched = at;
-    rf_catalog_prefetch(run->context->catalog, names, count);
+    rf_catalog_match_ahead(run->context->catalog, ahead->matches, ahead->count);
 }
 
-static enum answer answer_matches(struct run *run, const struct request *first)
+/* The result for the request with this group name, or NULL. Looks ahead if the groups vary. */
+static const struct rf_catalog_match *find_ahead(const struct run *run, struct ahead *ahead,
+                                                 struct rf_slice name)
+{
+    while (ahead->next < ahead->count && ahead->matches[ahead->next].name.data != name.data) {
+        ahead->next++;
+    }
+    if (ahead->next == ahead->count && run->context->catalog->groups_count > CACHED_GROUPS_MAX &&
+        run->group_name.size > 0 && !is_group_of_last(run, name)) {
+        look_ahead(run, ahead);
+    }
+    return ahead->next < ahead->count ? &ahead->matches[ahead->next] : NULL;
+}
+
+static enum answer answer_matches(struct run *run, const struct request *first, struct ahead *ahead)
 {
     struct rf_wire_match_request match = {0};
     if (rf_wire_match_request_decode(first->payload, first->header.payload_size, &match, NULL) <
         0) {
         return refuse_match(run, first);
     }
-    if (run->context->catalog->groups_count > CACHED_GROUPS_MAX &&
-        run->consumed >= run->prefetched && run->group_name.size > 0 &&
-        !is_group_of_last(run, match.group)) {
-        prefetch_groups(run);
-    }
+    const struct rf_catalog_match *known = find_ahead(run, ahead, match.group);
+    const struct rf_group *group = find_group(run, match.group);
+    const struct rf_member *owner = known != NULL && known->group == group ? known->owner : NULL;
     const size_t offset = run->written;
     size_t answered = 0;
-    const enum answer answer = find_group(run, match.group) != NULL
+    const enum answer answer = group != NULL && owner == NULL
                                    ? reply_owners(run, &answered)
-                                   : reply_no_owner(run, first, &answered);
+                                   : reply_one(run, first, owner, &answered);
     if (RF_UNLIKELY(run->mark != RF_MARK_NONE)) {
         mark_replies(run, offset, run->mark);
     }
@@ -545,6 +565,8 @@ static bool may_match(const struct run *run, const struct request *request)
  * close. */
 static enum rf_protocol_status answer_all(struct run *run)
 {
+    struct ahead ahead; /* too large to clear */
+    ahead.next = ahead.count = 0;
     for (;;) {
         size_t left = run->in_size - run->consumed;
         if (left < RF_WIRE_HEADER_SIZE) {
@@ -563,7 +585,7 @@ static enum rf_protocol_status answer_all(struct run *run)
             answer = end_turn(run);
         } else if (request.header.op == RF_WIRE_MATCH &&
                    (RF_LIKELY(run->context->authorizer == NULL) || may_match(run, &request))) {
-            answer = answer_matches(run, &request);
+            answer = answer_matches(run, &request, &ahead);
         } else {
             answer = answer_one(run, &request);
         }

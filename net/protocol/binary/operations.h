@@ -21,7 +21,6 @@ struct run {
     const uint8_t *in;
     size_t in_size;
     size_t consumed;
-    size_t prefetched; /* the groups of the requests before this offset are in the CPU cache */
     uint8_t *out;
     size_t out_size;
     size_t written;

@@ -97,3 +97,16 @@ def test_the_largest_group_answers_batches_while_it_changes_and_refuses_more_lay
 def test_a_vote_for_v1_is_refused_with_the_remedy(cluster):
     refusal = lease(start(cluster, placement="v2"), "web", "old", placement="v1")
     assert refusal.status == 400 and b"placement 'v1' has been removed: use v2" in refusal.body
+
+
+def test_pipelined_lookups_in_many_groups_equal_single_ones(cluster):
+    registry = start(cluster, placement="v2")
+    write_all(registry, [put(f"g{i % 300}", f"m{i}", weight=1000 if i % 300 % 7 else 1, placement="v2" if i % 30 else "crc32")
+                         for i in range(900)])
+    client = connect(cluster, registry)
+    # Some groups are unknown, and some follow themselves.
+    requests = [binary(lists.MATCH if i % 50 else lists.PING, name(b"g%d" % (i * 3 // 4 % 310)) + b"%d" % i) for i in range(1000)]
+    client.send(b"".join(requests))
+    for request, reply in zip(requests, [lists.read_frame(client) for _ in requests]):
+        client.send(request)
+        assert lists.read_frame(client) == reply
