@@ -122,11 +122,23 @@ void rf_member_table_entry_clean(struct rf_member_table_entry *entry);
 bool rf_member_table_fits(const struct rf_member_table *table, enum rf_placement placement,
                           uint64_t points_count, size_t members_count);
 
-/* ---- ring_cache.c ---- */
+/* ---- ring_state.c ---- */
 
 /* Makes `block` the group's current one, and takes over the reference. NULL: it has no members. */
 void rf_ring_cache_install(struct rf_member_table *table, struct rf_member_table_group *group,
                            struct rf_group_block *block);
+
+/* The version of a group that has a ring. NULL if there is none, or `block` is NULL or v2. */
+struct rf_group_block *rf_ring_cache_ring_block(const struct rf_group_block *block);
+
+/* The version of a v2 group that has a table or shares, or NULL. `block` may be NULL. */
+struct rf_group_block *rf_v2_cache_block(const struct rf_group_block *block);
+
+/* The bytes of a v2 table in any block, or 0; and whether it is behind or has an overlay. */
+size_t rf_v2_cache_size(const struct rf_group_block *block);
+bool rf_v2_cache_needs_patch(const struct rf_group_block *block);
+
+/* ---- ring_cache.c ---- */
 
 /*
  * Gives the group's next block, a changed copy of the current one, the ring that it should have.
@@ -135,9 +147,6 @@ void rf_ring_cache_install(struct rf_member_table *table, struct rf_member_table
 RF_NODISCARD int rf_ring_cache_follow(struct rf_member_table *table,
                                       struct rf_member_table_group *group,
                                       struct rf_group_block *next);
-
-/* The version of a group that has a ring. NULL if there is none, or `block` is NULL or v2. */
-struct rf_group_block *rf_ring_cache_ring_block(const struct rf_group_block *block);
 
 /*
  * Gives `next` a ring, derived from that of `from` unless that is NULL. If it has to wait for one,
@@ -174,10 +183,6 @@ int rf_v2_cache_derive(const struct rf_member_table_group *group, struct rf_grou
 /* The same for a copy of the current block, which it installs. Returns false if out of memory. */
 bool rf_v2_cache_replace(struct rf_member_table *table, struct rf_member_table_group *group,
                          struct rf_group_block *from);
-
-/* The bytes of a v2 table in any block, or 0; and whether it is behind or has an overlay. */
-size_t rf_v2_cache_size(const struct rf_group_block *block);
-bool rf_v2_cache_needs_patch(const struct rf_group_block *block);
 
 /* Drops the table that saves least. Returns false if there is none, or if out of memory. */
 bool rf_v2_cache_evict(struct rf_member_table *table, uint64_t now_ns);

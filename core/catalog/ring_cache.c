@@ -28,13 +28,6 @@ void rf_member_table_cache_rings(struct rf_member_table *table,
     table->requests.wake_fd = config->wake_fd;
 }
 
-struct rf_group_block *rf_ring_cache_ring_block(const struct rf_group_block *block)
-{
-    const struct rf_group *group =
-        block != NULL && !rf_block_is_v2(block) ? rf_group_for_lookups(&block->group) : NULL;
-    return group != NULL && group->ring != NULL ? rf_group_block_of(group) : NULL;
-}
-
 static uint64_t points_of(const struct rf_member_table_group *group)
 {
     return group->totals.points[group->totals.spec.placement];
@@ -51,53 +44,6 @@ static size_t size_bound(const struct rf_member_table *table,
 {
     const uint64_t size = rf_group_ring_size_bound(points_of(group), group->totals.in_ring_count);
     return size < table->catalog->rings_size_max ? size : table->catalog->rings_size_max;
-}
-
-static size_t size_of(const struct rf_group_block *block)
-{
-    const struct rf_group_block *ringed = rf_ring_cache_ring_block(block);
-    size_t size = ringed != NULL ? ringed->ring->size : rf_v2_cache_size(block);
-    for (size_t i = 0; block != NULL && i < RF_GROUP_WITHOUT_MAX; i++) {
-        size += block->without[i] != NULL ? block->without[i]->without_size : 0;
-    }
-    return size;
-}
-
-static bool is_lagging(const struct rf_group_block *block)
-{
-    return block != NULL && rf_group_for_lookups(&block->group) != &block->group;
-}
-
-void rf_ring_cache_install(struct rf_member_table *table, struct rf_member_table_group *group,
-                           struct rf_group_block *block)
-{
-    const size_t size = size_of(block);
-    table->catalog->rings_size += size - group->rings_size;
-    group->rings_size = size;
-    table->lagging_count -= is_lagging(group->current);
-    table->lagging_count += is_lagging(block);
-    const bool is_v2 = rf_block_is_v2(block);
-    const bool changes_kind = is_v2 != rf_block_is_v2(group->current);
-    rf_group_block_release(group->current);
-    group->current = block;
-    table->has_built = true;
-    rf_groups_add(table, RF_GROUPS_UNPUBLISHED, group);
-    (size > 0 ? rf_groups_add : rf_groups_remove)(table, RF_GROUPS_CACHED, group);
-    group->sorted_ns = size > 0 ? group->sorted_ns : 0;
-    const bool is_optional =
-        is_v2 && (rf_v2_cache_size(block) > 0 || block->group.previous != NULL);
-    (is_optional ? rf_groups_add : rf_groups_remove)(table, RF_GROUPS_OPTIONAL, group);
-    if (block != NULL &&
-        (is_v2 || block->group.in_ring_count == 0 || rf_ring_cache_ring_block(block))) {
-        group->answered_version = rf_group_for_lookups(&block->group)->version;
-    }
-    if (block == NULL || block->group.in_ring_count == 0 || changes_kind) {
-        group->wants_ring = group->wants_table = group->needs_build = false;
-    } else if (is_v2                 ? rf_v2_cache_needs_patch(block)
-               : block->ring != NULL ? rf_ring_has_overlay(block->group.ring)
-                                     : group->wants_ring) {
-        rf_groups_add(table, RF_GROUPS_RING_DUE, group);
-    }
 }
 
 /* ---- following a group ---- */

@@ -20,26 +20,10 @@ enum {
     IDLE_FACTOR = 64, /* a table is dropped at this fraction of the load that gets it built */
 };
 
-/* The version of a v2 group that has a table or shares, or NULL. `block` may be NULL. */
-static struct rf_group_block *cached_of(const struct rf_group_block *block)
-{
-    const struct rf_group *group =
-        rf_block_is_v2(block) ? rf_group_for_shares(&block->group) : NULL;
-    return group != NULL && rf_ring_has_shares(group->ring) ? rf_group_block_of(group) : NULL;
-}
-
-size_t rf_v2_cache_size(const struct rf_group_block *block)
-{
-    const struct rf_group_block *cached = cached_of(block);
-    return cached != NULL && rf_ring_has_table(cached->group.ring)
-               ? rf_ring_size(cached->group.ring)
-               : 0;
-}
-
 int rf_v2_cache_derive(const struct rf_member_table_group *group, struct rf_group_block *from,
                        struct rf_group_block *next)
 {
-    struct rf_group_block *cached = cached_of(from);
+    struct rf_group_block *cached = rf_v2_cache_block(from);
     const struct rf_group_block *base = group->current;
     struct rf_group_ring *ring = NULL;
     bool keeps_cached = false;
@@ -74,12 +58,6 @@ bool rf_v2_cache_replace(struct rf_member_table *table, struct rf_member_table_g
     }
     rf_ring_cache_install(table, group, next);
     return true;
-}
-
-bool rf_v2_cache_needs_patch(const struct rf_group_block *block)
-{
-    return rf_v2_cache_size(block) > 0 &&
-           (block->group.previous != NULL || rf_ring_has_overlay(block->group.ring));
 }
 
 /* ---- the budget ---- */

@@ -42,7 +42,7 @@
     X(GAUGE, regfast_members, "", "Members of all groups, in any state.")                          \
     X(GAUGE, regfast_members_in_ring, "", "Members of all groups that own keys.")                  \
     X(GAUGE, regfast_ring_memory_bytes, "kind",                                                    \
-      "Memory of the rings that are built (used), and -max-ring-memory (max).")                    \
+      "Memory of the rings' lookup tables (used), and -max-ring-memory (max).")                    \
     X(GAUGE, regfast_group_members, "group,state", "Members of a group, by state.")                \
     X(GAUGE, regfast_group_unhealthy_members, "group",                                             \
       "Alive or leaving members of a group whose health check fails, or has not passed yet.")      \
@@ -59,7 +59,7 @@
       "1 if no member of a group owns keys, unless all have stopped as planned. A group whose "    \
       "last leases have ended in failure stays at 1 for an hour after it is removed.")             \
     X(GAUGE, regfast_group_largest_share_ratio, "group",                                           \
-      "Largest fraction of a group's key space that one member owns, while its ring is built.")    \
+      "Largest fraction of a group's key space that one member owns, while shares are known.")     \
     X(COUNTER, regfast_member_exits_total, "group,reason",                                         \
       "Members that went out of service. The reasons crashed, expired and check_failed are "       \
       "failures; the others are planned. Groups beyond the first 1000 count as (other).")          \

@@ -37,18 +37,18 @@ enum {
     RF_PLACEMENTS_COUNT = RF_PLACEMENT_HAPROXY_ADDR_PORT + 1,
     RF_POSITION_TEXT_SIZE = 17,
     RF_PLACEMENT_SPEC_TEXT_SIZE = 40, /* the longest is "haproxy_addr_port:source:avalanche" */
-    RF_V2_SECTORS = 1024, /* also the points in a full layer, which stands for a weight of 1000 */
+    RF_V2_LAYER_POINTS = 1024,        /* in a full layer, which stands for a weight of 1000 */
 };
 
 /* The points of a weight in v2, and the layers that hold a number of points. */
 static inline uint32_t rf_v2_points_count(uint32_t weight)
 {
-    return (weight * RF_V2_SECTORS + 500) / 1000;
+    return (weight * RF_V2_LAYER_POINTS + 500) / 1000;
 }
 
 static inline uint32_t rf_v2_layers_count(uint32_t points_count)
 {
-    return (points_count + RF_V2_SECTORS - 1) / RF_V2_SECTORS;
+    return (points_count + RF_V2_LAYER_POINTS - 1) / RF_V2_LAYER_POINTS;
 }
 
 /*

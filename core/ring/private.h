@@ -36,6 +36,7 @@ struct rf_ring_line {
     uint16_t slots[RF_RING_LINE_POINTS + 1];
 };
 
+static_assert((int)RF_V2_LAYER_POINTS == (int)RF_V2_SECTORS, "a point in each sector");
 static_assert(sizeof(struct rf_ring_line) == RF_RING_LINE_SIZE, "a line is a cache line");
 
 /* The rest of a line, which lookups rarely need. Its number of points selects the variant. */
