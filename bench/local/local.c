@@ -288,7 +288,7 @@ static int measure_rounds(struct local_feed *feed, const struct set *set, const 
         const enum case_id id = (enum case_id)(i % CASES_COUNT);
         struct result result = {0};
         rf_bench_micro_progress(results->set, "case", i + 1, plan->rounds * CASES_COUNT);
-        rf_replica_heartbeat(feed->replica, rf_clock_ns()); /* lets it build the table */
+        rf_replica_tidy(feed->replica, rf_clock_ns()); /* lets it build the table */
         if (cases[id].has_updates) {
             code = local_feed_start(feed, err);
         }

@@ -442,6 +442,7 @@ void rf_client_step(struct regfast_client *client)
     expire(client, now_ns);
     connect_registry(client);
     flush(client);
+    rf_client_watches_tidy(client, now_ns);
     check(client);
 }
 
@@ -468,6 +469,8 @@ uint64_t rf_client_next_ns(const struct regfast_client *client)
         const uint64_t publish_ns = client->watches.publish_ns;
         other_ns = rf_earlier(rf_session_deadline_ns(&client->session),
                               publish_ns != 0 ? publish_ns : UINT64_MAX);
+        other_ns =
+            client->watches.tidy_ns != 0 ? rf_earlier(other_ns, client->watches.tidy_ns) : other_ns;
     } else if (client->calls.count == 0) {
         next_ns = client->connect_deadline_ns;
     }

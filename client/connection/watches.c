@@ -287,6 +287,18 @@ static int on_heartbeat(struct regfast_client *client, uint64_t now_ns, struct r
     return on_state(client, worst, now_ns, err);
 }
 
+void rf_client_watches_tidy(struct regfast_client *client, uint64_t now_ns)
+{
+    if (client->watches.tidy_ns == 0 || now_ns < client->watches.tidy_ns) {
+        return;
+    }
+    for (struct regfast_watch *watch = first(client); watch != NULL; watch = next(watch)) {
+        rf_replica_tidy(watch->replica, now_ns);
+    }
+    const uint64_t pause_ns = now_ns - client->watches.page_ns;
+    client->watches.tidy_ns = pause_ns < client->session.heartbeat_ns / 2 ? now_ns + pause_ns : 0;
+}
+
 int rf_client_watches_event(struct regfast_client *client, const struct rf_session_event *event,
                             uint64_t now_ns, struct rf_error *err)
 {
@@ -296,6 +308,8 @@ int rf_client_watches_event(struct regfast_client *client, const struct rf_sessi
         return on_heartbeat(client, now_ns, err);
     }
     struct regfast_watch *watch = event->token;
+    client->watches.page_ns = now_ns;
+    client->watches.tidy_ns = now_ns + RF_TIDY_FIRST_MS * RF_MS;
     const int code = on_page(watch, event, now_ns, err);
     renew(watch);
     return code < 0 ? rf_error_prefix(err, code, "watch of group %s", RF_QUOTED(watch->group))

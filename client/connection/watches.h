@@ -18,6 +18,7 @@
 enum {
     /* The copy becomes stale after this many heartbeat intervals, which allows for a late reply. */
     RF_STALE_HEARTBEATS = 2,
+    RF_TIDY_FIRST_MS = 20, /* see rf_client_watches_tidy */
 };
 
 struct regfast_watch {
@@ -61,6 +62,12 @@ RF_NODISCARD int rf_client_watches_event(struct regfast_client *client,
  * Errors: -ENOMEM, which makes the connection unusable.
  */
 RF_NODISCARD int rf_client_watches_publish(struct regfast_client *client, struct rf_error *err);
+
+/*
+ * Calls rf_replica_tidy at growing intervals after a page, until the heartbeats take over. Readers
+ * make no system calls, so they cannot report that they need a table.
+ */
+void rf_client_watches_tidy(struct regfast_client *client, uint64_t now_ns);
 
 /*
  * Creates and starts a watch.

@@ -8,7 +8,8 @@
  *
  * These functions use the local copy of a group (regfast_watch). Each thread needs its own reader.
  * A lookup takes nanoseconds, uses no lock, allocation or system call, and gives the same answer as
- * the registry.
+ * the registry. In the placement v2 it scans the members, which takes 2 us among 10000. If lookups
+ * are frequent, the client builds a faster table within a heartbeat.
  *
  * Lookups keep working while no registry is reachable; regfast_watch_status reports the age of the
  * copy. A current registry is believed at once. The one exception is a group of gossiping members

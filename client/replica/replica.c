@@ -301,11 +301,7 @@ static bool table_pays(struct rf_replica *replica, const struct rf_ring *ring, u
     return pays;
 }
 
-/*
- * Once readers have left the old views, frees their cells, and replaces the ring by a faster one:
- * with a table, or without an overlay. That needs a member table without unpublished changes.
- */
-static void tidy(struct rf_replica *replica, uint64_t now_ns)
+void rf_replica_tidy(struct rf_replica *replica, uint64_t now_ns)
 {
     if (rf_hazard_reclaim(&replica->hazard)) {
         return;
@@ -341,7 +337,7 @@ static int publish(struct rf_replica *replica, uint64_t now_ns, struct rf_error 
     (void)pthread_mutex_lock(&replica->mutex);
     note_confirmed(replica, now_ns);
     (void)pthread_mutex_unlock(&replica->mutex);
-    tidy(replica, now_ns);
+    rf_replica_tidy(replica, now_ns);
     return 0;
 }
 
@@ -384,7 +380,7 @@ void rf_replica_heartbeat(struct rf_replica *replica, uint64_t now_ns)
         replica->confirmed_ns = now_ns;
         (void)pthread_mutex_unlock(&replica->mutex);
     }
-    tidy(replica, now_ns);
+    rf_replica_tidy(replica, now_ns);
 }
 
 static int refuse_digest(struct rf_replica *replica, uint64_t received, uint64_t made,

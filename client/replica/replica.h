@@ -95,7 +95,13 @@ void rf_replica_set_error(struct rf_replica *replica, int code);
 /* The registry has become stale: the copy is stale until the next page. */
 void rf_replica_mark_stale(struct rf_replica *replica);
 
-/* Call when a heartbeat is answered, which confirms the copy. Also reclaims retired views. */
+/*
+ * Once readers have left the old views, frees them, and replaces the ring by a faster one: with a
+ * table if that pays, or without an overlay. Updates and heartbeats do this too.
+ */
+void rf_replica_tidy(struct rf_replica *replica, uint64_t now_ns);
+
+/* Call when a heartbeat is answered, which confirms the copy. */
 void rf_replica_heartbeat(struct rf_replica *replica, uint64_t now_ns);
 
 /*
