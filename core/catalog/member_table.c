@@ -36,7 +36,7 @@ void rf_member_table_free(struct rf_member_table *table)
     if (table == NULL) {
         return;
     }
-    RF_ASSERT(table->job == NULL);
+    RF_ASSERT(table->job == NULL && table->second_job == NULL);
     RF_HASH_TABLE_EACH(group, &table->groups, struct rf_member_table_group, by_name) {
         rf_member_table_group_free(table, group);
     }

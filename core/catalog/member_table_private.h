@@ -89,9 +89,10 @@ struct rf_member_table {
     bool caches_rings;
     uint64_t large_points;
     struct rf_ring_requests requests;
-    struct rf_ring_job *job; /* in progress */
-    bool job_awaits_room;    /* new small rings must not take it */
-    size_t lagging_count;    /* groups whose lookups use a `previous` version */
+    struct rf_ring_job *job;        /* in progress */
+    struct rf_ring_job *second_job; /* see rf_ring_job_take */
+    bool job_awaits_room;           /* new small rings must not take it */
+    size_t lagging_count;           /* groups whose lookups use a `previous` version */
     uint64_t sweep_at_ns;
 };
 

@@ -65,14 +65,22 @@ static struct rf_ring_job *job_new(const struct rf_member_table *table,
 
 struct rf_ring_job *rf_ring_job_take(struct rf_member_table *table, uint64_t now_ns)
 {
-    struct rf_member_table_group *group;
+    const struct rf_ring_job *running = table->job;
+    struct rf_ring_job **job = running == NULL ? &table->job : &table->second_job;
+    struct rf_member_table_group *next = rf_groups_next(table, RF_GROUPS_JOB_DUE, NULL);
     table->job_awaits_room = false;
-    while (table->job == NULL && (group = rf_groups_next(table, RF_GROUPS_JOB_DUE, NULL)) != NULL) {
+    for (struct rf_member_table_group *group;
+         table->second_job == NULL && (group = next) != NULL;) {
+        next = rf_groups_next(table, RF_GROUPS_JOB_DUE, group);
         const uint64_t hash = atomic_load(&group->use->wanted_without);
         const struct rf_record *excluded = NULL;
         bool is_without = rf_ring_cache_needs_without(table, group, hash, &excluded);
         const bool is_v2 = rf_block_is_v2(group->current);
-        if (is_v2) {
+        if (running != NULL && (!is_v2 || !is_without ||
+                                (running->is_without && running->source->use == group->use))) {
+            continue;
+        }
+        if (is_v2 && running == NULL) {
             group->wants_table = group->wants_table && rf_v2_cache_admit(table, group, now_ns);
             group->needs_build = group->wants_table || group->wants_ring;
         }
@@ -81,16 +89,16 @@ struct rf_ring_job *rf_ring_job_take(struct rf_member_table *table, uint64_t now
             continue;
         }
         /* A group that always needs a build must not starve its other requests. */
-        is_without &= !group->needs_build || group->was_built_last;
+        is_without &= running != NULL || !group->needs_build || group->was_built_last;
         const bool adds_ring =
             is_without || (!is_v2 && rf_ring_cache_ring_block(group->current) == NULL);
         if (adds_ring && (!rf_ring_cache_make_room(table, group, now_ns) || table->has_built)) {
             table->job_awaits_room = true;
             return NULL; /* evicted rings are freed first */
         }
-        table->job = job_new(table, group, is_without, is_without ? excluded : NULL);
+        *job = job_new(table, group, is_without, is_without ? excluded : NULL);
         group->was_built_last = !is_without;
-        return table->job;
+        return *job;
     }
     return NULL;
 }
@@ -237,15 +245,18 @@ static void use_ring(struct rf_member_table *table, struct rf_member_table_group
 int rf_ring_job_end(struct rf_member_table *table, struct rf_ring_job *job, uint64_t now_ns,
                     struct rf_error *err)
 {
-    RF_ASSERT(table->job == job);
-    table->job = NULL;
+    const bool is_second = job == table->second_job;
+    RF_ASSERT(is_second || job == table->job);
+    *(is_second ? &table->second_job : &table->job) = NULL;
     job->source->use->building = NULL;
     struct rf_member_table_group *group = job->source->use->group;
     int code = 0;
     if (group != NULL && group->current != NULL &&
         (job->is_without ||
          (group->needs_build && rf_block_is_v2(group->current) == rf_block_is_v2(job->source)))) {
-        rf_groups_remove(table, RF_GROUPS_JOB_DUE, group);
+        if (!is_second || !group->needs_build) { /* a build that is due keeps its turn */
+            rf_groups_remove(table, RF_GROUPS_JOB_DUE, group);
+        }
         rf_groups_add(table, RF_GROUPS_JOB_DUE, group); /* its next job, if any, is last */
         struct rf_group_block *next = job->code == 0 ? rf_group_block_copy(group->current) : NULL;
         if (next == NULL) {

@@ -54,6 +54,16 @@ struct input {
     uint64_t omissions_at_ns;
 };
 
+enum { BUILDERS_COUNT = 2 }; /* see rf_ring_job_take */
+
+struct builder {
+    struct rf_ring_job *job; /* NULL: idle */
+    struct rf_loop *loop;    /* woken when it is done */
+    pthread_t thread;
+    bool has_thread;
+    atomic_bool is_done;
+};
+
 struct rf_reconciler_thread {
     struct rf_publisher publisher;
     struct rf_reconciler reconciler;
@@ -69,7 +79,7 @@ struct rf_reconciler_thread {
     struct rf_freshness freshness; /* the value that was last set in the member table */
     /* When improve_freshness stops waiting for large rings to be built; 0 if it is not waiting. */
     uint64_t improve_at_ns;
-    struct rf_loop loop;         /* woken when a ring is requested, or `job` is done */
+    struct rf_loop loop;         /* woken when a ring is requested, or a job is done */
     pthread_mutex_t notify_lock; /* held while `notify` runs */
     void (*notify)(void *context);
     void *notify_context;
@@ -77,10 +87,7 @@ struct rf_reconciler_thread {
     uint64_t commit_at_ns;         /* earliest retry of a failed commit */
     bool is_retired;               /* a replaced catalog is not freed yet */
     struct rf_ring_progress rings; /* the result of the last update_rings */
-    struct rf_ring_job *job;       /* the large ring that is being built, or NULL */
-    pthread_t job_thread;
-    bool has_job_thread;
-    atomic_bool is_job_done;
+    struct builder builders[BUILDERS_COUNT];
     uint64_t job_at_ns;  /* earliest retry of a failed job */
     uint64_t trim_at_ns; /* when to return free memory to the kernel; 0: not needed */
 };
@@ -341,47 +348,48 @@ static void reclaim(struct rf_reconciler_thread *thread)
 
 static void *run_job(void *context)
 {
-    struct rf_reconciler_thread *thread = context;
-    rf_ring_job_run(thread->job);
-    atomic_store(&thread->is_job_done, true);
-    rf_loop_wake(&thread->loop);
+    struct builder *builder = context;
+    rf_ring_job_run(builder->job);
+    atomic_store(&builder->is_done, true);
+    rf_loop_wake(builder->loop);
     return NULL;
 }
 
-static void begin_job(struct rf_reconciler_thread *thread)
+static void begin_job(struct rf_reconciler_thread *thread, struct builder *builder)
 {
     const uint64_t now_ns = rf_clock_ns();
-    if (thread->job != NULL || now_ns < thread->job_at_ns) {
+    if (builder->job != NULL || now_ns < thread->job_at_ns) {
         return;
     }
-    thread->job = rf_ring_job_take(thread->reconciler.table, now_ns);
-    if (thread->job == NULL) {
+    builder->job = rf_ring_job_take(thread->reconciler.table, now_ns);
+    if (builder->job == NULL) {
         return;
     }
-    thread->has_job_thread = pthread_create(&thread->job_thread, NULL, run_job, thread) == 0;
-    if (thread->has_job_thread) {
-        (void)pthread_setname_np(thread->job_thread, "rf-ring-build"); /* only for diagnostics */
+    builder->loop = &thread->loop;
+    builder->has_thread = pthread_create(&builder->thread, NULL, run_job, builder) == 0;
+    if (builder->has_thread) {
+        (void)pthread_setname_np(builder->thread, "rf-ring-build"); /* only for diagnostics */
     } else {
         /* No thread could be created. Build the ring here, although that delays other groups. */
-        (void)run_job(thread);
+        (void)run_job(builder);
     }
 }
 
-static void end_job(struct rf_reconciler_thread *thread)
+static void end_job(struct rf_reconciler_thread *thread, struct builder *builder)
 {
-    if (!atomic_exchange(&thread->is_job_done, false)) {
+    if (!atomic_exchange(&builder->is_done, false)) {
         return;
     }
-    if (thread->has_job_thread) {
-        int ret = pthread_join(thread->job_thread, NULL);
+    if (builder->has_thread) {
+        int ret = pthread_join(builder->thread, NULL);
         RF_ASSERT(ret == 0);
     }
     struct rf_error err = {0};
-    if (rf_ring_job_end(thread->reconciler.table, thread->job, rf_clock_ns(), &err) < 0) {
+    if (rf_ring_job_end(thread->reconciler.table, builder->job, rf_clock_ns(), &err) < 0) {
         log_failure(thread, "incomplete", &err);
         thread->job_at_ns = rf_clock_ns() + RETRY_INTERVAL_MS * RF_MS;
     }
-    thread->job = NULL;
+    builder->job = NULL;
     thread->is_commit_wanted = true;
 }
 
@@ -400,7 +408,10 @@ static void update_rings(struct rf_reconciler_thread *thread)
     if (thread->rings.is_answered) {
         notify_readers(thread);
     }
-    begin_job(thread);
+    for (size_t i = 0; i < BUILDERS_COUNT; i++) {
+        begin_job(thread, &thread->builders[i]);
+        thread->rings.is_waiting |= thread->builders[i].job != NULL; /* a second may lack room */
+    }
 }
 
 /* mimalloc returns freed memory to the kernel only when the program allocates again. An idle
@@ -426,7 +437,9 @@ static void *run(void *context)
         fds[1 + i] = (struct pollfd){.fd = thread->inputs[i].source->fd, .events = POLLIN};
     }
     while (rf_loop_continues(&thread->loop)) {
-        end_job(thread);
+        for (size_t i = 0; i < BUILDERS_COUNT; i++) {
+            end_job(thread, &thread->builders[i]);
+        }
         for (uint8_t i = 0; i < thread->inputs_count; i++) {
             take_events(thread, i);
         }
@@ -572,11 +585,17 @@ void rf_reconciler_thread_free(struct rf_reconciler_thread *thread)
     }
     rf_reconciler_thread_stop(thread);
     rf_log_file_close(thread->history_file);
-    end_job(thread);
-    if (thread->job != NULL) {
+    bool is_building = false;
+    for (size_t i = 0; i < BUILDERS_COUNT; i++) {
+        end_job(thread, &thread->builders[i]);
+        if (thread->builders[i].job != NULL) {
+            (void)pthread_detach(thread->builders[i].thread); /* not joined, so it cannot fail */
+            is_building = true;
+        }
+    }
+    if (is_building) {
         /* The thread that builds a large ring still uses the member table, and may run for seconds.
          * Waiting for it would delay the process exit, so nothing is freed. */
-        (void)pthread_detach(thread->job_thread); /* it was not joined, so this cannot fail */
         return;
     }
     rf_publisher_fini(&thread->publisher);

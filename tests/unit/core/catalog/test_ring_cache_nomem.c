@@ -639,6 +639,31 @@ static void v2_scans_while_a_slow_reader_keeps_its_table_out_of_date(void **stat
     assert_ring_as_built(group_of(names[0]));
 }
 
+static void the_next_v2_ring_does_not_wait_for_shares(void **state)
+{
+    (void)state;
+    start_v2();
+    rf_group_request(group_of(names[0]));
+    (void)update();
+    struct rf_ring_job *shares = rf_ring_job_take(table, now_ns);
+    rf_group_request(group_of(names[1]));
+    for (size_t i = 0; i < 3; i++) {
+        rf_group_request_without(catalog, group_of(names[i]), rf_slice_text(""), now_ns);
+        (void)update();
+        struct rf_ring_job *job = rf_ring_job_take(table, now_ns);
+        assert_non_null(job);
+        assert_null(rf_ring_job_take(table, now_ns));
+        finish(job);
+        (void)update();
+        assert_non_null(rf_group_without(group_of(names[i]), rf_slice_text("")));
+        assert_null(rf_ring_job_take(table, now_ns));
+    }
+    finish(shares);
+    settle();
+    assert_true(rf_ring_has_shares(group_of(names[0])->ring));
+    assert_true(rf_ring_has_shares(group_of(names[1])->ring));
+}
+
 static void v2_shares_need_no_table_and_arrive_despite_changes(void **state)
 {
     (void)state;
@@ -684,6 +709,7 @@ int main(void)
         cmocka_unit_test_teardown(a_full_budget_keeps_the_v2_tables_that_save_most, tear_down),
         cmocka_unit_test_teardown(v2_scans_while_a_slow_reader_keeps_its_table_out_of_date,
                                   tear_down),
+        cmocka_unit_test_teardown(the_next_v2_ring_does_not_wait_for_shares, tear_down),
         cmocka_unit_test_teardown(v2_shares_need_no_table_and_arrive_despite_changes, tear_down),
         cmocka_unit_test(any_history_ends_as_if_the_members_had_come_at_once),
     };
