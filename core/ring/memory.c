@@ -21,9 +21,9 @@ enum {
     /* A block has one spare overflow entry for this many lines: 0.2 bytes per point. They last
      * until each line has been rewritten about twice. */
     LINES_PER_SPARE_ENTRY = 4,
-    PAGES_MAX = RF_RING_SLOTS_MAX / RF_RING_PAGE_SLOTS + 1,
 };
 
+static_assert(RF_RING_SLOTS_MAX / RF_RING_PAGE_SLOTS < RF_RING_PAGES_MAX, "all slots have a page");
 static_assert(RF_RING_PAGE_SLOTS == 64, "a page's slots are the bits of a word");
 static_assert(sizeof(struct rf_ring_block) <= RF_RING_LINE_SIZE, "the lines start there");
 
@@ -49,6 +49,7 @@ static void write_layers(struct rf_ring_page *page, size_t first_slot)
             left -= count;
         }
     }
+    page->digest = XXH3_64bits(page->blocks, (size_t)((char *)page->slots - (char *)page->blocks));
 }
 
 /* Copies members[0..count), whose free slots are zeroed. Returns NULL if out of memory. */
@@ -107,8 +108,8 @@ const struct rf_ring_member *rf_ring_member(const struct rf_ring *ring, uint16_t
 struct plan {
     enum rf_placement placement;
     const struct rf_ring_change *change;
-    uint64_t is_removed[PAGES_MAX]; /* a bit for each slot */
-    size_t added_at;                /* the first added member that has no slot yet */
+    uint64_t is_removed[RF_RING_PAGES_MAX]; /* a bit for each slot */
+    size_t added_at;                        /* the first added member that has no slot yet */
 };
 
 /*

@@ -229,10 +229,16 @@ static void scan(struct search *search)
     const struct rf_ring *ring = search->ring;
     uint64_t first = search->hash;
     size_t count = search->wanted;
-    while (search->found < search->wanted && search->steps < steps_to_hash_rest(search)) {
+    size_t steps_left = 0; /* an estimate, at the rate of the last whole sector */
+    while (search->found < search->wanted &&
+           search->steps + steps_left < steps_to_hash_rest(search)) {
         const uint64_t last = rf_ring_scan_end(ring, first, count);
         const size_t work = rf_ring_scan(ring, first, last, add_candidate, search);
         search->steps += STEPS_PER_WORK * work;
+        if (last - first == RF_V2_SECTOR_SPAN) {
+            steps_left = STEPS_PER_WORK * work *
+                         ((search->wanted - search->found) / (search->nearest_count + 1));
+        }
         /* Candidates can be of the same member, so the points after them may still be needed. */
         first = has_enough_candidates(search) ? search->nearest[search->nearest_count - 1].hash
                                               : last + 1;

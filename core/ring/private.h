@@ -103,6 +103,7 @@ struct rf_ring_page {
     size_t blocks_count;          /* 0 unless the placement is v2 */
     struct rf_ring_layer *layers; /* RF_RING_LANES for each block */
     struct rf_ring_slot *slots;
+    uint64_t digest; /* of `blocks` and `layers`; 0 unless the placement is v2 */
     struct rf_ring_words blocks[];
 };
 

@@ -155,6 +155,18 @@ size_t rf_ring_slots_count(const struct rf_ring *ring); /* slots are below this;
 size_t rf_ring_size(const struct rf_ring *ring);        /* bytes, including shared ones */
 uint64_t rf_ring_serial(const struct rf_ring *ring);    /* unique in the process; never 0 */
 
+enum { RF_RING_PAGES_MAX = 1024 }; /* members are stored in pages */
+
+/*
+ * Carries lookups over from the ring of the previous call, which `digests` describes; zero it
+ * before the first. Where is_known[i] is set, slots[i] owned hashes[i] in that ring. It is cleared
+ * unless that is certainly still so. Cost: a small part of `count` scans, as only changed pages are
+ * read.
+ */
+void rf_ring_confirm_owners(const struct rf_ring *ring, uint64_t digests[RF_RING_PAGES_MAX],
+                            const uint64_t *hashes, const uint16_t *slots, bool *is_known,
+                            size_t count);
+
 /* The member in a slot, or NULL if it is free. Lifetime: the ring's. */
 const struct rf_ring_member *rf_ring_member(const struct rf_ring *ring, uint16_t slot);
 

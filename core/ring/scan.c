@@ -141,16 +141,49 @@ static void keep_first(void *user, struct rf_ring_point point)
     }
 }
 
-__attribute__((hot, noinline)) struct rf_ring_point rf_ring_scan_next(const struct rf_ring *ring,
-                                                                      uint64_t hash)
+/* `part` is the ring, or a copy with only some of its pages. */
+static inline struct rf_ring_point next_in(const struct rf_ring *ring, const struct rf_ring *part,
+                                           uint64_t hash)
 {
     struct nearest nearest = {.ring = ring};
     for (size_t count = 1; nearest.point.hash == 0; count = rf_ring_scan_widen(ring, count)) {
         const uint64_t last = rf_ring_scan_end(ring, hash, count);
-        (void)rf_ring_scan(ring, hash, last, keep_first, &nearest);
+        (void)rf_ring_scan(part, hash, last, keep_first, &nearest);
         hash = last + 1;
     }
     return nearest.point;
+}
+
+__attribute__((hot, noinline)) struct rf_ring_point rf_ring_scan_next(const struct rf_ring *ring,
+                                                                      uint64_t hash)
+{
+    return next_in(ring, ring, hash);
+}
+
+void rf_ring_confirm_owners(const struct rf_ring *ring, uint64_t digests[RF_RING_PAGES_MAX],
+                            const uint64_t *hashes, const uint16_t *slots, bool *is_known,
+                            size_t count)
+{
+    struct rf_ring_page *pages[1 + RF_RING_PAGES_MAX]; /* the owner's, then the changed ones */
+    struct rf_ring part = {.form = ring->form, .pages = pages, .pages_count = 1};
+    bool is_same[RF_RING_PAGES_MAX];
+    for (size_t p = 0; p < RF_RING_PAGES_MAX; p++) {
+        const uint64_t digest = p < ring->pages_count ? ring->pages[p]->digest : 0;
+        is_same[p] = digest != 0 && digest == digests[p];
+        digests[p] = digest;
+        if (digest != 0 && !is_same[p]) {
+            pages[part.pages_count++] = ring->pages[p];
+            part.layers_count += ring->pages[p]->blocks_count * RF_RING_LANES;
+        }
+    }
+    const bool is_cheap = part.layers_count <= ring->layers_count / 16;
+    for (size_t i = 0; i < count; i++) {
+        is_known[i] &= is_cheap && is_same[slots[i] / RF_RING_PAGE_SLOTS];
+        if (is_known[i]) {
+            pages[0] = ring->pages[slots[i] / RF_RING_PAGE_SLOTS];
+            is_known[i] = next_in(ring, &part, hashes[i]).slot == slots[i];
+        }
+    }
 }
 
 static void keep_last(void *user, struct rf_ring_point point)

@@ -6,6 +6,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 
 #include <cmocka.h>
 
@@ -53,10 +54,46 @@ static void a_batch_yields_and_ends_with_the_owners_of_one_version(void **state)
     look_up(1000);
 }
 
+/* Before every turn a member changes its weight, and some keys move. */
+static void turns_stay_short_in_a_large_group_that_keeps_changing(void **state)
+{
+    (void)state;
+    enum { MEMBERS = 3000 };
+    struct rf_member_table *table = sample_member_table();
+    uint64_t hashes[RF_WIRE_KEYS_MAX];
+    for (uint64_t i = 0; i < RF_WIRE_KEYS_MAX; i++) {
+        hashes[i] = i * 0x9e3779b97f4a7c15;
+    }
+    struct rf_batch batch = {0};
+    for (uint32_t step = 0, done_count = 0; done_count < 3; step++) {
+        char id[16];
+        (void)snprintf(id, sizeof(id), "m%u", step < MEMBERS ? step : step % 20 * 149);
+        sample_put(table, "large", id, "h:1", step < MEMBERS ? 20000 : 1 + step % 3 * 32000,
+                   RF_MEMBER_ALIVE);
+        if (step < MEMBERS) {
+            continue;
+        }
+        struct rf_catalog *catalog = sample_commit(table);
+        const struct rf_without without = {.group = rf_catalog_group(catalog, "large", 5)};
+        size_t work = 0;
+        if (rf_batch_continue(&batch, &without, hashes, RF_WIRE_KEYS_MAX, &work)) {
+            for (size_t i = 0; i < RF_WIRE_KEYS_MAX; i++) {
+                assert_int_equal(batch.slots[i], rf_ring_owner(without.group->ring, hashes[i]));
+            }
+            batch = (struct rf_batch){0};
+            done_count++;
+        }
+        assert_true(work < 2 * RF_BATCH_WORK_SIZE);
+        rf_catalog_free(catalog);
+    }
+    rf_member_table_free(table);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_batch_yields_and_ends_with_the_owners_of_one_version),
+        cmocka_unit_test(turns_stay_short_in_a_large_group_that_keeps_changing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
