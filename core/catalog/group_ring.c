@@ -115,7 +115,7 @@ static bool add_edit(struct update *update, struct edit edit)
 /* Whether the member in an old slot has these points already. */
 static bool has_points(const struct update *update, struct edit edit)
 {
-    if (edit.value == NO_SLOT) {
+    if (update->old == NULL || edit.value == NO_SLOT) {
         return edit.points == 0;
     }
     const struct rf_ring_member *old =

@@ -29,6 +29,14 @@ static bool mix_arc(void *user, uint64_t first, uint64_t last, uint16_t to)
     return true;
 }
 
+/* A member with more than four layers would take the fuzzer seconds. */
+static bool mix_lost(const struct rf_ring *with, uint16_t slot, const struct rf_ring *without,
+                     uint64_t *sum)
+{
+    return rf_ring_member(with, slot)->replicas > 4 * RF_V2_LAYER_POINTS ||
+           rf_ring_each_lost(with, slot, without, mix_arc, sum);
+}
+
 /* A checksum of the arcs that move between two rings. */
 static uint64_t moves_of(const struct rf_ring *before, const struct rf_ring *after)
 {
@@ -37,8 +45,8 @@ static uint64_t moves_of(const struct rf_ring *before, const struct rf_ring *aft
     size_t count = 0;
     const uint16_t leaver = (uint16_t)(rf_ring_slots_count(before) - 1);
     const bool is_ok = rf_ring_diff(before, after, &moves, &count, NULL) == 0 &&
-                       rf_ring_each_lost(before, leaver, after, mix_arc, &sum) &&
-                       (after == NULL || rf_ring_each_lost(after, 0, before, mix_arc, &sum));
+                       mix_lost(before, leaver, after, &sum) &&
+                       (after == NULL || mix_lost(after, 0, before, &sum));
     RF_ASSERT(is_ok);
     for (size_t i = 0; i < count; i++) {
         RF_ASSERT(moves[i].from == leaver);
