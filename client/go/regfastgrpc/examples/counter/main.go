@@ -4,11 +4,12 @@
 // planned restarts. This file has everything that concerns regfast.
 //
 //	counter REGISTRIES serve ID HOST:PORT
-//	counter REGISTRIES add KEY...
+//	counter REGISTRIES add KEY
 package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"net"
@@ -56,33 +57,30 @@ func serve(ctx context.Context, registries, id string, listener net.Listener) er
 	}
 }
 
-func add(ctx context.Context, registries string, keys []string) error {
+func add(ctx context.Context, registries, key string) (string, error) {
 	client, err := regfast.NewClient(registries, nil)
 	if err != nil {
-		return err
+		return "", err
 	}
 	defer client.Close()
 	conn, err := grpc.NewClient("regfast:///counter", regfastgrpc.WithResolver(client), plaintext)
 	if err != nil {
-		return err
+		return "", err
 	}
 	defer conn.Close()
-	for _, key := range keys {
-		reply, err := callAdd(regfast.WithKey(ctx, key), conn, key)
-		if err != nil {
-			return err
-		}
-		fmt.Println(key, reply)
-	}
-	return nil
+	return callAdd(regfast.WithKey(ctx, key), conn, key)
 }
 
 func run(args []string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	switch {
-	case len(args) > 2 && args[1] == "add":
-		return add(ctx, args[0], args[2:])
+	case len(args) == 3 && args[1] == "add":
+		reply, err := add(ctx, args[0], args[2])
+		if err == nil {
+			fmt.Println(reply)
+		}
+		return err
 	case len(args) == 4 && args[1] == "serve":
 		listener, err := net.Listen("tcp", args[3])
 		if err != nil {
@@ -90,7 +88,7 @@ func run(args []string) error {
 		}
 		return serve(ctx, args[0], args[2], listener)
 	}
-	return fmt.Errorf("usage: counter REGISTRIES serve ID HOST:PORT | counter REGISTRIES add KEY [KEY...]")
+	return errors.New("usage: counter REGISTRIES serve ID HOST:PORT | counter REGISTRIES add KEY")
 }
 
 func main() {

@@ -1,0 +1,103 @@
+# SPDX-License-Identifier: MIT
+"""The modules in client/go: their own tests, which start real registries, the Go tools, and the guide."""
+import re
+import shutil
+import textwrap
+
+import pytest
+from harness import TOP, run, until
+from harness.go import MODULE, go
+
+pytestmark = pytest.mark.unsanitized  # once is enough
+
+GRPC = MODULE / "regfastgrpc"
+BENCH = MODULE / "bench"  # it requires the other modules, and staticcheck
+GUIDE = (TOP / "docs/guides/go.md").read_text()
+COUNTER = (GRPC / "examples/counter/main.go").read_text()
+
+
+def blocks(page, language):
+    return re.findall(rf"(?ms)^```{language}\n(.*?)^```", page)
+
+
+@pytest.mark.realtime  # a member that gets no CPU for some seconds loses its lease
+@pytest.mark.parametrize("module", [MODULE, GRPC], ids=["core", "grpc"])
+def test_with_the_race_detector(build, module):
+    go("test", "-race", "-vet=off", "-count=1", "-parallel=8", "./...", cwd=module, env={"RF_BUILD_DIR": build.dir})
+
+
+def test_format_vet_and_staticcheck(tmp_path):
+    assert run("gofmt", "-l", MODULE).stdout == ""
+    go("vet", "regfast/...", cwd=BENCH)
+    go("tool", "staticcheck", "regfast/...", cwd=BENCH, env={"STATICCHECK_CACHE": tmp_path})
+
+
+def test_fuzz_the_watch_stream():
+    go("test", "-vet=off", "-run=^$", "-fuzz=FuzzWatchStream", "-fuzztime=10000x", "-fuzzminimizetime=10x", "-parallel=1")
+
+
+def test_the_core_module_needs_only_xxh3_and_no_cgo():
+    listed = go("list", "-deps", "-f", "{{if .Module}}{{.Module.Path}} {{.CgoFiles}}{{end}}").stdout
+    assert set(listed.splitlines()) <= {"regfast []", "github.com/zeebo/xxh3 []", "golang.org/x/sys []"}
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("system, architecture", [("windows", "386"), ("darwin", "arm64")])
+def test_it_builds_for_other_systems(system, architecture):
+    go("build", env={"GOOS": system, "GOARCH": architecture, "CGO_ENABLED": 0})
+
+
+@pytest.mark.full
+def test_the_benchmarks_run(build):
+    assert go("test", "-bench=.", "-benchtime=1x", cwd=BENCH, env={"RF_BUILD_DIR": build.dir}).stdout.count(" ratio") == 7
+
+
+def test_the_pages_show_code_that_is_run():
+    tested = (MODULE / "example_test.go").read_text() + COUNTER
+    migrated = [block for block in blocks((TOP / "docs/guides/migration.md").read_text(), "go") if "// Before" not in block]
+    for block in blocks(GUIDE, "go")[1:] + migrated:
+        for paragraph in block.split("\n\n"):
+            assert paragraph in tested or textwrap.indent(paragraph, "\t") in tested, paragraph
+
+
+def test_the_first_program_of_the_guide(cluster, tmp_path):
+    """In a module of its own, with the guide's replace lines."""
+    registry = cluster.registry()
+    registry.service("web", "web-1", "10.0.0.11:80")
+    project = tmp_path / "shop"
+    project.mkdir()
+    (tmp_path / "regfast").symlink_to(TOP)
+    (project / "main.go").write_text(blocks(GUIDE, "go")[0].replace("127.0.0.1:9800", registry.addr))
+    shutil.copy(MODULE / "go.sum", project)  # so that no checksum database is needed
+    outputs = [go(*command.split(), cwd=project).stdout for command in re.findall(r"(?m)^\$ go ((?:mod|run) .*)", GUIDE)]
+    assert "".join(outputs) == "web-1 is at 10.0.0.11:80\n"
+
+
+@pytest.mark.realtime  # a handover has a time limit
+def test_the_counter_keeps_its_counts_through_a_replacement(cluster, tmp_path):
+    program = tmp_path / "counter"
+    go("build", "-o", program, "./examples/counter", cwd=GRPC)
+    registry = cluster.registry("-allow-leases")
+    keys = [f"key-{number}" for number in range(20)]
+
+    def start(name):
+        member = cluster.start(program, registry.addr, "serve", name, f"{cluster.ip}:0", name=name)
+        registry.await_state("counter", name, "alive")
+        return member
+
+    def add():
+        return {run(program, registry.addr, "add", key).stdout.strip() for key in keys}
+
+    first = start("c1")
+    assert add() == {"c1 1"}
+    second = start("c2")
+    assert add() == {"c1 2", "c2 2"}
+    first.stop()
+    assert add() == {"c2 3"}
+    second.kill()
+    until(lambda: registry.members("counter")["c2"]["reason"] == "crashed", "the held connection shows the crash")
+
+
+def test_the_counter_is_short():
+    serve, add = (re.search(rf"(?ms)^func {name}\(.*?^}}\n", COUNTER)[0] for name in ("serve", "add"))
+    assert serve.count("\n") <= 40 and add.count("\n") <= 15
