@@ -108,7 +108,9 @@ func (r *Registration) handOver(ctx context.Context, weight int) {
 	h := &r.handover
 	ctx, cancel := context.WithTimeout(ctx, r.service.HandoverTimeout)
 	defer cancel()
+	var before *Snapshot
 	r.mu.update(func() {
+		before = h.snapshot
 		if r.isReady() && h.obstacle == nil {
 			r.fields.nextWeight, h.received, h.isStarting = weight, map[string]bool{}, false
 		}
@@ -116,7 +118,8 @@ func (r *Registration) handOver(ctx context.Context, weight int) {
 	var obstacle error
 	err := r.mu.await(ctx, func() bool {
 		obstacle = h.obstacle
-		return obstacle != nil || r.fields.nextWeight != weight || !r.isReady() || r.isHandedOver(weight)
+		isOver := r.hasEnded() || errors.Is(r.err, ErrStandby) || r.fields.nextWeight != weight
+		return obstacle != nil || isOver || r.isHandedOver(weight, before)
 	})
 	if err = cmp.Or(obstacle, err); err != nil && err != context.Canceled {
 		r.log.Warn("regfast: the handover is incomplete", "weight", weight, "error", err)
@@ -157,7 +160,7 @@ func (r *Registration) defaultWeight() int {
 	return usual
 }
 
-func (r *Registration) isHandedOver(weight int) bool {
+func (r *Registration) isHandedOver(weight int, before *Snapshot) bool {
 	h := &r.handover
 	if h.snapshot == nil {
 		return false
@@ -173,6 +176,9 @@ func (r *Registration) isHandedOver(weight int) bool {
 		if !t.isSent {
 			return false
 		}
+	}
+	if before != nil && before.instance != h.snapshot.instance && len(h.snapshot.Members) == 1 {
+		return false // the registry has restarted, and the other members have not registered again yet
 	}
 	if weight > 0 {
 		return !r.hasOtherOwner() || !slices.ContainsFunc(h.incoming, func(m Move) bool { return !h.received[m.ID] })

@@ -230,3 +230,25 @@ func TestHandoverEndsAtItsTimeout(t *testing.T) {
 	}
 	Check(start("d", time.Hour).Shutdown(ctx)) // while it still waits for transfers
 }
+
+func TestJoinerKeepsWaitingAtARestartedRegistry(t *testing.T) {
+	ctx, cluster := begin(t), Start(t, 1)
+	owner, joiner := service("a"), service("b")
+	joiner.TTL, joiner.HandoverTimeout = 3*time.Second, time.Hour
+	joiner.Handover = func(context.Context, *regfast.Transfer) error { return nil }
+	client := cluster.Client()
+	a, watch := join(ctx, client, owner), Must(client.Watch("web"))
+	AwaitRing(t, watch, "a")
+	b := join(ctx, client, joiner)
+
+	cluster.Signal(0, syscall.SIGKILL)
+	wantError(t, a.Close(), regfast.ErrUnavailable)
+	awaitError(t, b.Err, regfast.ErrLeaseLost)
+	cluster.Launch(0)
+	Until(t, "only the joiner is listed", func() bool { return watch.Snapshot().Member("a") == nil })
+	time.Sleep(200 * time.Millisecond) // in which it must not take its weight
+	join(ctx, client, owner)
+	AwaitRing(t, watch, "a")
+	b.HandoverReceived("a")
+	AwaitRing(t, watch, "a", "b")
+}

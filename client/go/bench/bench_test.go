@@ -21,7 +21,6 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/health"
 	pb "google.golang.org/grpc/health/grpc_health_v1"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/resolver"
 	"google.golang.org/grpc/resolver/manual"
 
@@ -141,20 +140,37 @@ func BenchmarkJoin(b *testing.B) {
 	}
 }
 
-// BenchmarkGRPC makes empty calls to five servers in this process, beside round_robin. With "key", the
-// calls of round_robin carry the key as metadata too. Only our calls are checked by the interceptor.
+// A service is gRPC's health service, with the name in a request as its key.
+type service struct{ *health.Server }
+
+func (service) Check(context.Context, *pb.HealthCheckRequest) (*pb.HealthCheckResponse, error) {
+	return &pb.HealthCheckResponse{}, nil
+}
+
+func keyOf(_ context.Context, request any) (string, bool) {
+	key := request.(*pb.HealthCheckRequest).Service
+	return key, key != ""
+}
+
+// BenchmarkGRPC makes minimal calls to five servers in this process. Our side has the balancer and the
+// interceptor, and the peer has round_robin and no interceptor.
 func BenchmarkGRPC(b *testing.B) {
-	const callers, calls = 32, 6400
+	const callers, calls = 32, 3200
+	listen := func() net.Listener { return Must(net.Listen("tcp", "127.0.0.1:0")) }
+	serve := func(listener net.Listener, options ...grpc.ServerOption) string {
+		server := grpc.NewServer(options...)
+		pb.RegisterHealthServer(server, service{health.NewServer()})
+		go server.Serve(listener)
+		b.Cleanup(server.Stop)
+		return listener.Addr().String()
+	}
 	client, ids := Start(b, 1).Client(), names("web-%d", 5)
 	var plain resolver.State
 	for _, id := range ids {
-		listener := Must(net.Listen("tcp", "127.0.0.1:0"))
+		listener := listen()
 		member := Must(client.Register(regfast.Service{Group: "web", ID: id, Addr: listener.Addr().String()}))
-		server := grpc.NewServer(grpc.UnaryInterceptor(regfastgrpc.UnaryServerInterceptor(member)))
-		pb.RegisterHealthServer(server, health.NewServer())
-		go server.Serve(listener)
-		defer server.Stop()
-		plain.Addresses = append(plain.Addresses, resolver.Address{Addr: member.Addr()})
+		serve(listener, grpc.UnaryInterceptor(regfastgrpc.UnaryServerInterceptor(member, keyOf)))
+		plain.Addresses = append(plain.Addresses, resolver.Address{Addr: serve(listen())})
 	}
 	AwaitRing(b, Must(client.Watch("web")), ids...)
 	load := func(withKey func(context.Context, string) context.Context, target string, options ...grpc.DialOption) func() {
@@ -165,25 +181,16 @@ func BenchmarkGRPC(b *testing.B) {
 			for keys := range slices.Chunk(keys[:calls], calls/callers) {
 				running.Go(func() {
 					for _, key := range keys {
-						Must(pb.NewHealthClient(conn).Check(withKey(context.Background(), key), nil))
+						Must(pb.NewHealthClient(conn).Check(withKey(context.Background(), key), &pb.HealthCheckRequest{Service: key}))
 					}
 				})
 			}
 			running.Wait()
 		}
 	}
-	for name, withKey := range map[string]func(context.Context, string) context.Context{
-		"plain": func(ctx context.Context, _ string) context.Context { return ctx },
-		"key": func(ctx context.Context, key string) context.Context {
-			return metadata.AppendToOutgoingContext(ctx, "key-bin", key)
-		},
-	} {
-		b.Run(name, func(b *testing.B) {
-			fixed := manual.NewBuilderWithScheme("fixed")
-			fixed.InitialState(plain)
-			compare(b, calls, load(regfast.WithKey, "regfast:///web", regfastgrpc.WithResolver(client)),
-				load(withKey, "fixed:///web", grpc.WithResolvers(fixed),
-					grpc.WithDefaultServiceConfig(`{"loadBalancingConfig": [{"round_robin": {}}]}`)))
-		})
-	}
+	fixed := manual.NewBuilderWithScheme("fixed")
+	fixed.InitialState(plain)
+	compare(b, calls, load(regfast.WithKey, "regfast:///web", regfastgrpc.WithResolver(client)),
+		load(func(ctx context.Context, _ string) context.Context { return ctx }, "fixed:///web", grpc.WithResolvers(fixed),
+			grpc.WithDefaultServiceConfig(`{"loadBalancingConfig": [{"round_robin": {}}]}`)))
 }

@@ -12,7 +12,6 @@ import (
 	"google.golang.org/grpc/balancer/base"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/resolver"
 	"google.golang.org/grpc/status"
 
@@ -36,7 +35,6 @@ func (balancerBuilder) Build(cc balancer.ClientConn, _ balancer.BuildOptions) ba
 type ownerBalancer struct {
 	cc balancer.ClientConn
 	picker
-	mustConnect bool // ExitIdle was called while there were no backends
 }
 
 type backend struct {
@@ -71,9 +69,6 @@ func (b *ownerBalancer) UpdateClientConnState(state balancer.ClientConnState) er
 			}
 		}
 	}
-	if b.mustConnect {
-		b.ExitIdle()
-	}
 	b.publish()
 	for id, be := range old {
 		if b.backends[id] != be {
@@ -96,6 +91,7 @@ func (b *ownerBalancer) add(m *regfast.Member) (err error) {
 			b.publish()
 		}
 	}
+	//lint:ignore SA1019 Only the use of several addresses is deprecated.
 	be.conn, err = b.cc.NewSubConn([]resolver.Address{{Addr: m.Addr}}, balancer.NewSubConnOptions{StateListener: listener})
 	if err == nil {
 		b.backends[m.ID] = be
@@ -106,10 +102,18 @@ func (b *ownerBalancer) add(m *regfast.Member) (err error) {
 // publish reports the best state among the backends, and makes waiting calls pick again.
 func (b *ownerBalancer) publish() {
 	var states balancer.ConnectivityStateEvaluator
+	var idle *backend
 	for _, be := range b.backends {
-		states.RecordTransition(connectivity.Shutdown, be.state.Load().ConnectivityState)
+		state := be.state.Load().ConnectivityState
+		states.RecordTransition(connectivity.Shutdown, state)
+		if state == connectivity.Idle {
+			idle = be
+		}
 	}
 	state := states.CurrentState()
+	if state == connectivity.Idle {
+		idle.conn.Connect() // so that the channel becomes ready without a call
+	}
 	if b.snapshot == nil && b.watch.Err() == nil {
 		state = connectivity.Connecting
 	}
@@ -122,12 +126,7 @@ func (b *ownerBalancer) ResolverError(err error) {
 
 func (*ownerBalancer) UpdateSubConnState(balancer.SubConn, balancer.SubConnState) {}
 
-func (b *ownerBalancer) ExitIdle() {
-	b.mustConnect = len(b.backends) == 0
-	for _, be := range b.backends {
-		be.conn.Connect()
-	}
-}
+func (*ownerBalancer) ExitIdle() {}
 
 func (b *ownerBalancer) Close() {
 	for _, be := range b.backends {
@@ -165,7 +164,7 @@ func (p *picker) Pick(info balancer.PickInfo) (result balancer.PickResult, err e
 	}
 	switch state := be.state.Load(); state.ConnectivityState {
 	case connectivity.Ready:
-		return balancer.PickResult{SubConn: be.conn, Metadata: metadata.MD{KeyHeader: {key}}}, nil
+		return balancer.PickResult{SubConn: be.conn}, nil
 	case connectivity.TransientFailure:
 		return result, fmt.Errorf("regfast: the owner %q is unreachable: %v", owner.ID, state.ConnectionError)
 	case connectivity.Idle:

@@ -19,13 +19,8 @@ import (
 	"regfast"
 )
 
-const (
-	// Name is the scheme of a target, and the name of the load balancing policy.
-	Name = "regfast"
-
-	// KeyHeader is the metadata in which a call carries its key.
-	KeyHeader = "regfast-key-bin"
-)
+// Name is the scheme of a target, and the name of the load balancing policy.
+const Name = "regfast"
 
 // The retries span two seconds, since clients and members may learn of a change a second apart.
 const serviceConfig = `{

@@ -19,7 +19,6 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/health"
 	pb "google.golang.org/grpc/health/grpc_health_v1"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/tap"
@@ -43,12 +42,24 @@ func begin(t *testing.T) context.Context {
 	return ctx
 }
 
+// A service is gRPC's health service, with the name in a request as its key.
+type service struct{ *health.Server }
+
+func (service) Check(context.Context, *pb.HealthCheckRequest) (*pb.HealthCheckResponse, error) {
+	return &pb.HealthCheckResponse{}, nil
+}
+
+func keyOf(_ context.Context, request any) (string, bool) {
+	key := request.(*pb.HealthCheckRequest).Service
+	return key, key != ""
+}
+
 type member struct {
 	*regfast.Registration
 	server *grpc.Server
 }
 
-// serve starts a member of "web" with gRPC's health service.
+// serve starts a member of "web".
 func serve(t *testing.T, client *regfast.Client, s regfast.Service, options ...grpc.ServerOption) member {
 	if s.Group = "web"; s.Addr == "" {
 		s.Addr = NewIP() + ":18080"
@@ -56,9 +67,9 @@ func serve(t *testing.T, client *regfast.Client, s regfast.Service, options ...g
 	listener := Must(net.Listen("tcp", s.Addr))
 	r := Must(client.Register(s))
 	server := grpc.NewServer(append(options,
-		grpc.UnaryInterceptor(regfastgrpc.UnaryServerInterceptor(r)),
-		grpc.StreamInterceptor(regfastgrpc.StreamServerInterceptor(r)))...)
-	pb.RegisterHealthServer(server, health.NewServer())
+		grpc.UnaryInterceptor(regfastgrpc.UnaryServerInterceptor(r, keyOf)),
+		grpc.StreamInterceptor(regfastgrpc.StreamServerInterceptor(r, keyOf)))...)
+	pb.RegisterHealthServer(server, service{health.NewServer()})
 	go server.Serve(listener)
 	t.Cleanup(server.Stop)
 	return member{r, server}
@@ -73,7 +84,7 @@ func dial(t *testing.T, client *regfast.Client, options ...grpc.DialOption) *grp
 // call returns the address that has served the key.
 func call(ctx context.Context, conn *grpc.ClientConn, key string, options ...grpc.CallOption) (string, error) {
 	var p peer.Peer
-	_, err := pb.NewHealthClient(conn).Check(regfast.WithKey(ctx, key), nil, append(options, grpc.Peer(&p))...)
+	_, err := pb.NewHealthClient(conn).Check(regfast.WithKey(ctx, key), &pb.HealthCheckRequest{Service: key}, append(options, grpc.Peer(&p))...)
 	return fmt.Sprint(p.Addr), err
 }
 
@@ -97,7 +108,7 @@ func TestFirstCallsReachTheOwnerWithoutRetries(t *testing.T) {
 			conn := dial(t, client, grpc.WithDisableServiceConfig(),
 				grpc.WithDefaultServiceConfig(`{"loadBalancingConfig": [{"regfast": {}}]}`))
 			for i := range 100 {
-				key := strings.Repeat("\xff", i)
+				key := strings.Repeat("k", i)
 				if got, want := Must(call(ctx, conn, key)), Must(client.Match(ctx, "web", key)).Addr; got != want {
 					t.Fatalf("key %d: got %s, want %s", i, got, want)
 				}
@@ -111,7 +122,8 @@ func TestFirstCallsReachTheOwnerWithoutRetries(t *testing.T) {
 func TestServerRefusesKeysThatItHasLost(t *testing.T) {
 	ctx, client := begin(t), Start(t, 1).Client()
 	a := serve(t, client, regfast.Service{ID: "a"})
-	stream := Must(pb.NewHealthClient(dial(t, client)).Watch(regfast.WithKey(ctx, "key"), nil, grpc.WaitForReady(true)))
+	keyed := &pb.HealthCheckRequest{Service: "key"}
+	stream := Must(pb.NewHealthClient(dial(t, client)).Watch(regfast.WithKey(ctx, "key"), keyed, grpc.WaitForReady(true)))
 	Must(stream.Recv())
 	b := serve(t, client, regfast.Service{ID: "a"})
 	_, err := stream.Recv()
@@ -119,10 +131,10 @@ func TestServerRefusesKeysThatItHasLost(t *testing.T) {
 
 	conn := Must(grpc.NewClient(a.Addr(), plaintext))
 	defer conn.Close()
-	direct, keyed := pb.NewHealthClient(conn), metadata.AppendToOutgoingContext(ctx, regfastgrpc.KeyHeader, "key")
-	_, err = direct.Check(keyed, nil)
+	direct := pb.NewHealthClient(conn)
+	_, err = direct.Check(ctx, keyed)
 	wantStatus(t, err, codes.Unavailable, b.Addr())
-	_, err = Must(direct.Watch(keyed, nil)).Recv()
+	_, err = Must(direct.Watch(ctx, keyed)).Recv()
 	wantStatus(t, err, codes.Unavailable, b.Addr())
 	Must(direct.Check(ctx, nil))
 	Must(Must(direct.Watch(ctx, nil)).Recv())

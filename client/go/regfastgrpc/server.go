@@ -4,25 +4,20 @@ package regfastgrpc
 
 import (
 	"context"
-	"sync"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"regfast"
 )
 
-// IncomingKey returns the key of the call that a handler serves, and whether it has one.
-func IncomingKey(ctx context.Context) (string, bool) {
-	keys := metadata.ValueFromIncomingContext(ctx, KeyHeader)
-	if len(keys) == 0 {
-		return "", false
-	}
-	// A server that forwards its incoming metadata sends the old key first.
-	return keys[len(keys)-1], true
-}
+// A KeyFunc finds the key in a request message, or in the metadata of ctx. It returns false for a
+// request that any member may serve, such as a health check or a transfer.
+//
+// The key of the client's context only routes the call, and is not sent. So the server checks the key
+// that its handler will use, whichever client has made the call.
+type KeyFunc func(ctx context.Context, request any) (key string, ok bool)
 
 func checkOwner(ctx context.Context, member *regfast.Registration, key string) error {
 	ownership, err := member.Ownership(ctx, key)
@@ -35,16 +30,16 @@ func checkOwner(ctx context.Context, member *regfast.Registration, key string) e
 	return nil
 }
 
-// UnaryServerInterceptor refuses calls with UNAVAILABLE if the member does not own their key. Calls
-// without a key pass, such as health checks and transfers. The token needs the grant read.
+// UnaryServerInterceptor refuses calls with UNAVAILABLE if the member does not own their key.
+// The token needs the grant read.
 //
 // Put it before any interceptor that sets headers, or the client will not retry. While the registries
 // are unreachable, it goes by the last copy of the group. A handler that must stop then checks the
 // state of [regfast.Registration.Ownership].
-func UnaryServerInterceptor(member *regfast.Registration) grpc.UnaryServerInterceptor {
+func UnaryServerInterceptor(member *regfast.Registration, keyOf KeyFunc) grpc.UnaryServerInterceptor {
 	_, _ = member.Watch() // starts it ahead of the calls, which report any error
 	return func(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
-		if key, ok := IncomingKey(ctx); ok {
+		if key, ok := keyOf(ctx, request); ok {
 			if err := checkOwner(ctx, member, key); err != nil {
 				return nil, err
 			}
@@ -53,58 +48,71 @@ func UnaryServerInterceptor(member *regfast.Registration) grpc.UnaryServerInterc
 	}
 }
 
-// StreamServerInterceptor is like [UnaryServerInterceptor], and also ends a stream with UNAVAILABLE when
-// the member loses its key. It cancels the stream's context, and fails each further message. A handler
-// that is blocked in Recv notices that with the client's next message.
-func StreamServerInterceptor(member *regfast.Registration) grpc.StreamServerInterceptor {
-	watch, _ := member.Watch() // after an error, checkOwner fails too
+// StreamServerInterceptor is like [UnaryServerInterceptor]. The key of a stream is that of its first
+// message that has one. When the member loses that key, the stream's context is canceled, further
+// messages fail, and the stream ends with UNAVAILABLE. A handler that is blocked in Recv notices that
+// with the client's next message.
+func StreamServerInterceptor(member *regfast.Registration, keyOf KeyFunc) grpc.StreamServerInterceptor {
+	watch, _ := member.Watch() // after an error, checkOwner fails before the watch is used
 	return func(server any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
-		key, ok := IncomingKey(stream.Context())
-		if !ok {
-			return handler(server, stream)
-		}
-		if err := checkOwner(stream.Context(), member, key); err != nil {
-			return err
-		}
-		var checking sync.WaitGroup
-		defer checking.Wait()
-		ctx, cancel := context.WithCancelCause(stream.Context())
-		defer cancel(nil)
-		checking.Go(func() {
-			for ctx.Err() == nil {
-				changed := watch.Changed()
-				if err := checkOwner(ctx, member, key); err != nil {
-					cancel(err)
-				}
-				select {
-				case <-changed:
-				case <-ctx.Done():
-				}
-			}
-		})
-		owned := ownedStream{stream, ctx}
-		return owned.unlessLost(handler(server, owned))
+		s := &ownedStream{ServerStream: stream, member: member, watch: watch, keyOf: keyOf}
+		s.ctx, s.cancel = context.WithCancelCause(stream.Context())
+		defer s.cancel(nil)
+		return s.unlessLost(handler(server, s))
 	}
 }
 
 // An ownedStream has a context that ends when the member loses the stream's key.
 type ownedStream struct {
 	grpc.ServerStream
-	ctx context.Context
+	member *regfast.Registration
+	watch  *regfast.Watch
+	keyOf  KeyFunc // nil once the key is known
+	ctx    context.Context
+	cancel context.CancelCauseFunc
 }
 
-func (s ownedStream) unlessLost(err error) error {
+// check ends the stream unless the member owns the key, and reports whether the stream goes on.
+func (s *ownedStream) check(key string) bool {
+	if err := checkOwner(s.ctx, s.member, key); err != nil {
+		s.cancel(err)
+	}
+	return s.ctx.Err() == nil
+}
+
+func (s *ownedStream) follow(key string) {
+	for changed := s.watch.Changed(); s.check(key); changed = s.watch.Changed() {
+		select {
+		case <-changed:
+		case <-s.ctx.Done():
+		}
+	}
+}
+
+func (s *ownedStream) unlessLost(err error) error {
 	if cause := context.Cause(s.ctx); status.Code(cause) == codes.Unavailable {
 		return cause
 	}
 	return err
 }
 
-func (s ownedStream) Context() context.Context { return s.ctx }
+func (s *ownedStream) Context() context.Context { return s.ctx }
 
-func (s ownedStream) RecvMsg(m any) error { return s.unlessLost(s.ServerStream.RecvMsg(m)) }
+func (s *ownedStream) RecvMsg(m any) error {
+	err := s.ServerStream.RecvMsg(m)
+	if err == nil && s.keyOf != nil {
+		if key, ok := s.keyOf(s.ctx, m); ok {
+			if !s.check(key) {
+				return context.Cause(s.ctx)
+			}
+			s.keyOf = nil
+			go s.follow(key)
+		}
+	}
+	return s.unlessLost(err)
+}
 
-func (s ownedStream) SendMsg(m any) error {
+func (s *ownedStream) SendMsg(m any) error {
 	if err := s.unlessLost(nil); err != nil {
 		return err
 	}

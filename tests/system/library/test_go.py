@@ -26,10 +26,10 @@ def test_with_the_race_detector(build, module):
     go("test", "-race", "-vet=off", "-count=1", "-parallel=8", "./...", cwd=module, env={"RF_BUILD_DIR": build.dir})
 
 
-def test_format_vet_and_staticcheck(tmp_path):
+def test_format_vet_and_staticcheck(build):
     assert run("gofmt", "-l", MODULE).stdout == ""
     go("vet", "regfast/...", cwd=BENCH)
-    go("tool", "staticcheck", "regfast/...", cwd=BENCH, env={"STATICCHECK_CACHE": tmp_path})
+    go("tool", "staticcheck", "regfast/...", cwd=BENCH, env={"STATICCHECK_CACHE": build.dir / "staticcheck-cache"})
 
 
 def test_fuzz_the_watch_stream():
@@ -49,7 +49,7 @@ def test_it_builds_for_other_systems(system, architecture):
 
 @pytest.mark.full
 def test_the_benchmarks_run(build):
-    assert go("test", "-bench=.", "-benchtime=1x", cwd=BENCH, env={"RF_BUILD_DIR": build.dir}).stdout.count(" ratio") == 7
+    assert go("test", "-bench=.", "-benchtime=1x", cwd=BENCH, env={"RF_BUILD_DIR": build.dir}).stdout.count(" ratio") == 6
 
 
 def test_the_pages_show_code_that_is_run():
@@ -99,5 +99,5 @@ def test_the_counter_keeps_its_counts_through_a_replacement(cluster, tmp_path):
 
 
 def test_the_counter_is_short():
-    serve, add = (re.search(rf"(?ms)^func {name}\(.*?^}}\n", COUNTER)[0] for name in ("serve", "add"))
-    assert serve.count("\n") <= 40 and add.count("\n") <= 15
+    key_of, serve, add = (re.search(rf"(?ms)^func {name}\(.*?^}}\n", COUNTER)[0] for name in ("keyOf", "serve", "add"))
+    assert (key_of + serve).count("\n") <= 40 and add.count("\n") <= 15

@@ -90,6 +90,7 @@ def test_it_fails_over_and_stops_while_it_is_cut_off(cluster, start, shared_etcd
     first, second = (cluster.registry("-allow-leases", "-etcd", shared_etcd.urls, "-etcd-prefix", cluster.ip) for _ in range(2))
     worker = start("w1", first, second)
     count(worker, "alice")
+    second.await_state("workers", "w1", "alive")
     first.kill()
     assert count(worker, "bob") == "w1 1"
     assert second.request("PUT", "/v1/groups/workers/members/w1/drain").status == 200

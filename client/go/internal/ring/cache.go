@@ -9,7 +9,7 @@ import (
 
 const (
 	// A table costs about as much as this many scans of its sector, so it is built after them.
-	scansPerTable = 24
+	scansPerTable = 8
 	// At 12 bytes for each point, this limits the tables of one ring to about 128 MiB.
 	maxCachedPoints = 11 << 20
 )

@@ -18,10 +18,17 @@ import (
 	"syscall"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"regfast"
 	"regfast/regfastgrpc"
 )
+
+// keyOf finds the key in a request. A transfer has none.
+func keyOf(ctx context.Context, request any) (string, bool) {
+	method, _ := grpc.Method(ctx)
+	return request.(*wrapperspb.StringValue).Value, method == "/Counter/Add"
+}
 
 func serve(ctx context.Context, registries, id string, listener net.Listener) error {
 	client, err := regfast.NewClient(registries, nil)
@@ -44,7 +51,7 @@ func serve(ctx context.Context, registries, id string, listener net.Listener) er
 	if err != nil {
 		return err
 	}
-	server := grpc.NewServer(grpc.UnaryInterceptor(regfastgrpc.UnaryServerInterceptor(member)))
+	server := grpc.NewServer(grpc.UnaryInterceptor(regfastgrpc.UnaryServerInterceptor(member, keyOf)))
 	server.RegisterService(&counterService, counts)
 	go server.Serve(listener)
 	defer server.GracefulStop()
