@@ -93,10 +93,11 @@ def test_it_fails_over_and_stops_while_it_is_cut_off(cluster, start, shared_etcd
     second.await_state("workers", "w1", "alive")
     first.kill()
     assert count(worker, "bob") == "w1 1"
-    assert second.request("PUT", "/v1/groups/workers/members/w1/drain").status == 200
-    until(lambda: "no member in its ring" in get(worker, "bob")[1], "it follows the second registry")
-    assert second.request("DELETE", "/v1/groups/workers/members/w1/drain").status == 200
-    assert count(worker, "alice") == "w1 1"
+    other = start("w2", second)
+    moved = next(key for key in KEYS if owner(second, key) == "w2")
+    until(lambda: count(worker, moved).startswith("w2 "), "it follows the second registry")
+    other.stop()
+    until(lambda: count(worker, "alice").startswith("w1 "), "it has all keys again")
     with second.paused():
         until(lambda: get(worker, "alice") == (503, "no current registry is reachable"), "it stops")
     assert count(worker, "alice") == "w1 1"
