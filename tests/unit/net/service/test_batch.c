@@ -73,7 +73,8 @@ static void turns_stay_short_in_a_large_group_that_keeps_changing(void **state)
         if (step < MEMBERS) {
             continue;
         }
-        struct rf_catalog *catalog = sample_commit(table);
+        struct rf_catalog *catalog = NULL;
+        assert_true(rf_member_table_commit(table, &catalog, NULL) >= 0 && catalog != NULL);
         const struct rf_without without = {.group = rf_catalog_group(catalog, "large", 5)};
         size_t work = 0;
         if (rf_batch_continue(&batch, &without, hashes, RF_WIRE_KEYS_MAX, &work)) {
