@@ -8,8 +8,8 @@
     "this registry does not know the group, but it started less than 30 s ago and leases may not " \
     "have been renewed yet; retry"
 
-const char rf_ring_unbuilt[] =
-    "the group's ring is not built yet; retry, and if this persists raise -max-ring-memory";
+const char rf_ring_unbuilt[] = "the group's ring is not built yet; retry, and if this persists use "
+                               "smaller weights or raise -max-ring-memory";
 
 static const char *const messages[RF_FRESHNESS_STATES_COUNT] = {
     [RF_CLUSTER_STALE] =
