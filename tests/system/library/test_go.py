@@ -63,14 +63,14 @@ def test_the_pages_show_code_that_is_run():
 def test_the_first_program_of_the_guide(cluster, tmp_path):
     """In a module of its own, with the guide's replace lines."""
     registry = cluster.registry()
-    registry.service("web", "web-1", "10.0.0.11:80")
+    registry.service("web", "web-1", "127.0.0.1:8081")
     project = tmp_path / "shop"
     project.mkdir()
     (tmp_path / "regfast").symlink_to(TOP)
     (project / "main.go").write_text(blocks(GUIDE, "go")[0].replace("127.0.0.1:9800", registry.addr))
     shutil.copy(MODULE / "go.sum", project)  # so that no checksum database is needed
     outputs = [go(*command.split(), cwd=project).stdout for command in re.findall(r"(?m)^\$ go ((?:mod|run) .*)", GUIDE)]
-    assert "".join(outputs) == "web-1 is at 10.0.0.11:80\n"
+    assert "".join(outputs) == "web-1 is at 127.0.0.1:8081\n"
 
 
 @pytest.mark.realtime  # a handover has a time limit
