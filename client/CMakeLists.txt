@@ -54,7 +54,8 @@ foreach(library regfast regfast_static)
                                $<BUILD_INTERFACE:${CMAKE_CURRENT_BINARY_DIR}/include>)
 endforeach()
 
-# Rewrites the baseline that tests/system/library/test_abi.py compares with.
+# Rewrites the baseline that tests/system/library/test_abi.py compares with. abidw recognizes public
+# headers by their base name, so a header that defines an opaque struct must have another one.
 add_custom_target(abi_baseline
     COMMAND abidw --no-architecture --no-corpus-path --no-comp-dir-path --no-elf-needed --no-show-locs
             --short-locs --type-id-style hash --exported-interfaces-only --drop-undefined-syms

@@ -91,7 +91,7 @@ enum {
 
 /* Each header may use those before it. */
 /* clang-format off */
-#include "regfast/client.h"
+#include "regfast/connection.h"
 #include "regfast/match.h"
 #include "regfast/lists.h"
 #include "regfast/watch.h"

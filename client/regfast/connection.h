@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * client.h - part of <regfast.h>: connecting to the registries.
+ * connection.h - part of <regfast.h>: connecting to the registries.
  */
 
 /* ---- regfast_open: connect to the registries ---- */
