@@ -19,6 +19,8 @@
 /* HAProxy's health checks use OPTIONS by default. */
 #define ALLOW_PROBES {1U << RF_HTTP_GET | 1U << RF_HTTP_HEAD | 1U << RF_HTTP_OPTIONS, \
                       "GET, HEAD, OPTIONS", RF_SEE_SCHEMA}
+/* Envoy's lookups have the method of its client's request. */
+#define ALLOW_ANY {~0U, "", ""}
 /* clang-format on */
 
 #define MEMBER "/v1/groups/{group}/members/{id}"
@@ -34,6 +36,8 @@ const struct rf_route rf_routes[] = {
     {"/v1/route/{group}", RF_ALLOW_GET, RF_METHOD_ROUTE, RF_ACCESS_READ, rf_v1_route, 0},
     {"/v1/owners/{group}/{key...}", RF_ALLOW_GET, RF_METHOD_OWNERS, RF_ACCESS_READ, rf_v1_owners,
      0},
+    {"/v1/route/{group}/{settings}/uri{uri...}", ALLOW_ANY, RF_METHOD_ROUTE, RF_ACCESS_READ,
+     rf_v1_route, RF_ROUTE_APPENDED_URI},
     {"/v1/explain/{group}/{key...}", RF_ALLOW_GET, RF_METHOD_EXPLAIN, RF_ACCESS_READ, rf_v1_explain,
      0},
     {"/v1/groups", RF_ALLOW_GET, RF_METHOD_GROUPS, RF_ACCESS_LIST, rf_v1_groups, 0},

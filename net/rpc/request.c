@@ -14,6 +14,7 @@ bool rf_request_init(struct rf_request *request, struct rf_rpc *call,
     request->call = call;
     request->context = context;
     request->query = target;
+    request->appended_uri = (struct rf_slice){0};
     request->params_count = 0;
     request->decoded = NULL;
     request->memory = (struct rf_writer){.pool = context->pool};
@@ -30,6 +31,15 @@ bool rf_request_init(struct rf_request *request, struct rf_rpc *call,
 void rf_request_fini(struct rf_request *request)
 {
     rf_writer_clear(&request->memory);
+}
+
+void rf_request_detach_uri(struct rf_request *request)
+{
+    RF_ASSERT(request->params_count >= 2);
+    const uint8_t *uri = request->params[--request->params_count].value.data;
+    request->path.size = (size_t)(uri - request->path.data);
+    request->appended_uri = rf_slice_after(rf_rpc_target(request->call), request->path.size);
+    request->query = request->params[--request->params_count].value;
 }
 
 /* Percent-decodes a part of the target, and replaces '+' by `plus`. The result is stored at the
@@ -49,9 +59,10 @@ static bool decode(const struct rf_request *request, struct rf_slice part, char 
 static bool decode_pair(const struct rf_request *request, struct rf_slice pair,
                         struct rf_slice *ret_name, struct rf_slice *ret_value)
 {
+    const char plus = request->appended_uri.data != NULL ? '+' : ' ';
     return memchr(pair.data, ';', pair.size) == NULL &&
-           decode(request, rf_scan_until(&pair, '='), ' ', ret_name) &&
-           decode(request, pair, ' ', ret_value);
+           decode(request, rf_scan_until(&pair, '='), plus, ret_name) &&
+           decode(request, pair, plus, ret_value);
 }
 
 struct rf_slice rf_request_malformed(const struct rf_request *request)
@@ -113,6 +124,38 @@ struct rf_slice rf_request_query(const struct rf_request *request, const char *n
 bool rf_request_has_query(const struct rf_request *request, const char *name)
 {
     return rf_request_next_query(request, name, &(size_t){0}, &(struct rf_slice){0});
+}
+
+/* Returns a bit for the position of `name` in a list such as "a, b", or 0 if it is not there. */
+static uint64_t bit_in_list(struct rf_slice list, struct rf_slice name)
+{
+    for (uint64_t bit = 1; list.size > 0; bit <<= 1) {
+        if (rf_slice_equal(rf_scan_trim(rf_scan_until(&list, ',')), name)) {
+            return bit;
+        }
+    }
+    return 0;
+}
+
+bool rf_request_check_query(const struct rf_request *request, const char *names)
+{
+    uint64_t seen = 0;
+    for (struct rf_slice rest = request->query; rest.size > 0;) {
+        const struct rf_slice pair = rf_scan_until(&rest, '&');
+        struct rf_slice name;
+        if (pair.size == 0 || !decode_pair(request, pair, &name, &(struct rf_slice){0})) {
+            continue;
+        }
+        const uint64_t bit = bit_in_list(rf_slice_text(names), name);
+        if (bit == 0 || (seen & bit) != 0) {
+            rf_rpc_fail(request->call, RF_CODE_INVALID_ARGUMENT,
+                        "the parameter %s is %s; use each of these at most once: %s",
+                        RF_SCAN_QUOTED(name), bit == 0 ? "unknown" : "repeated", names);
+            return false;
+        }
+        seen |= bit;
+    }
+    return true;
 }
 
 /* jansson needs about 200 bytes and 100 ns per value, and a value can be as short as 2 bytes. */

@@ -16,7 +16,8 @@ enum { RF_PATH_PARAMS_MAX = 4 }; /* in one pattern */
 struct rf_request {
     struct rf_rpc *call;
     const struct rf_service_context *context;
-    struct rf_slice path; /* undecoded */
+    struct rf_slice path;         /* undecoded */
+    struct rf_slice appended_uri; /* undecoded; `data` is NULL without rf_request_detach_uri */
 
     /* private */
     struct rf_slice query; /* undecoded */
@@ -32,6 +33,13 @@ struct rf_request {
 RF_NODISCARD bool rf_request_init(struct rf_request *request, struct rf_rpc *call,
                                   const struct rf_service_context *context);
 void rf_request_fini(struct rf_request *request);
+
+/*
+ * For a target to which a proxy has appended its client's path and query. The last path parameter
+ * and the query become `appended_uri`, which no function here reads. The path parameter before it
+ * takes the place of the query; as everywhere in a path, '+' is not a space in it.
+ */
+void rf_request_detach_uri(struct rf_request *request);
 
 /* Returns the first part of the target that is not validly percent-encoded, or an empty slice. */
 struct rf_slice rf_request_malformed(const struct rf_request *request);
@@ -49,6 +57,10 @@ bool rf_request_next_query(const struct rf_request *request, const char *name, s
 
 /* Whether the query has this parameter, even with an empty value. */
 bool rf_request_has_query(const struct rf_request *request, const char *name);
+
+/* Checks that each query parameter is one of `names`, a list such as "n, wait", and occurs only
+ * once. False: the call has failed. */
+bool rf_request_check_query(const struct rf_request *request, const char *names);
 
 /* Parses the body as a JSON object, which the caller releases with json_decref. NULL: the call has
  * failed, with a message that shows `example`. `flags` are jansson's decoding flags. */

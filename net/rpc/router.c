@@ -40,6 +40,9 @@ const struct rf_route *rf_router_match(const struct rf_route *routes, size_t cou
         if (((route->flags & (RF_ROUTE_LEGACY | RF_ROUTE_SHARED)) == 0 ||
              (route->allowed.bits & method_bit) != 0) &&
             matches(route->pattern, request)) {
+            if ((route->flags & RF_ROUTE_APPENDED_URI) != 0) {
+                rf_request_detach_uri(request);
+            }
             return route;
         }
     }

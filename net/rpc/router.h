@@ -18,6 +18,7 @@ enum {
     /* The group to authorize is `{group}` of the pattern, unless one of these is set. */
     RF_ROUTE_GROUP_IN_QUERY = 4,
     RF_ROUTE_GROUP_IN_BODY = 8, /* the handler calls rf_rpc_authorize */
+    RF_ROUTE_APPENDED_URI = 16, /* see rf_request_detach_uri */
 };
 
 struct rf_route {

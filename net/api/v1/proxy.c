@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <stdio.h>
 
+#include "core/base/random.h"
 #include "core/value/address.h"
 #include "net/api/find.h"
 #include "net/api/v1/forwarded.h"
@@ -15,6 +16,8 @@ enum {
     HEADER_NAME_SIZE_MAX = 255,
     TRAEFIK_NAME_SIZE_MAX = 200, /* Traefik reads the reply as YAML, which limits a key's size */
 };
+
+#define ROUTE_SETTINGS "query, header, cookie, segment, missing, allow"
 
 /* Percent-encodes all but the unreserved characters of RFC 3986. Returns a pointer to the NUL. */
 static char *escape(const char *name, char *out)
@@ -47,7 +50,7 @@ enum place { QUERY, HEADER, COOKIE, SEGMENT, PLACES_COUNT };
 
 static const char *const place_names[PLACES_COUNT] = {"query", "header", "cookie", "segment"};
 
-/* Where the key is, as the lookup's own query says. */
+/* Where the key is, as the settings say. */
 struct selector {
     enum place place;
     struct rf_slice name;
@@ -60,7 +63,7 @@ static int read_selector(const struct rf_request *request, struct selector *ret,
     size_t count = 0;
     struct rf_slice name;
     for (enum place place = 0; place < PLACES_COUNT; place++) {
-        for (size_t at = 0; rf_request_next_query(request, place_names[place], &at, &name);) {
+        if (rf_request_next_query(request, place_names[place], &(size_t){0}, &name)) {
             *ret = (struct selector){.place = place, .name = name};
             count++;
         }
@@ -123,17 +126,20 @@ static struct rf_slice read_cookie(const struct rf_rpc *call, struct rf_slice na
     return value;
 }
 
-static int read_uri(const struct rf_rpc *call, const struct selector *selector,
+static int read_uri(const struct rf_request *request, const struct selector *selector,
                     struct rf_writer *memory, struct rf_slice *ret_key, struct rf_error *err)
 {
-    struct rf_slice uri = {0};
-    if (read_header(call, rf_slice_text("X-Forwarded-Uri"), &uri, err) < 0) {
+    struct rf_slice uri = request->appended_uri;
+    const bool is_appended = uri.data != NULL;
+    if (!is_appended &&
+        read_header(request->call, rf_slice_text("X-Forwarded-Uri"), &uri, err) < 0) {
         return -EINVAL;
     }
     if (uri.size == 0 || uri.data[0] != '/') {
         return rf_error_set(err, -EINVAL,
-                            "the header X-Forwarded-Uri is missing or does not begin with /; set "
-                            "it to the path and query of the client's request");
+                            "%s is missing or does not begin with /; set it to the path and query "
+                            "of the client's request",
+                            is_appended ? "the text after /uri" : "the header X-Forwarded-Uri");
     }
     if (memchr(uri.data, '#', uri.size) != NULL) { /* for some members the URI ends there */
         return rf_error_set(err, -EINVAL, "the URI is not percent-encoded: write # as %%23");
@@ -147,8 +153,8 @@ static int read_uri(const struct rf_rpc *call, const struct selector *selector,
                : rf_forwarded_segment(uri, selector->number, buffer, ret_key, err);
 }
 
-/* The key is not empty, and may be in `memory`. */
-static int read_key(const struct rf_request *request, struct rf_writer *memory,
+/* The key may be in `memory`. It is empty only if it `is_optional` and the request has none. */
+static int read_key(const struct rf_request *request, bool is_optional, struct rf_writer *memory,
                     struct rf_slice *ret_key, struct rf_error *err)
 {
     struct selector selector = {0};
@@ -161,9 +167,9 @@ static int read_key(const struct rf_request *request, struct rf_writer *memory,
     } else if (selector.place == HEADER) {
         code = read_header(request->call, selector.name, ret_key, err);
     } else {
-        code = read_uri(request->call, &selector, memory, ret_key, err);
+        code = read_uri(request, &selector, memory, ret_key, err);
     }
-    if (code == 0 && ret_key->size == 0) {
+    if (code == 0 && ret_key->size == 0 && !is_optional) {
         return rf_error_set(err, -EINVAL, "the request has no key: the %s %s is missing or empty",
                             selector.place == QUERY ? "query parameter"
                                                     : place_names[selector.place],
@@ -236,18 +242,29 @@ static void reply_route(struct rf_rpc *call, const struct rf_member *owner,
 
 void rf_v1_route(const struct rf_request *request)
 {
+    bool allows_stale;
+    bool is_key_optional;
+    if (!rf_request_check_query(request, ROUTE_SETTINGS) ||
+        !rf_api_get_flag(request, "allow", "stale", &allows_stale) ||
+        !rf_api_get_flag(request, "missing", "any", &is_key_optional)) {
+        return;
+    }
     struct rf_rpc *call = request->call;
     struct rf_writer memory = {.pool = request->context->pool};
     struct rf_slice key = {0};
     struct rf_error err;
     const struct rf_group *group = NULL;
-    bool allows_stale;
-    if (read_key(request, &memory, &key, &err) < 0) {
+    if (read_key(request, is_key_optional, &memory, &key, &err) < 0) {
         rf_rpc_fail_error(call, &err);
-    } else if (rf_api_get_flag(request, "allow", "stale", &allows_stale)) {
+    } else {
         group = find_group(request, allows_stale);
     }
     if (group != NULL) {
+        uint64_t random_key;
+        if (key.size == 0) { /* each member gets these requests in proportion to its share */
+            random_key = rf_random_seed();
+            key = rf_slice(&random_key, sizeof(random_key));
+        }
         uint16_t slots[2];
         const size_t count = rf_ring_owners_counted(
             group->ring, rf_service_hash(request->context, group, key), 2, slots, &call->work_size);

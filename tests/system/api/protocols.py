@@ -151,7 +151,8 @@ def reads(group, member="m"):
         f"/match/?group={escaped}&key=k", f"/members?group={group}", f"/members/?group={group}")))
     yield from over_http(("HEAD", f"/v1/groups/{group}"), ("POST", f"/v1/match/{group}", body),
                          ("POST", "/R/Match", body), ("POST", "/R/Members?group=registry-group", body))
-    yield from over_http(("GET", f"/v1/route/{group}?header=accept", b"", EVENTS))
+    yield from over_http(("GET", f"/v1/route/{group}?header=accept", b"", EVENTS),
+                         ("DELETE", f"/v1/route/{group}/segment=1/uri/k?group=registry-group"))
     yield from over_http(("GET", f"/v1/groups/{group}?", b"", EVENTS), is_stream=True)
     twice = proto("registry-group") + proto(group)  # the last value of a field counts
     yield from over_grpc({"/R/Match": proto(group, "k"), "/R/Members": twice, V1 + "Match": proto(group, "k"),

@@ -181,7 +181,7 @@ def test_openapi_has_every_route(registry):
     routes = {}
     for path, method in re.findall(r'\{"(/[^"]*)", (?:RF_)?ALLOW_(?:ONLY_)?([A-Z]+)', source):
         if path not in ("/match/", "/members/"):
-            routes.setdefault(path.replace("...", ""), set()).add(method.replace("PROBES", "GET").lower())
+            routes.setdefault(path.replace("...", ""), set()).add(re.sub("PROBES|ANY", "GET", method).lower())
     assert {path: set(methods) for path, methods in registry.get("/openapi.json")["paths"].items()} == routes
 
 

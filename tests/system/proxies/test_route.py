@@ -25,8 +25,10 @@ KEYS = [
     ("query=room", [URI + "/%?a=%&%=1&b=;&r%6Fom=x"], b"x"),
     ("query=a%5B%5D", [URI + "/?a[]=x"], b"x"),
     ("query=room", [URI + "/?room=" + LONG], LONG.encode()),
-    ("query=room&room=y&without=m1&wait=1m", [URI + "/?room=x", "If-None-Match: *", "Regfast-Id: m1", "Regfast-Addr: a:1",
-                                              "Authorization: Basic YTpi", "Accept: text/event-stream"], b"x"),
+    ("query=room", [URI + "/?room=x&without=m1&wait=1m", "If-None-Match: *", "Regfast-Id: m1", "Regfast-Addr: a:1",
+                    "Authorization: Basic YTpi", "Accept: text/event-stream"], b"x"),
+    ("query=room", [URI + "/query=a/uri/?room=x&query=a&a=y&cookie=a&allow=x&missing=x&spread=x&cost=x&zone=%"], b"x"),
+    ("query=room&missing=any", [URI + "/?room=x"], b"x"),
     ("segment=1", [URI + "/a?b/c"], b"a"),
     ("segment=2", [URI + "/rooms/A+b%2Fc%20/log"], b"A+b/c "),
     ("segment=3", [URI + "/%//x"], b"x"),
@@ -45,13 +47,19 @@ REFUSALS = [
     ("", [URI + "/?room=a"], ONE_PLACE),
     ("query=", [URI + "/?=a"], ONE_PLACE),
     ("query=room&cookie=room", [URI + "/?room=a"], ONE_PLACE),
-    ("query=room&query=a", [URI + "/?room=a"], ONE_PLACE),
+    ("query=room&query=a", [URI + "/?room=a"], "the parameter 'query' is repeated"),
+    ("query=room&allow=&%61llow=stale", [URI + "/?room=a"], "the parameter 'allow' is repeated"),
+    *((f"query=room&{name}=secret", [URI + "/?room=a"], f"the parameter '{name}' is unknown") for name in ("room", "wait", "Allow", "")),
+    ("query=room&missing=all", [URI + "/?room=a"], "expected any"),
+    ("query=room&missing=any", [URI + "/?room=secret&room=b"], "'room' is repeated"),
+    ("query=room&missing=any", [], "X-Forwarded-Uri is missing"),
+    ("query=room", [URI + "/&missing=any/uri/?missing=any", "Missing: any"], "is missing or empty"),
     *((f"segment={number}", [URI + "/a"], "the first segment is 1") for number in ("0", "-1", "1a", "9" * 30)),
     ("header=authorization", ["Authorization: secret"], "it has the proxy's token"),
     ("header=Host", [], "it names the registry"),
     ("header=a%00", ["a: secret"], "expected a header's name"),
     ("header=" + "a" * 256, [], "expected a header's name"),
-    ("query=room&room=a", [], "X-Forwarded-Uri is missing"),
+    ("query=room", [], "X-Forwarded-Uri is missing"),
     ("segment=1", [URI + "http://a/secret"], "does not begin with /"),
     ("query=room", [URI + "/?room=secret"] * 2, "the header 'X-Forwarded-Uri' is repeated"),
     *(("query=room", [URI + uri], "the query parameter 'room' is missing or empty") for uri in ("/", "/?room", "/?room=&a=secret")),
@@ -82,6 +90,13 @@ def route(registry, target, headers=("a: key",), *options):
     return until(attempt, "the registry is current", STALE_S)
 
 
+def route_like_envoy(registry, settings, headers, *options):
+    """The same lookup in the group rooms, with the URI in the path. X-Forwarded-Uri is then the client's own."""
+    uri = next((header.removeprefix(URI) for header in headers if header.startswith(URI)), "/%?%")
+    headers = [URI + "/a/b/c?room=forged", *(header for header in headers if not header.startswith(URI))]
+    return route(registry, "", headers, "--request-target", f"/v1/route/rooms/{settings}/uri{uri}", *options)
+
+
 def put(registry, group, name, addr, **fields):
     path = f"/v1/groups/{quote(group, safe='')}/members/{quote(name, safe='')}"
     reply = registry.request("PUT", path, {"addr": addr, "ttl": 600, **fields})
@@ -101,7 +116,7 @@ def registry(module_cluster):
 def test_the_key_is_found(registry, version):
     for query, headers, key in KEYS:
         owner, successor = registry.get("/v1/owners/rooms/" + quote(key, safe=""))["owners"]
-        assert route(registry, "rooms?" + query, headers, version) == (200, {
+        assert route(registry, "rooms?" + query, headers, version) == route_like_envoy(registry, query, headers, version) == (200, {
             "regfast-id": owner["id"], "regfast-addr": owner["addr"], "regfast-next": successor["addr"],
             "content-type": "text/plain", "content-length": "0", "cache-control": "no-store"}, ""), (query, headers)
 
@@ -112,6 +127,26 @@ def test_a_request_without_one_clear_key_is_refused(registry, version):
         status, fields, body = route(registry, "rooms?" + query, headers, version)
         assert status == 400 and message in json.loads(body)["message"], (query, headers, body)
         assert "regfast-addr" not in fields and "secret" not in body
+        if "X-Forwarded-Uri" not in body:
+            assert route_like_envoy(registry, query, headers, version) == (status, fields, body), (query, headers)
+
+
+def test_no_appended_text_changes_the_settings(registry):
+    for uri in "", "*", "&missing=any/uri/", "?missing=any":
+        status, _, body = route_like_envoy(registry, "query=room", [URI + uri])
+        assert status == 400 and "the text after /uri is missing or does not begin with /" in body
+    for uri in "/", "/%41", "/?+":
+        assert route_like_envoy(registry, "cookie=a+b", [URI + uri, "Cookie: a+b=x"])[0] == 200
+
+
+@pytest.mark.parametrize("placement", ["v2", "nginx"])
+def test_a_request_without_its_key_can_go_to_any_member_in_the_ring(registry, placement):
+    for port, (name, fields) in enumerate({"a": {}, "b": {}, "c": {}, "idle": {"weight": 0}, "failing": {"healthy": False}}.items(), 1):
+        put(registry, placement, name, f"10.0.0.1:{port}", placement=placement, **fields)
+    for place in "query=room", "header=room", "cookie=room", "segment=1":
+        path = f"/v1/route/{placement}?{place}&missing=any&allow=stale"
+        assert {registry.request("GET", path, headers={"X-Forwarded-Uri": "/"}).headers["Regfast-Id"] for _ in range(100)} == set("abc")
+    assert route(registry, "idle?cookie=room&missing=any")[0] == 503
 
 
 @each_version
@@ -120,6 +155,8 @@ def test_methods(registry, version):
     for method in "POST", "OPTIONS":
         status, fields, _ = route(registry, "rooms?header=a", ["a: key"], version, "-X", method)
         assert (status, fields["allow"]) == (405, "GET, HEAD")
+    for method in "POST", "PUT", "DELETE", "OPTIONS", "PATCH", "PROPFIND":
+        assert route_like_envoy(registry, "header=a", ["a: key"], version, "-X", method) == route(registry, "rooms?header=a")
 
 
 def test_without_an_owner_the_status_is_503(registry):

@@ -56,6 +56,7 @@ static void each_http_route_declares_its_access_and_its_group(void **state)
             strstr(route->pattern, "{group}") != NULL ||
             (route->flags & (RF_ROUTE_GROUP_IN_QUERY | RF_ROUTE_GROUP_IN_BODY)) != 0;
         const bool is_write =
+            route->method != RF_METHOD_ROUTE && /* a proxy passes on any method */
             (route->allowed.bits & (1U << RF_HTTP_PUT | 1U << RF_HTTP_DELETE)) != 0;
         if ((allowed[route->method] & 1U << route->access) == 0 ||
             has_group != is_for_group(route->access) ||
