@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Options and fixtures of all pytest tests. docs/internals/testing.md shows how to write one."""
+import functools
 import importlib
 import os
 import random
@@ -50,6 +51,8 @@ def pytest_generate_tests(metafunc):
         metafunc.parametrize("engine", ENGINES, indirect=True, scope="module")
     if metafunc.definition.get_closest_marker("both_backends") and "backend" in metafunc.fixturenames:
         metafunc.parametrize("backend", BACKENDS, indirect=True, scope="module")
+    if metafunc.definition.get_closest_marker("both_etcds"):
+        metafunc.parametrize("etcd_release", ["system", pytest.param("newest", marks=pytest.mark.full)])
 
 
 @pytest.hookimpl(tryfirst=True)  # before -m selects
@@ -96,9 +99,15 @@ def lease_store(request, backend):
 
 
 @pytest.fixture
-def cluster(build, engine, lease_store, tmp_path):
+def etcd_release():
+    return "system"
+
+
+@pytest.fixture
+def cluster(build, engine, lease_store, etcd_release, tmp_path):
     """Starts programs, and stops them after the test."""
     with Cluster(build, engine, tmp_path, lease_store) as cluster:
+        cluster.etcd = functools.partial(cluster.etcd, is_newest=etcd_release == "newest")
         yield cluster
 
 

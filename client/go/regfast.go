@@ -99,7 +99,7 @@ type Member struct {
 	Output     string // of its failed check
 	HashKey    string // empty if the placement hashes the id
 	Meta       map[string]string
-	Source     string        // "gossip", "lease", "etcd" or "kubernetes"
+	Source     string        // "gossip", "lease", "etcd", "kubernetes" or "etcd_import"
 	Instance   uint64        // of its lease, or 0
 	TTL        time.Duration // of its lease, or 0
 

@@ -195,7 +195,7 @@ func decodeMember(record []byte) (*Member, error) {
 	d.require(!m.isActive() || m.Weight > 0)
 
 	m.HashKey = d.text()
-	m.Source = nameOf(d.u8(), "gossip", "lease", "etcd", "kubernetes")
+	m.Source = nameOf(d.u8(), "gossip", "lease", "etcd", "kubernetes", "etcd_import")
 	m.Reason = nameOf(d.u8(), "registered", "replaced", "recovered", "draining", "stopped",
 		"crashed", "expired", "check_failed", "drained")
 	m.TTL = time.Duration(d.u32()) * time.Second

@@ -37,13 +37,14 @@ REGFAST_API const char *regfast_failure_name(enum regfast_failure failure);
 
 /* How a member has registered. */
 enum regfast_source {
-    REGFAST_SOURCE_GOSSIP = 0,     /* it gossips */
-    REGFAST_SOURCE_LEASE = 1,      /* it renews a lease */
-    REGFAST_SOURCE_ETCD = 2,       /* it has a key in etcd, perhaps through a lease */
-    REGFAST_SOURCE_KUBERNETES = 3, /* it is an endpoint of a Service */
+    REGFAST_SOURCE_GOSSIP = 0,      /* it gossips */
+    REGFAST_SOURCE_LEASE = 1,       /* it renews a lease */
+    REGFAST_SOURCE_ETCD = 2,        /* it has a key in etcd, perhaps through a lease */
+    REGFAST_SOURCE_KUBERNETES = 3,  /* it is an endpoint of a Service */
+    REGFAST_SOURCE_ETCD_IMPORT = 4, /* a framework has registered it in etcd; see -etcd-import */
 };
 
-/* The name of a source: "gossip", "lease", "etcd", "kubernetes", or "unknown". */
+/* The name of a source: "gossip", "lease", "etcd", "kubernetes", "etcd_import", or "unknown". */
 REGFAST_API const char *regfast_source_name(enum regfast_source source);
 
 /* Why a member has its state and health. */

@@ -18,7 +18,7 @@
     X(GAUGE, regfast_ready, "", "1 if the registry is ready (/readyz returns 200), otherwise 0.")  \
     X(GAUGE, regfast_cluster_state, "scope,state",                                                 \
       "1 for the present state: current, alone, stale or unavailable. The scope is registry, "     \
-      "groups for the worst state of any group, or a source that is on: etcd or kubernetes.")      \
+      "groups for the worst state of any group, or a source that is on, such as etcd.")            \
     X(GAUGE, regfast_source_age_seconds, "source",                                                 \
       "Time since the groups from etcd or kubernetes were last known to be current, sampled "      \
       "every "                                                                                     \

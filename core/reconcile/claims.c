@@ -87,7 +87,8 @@ int rf_claims_admit(const struct rf_claims *claims, const char *group, enum rf_m
                     struct rf_error *err)
 {
     const enum rf_member_source owner = rf_claims_owner(claims, group);
-    if (rf_source_kinds[owner].precedence <= rf_source_kinds[source].precedence) {
+    if (rf_source_yields(owner) ||
+        rf_source_kinds[owner].precedence <= rf_source_kinds[source].precedence) {
         return 0;
     }
     return rf_error_set(err, -EEXIST,
@@ -112,6 +113,17 @@ bool rf_claims_displaces(struct rf_claims *claims, const char *group)
     return false;
 }
 
+void rf_claims_visit_yielded(struct rf_claims *claims,
+                             void (*visit)(void *context, uint8_t index, const char *group),
+                             void *context)
+{
+    RF_MAP_EACH(entry, &claims->displaced, struct entry) {
+        if (rf_source_yields(entry->source)) {
+            visit(context, entry->origin, entry->key.group);
+        }
+    }
+}
+
 bool rf_claims_forget(struct rf_claims *claims, uint8_t index, const char *group, const char *id)
 {
     struct rf_map *map = &claims->displaced;
@@ -133,7 +145,8 @@ void rf_claims_describe(struct rf_claims *claims, enum rf_member_source source,
     const struct entry *first = NULL; /* the example to report: the lowest group and id */
     status->displaced_count = 0;
     RF_MAP_EACH(entry, &claims->displaced, struct entry) {
-        if (rf_claims_owner(claims, entry->key.group) != source) {
+        const enum rf_member_source owner = rf_claims_owner(claims, entry->key.group);
+        if ((owner != RF_CLAIM_NONE ? owner : entry->source) != source) {
             continue;
         }
         status->displaced_count++;

@@ -35,7 +35,7 @@ RF_NODISCARD bool rf_claims_set(struct rf_claims *claims, const char *group,
 enum rf_member_source rf_claims_owner(const struct rf_claims *claims, const char *group);
 
 /* Checks whether `source` may add members to the group.
- * Errors: -EEXIST if the group belongs to a source with a higher precedence. */
+ * Errors: -EEXIST if the group belongs to a source with a higher precedence that does not yield. */
 RF_NODISCARD int rf_claims_admit(const struct rf_claims *claims, const char *group,
                                  enum rf_member_source source, struct rf_error *err);
 
@@ -47,13 +47,19 @@ RF_NODISCARD bool rf_claims_displace(struct rf_claims *claims, uint8_t index,
 /* Whether a group has displaced members. Cost: O(displaced members). */
 bool rf_claims_displaces(struct rf_claims *claims, const char *group);
 
+/* Calls `visit` for each displaced member of a source that yields. */
+void rf_claims_visit_yielded(struct rf_claims *claims,
+                             void (*visit)(void *context, uint8_t index, const char *group),
+                             void *context);
+
 /* Forgets the displaced member `id` in `group`, of the source with this `index`. If `id` is NULL,
  * forgets all of that source's displaced members in `group`, or in all groups if `group` is NULL
  * too. Returns whether any member was forgotten. */
 bool rf_claims_forget(struct rf_claims *claims, uint8_t index, const char *group, const char *id);
 
-/* Counts the displaced members in the groups that `source` owns. Writes the count, and one of the
- * members as an example, to `status`. Cost: O(displaced members). */
+/* Counts the displaced members in the groups that `source` owns, or has yielded to gossip and
+ * leases. Writes the count, and one of the members as an example, to `status`. Cost: O(displaced
+ * members). */
 void rf_claims_describe(struct rf_claims *claims, enum rf_member_source source,
                         struct rf_external_status *status);
 

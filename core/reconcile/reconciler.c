@@ -415,6 +415,13 @@ static enum rf_member_source external_of(const struct rf_reconciler *reconciler,
     return interface != NULL ? interface->external : RF_CLAIM_NONE;
 }
 
+static void request_snapshot(struct rf_reconciler *reconciler, enum rf_member_source external)
+{
+    for (uint8_t i = 0; i < (uint8_t)RF_MEMBER_SOURCES_COUNT; i++) {
+        reconciler->sources[i].needs_snapshot |= external_of(reconciler, i) == external;
+    }
+}
+
 /* Records that `member` is left out because its group belongs to another source. If the member has
  * left or failed, its record is removed instead. Returns false if out of memory. */
 static bool displace(struct rf_reconciler *reconciler, uint8_t source,
@@ -429,9 +436,8 @@ static bool displace(struct rf_reconciler *reconciler, uint8_t source,
     /* If all of the owning source's members in this group have left or failed, that source should
      * give up the group so that `member` can be listed. Ask it for a snapshot: is_claimed() then
      * sees the displaced member, and ends the claim. */
-    for (uint8_t i = 0; i < (uint8_t)RF_MEMBER_SOURCES_COUNT; i++) {
-        reconciler->sources[i].needs_snapshot |=
-            external_of(reconciler, i) == owner && sums.is_departed;
+    if (sums.is_departed) {
+        request_snapshot(reconciler, owner);
     }
     rf_counter_add(&reconciler->counters.members_displaced, 1);
     if (should_log(reconciler, member->id, member->group)) {
@@ -439,7 +445,8 @@ static bool displace(struct rf_reconciler *reconciler, uint8_t source,
                "member_displaced id=%s group=%s source=%s group_source=%s text=\"a group has one "
                "source, so the member is left out: register it there, or in another group\"",
                RF_QUOTED(member->id), RF_QUOTED(member->group),
-               rf_member_source_name(member->source), rf_member_source_name(owner));
+               rf_member_source_name(member->source),
+               owner != RF_CLAIM_NONE ? rf_member_source_name(owner) : "gossip,lease");
     }
     return rf_claims_displace(&reconciler->claims, source, member);
 }
@@ -454,7 +461,7 @@ static bool put(struct rf_reconciler *reconciler, uint8_t source, const struct r
     struct candidate candidate;
     int code = convert(reconciler, reported, notes, &candidate, &err);
     if (code == 0 &&
-        rf_claims_admit(&reconciler->claims, reported->group, reported->source, NULL) < 0) {
+        rf_claims_owner(&reconciler->claims, reported->group) != external_of(reconciler, source)) {
         return displace(reconciler, source, &candidate.member);
     }
     if (code == -ENOENT || (code == 0 && !takes_precedence(reconciler, source, &candidate))) {
@@ -531,6 +538,47 @@ static void change_owner(struct rf_reconciler *reconciler, const char *group)
     rf_member_table_set_origin(reconciler->table, group, (struct rf_group_origin){0});
 }
 
+/* Whether a source that yields may take the group. */
+static bool is_free(const struct rf_reconciler *reconciler, const char *group)
+{
+    const struct rf_member_table_sums sums = rf_member_table_sums(reconciler->table, group);
+    const enum rf_member_source owner = rf_claims_owner(&reconciler->claims, group);
+    return owner == RF_CLAIM_NONE ? sums.members_count == 0 || sums.is_departed
+                                  : rf_source_yields(owner);
+}
+
+static void offer_group(void *context, uint8_t source, const char *group)
+{
+    struct rf_reconciler *reconciler = context;
+    reconciler->sources[source].needs_snapshot |= is_free(reconciler, group);
+}
+
+void rf_reconciler_offer_free_groups(struct rf_reconciler *reconciler)
+{
+    rf_claims_visit_yielded(&reconciler->claims, offer_group, reconciler);
+}
+
+/* Takes the groups of the event's running members away from a source that yields. This must precede
+ * the event, because both change_owner and a snapshot mark the table. */
+static void take_yielded_groups(struct rf_reconciler *reconciler,
+                                const struct rf_source_event *event)
+{
+    for (size_t i = 0; event->kind != RF_SOURCE_REMOVE && i < event->count; i++) {
+        const struct rf_member *member = &event->members[i];
+        if (member->group == NULL || !rf_member_state_is_running(member->state)) {
+            continue;
+        }
+        const enum rf_member_source owner = rf_claims_owner(&reconciler->claims, member->group);
+        const struct rf_tag_notes *notes = event->notes != NULL ? &event->notes[i] : NULL;
+        struct candidate candidate;
+        if (rf_source_yields(owner) && convert(reconciler, member, notes, &candidate, NULL) == 0 &&
+            rf_claims_set(&reconciler->claims, member->group, owner, false)) {
+            change_owner(reconciler, member->group);
+            request_snapshot(reconciler, owner); /* to record its members as displaced */
+        }
+    }
+}
+
 /* Whether the source `external` claims the group. If all members in its report have left or failed,
  * it claims the group only as long as no other source has members there. */
 static bool is_claimed(struct rf_reconciler *reconciler, enum rf_member_source external,
@@ -559,7 +607,8 @@ static bool put_group(struct rf_reconciler *reconciler, uint8_t source,
     const enum rf_member_source before = rf_claims_owner(claims, group->name);
     rf_claims_forget(claims, source, group->name, NULL);
     const bool claims_group = is_claimed(reconciler, external, group);
-    if (!rf_claims_set(claims, group->name, external, claims_group)) {
+    const bool yields = rf_source_yields(external) && !is_free(reconciler, group->name);
+    if (!rf_claims_set(claims, group->name, external, claims_group && !yields)) {
         return false;
     }
     const enum rf_member_source owner = rf_claims_owner(claims, group->name);
@@ -624,6 +673,7 @@ bool rf_reconciler_apply(struct rf_reconciler *reconciler, uint8_t source,
     for (size_t i = 0; i < RF_MEMBER_SOURCES_COUNT; i++) {
         reconciler->sources[i].wants_snapshot |= reconciler->sources[i].has_omissions;
     }
+    take_yielded_groups(reconciler, event);
     switch (event->kind) {
     case RF_SOURCE_UPSERT:
         return put_all(reconciler, source, event);

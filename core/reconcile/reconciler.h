@@ -110,4 +110,8 @@ bool rf_reconciler_update_panic(struct rf_reconciler *reconciler);
 void rf_reconciler_log_groups(struct rf_reconciler *reconciler, const struct rf_catalog *before,
                               const struct rf_catalog *after);
 
+/* Sets `needs_snapshot` for a source that has yielded a group, if that group is free again. Call it
+ * periodically. Cost: O(displaced members). */
+void rf_reconciler_offer_free_groups(struct rf_reconciler *reconciler);
+
 #endif

@@ -18,19 +18,24 @@ enum rf_member_source {
     RF_MEMBER_LEASE,
     RF_MEMBER_ETCD, /* by a lease that is stored in etcd, or by a key of its own */
     RF_MEMBER_KUBERNETES,
+    RF_MEMBER_ETCD_IMPORT, /* by a key under a prefix of -etcd-import */
     RF_MEMBER_SOURCES_COUNT,
 };
 
 enum {
     RF_FIRST_EXTERNAL_SOURCE = RF_MEMBER_LEASE + 1,
     RF_EXTERNAL_SOURCES_COUNT = RF_MEMBER_SOURCES_COUNT - RF_FIRST_EXTERNAL_SOURCE,
+    /* A source with this precedence has a group only while no other source has running members in
+     * it, including gossip and leases. */
+    RF_PRECEDENCE_YIELDS = 1,
 };
 
 /* X(value, name, server, precedence, has_fencing_tokens): see struct rf_source_kind. The registry
  * runs each source by its `rf_NAME_driver` (net/source/driver.h). */
-#define RF_EXTERNAL_SOURCES(X)               \
-    X(RF_MEMBER_ETCD, etcd, "etcd", 1, true) \
-    X(RF_MEMBER_KUBERNETES, kubernetes, "Kubernetes", 2, false)
+#define RF_EXTERNAL_SOURCES(X)                                  \
+    X(RF_MEMBER_ETCD, etcd, "etcd", 2, true)                    \
+    X(RF_MEMBER_KUBERNETES, kubernetes, "Kubernetes", 3, false) \
+    X(RF_MEMBER_ETCD_IMPORT, etcd_import, "etcd", RF_PRECEDENCE_YIELDS, false)
 
 struct rf_source_kind {
     const char *server;  /* that an external source follows, for messages */
@@ -54,6 +59,11 @@ static inline bool rf_source_is_external(enum rf_member_source source)
     return source > RF_MEMBER_LEASE;
 }
 
+static inline bool rf_source_yields(enum rf_member_source source)
+{
+    return rf_source_kinds[source].precedence == RF_PRECEDENCE_YIELDS;
+}
+
 enum { RF_EXTERNAL_TEXT_SIZE = 512 };
 
 /* An external source, as of up to a second ago. Zeroed: it is off. The texts are printable. */
@@ -64,8 +74,9 @@ struct rf_external_status {
     uint64_t version; /* its revision or resource version; 0: unknown */
     uint64_t groups_count;
     char error[RF_EXTERNAL_TEXT_SIZE];     /* why it cannot be used; empty: it can */
-    uint64_t skipped_count;                /* malformed objects since the start */
-    char skipped[RF_EXTERNAL_TEXT_SIZE];   /* the last within an hour, with the reason */
+    uint64_t skipped_total;                /* objects that it has skipped since the start */
+    uint64_t skipped_count;                /* objects that it skips now */
+    char skipped[RF_EXTERNAL_TEXT_SIZE];   /* the last of them, with the reason */
     uint64_t displaced_count;              /* running members of other sources in its groups */
     char displaced[RF_EXTERNAL_TEXT_SIZE]; /* one of them */
 };

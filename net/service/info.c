@@ -174,6 +174,7 @@ static void add_externals(struct rows *rows, const struct rf_info_source *info,
         add_u64(rows, SOURCE_ROW(name, "version"), status->version);
         add_u64(rows, SOURCE_ROW(name, "groups"), status->groups_count);
         add_u64(rows, SOURCE_ROW(name, "displaced"), status->displaced_count);
+        add_u64(rows, SOURCE_ROW(name, "malformed"), status->skipped_count);
         const char *const texts[][2] = {{"error", status->error},
                                         {"last_malformed", status->skipped},
                                         {"first_displaced", status->displaced}};

@@ -97,6 +97,7 @@ static void encode_member(const struct rf_member *member, struct rf_log_output *
     RfPeer__Record saved = rf_lease_fields_encode(&lease);
     RfGroups__Entry entry = RF_GROUPS__ENTRY__INIT;
     entry.member = &saved;
+    entry.replicas_tag = member->replicas_tag;
     rf_log_file_put(out, &entry.base);
 }
 
@@ -150,14 +151,16 @@ static char *reserve(struct rf_group_decoder *decoder, size_t size)
     return texts;
 }
 
-static bool decode_member(struct rf_group_decoder *decoder, const RfPeer__Record *saved)
+static bool decode_member(struct rf_group_decoder *decoder, const RfGroups__Entry *entry)
 {
+    const RfPeer__Record *saved = entry->member;
     if (saved->state >= RF_MEMBER_STATES_COUNT || saved->failure >= RF_FAILURES_COUNT ||
         saved->reason >= RF_MEMBER_REASONS_COUNT) { /* the member was saved by a newer release */
         decoder->is_partial = true;
         return true;
     }
     struct rf_member member = rf_lease_fields_decode(saved).member;
+    member.replicas_tag = entry->replicas_tag;
     char *at = reserve(decoder, rf_fields_size(rf_member_fields, &member));
     if (at == NULL || !RF_GROW(decoder->members, decoder->group.count, decoder->members_capacity)) {
         return false;
@@ -186,7 +189,7 @@ int rf_group_decode(struct rf_group_decoder *decoder, const RfGroups__Entry *ent
     if (group->name != NULL) {
         rf_group_decoder_fini(decoder);
     }
-    if ((entry->member != NULL && !decode_member(decoder, entry->member)) ||
+    if ((entry->member != NULL && !decode_member(decoder, entry)) ||
         (entry->drain != NULL && !decode_drain(decoder, entry->drain))) {
         return -ENOMEM;
     }

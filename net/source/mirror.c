@@ -23,17 +23,13 @@
 #include "net/store/log_file.h"
 
 enum {
-    /* The size of the hash table of malformed objects that were already logged. After a hash
-     * collision, an object may be logged again. */
-    SKIPPED_SLOTS = 4096,
+    /* How many skipped objects are remembered. Further ones may be logged repeatedly. */
+    SKIPPED_MAX = 4096,
     /* How many error texts are remembered during an outage of the server, so that each is logged
      * only once. Further texts may be logged repeatedly. */
     FAILURES_MAX = 64,
     /* Limits the log, because the server's error texts may all differ from each other. */
     LINES_PER_MINUTE = 60,
-    /* How long the status shows the last malformed object. A timeout is needed because a source
-     * does not report when the object is fixed. */
-    SKIPPED_SHOWN_S = 3600,
 };
 
 /* Each queue holds the changed groups that wait for one step: being reported, published or saved. A
@@ -74,6 +70,12 @@ struct confirmation {
     uint64_t namespace_stale_ns[RF_MIRROR_NAMESPACES_MAX];
 };
 
+struct skipped {
+    struct rf_map_key key;
+    uint64_t reported_ns;
+    char text[RF_EXTERNAL_TEXT_SIZE];
+};
+
 struct rf_mirror {
     struct rf_source source;
     struct rf_mirror_config config;
@@ -91,8 +93,7 @@ struct rf_mirror {
     uint64_t list_number;
     struct confirmation confirmed;
     struct rf_external_status status;
-    uint64_t skipped_ns;
-    uint64_t skipped[SKIPPED_SLOTS];
+    struct rf_map skipped;
     /* Hashes of the error texts that were logged since the last confirmation. */
     uint64_t failures[FAILURES_MAX];
     size_t failures_count;
@@ -319,21 +320,27 @@ void rf_mirror_fail(struct rf_mirror *mirror, const char *text)
     }
 }
 
-void rf_mirror_skip(struct rf_mirror *mirror, const char *object, const char *reason)
+void rf_mirror_skip(struct rf_mirror *mirror, const char *list, const char *object,
+                    const char *reason)
 {
-    char text[RF_EXTERNAL_TEXT_SIZE];
-    (void)snprintf(text, sizeof(text), "%.255s: %s", object, reason);
-    rf_text_clean(text);
-    const uint64_t hash = XXH3_64bits(text, strlen(text));
-    (void)pthread_mutex_lock(&mirror->lock);
-    uint64_t *slot = &mirror->skipped[hash % SKIPPED_SLOTS];
-    const bool is_new = *slot != hash;
-    if (is_new) {
-        *slot = hash;
-        mirror->status.skipped_count++;
-        mirror->skipped_ns = rf_clock_ns();
-        strcpy(mirror->status.skipped, text);
+    char text[RF_EXTERNAL_TEXT_SIZE] = "";
+    if (reason != NULL) {
+        (void)snprintf(text, sizeof(text), "%.255s: %s", object, reason);
+        rf_text_clean(text);
     }
+    (void)pthread_mutex_lock(&mirror->lock);
+    struct skipped *item = rf_map_find(&mirror->skipped, object, list);
+    const bool is_new = reason != NULL && (item == NULL || strcmp(item->text, text) != 0);
+    if (is_new && item == NULL && mirror->skipped.table.count < SKIPPED_MAX) {
+        item = rf_map_add(&mirror->skipped, sizeof(*item), object, list);
+    }
+    if (item != NULL && reason == NULL) {
+        rf_map_delete(&mirror->skipped, item);
+    } else if (item != NULL) {
+        item->reported_ns = rf_clock_ns();
+        strcpy(item->text, text);
+    }
+    mirror->status.skipped_total += is_new;
     const bool should_log = is_new && may_log(mirror);
     (void)pthread_mutex_unlock(&mirror->lock);
     if (should_log) {
@@ -341,6 +348,27 @@ void rf_mirror_skip(struct rf_mirror *mirror, const char *object, const char *re
                "object_skipped source=%s error=\"%s\" text=\"it is left out until this is fixed\"",
                name_of(mirror), text);
     }
+}
+
+void rf_mirror_sweep_skipped(struct rf_mirror *mirror, const char *list, uint64_t since_ns)
+{
+    (void)pthread_mutex_lock(&mirror->lock);
+    RF_MAP_EACH(item, &mirror->skipped, struct skipped) {
+        if (item->reported_ns < since_ns && strcmp(item->key.group, list) == 0) {
+            rf_map_delete(&mirror->skipped, item);
+        }
+    }
+    (void)pthread_mutex_unlock(&mirror->lock);
+}
+
+const struct rf_source_group *rf_mirror_find(struct rf_mirror *mirror, const char *group)
+{
+    (void)pthread_mutex_lock(&mirror->lock);
+    const struct entry *entry = rf_map_find(&mirror->entries, group, NULL);
+    const struct rf_source_group *found =
+        entry != NULL && entry->group->is_claimed ? entry->group : NULL;
+    (void)pthread_mutex_unlock(&mirror->lock);
+    return found;
 }
 
 uint64_t rf_mirror_token(struct rf_mirror *mirror, const char *group)
@@ -500,10 +528,15 @@ static void describe(struct rf_source *source, struct rf_external_status *ret_st
     struct rf_mirror *mirror = mirror_of(source);
     (void)pthread_mutex_lock(&mirror->lock);
     const uint64_t now_ns = rf_clock_ns();
-    if (now_ns - mirror->skipped_ns > SKIPPED_SHOWN_S * RF_S) {
-        mirror->status.skipped[0] = '\0';
-    }
     *ret_status = mirror->status;
+    ret_status->skipped_count = mirror->skipped.table.count;
+    uint64_t last_ns = 0;
+    RF_MAP_EACH(item, &mirror->skipped, struct skipped) {
+        if (item->reported_ns >= last_ns) {
+            last_ns = item->reported_ns;
+            strcpy(ret_status->skipped, item->text);
+        }
+    }
     (void)pthread_mutex_unlock(&mirror->lock);
     const int64_t since_ns =
         mirror->reported.is_set ? mirror->reported.at_ns : (int64_t)mirror->started_ns;
@@ -659,6 +692,7 @@ void rf_mirror_free(struct rf_mirror *mirror)
         free_entry(mirror, entry);
     }
     rf_map_fini(&mirror->entries);
+    rf_map_fini(&mirror->skipped);
     (void)close(mirror->source.fd); /* either descriptor may be -1 */
     (void)close(mirror->published_fd);
     (void)pthread_mutex_destroy(&mirror->lock);

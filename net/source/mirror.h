@@ -91,9 +91,17 @@ void rf_mirror_confirm_namespace(struct rf_mirror *mirror, size_t index, uint64_
  */
 void rf_mirror_fail(struct rf_mirror *mirror, const char *text);
 
-/* Reports that the source ignores a malformed object, such as an etcd key. Repeated reports of the
- * same object and reason are normally neither counted nor logged. */
-void rf_mirror_skip(struct rf_mirror *mirror, const char *object, const char *reason);
+/* Reports why the source ignores an object, such as an etcd key. This is logged once, and shown in
+ * the status until a call with the `reason` NULL. `list` names the set that the object is in. */
+void rf_mirror_skip(struct rf_mirror *mirror, const char *list, const char *object,
+                    const char *reason);
+
+/* Forgets the skipped objects of `list` that have not been reported since `since_ns`. */
+void rf_mirror_sweep_skipped(struct rf_mirror *mirror, const char *list, uint64_t since_ns);
+
+/* Returns a claimed group as it was last put or restored, or NULL. It is valid until this thread
+ * replaces or removes the group. */
+const struct rf_source_group *rf_mirror_find(struct rf_mirror *mirror, const char *group);
 
 /* Returns a number that is at least as high as every fencing token that was put or restored for
  * `group`. To bound memory, the mirror forgets removed groups, and keeps only the highest of their

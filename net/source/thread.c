@@ -161,7 +161,7 @@ static void describe_externals(struct rf_reconciler_thread *thread)
             source->describe(source, status);
             rf_claims_describe(&thread->reconciler.claims, source->external, status);
             rf_counter_set(&thread->files_failing[source->external], status->is_save_failing);
-            skipped_count += status->skipped_count;
+            skipped_count += status->skipped_total;
             has_any = true;
         }
     }
@@ -184,6 +184,7 @@ static void tick_sources(struct rf_reconciler_thread *thread)
             source->tick(source);
         }
     }
+    rf_reconciler_offer_free_groups(&thread->reconciler);
     describe_externals(thread);
 }
 

@@ -63,7 +63,7 @@ static void on_skipped(void *context, struct rf_slice key, const char *reason)
 {
     (void)context;
     (void)key;
-    RF_ASSERT(reason[0] != '\0');
+    RF_ASSERT(reason == NULL || reason[0] != '\0');
 }
 
 static void watch(struct rf_slice bytes)
@@ -72,7 +72,7 @@ static void watch(struct rf_slice bytes)
     seals = rf_etcd_seals_new(
         &(struct rf_etcd_seals_config){.publish = publish, .highest_token = highest_token});
     struct rf_etcd_store *store = rf_etcd_store_new(&(struct rf_etcd_store_config){
-        "regfast", 16384, NULL, on_changed, on_committed, on_skipped});
+        "regfast", 16384, NULL, on_changed, on_committed, .skipped = on_skipped});
     struct rf_etcd_frames frames = {0};
     struct rf_etcd_time now = {RF_S, 1};
     const size_t part_max = 1 + bytes.size % 97;
@@ -115,10 +115,26 @@ static char *rewrite(enum rf_etcd_kind kind, struct rf_slice text)
     return written;
 }
 
+static void import(struct rf_slice input)
+{
+    const struct rf_etcd_import any = {.prefix = "a/", .formats = ~0U};
+    struct rf_etcd_name name;
+    if (rf_etcd_import_parse_key(&any, input, &name, NULL) == 0) {
+        RF_ASSERT(name.group[0] != '\0' && rf_etcd_last_segment(name.id)[0] != '\0');
+    }
+    struct rf_etcd_value *value;
+    size_t size;
+    if (rf_etcd_import_parse_value(&any, "id", input, &value, &size, NULL) == 0) {
+        RF_ASSERT(strchr(value->fields.member.addr, ':') != NULL);
+        free(value);
+    }
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct rf_slice input = rf_slice(data, size);
     watch(input);
+    import(input);
     struct rf_etcd_name name;
     char key[RF_ETCD_KEY_SIZE];
     if (rf_etcd_key_parse("regfast", input, &name, NULL) == 0) {

@@ -13,6 +13,13 @@ from pathlib import Path
 from .process import need, run, until
 
 
+def newest(program):
+    """The path of a program that tools/test --full builds from tests/system/etcd/newest."""
+    path = str(Path(__file__).parents[2] / "build/etcd" / program)
+    need(path)
+    return path
+
+
 def encode(text):
     """For a key or value in a request. A dict is written as JSON."""
     text = json.dumps(text) if isinstance(text, dict) else text
@@ -41,7 +48,7 @@ class Node:
     def start(self):
         """Starts it with the data that it has. Does not wait."""
         self.process = self.etcd.cluster.start(
-            "etcd", *self.identity(), "--listen-peer-urls", self.peer_url, "--listen-client-urls", self.url,
+            self.etcd.program, *self.identity(), "--listen-peer-urls", self.peer_url, "--listen-client-urls", self.url,
             "--advertise-client-urls", self.url, "--logger", "zap", "--log-level", "error", *self.etcd.options,
             host=self.host)
 
@@ -79,11 +86,13 @@ class Etcd:
     """Cluster.etcd makes one. Pass `urls` to a registry's -etcd. `options` are for each node's next start.
 
     With `hosts`, each of the `nodes` has a network namespace. `tls` is (CA, certificate, key), as paths; only `ctl`
-    works then, and after authentication is enabled. `ctl_options` are what etcdctl needs in addition.
+    works then, and after authentication is enabled. `ctl_options` are what etcdctl needs in addition. `is_newest` selects
+    the release of tests/system/etcd/newest instead of the system's.
     """
 
-    def __init__(self, cluster, count, options, hosts=False, tls=None, ctl_options=(), fsync=False):
-        need("etcd")
+    def __init__(self, cluster, count, options, hosts=False, tls=None, ctl_options=(), fsync=False, is_newest=False):
+        self.program, self.restorer = (newest("server"), newest("etcdutl")) if is_newest else ("etcd", "etcdctl")
+        need(self.program)
         self.cluster, self.tls = cluster, tls
         self.dir = Path(tempfile.mkdtemp(prefix="etcd-", dir=cluster.dir))
         cluster.defer(shutil.rmtree, self.dir)  # each node reserves 128 MB
@@ -163,5 +172,5 @@ class Etcd:
         self.kill()
         for node in self.nodes:
             shutil.rmtree(node.dir)
-            run("etcdctl", "snapshot", "restore", snapshot, *node.identity(), stderr=subprocess.STDOUT)
+            run(self.restorer, "snapshot", "restore", snapshot, *node.identity(), stderr=subprocess.STDOUT)
         self.start()

@@ -73,7 +73,7 @@ def test_a_fifth_source_needs_a_directory_an_enum_value_and_a_row(tmp_path):
     shutil.copytree(TOP / "tests/repo/fifth_source", tree / "net/source/fixed")
     header = tree / "core/value/source.h"
     text = header.read_text().replace("    RF_MEMBER_SOURCES_COUNT,", "    RF_MEMBER_FIXED,\n    RF_MEMBER_SOURCES_COUNT,")
-    header.write_text(text.replace("    X(RF_MEMBER_ETCD,", '    X(RF_MEMBER_FIXED, fixed, "a list", 3, true) X(RF_MEMBER_ETCD,'))
+    header.write_text(text.replace("    X(RF_MEMBER_ETCD,", '    X(RF_MEMBER_FIXED, fixed, "a list", 4, true) X(RF_MEMBER_ETCD,'))
     run("cmake", "-S", tree, "-B", tree / "build", "-G", "Ninja", "-DCMAKE_BUILD_TYPE=None")
     run("cmake", "--build", tree / "build", "--target", "registry", "regfast_program", timeout=3000)
 

@@ -419,7 +419,8 @@ static int assign(const struct rf_options *options, const struct rf_option *opti
     }
     struct rf_option_value *slot = &given->values[option - options->table];
     const bool is_text_list = option->type == RF_OPTION_TEXT_LIST;
-    const bool appends = slot->text != NULL && option->type == RF_OPTION_HOST_PORTS;
+    const bool appends =
+        slot->text != NULL && (option->type == RF_OPTION_HOST_PORTS || option->is_repeatable);
     if (slot->text != NULL && !appends && !is_text_list) {
         return refuse_repeated(option, slot->line, err);
     }

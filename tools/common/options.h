@@ -61,6 +61,7 @@ struct rf_option {
     struct rf_option_list *list; /* cannot have a default_value */
     bool *is_given;              /* set to true if the option is given; may be NULL */
     bool may_be_empty;           /* "" or an empty address list selects the default */
+    bool is_repeatable;          /* for a TEXT: repetitions are joined by commas */
     bool is_secret;              /* for a TEXT: the value is never printed */
 };
 

@@ -37,8 +37,10 @@ static const struct rf_driver *const drivers[RF_MEMBER_SOURCES_COUNT] = {
 
 static const void *options_of(const struct rf_registry_config *config, int source)
 {
-    const void *const options[RF_MEMBER_SOURCES_COUNT] = {
-        [RF_MEMBER_ETCD] = &config->etcd, [RF_MEMBER_KUBERNETES] = &config->kubernetes};
+    const void *const options[RF_MEMBER_SOURCES_COUNT] = {[RF_MEMBER_ETCD] = &config->etcd,
+                                                          [RF_MEMBER_KUBERNETES] =
+                                                              &config->kubernetes,
+                                                          [RF_MEMBER_ETCD_IMPORT] = &config->etcd};
     return options[source];
 }
 

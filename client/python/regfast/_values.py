@@ -58,6 +58,7 @@ class Source(Constant):
     LEASE = "lease"
     ETCD = "etcd"
     KUBERNETES = "kubernetes"
+    ETCD_IMPORT = "etcd_import"
     UNKNOWN = "unknown"  # a source of a newer registry
 
 

@@ -496,7 +496,7 @@ function drawContact() {
   fill("warning", isKnown && [warning, ...sources.filter(isAway).map(sourceWarning)].filter(Boolean).join(" "));
 }
 
-const SOURCES = { etcd: "etcd", kubernetes: "Kubernetes" };
+const SOURCES = { etcd: "etcd", kubernetes: "Kubernetes", etcd_import: "etcd (imported)" };
 const sourceWarning = ({ name, state, error }) =>
   `No contact with ${SOURCES[name]}${error && ` (${error})`}. ${state === "stale" ? "You see its last members." : "Its groups may be missing."}`;
 

@@ -13,6 +13,7 @@
 #include "core/base/alloc.h"
 #include "core/base/clock.h"
 #include "core/base/list.h"
+#include "core/os/resolver.h"
 #include "core/security/secret_file.h"
 #include "net/outbound/curl.h"
 #include "net/source/etcd/frames.h"
@@ -81,22 +82,83 @@ struct rf_etcd_call {
 
     /* Used only while the call is RUNNING. */
     struct rf_transfer transfer;
+    struct curl_slist *connect_to;
     bool is_paused;
     int status; /* an enum grpc_status */
     char status_text[RF_ERROR_TEXT_SIZE];
 };
 
+/* The host of a URL. libcurl would always use the first address that accepts connections, even if
+ * that node is frozen or has no leader. So the client chooses among several addresses itself. */
+struct host {
+    struct rf_lookup *lookup;                             /* NULL unless it is running */
+    struct rf_address addresses[RF_LOOKUP_ADDRESSES_MAX]; /* sorted */
+    size_t count;
+};
+
 struct rf_etcd_client {
-    struct rf_etcd_client_config config;
+    const struct rf_etcd_options *options;
+    struct host hosts[RF_ETCD_ENDPOINTS_MAX];
     CURLM *multi;         /* NULL until a call is sent to the current endpoint */
     struct rf_list calls; /* oldest first */
     size_t unary_count;   /* unary calls that are RUNNING */
-    size_t endpoint;
+    size_t endpoint; /* counts through the URLs; each round takes the next address of each host */
     bool can_reuse_cleartext;
     bool needs_token, is_authenticating;
     char *token_header; /* the HTTP header with the authentication token; NULL: no token */
     uint64_t token_number;
 };
+
+/* ---- endpoints ---- */
+
+static const char *url_of(const struct rf_etcd_client *client, size_t endpoint)
+{
+    return client->options->endpoints[endpoint % client->options->endpoints_count];
+}
+
+/* After a failure, a host keeps its addresses. While it has none, libcurl resolves it. */
+static void start_lookups(struct rf_etcd_client *client)
+{
+    for (size_t i = 0; i < client->options->endpoints_count; i++) {
+        struct rf_host_port name;
+        struct rf_lookup *lookup;
+        if (client->hosts[i].lookup == NULL &&
+            rf_host_port_parse(rf_etcd_last_segment(url_of(client, i)), 0, &name, NULL) == 0 &&
+            rf_lookup_start(&name, -1, &lookup, NULL) == 0) {
+            client->hosts[i].lookup = lookup;
+        }
+    }
+}
+
+static int compare_addresses(const void *left, const void *right)
+{
+    const struct rf_address *a = left;
+    const struct rf_address *b = right;
+    return a->ip_size != b->ip_size ? a->ip_size - b->ip_size : memcmp(a->ip, b->ip, a->ip_size);
+}
+
+/* Returns the value for CURLOPT_CONNECT_TO, or NULL to let libcurl choose. */
+static struct curl_slist *choose_address(struct rf_etcd_client *client, size_t endpoint)
+{
+    const size_t urls_count = client->options->endpoints_count;
+    struct host *host = &client->hosts[endpoint % urls_count];
+    const int count =
+        host->lookup != NULL ? rf_lookup_take(host->lookup, host->addresses, NULL) : 0;
+    if (count != -EINPROGRESS) {
+        rf_lookup_free(host->lookup);
+        host->lookup = NULL;
+    }
+    if (count > 0) {
+        host->count = (size_t)count;
+        qsort(host->addresses, host->count, sizeof(host->addresses[0]), compare_addresses);
+    }
+    if (host->count < 2) {
+        return NULL;
+    }
+    char text[2 + RF_ADDRESS_TEXT_SIZE] = "::"; /* for any host and port in the URL */
+    (void)rf_address_format(&host->addresses[endpoint / urls_count % host->count], text + 2);
+    return rf_curl.slist_append(NULL, text);
+}
 
 /* ---- the end of a call ---- */
 
@@ -104,6 +166,7 @@ static void set_state(struct rf_etcd_call *call, enum state state)
 {
     if (call->state == RUNNING) {
         rf_transfer_close(&call->transfer);
+        rf_curl.slist_free_all(call->connect_to);
         call->client->unary_count -= !call->method->is_stream;
     }
     call->client->unary_count += state == RUNNING && !call->method->is_stream;
@@ -114,7 +177,7 @@ static void fail(struct rf_etcd_call *call, int code, const char *text)
 {
     const struct rf_etcd_client *client = call->client;
     const size_t endpoint = call->state == RUNNING ? call->endpoint : client->endpoint;
-    (void)rf_error_set(&call->failure, code, "%s: %s", client->config.endpoints[endpoint], text);
+    (void)rf_error_set(&call->failure, code, "%s: %s", url_of(client, endpoint), text);
     set_state(call, FAILED);
 }
 
@@ -146,10 +209,11 @@ void rf_etcd_client_rotate(struct rf_etcd_client *client, const char *reason)
             fail(call, RF_EUNAVAILABLE, reason);
         }
     }
+    client->endpoint += client->multi != NULL; /* several callers may report the same failure */
     (void)rf_curl.multi_cleanup(client->multi);
     client->multi = NULL;
-    client->endpoint = (client->endpoint + 1) % client->config.endpoint_count;
-    client->needs_token = client->config.user != NULL;
+    start_lookups(client);
+    client->needs_token = client->options->user != NULL;
 }
 
 /* Fails a call because of its endpoint, and moves the client to the next endpoint. The client does
@@ -224,7 +288,7 @@ static bool open_transfer(struct rf_etcd_call *call)
 {
     const struct rf_etcd_client *client = call->client;
     char url[URL_SIZE];
-    (void)snprintf(url, sizeof(url), "%s/etcdserverpb.%s", client->config.endpoints[call->endpoint],
+    (void)snprintf(url, sizeof(url), "%s/etcdserverpb.%s", url_of(client, call->endpoint),
                    call->method->path);
     const bool is_tls = strncmp(url, "https:", strlen("https:")) == 0;
     const long is_single_use = call->method->is_stream || (!is_tls && !client->can_reuse_cleartext);
@@ -233,15 +297,15 @@ static bool open_transfer(struct rf_etcd_call *call)
         .http_version = is_tls ? CURL_HTTP_VERSION_2TLS : CURL_HTTP_VERSION_2_PRIOR_KNOWLEDGE,
         .headers = {"Content-Type: application/grpc", "TE: trailers", "Expect:", "hasleader: true",
                     client->needs_token ? NULL : client->token_header},
-        .ca_file = client->config.ca_file,
+        .ca_file = client->options->ca_file,
         .connect_timeout_ms = CONNECT_TIMEOUT_MS,
         .on_header = take_header,
         .on_body = take_body,
         .context = call};
     return rf_transfer_open(&call->transfer, client->multi, &config) &&
            SET(FRESH_CONNECT, is_single_use) && SET(FORBID_REUSE, is_single_use) &&
-           SET(SSLCERT, client->config.cert_file) && SET(SSLKEY, client->config.key_file) &&
-           SET(KEYPASSWD, "") &&
+           SET(SSLCERT, client->options->cert_file) && SET(SSLKEY, client->options->key_file) &&
+           SET(KEYPASSWD, "") && SET(CONNECT_TO, call->connect_to) &&
            (call->method->is_stream
                 ? SET(POST, 1L) && SET(READFUNCTION, read_request) && SET(READDATA, call)
                 : SET(POSTFIELDSIZE, (long)call->unsent.end) &&
@@ -267,6 +331,7 @@ static void send_call(struct rf_etcd_call *call, uint64_t now_ns)
     struct rf_etcd_client *client = call->client;
     set_state(call, RUNNING);
     call->endpoint = call->is_pinned ? call->endpoint : client->endpoint;
+    call->connect_to = choose_address(client, call->endpoint);
     call->token_number = client->token_number;
     call->sent_ns = now_ns;
     call->status = GRPC_NONE;
@@ -300,7 +365,7 @@ void rf_etcd_call_pin(struct rf_etcd_call *call, size_t endpoint)
 {
     RF_ASSERT(call->state == WAITING);
     call->is_pinned = true;
-    call->endpoint = endpoint % call->client->config.endpoint_count;
+    call->endpoint = endpoint;
 }
 
 void rf_etcd_call_send(struct rf_etcd_call *call, const ProtobufCMessage *request)
@@ -363,11 +428,11 @@ static void on_token(void *context, const void *message, const struct rf_error *
 static int authenticate(struct rf_etcd_client *client, struct rf_error *err)
 {
     struct rf_slice contents;
-    if (rf_secret_file_read(client->config.password_file, SECRET_SIZE_MAX, &contents, err) < 0) {
-        return rf_error_prefix(err, RF_EAUTH, "password file %s", client->config.password_file);
+    if (rf_secret_file_read(client->options->password_file, SECRET_SIZE_MAX, &contents, err) < 0) {
+        return rf_error_prefix(err, RF_EAUTH, "password file %s", client->options->password_file);
     }
     Etcd__AuthenticateRequest request = ETCD__AUTHENTICATE_REQUEST__INIT;
-    request.name = rf_etcd_bytes(rf_slice_text(client->config.user));
+    request.name = rf_etcd_bytes(rf_slice_text(client->options->user));
     request.password =
         rf_etcd_bytes(rf_slice(contents.data, strcspn((const char *)contents.data, "\r\n")));
     client->is_authenticating = true;
@@ -414,7 +479,7 @@ static void fail_by_status(struct rf_etcd_call *call)
         (void)snprintf(call->status_text, sizeof(call->status_text), "gRPC status %d",
                        call->status);
     }
-    if (code == RF_EAUTH && client->config.user != NULL &&
+    if (code == RF_EAUTH && client->options->user != NULL &&
         call->method != &methods[RF_ETCD_AUTHENTICATE]) {
         client->needs_token |= call->token_number == client->token_number;
         if (!call->method->is_stream && !call->is_repeated) {
@@ -568,25 +633,26 @@ void rf_etcd_client_run(struct rf_etcd_client *client, struct pollfd *fds, size_
 
 const char *rf_etcd_client_endpoint(const struct rf_etcd_client *client)
 {
-    return client->config.endpoints[client->endpoint];
+    return url_of(client, client->endpoint);
 }
 
-int rf_etcd_client_new(const struct rf_etcd_client_config *config,
-                       struct rf_etcd_client **ret_client, struct rf_error *err)
+int rf_etcd_client_new(const struct rf_etcd_options *options, struct rf_etcd_client **ret_client,
+                       struct rf_error *err)
 {
-    RF_ASSERT(config->endpoint_count > 0 &&
-              (config->user == NULL || config->password_file != NULL));
+    RF_ASSERT(options->endpoints_count > 0 &&
+              (options->user == NULL || options->password_file != NULL));
     const int code = rf_curl_load(err);
     if (code < 0) {
         return code;
     }
     struct rf_etcd_client *client = rf_alloc(sizeof(*client));
     *client = (struct rf_etcd_client){
-        .config = *config,
-        .needs_token = config->user != NULL,
+        .options = options,
+        .needs_token = options->user != NULL,
         .can_reuse_cleartext =
             rf_curl.version_info(CURLVERSION_NOW)->version_num >= CLEARTEXT_REUSE_VERSION,
     };
+    start_lookups(client);
     *ret_client = client;
     return 0;
 }
@@ -600,6 +666,9 @@ void rf_etcd_client_free(struct rf_etcd_client *client)
         free_call(RF_LIST_FIRST(&client->calls, struct rf_etcd_call, link));
     }
     (void)rf_curl.multi_cleanup(client->multi);
+    for (size_t i = 0; i < RF_ETCD_ENDPOINTS_MAX; i++) {
+        rf_lookup_free(client->hosts[i].lookup);
+    }
     free(client->token_header);
     free(client);
 }

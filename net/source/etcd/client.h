@@ -6,7 +6,7 @@
  * fails with RF_EUNAVAILABLE, RF_ETLS, RF_EMALFORMED or -ETIMEDOUT, the client "rotates": it fails
  * all sent calls, closes all connections, and makes the next endpoint current. The failed calls are
  * not repeated, and may have taken effect. A timeout causes no rotation if the call spent most of
- * its time waiting to be sent.
+ * its time waiting to be sent. If the host of a URL has several addresses, each is an endpoint.
  *
  * If `user` is configured, the client gets an authentication token before it sends calls. If etcd
  * rejects that token, the client gets a new token, and repeats a rejected unary call once.
@@ -22,8 +22,7 @@
 
 #include <etcd.pb-c.h>
 
-#include "core/base/error.h"
-#include "core/base/slice.h"
+#include "net/source/etcd/options.h"
 
 enum {
     RF_ETCD_MESSAGE_SIZE_MAX = 64 << 20, /* the size limit for one response, in bytes */
@@ -40,18 +39,6 @@ enum rf_etcd_method {
     RF_ETCD_AUTHENTICATE, /* used only by the client itself */
     RF_ETCD_WATCH,        /* a stream: Etcd__WatchRequest, Etcd__WatchResponse */
     RF_ETCD_KEEP_ALIVE,   /* a stream: Etcd__KeepAliveRequest, Etcd__KeepAliveResponse */
-};
-
-/* The client borrows all pointers, so their targets must outlive it. */
-struct rf_etcd_client_config {
-    const char *const *endpoints; /* http://HOST:PORT or https://HOST:PORT, without a path */
-    size_t endpoint_count;        /* at least 1 */
-    /* PEM files. They are read for each new connection, so they can be replaced at run time. */
-    const char *ca_file;              /* NULL: the system's CAs */
-    const char *cert_file, *key_file; /* NULL: no client certificate */
-    const char *user;                 /* NULL: no authentication by password */
-    /* The first line of this file is the password. The file is read for each authentication. */
-    const char *password_file;
 };
 
 struct rf_etcd_client;
@@ -79,8 +66,9 @@ struct rf_etcd_call;
  */
 typedef void rf_etcd_callback(void *context, const void *response, const struct rf_error *failure);
 
-/* Loads libcurl, and does not connect yet. Errors: those of rf_curl_load. */
-RF_NODISCARD int rf_etcd_client_new(const struct rf_etcd_client_config *config,
+/* Loads libcurl, and does not connect yet. `options` must outlive the client. Their files are read
+ * at each use, so they can be replaced at run time. Errors: those of rf_curl_load. */
+RF_NODISCARD int rf_etcd_client_new(const struct rf_etcd_options *options,
                                     struct rf_etcd_client **ret_client, struct rf_error *err);
 
 /* Cancels all calls. Accepts NULL. */

@@ -31,13 +31,16 @@ enum {
     BOUND_SIZE = RF_ETCD_PREFIX_SIZE_MAX + 2,
 };
 
-/* Returns the prefix followed by `last`. Since '0' follows '/' in ASCII, the keys under the prefix
- * range from "PREFIX/" to just before "PREFIX0". */
+/* Returns the prefix with `last` as its last byte. Since '0' follows '/' in ASCII, the keys under
+ * the prefix range from "PREFIX/" to just before "PREFIX0". For all keys, both bounds are a NUL. */
 static ProtobufCBinaryData bound(const struct rf_etcd_follower *follower, char last,
                                  char buffer[BOUND_SIZE])
 {
-    (void)snprintf(buffer, BOUND_SIZE, "%s%c", follower->config.prefix, last);
-    return rf_etcd_bytes(rf_slice_text(buffer));
+    const size_t size = strlen(strcpy(buffer, follower->prefix));
+    if (size > 0) {
+        buffer[size - 1] = last;
+    }
+    return rf_etcd_bytes(rf_slice(buffer, size > 0 ? size : 1));
 }
 
 static void cancel_calls(struct rf_etcd_follower *follower)
@@ -55,7 +58,22 @@ static void restart(struct rf_etcd_follower *follower, const struct rf_error *fa
     follower->next_ns =
         rf_clock_ns() + rf_backoff_ns(follower->failures_count++, BACKOFF_MS_MIN * RF_MS,
                                       BACKOFF_MS_MAX * RF_MS, &follower->random);
-    follower->config.failed(follower->config.context, failure);
+    char text[RF_EXTERNAL_TEXT_SIZE];
+    const bool is_denied = failure->code == RF_EDENIED;
+    (void)snprintf(text, sizeof(text), "%s%s%s; %s", failure->text, is_denied ? " for " : "",
+                   is_denied ? RF_QUOTED(follower->prefix) : "",
+                   rf_etcd_options_remedy(follower->config.options, failure->code));
+    rf_mirror_fail(follower->config.mirror, text);
+}
+
+void rf_etcd_follower_skip(const struct rf_etcd_follower *follower, struct rf_slice key,
+                           const char *reason)
+{
+    char text[RF_ETCD_KEY_SIZE];
+    (void)snprintf(text, sizeof(text), "%.*s",
+                   (int)(key.size < sizeof(text) ? key.size : sizeof(text)),
+                   key.size > 0 ? (const char *)key.data : "");
+    rf_mirror_skip(follower->config.mirror, follower->prefix, text, reason);
 }
 
 /* Restarts with a new list after a failure that the etcd client cannot detect itself. The client is
@@ -63,10 +81,11 @@ static void restart(struct rf_etcd_follower *follower, const struct rf_error *fa
 static void give_up(struct rf_etcd_follower *follower, struct rf_error *err)
 {
     struct rf_etcd_client *client = follower->config.client;
+    const struct rf_error cause = *err;
     (void)rf_error_prefix(err, err->code, "%s", rf_etcd_client_endpoint(client));
     follower->last_put = 0;
     restart(follower, err);
-    rf_etcd_client_rotate(client, "the watch of the registry has failed");
+    rf_etcd_client_rotate(client, cause.text);
 }
 
 static void on_failure(struct rf_etcd_follower *follower, const struct rf_error *failure)
@@ -78,8 +97,8 @@ static void on_failure(struct rf_etcd_follower *follower, const struct rf_error 
     follower->last_put = is_lost ? follower->last_put : 0;
     /* The etcd client moves to the next endpoint by itself only for the errors in `has_rotated`.
      * Move on after any other error too, because the endpoint may be a gRPC server that is not
-     * etcd. */
-    if (!has_rotated) {
+     * etcd. A missing permission for an imported prefix must not interrupt the other prefixes. */
+    if (!has_rotated && (code != RF_EDENIED || follower->config.import == NULL)) {
         rf_etcd_client_rotate(follower->config.client, "the watch of the registry has failed");
     }
 }
@@ -271,6 +290,7 @@ static int apply_page(struct rf_etcd_follower *follower, const Etcd__RangeRespon
     }
     if (follower->start_revision == 0) {
         follower->start_revision = page->header->revision;
+        follower->listed_ns = rf_clock_ns();
         rf_etcd_store_begin_list(follower->config.store);
     }
     int code = 0;
@@ -278,7 +298,9 @@ static int apply_page(struct rf_etcd_follower *follower, const Etcd__RangeRespon
         code = rf_etcd_store_apply(follower->config.store, page->kvs[i], false, err);
     }
     if (code == 0 && !page->more) {
-        follower->config.begin_commit(follower->config.context);
+        if (follower->config.begin_commit != NULL) {
+            follower->config.begin_commit(follower->config.context);
+        }
         code = rf_etcd_store_commit(follower->config.store, follower->start_revision, err);
     }
     return code;
@@ -298,7 +320,10 @@ static void on_page(void *context, const void *message, const struct rf_error *f
     } else if (page->more) {
         start_page_after(follower, page->kvs[page->n_kvs - 1]->key);
     } else {
-        follower->config.end_commit(follower->config.context);
+        if (follower->config.end_commit != NULL) {
+            follower->config.end_commit(follower->config.context);
+        }
+        rf_mirror_sweep_skipped(follower->config.mirror, follower->prefix, follower->listed_ns);
         start_watch(follower);
     }
 }
@@ -312,13 +337,22 @@ void rf_etcd_follower_init(struct rf_etcd_follower *follower,
         .progress_ns = UINT64_MAX,
         .random = {rf_random_seed()},
     };
+    (void)snprintf(follower->prefix, sizeof(follower->prefix),
+                   config->import != NULL ? "%s" : "%s/",
+                   config->import != NULL ? config->import->prefix : config->options->prefix);
 }
 
 uint64_t rf_etcd_follower_run(struct rf_etcd_follower *follower, uint64_t now_ns)
 {
     if (follower->watch != NULL && now_ns >= follower->deadline_ns) {
         struct rf_error err;
-        (void)rf_error_set(&err, -ETIMEDOUT, "no response within %d ms", RF_ETCD_STALE_MS);
+        if (follower->proven_ns == 0 && follower->awaited_put == 0 &&
+            follower->answered.sent_ns + 2 * RF_MS * PROOF_INTERVAL_MS > now_ns) {
+            (void)rf_error_set(&err, -ENOTSUP,
+                               "it answers reads, but not the progress requests of a watch");
+        } else {
+            (void)rf_error_set(&err, -ETIMEDOUT, "no response within %d ms", RF_ETCD_STALE_MS);
+        }
         give_up(follower, &err);
     }
     if (now_ns >= follower->progress_ns) {

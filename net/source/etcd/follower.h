@@ -14,6 +14,7 @@
 #include "core/base/random.h"
 #include "net/source/etcd/client.h"
 #include "net/source/etcd/store.h"
+#include "net/source/mirror.h"
 
 /* If there is no proof for this long, the watch has failed and the store is stale. */
 enum { RF_ETCD_STALE_MS = 5000 };
@@ -22,13 +23,14 @@ enum { RF_ETCD_STALE_MS = 5000 };
 struct rf_etcd_follower_config {
     struct rf_etcd_client *client;
     struct rf_etcd_store *store;
-    const char *prefix;
+    struct rf_mirror *mirror; /* receives the failures and the skipped keys */
+    const struct rf_etcd_options *options;
+    const struct rf_etcd_import *import; /* NULL: follow -etcd-prefix */
 
     void *context;
-    /* These two are called before and after a complete list is committed to the store. */
+    /* Optional. They are called before and after a complete list is committed to the store. */
     void (*begin_commit)(void *context);
     void (*end_commit)(void *context);
-    void (*failed)(void *context, const struct rf_error *failure);
 };
 
 struct rf_etcd_follower {
@@ -36,9 +38,12 @@ struct rf_etcd_follower {
     /* When the store was last proven current, or 0 if there has been no proof since the last
      * failure. */
     uint64_t proven_ns;
+    unsigned failures_count; /* the failures since the last proof */
 
     /* Private. */
-    struct rf_etcd_call *read;  /* the call for a page of the list, or for a proof */
+    char prefix[RF_ETCD_PREFIX_SIZE_MAX + 2]; /* it is empty, or ends in '/' */
+    uint64_t listed_ns;                       /* when the last list began */
+    struct rf_etcd_call *read;                /* the call for a page of the list, or for a proof */
     struct rf_etcd_call *watch; /* NULL while the keys are listed, and after a failure */
     int64_t start_revision;     /* where the watch starts; the store already has this revision */
     /* The hash of the last event that the watch delivered, if that event was a put. Otherwise it is
@@ -58,7 +63,6 @@ struct rf_etcd_follower {
      * UINT64_MAX if no proof is waiting for the watch. */
     uint64_t progress_ns;
     uint64_t deadline_ns;
-    unsigned failures_count; /* the failures since the last proof, for the backoff */
     struct rf_random random;
 };
 
@@ -69,6 +73,10 @@ void rf_etcd_follower_init(struct rf_etcd_follower *follower,
 /* Starts the requests to etcd that are due. Returns the time by which this function must be called
  * again. */
 uint64_t rf_etcd_follower_run(struct rf_etcd_follower *follower, uint64_t now_ns);
+
+/* For the store's callback `skipped`. */
+void rf_etcd_follower_skip(const struct rf_etcd_follower *follower, struct rf_slice key,
+                           const char *reason);
 
 /* Whether the store has a complete list, and the watch is delivering changes. */
 static inline bool rf_etcd_follower_is_watching(const struct rf_etcd_follower *follower)

@@ -4,7 +4,6 @@
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
-#include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
@@ -304,9 +303,7 @@ static json_t *format_member(const struct rf_member *member, json_t *ours)
     return root;
 }
 
-/* Looks up `name` as Go's JSON decoder does, because etcd's naming package uses that decoder. Case
- * is ignored, and the last match wins. */
-static json_t *get_any_case(json_t *object, const char *name)
+json_t *rf_etcd_json_get(json_t *object, const char *name)
 {
     json_t *found = NULL;
     for (void *at = json_object_iter(object); at != NULL; at = json_object_iter_next(object, at)) {
@@ -348,14 +345,13 @@ static const char *parse_meta(json_t *metadata, char buffer[RF_META_TEXT_SIZE])
     return rf_meta_build(pairs, count, buffer, &meta, NULL) == 0 ? meta : NULL;
 }
 
-/* The JSON field "Op" is ignored, because etcd's naming package ignores it too. */
-static int parse_member(json_t *root, unsigned uses, struct rf_etcd_value *value,
-                        char meta[RF_META_TEXT_SIZE], struct rf_error *err)
+static int parse_member(const char *addr, json_t *metadata, unsigned uses,
+                        struct rf_etcd_value *value, char meta[RF_META_TEXT_SIZE],
+                        struct rf_error *err)
 {
     struct rf_member *member = &value->fields.member;
-    json_t *metadata = get_any_case(root, "Metadata");
     const json_t *ours = json_object_get(metadata, OURS);
-    member->addr = text_of(get_any_case(root, "Addr"));
+    member->addr = addr;
     if (member->addr == NULL) {
         return rf_error_set(err, -EINVAL, "expected a value such as {\"Addr\":\"10.0.0.5:8081\"}");
     }
@@ -524,14 +520,25 @@ static struct rf_etcd_value *copy_value(struct rf_etcd_value value, struct lists
     return copy;
 }
 
-/* Parses `text` as a JSON object. Lack of memory must give -ENOMEM, not -EINVAL. After -EINVAL this
- * registry would skip the value as malformed, and so omit a member that other registries list. */
-static int load(struct rf_slice text, json_t **ret_root, struct rf_error *err)
+int rf_etcd_member_new(struct rf_slice addr, json_t *metadata, struct rf_etcd_value **ret_value,
+                       size_t *ret_size)
 {
-    if (text.size > RF_ETCD_VALUE_SIZE_MAX) {
-        return rf_error_set(err, -EINVAL, "the value has %zu bytes, allowed %d", text.size,
-                            RF_ETCD_VALUE_SIZE_MAX);
+    char text[RF_NAME_SIZE_MAX + 1] = "";
+    if (addr.size > 0 && addr.size < sizeof(text)) {
+        memcpy(text, addr.data, addr.size);
     }
+    struct rf_etcd_value value = {0};
+    char meta[RF_META_TEXT_SIZE];
+    if (!is_name(text, addr.size) ||
+        parse_member(text, metadata, 1U << RF_ETCD_MEMBER, &value, meta, NULL) < 0) {
+        return -EINVAL;
+    }
+    *ret_value = copy_value(value, &(struct lists){0}, ret_size);
+    return *ret_value != NULL ? 0 : -ENOMEM;
+}
+
+int rf_etcd_json_load(struct rf_slice text, json_t **ret_root, struct rf_error *err)
+{
     errno = 0;
     /* Without JSON_DECODE_INT_AS_REAL, an integer beyond 64 bits in any field would be an error. */
     *ret_root = json_loadb(text.size > 0 ? (const char *)text.data : "", text.size,
@@ -546,14 +553,21 @@ static int load(struct rf_slice text, json_t **ret_root, struct rf_error *err)
 int rf_etcd_value_parse(enum rf_etcd_kind kind, struct rf_slice text,
                         struct rf_etcd_value **ret_value, size_t *ret_size, struct rf_error *err)
 {
+    if (text.size > RF_ETCD_VALUE_SIZE_MAX) {
+        return rf_error_set(err, -EINVAL, "the value has %zu bytes, allowed %d", text.size,
+                            RF_ETCD_VALUE_SIZE_MAX);
+    }
     json_t *root = NULL;
     struct rf_etcd_value value = {0};
     char meta[RF_META_TEXT_SIZE];
     struct lists lists = {0};
-    int code = load(text, &root, err);
+    int code = rf_etcd_json_load(text, &root, err);
     if (code == 0) {
-        code = is_endpoint(kind) ? parse_member(root, 1U << kind, &value, meta, err)
-                                 : parse_fields(root, other_fields, 1U << kind, &value, err);
+        /* The JSON field "Op" is ignored, because etcd's naming package ignores it too. */
+        code = is_endpoint(kind)
+                   ? parse_member(text_of(rf_etcd_json_get(root, "Addr")),
+                                  rf_etcd_json_get(root, "Metadata"), 1U << kind, &value, meta, err)
+                   : parse_fields(root, other_fields, 1U << kind, &value, err);
     }
     if (code == 0 && list_names[kind] != NULL) {
         code = parse_list(root, kind, &value, &lists, err);

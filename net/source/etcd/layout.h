@@ -12,6 +12,8 @@
 #ifndef RF_NET_SOURCE_ETCD_LAYOUT_H
 #define RF_NET_SOURCE_ETCD_LAYOUT_H
 
+#include <jansson.h>
+
 #include "core/ring/placement.h"
 #include "core/value/lease.h"
 
@@ -95,6 +97,13 @@ struct rf_etcd_value {
 const struct rf_etcd_tombstone *rf_etcd_tombstone_find(const struct rf_etcd_value *ended,
                                                        uint64_t instance);
 
+/* Returns the text after the last '/', or all of `path` if it has none. */
+static inline const char *rf_etcd_last_segment(const char *path)
+{
+    const char *slash = strrchr(path, '/');
+    return slash != NULL ? slash + 1 : path;
+}
+
 /* Formats a key in `buffer`, and returns it as a slice. `id` is ignored for RF_ETCD_SEAL. */
 struct rf_slice rf_etcd_key_format(const char *prefix, enum rf_etcd_kind kind, const char *group,
                                    const char *id, char buffer[RF_ETCD_KEY_SIZE]);
@@ -116,5 +125,16 @@ char *rf_etcd_value_format(enum rf_etcd_kind kind, const struct rf_etcd_value *v
 RF_NODISCARD int rf_etcd_value_parse(enum rf_etcd_kind kind, struct rf_slice text,
                                      struct rf_etcd_value **ret_value, size_t *ret_size,
                                      struct rf_error *err);
+
+/* The same for a member whose value has this "Addr" and this "Metadata", which may be NULL. */
+RF_NODISCARD int rf_etcd_member_new(struct rf_slice addr, json_t *metadata,
+                                    struct rf_etcd_value **ret_value, size_t *ret_size);
+
+/* Parses a JSON object. The caller releases *ret_root, also after an error. Errors: -EINVAL;
+ * -ENOMEM, after which the key must not be skipped, because other registries list its member. */
+RF_NODISCARD int rf_etcd_json_load(struct rf_slice text, json_t **ret_root, struct rf_error *err);
+
+/* Looks up a field as Go's JSON decoder does: case is ignored, and the last match wins. */
+json_t *rf_etcd_json_get(json_t *object, const char *name);
 
 #endif

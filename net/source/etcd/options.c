@@ -10,7 +10,6 @@
 #include "core/security/secret_file.h"
 #include "core/value/address.h"
 #include "core/value/entries.h"
-#include "net/source/etcd/layout.h"
 
 enum {
     PORT_DEFAULT = 2379,
@@ -78,6 +77,63 @@ static int check_prefix(const char *prefix, struct rf_error *err)
     return 0;
 }
 
+static bool starts_with(struct rf_slice key, const char *prefix)
+{
+    return key.size >= strlen(prefix) &&
+           rf_slice_equal_text(rf_slice(key.data, strlen(prefix)), prefix);
+}
+
+static bool is_ours(const struct rf_etcd_options *options, struct rf_slice key)
+{
+    return starts_with(key, options->prefix) &&
+           starts_with(rf_slice_after(key, strlen(options->prefix)), "/");
+}
+
+const struct rf_etcd_import *rf_etcd_options_find_import(const struct rf_etcd_options *options,
+                                                         struct rf_slice key)
+{
+    const struct rf_etcd_import *found = NULL;
+    for (size_t i = 0; i < options->imports_count; i++) {
+        const char *prefix = options->imports[i].prefix;
+        if (starts_with(key, prefix) && (found == NULL || strlen(prefix) > strlen(found->prefix))) {
+            found = &options->imports[i];
+        }
+    }
+    return is_ours(options, key) ? NULL : found;
+}
+
+static int add_import(struct rf_etcd_options *options, const char *text, struct rf_error *err)
+{
+    struct rf_etcd_import *added = &options->imports[options->imports_count];
+    if (rf_etcd_import_parse(text, added, err) < 0) {
+        return -EINVAL;
+    }
+    if (is_ours(options, rf_slice_text(added->prefix))) {
+        return rf_error_set(err, -EINVAL, "%s: keys under -etcd-prefix need no import; remove it",
+                            RF_QUOTED(text));
+    }
+    struct rf_etcd_import *first = options->imports;
+    while (strcmp(first->prefix, added->prefix) != 0) {
+        first++;
+    }
+    first->formats |= added->formats;
+    options->imports_count += first == added;
+    return 0;
+}
+
+static int parse_imports(struct rf_etcd_options *options, struct rf_error *err)
+{
+    char *list = rf_strdup(options->imports_text);
+    const char *texts[RF_ETCD_IMPORTS_MAX];
+    const int count = rf_entries_split(list, RF_ETCD_IMPORTS_MAX, texts, err);
+    int code = count < 0 ? count : 0;
+    for (int i = 0; code == 0 && i < count; i++) {
+        code = add_import(options, texts[i], err);
+    }
+    free(list);
+    return code < 0 ? rf_error_prefix(err, -EINVAL, "option -etcd-import") : 0;
+}
+
 static int check_combination(const struct rf_etcd_options *options, struct rf_error *err)
 {
     const bool has_tls = options->endpoints_count > 0 && is_tls(options->endpoints[0]);
@@ -85,6 +141,7 @@ static int check_combination(const struct rf_etcd_options *options, struct rf_er
         const char *name, *value, *needs;
         bool is_met;
     } rules[] = {
+        {"import", options->imports_text, "-etcd", options->urls != NULL},
         {"ca-file", options->ca_file, "-etcd with https URLs", has_tls},
         {"cert-file", options->cert_file, "-etcd with https URLs", has_tls},
         {"cert-file", options->cert_file, "-etcd-key-file", options->key_file != NULL},
@@ -109,6 +166,7 @@ int rf_etcd_options_parse(struct rf_etcd_options *options, struct rf_error *err)
         return rf_error_prefix(err, -EINVAL, "option -etcd");
     }
     code = check_prefix(options->prefix, err);
+    code = code < 0 || options->imports_text == NULL ? code : parse_imports(options, err);
     return code < 0 ? code : check_combination(options, err);
 }
 
@@ -129,6 +187,34 @@ int rf_etcd_options_check_files(const struct rf_etcd_options *options, struct rf
         rf_secret_file_free(contents);
     }
     return 0;
+}
+
+const char *rf_etcd_options_remedy(const struct rf_etcd_options *options, int code)
+{
+    switch (code) {
+    case RF_ETLS:
+        return "check -etcd-ca-file, -etcd-cert-file and the names in etcd's certificate";
+    case RF_EAUTH:
+        return "check -etcd-user and -etcd-password-file";
+    case RF_EDENIED:
+        return "grant the user readwrite on the keys under -etcd-prefix, and read on imported keys";
+    case -ENOSPC:
+        return "see etcdctl alarm list; compact and defragment etcd, and disarm the alarm";
+    case RF_ELIMIT:
+    case -ENOMEM:
+        return "look for large or unused keys under the prefix";
+    case -ENOTSUP:
+        return "etcd's gRPC proxy does not support them, so give -etcd the nodes of etcd or a TCP "
+               "proxy; if this is a node, it is overloaded";
+    /* The advice also covers TLS, because a refused handshake can look like any other lost
+     * connection. */
+    default:
+        return is_tls(options->endpoints[0])
+                   ? "check etcdctl endpoint health, and whether etcd expects http or a client "
+                     "certificate (-etcd-cert-file)"
+                   : "check etcdctl endpoint health, the port in -etcd, and whether etcd expects "
+                     "https";
+    }
 }
 
 void rf_etcd_options_fini(struct rf_etcd_options *options)

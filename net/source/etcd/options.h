@@ -7,15 +7,16 @@
 
 #include <stddef.h>
 
-#include "core/base/error.h"
+#include "net/source/etcd/formats.h"
 
-enum { RF_ETCD_ENDPOINTS_MAX = 16 };
+enum { RF_ETCD_ENDPOINTS_MAX = 16, RF_ETCD_IMPORTS_MAX = 32 };
 
 struct rf_etcd_options {
     /* The values of the options. Each string is borrowed, and is NULL if its option is not given.
      * The exception is `prefix`, which must always be set. */
     const char *urls; /* NULL: etcd is not used */
     const char *prefix;
+    const char *imports_text;
     const char *ca_file;
     const char *cert_file;
     const char *key_file;
@@ -25,14 +26,24 @@ struct rf_etcd_options {
     /* The URLs from `urls`, each normalized to SCHEME://HOST:PORT. This struct owns the strings. */
     char *endpoints[RF_ETCD_ENDPOINTS_MAX];
     size_t endpoints_count;
+    struct rf_etcd_import imports[RF_ETCD_IMPORTS_MAX]; /* each has another prefix */
+    size_t imports_count;
 };
 
-/* Validates the options, and fills in `endpoints` from `urls`. Errors: -EINVAL. */
+/* Validates the options, and fills in `endpoints` and `imports`. Errors: -EINVAL. */
 RF_NODISCARD int rf_etcd_options_parse(struct rf_etcd_options *options, struct rf_error *err);
 
 /* Checks that each file named in the options is readable. Errors: those of rf_secret_file_read. */
 RF_NODISCARD int rf_etcd_options_check_files(const struct rf_etcd_options *options,
                                              struct rf_error *err);
+
+/* Returns the import with the longest prefix of `key`. NULL: the key is under -etcd-prefix, or
+ * under no prefix. */
+const struct rf_etcd_import *rf_etcd_options_find_import(const struct rf_etcd_options *options,
+                                                         struct rf_slice key);
+
+/* What an operator can do about an error of the etcd client. */
+const char *rf_etcd_options_remedy(const struct rf_etcd_options *options, int code);
 
 void rf_etcd_options_fini(struct rf_etcd_options *options);
 

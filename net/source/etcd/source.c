@@ -6,10 +6,8 @@
  * a group's fencing token (seals.h). The thread passes whole groups to the reconciler through a
  * mirror (net/source/mirror.h).
  */
-#include <errno.h>
 #include <inttypes.h>
 #include <stdatomic.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
 
@@ -58,32 +56,6 @@ struct rf_etcd_source {
     _Atomic(bool) is_settled;
 };
 
-static const char *remedy_of(const struct rf_etcd_source *source, int code)
-{
-    const struct rf_etcd_options *options = source->options;
-    switch (code) {
-    case RF_ETLS:
-        return "check -etcd-ca-file, -etcd-cert-file and the names in etcd's certificate";
-    case RF_EAUTH:
-        return "check -etcd-user and -etcd-password-file";
-    case RF_EDENIED:
-        return "grant the user readwrite on the keys under -etcd-prefix";
-    case -ENOSPC:
-        return "see etcdctl alarm list; compact and defragment etcd, and disarm the alarm";
-    case RF_ELIMIT:
-    case -ENOMEM:
-        return "look for large or unused keys under -etcd-prefix";
-    /* The advice also covers TLS, because a refused handshake can look like any other lost
-     * connection. */
-    default:
-        return strncmp(options->endpoints[0], "https:", strlen("https:")) == 0
-                   ? "check etcdctl endpoint health, and whether etcd expects http or a client "
-                     "certificate (-etcd-cert-file)"
-                   : "check etcdctl endpoint health, the port in -etcd, and whether etcd expects "
-                     "https";
-    }
-}
-
 /* ---- from the store and the follower ---- */
 
 static void on_changed(void *context, const struct rf_etcd_entry *before,
@@ -102,11 +74,7 @@ static int on_committed(void *context, const struct rf_etcd_group *group, int64_
 static void on_skipped(void *context, struct rf_slice key, const char *reason)
 {
     const struct rf_etcd_source *source = context;
-    char text[RF_ETCD_KEY_SIZE];
-    (void)snprintf(text, sizeof(text), "%.*s",
-                   (int)(key.size < sizeof(text) ? key.size : sizeof(text)),
-                   key.size > 0 ? (const char *)key.data : "");
-    rf_mirror_skip(source->mirror, text, reason);
+    rf_etcd_follower_skip(&source->follower, key, reason);
 }
 
 static void begin_commit(void *context)
@@ -128,15 +96,6 @@ static void end_commit(void *context)
     rf_mirror_begin_list(source->mirror);
     rf_etcd_seals_visit(source->seals, keep_group, source->mirror);
     rf_mirror_end_list(source->mirror);
-}
-
-static void on_failed(void *context, const struct rf_error *failure)
-{
-    struct rf_etcd_source *source = context;
-    char text[2 * RF_ERROR_TEXT_SIZE];
-    (void)snprintf(text, sizeof(text), "%s; %s", failure->text, remedy_of(source, failure->code));
-    rf_mirror_fail(source->mirror, text);
-    atomic_store(&source->is_settled, true);
 }
 
 /* ---- seals ---- */
@@ -176,7 +135,7 @@ static void on_sealed(void *context, const void *response, const struct rf_error
         rf_log(&source->config.log, RF_LOG_WARN,
                "seal_failed error=\"%s\" text=\"changed groups have no fencing token until a "
                "registry can write to etcd: %s\"",
-               failure->text, remedy_of(source, failure->code));
+               failure->text, rf_etcd_options_remedy(source->options, failure->code));
     }
 }
 
@@ -268,6 +227,8 @@ static void *run(void *context)
         view.is_current = rf_etcd_follower_is_watching(&source->follower);
         if (view.is_current) {
             next_ns = rf_earlier(next_ns, run_seals(source));
+        } else if (source->follower.failures_count > 0) {
+            atomic_store(&source->is_settled, true);
         }
         next_ns = rf_earlier(next_ns, rf_etcd_leases_run(source->leases, &view));
         rf_etcd_client_run(source->client, fds, 2, next_ns);
@@ -282,15 +243,6 @@ static void *run(void *context)
 static int open_parts(struct rf_etcd_source *source, struct rf_error *err)
 {
     const struct rf_etcd_options *options = source->options;
-    const struct rf_etcd_client_config client = {
-        .endpoints = (const char *const *)options->endpoints,
-        .endpoint_count = options->endpoints_count,
-        .ca_file = options->ca_file,
-        .cert_file = options->cert_file,
-        .key_file = options->key_file,
-        .user = options->user,
-        .password_file = options->password_file,
-    };
     const struct rf_mirror_config mirror = {
         .source = RF_MEMBER_ETCD,
         .stale_after_ms = RF_ETCD_STALE_MS,
@@ -298,20 +250,20 @@ static int open_parts(struct rf_etcd_source *source, struct rf_error *err)
         .data_dir_fd = source->config.data_dir_fd,
         .log = source->config.log,
     };
-    int code = rf_etcd_client_new(&client, &source->client, err);
+    int code = rf_etcd_client_new(options, &source->client, err);
     code = code < 0 ? code : rf_mirror_new(&mirror, &source->mirror, err);
     if (code < 0) {
         return code;
     }
     source->store = RF_MUST(rf_etcd_store_new(&(struct rf_etcd_store_config){
-        options->prefix, STORE_SIZE_MAX, source, on_changed, on_committed, on_skipped}));
+        options->prefix, STORE_SIZE_MAX, source, on_changed, on_committed, .skipped = on_skipped}));
     source->seals = RF_MUST(rf_etcd_seals_new(
         &(struct rf_etcd_seals_config){source->config.placement, source, publish, highest_token}));
     source->leases =
         rf_etcd_leases_new(source->config.leases, source->config.registry, &source->loop);
     rf_etcd_follower_init(&source->follower, &(struct rf_etcd_follower_config){
-                                                 source->client, source->store, options->prefix,
-                                                 source, begin_commit, end_commit, on_failed});
+                                                 source->client, source->store, source->mirror,
+                                                 options, NULL, source, begin_commit, end_commit});
     return rf_loop_open(&source->loop, err);
 }
 

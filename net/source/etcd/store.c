@@ -163,23 +163,26 @@ static rf_etcd_digest hash_pair(const Etcd__KeyValue *pair)
 }
 
 /* Returns a new reference to an entry for `pair`, or NULL if out of memory. If the store already
- * has an identical entry, that entry is reused. */
+ * has an identical entry, that entry is reused. Sets `why` if the value is malformed. */
 static const struct entry *make_entry(struct rf_etcd_store *store, const struct rf_etcd_name *name,
-                                      const Etcd__KeyValue *pair)
+                                      const Etcd__KeyValue *pair, struct rf_error *why)
 {
     const rf_etcd_digest hash = hash_pair(pair);
     const struct entry *known =
         (const void *)rf_etcd_store_find(store, name->kind, name->group, name->id);
-    if (known != NULL && known->hash == hash && known->public.lease == pair->lease &&
-        known->public.mod_revision == pair->mod_revision) {
+    if (known != NULL && known->value != NULL && known->hash == hash &&
+        known->public.lease == pair->lease && known->public.mod_revision == pair->mod_revision) {
         retain_entry(known);
         return known;
     }
     struct rf_etcd_value *value = NULL;
     size_t value_size = 0;
-    struct rf_error err = {0};
+    const struct rf_etcd_import *import = store->config.import;
+    const struct rf_slice text = rf_etcd_slice(pair->value);
     const int code =
-        rf_etcd_value_parse(name->kind, rf_etcd_slice(pair->value), &value, &value_size, &err);
+        import != NULL
+            ? rf_etcd_import_parse_value(import, name->id, text, &value, &value_size, why)
+            : rf_etcd_value_parse(name->kind, text, &value, &value_size, why);
     const size_t size = sizeof(struct entry) + rf_text_size(name->group) + rf_text_size(name->id);
     struct entry *entry = code != -ENOMEM ? malloc(size) : NULL;
     if (entry == NULL) {
@@ -202,9 +205,11 @@ static const struct entry *make_entry(struct rf_etcd_store *store, const struct 
     entry->public.id = rf_text_put(&at, name->id);
     if (value != NULL) {
         value->fields.member.group = entry->public.group;
-        value->fields.member.id = entry->public.id;
-    } else {
-        store->config.skipped(store->config.context, rf_etcd_slice(pair->key), err.text);
+        if (import == NULL) {
+            value->fields.member.id = entry->public.id;
+        } else if (value->fields.member.id == NULL) {
+            value->fields.member.id = rf_etcd_last_segment(entry->public.id);
+        }
     }
     return entry;
 }
@@ -213,6 +218,9 @@ static const struct entry *make_entry(struct rf_etcd_store *store, const struct 
 static int replace(struct rf_etcd_store *store, struct table *table,
                    const struct rf_etcd_name *name, const struct entry *after)
 {
+    if (after == NULL && rf_tree_find(table->groups, rf_slice_text(name->group), NULL) == NULL) {
+        return 0;
+    }
     struct group *group = touch_group(table, name->group);
     if (group == NULL) {
         return -ENOMEM;
@@ -229,7 +237,7 @@ static int replace(struct rf_etcd_store *store, struct table *table,
         if (rf_etcd_kind_is_sealed(name->kind)) {
             keys->digest += (after != NULL ? after->hash : 0) - (before != NULL ? before->hash : 0);
         }
-        if (!store->is_listing) {
+        if (!store->is_listing && store->config.changed != NULL) {
             store->config.changed(store->config.context, (const struct rf_etcd_entry *)before,
                                   (const struct rf_etcd_entry *)after);
         }
@@ -248,19 +256,28 @@ int rf_etcd_store_apply(struct rf_etcd_store *store, const Etcd__KeyValue *pair,
 {
     struct rf_etcd_name name;
     struct rf_error why = {0};
-    if (rf_etcd_key_parse(store->config.prefix, rf_etcd_slice(pair->key), &name, &why) < 0) {
-        if (!is_deleted) {
-            store->config.skipped(store->config.context, rf_etcd_slice(pair->key), why.text);
-        }
+    const struct rf_slice key = rf_etcd_slice(pair->key);
+    const struct rf_etcd_import *import = store->config.import;
+    if (import != NULL && import != rf_etcd_options_find_import(store->config.options, key)) {
+        return 0;
+    }
+    if ((import != NULL ? rf_etcd_import_parse_key(import, key, &name, &why)
+                        : rf_etcd_key_parse(store->config.prefix, key, &name, &why)) < 0) {
+        store->config.skipped(store->config.context, key, is_deleted ? NULL : why.text);
         return 0;
     }
     struct table *table = store->is_listing ? &store->listed : &store->current;
-    const struct entry *entry = is_deleted ? NULL : make_entry(store, &name, pair);
-    const int code = entry == NULL && !is_deleted ? -ENOMEM : replace(store, table, &name, entry);
+    const struct entry *entry = is_deleted ? NULL : make_entry(store, &name, pair, &why);
+    const bool is_malformed = entry != NULL && entry->value == NULL;
+    const int code =
+        entry == NULL && !is_deleted
+            ? -ENOMEM
+            : replace(store, table, &name, import != NULL && is_malformed ? NULL : entry);
     release_entry(entry);
     if (code < 0) {
         return fail_memory(err);
     }
+    store->config.skipped(store->config.context, key, is_malformed ? why.text : NULL);
     if (table->size > store->config.size_max) {
         return rf_error_set(
             err, RF_ELIMIT,
@@ -275,7 +292,7 @@ static void report_differences(const struct rf_etcd_store *store, const struct r
 {
     for (size_t kind = 0; kind < RF_ETCD_KINDS_COUNT; kind++) {
         struct rf_tree_diff diff = rf_tree_compare(before->trees[kind], after->trees[kind]);
-        while (rf_tree_diff_next(&diff)) {
+        while (store->config.changed != NULL && rf_tree_diff_next(&diff)) {
             store->config.changed(store->config.context, diff.before, diff.after);
         }
     }

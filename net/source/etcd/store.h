@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * store.h - the registry's copy of the etcd keys under -etcd-prefix, by group. It does no I/O.
+ * store.h - the registry's copy of the etcd keys under one prefix, by group. It does no I/O.
  *
  * A "list" reads all these keys from etcd; a watch then delivers the changes. The caller "commits"
  * a revision after it has applied all changes of that revision. The store then equals etcd at that
@@ -15,7 +15,7 @@
 #include <etcd.pb-c.h>
 
 #include "core/catalog/tree.h"
-#include "net/source/etcd/layout.h"
+#include "net/source/etcd/options.h"
 
 /* One etcd key with its parsed value. Immutable. */
 struct rf_etcd_entry {
@@ -70,15 +70,20 @@ struct rf_etcd_store_config {
 
     /* The arguments of the callbacks are valid only during the call. */
     void *context;
-    /* Called when a key has changed. `before` is NULL for a new key, and `after` is NULL for a
-     * deleted key. */
+    /* Optional. Called when a key has changed. `before` is NULL for a new key, and `after` is NULL
+     * for a deleted key. */
     void (*changed)(void *context, const struct rf_etcd_entry *before,
                     const struct rf_etcd_entry *after);
     /* Called at a commit for each group that has changed. After a list it is called for all groups.
      * Errors: -ENOMEM. */
     int (*committed)(void *context, const struct rf_etcd_group *group, int64_t revision);
-    /* Called when a key is malformed or of an unknown kind, or when its value is malformed. */
+    /* Called for each applied key. `reason` says why the key or its value is malformed, and is NULL
+     * if the key is valid or deleted. */
     void (*skipped)(void *context, struct rf_slice key, const char *reason);
+
+    /* Set for a prefix of -etcd-import. The store then has only members, and all are valid. */
+    const struct rf_etcd_options *options;
+    const struct rf_etcd_import *import;
 };
 
 struct rf_etcd_store;

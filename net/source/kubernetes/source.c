@@ -188,7 +188,7 @@ static bool put_group(struct rf_kubernetes_context *context, const struct rf_sou
 static void skip_object(struct rf_kubernetes_context *context, const char *object,
                         const char *reason)
 {
-    rf_mirror_skip(mirror_of(context), object, reason);
+    rf_mirror_skip(mirror_of(context), "", object, reason);
 }
 
 /* The source as a whole is first confirmed, which makes the registry ready, when one namespace has

@@ -8,6 +8,8 @@ import pytest
 from harness import TIMEOUT_S, until
 from protocols import Client, reads
 
+pytestmark = pytest.mark.both_etcds
+
 # The Go registry's API, hypothetical owners, answers for proxies, and those that name no owner.
 WITHOUT_TOKEN = re.compile(r"/R/| /match| /members|without=|/ring/|[hH]istory|/sd/|/route/|HEAD")
 

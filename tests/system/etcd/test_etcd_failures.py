@@ -1,10 +1,13 @@
 # SPDX-License-Identifier: MIT
 """Registries during the failures of a real etcd."""
 import re
+import time
 
 import pytest
 from fencing import Audit, Gate, await_agreement, await_token, enable_auth, endpoint, is_stale, key
 from harness import need, run, until
+
+pytestmark = pytest.mark.both_etcds
 
 
 def starting_at(etcd, node):
@@ -62,6 +65,32 @@ def test_a_frozen_member(cluster):
         etcd.put(key("b"), endpoint(), nodes=others(etcd, node))
         assert await_token(registry, "a", "b") > token
         registry.wait_for(f"source_failed source=etcd error=\"{node.url}")
+
+
+def test_one_name_with_several_addresses(cluster):
+    """libcurl 7.88.1 always takes the first address that accepts a connection, as that of a frozen node does."""
+    etcd, host = cluster.etcd(3, hosts=True), cluster.host()
+    (cluster.dir / "hosts").write_text("".join(f"{node.ip} etcd.test\n" for node in etcd.nodes))
+    host.run("mount", "--bind", cluster.dir / "hosts", "/etc/hosts")
+    etcd.put(key("a"), endpoint())
+    registry = cluster.registry("-etcd", "http://etcd.test", "-etcd-import", "grpc:api,grpc:b,grpc:c", host=host)
+    token = await_token(registry, "a")
+    with etcd.nodes[0].process.paused():
+        for name in (key("b"), "api/b"):
+            etcd.put(name, endpoint(), nodes=etcd.nodes[1:])
+        assert await_token(registry, "a", "b") > token
+        registry.await_alive("b", group="api")
+        until(lambda: not is_stale(registry))
+
+
+def test_the_grpc_proxy_is_named(cluster):
+    """etcd 3.4.23 and 3.7.5: it drops progress requests, so nothing shows that a watch is current.
+    https://github.com/etcd-io/etcd/issues/19710"""
+    etcd, addr = cluster.etcd(), f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}"
+    cluster.start(etcd.program, "grpc-proxy", "start", "--endpoints", etcd.urls, "--listen-addr", addr, "--data-dir", cluster.dir / "proxy")
+    registry = cluster.registry("-etcd", f"http://{addr}")
+    registry.wait_for("source_failed .*not the progress requests.*gRPC proxy")
+    until(lambda: "gRPC proxy" in registry.regfast("doctor", "-json", "-wait", "0", code=None).stdout)
 
 
 def test_a_full_outage(cluster):
@@ -261,6 +290,23 @@ def test_an_auth_token_that_expires(cluster):
     await_expiry()
     etcd.ctl("put", key("c"), '{"Addr":"10.0.0.1:80"}')
     await_token(registry, "a", "c")
+
+
+@pytest.mark.full
+@pytest.mark.realtime
+def test_renewals_outlast_an_auth_token(cluster):
+    """etcd 3.7.5 checks the token of an open stream at each renewal. https://github.com/zeromicro/go-zero/issues/4393"""
+    (cluster.dir / "jwt").write_text("a-key")
+    etcd = cluster.etcd(1, "--bcrypt-cost", 4, "--auth-token", f"jwt,sign-method=HS256,priv-key={cluster.dir}/jwt,ttl=3s")
+    registry = cluster.registry("-etcd", etcd.urls, "-allow-leases", *enable_auth(cluster, etcd))
+
+    def renew():
+        return registry.request("PUT", "/v1/groups/web/members/a", {"addr": "10.0.0.1:80", "ttl": 600, "instance": 7})
+    until(lambda: renew().status == 200)
+    for _ in range(16):
+        time.sleep(0.5)  # two tokens expire
+        response = renew()
+        assert response.status == 200, response.body
 
 
 def test_a_wrong_password_is_named_and_can_be_replaced(cluster):

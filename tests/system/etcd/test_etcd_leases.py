@@ -99,6 +99,7 @@ def test_only_a_failover_stores_the_sequence_and_the_fencing_token_stays(store):
     assert store.pair("it") == before[0] and a.get("/v1/groups/web")["fencing_token"] == token
 
 
+@pytest.mark.both_etcds
 def test_a_put_at_a_registry_that_lags_is_not_taken_for_a_renewal(cluster):
     etcd = cluster.etcd()
     gate = Gate(cluster, etcd.nodes[0], Gate.WATCH)
@@ -249,6 +250,7 @@ def health(registry):
 
 @pytest.mark.threads
 @pytest.mark.realtime
+@pytest.mark.both_etcds
 def test_the_majority_decides_on_health_and_checks_outlive_a_registry(cluster):
     etcd, server = cluster.etcd(hosts=True), cluster.host()
     listener = cluster.enter(server.socket())
@@ -314,6 +316,7 @@ def test_a_killed_registry_moves_no_key(cluster, store):
 
 
 @pytest.mark.realtime
+@pytest.mark.both_etcds
 def test_an_outage_longer_than_the_ttl(cluster):
     """etcd 3.4.23: after a restart, every lease has its full TTL again."""
     etcd = cluster.etcd(fsync=True)
@@ -341,6 +344,7 @@ def renewals_at(node):
 
 
 @pytest.mark.realtime
+@pytest.mark.both_etcds
 def test_a_leader_that_is_paused_beyond_the_ttl(cluster):
     """etcd 3.4.23: on waking it sometimes revokes leases that were renewed meanwhile. Renewals at a follower are slow."""
     etcd = cluster.etcd(3)
@@ -357,6 +361,7 @@ def test_a_leader_that_is_paused_beyond_the_ttl(cluster):
 
 
 @pytest.mark.realtime
+@pytest.mark.both_etcds
 def test_a_frozen_etcd_gives_503(cluster):
     """libcurl 7.88.1 does not notice that a connection is frozen."""
     etcd = cluster.etcd()
@@ -368,6 +373,7 @@ def test_a_frozen_etcd_gives_503(cluster):
     until(lambda: put(registry, "new") == put(registry, "old") == 200, "writes work again")
 
 
+@pytest.mark.both_etcds
 def test_with_a_full_quota_members_renew_and_leave(cluster):
     """etcd 3.4.23: grants and transactions fail, while renewals and revocations work."""
     etcd = cluster.etcd(1, "--quota-backend-bytes", 1 << 20)
@@ -390,6 +396,7 @@ def test_with_a_full_quota_members_renew_and_leave(cluster):
 
 
 @pytest.mark.realtime
+@pytest.mark.both_etcds
 def test_writes_with_the_least_permissions_and_an_auth_token_that_expires(cluster):
     """etcd 3.4.23: a call with an expired token gets UNAUTHENTICATED."""
     (cluster.dir / "jwt").write_text("x" * 32)

@@ -5,6 +5,8 @@ import json
 import pytest
 from harness import until
 
+pytestmark = pytest.mark.both_etcds
+
 NAMES = {"plain", "checked"}
 
 

@@ -82,6 +82,7 @@ class Faults:
 
 
 @pytest.mark.full
+@pytest.mark.both_etcds
 def test_no_token_is_reused_or_falls(cluster, settings):
     values = settings(changes=1500)
     faults = Faults(cluster, random.Random(values.seed))

@@ -272,15 +272,17 @@ static void check_ignored(const struct round *round, const struct cli_registry *
         finding.problem = rf_cli_text(
             problem,
             "Members get no keys because their group belongs to %s: %" PRIu64 ", such as %s.",
-            source, rf_cli_info_number(registry, CLI_TEXT("%s_displaced", source)), displaced);
+            strcmp(source, "etcd_import") == 0 ? "gossip or leases" : source,
+            rf_cli_info_number(registry, CLI_TEXT("%s_displaced", source)), displaced);
         finding.advice = "A group has one source. Register them there, or in another group.";
         rf_cli_findings_add(round->findings, finding);
     }
     if (malformed != NULL) {
         finding.check = CLI_CHECK_MALFORMED;
         finding.problem =
-            rf_cli_text(problem, "An object from %s was skipped: %s.", source, malformed);
-        finding.advice = "Correct or delete it. This ends an hour after the last one was found.";
+            rf_cli_text(problem, "Objects from %s are skipped: %" PRIu64 ", such as %s.", source,
+                        rf_cli_info_number(registry, CLI_TEXT("%s_malformed", source)), malformed);
+        finding.advice = "Correct or delete them. The log has the reason for each.";
         rf_cli_findings_add(round->findings, finding);
     }
 }
@@ -366,6 +368,7 @@ static void check_files(const struct round *round, const struct cli_registry *re
             rf_cli_info_number(registry, "ring_snapshot_failing") +
             rf_cli_info_number(registry, "drains_failing") +
             rf_cli_info_number(registry, "etcd_file_failing") +
+            rf_cli_info_number(registry, "etcd_import_file_failing") +
             rf_cli_info_number(registry, "kubernetes_file_failing") +
             rf_cli_info_number(registry, "history_failing") >
         0) {
@@ -448,7 +451,9 @@ static void check_settings(const struct round *round)
         {"tokens_digest", "tokens files; their SHA-256 begins with", CLI_WARNING, CLI_CHECK_TOKENS,
          "Copy the current file to every registry. On each host:", RELOAD},
         {"sources", "sources of members", CLI_CRITICAL, CLI_CHECK_SOURCES,
-         "Give all the same -etcd and -kubernetes, and restart those that you change.", RESTART},
+         "Give all the same -etcd, -etcd-import and -kubernetes, and restart those that you "
+         "change.",
+         RESTART},
         {"program_version", "versions", CLI_WARNING, CLI_CHECK_VERSIONS,
          "Finish the upgrade, one registry at a time. On each host that is behind:",
          "apt install ./regfast_*.deb ./regfast-registry_*.deb"},

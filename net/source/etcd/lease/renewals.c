@@ -14,23 +14,35 @@ enum {
 static void fail_all(struct rf_etcd_renewals *renewals, const struct rf_error *failure)
 {
     renewals->stream = NULL;
-    renewals->is_leader = renewals->is_at_leader = false;
+    renewals->is_leader = renewals->is_at_leader = renewals->is_repeated = false;
     struct rf_etcd_renewal *renewal;
     while ((renewal = RF_LIST_POP(&renewals->sent, struct rf_etcd_renewal, link)) != NULL) {
         renewals->callback(renewals->context, renewal, INT64_MAX, failure);
     }
 }
 
+static void move_stream(struct rf_etcd_renewals *renewals);
+
 static void on_response(void *context, const void *message, const struct rf_error *failure)
 {
     struct rf_etcd_renewals *renewals = context;
     const Etcd__KeepAliveResponse *response = message;
     struct rf_etcd_renewal *renewal = RF_LIST_FIRST(&renewals->sent, struct rf_etcd_renewal, link);
-    if (failure != NULL) {
+    if (failure != NULL && failure->code == RF_EAUTH && !renewals->is_repeated) {
+        /* etcd 3.5.30 and 3.7.5 check the stream's token at each renewal, and end the stream once
+         * the token has expired. The client gets a new token for the next stream. */
+        renewals->is_repeated = true;
+        renewals->stream = NULL;
+        renewals->moved_ns = rf_clock_ns();
+        move_stream(renewals);
+    } else if (failure != NULL) {
         fail_all(renewals, failure);
     } else if (renewal != NULL && renewal->lease == response->id) {
         static const struct rf_error ended = {RF_ENOTFOUND, "the lease has ended"};
-        const bool is_latest = renewals->is_at_leader && response->header != NULL;
+        /* Behind a load balancer, the stream can reach another node than the status request. */
+        const bool is_latest = renewals->is_at_leader && response->header != NULL &&
+                               response->header->member_id == renewals->leader_id;
+        renewals->is_repeated = false;
         renewals->moved_ns = rf_clock_ns();
         rf_list_remove(&renewals->sent, &renewal->link);
         renewals->callback(renewals->context, renewal,
@@ -40,7 +52,7 @@ static void on_response(void *context, const void *message, const struct rf_erro
 }
 
 /* Sends the request for a renewal, and opens the stream first if necessary. */
-static void send(struct rf_etcd_renewals *renewals, const struct rf_etcd_renewal *renewal)
+static void send_renewal(struct rf_etcd_renewals *renewals, const struct rf_etcd_renewal *renewal)
 {
     Etcd__KeepAliveRequest request = ETCD__KEEP_ALIVE_REQUEST__INIT;
     request.id = renewal->lease;
@@ -62,7 +74,7 @@ static void move_stream(struct rf_etcd_renewals *renewals)
     renewals->stream = NULL;
     renewals->is_at_leader = false;
     RF_LIST_EACH(renewal, &renewals->sent, struct rf_etcd_renewal, link) {
-        send(renewals, renewal);
+        send_renewal(renewals, renewal);
     }
 }
 
@@ -73,6 +85,7 @@ static void on_status(void *context, const void *message, const struct rf_error 
     renewals->status = NULL;
     renewals->is_leader = failure == NULL && response->header != NULL &&
                           response->header->member_id == response->leader;
+    renewals->leader_id = renewals->is_leader ? response->leader : 0;
     renewals->endpoint += !renewals->is_leader;
     renewals->ask_ns =
         rf_clock_ns() + (renewals->is_leader ? CONFIRM_INTERVAL_MS : SEARCH_INTERVAL_MS) * RF_MS;
@@ -94,7 +107,7 @@ static void look_for_leader(struct rf_etcd_renewals *renewals, uint64_t now_ns)
 void rf_etcd_renewals_add(struct rf_etcd_renewals *renewals, struct rf_etcd_renewal *renewal)
 {
     const uint64_t now_ns = rf_clock_ns();
-    send(renewals, renewal);
+    send_renewal(renewals, renewal);
     renewals->moved_ns = renewals->sent.first == NULL ? now_ns : renewals->moved_ns;
     rf_list_append(&renewals->sent, &renewal->link);
     look_for_leader(renewals, now_ns);

@@ -42,6 +42,8 @@ struct rf_etcd_renewals {
      * endpoint to ask whether it is the leader. */
     size_t endpoint;
     uint64_t ask_ns;
+    uint64_t leader_id;
+    bool is_repeated;  /* etcd has rejected a token, and has answered no renewal since */
     bool is_leader;    /* `endpoint` is the leader */
     bool is_at_leader; /* `stream` goes to the leader */
 };

@@ -444,12 +444,12 @@ static void a_malformed_object_counts_once(void **state)
 {
     (void)state;
     for (int i = 0; i < 3; i++) {
-        rf_mirror_skip(mirrors[ETCD], "key\n1", "no JSON");
+        rf_mirror_skip(mirrors[ETCD], "", "key\n1", "no JSON");
     }
     struct rf_external_status status;
     struct rf_source *source = rf_mirror_source(mirrors[ETCD]);
     source->describe(source, &status);
-    assert_int_equal(status.skipped_count, 1);
+    assert_int_equal(status.skipped_total, 1);
     assert_string_equal(status.skipped, "key?1: no JSON");
 }
 

@@ -98,7 +98,9 @@ static void on_skipped(void *context, struct rf_slice key, const char *reason)
 {
     (void)context;
     (void)key;
-    fail_msg("%s", reason);
+    if (reason != NULL) {
+        fail_msg("%s", reason);
+    }
 }
 
 /* Also a restart, which keeps what the data directory keeps. */
@@ -108,7 +110,7 @@ static void start(struct registry *registry, size_t size_max)
     rf_etcd_store_free(registry->store);
     *registry = (struct registry){
         .store = rf_etcd_store_new(&(struct rf_etcd_store_config){
-            "p", size_max, registry, on_changed, on_committed, on_skipped}),
+            "p", size_max, registry, on_changed, on_committed, .skipped = on_skipped}),
         .seals = rf_etcd_seals_new(&(struct rf_etcd_seals_config){
             .context = registry, .publish = publish, .highest_token = highest_token}),
         .running = NOT_PUBLISHED,

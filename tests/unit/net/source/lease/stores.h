@@ -187,7 +187,9 @@ static int on_committed(void *context, const struct rf_etcd_group *group, int64_
 static void on_skipped(void *context, struct rf_slice key, const char *reason)
 {
     (void)context, (void)key;
-    fail_msg("a registry has written an invalid key: %s", reason);
+    if (reason != NULL) {
+        fail_msg("a registry has written an invalid key: %s", reason);
+    }
 }
 
 /* `etcd.seals` retains the keys that hold the members' strings until the next publication. */
@@ -210,7 +212,7 @@ static void etcd_open(void)
 {
     memset(&etcd, 0, sizeof(etcd));
     etcd.keys = rf_etcd_store_new(&(struct rf_etcd_store_config){
-        "regfast/", SIZE_MAX, NULL, on_changed, on_committed, on_skipped});
+        "regfast/", SIZE_MAX, NULL, on_changed, on_committed, .skipped = on_skipped});
     etcd.seals = rf_etcd_seals_new(
         &(struct rf_etcd_seals_config){.publish = on_published, .highest_token = no_fencing_token});
     for (int at = 0; at < REGISTRIES_COUNT; at++) {
