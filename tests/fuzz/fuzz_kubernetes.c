@@ -2,7 +2,8 @@
  *
  * fuzz_kubernetes.c - the input as the responses of an API server to a reflector. A form feed ends
  * a response, a vertical tab breaks its connection, a tab lets a second pass, and a backspace makes
- * the following response that of a probe. Every member is valid, and all memory is accounted for.
+ * the following response that of the next channel: the probe, custom slices, Services. Every member
+ * is valid, and all memory is accounted for.
  */
 #include "core/base/assert.h"
 #include "core/base/clock.h"
@@ -28,14 +29,36 @@ static bool put(struct rf_kubernetes_context *context, const struct rf_source_gr
 static void skip(struct rf_kubernetes_context *context, const char *object, const char *reason)
 {
     (void)context;
-    RF_ASSERT(strlen(object) > 0 && strlen(reason) > 0);
+    RF_ASSERT(strlen(object) > 0 && (reason == NULL || strlen(reason) > 0));
+}
+
+static const struct rf_source_group *find(struct rf_kubernetes_context *context, const char *group)
+{
+    (void)context;
+    (void)group;
+    return NULL;
+}
+
+static void list_nothing(struct rf_reflector *reflector, enum rf_reflector_channel channel,
+                         const char *kind)
+{
+    struct rf_reflector_request request;
+    char page[128];
+    (void)snprintf(page, sizeof(page),
+                   "{\"kind\":\"%s\",\"metadata\":{\"resourceVersion\":\"1\"},\"items\":[]}", kind);
+    RF_ASSERT(rf_reflector_begin(reflector, channel, RF_S, &request));
+    rf_reflector_receive(reflector, channel, rf_slice_text(page), RF_S);
+    rf_reflector_end(reflector, channel, 200, NULL, RF_S);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    struct rf_kubernetes_context context = {.size_max = 64 << 10, .put = put, .skip = skip};
+    struct rf_kubernetes_context context = {
+        .size_max = 64 << 10, .put = put, .find = find, .skip = skip};
     struct rf_reflector *reflector = rf_reflector_new(&context, NULL);
     RF_ASSERT(reflector != NULL);
+    list_nothing(reflector, RF_REFLECTOR_SERVICES, "ServiceList");
+    list_nothing(reflector, RF_REFLECTOR_CUSTOM, "EndpointSliceList");
     bool is_running[RF_REFLECTOR_CHANNELS_COUNT] = {false};
     enum rf_reflector_channel channel = RF_REFLECTOR_DATA;
     uint64_t now_ns = RF_S;
@@ -62,7 +85,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             is_running[channel] = false;
             channel = RF_REFLECTOR_DATA;
         }
-        channel = mark == '\b' ? RF_REFLECTOR_PROBE : channel;
+        channel = mark == '\b'
+                      ? (channel + RF_REFLECTOR_CHANNELS_COUNT - 1) % RF_REFLECTOR_CHANNELS_COUNT
+                      : channel;
         now_ns += mark == '\t' ? RF_S : 0;
         (void)rf_reflector_tick(reflector, now_ns);
     }

@@ -34,7 +34,7 @@ def override(defaults, options):
 
     def name(group):
         words = re.split("[= ]", " ".join(map(str, group)).lstrip("-"))
-        return tuple(words[:2] if words[0] in ("gossip-option", "meta") else words[:1])
+        return tuple(words[:2] if words[0] in ("gossip-option", "meta", "etcd-import") else words[:1])
 
     return [argument for group in {name(group): group for group in groups}.values() for argument in group]
 

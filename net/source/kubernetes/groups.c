@@ -2,16 +2,19 @@
 #include "net/source/kubernetes/groups.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "core/base/clock.h"
+#include "core/base/text.h"
 
 struct rf_kubernetes_group {
     struct rf_map_key key;
     struct rf_list_link in_changed;
     struct rf_list_link in_holding;
     uint64_t hold_end_ns; /* 0: not holding */
+    bool is_settled;      /* its hold has just ended */
     struct rf_list slices;
     char name[];
 };
@@ -20,17 +23,33 @@ struct rf_kubernetes_group {
     RF_LIST_EACH(slice, &(group)->slices, struct rf_endpoint_slice, link)
 
 static struct rf_endpoint_slice *find_slice(const struct rf_kubernetes_groups *groups,
-                                            const char *key)
+                                            enum rf_kubernetes_kind kind, const char *key)
 {
     struct rf_hash_table_link *link =
         rf_hash_table_find(&groups->slices, rf_map_hash(groups->context->seed, key, NULL));
     for (; link != NULL; link = rf_hash_table_next(link)) {
         struct rf_endpoint_slice *slice = RF_CONTAINER(link, struct rf_endpoint_slice, by_key);
-        if (strcmp(slice->key, key) == 0) {
+        if (slice->kind == kind && strcmp(slice->key, key) == 0) {
             return slice;
         }
     }
     return NULL;
+}
+
+const struct rf_endpoint_slice *
+rf_kubernetes_groups_find_service(const struct rf_kubernetes_groups *groups, const json_t *object)
+{
+    const json_t *metadata = json_object_get(object, "metadata");
+    const char *namespace = rf_kubernetes_text(metadata, "namespace");
+    const char *name =
+        rf_kubernetes_text(json_object_get(metadata, "labels"), RF_KUBERNETES_SERVICE_LABEL);
+    if (namespace == NULL || name == NULL) {
+        return NULL;
+    }
+    char key[3 * RF_NAME_SIZE_MAX];
+    (void)snprintf(key, sizeof(key), RF_KUBERNETES_SERVICE_KEY, namespace, name);
+    const struct rf_endpoint_slice *service = find_slice(groups, RF_KUBERNETES_SERVICES, key);
+    return service != NULL && service->problem == NULL ? service : NULL;
 }
 
 static void end_hold(struct rf_kubernetes_groups *groups, struct rf_kubernetes_group *group)
@@ -61,7 +80,12 @@ static void retire(struct rf_kubernetes_groups *groups, struct rf_endpoint_slice
 {
     rf_hash_table_remove(&groups->slices, &slice->by_key);
     rf_list_set(&groups->changed, &slice->owner->in_changed, true);
-    if (next != NULL && next->owner == slice->owner && next->ports == slice->ports) {
+    if (next == NULL) {
+        groups->has_new_labels |= slice->kind == RF_KUBERNETES_SERVICES;
+        groups->context->skip(groups->context, slice->key, NULL);
+    }
+    if (slice->group[0] == '\0' ||
+        (next != NULL && next->owner == slice->owner && next->ports == slice->ports)) {
         drop(groups, slice);
     } else {
         slice->is_held = true;
@@ -69,24 +93,35 @@ static void retire(struct rf_kubernetes_groups *groups, struct rf_endpoint_slice
     }
 }
 
+/* Whether check_members reports on this object. */
+static bool is_checked_later(const struct rf_endpoint_slice *slice)
+{
+    return (slice->kind == RF_KUBERNETES_SERVICES || slice->is_other_family) &&
+           slice->problem == NULL && !slice->is_held && !slice->is_outdated;
+}
+
 int rf_kubernetes_groups_put(struct rf_kubernetes_groups *groups, struct rf_endpoint_slice *slice,
                              uint64_t now_ns, struct rf_error *err)
 {
-    struct rf_endpoint_slice *before = find_slice(groups, slice->key);
-    const bool is_malformed = slice->group == NULL;
+    struct rf_endpoint_slice *before = find_slice(groups, slice->kind, slice->key);
+    if (!is_checked_later(slice)) {
+        groups->context->skip(groups->context, slice->key, slice->problem);
+    }
+    const bool is_malformed = before != NULL && slice->group[0] == '\0' && slice->problem != NULL;
     if (is_malformed || !rf_hash_table_reserve(&groups->slices) ||
         (slice->owner = rf_map_get(&groups->groups, offsetof(struct rf_kubernetes_group, name),
                                    slice->group, NULL)) == NULL) {
         if (before != NULL) {
             before->generation = groups->generation;
+            before->is_outdated = is_malformed;
         }
         rf_endpoint_slice_free(groups->context, slice);
         return is_malformed ? 0 : rf_error_set(err, -ENOMEM, "out of memory");
     }
+    groups->has_new_labels |=
+        !rf_text_is_equal(before != NULL ? before->labels : NULL, slice->labels);
     if (before != NULL) {
         retire(groups, before, slice, now_ns);
-    } else if (slice->is_other_family) {
-        restart_hold(groups, slice->owner, now_ns); /* its end checks the families */
     }
     slice->generation = groups->generation;
     rf_hash_table_insert(&groups->slices, &slice->by_key,
@@ -96,10 +131,10 @@ int rf_kubernetes_groups_put(struct rf_kubernetes_groups *groups, struct rf_endp
     return 0;
 }
 
-void rf_kubernetes_groups_remove(struct rf_kubernetes_groups *groups, const char *key,
-                                 uint64_t now_ns)
+void rf_kubernetes_groups_remove(struct rf_kubernetes_groups *groups,
+                                 const struct rf_endpoint_slice *deleted, uint64_t now_ns)
 {
-    struct rf_endpoint_slice *slice = find_slice(groups, key);
+    struct rf_endpoint_slice *slice = find_slice(groups, deleted->kind, deleted->key);
     if (slice != NULL) {
         retire(groups, slice, NULL, now_ns);
     }
@@ -110,31 +145,52 @@ void rf_kubernetes_groups_mark(struct rf_kubernetes_groups *groups)
     groups->generation++;
 }
 
-void rf_kubernetes_groups_sweep(struct rf_kubernetes_groups *groups, uint64_t now_ns)
+void rf_kubernetes_groups_sweep(struct rf_kubernetes_groups *groups, enum rf_kubernetes_kind kind,
+                                uint64_t now_ns)
 {
     RF_HASH_TABLE_EACH(slice, &groups->slices, struct rf_endpoint_slice, by_key) {
-        if (slice->generation != groups->generation) {
+        if (slice->kind == kind && slice->generation != groups->generation) {
             retire(groups, slice, NULL, now_ns);
         }
     }
 }
 
-/* Only after a delay, because the slices of a dual-stack Service appear one after the other. */
-static void check_families(struct rf_kubernetes_context *context,
-                           const struct rf_kubernetes_group *group)
+/* Says why the Service of `subject` has no members. Returns NULL if it has some, or if `subject` is
+ * a slice for which its Service is reported. */
+static const char *explain(const struct rf_endpoint_slice *subject)
+{
+    const struct rf_endpoint_slice *best = subject;
+    EACH_SLICE(slice, subject->owner)
+    {
+        if (slice == subject || strcmp(slice->service, subject->service) != 0) {
+            continue;
+        }
+        if (slice->count > 0 || slice->kind == RF_KUBERNETES_SERVICES) {
+            return NULL;
+        }
+        best = best == subject || best->is_other_family ? slice : best;
+    }
+    return best->why_empty;
+}
+
+/* Reports the Services without members. That waits for the end of a hold, because a Service and its
+ * slices appear one after the other. */
+static void check_members(struct rf_kubernetes_groups *groups, struct rf_kubernetes_group *group,
+                          uint64_t now_ns)
 {
     EACH_SLICE(slice, group)
     {
-        if (!slice->is_other_family) {
-            return;
+        if (!is_checked_later(slice)) {
+            continue;
+        }
+        const char *reason = explain(slice);
+        if (reason == NULL || group->is_settled) {
+            groups->context->skip(groups->context, slice->key, reason);
+        } else if (group->hold_end_ns == 0) {
+            restart_hold(groups, group, now_ns);
         }
     }
-    if (group->slices.first != NULL) {
-        context->skip(context, group->name,
-                      context->is_ipv6
-                          ? "its Service has no IPv6 addresses: see -kubernetes-family"
-                          : "its Service has no IPv4 addresses: see -kubernetes-family");
-    }
+    group->is_settled = false;
 }
 
 static void drop_slices(struct rf_kubernetes_groups *groups, struct rf_kubernetes_group *group,
@@ -160,7 +216,7 @@ uint64_t rf_kubernetes_groups_expire(struct rf_kubernetes_groups *groups, uint64
         }
         end_hold(groups, group);
         drop_slices(groups, group, true);
-        check_families(groups->context, group);
+        group->is_settled = true;
         rf_list_set(&groups->changed, &group->in_changed, true);
     }
     return UINT64_MAX;
@@ -194,22 +250,45 @@ static int compare(const void *left, const void *right)
     return order != 0 ? order : strcmp(a->endpoint->addr, b->endpoint->addr);
 }
 
-/*
- * A slice does not say whether a pod has ever been ready, and what one registry remembers, a
- * restarted one would not. So no pod counts as RF_FAILURE_NEVER_PASSED.
- */
-static struct rf_member describe(const struct candidate *candidate)
+static int compare_id(const void *id, const void *member)
+{
+    return strcmp(id, ((const struct rf_member *)member)->id);
+}
+
+/* Whether this registry has seen the pod ready, which a slice does not say. Only such pods keep
+ * their keys in panic mode. `before` is the group as it was last put, or NULL. */
+static bool was_ready(const struct rf_source_group *before, const struct rf_endpoint *endpoint)
+{
+    const struct rf_member *member =
+        before != NULL
+            ? bsearch(endpoint->id, before->members, before->count, sizeof(*member), compare_id)
+            : NULL;
+    return member != NULL && member->state == RF_MEMBER_ALIVE &&
+           strcmp(member->addr, endpoint->addr) == 0 && member->failure != RF_FAILURE_NEVER_PASSED;
+}
+
+/* While the group has no ready pod, those that terminate but still serve keep their keys, as they
+ * keep their traffic with kube-proxy (KEP-1669). */
+static struct rf_member describe(const struct candidate *candidate, bool has_ready,
+                                 const struct rf_source_group *before)
 {
     const struct rf_endpoint *endpoint = candidate->endpoint;
-    const uint32_t weight = endpoint->is_terminating ? 0 : candidate->slice->weight;
+    /* When the last pod has ended, its slice loses its ports, and so is held. */
+    const bool is_drained = endpoint->is_terminating &&
+                            (has_ready || !endpoint->is_serving || candidate->slice->is_held);
+    const uint32_t weight = is_drained ? 0 : candidate->slice->weight;
+    const enum rf_member_state state =
+        endpoint->is_terminating ? RF_MEMBER_LEAVING : RF_MEMBER_ALIVE;
     return (struct rf_member){
         .id = endpoint->id,
         .addr = endpoint->addr,
         .meta = endpoint->meta,
-        .state = weight == 0 ? RF_MEMBER_DRAINING : RF_MEMBER_ALIVE,
+        .state = weight == 0 ? RF_MEMBER_DRAINING : state,
         /* A pod that shuts down as planned is no failure. */
-        .is_unhealthy = endpoint->is_unhealthy && !endpoint->is_terminating,
-        .failure = RF_FAILURE_ERROR,
+        .is_unhealthy =
+            !endpoint->is_serving && !endpoint->is_terminating && !candidate->slice->keeps_unready,
+        .failure = endpoint->is_serving || was_ready(before, endpoint) ? RF_FAILURE_ERROR
+                                                                       : RF_FAILURE_NEVER_PASSED,
         .output = "the pod is not ready",
         .weight = weight,
         .has_weight = weight > 0 && candidate->slice->has_weight,
@@ -218,8 +297,8 @@ static struct rf_member describe(const struct candidate *candidate)
 }
 
 /* Both arrays have room for all endpoints. Returns the number of members. */
-static size_t join(struct rf_kubernetes_group *group, struct candidate *candidates,
-                   struct rf_member *members)
+static size_t join(struct rf_kubernetes_group *group, const struct rf_source_group *before,
+                   struct candidate *candidates, struct rf_member *members)
 {
     size_t candidates_count = 0;
     EACH_SLICE(slice, group)
@@ -232,13 +311,20 @@ static size_t join(struct rf_kubernetes_group *group, struct candidate *candidat
     }
     qsort(candidates, candidates_count, sizeof(candidates[0]), compare);
     size_t count = 0;
+    bool has_ready = false;
     for (size_t i = 0; i < candidates_count; i++) {
-        if (count == 0 || strcmp(members[count - 1].id, candidates[i].endpoint->id) != 0) {
-            members[count++] = describe(&candidates[i]);
+        const struct rf_endpoint *endpoint = candidates[i].endpoint;
+        if (count == 0 || strcmp(candidates[count - 1].endpoint->id, endpoint->id) != 0) {
+            has_ready |= endpoint->is_serving && !endpoint->is_terminating &&
+                         candidates[i].slice->weight > 0;
+            candidates[count++] = candidates[i];
         } else if (candidates[i].slice->is_held) {
             /* The pod has reappeared. If it ends during the hold, this copy must not revive it. */
             candidates[i].endpoint->id = NULL;
         }
+    }
+    for (size_t i = 0; i < count; i++) {
+        members[i] = describe(&candidates[i], has_ready, before);
     }
     return count;
 }
@@ -254,10 +340,11 @@ static bool put_group(struct rf_kubernetes_context *context, struct rf_kubernete
     struct rf_member *members = malloc(capacity * sizeof(*members));
     bool is_put = false;
     if (candidates != NULL && members != NULL) {
-        const struct rf_source_group joined = {.name = group->name,
-                                               .is_claimed = group->slices.first != NULL,
-                                               .members = members,
-                                               .count = join(group, candidates, members)};
+        const struct rf_source_group joined = {
+            .name = group->name,
+            .is_claimed = group->slices.first != NULL,
+            .members = members,
+            .count = join(group, context->find(context, group->name), candidates, members)};
         is_put = context->put(context, &joined);
     }
     free(candidates);
@@ -265,12 +352,14 @@ static bool put_group(struct rf_kubernetes_context *context, struct rf_kubernete
     return is_put;
 }
 
-int rf_kubernetes_groups_flush(struct rf_kubernetes_groups *groups, struct rf_error *err)
+int rf_kubernetes_groups_flush(struct rf_kubernetes_groups *groups, uint64_t now_ns,
+                               struct rf_error *err)
 {
     while (groups->changed.first != NULL) {
         struct rf_kubernetes_group *group =
             RF_CONTAINER(groups->changed.first, struct rf_kubernetes_group, in_changed);
-        if (!put_group(groups->context, group)) {
+        check_members(groups, group, now_ns);
+        if (group->name[0] != '\0' && !put_group(groups->context, group)) {
             return rf_error_set(err, -ENOMEM, "out of memory");
         }
         rf_list_remove(&groups->changed, &group->in_changed);

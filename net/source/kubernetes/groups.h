@@ -7,6 +7,7 @@
  * held until RF_KUBERNETES_HOLD_MS after the group's last such change. All else applies at once.
  *
  * Apart from that hold, a group depends only on the current slices, so all registries agree.
+ * The exception is a group in which no pod serves: see was_ready in groups.c.
  */
 #ifndef RF_NET_SOURCE_KUBERNETES_GROUPS_H
 #define RF_NET_SOURCE_KUBERNETES_GROUPS_H
@@ -24,6 +25,8 @@ struct rf_kubernetes_groups {
     struct rf_list changed; /* groups that need a put */
     struct rf_list holding; /* groups, by the end of their hold */
     uint64_t generation;
+    bool has_new_labels; /* a Service has appeared, gone or changed its labels; the caller resets it
+                          */
 };
 
 void rf_kubernetes_groups_fini(struct rf_kubernetes_groups *groups);
@@ -36,12 +39,17 @@ RF_NODISCARD int rf_kubernetes_groups_put(struct rf_kubernetes_groups *groups,
                                           struct rf_endpoint_slice *slice, uint64_t now_ns,
                                           struct rf_error *err);
 
-void rf_kubernetes_groups_remove(struct rf_kubernetes_groups *groups, const char *key,
-                                 uint64_t now_ns);
+void rf_kubernetes_groups_remove(struct rf_kubernetes_groups *groups,
+                                 const struct rf_endpoint_slice *deleted, uint64_t now_ns);
 
-/* For a list: the sweep removes the slices that have not been put since the mark. */
+/* Returns the labelled Service that the JSON object of a slice names, or NULL. */
+const struct rf_endpoint_slice *
+rf_kubernetes_groups_find_service(const struct rf_kubernetes_groups *groups, const json_t *object);
+
+/* For a list: the sweep removes the objects of its kind that have not been put since the mark. */
 void rf_kubernetes_groups_mark(struct rf_kubernetes_groups *groups);
-void rf_kubernetes_groups_sweep(struct rf_kubernetes_groups *groups, uint64_t now_ns);
+void rf_kubernetes_groups_sweep(struct rf_kubernetes_groups *groups, enum rf_kubernetes_kind kind,
+                                uint64_t now_ns);
 
 /* Ends the holds that are due. Returns when the next one is, or UINT64_MAX. */
 uint64_t rf_kubernetes_groups_expire(struct rf_kubernetes_groups *groups, uint64_t now_ns);
@@ -50,7 +58,7 @@ uint64_t rf_kubernetes_groups_expire(struct rf_kubernetes_groups *groups, uint64
  * Passes the groups that the calls above have touched to context->put.
  * Errors: -ENOMEM; the next call repeats the rest. Cost: O(n log n) for a group of n members.
  */
-RF_NODISCARD int rf_kubernetes_groups_flush(struct rf_kubernetes_groups *groups,
+RF_NODISCARD int rf_kubernetes_groups_flush(struct rf_kubernetes_groups *groups, uint64_t now_ns,
                                             struct rf_error *err);
 
 #endif

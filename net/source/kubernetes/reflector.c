@@ -33,7 +33,21 @@ enum {
 
 static_assert(3 * CONTINUE_SIZE_MAX + 512 <= RF_REFLECTOR_PATH_SIZE, "room for the escaped token");
 
+static const struct resource {
+    const char *api, *name, *list_kind;
+    const char *selector; /* escaped for a URL */
+} resources[RF_KUBERNETES_KINDS_COUNT] = {
+    [RF_KUBERNETES_SLICES] = {"/apis/discovery.k8s.io/v1", "endpointslices", "EndpointSliceList",
+                              "regfast%2Fgroup"},
+    [RF_KUBERNETES_SERVICES] = {"/api/v1", "services", "ServiceList", "regfast%2Fgroup"},
+    [RF_KUBERNETES_CUSTOM_SLICES] = {"/apis/discovery.k8s.io/v1", "endpointslices",
+                                     "EndpointSliceList",
+                                     "!regfast%2Fgroup,endpointslice.kubernetes.io%2Fmanaged-by!%3D"
+                                     "endpointslice-controller.k8s.io"},
+};
+
 struct channel {
+    enum rf_kubernetes_kind kind;
     bool is_running;
     uint64_t due_ns;
     uint64_t began_ns;
@@ -42,27 +56,29 @@ struct channel {
     size_t capacity;
     struct rf_error cancelled; /* why the running request is useless */
     struct rf_error failure;   /* of an earlier request, until one succeeds */
-};
 
-struct rf_reflector {
-    struct rf_kubernetes_context *context;
-    const char *namespace;
-    struct rf_kubernetes_groups groups;
-    struct channel data;
-    struct channel probe;
-    bool is_watching; /* otherwise listing */
-    bool has_listed;
-    uint64_t version;
-    uint64_t confirmed_ns;
-    uint64_t probed_version; /* `version` at the start of the probe; 0: it has listed since */
+    /* The probe does not use the remaining fields. */
+    bool is_watching;        /* otherwise listing */
+    uint64_t version;        /* 0 until it has listed */
     unsigned failures_count; /* since a watch has worked */
-    struct rf_random random;
 
     /* The list in progress. */
     struct rf_list listed;
     size_t pages_count;
     uint64_t list_began_ns;
     char next_page[3 * CONTINUE_SIZE_MAX + 1]; /* escaped for a URL */
+};
+
+struct rf_reflector {
+    struct rf_kubernetes_context *context;
+    const char *namespace;
+    struct rf_kubernetes_groups groups;
+    struct channel channels[RF_REFLECTOR_CHANNELS_COUNT];
+    bool is_complete; /* each kind has been listed */
+    uint64_t confirmed_ns;
+    uint64_t
+        probed_version; /* the last version at the start of the probe; 0: it has listed since */
+    struct rf_random random;
 };
 
 struct rf_reflector *rf_reflector_new(struct rf_kubernetes_context *context, const char *namespace)
@@ -72,13 +88,21 @@ struct rf_reflector *rf_reflector_new(struct rf_kubernetes_context *context, con
         reflector->context = reflector->groups.context = context;
         reflector->namespace = namespace;
         reflector->random.state = context->seed;
+        for (enum rf_kubernetes_kind kind = 0; kind < RF_KUBERNETES_KINDS_COUNT; kind++) {
+            reflector->channels[kind].kind = kind;
+        }
     }
     return reflector;
 }
 
-static struct channel *channel_of(struct rf_reflector *reflector, enum rf_reflector_channel which)
+static bool is_watching_all(const struct rf_reflector *reflector)
 {
-    return which == RF_REFLECTOR_DATA ? &reflector->data : &reflector->probe;
+    bool is_watching = true;
+    for (size_t i = 0; i < RF_KUBERNETES_KINDS_COUNT; i++) {
+        is_watching &=
+            reflector->channels[i].is_watching && reflector->channels[i].cancelled.code == 0;
+    }
+    return is_watching;
 }
 
 static void free_body(struct rf_reflector *reflector, struct channel *channel)
@@ -90,26 +114,27 @@ static void free_body(struct rf_reflector *reflector, struct channel *channel)
 }
 
 /* Returns NULL at the end. */
-static struct rf_endpoint_slice *take_listed(struct rf_reflector *reflector)
+static struct rf_endpoint_slice *take_listed(struct channel *channel)
 {
-    return RF_LIST_POP(&reflector->listed, struct rf_endpoint_slice, link);
+    return RF_LIST_POP(&channel->listed, struct rf_endpoint_slice, link);
 }
 
-static void forget_list(struct rf_reflector *reflector)
+static void forget_list(struct rf_reflector *reflector, struct channel *channel)
 {
-    for (struct rf_endpoint_slice *slice; (slice = take_listed(reflector)) != NULL;) {
+    for (struct rf_endpoint_slice *slice; (slice = take_listed(channel)) != NULL;) {
         rf_endpoint_slice_free(reflector->context, slice);
     }
-    reflector->pages_count = 0;
-    reflector->next_page[0] = '\0';
+    channel->pages_count = 0;
+    channel->next_page[0] = '\0';
 }
 
 void rf_reflector_free(struct rf_reflector *reflector)
 {
     if (reflector != NULL) {
-        forget_list(reflector);
-        free_body(reflector, &reflector->data);
-        free_body(reflector, &reflector->probe);
+        for (size_t i = 0; i < RF_REFLECTOR_CHANNELS_COUNT; i++) {
+            forget_list(reflector, &reflector->channels[i]);
+            free_body(reflector, &reflector->channels[i]);
+        }
         rf_kubernetes_groups_fini(&reflector->groups);
         free(reflector);
     }
@@ -122,47 +147,51 @@ static void format_request(const struct rf_reflector *reflector, enum rf_reflect
                            struct rf_reflector_request *request)
 {
     const char *namespace = reflector->namespace;
+    const struct channel *channel = &reflector->channels[which];
+    const struct resource *resource = &resources[channel->kind];
     const size_t used =
-        (size_t)snprintf(request->path, sizeof(request->path),
-                         "/apis/discovery.k8s.io/v1%s%s/endpointslices?labelSelector=%s&",
-                         namespace != NULL ? "/namespaces/" : "",
-                         namespace != NULL ? namespace : "", "regfast%2Fgroup");
+        (size_t)snprintf(request->path, sizeof(request->path), "%s%s%s/%s?labelSelector=%s&",
+                         resource->api, namespace != NULL ? "/namespaces/" : "",
+                         namespace != NULL ? namespace : "", resource->name, resource->selector);
     char *rest = request->path + used;
     const size_t size = sizeof(request->path) - used;
     if (which == RF_REFLECTOR_PROBE) {
         (void)snprintf(rest, size, "limit=1");
-    } else if (reflector->is_watching) {
+    } else if (channel->is_watching) {
         (void)snprintf(rest, size,
                        "watch=true&allowWatchBookmarks=true&timeoutSeconds=%d&resourceVersion=%llu",
-                       WATCH_S, (unsigned long long)reflector->version);
+                       WATCH_S, (unsigned long long)channel->version);
     } else {
         (void)snprintf(rest, size, "limit=%d%s%s", PAGE_ITEMS,
-                       reflector->pages_count > 0 ? "&continue=" : "", reflector->next_page);
+                       channel->pages_count > 0 ? "&continue=" : "", channel->next_page);
     }
     request->timeout_ms = which == RF_REFLECTOR_PROBE ? PROBE_TIMEOUT_MS : DATA_TIMEOUT_MS;
 }
 
-static uint64_t due_ns(const struct rf_reflector *reflector, const struct channel *channel)
+static uint64_t due_ns(const struct rf_reflector *reflector, enum rf_reflector_channel which)
 {
-    return channel->is_running || (channel == &reflector->probe && !reflector->is_watching)
-               ? UINT64_MAX
-               : channel->due_ns;
+    const bool must_wait =
+        (which == RF_REFLECTOR_PROBE && !is_watching_all(reflector)) ||
+        (which == RF_REFLECTOR_CUSTOM && reflector->channels[RF_REFLECTOR_SERVICES].version == 0);
+    return reflector->channels[which].is_running || must_wait ? UINT64_MAX
+                                                              : reflector->channels[which].due_ns;
 }
 
 bool rf_reflector_begin(struct rf_reflector *reflector, enum rf_reflector_channel which,
                         uint64_t now_ns, struct rf_reflector_request *ret_request)
 {
-    struct channel *channel = channel_of(reflector, which);
-    if (now_ns < due_ns(reflector, channel)) {
+    struct channel *channel = &reflector->channels[which];
+    if (now_ns < due_ns(reflector, which)) {
         return false;
     }
     channel->is_running = true;
     channel->began_ns = now_ns;
     if (which == RF_REFLECTOR_PROBE) {
         channel->due_ns = now_ns + RF_REFLECTOR_PROBE_INTERVAL_MS * RF_MS;
-        reflector->probed_version = reflector->version;
-    } else if (!reflector->is_watching && reflector->pages_count == 0) {
-        reflector->list_began_ns = now_ns;
+        reflector->probed_version = rf_reflector_status(reflector).version;
+    } else if (!channel->is_watching && channel->pages_count == 0) {
+        channel->list_began_ns = now_ns;
+        reflector->groups.has_new_labels &= which != RF_REFLECTOR_CUSTOM;
     }
     format_request(reflector, which, ret_request);
     return true;
@@ -171,8 +200,7 @@ bool rf_reflector_begin(struct rf_reflector *reflector, enum rf_reflector_channe
 bool rf_reflector_is_cancelled(const struct rf_reflector *reflector,
                                enum rf_reflector_channel which)
 {
-    const struct channel *channel =
-        which == RF_REFLECTOR_DATA ? &reflector->data : &reflector->probe;
+    const struct channel *channel = &reflector->channels[which];
     return channel->is_running && channel->cancelled.code != 0;
 }
 
@@ -188,8 +216,8 @@ static int fail_status(long long status, const char *message, struct rf_error *e
                             "-kubernetes-token-file");
     case STATUS_FORBIDDEN:
         return rf_error_set(err, RF_EDENIED,
-                            "status 403: grant list and watch on endpointslices.discovery.k8s.io, "
-                            "or change -kubernetes-namespaces");
+                            "status 403: grant list and watch on services and "
+                            "endpointslices.discovery.k8s.io, or change -kubernetes-namespaces");
     case STATUS_GONE:
         return rf_error_set(err, -ESTALE,
                             "status 410: the resourceVersion keeps expiring; check the API server");
@@ -246,22 +274,41 @@ static json_t *take_json(struct channel *channel)
     return json;
 }
 
-static int apply_change(struct rf_reflector *reflector, const json_t *object, bool is_deleted,
-                        uint64_t now_ns, struct rf_error *err)
+/* Puts the changed groups, but not before each kind has been listed: they could lack members. */
+static int flush(struct rf_reflector *reflector, uint64_t now_ns, struct rf_error *err)
+{
+    return reflector->is_complete ? rf_kubernetes_groups_flush(&reflector->groups, now_ns, err) : 0;
+}
+
+static int read_object(struct rf_reflector *reflector, const struct channel *channel,
+                       const json_t *object, struct rf_endpoint_slice **ret_slice,
+                       struct rf_error *err)
+{
+    const struct rf_endpoint_slice *service =
+        channel->kind == RF_KUBERNETES_CUSTOM_SLICES
+            ? rf_kubernetes_groups_find_service(&reflector->groups, object)
+            : NULL;
+    return rf_endpoint_slice_new(reflector->context, channel->kind, object, service,
+                                 reflector->namespace, ret_slice, err);
+}
+
+static int apply_change(struct rf_reflector *reflector, struct channel *channel,
+                        const json_t *object, bool is_deleted, uint64_t now_ns,
+                        struct rf_error *err)
 {
     struct rf_endpoint_slice *slice;
-    int code = rf_endpoint_slice_new(reflector->context, object, reflector->namespace, &slice, err);
+    int code = read_object(reflector, channel, object, &slice, err);
     if (slice != NULL && is_deleted) {
-        rf_kubernetes_groups_remove(&reflector->groups, slice->key, now_ns);
+        rf_kubernetes_groups_remove(&reflector->groups, slice, now_ns);
         rf_endpoint_slice_free(reflector->context, slice);
     } else if (slice != NULL) {
         code = rf_kubernetes_groups_put(&reflector->groups, slice, now_ns, err);
     }
-    return code < 0 ? code : rf_kubernetes_groups_flush(&reflector->groups, err);
+    return code < 0 ? code : flush(reflector, now_ns, err);
 }
 
-static int apply_event(struct rf_reflector *reflector, const json_t *event, uint64_t now_ns,
-                       struct rf_error *err)
+static int apply_event(struct rf_reflector *reflector, struct channel *channel, const json_t *event,
+                       uint64_t now_ns, struct rf_error *err)
 {
     const char *type = rf_kubernetes_text(event, "type");
     const json_t *object = json_object_get(event, "object");
@@ -272,29 +319,29 @@ static int apply_event(struct rf_reflector *reflector, const json_t *event, uint
                            rf_kubernetes_text(object, "reason"), err);
     } else if (is_deleted || rf_text_is_equal(type, "ADDED") ||
                rf_text_is_equal(type, "MODIFIED")) {
-        code = apply_change(reflector, object, is_deleted, now_ns, err);
+        code = apply_change(reflector, channel, object, is_deleted, now_ns, err);
     } else if (!rf_text_is_equal(type, "BOOKMARK")) {
         code = fail_malformed("a watch event", err);
     }
     const uint64_t version = rf_kubernetes_version(object);
     if (code == 0 && version != 0) {
-        reflector->version = version;
+        channel->version = version;
     }
     return code;
 }
 
-static int receive_events(struct rf_reflector *reflector, struct rf_slice bytes, uint64_t now_ns,
-                          struct rf_error *err)
+static int receive_events(struct rf_reflector *reflector, struct channel *channel,
+                          struct rf_slice bytes, uint64_t now_ns, struct rf_error *err)
 {
     int code = 0;
     while (code == 0 && bytes.size > 0) {
         const uint8_t *newline = memchr(bytes.data, '\n', bytes.size);
         const size_t size = newline != NULL ? (size_t)(newline - bytes.data) + 1 : bytes.size;
-        code = append(reflector, &reflector->data, rf_slice(bytes.data, size),
-                      RF_REFLECTOR_EVENT_SIZE_MAX, err);
+        code = append(reflector, channel, rf_slice(bytes.data, size), RF_REFLECTOR_EVENT_SIZE_MAX,
+                      err);
         if (code == 0 && newline != NULL) {
-            json_t *event = take_json(&reflector->data);
-            code = apply_event(reflector, event, now_ns, err);
+            json_t *event = take_json(channel);
+            code = apply_event(reflector, channel, event, now_ns, err);
             json_decref(event);
         }
         bytes = rf_slice_after(bytes, size);
@@ -305,149 +352,159 @@ static int receive_events(struct rf_reflector *reflector, struct rf_slice bytes,
 void rf_reflector_receive(struct rf_reflector *reflector, enum rf_reflector_channel which,
                           struct rf_slice bytes, uint64_t now_ns)
 {
-    struct channel *channel = channel_of(reflector, which);
+    struct channel *channel = &reflector->channels[which];
     RF_ASSERT(channel->is_running);
     if (channel->cancelled.code != 0 || bytes.size == 0) {
         return;
     }
-    if (which == RF_REFLECTOR_DATA && reflector->is_watching) {
-        (void)receive_events(reflector, bytes, now_ns, &channel->cancelled);
+    if (channel->is_watching) {
+        (void)receive_events(reflector, channel, bytes, now_ns, &channel->cancelled);
     } else {
         (void)append(reflector, channel, bytes, RF_REFLECTOR_PAGE_SIZE_MAX, &channel->cancelled);
     }
 }
 
 /* Strict, so that another server's "{}" does not pass for an empty cluster. */
-static int check_page(const json_t *page, struct rf_error *err)
+static int check_page(const struct channel *channel, const json_t *page, struct rf_error *err)
 {
     const json_t *items = json_object_get(page, "items");
-    return rf_text_is_equal(rf_kubernetes_text(page, "kind"), "EndpointSliceList") &&
+    return rf_text_is_equal(rf_kubernetes_text(page, "kind"), resources[channel->kind].list_kind) &&
                    rf_kubernetes_version(page) != 0 && (json_is_array(items) || json_is_null(items))
                ? 0
-               : fail_malformed("a list of EndpointSlices", err);
+               : fail_malformed("the requested list", err);
 }
 
 /* Leaves `next_page` empty after the last page. */
-static int read_continue(struct rf_reflector *reflector, const json_t *page, struct rf_error *err)
+static int read_continue(struct channel *channel, const json_t *page, struct rf_error *err)
 {
     const json_t *token = json_object_get(json_object_get(page, "metadata"), "continue");
     const size_t size = json_string_length(token);
     if (size > CONTINUE_SIZE_MAX || (token != NULL && !json_is_string(token))) {
         return fail_malformed("a page of a list", err);
     }
-    if (size > 0 && ++reflector->pages_count == PAGES_MAX) {
+    if (size > 0 && ++channel->pages_count == PAGES_MAX) {
         return rf_error_set(err, RF_ELIMIT, "the list exceeds %d pages: label fewer Services",
                             PAGES_MAX);
     }
-    reflector->next_page[0] = '\0';
+    channel->next_page[0] = '\0';
     for (size_t i = 0; i < size; i++) {
-        (void)snprintf(&reflector->next_page[3 * i], sizeof("%00"), "%%%02X",
+        (void)snprintf(&channel->next_page[3 * i], sizeof("%00"), "%%%02X",
                        (unsigned char)json_string_value(token)[i]);
     }
     return 0;
 }
 
-static int apply_list(struct rf_reflector *reflector, uint64_t version, uint64_t now_ns,
-                      struct rf_error *err)
+static int apply_list(struct rf_reflector *reflector, struct channel *channel, uint64_t version,
+                      uint64_t now_ns, struct rf_error *err)
 {
     rf_kubernetes_groups_mark(&reflector->groups);
     int code = 0;
-    for (struct rf_endpoint_slice *slice; code == 0 && (slice = take_listed(reflector)) != NULL;) {
+    for (struct rf_endpoint_slice *slice; code == 0 && (slice = take_listed(channel)) != NULL;) {
         code = rf_kubernetes_groups_put(&reflector->groups, slice, now_ns, err);
     }
     if (code == 0) {
-        rf_kubernetes_groups_sweep(&reflector->groups, now_ns);
-        code = rf_kubernetes_groups_flush(&reflector->groups, err);
+        rf_kubernetes_groups_sweep(&reflector->groups, channel->kind, now_ns);
+        channel->is_watching = true;
+        reflector->is_complete |= is_watching_all(reflector);
+        code = flush(reflector, now_ns, err);
     }
     if (code < 0) {
         return code;
     }
-    forget_list(reflector);
-    reflector->is_watching = reflector->has_listed = true;
-    reflector->version = version;
-    reflector->confirmed_ns = reflector->list_began_ns;
+    forget_list(reflector, channel);
+    channel->version = version;
+    channel->failure.code = 0;
     reflector->probed_version = 0;
-    reflector->probe.due_ns = reflector->list_began_ns + RF_REFLECTOR_PROBE_INTERVAL_MS * RF_MS;
-    reflector->data.failure.code = reflector->probe.failure.code = 0;
+    if (is_watching_all(reflector)) {
+        struct channel *probe = &reflector->channels[RF_REFLECTOR_PROBE];
+        reflector->confirmed_ns = channel->list_began_ns;
+        probe->due_ns = channel->list_began_ns + RF_REFLECTOR_PROBE_INTERVAL_MS * RF_MS;
+        probe->failure.code = 0;
+    }
     return 0;
 }
 
-static int end_page(struct rf_reflector *reflector, uint64_t now_ns, struct rf_error *err)
+static int end_page(struct rf_reflector *reflector, struct channel *channel, uint64_t now_ns,
+                    struct rf_error *err)
 {
-    json_t *page = take_json(&reflector->data);
+    json_t *page = take_json(channel);
     const json_t *items = json_object_get(page, "items");
-    int code = check_page(page, err);
+    int code = check_page(channel, page, err);
     for (size_t i = 0; code == 0 && i < json_array_size(items); i++) {
         struct rf_endpoint_slice *slice;
-        code = rf_endpoint_slice_new(reflector->context, json_array_get(items, i),
-                                     reflector->namespace, &slice, err);
+        code = read_object(reflector, channel, json_array_get(items, i), &slice, err);
         if (slice != NULL) {
-            rf_list_append(&reflector->listed, &slice->link);
+            rf_list_append(&channel->listed, &slice->link);
         }
     }
-    code = code < 0 ? code : read_continue(reflector, page, err);
-    if (code == 0 && reflector->next_page[0] == '\0') {
-        code = apply_list(reflector, rf_kubernetes_version(page), now_ns, err);
+    code = code < 0 ? code : read_continue(channel, page, err);
+    if (code == 0 && channel->next_page[0] == '\0') {
+        code = apply_list(reflector, channel, rf_kubernetes_version(page), now_ns, err);
     }
     json_decref(page);
     return code;
 }
 
-static int end_watch(struct rf_reflector *reflector, struct rf_error *err)
+static int end_watch(struct channel *channel, struct rf_error *err)
 {
-    if (reflector->data.size > 0) {
+    if (channel->size > 0) {
         return fail_malformed("a complete watch event", err);
     }
-    reflector->failures_count = 0;
-    reflector->data.due_ns = reflector->data.began_ns + WATCHES_APART_MS * RF_MS;
+    channel->failures_count = 0;
+    channel->due_ns = channel->began_ns + WATCHES_APART_MS * RF_MS;
     return 0;
 }
 
-/* Falls back to a list. */
-static void fail_data(struct rf_reflector *reflector, const struct rf_error *err, uint64_t now_ns)
+/* Falls back to a list. The error -ECANCELED is not a failure. */
+static void fail_data(struct rf_reflector *reflector, struct channel *channel,
+                      const struct rf_error *err, uint64_t now_ns)
 {
-    if (reflector->is_watching && now_ns - reflector->data.began_ns >= BACKOFF_MS_MAX * RF_MS) {
-        reflector->failures_count = 0;
+    if (err->code == -ECANCELED ||
+        (channel->is_watching && now_ns - channel->began_ns >= BACKOFF_MS_MAX * RF_MS)) {
+        channel->failures_count = 0;
     }
     /* An expired version is routine, unless it repeats. */
-    if (err->code != -ESTALE || reflector->failures_count >= EXPIRIES_SILENT_MAX) {
-        reflector->data.failure = *err;
+    if (err->code != -ECANCELED &&
+        (err->code != -ESTALE || channel->failures_count >= EXPIRIES_SILENT_MAX)) {
+        channel->failure = *err;
     }
-    forget_list(reflector);
-    reflector->is_watching = false;
-    reflector->data.due_ns =
-        now_ns + rf_backoff_ns(reflector->failures_count++, BACKOFF_MS_MIN * RF_MS,
-                               BACKOFF_MS_MAX * RF_MS, &reflector->random);
+    forget_list(reflector, channel);
+    channel->is_watching = false;
+    channel->due_ns = now_ns + rf_backoff_ns(channel->failures_count++, BACKOFF_MS_MIN * RF_MS,
+                                             BACKOFF_MS_MAX * RF_MS, &reflector->random);
 }
 
 /* Cancels the watch, or replaces the next one by a list. */
-static void abandon_watch(struct rf_reflector *reflector, const struct rf_error *err,
-                          uint64_t now_ns)
+static void abandon_watch(struct rf_reflector *reflector, struct channel *channel,
+                          const struct rf_error *err, uint64_t now_ns)
 {
-    if (reflector->data.is_running) {
-        reflector->data.cancelled = *err;
+    if (channel->is_running) {
+        channel->cancelled = *err;
     } else {
-        fail_data(reflector, err, now_ns);
+        fail_data(reflector, channel, err, now_ns);
     }
 }
 
 static int end_probe(struct rf_reflector *reflector, uint64_t now_ns, struct rf_error *err)
 {
-    json_t *page = take_json(&reflector->probe);
-    const int code = check_page(page, err);
+    struct channel *probe = &reflector->channels[RF_REFLECTOR_PROBE];
+    json_t *page = take_json(probe);
+    const int code = check_page(probe, page, err);
     const uint64_t version = rf_kubernetes_version(page);
     json_decref(page);
-    if (code < 0 || !reflector->is_watching || reflector->data.cancelled.code != 0) {
+    if (code < 0 || !is_watching_all(reflector)) {
         return code;
     }
     if (version < reflector->probed_version) {
         /* A watch from a future version stays silent. */
         (void)rf_error_set(err, -ERANGE,
                            "the resourceVersion has decreased, as after a restore of etcd");
-        abandon_watch(reflector, err, now_ns);
+        for (size_t i = 0; i < RF_KUBERNETES_KINDS_COUNT; i++) {
+            abandon_watch(reflector, &reflector->channels[i], err, now_ns);
+        }
     } else {
-        reflector->confirmed_ns = reflector->probe.began_ns;
-        reflector->probe.failure.code = 0;
+        reflector->confirmed_ns = probe->began_ns;
+        probe->failure.code = 0;
     }
     return 0;
 }
@@ -465,24 +522,25 @@ static int end_response(struct rf_reflector *reflector, struct channel *channel,
     if (error != NULL) {
         return rf_error_set(err, -EIO, "%s", error);
     }
-    if (channel == &reflector->probe) {
+    if (channel == &reflector->channels[RF_REFLECTOR_PROBE]) {
         return end_probe(reflector, now_ns, err);
     }
-    return reflector->is_watching ? end_watch(reflector, err) : end_page(reflector, now_ns, err);
+    return channel->is_watching ? end_watch(channel, err)
+                                : end_page(reflector, channel, now_ns, err);
 }
 
 void rf_reflector_end(struct rf_reflector *reflector, enum rf_reflector_channel which, int status,
                       const char *error, uint64_t now_ns)
 {
-    struct channel *channel = channel_of(reflector, which);
+    struct channel *channel = &reflector->channels[which];
     RF_ASSERT(channel->is_running);
     channel->is_running = false;
     struct rf_error err = {0};
     if (which == RF_REFLECTOR_PROBE && reflector->probed_version == 0) {
         /* A later list has overtaken it. */
     } else if (end_response(reflector, channel, status, error, now_ns, &err) < 0) {
-        if (which == RF_REFLECTOR_DATA) {
-            fail_data(reflector, &err, now_ns);
+        if (which != RF_REFLECTOR_PROBE) {
+            fail_data(reflector, channel, &err, now_ns);
         } else {
             channel->failure = err; /* an open watch outlives its token, so it continues */
         }
@@ -495,24 +553,34 @@ uint64_t rf_reflector_tick(struct rf_reflector *reflector, uint64_t now_ns)
 {
     uint64_t next_ns = UINT64_MAX;
     /* Without a watch it is unknown whether the held members have reappeared. */
-    if (reflector->is_watching && reflector->data.cancelled.code == 0) {
+    if (is_watching_all(reflector)) {
         next_ns = rf_kubernetes_groups_expire(&reflector->groups, now_ns);
         struct rf_error err;
-        if (rf_kubernetes_groups_flush(&reflector->groups, &err) < 0) {
-            abandon_watch(reflector, &err, now_ns);
+        if (flush(reflector, now_ns, &err) < 0) {
+            abandon_watch(reflector, &reflector->channels[RF_REFLECTOR_DATA], &err, now_ns);
             next_ns = now_ns;
         }
     }
-    return rf_earlier(next_ns, rf_earlier(due_ns(reflector, &reflector->data),
-                                          due_ns(reflector, &reflector->probe)));
+    /* Custom slices are read with the labels of their Service, so they must be listed again. */
+    struct channel *custom = &reflector->channels[RF_REFLECTOR_CUSTOM];
+    if (reflector->groups.has_new_labels && custom->is_watching && custom->cancelled.code == 0) {
+        abandon_watch(reflector, custom, &(struct rf_error){.code = -ECANCELED}, now_ns);
+        next_ns = now_ns;
+    }
+    for (enum rf_reflector_channel which = 0; which <= RF_REFLECTOR_PROBE; which++) {
+        next_ns = rf_earlier(next_ns, due_ns(reflector, which));
+    }
+    return next_ns;
 }
 
 struct rf_reflector_status rf_reflector_status(const struct rf_reflector *reflector)
 {
-    const struct rf_error *failure =
-        reflector->data.failure.code != 0 ? &reflector->data.failure : &reflector->probe.failure;
-    return (struct rf_reflector_status){.has_listed = reflector->has_listed,
-                                        .confirmed_ns = reflector->confirmed_ns,
-                                        .version = reflector->version,
-                                        .failure = failure->code != 0 ? failure->text : NULL};
+    struct rf_reflector_status status = {.has_listed = reflector->confirmed_ns != 0,
+                                         .confirmed_ns = reflector->confirmed_ns,
+                                         .version = reflector->channels[RF_REFLECTOR_DATA].version};
+    for (size_t i = 0; status.failure == NULL && i < RF_REFLECTOR_CHANNELS_COUNT; i++) {
+        const struct rf_error *failure = &reflector->channels[i].failure;
+        status.failure = failure->code != 0 ? failure->text : NULL;
+    }
+    return status;
 }

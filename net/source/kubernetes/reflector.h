@@ -1,12 +1,14 @@
 /* SPDX-License-Identifier: MIT
  *
- * reflector.h - follows the EndpointSlices of one namespace, or of all. It has no I/O and no clock.
+ * reflector.h - follows the Services and EndpointSlices of one namespace, or of all. It has no I/O
+ * and no clock.
  *
- * It lists, and then watches from the list's version. After a clean end it resumes the watch; after
- * any error it backs off and lists again. A list takes effect only once it is complete.
+ * For each kind of object (slice.h) it lists, and then watches from the list's version. After a
+ * clean end it resumes the watch; after any error it backs off and lists again. A list takes effect
+ * only once it is complete.
  *
  * A silent watch may be idle or dead, and bookmarks come only while something changes. So the
- * freshness is measured on a second channel, by a list of one item that has to reach etcd.
+ * freshness is measured on a further channel, by a list of one item that has to reach etcd.
  */
 #ifndef RF_NET_SOURCE_KUBERNETES_REFLECTOR_H
 #define RF_NET_SOURCE_KUBERNETES_REFLECTOR_H
@@ -21,7 +23,12 @@ enum {
 };
 
 /* Each has at most one request at a time. */
-enum rf_reflector_channel { RF_REFLECTOR_DATA, RF_REFLECTOR_PROBE };
+enum rf_reflector_channel {
+    RF_REFLECTOR_DATA = RF_KUBERNETES_SLICES,
+    RF_REFLECTOR_SERVICES = RF_KUBERNETES_SERVICES,
+    RF_REFLECTOR_CUSTOM = RF_KUBERNETES_CUSTOM_SLICES,
+    RF_REFLECTOR_PROBE,
+};
 enum { RF_REFLECTOR_CHANNELS_COUNT = RF_REFLECTOR_PROBE + 1 };
 
 /* A GET request. */

@@ -64,8 +64,8 @@ struct draft {
     struct rf_kubernetes_context *context;
     const json_t *endpoints; /* NULL if the slice contributes no members */
     uint16_t port;
-    bool keeps_unready;
-    char key[LABEL_SIZE_MAX + 1 + TEXT_SIZE];
+    bool has_names; /* its addresses are host names */
+    char key[sizeof("Service") + LABEL_SIZE_MAX + 1 + TEXT_SIZE];
     char group[2 * (LABEL_SIZE_MAX + 1)];
     char placement[TEXT_SIZE];
     struct rf_endpoint_slice *head;
@@ -73,7 +73,7 @@ struct draft {
 
 static void skip(const struct draft *draft, const char *reason)
 {
-    draft->context->skip(draft->context, draft->key, reason);
+    draft->head->problem = reason;
 }
 
 /* The API server writes null for an empty array. */
@@ -118,9 +118,6 @@ static uint16_t find_port(const json_t *ports, const char *name)
 static void read_labels(struct draft *draft, const json_t *labels)
 {
     struct rf_endpoint_slice *head = draft->head;
-    const char *service = rf_kubernetes_text(labels, "kubernetes.io/service-name");
-    head->service = service != NULL ? service : "";
-
     const char *weight = rf_kubernetes_text(labels, "regfast/weight");
     head->weight = RF_REPLICAS_DEFAULT;
     head->has_weight = weight != NULL && rf_member_parse_number(weight, &head->weight);
@@ -138,17 +135,31 @@ static void read_labels(struct draft *draft, const json_t *labels)
     }
 
     const char *keep = rf_kubernetes_text(labels, "regfast/keep-unready");
-    draft->keeps_unready = rf_text_is_equal(keep, "true");
-    if (keep != NULL && !draft->keeps_unready && strcmp(keep, "false") != 0) {
+    head->keeps_unready = rf_text_is_equal(keep, "true");
+    if (keep != NULL && !head->keeps_unready && strcmp(keep, "false") != 0) {
         skip(draft, "the label regfast/keep-unready is ignored: expected true or false");
     }
 }
 
-/* Leaves head->group NULL if the object is malformed. */
-static void read_head(struct draft *draft, const json_t *object, const char *namespace)
+/* Says why a Service has no members, for the case that it has no slice either. */
+static const char *explain_service(const json_t *spec)
+{
+    if (rf_text_is_equal(rf_kubernetes_text(spec, "type"), "ExternalName")) {
+        return "a Service of the type ExternalName has no endpoints: give it another type, and an "
+               "EndpointSlice";
+    }
+    return json_object_size(json_object_get(spec, "selector")) > 0
+               ? "it has no EndpointSlice: check kube-controller-manager"
+               : "it has no selector and no EndpointSlice: create a slice with the "
+                 "label " RF_KUBERNETES_SERVICE_LABEL;
+}
+
+/* Leaves head->group empty if the object is malformed. */
+static void read_head(struct draft *draft, const json_t *object, const json_t *labels,
+                      const char *namespace)
 {
     struct rf_endpoint_slice *head = draft->head;
-    const json_t *labels = json_object_get(json_object_get(object, "metadata"), "labels");
+    const bool is_service = head->kind == RF_KUBERNETES_SERVICES;
     const json_t *endpoints = json_object_get(object, "endpoints");
     const json_t *ports = json_object_get(object, "ports");
     const char *family = rf_kubernetes_text(object, "addressType");
@@ -158,17 +169,30 @@ static void read_head(struct draft *draft, const json_t *object, const char *nam
         skip(draft, "the label " RF_KUBERNETES_GROUP_LABEL " needs a name of 1..63 characters");
         return;
     }
-    if (head->version == 0 || family == NULL || !is_array_or_absent(endpoints) ||
+    if (head->version == 0 || (family == NULL && !is_service) || !is_array_or_absent(endpoints) ||
         !is_array_or_absent(ports)) {
         skip(draft, "its resourceVersion, addressType, endpoints or ports are malformed");
         return;
     }
     (void)snprintf(draft->group, sizeof(draft->group), "%s.%s", group, namespace);
     head->group = draft->group;
+    if (is_service) {
+        head->why_empty = explain_service(json_object_get(object, "spec"));
+        return;
+    }
     head->ports = hash_ports(ports);
-    head->is_other_family = strcmp(family, draft->context->is_ipv6 ? "IPv6" : "IPv4") != 0;
+    draft->has_names = strcmp(family, "FQDN") == 0;
+    head->is_other_family =
+        !draft->has_names && strcmp(family, draft->context->is_ipv6 ? "IPv6" : "IPv4") != 0;
     read_labels(draft, labels);
-    if (head->is_other_family || json_array_size(endpoints) == 0) {
+    if (head->is_other_family) {
+        head->why_empty = draft->context->is_ipv6
+                              ? "it has no IPv6 addresses: see -kubernetes-family"
+                              : "it has no IPv4 addresses: see -kubernetes-family";
+        return;
+    }
+    if (json_array_size(endpoints) == 0) {
+        head->why_empty = "it has no endpoints: check that its selector matches running pods";
         return;
     }
     draft->port = find_port(ports, rf_kubernetes_text(labels, "regfast/port"));
@@ -181,7 +205,7 @@ static void read_head(struct draft *draft, const json_t *object, const char *nam
 }
 
 struct endpoint_texts {
-    char addr[RF_ADDRESS_TEXT_SIZE];
+    char addr[TEXT_SIZE];
     char meta[2 * (sizeof("node=\n") + TEXT_SIZE)];
 };
 
@@ -207,26 +231,40 @@ static bool is_serving(const json_t *conditions)
                                                    : json_object_get(conditions, "ready"));
 }
 
+/* Returns false if `host` is not valid for the slice's addressType. */
+static bool format_addr(const struct draft *draft, const char *host, char text[TEXT_SIZE])
+{
+    if (draft->has_names) {
+        return rf_host_is_name(host) &&
+               snprintf(text, TEXT_SIZE, "%s:%u", host, draft->port) < TEXT_SIZE;
+    }
+    uint32_t words[4];
+    struct rf_address address = {.ip_size = draft->context->is_ipv6 ? 16 : 4, .port = draft->port};
+    if (rf_ip_parse(host, strlen(host), words) != address.ip_size) {
+        return false;
+    }
+    memcpy(address.ip, words, address.ip_size);
+    (void)rf_address_format(&address, text);
+    return true;
+}
+
 /* *ret_endpoint borrows from the object and from `texts`. Returns false if it has no address. */
 static bool read_endpoint(const struct draft *draft, size_t index, struct endpoint_texts *texts,
                           struct rf_endpoint *ret_endpoint)
 {
     const json_t *object = json_array_get(draft->endpoints, index);
-    const char *ip = text_of(json_array_get(json_object_get(object, "addresses"), 0));
-    uint32_t words[4];
-    struct rf_address address = {.ip_size = draft->context->is_ipv6 ? 16 : 4, .port = draft->port};
-    if (ip == NULL || rf_ip_parse(ip, strlen(ip), words) != address.ip_size) {
+    const char *host = text_of(json_array_get(json_object_get(object, "addresses"), 0));
+    if (host == NULL || !format_addr(draft, host, texts->addr)) {
         return false;
     }
-    memcpy(address.ip, words, address.ip_size);
     const char *pod = rf_kubernetes_text(json_object_get(object, "targetRef"), "name");
     const json_t *conditions = json_object_get(object, "conditions");
     *ret_endpoint = (struct rf_endpoint){
-        .id = pod != NULL ? pod : ip,
-        .addr = rf_address_format(&address, texts->addr),
+        .id = pod != NULL ? pod : texts->addr,
+        .addr = texts->addr,
         .meta = format_meta(object, texts),
         .is_terminating = json_is_true(json_object_get(conditions, "terminating")),
-        .is_unhealthy = !is_serving(conditions) && !draft->keeps_unready,
+        .is_serving = is_serving(conditions),
     };
     return true;
 }
@@ -236,7 +274,8 @@ static void measure(const struct draft *draft)
 {
     struct rf_endpoint_slice *head = draft->head;
     head->size = sizeof(*head) + rf_text_size(head->key) + rf_text_size(head->group) +
-                 rf_text_size(head->service) + rf_text_size(head->placement);
+                 rf_text_size(head->service) + rf_text_size(head->placement) +
+                 rf_text_size(head->labels);
     for (size_t i = 0; i < json_array_size(draft->endpoints); i++) {
         struct endpoint_texts texts;
         struct rf_endpoint endpoint;
@@ -249,6 +288,7 @@ static void measure(const struct draft *draft)
     if (head->count < json_array_size(draft->endpoints)) {
         skip(draft, "an endpoint has no valid address");
     }
+    head->why_empty = head->why_empty != NULL ? head->why_empty : head->problem;
 }
 
 static void fill(const struct draft *draft, struct rf_endpoint_slice *slice)
@@ -259,6 +299,7 @@ static void fill(const struct draft *draft, struct rf_endpoint_slice *slice)
     slice->group = rf_text_put(&at, slice->group);
     slice->service = rf_text_put(&at, slice->service);
     slice->placement = rf_text_put(&at, slice->placement);
+    slice->labels = rf_text_put(&at, slice->labels);
     struct rf_endpoint *next = slice->endpoints;
     for (size_t i = 0; i < json_array_size(draft->endpoints); i++) {
         struct endpoint_texts texts;
@@ -272,7 +313,25 @@ static void fill(const struct draft *draft, struct rf_endpoint_slice *slice)
     }
 }
 
-int rf_endpoint_slice_new(struct rf_kubernetes_context *context, const json_t *object,
+static int allocate(const struct draft *draft, struct rf_endpoint_slice **ret_slice,
+                    struct rf_error *err)
+{
+    measure(draft);
+    const int code = rf_kubernetes_charge(draft->context, draft->head->size, err);
+    if (code < 0) {
+        return code;
+    }
+    *ret_slice = malloc(draft->head->size);
+    if (*ret_slice == NULL) {
+        draft->context->size -= draft->head->size;
+        return rf_error_set(err, -ENOMEM, "out of memory");
+    }
+    fill(draft, *ret_slice);
+    return 0;
+}
+
+int rf_endpoint_slice_new(struct rf_kubernetes_context *context, enum rf_kubernetes_kind kind,
+                          const json_t *object, const struct rf_endpoint_slice *service,
                           const char *namespace, struct rf_endpoint_slice **ret_slice,
                           struct rf_error *err)
 {
@@ -286,23 +345,29 @@ int rf_endpoint_slice_new(struct rf_kubernetes_context *context, const json_t *o
                       "its name or namespace is missing or unexpected");
         return 0;
     }
-    struct rf_endpoint_slice head = {0};
+    const bool is_service = kind == RF_KUBERNETES_SERVICES;
+    const json_t *labels = json_object_get(metadata, "labels");
+    const char *owner = is_service ? name : rf_kubernetes_text(labels, RF_KUBERNETES_SERVICE_LABEL);
+    struct rf_endpoint_slice head = {
+        .kind = kind, .group = "", .service = owner != NULL ? owner : ""};
     struct draft draft = {.context = context, .head = &head};
-    (void)snprintf(draft.key, sizeof(draft.key), "%s/%s", found, name);
+    (void)snprintf(draft.key, sizeof(draft.key), is_service ? RF_KUBERNETES_SERVICE_KEY : "%s/%s",
+                   found, name);
     head.key = draft.key;
-    read_head(&draft, object, found);
-    measure(&draft);
-    const int code = rf_kubernetes_charge(context, head.size, err);
-    if (code < 0) {
-        return code;
+
+    char *own = is_service ? json_dumps(labels, JSON_COMPACT) : NULL;
+    json_t *inherited = service != NULL ? json_loads(service->labels, JSON_ALLOW_NUL, NULL) : NULL;
+    head.labels = own;
+    if (kind != RF_KUBERNETES_CUSTOM_SLICES || service != NULL) {
+        read_head(&draft, object, service != NULL ? inherited : labels, found);
     }
-    *ret_slice = malloc(head.size);
-    if (*ret_slice == NULL) {
-        context->size -= head.size;
-        return rf_error_set(err, -ENOMEM, "out of memory");
-    }
-    fill(&draft, *ret_slice);
-    return 0;
+    const bool lacks_memory =
+        is_service ? own == NULL && json_is_object(labels) : service != NULL && inherited == NULL;
+    const int code = lacks_memory ? rf_error_set(err, -ENOMEM, "out of memory")
+                                  : allocate(&draft, ret_slice, err);
+    json_decref(inherited);
+    free(own);
+    return code;
 }
 
 void rf_endpoint_slice_free(struct rf_kubernetes_context *context, struct rf_endpoint_slice *slice)

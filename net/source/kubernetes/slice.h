@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * slice.h - an EndpointSlice of discovery.k8s.io/v1, reduced to the members that it contributes.
+ * A Service is kept in the same form, as a slice without endpoints.
  */
 #ifndef RF_NET_SOURCE_KUBERNETES_SLICE_H
 #define RF_NET_SOURCE_KUBERNETES_SLICE_H
@@ -12,6 +13,18 @@
 #include "core/reconcile/source.h"
 
 #define RF_KUBERNETES_GROUP_LABEL "regfast/group"
+#define RF_KUBERNETES_SERVICE_LABEL "kubernetes.io/service-name"
+#define RF_KUBERNETES_SERVICE_KEY "Service %s/%s"
+
+/* The sets of objects that are listed and watched. */
+enum rf_kubernetes_kind {
+    RF_KUBERNETES_SLICES,   /* the EndpointSlices with RF_KUBERNETES_GROUP_LABEL */
+    RF_KUBERNETES_SERVICES, /* the Services with that label */
+    /* The other EndpointSlices that are written by hand, or mirrored from Endpoints. Kubernetes
+     * does not copy the labels of their Service to them. */
+    RF_KUBERNETES_CUSTOM_SLICES,
+    RF_KUBERNETES_KINDS_COUNT,
+};
 
 /* What the reflectors of one source have in common. */
 struct rf_kubernetes_context {
@@ -22,7 +35,9 @@ struct rf_kubernetes_context {
 
     /* Replaces a group; see rf_mirror_put. Returns false if out of memory. */
     bool (*put)(struct rf_kubernetes_context *context, const struct rf_source_group *group);
-    /* Reports something that is left out. It is repeated with each version of the object. */
+    /* Returns a group as it was last put, also before a restart, or NULL; see rf_mirror_find. */
+    const struct rf_source_group *(*find)(struct rf_kubernetes_context *context, const char *group);
+    /* Reports why something is left out, or with NULL that nothing is. Reports may be repeated. */
     void (*skip)(struct rf_kubernetes_context *context, const char *object, const char *reason);
 };
 
@@ -35,15 +50,20 @@ struct rf_endpoint {
     const char *addr;
     const char *meta; /* may be NULL */
     bool is_terminating;
-    bool is_unhealthy;
+    bool is_serving;
 };
 
 /* One allocation, with its strings. */
 struct rf_endpoint_slice {
-    const char *key;       /* NAMESPACE/NAME */
-    const char *group;     /* NULL: the object is malformed, and only `key` is valid */
+    enum rf_kubernetes_kind kind;
+    const char *key;       /* "NAMESPACE/NAME", or "Service NAMESPACE/NAME" */
+    const char *group;     /* "": the object is malformed, or belongs to no group */
+    const char *problem;   /* static: why it is ignored, wholly or in part; may be NULL */
+    const char *why_empty; /* static: why it has no members */
+    const char *labels;    /* those of a Service, as JSON */
     const char *service;   /* "" if it has none */
     const char *placement; /* may be NULL */
+    bool keeps_unready;
     bool has_weight;
     uint32_t weight;
     uint64_t version;
@@ -57,18 +77,22 @@ struct rf_endpoint_slice {
     struct rf_kubernetes_group *owner;
     uint64_t generation;
     bool is_held;
+    bool is_outdated; /* its newer version is malformed */
 
     size_t count;
     struct rf_endpoint endpoints[];
 };
 
 /*
- * Reads an object, and reports what it skips. `namespace` is the one that was requested, or NULL.
+ * Reads an object. `namespace` is the one that was requested, or NULL. `service` is the labelled
+ * Service of a custom slice, or NULL.
  * *ret_slice is NULL if the object has no valid name, or is in another namespace.
  * Ownership: the caller frees *ret_slice with rf_endpoint_slice_free.
  * Errors:    -ENOMEM; RF_ELIMIT.
  */
-RF_NODISCARD int rf_endpoint_slice_new(struct rf_kubernetes_context *context, const json_t *object,
+RF_NODISCARD int rf_endpoint_slice_new(struct rf_kubernetes_context *context,
+                                       enum rf_kubernetes_kind kind, const json_t *object,
+                                       const struct rf_endpoint_slice *service,
                                        const char *namespace, struct rf_endpoint_slice **ret_slice,
                                        struct rf_error *err);
 

@@ -185,6 +185,12 @@ static bool put_group(struct rf_kubernetes_context *context, const struct rf_sou
     return rf_mirror_put(mirror_of(context), group) != 0;
 }
 
+static const struct rf_source_group *find_group(struct rf_kubernetes_context *context,
+                                                const char *group)
+{
+    return rf_mirror_find(mirror_of(context), group);
+}
+
 static void skip_object(struct rf_kubernetes_context *context, const char *object,
                         const char *reason)
 {
@@ -304,6 +310,7 @@ static int open_source(const struct rf_driver_config *config, struct rf_external
                                                      .seed = rf_random_seed(),
                                                      .size_max = MEMORY_SIZE_MAX,
                                                      .put = put_group,
+                                                     .find = find_group,
                                                      .skip = skip_object};
     source->options = options;
     source->started_ns = rf_clock_ns();

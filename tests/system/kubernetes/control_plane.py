@@ -16,7 +16,7 @@ from harness import TIMEOUT_S, need, run, until
 
 PODS = "/api/v1/namespaces/default/pods"
 SLICES = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices"
-CONTROLLERS = "endpointslice,deployment,replicaset,statefulset,serviceaccount,garbagecollector,disruption"
+CONTROLLERS = "endpointslice,endpointslicemirroring,deployment,replicaset,statefulset,serviceaccount,garbagecollector,disruption"
 
 
 class Stream(threading.Thread):

@@ -29,7 +29,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
         server, url = self.server, urlsplit(self.path)
         query = dict(parse_qsl(url.query))
         namespace = url.path.partition("/namespaces/")[2].partition("/")[0]
-        server.requests.append(query | {"path": url.path, "token": self.headers["Authorization"]})
+        is_services = url.path.endswith("/services")
+        is_empty = is_services or query.get("labelSelector", "").startswith("!")
+        if not is_empty:
+            server.requests.append(query | {"path": url.path, "token": self.headers["Authorization"]})
         answer = server.answers.get(namespace)
         if server.token and self.headers["Authorization"] != f"Bearer {server.token}":
             answer = 401
@@ -38,6 +41,12 @@ class Handler(http.server.BaseHTTPRequestHandler):
             self.rfile.read(1)
         elif answer is not None:
             self.reply(*((answer, b"{}") if isinstance(answer, int) else (200, answer)))
+        elif is_empty and "watch" in query:
+            server.closed.wait(int(query["timeoutSeconds"]) / 2)
+            self.reply(200, b"")
+        elif is_empty:
+            self.reply(200, json.dumps({"kind": "ServiceList" if is_services else "EndpointSliceList",
+                                        "metadata": {"resourceVersion": str(server.version)}, "items": []}).encode())
         elif "watch" in query:
             self.watch(namespace, int(query["resourceVersion"]))
         else:
@@ -68,12 +77,13 @@ class ReplayServer(http.server.ThreadingHTTPServer):
     """`answers[NAMESPACE]`, with "" for all, replaces the answers to new requests: a status, a body, or "silence".
 
     With a `token` it refuses others. With a Secure it has that certificate. `options` are for a registry.
+    It has only labelled slices, and `requests` has only the requests for those.
     """
 
     def __init__(self, cluster, secure=None, ip="127.0.0.1"):
         self.address_family = socket.AF_INET6 if ":" in ip else socket.AF_INET
         super().__init__((ip, 0), Handler)
-        self.lock = threading.Lock()
+        self.lock, self.closed = threading.Lock(), threading.Event()
         self.slices, self.history, self.version = {}, [], 1
         self.answers, self.token, self.requests, self.watches = {}, None, [], []
         if secure:
@@ -84,7 +94,7 @@ class ReplayServer(http.server.ThreadingHTTPServer):
         self.url = f"{'https' if secure else 'http'}://{f'[{ip}]' if ':' in ip else ip}:{self.port}"
         self.options = ("-kubernetes", self.url, *(("-kubernetes-ca-file", secure.ca) if secure else ()))
         threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
-        for step in (self.server_close, self.end_watches, self.shutdown):
+        for step in (self.server_close, self.end_watches, self.closed.set, self.shutdown):
             cluster.defer(step)
 
     def handle_error(self, *_):

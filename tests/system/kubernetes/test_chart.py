@@ -4,11 +4,12 @@
 The pods run as processes on hosts of the test. tests/packaging/test_kubernetes.py runs the image under a kubelet.
 """
 import base64
+import json
 import re
 
 import pytest
 from control_plane import ControlPlane
-from harness import TOP, need, until
+from harness import TOP, need, run, until
 
 pytestmark = pytest.mark.full
 
@@ -19,7 +20,7 @@ VARIANTS = ["replicas=1,kubernetes.enabled=false,networkPolicy.enabled=false",
             "kubernetes.allNamespaces=true,networkPolicy.clients=null,networkPolicy.gossipPeers[0].ipBlock.cidr=10.0.0.0/8",
             "kubernetes.namespaces={default,kube-public},extraArgs={-log-level=debug},podAnnotations.a=b,nodeSelector.a=b,"
             "tolerations[0].operator=Exists,priorityClassName=high,image.pullSecrets[0].name=a,image.tag=a,"
-            "seccompProfile.type=Localhost,seccompProfile.localhostProfile=regfast.json"]
+            "podSecurityContext.seccompProfile.type=Localhost,podSecurityContext.seccompProfile.localhostProfile=regfast.json"]
 
 
 @pytest.fixture(scope="module")
@@ -58,12 +59,49 @@ def test_lint_and_validation(plane):
         assert text in helm(plane, "template", CHART, "--set", values, code=1).stderr
 
 
-def test_the_account_can_only_list_and_watch_slices(plane):
+def test_the_values_of_common_charts_reach_the_objects(cluster, plane):
+    """https://github.com/goharbor/harbor-helm/issues/874"""
+    values = {
+        "fullnameOverride": "ring", "priorityClassName": "system-cluster-critical",
+        "commonLabels": {"team": "a"}, "commonAnnotations": {"note": "b"},
+        "podLabels": {"inject": False, "app.kubernetes.io/name": "other"}, "podAnnotations": {"port": 9800},
+        "service": {"type": "NodePort", "labels": {"c": "d"}, "annotations": {"e": "f"}}, "serviceAccount": {"annotations": {"g": "h"}},
+        "podSecurityContext": {"runAsUser": 1000, "runAsGroup": None}, "securityContext": {"readOnlyRootFilesystem": False},
+        "extraEnv": [{"name": "REGFAST_BUFFERS_MIB", "value": "256"}], "extraEnvFrom": [{"configMapRef": {"name": "more"}}],
+        "extraVolumes": [{"name": "more", "emptyDir": {}}], "extraVolumeMounts": [{"name": "more", "mountPath": "/more"}],
+        "affinity": {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "rack"}]}},
+        "topologySpreadConstraints": [{"topologyKey": "rack", "maxSkew": 2, "whenUnsatisfiable": "DoNotSchedule"}]}
+    (cluster.dir / "values.json").write_text(json.dumps(values))
+    pod = install(plane, "values", "-f", cluster.dir / "values.json")[0]
+    spec, [container] = pod["spec"], pod["spec"]["containers"]
+    assert pod["metadata"]["labels"].items() >= {"inject": "false", "app.kubernetes.io/name": "regfast"}.items()
+    assert pod["metadata"]["annotations"]["port"] == "9800"
+    assert all(spec[name] == values[name] for name in ("priorityClassName", "affinity", "topologySpreadConstraints"))
+    assert spec["securityContext"]["runAsUser"] == 1000 and "runAsGroup" not in spec["securityContext"]
+    assert not container["securityContext"]["readOnlyRootFilesystem"]
+    assert (container["env"][2:], container["envFrom"]) == (values["extraEnv"], values["extraEnvFrom"])
+    assert values["extraVolumes"][0] in spec["volumes"] and values["extraVolumeMounts"][0] in container["volumeMounts"]
+    items = json.loads(plane.kubectl("get -o json -f -", input=helm(plane, "get", "manifest", "regfast", "-n", "values").stdout))["items"]
+    objects = {(item.get("kind"), item["metadata"]["name"]): item["metadata"] for item in (pod, *items)}
+    assert all((each["labels"]["team"], each["annotations"]["note"]) == ("a", "b") for each in objects.values())
+    service, account = objects["Service", "ring"], objects["ServiceAccount", "ring"]
+    assert (service["labels"]["c"], service["annotations"]["e"], account["annotations"]["g"]) == ("d", "f", "h")
+
+
+def test_the_certificate_of_the_notes_and_of_the_guide_has_the_names_of_the_service(cluster, plane):
+    notes = helm(plane, "install", "a", CHART, "-n", "shop", "--dry-run=client").stdout
+    for text, name, namespace in ((notes, "a-regfast", "shop"), ((TOP / "docs/operations/kubernetes.md").read_text(), "regfast", "default")):
+        cluster.regfast("secure", "init", cluster.dir / name, *re.search(r"regfast secure init cluster(.*)", text)[1].split())
+        for host in (name, f"{name}.{namespace}", f"{name}.{namespace}.svc", f"{name}.{namespace}.svc.cluster.local"):
+            run("openssl", "verify", "-CAfile", cluster.dir / name / "ca.pem", "-verify_hostname", host, cluster.dir / name / "registry/cert.pem")
+
+
+def test_the_account_can_only_list_and_watch_services_and_slices(plane):
     def rules(account, namespace):
         return set(re.sub(" +", " ", plane.kubectl(f"auth can-i --list -n {namespace} --as=system:serviceaccount:{account}")).splitlines())
 
     install(plane, "least", "--set", "kubernetes.namespaces={kube-public}")
-    for namespace, expected in (("kube-public", {"endpointslices.discovery.k8s.io [] [] [list watch]"}), ("least", set())):
+    for namespace, expected in (("kube-public", {"endpointslices.discovery.k8s.io [] [] [list watch]", "services [] [] [list watch]"}), ("least", set())):
         assert rules("least:regfast", namespace) - rules("least:default", namespace) == expected
 
 
@@ -129,7 +167,7 @@ def test_its_pods_form_a_cluster_and_read_their_groups(cluster, plane, family, a
             url = f"http://{with_port(ips[name], 9800)}{pods[0]['spec']['containers'][0][probe]['httpGet']['path']}"
             until(lambda: plane.host.run("curl", "-fsg", "--noproxy", "*", url, code=None).returncode == 0, url)
         until(lambda: all(with_port(ip, 9800) in ask(name, "members", "registry-group").stdout for ip in ips.values()))
-        assert ask(name, "match", f"web.{namespace}", "key", code=0).stdout == f"key\t{address}\t{with_port(address, 80)}\n"
+        assert ask(name, "match", f"web.{namespace}", "key", code=0).stdout == f"key\t{with_port(address, 80)}\t{with_port(address, 80)}\n"
     until(lambda: ask("regfast-0", "doctor", "-agreement").returncode == 0)
     for registry in registries:
         assert "source_failed" not in registry.log()

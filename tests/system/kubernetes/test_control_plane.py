@@ -25,7 +25,7 @@ DEPLOYMENT = "/apis/apps/v1/namespaces/default/deployments/web"
 def plane(module_cluster):
     plane = ControlPlane(module_cluster, "--kube-api-qps=200", "--kube-api-burst=200")
     plane.kubectl("create serviceaccount regfast")
-    plane.kubectl("create role regfast --verb=list,watch --resource=endpointslices.discovery.k8s.io")
+    plane.kubectl("create role regfast --verb=list,watch --resource=services,endpointslices.discovery.k8s.io")
     plane.kubectl("create rolebinding regfast --role=regfast --serviceaccount=default:regfast")
     plane.token_file = module_cluster.dir / "token"
     plane.token_file.write_text(plane.token("regfast"))

@@ -52,6 +52,8 @@ def test_a_labelled_service_is_a_group(cluster, server):
     until(lambda: registry.members(WEB)["web-0"]["weight"] == 3)
     assert registry.get(f"/v1/groups/{WEB}")["placement"] == "ketama:fnv1a_64"
     server.put(endpoint_slice("web", "web-0", terminating=True))
+    registry.await_state(WEB, "web-0", "leaving")
+    server.put(endpoint_slice("web", "web-0", terminating=True, serving=False))
     registry.await_state(WEB, "web-0", "draining")
     server.put(endpoint_slice("web"), "DELETED")
     until(lambda: not registry.members(WEB) and match(registry)[0] == 404)
@@ -88,12 +90,29 @@ def test_a_recording_gives_its_rings(cluster, name):
     assert rings == json.loads((VECTORS / "expected.json").read_text())[f"{name}.tsv"]["rings"]
 
 
-def test_a_registry_that_starts_while_no_pod_is_ready_agrees_with_the_others(cluster, server):
-    """Kubernetes 1.34.3: if all nodes lose contact, no pod is serving, and nothing tells which ones ever were."""
-    old = start(cluster, server)
+def test_panic_mode_keeps_only_the_pods_that_were_ready_also_after_a_restart(cluster, server):
+    """Kubernetes 1.34.3: if all nodes lose contact, no pod is serving, and no slice tells which ones ever were."""
+    registry = start(cluster, server, "-data-dir", cluster.dir / "data")
     server.put(endpoint_slice("web", "web-0", "web-1", serving=False))
+    until(lambda: registry.states(WEB) == {"web-0": "panic", "web-1": "unhealthy"})
+    registry.stop()
+    server.put(endpoint_slice("web", "web-0", "web-1", "web-2", serving=False))
+    registry, new = registry.again(), cluster.registry(*server.options)
+    until(lambda: registry.states(WEB) == {"web-0": "panic", "web-1": "unhealthy", "web-2": "unhealthy"})
+    until(lambda: set(new.states(WEB).values()) == {"unhealthy"})
+    server.put(endpoint_slice("web", "web-1", "web-0", serving=False))  # new pods with the old names
+    until(lambda: registry.states(WEB) == {"web-0": "unhealthy", "web-1": "unhealthy"})
+
+
+def test_pods_that_terminate_keep_their_keys_until_another_is_ready(cluster, server):
+    old = start(cluster, server)
+    server.put(endpoint_slice("web", "web-0", terminating=True))
+    server.put(endpoint_slice("web", "new", name="web-2", serving=False))
     for registry in (old, cluster.registry(*server.options)):
-        until(lambda: registry.states(WEB) == {"web-0": "panic", "web-1": "panic"})
+        until(lambda: "new" in registry.members(WEB))
+        assert ring(registry, WEB) == ["web-0"]
+    server.put(endpoint_slice("web", "new", name="web-2"))
+    until(lambda: old.states(WEB) == {"web-0": "draining", "new": "alive"})
 
 
 @pytest.mark.threads

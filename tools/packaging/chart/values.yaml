@@ -12,6 +12,11 @@ replicas: 3
 
 # An existing Secret with the files of DIR/registry from `regfast secure init DIR`.
 secureSecret: regfast-secure
+# The notes of the release show that command with the names of the Service. The longest ends in this domain.
+clusterDomain: cluster.local
+
+# The name of the objects. Default: the name of the release, followed by -regfast unless it contains that word.
+fullnameOverride: ""
 
 kubernetes:
   # Without it the registries get no permissions and no token, and have only members that register themselves.
@@ -32,8 +37,28 @@ resources:
   requests: {cpu: 250m, memory: 128Mi}
   limits: {memory: 1Gi}
 
-# For io_uring: {type: Localhost, localhostProfile: regfast.json}
-seccompProfile: {type: RuntimeDefault}
+# Your values are merged with these. To remove one, such as the user on OpenShift, set it to null.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  # Lets the registry read the Secret, which belongs to root.
+  fsGroup: 65532
+  # For io_uring: {type: Localhost, localhostProfile: regfast.json}
+  seccompProfile: {type: RuntimeDefault}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+
+# The Service for clients.
+service:
+  type: ClusterIP
+  labels: {}
+  annotations: {}
+
+serviceAccount:
+  annotations: {}
 
 networkPolicy:
   enabled: true
@@ -50,7 +75,21 @@ podMonitor:
   secret: regfast-prometheus
   labels: {}
 
+# For every object, including the pods. The chart's own labels cannot be replaced.
+commonLabels: {}
+commonAnnotations: {}
+podLabels: {}
 podAnnotations: {}
+
+# Lists in the form of the pod's spec.
+extraEnv: []
+extraEnvFrom: []
+extraVolumes: []
+extraVolumeMounts: []
+
+# Each replaces the default, which spreads the pods over nodes and over zones.
+affinity: {}
+topologySpreadConstraints: []
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""

@@ -2,7 +2,8 @@
 
 {{/* A StatefulSet's name must leave room for a hash in a label of 63 characters. */}}
 {{- define "regfast.name" -}}
-{{- ternary .Release.Name (printf "%s-regfast" .Release.Name) (contains "regfast" .Release.Name) | trunc 52 | trimSuffix "-" -}}
+{{- $name := ternary .Release.Name (printf "%s-regfast" .Release.Name) (contains "regfast" .Release.Name) -}}
+{{- .Values.fullnameOverride | default $name | trunc 52 | trimSuffix "-" -}}
 {{- end }}
 
 {{- define "regfast.selector" -}}
@@ -16,11 +17,34 @@ app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end }}
 
-{{- define "regfast.metadata" -}}
-name: {{ include "regfast.name" . }}
-namespace: {{ .Release.Namespace | quote }}
+{{/* Takes a list: the root context, and a dictionary with the object's own labels and annotations. */}}
+{{- define "regfast.labelsAndAnnotations" -}}
+{{- $root := first . -}}
+{{- $own := last . -}}
 labels:
-  {{- include "regfast.labels" . | nindent 2 }}
+  {{- range $name, $value := mergeOverwrite dict ($root.Values.commonLabels | default dict) ($own.labels | default dict) (include "regfast.labels" $root | fromYaml) }}
+  {{ quote $name }}: {{ quote $value }}
+  {{- end }}
+{{- with mergeOverwrite dict ($root.Values.commonAnnotations | default dict) ($own.annotations | default dict) }}
+annotations:
+  {{- range $name, $value := . }}
+  {{ quote $name }}: {{ quote $value }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Takes the same list. */}}
+{{- define "regfast.metadata" -}}
+name: {{ include "regfast.name" (first .) }}
+namespace: {{ (first .).Release.Namespace | quote }}
+{{ include "regfast.labelsAndAnnotations" . }}
+{{- end }}
+
+{{/* The names by which clients reach the Service. */}}
+{{- define "regfast.hosts" -}}
+{{- $name := include "regfast.name" . -}}
+{{- $full := printf "%s.%s" $name .Release.Namespace -}}
+{{ $name }},{{ $full }},{{ $full }}.svc,{{ $full }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
 
 {{- define "regfast.namespaces" -}}

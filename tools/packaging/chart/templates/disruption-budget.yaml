@@ -2,7 +2,7 @@
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  {{- include "regfast.metadata" . | nindent 2 }}
+  {{- include "regfast.metadata" (list . dict) | nindent 2 }}
 spec:
   maxUnavailable: 1
   # Otherwise registries that are all unready block the draining of their nodes.

@@ -4,7 +4,7 @@
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  {{- include "regfast.metadata" . | nindent 2 }}
+  {{- include "regfast.metadata" (list . dict) | nindent 2 }}
 spec:
   podSelector:
     matchLabels:

@@ -3,10 +3,7 @@
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
-  {{- include "regfast.metadata" . | nindent 2 }}
-    {{- with .Values.podMonitor.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+  {{- include "regfast.metadata" (list . .Values.podMonitor) | nindent 2 }}
 spec:
   selector:
     matchLabels:

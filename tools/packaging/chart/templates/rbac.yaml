@@ -2,7 +2,7 @@
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  {{- include "regfast.metadata" . | nindent 2 }}
+  {{- include "regfast.metadata" (list . .Values.serviceAccount) | nindent 2 }}
 automountServiceAccountToken: false
 {{- if .Values.kubernetes.enabled }}
 {{- $all := .Values.kubernetes.allNamespaces }}
@@ -21,9 +21,9 @@ metadata:
   {{- if not $all }}
   namespace: {{ $namespace | quote }}
   {{- end }}
-  labels:
-    {{- include "regfast.labels" $ | nindent 4 }}
+  {{- include "regfast.labelsAndAnnotations" (list $ dict) | nindent 2 }}
 rules:
+  - {apiGroups: [""], resources: [services], verbs: [list, watch]}
   - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -33,8 +33,7 @@ metadata:
   {{- if not $all }}
   namespace: {{ $namespace | quote }}
   {{- end }}
-  labels:
-    {{- include "regfast.labels" $ | nindent 4 }}
+  {{- include "regfast.labelsAndAnnotations" (list $ dict) | nindent 2 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: {{ $kind }}, name: {{ $name }}}
 subjects:
   - {kind: ServiceAccount, name: {{ include "regfast.name" $ }}, namespace: {{ $.Release.Namespace | quote }}}

@@ -3,8 +3,9 @@
 apiVersion: v1
 kind: Service
 metadata:
-  {{- include "regfast.metadata" . | nindent 2 }}
+  {{- include "regfast.metadata" (list . .Values.service) | nindent 2 }}
 spec:
+  type: {{ .Values.service.type }}
   ipFamilyPolicy: PreferDualStack
   selector:
     {{- include "regfast.selector" . | nindent 4 }}
@@ -17,8 +18,7 @@ kind: Service
 metadata:
   name: {{ include "regfast.name" . }}-gossip
   namespace: {{ .Release.Namespace | quote }}
-  labels:
-    {{- include "regfast.labels" . | nindent 4 }}
+  {{- include "regfast.labelsAndAnnotations" (list . dict) | nindent 2 }}
 spec:
   clusterIP: None
   # A registry is ready only after it has joined, so the registries must find one another before that.

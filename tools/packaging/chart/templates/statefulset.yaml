@@ -2,7 +2,7 @@
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  {{- include "regfast.metadata" . | nindent 2 }}
+  {{- include "regfast.metadata" (list . dict) | nindent 2 }}
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ include "regfast.name" . }}-gossip
@@ -15,11 +15,8 @@ spec:
       {{- include "regfast.selector" . | nindent 6 }}
   template:
     metadata:
-      labels:
-        {{- include "regfast.labels" . | nindent 8 }}
-      {{- with .Values.podAnnotations }}
-      annotations: {{ toJson . }}
-      {{- end }}
+      {{- $pod := dict "labels" .Values.podLabels "annotations" .Values.podAnnotations }}
+      {{- include "regfast.labelsAndAnnotations" (list . $pod) | nindent 6 }}
     spec:
       serviceAccountName: {{ include "regfast.name" . }}
       automountServiceAccountToken: {{ .Values.kubernetes.enabled }}
@@ -27,13 +24,7 @@ spec:
       enableServiceLinks: false
       # On SIGTERM a registry reports "not ready", leaves the cluster, and only then stops answering.
       terminationGracePeriodSeconds: 35
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        # Lets the registry read the Secret, which belongs to root.
-        fsGroup: 65532
-        seccompProfile: {{ toJson .Values.seccompProfile }}
+      securityContext: {{ toJson .Values.podSecurityContext }}
       {{- with .Values.image.pullSecrets }}
       imagePullSecrets: {{ toJson . }}
       {{- end }}
@@ -46,6 +37,9 @@ spec:
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ quote . }}
       {{- end }}
+      {{- with .Values.topologySpreadConstraints }}
+      topologySpreadConstraints: {{ toJson . }}
+      {{- else }}
       # Nodes are spread by affinity, because the scheduler ignores all constraints if nodes have no zone.
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
@@ -54,6 +48,10 @@ spec:
           labelSelector:
             matchLabels:
               {{- include "regfast.selector" . | nindent 14 }}
+      {{- end }}
+      {{- with .Values.affinity }}
+      affinity: {{ toJson . }}
+      {{- else }}
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -63,6 +61,7 @@ spec:
                 labelSelector:
                   matchLabels:
                     {{- include "regfast.selector" . | nindent 20 }}
+      {{- end }}
       containers:
         - name: registry
           image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
@@ -88,8 +87,16 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            {{- if not (toJson .Values.extraEnv | contains "\"REGFAST_BUFFERS_MIB\"") }}
             # A variable, so that extraArgs can override it.
             - {name: REGFAST_BUFFERS_MIB, value: "128"}
+            {{- end }}
+            {{- range .Values.extraEnv }}
+            - {{ toJson . }}
+            {{- end }}
+          {{- with .Values.extraEnvFrom }}
+          envFrom: {{ toJson . }}
+          {{- end }}
           ports:
             - {name: clients, containerPort: 9800}
             - {name: gossip-tcp, containerPort: 7370}
@@ -104,15 +111,18 @@ spec:
             # The Service stops sending new clients here meanwhile.
             preStop: {sleep: {seconds: 3}}
           resources: {{ toJson .Values.resources }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
+          securityContext: {{ toJson .Values.securityContext }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/regfast}
             - {name: secure, mountPath: /run/secrets/regfast, readOnly: true}
+            {{- range .Values.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
       volumes:
         # It outlasts a restart of the container. A new pod learns all members from the API server and its peers.
         - {name: data, emptyDir: {}}
         - name: secure
           secret: {secretName: {{ .Values.secureSecret | quote }}, defaultMode: 288} # 0440
+        {{- range .Values.extraVolumes }}
+        - {{ toJson . }}
+        {{- end }}

@@ -14,6 +14,7 @@
 #include <cmocka.h>
 
 #include "core/base/clock.h"
+#include "net/source/group_copy.h"
 #include "net/source/kubernetes/groups.h"
 #include "net/source/kubernetes/reflector.h"
 
@@ -43,9 +44,10 @@ static struct rig {
     uint64_t now_ns;
     struct rf_reflector_request request;
     void (*on_put)(const struct rf_source_group *group);
+    const struct rf_source_group *last; /* a copy of the last put */
     unsigned puts_count;
     unsigned failing_puts;
-    char web[512];   /* the group web.ns: "ID[:draining][:unready][*WEIGHT] ...", or "-" */
+    char web[512];   /* the group web.ns: "ID[:STATE][:unready][*WEIGHT] ...", or "-" */
     char first[512]; /* its first member: "ADDR PLACEMENT META" */
     unsigned skips_count;
     char skipped[512];
@@ -59,6 +61,8 @@ static bool rig_put(struct rf_kubernetes_context *context, const struct rf_sourc
         return false;
     }
     rig.puts_count++;
+    rf_group_copy_release(rig.last);
+    rig.last = rf_group_copy(group, RF_MEMBER_KUBERNETES);
     if (rig.on_put != NULL) {
         rig.on_put(group);
     }
@@ -70,8 +74,9 @@ static bool rig_put(struct rf_kubernetes_context *context, const struct rf_sourc
         const struct rf_member *member = &group->members[i];
         char weight[16];
         (void)snprintf(weight, sizeof(weight), "%u", member->weight);
-        at += sprintf(at, "%s%s%s%s%s%s", i > 0 ? " " : "", member->id,
+        at += sprintf(at, "%s%s%s%s%s%s%s", i > 0 ? " " : "", member->id,
                       member->state == RF_MEMBER_DRAINING ? ":draining" : "",
+                      member->state == RF_MEMBER_LEAVING ? ":leaving" : "",
                       member->is_unhealthy ? ":unready" : "", member->has_weight ? "*" : "",
                       member->has_weight ? weight : "");
     }
@@ -84,25 +89,27 @@ static bool rig_put(struct rf_kubernetes_context *context, const struct rf_sourc
     return true;
 }
 
+static const struct rf_source_group *rig_find(struct rf_kubernetes_context *context,
+                                              const char *group)
+{
+    (void)context;
+    return rig.last != NULL && strcmp(rig.last->name, group) == 0 ? rig.last : NULL;
+}
+
 static void rig_skip(struct rf_kubernetes_context *context, const char *object, const char *reason)
 {
     (void)context;
+    if (reason == NULL) {
+        return;
+    }
     rig.skips_count++;
     (void)snprintf(rig.skipped, sizeof(rig.skipped), "%s: %s", object, reason);
-}
-
-static inline void rig_init(const char *namespace)
-{
-    rig = (struct rig){.context = {.size_max = 64 << 20, .put = rig_put, .skip = rig_skip},
-                       .now_ns = RF_S,
-                       .web = "-"};
-    rig.reflector = rf_reflector_new(&rig.context, namespace);
-    assert_non_null(rig.reflector);
 }
 
 static inline void rig_fini(void)
 {
     rf_reflector_free(rig.reflector);
+    rf_group_copy_release(rig.last);
     assert_int_equal(rig.context.size, 0);
 }
 
@@ -147,6 +154,27 @@ static inline void answer(enum rf_reflector_channel channel, const char *page)
     assert_memory_equal(begin(channel), "limit=", strlen("limit="));
     receive(channel, page);
     end(channel, 200, NULL);
+}
+
+/* Lists no Services and no custom slices, and leaves their watches open. */
+static inline void watch_the_other_kinds(void)
+{
+    answer(RF_REFLECTOR_SERVICES,
+           "{'kind':'ServiceList','metadata':{'resourceVersion':'1'},'items':[]}");
+    answer(RF_REFLECTOR_CUSTOM, PAGE(1, "", ""));
+    (void)begin(RF_REFLECTOR_SERVICES);
+    (void)begin(RF_REFLECTOR_CUSTOM);
+}
+
+static inline void rig_init(const char *namespace)
+{
+    rig = (struct rig){
+        .context = {.size_max = 64 << 20, .put = rig_put, .find = rig_find, .skip = rig_skip},
+        .now_ns = RF_S,
+        .web = "-"};
+    rig.reflector = rf_reflector_new(&rig.context, namespace);
+    assert_non_null(rig.reflector);
+    watch_the_other_kinds();
 }
 
 static inline void list_and_watch(const char *page)

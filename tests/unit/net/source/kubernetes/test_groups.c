@@ -47,7 +47,8 @@ static void test_conditions(void **state)
     PUT(SLICE("s", 3, POD_WITH("a", "'ready':false,'serving':true")), "a");
     PUT(SLICE("s", 4, POD_WITH("a", "'ready':false")), "a:unready");
     PUT(SLICE("s", 5, POD_WITH("a", "'ready':null")), "a");
-    PUT(SLICE("s", 6, POD_WITH("a", "'ready':true," TERMINATING)), "a:draining");
+    PUT(SLICE("s", 6, POD_WITH("a", "'ready':true," TERMINATING)), "a:leaving");
+    PUT(SLICE("s", 6, POD_WITH("a", TERMINATING) "," POD("b")), "a:draining b");
     PUT(SLICE("s", 7, POD_WITH("a", "'serving':false,'terminating':true")), "a:draining");
     PUT(SLICE("s", 8, ""), "");
 }
@@ -57,7 +58,7 @@ static void test_unready_pods_can_keep_their_keys(void **state)
     (void)state;
     PUT(LABELLED("'regfast/keep-unready':'true'",
                  POD_WITH("a", "'serving':false") "," POD_WITH("b", TERMINATING)),
-        "a b:draining");
+        "a b:leaving");
     PUT(LABELLED("'regfast/keep-unready':'yes'", POD_WITH("a", "'serving':false")), "a:unready");
     assert_has(rig.skipped, "ns/s: the label regfast/keep-unready is ignored");
 }
@@ -67,7 +68,7 @@ static void test_weight_placement_and_metadata(void **state)
     (void)state;
     PUT(LABELLED("'regfast/weight':'2','regfast/placement':'haproxy_3.0-sdbm-avalanche'",
                  "{'addresses':['10.0.0.7'],'zone':'z','nodeName':'n'}"),
-        "10.0.0.7*2");
+        "10.0.0.7:80*2");
     assert_string_equal(rig.first, "10.0.0.7:80 haproxy_3.0:sdbm:avalanche node=n\nzone=z\n");
     PUT(LABELLED("'regfast/weight':'0'", POD("a")), "a:draining");
     PUT(LABELLED("'regfast/weight':'heavy'", POD("a")), "a");
@@ -99,7 +100,7 @@ static void test_one_family(void **state)
     PUT(SLICE("four", 2, POD("a")), "");
     assert_int_equal(rig.skips_count, 0);
     pass_ms(RF_KUBERNETES_HOLD_MS);
-    assert_has(rig.skipped, "web.ns: its Service has no IPv6 addresses");
+    assert_has(rig.skipped, "ns/four: it has no IPv6 addresses");
     PUT(SLICE_OF("six", 3, WEB, "IPv6", HTTP, "{'addresses':['fd00::1'],'targetRef':{'name':'b'}}"),
         "b");
     assert_string_equal(rig.first, "[fd00::1]:80 - -");
@@ -109,7 +110,7 @@ static void test_of_duplicates_the_newest_wins(void **state)
 {
     (void)state;
     PUT(SLICE("s", 9, POD("a")), "a");
-    PUT(SLICE("t", 10, POD_WITH("a", TERMINATING)), "a:draining");
+    PUT(SLICE("t", 10, POD_WITH("a", TERMINATING)), "a:leaving");
     PUT(SLICE("s", 11, POD("a")), "a");
 }
 
@@ -195,7 +196,7 @@ static void test_an_annotation_may_contain_any_character(void **state)
 {
     (void)state;
     PUT(LABELLED("'x':'y'},'annotations':{'note':'\\u0000'", POD("a")), "a");
-    PUT(SLICE("s", 3, POD("a\\u0000b")), "10.0.0.1");
+    PUT(SLICE("s", 3, POD("a\\u0000b")), "10.0.0.1:80");
 }
 
 int main(void)

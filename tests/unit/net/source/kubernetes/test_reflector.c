@@ -144,6 +144,8 @@ static void test_a_version_that_falls_causes_a_list(void **state)
     assert_false(rf_reflector_is_cancelled(rig.reflector, DATA)); /* the event has overtaken it */
     answer(PROBE, PAGE(5, "", ""));
     assert_true(rf_reflector_is_cancelled(rig.reflector, DATA));
+    assert_true(rf_reflector_is_cancelled(rig.reflector, RF_REFLECTOR_SERVICES));
+    assert_true(rf_reflector_is_cancelled(rig.reflector, RF_REFLECTOR_CUSTOM));
     end(DATA, 200, NULL);
     answer(DATA, PAGE(3, "", ""));
     assert_string_equal(begin(DATA), WATCH_FROM "3");
