@@ -191,6 +191,10 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 *-etcd-prefix* PREFIX
 	Use the keys under PREFIX/. Must be the same on all registries. Default: regfast.
 
+*-etcd-import* FORMAT:PREFIX
+	Make groups of the services that a framework registers under PREFIX, without writing there. FORMAT is grpc, go-zero,
+	kratos, kitex or go-micro. May be repeated.
+
 *-etcd-ca-file* FILE
 	Certificates that verify etcd, in PEM format. Default: the system's.
 

@@ -21,7 +21,7 @@
 #include "net/source/mirror.h"
 #include "tests/support/failing_alloc.h"
 
-enum { GOSSIP, ETCD, KUBERNETES, SOURCES_COUNT, MEMBERS_COUNT = 4, STALE_AFTER_MS = 60000 };
+enum { GOSSIP, ETCD, KUBERNETES, IMPORT, SOURCES_COUNT, MEMBERS_COUNT = 4, STALE_AFTER_MS = 60000 };
 
 static const char *const ids[MEMBERS_COUNT] = {"a", "b", "c", "d"};
 
@@ -63,6 +63,8 @@ static int setup(void **state)
     clear_table();
     open_mirror(ETCD, "", -1);
     open_mirror(KUBERNETES, "", -1);
+    open_mirror(IMPORT, "", -1);
+    rf_mirror_confirm(mirrors[IMPORT], rf_clock_ns(), 0);
     assert_non_null(mkdtemp(strcpy(directory, "/tmp/mirror-XXXXXX")));
     dir_fd = open(directory, O_RDONLY | O_DIRECTORY);
     return 0;
@@ -153,6 +155,7 @@ static const struct rf_group *commit(void)
 static const struct rf_group *publish(void)
 {
     take_events();
+    rf_reconciler_offer_free_groups(reconciler);
     for (uint8_t i = 0; i < SOURCES_COUNT; i++) {
         struct rf_source *source = reconciler->sources[i].source;
         struct rf_source_event event;
@@ -216,12 +219,15 @@ static void a_group_has_the_members_of_its_best_source_after_any_history(void **
         const int best = claims[KUBERNETES] ? KUBERNETES : claims[ETCD] ? ETCD : GOSSIP;
         const enum rf_member_source owner =
             best == GOSSIP ? RF_MEMBER_GOSSIP : RF_MEMBER_ETCD + best - ETCD;
-        assert_group(publish(), owner, masks[best], best == ETCD ? token : 0);
-        int displaced_count = 0;
+        const bool is_imported = best == GOSSIP && gossiping == 0;
+        assert_group(publish(), is_imported ? RF_MEMBER_ETCD_IMPORT : owner,
+                     masks[is_imported ? IMPORT : best], best == ETCD ? token : 0);
+        int displaced_count = is_imported ? 0 : __builtin_popcount(masks[IMPORT]);
         for (int i = 0; i < best; i++) {
             displaced_count += __builtin_popcount(masks[i]);
         }
-        assert_int_equal(count_displaced(RF_MEMBER_ETCD) + count_displaced(RF_MEMBER_KUBERNETES),
+        assert_int_equal(count_displaced(RF_MEMBER_ETCD) + count_displaced(RF_MEMBER_KUBERNETES) +
+                             count_displaced(RF_MEMBER_ETCD_IMPORT),
                          displaced_count);
         assert_int_equal(rf_claims_admit(&reconciler->claims, "web", RF_MEMBER_LEASE, NULL),
                          best == GOSSIP ? 0 : -EEXIST);
