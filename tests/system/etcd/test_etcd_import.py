@@ -22,7 +22,7 @@ def importing(cluster, etcd, imports, *options):
 
 
 def finding(registry, check):
-    output = registry.regfast("doctor", "-json", "-wait", "0", code=None).stdout
+    output = until(lambda: registry.regfast("doctor", "-json", "-wait", "0", code=None).stdout)
     return "".join(each["problem"] for each in json.loads(output)["findings"] if each["check"] == check)
 
 
@@ -81,6 +81,7 @@ def test_a_restart_under_a_new_key_changes_no_member(cluster, etcd, name, old, n
     etcd.put(f"s/web/{old}", value)
     registry = importing(cluster, etcd, f"{name}:s")
     registry.await_alive(A, group="web")
+    until(lambda: registry.request("GET", "/readyz").status == 200)
     version = registry.get("/v1/groups/web")["version"]
     for marker, change in (("one", {f"s/web/{new}": value}), ("two", {f"s/web/{old}": None})):
         etcd.put_all(change | {f"s/{marker}/{old}": value})
@@ -102,6 +103,7 @@ def test_prefixes_names_and_weights(cluster, etcd):
     expected = {"web.rpc": {A: 1000}, "named": {"a": 1000}, "dev/api": {"[::1]:80": 1000}, "own": {"a": 1000},
                 "one": {"a": 1000, "b": 500}, "two": {"a": 1000, "b": 0}, "large": {"a": 1000}}
     assert {group: weights(registry, group) for group in expected} == expected
+    until(lambda: registry.request("GET", "/readyz").status == 200)
     assert {group["name"] for group in registry.get("/v1/groups")["groups"]} - {"registry-group"} == set(expected)
     assert weights(ketama, "one") == {"a": 10, "b": 5}
     registry.stop()

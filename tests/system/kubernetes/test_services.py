@@ -39,7 +39,7 @@ def set_pod(plane, name, app, ip, is_ready):
 
 
 def skipped(registry):
-    output = registry.regfast("doctor", "-json", "-wait", "0", code=None).stdout
+    output = until(lambda: registry.regfast("doctor", "-json", "-wait", "0", code=None).stdout)
     return "".join(each["problem"] for each in json.loads(output)["findings"] if each["check"] == "malformed_objects")
 
 
