@@ -107,7 +107,7 @@ static void refuse_path(struct rf_rpc *call, struct rf_slice path)
     }
 }
 
-/* NULL: the call has failed. rf_request_fini is needed in either case. */
+/* NULL: the call has its reply. rf_request_fini is needed in either case. */
 static const struct rf_route *find_route(struct rf_request *request, struct rf_rpc *call,
                                          const struct rf_service_context *context)
 {
@@ -118,6 +118,8 @@ static const struct rf_route *find_route(struct rf_request *request, struct rf_r
     const struct rf_route *route = rf_router_match(rf_routes, rf_routes_count, request);
     if (route == NULL) {
         refuse_path(call, request->path);
+    } else if (route->handler == rf_ui_html && rf_ui_redirect(request)) {
+        return NULL;
     }
     return route;
 }

@@ -50,6 +50,7 @@ static const struct status {
     {200, RF_CODE_OK, "OK"},
     {202, RF_CODE_UNCONFIRMED, "Accepted"},
     {304, RF_CODE_OK, "Not Modified"},
+    {307, RF_CODE_OK, "Temporary Redirect"},
     {400, RF_CODE_INVALID_ARGUMENT, "Bad Request"},
     {401, RF_CODE_UNAUTHENTICATED, "Unauthorized"},
     {403, RF_CODE_PERMISSION_DENIED, "Forbidden"},

@@ -2,9 +2,11 @@
 #include "net/api/ui/ui.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "core/base/clock.h"
 #include "net/api/find.h"
+#include "net/service/authorize.h"
 #include "net/service/status.h"
 #include "net/service/work.h"
 
@@ -26,6 +28,30 @@ void rf_ui_html(const struct rf_request *request)
     rf_rpc_set_reply_header(request->call, "Content-Security-Policy", rf_ui_policy);
     rf_write_bytes(rf_rpc_reply(request->call, 200, "text/html; charset=utf-8"), rf_ui_file.data,
                    rf_ui_file.size);
+}
+
+bool rf_ui_redirect(const struct rf_request *request)
+{
+    enum { URL_SIZE = sizeof("https:///") + RF_HOST_PORT_TEXT_SIZE };
+    struct rf_rpc *call = request->call;
+    const struct rf_service_context *context = request->context;
+    const struct rf_slice host = rf_rpc_header(call, "host");
+    if (context->authorizer == NULL || !context->authorizer->requires_tls ||
+        context->principal.is_tls ||
+        (call->request.method != RF_HTTP_GET && call->request.method != RF_HTTP_HEAD) ||
+        host.size == 0 || host.size >= RF_HOST_PORT_TEXT_SIZE) {
+        return false;
+    }
+    char *url = rf_rpc_state(call, URL_SIZE, NULL);
+    if (url != NULL) { /* the protocols have refused control characters in a header */
+        (void)snprintf(url, URL_SIZE, "https://%.*s/", (int)host.size, (const char *)host.data);
+        rf_rpc_set_reply_header(call, "Location", url);
+        rf_write(rf_rpc_reply(call, 307, "text/plain"),
+                 "this registry requires TLS; use https://\n");
+        call->method = RF_METHOD_UI;
+        call->reply.is_complete = true;
+    }
+    return true;
 }
 
 static void write_traffic(struct rf_writer *out, const struct rf_info_source *info)

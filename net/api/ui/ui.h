@@ -9,4 +9,8 @@
 
 rf_handler rf_ui_html, rf_ui_status, rf_ui_ring, rf_ui_registries;
 
+/* Redirects a plaintext GET to the page at https://, if the registry requires TLS. Returns whether
+ * that has ended the call. */
+bool rf_ui_redirect(const struct rf_request *request);
+
 #endif

@@ -670,6 +670,7 @@ function drawSignIn() {
   $("sign-in").hidden = !isShown;
   $("columns").hidden = Boolean(data.refusal);
   $("change-token").hidden = isShown || !data.catalog || Boolean(data.status && !token());
+  $("metrics-link").hidden = Boolean(token()) || !data.status; // a link cannot send the token
   fill("change-token", token() ? "Forget the token" : "Enter a token");
   fill("token-error", data.refusal && (token() || data.refusal.code !== "unauthenticated") && data.refusal.message);
   if (isShown && !wasShown) $("token").focus();

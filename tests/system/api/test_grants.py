@@ -126,8 +126,11 @@ def test_without_a_valid_token_only_public_requests_work(registry, name):
 @pytest.mark.parametrize("name", ["none", "root"])
 def test_plaintext_gets_only_health_checks(registry, name):
     client = client_of(registry, name, registry.connect_tcp)
+    public = list(protocols.public())
+    page = [attempt for attempt in public if attempt[0].endswith("GET /")]
+    assert set(check(client, page, "307")) == {b"this registry requires TLS; use https://\n"}
     for attempts in (protocols.reads("shop"), protocols.writes("shop", "m"), protocols.lists(), protocols.monitoring(),
-                     protocols.operations("shop", "m"), protocols.public()):
+                     protocols.operations("shop", "m"), [attempt for attempt in public if attempt not in page]):
         assert all(not data or b"requires TLS" in data for data in check(client, attempts, "denied"))
     check(client, protocols.health(), "ok")
 

@@ -78,6 +78,14 @@ def test_curl(cases, version):
     check(f"curl {version}", {name: ask(case) for name, case in cases.items()})
 
 
+@pytest.mark.parametrize("version", ["--http1.1", "--http2-prior-knowledge", "--head"])
+def test_the_page_redirects_to_https(cases, version):
+    need("curl")
+    case = cases["plaintext"]
+    result = run("curl", "-sS", "--noproxy", "*", version, "-o", "/dev/null", "-w", "%{http_code} %{redirect_url}", case.url)
+    assert result.stdout == f"307 https://{case.addr}/"
+
+
 @pytest.mark.parametrize("client", ["grpcio", "grpc-js", "grpc-go"])
 def test_grpc(cases, clients, cluster, client):
     channels = {name: clients.channel(cluster, client, case.addr, ca_file=case.ca, name=SERVER_NAME, token_file=case.token_file)
@@ -136,4 +144,6 @@ def test_chromium(cases, cluster):
                 browser.receive()
         return until(lambda: " ".join(browser.texts("#members, #token-error, #error-code, body > pre")))
 
-    check("Chromium", {name: visit(case) for name, case in cases.items()})
+    # The plaintext visit is redirected.
+    check("Chromium", {name: visit(case) for name, case in cases.items()}, EXPECTED | {"plaintext": EXPECTED["good token"]})
+    assert browsers[cases["good token"].ca].evaluate("document.getElementById('metrics-link').hidden")
