@@ -6,6 +6,7 @@ import hashlib
 import json
 import re
 import shutil
+import shlex
 import stat
 
 import pytest
@@ -61,8 +62,22 @@ def test_renew_replaces_only_the_certificate(secure):
     assert (datetime.date.fromisoformat(result["expires"]) - datetime.date.today()).days in (29, 30, 31)
     assert [name for name, data in contents(secure.dir).items() if data != before[name]] == ["registry/cert.pem"]
     assert names(secure) == old_names
-    secure.run("renew", "-hosts", "10.0.0.2")
+    assert result["removed"] == []
+    removed = json.loads(secure.run("renew", "-hosts", "10.0.0.2", "-json").stdout)["removed"]
+    assert "10.0.0.1" in removed and "localhost" not in removed
     assert "IP Address:10.0.0.2" in names(secure) and "IP Address:10.0.0.1" not in names(secure)
+
+
+def test_renew_says_when_the_ca_limits_the_certificate(secure):
+    assert "so does the CA" in secure.run("renew", "-days", 3650).stdout
+
+
+def test_revoke_prints_the_grants_as_arguments(secure):
+    secure.add("shop", "read:*", "register:it's", "members=5")
+    secure.tokens.write_text(secure.tokens.read_text().rstrip() + " # a comment\ndns read:web\n")
+    printed = re.search("Removed shop with the grants: (.*)", secure.run("revoke", "shop").stdout)[1]
+    assert shlex.split(printed) == ["read:*", "register:it's", "members=5"]
+    assert json.loads(secure.run("revoke", "dns", "-json").stdout)["removed"] == ["read:web"]
 
 
 def test_renew_needs_the_key_of_its_ca(cluster, secure):

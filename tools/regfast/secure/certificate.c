@@ -46,6 +46,16 @@ static bool is_host_name(const char *host)
                size;
 }
 
+bool rf_certificate_names_have(const GENERAL_NAMES *names, GENERAL_NAME *name)
+{
+    for (int i = 0; i < sk_GENERAL_NAME_num(names); i++) {
+        if (GENERAL_NAME_cmp(name, sk_GENERAL_NAME_value(names, i)) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static int add_name(GENERAL_NAMES *names, const char *host, struct rf_error *err)
 {
     const bool is_ip = rf_host_is_ip(host);
@@ -56,11 +66,9 @@ static int add_name(GENERAL_NAMES *names, const char *host, struct rf_error *err
                             RF_QUOTED(host));
     }
     GENERAL_NAME *name = a2i_GENERAL_NAME(NULL, NULL, NULL, is_ip ? GEN_IPADD : GEN_DNS, host, 0);
-    for (int i = 0; name != NULL && i < sk_GENERAL_NAME_num(names); i++) {
-        if (GENERAL_NAME_cmp(name, sk_GENERAL_NAME_value(names, i)) == 0) {
-            GENERAL_NAME_free(name);
-            return 0;
-        }
+    if (name != NULL && rf_certificate_names_have(names, name)) {
+        GENERAL_NAME_free(name);
+        return 0;
     }
     if (name == NULL || sk_GENERAL_NAME_push(names, name) <= 0) {
         GENERAL_NAME_free(name);

@@ -8,6 +8,7 @@
 #define RF_TOOLS_REGFAST_SECURE_CERTIFICATE_H
 
 #include <openssl/x509v3.h>
+#include <stdbool.h>
 
 #include "core/base/error.h"
 
@@ -29,6 +30,8 @@ void rf_credential_fini(struct rf_credential *credential);
  */
 RF_NODISCARD int rf_certificate_names(const char *hosts, GENERAL_NAMES **ret_names,
                                       struct rf_error *err);
+
+bool rf_certificate_names_have(const GENERAL_NAMES *names, GENERAL_NAME *name);
 
 /* Creates a key and a self-signed CA certificate in an empty `ca`. Errors: -EIO. */
 RF_NODISCARD int rf_certificate_create_ca(struct rf_credential *ca, struct rf_error *err);

@@ -14,6 +14,7 @@
 #include "core/security/secret_file.h"
 #include "core/security/tokens.h"
 #include "core/value/base64.h"
+#include "tools/regfast/cluster/findings.h"
 #include "tools/regfast/program.h"
 #include "tools/regfast/secure/directory.h"
 
@@ -27,6 +28,7 @@ static const char tokens_head[] = "# One token per line: NAME sha256:HASH GRANT.
 /* What a command has done: its files, and lines for a reader. */
 struct report {
     json_t *files;
+    json_t *removed;         /* names of the certificate, or grants of the token */
     char expires[DATE_SIZE]; /* of a new certificate, or empty */
     FILE *text;
 };
@@ -38,13 +40,15 @@ static void add_file(struct report *report, const char *dir, const char *name, c
     (void)fprintf(report->text, "%s: %s\n", path, use);
 }
 
-static void add_expiry(struct report *report, const X509 *certificate)
+static void add_expiry(struct report *report, const X509 *certificate, const X509 *ca)
 {
     struct tm end = {0};
     (void)ASN1_TIME_to_tm(X509_get0_notAfter(certificate), &end);
     (void)strftime(report->expires, sizeof(report->expires), "%Y-%m-%d", &end);
-    (void)fprintf(report->text, "The certificate expires on %s; regfast secure renew extends it.\n",
-                  report->expires);
+    (void)fprintf(report->text, "The certificate expires on %s; %s.\n", report->expires,
+                  ASN1_TIME_compare(X509_get0_notAfter(certificate), X509_get0_notAfter(ca)) < 0
+                      ? "regfast secure renew extends it"
+                      : "so does the CA, which must be replaced by then");
 }
 
 static unsigned days_of(const struct cli_options *options)
@@ -141,7 +145,7 @@ static int run_init(const struct cli_options *options, const char *dir, struct r
         add_file(report, dir, RF_DIR_REGISTRY, "copy it to every registry, as its -secure-dir");
         add_file(report, dir, RF_SECURE_CA, "give it to clients, as REGFAST_CA");
         add_file(report, dir, RF_DIR_CA_KEY, "keep it here; only regfast secure renew needs it");
-        add_expiry(report, server.certificate);
+        add_expiry(report, server.certificate, ca.certificate);
     }
     GENERAL_NAMES_free(names);
     rf_credential_fini(&server);
@@ -150,6 +154,22 @@ static int run_init(const struct cli_options *options, const char *dir, struct r
 }
 
 /* ---- renew ---- */
+
+static void add_dropped_names(struct report *report, const GENERAL_NAMES *old_names,
+                              const GENERAL_NAMES *names)
+{
+    for (int i = 0; i < sk_GENERAL_NAME_num(old_names); i++) {
+        GENERAL_NAME *name = sk_GENERAL_NAME_value(old_names, i);
+        STACK_OF(CONF_VALUE) *texts = i2v_GENERAL_NAME(NULL, name, NULL);
+        if (texts != NULL && !rf_certificate_names_have(names, name)) {
+            const char *text = sk_CONF_VALUE_value(texts, 0)->value;
+            (void)json_array_append_new(report->removed, rf_cli_json_name(text));
+            (void)fprintf(report->text, "Dropped the name %s; to keep it, add it to -hosts.\n",
+                          text);
+        }
+        sk_CONF_VALUE_pop_free(texts, X509V3_conf_free);
+    }
+}
 
 /* The key stays, so that one file changes and a registry never reads half of a pair. */
 static int run_renew(const struct cli_options *options, const char *dir, struct report *report,
@@ -161,6 +181,8 @@ static int run_renew(const struct cli_options *options, const char *dir, struct 
     int code = rf_directory_lock(dir, err);
     code = code < 0 ? code : rf_directory_read_pem(dir, RF_DIR_CA_KEY, RF_SECURE_CA, &ca, err);
     code = code < 0 ? code : rf_directory_read_pem(dir, RF_DIR_KEY, RF_DIR_CERT, &server, err);
+    GENERAL_NAMES *old_names =
+        code == 0 ? X509_get_ext_d2i(server.certificate, NID_subject_alt_name, NULL, NULL) : NULL;
     if (code == 0 && options->hosts == NULL) {
         names = X509_get_ext_d2i(server.certificate, NID_subject_alt_name, NULL, NULL);
     }
@@ -171,9 +193,11 @@ static int run_renew(const struct cli_options *options, const char *dir, struct 
                                       err);
     }
     if (code == 0) {
-        add_file(report, dir, RF_DIR_CERT, "copy it " DISTRIBUTE);
-        add_expiry(report, server.certificate);
+        add_file(report, dir, RF_DIR_CERT, "copy it to every registry");
+        add_expiry(report, server.certificate, ca.certificate);
+        add_dropped_names(report, old_names, names);
     }
+    GENERAL_NAMES_free(old_names);
     GENERAL_NAMES_free(names);
     rf_credential_fini(&server);
     rf_credential_fini(&ca);
@@ -302,6 +326,22 @@ static int run_token(const struct cli_options *options, const char *dir, struct 
     return code;
 }
 
+/* Prints the grants of a token's line as arguments for `regfast secure token`. */
+static void add_grants(struct report *report, const char *line)
+{
+    char *words = RF_MUST(strndup(line, strcspn(line, "\n")));
+    char *rest;
+    (void)fprintf(report->text, "Removed %s with the grants:", strtok_r(words, " \t\r", &rest));
+    for (const char *word; (word = strtok_r(NULL, " \t\r", &rest)) != NULL && word[0] != '#';) {
+        if (strncmp(word, "sha256:", strlen("sha256:")) != 0) {
+            (void)json_array_append_new(report->removed, rf_cli_json_name(word));
+            (void)fprintf(report->text, " %s", CLI_WORD(word));
+        }
+    }
+    (void)fputc('\n', report->text);
+    free(words);
+}
+
 static int run_revoke(const struct cli_options *options, const char *dir, struct report *report,
                       struct rf_error *err)
 {
@@ -320,6 +360,7 @@ static int run_revoke(const struct cli_options *options, const char *dir, struct
         while (--number > 0) {
             line = strchr(line, '\n') + 1;
         }
+        add_grants(report, line);
         const char *end = strchrnul(line, '\n');
         code =
             write_tokens(dir, rf_slice(start, (size_t)(line - start)), end + (*end == '\n'), err);
@@ -355,19 +396,23 @@ static int run(const struct operation *operation, const struct cli_options *opti
     char *text = NULL;
     size_t size;
     struct rf_error err = {0};
-    struct report report = {.files = json_array(), .text = RF_MUST(open_memstream(&text, &size))};
+    struct report report = {.files = json_array(),
+                            .removed = json_array(),
+                            .text = RF_MUST(open_memstream(&text, &size))};
     const int code = operation->run(options, options->arguments[1], &report, &err);
     (void)fclose(report.text);
     int status = CLI_OK;
     if (code < 0) {
         status = rf_cli_fail(code, "secure %s: %s", operation->name, err.text);
     } else if (options->json) {
-        status = rf_cli_print_json(json_pack("{s:O,s:s*}", "files", report.files, "expires",
+        status = rf_cli_print_json(json_pack("{s:O,s:O,s:s*}", "files", report.files, "removed",
+                                             report.removed, "expires",
                                              report.expires[0] != '\0' ? report.expires : NULL));
     } else {
         rf_cli_print("%s", text);
     }
     json_decref(report.files);
+    json_decref(report.removed);
     free(text);
     return status;
 }
