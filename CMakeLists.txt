@@ -48,7 +48,7 @@ if(RF_STATIC)
     target_compile_definitions(rf_curl INTERFACE RF_STATIC)
 else()
     find_package(mimalloc REQUIRED) # 2 or later; asking for 2 would refuse 3
-    pkg_check_modules(CURL REQUIRED libcurl) # loaded on first use: net/outbound/curl.h
+    pkg_check_modules(CURL REQUIRED libcurl>=7.77) # loaded on first use: net/outbound/curl.h
     target_include_directories(rf_curl SYSTEM INTERFACE ${CURL_INCLUDE_DIRS})
     target_link_libraries(rf_curl INTERFACE ${CMAKE_DL_LIBS})
 endif()

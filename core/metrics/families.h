@@ -27,7 +27,8 @@
     X(GAUGE, regfast_time_seconds, "",                                                             \
       "Unix time on the host of this registry, sampled every second.")                             \
     X(GAUGE, regfast_last_reload_failed, "",                                                       \
-      "1 if the last SIGHUP reloaded nothing because of an error, otherwise 0.")                   \
+      "1 if the last SIGHUP reloaded nothing because of an error, or while a changed certificate " \
+      "is refused, otherwise 0.")                                                                  \
     X(GAUGE, regfast_tokens_digest, "",                                                            \
       "48-bit digest of the loaded tokens file, or 0 without one. Equal on registries that have "  \
       "the same tokens.")                                                                          \
@@ -107,8 +108,9 @@
     X(COUNTER, regfast_tls_handshakes_total, "outcome",                                            \
       "TLS handshakes on the client port: completed, failed with an alert, abandoned before the "  \
       "end, timed_out, or dropped to make room for others.")                                       \
-    X(GAUGE, regfast_tls_certificate_expiry_timestamp_seconds, "",                                 \
-      "Unix time at which the first certificate of the served chain expires. Absent without TLS.") \
+    X(GAUGE, regfast_tls_certificate_timestamp_seconds, "event",                                   \
+      "Unix time of the expiry of the served chain, and from which its renewal is overdue: in "    \
+      "the last fifth of a lifetime, and for at most 30 days. Absent without TLS.")                \
     X(COUNTER, regfast_client_bytes_total, "direction",                                            \
       "Bytes received from and sent to clients, excluding DNS.")                                   \
     X(COUNTER, regfast_io_errors_total, "operation",                                               \

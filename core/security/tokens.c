@@ -5,6 +5,7 @@
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
 #include <openssl/rand.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -27,6 +28,7 @@ struct rf_tokens {
     size_t count;
     uint64_t digest;
     const struct rf_token *anonymous, *dns;
+    atomic_uint other_owners_count;
 };
 
 static const char *const grant_names[] = {"read", "register", "operate"};
@@ -436,9 +438,15 @@ int rf_tokens_load(const char *path, struct rf_tokens **ret_tokens, struct rf_er
     return code < 0 ? rf_error_prefix(err, code, "tokens file %s", RF_QUOTED(path)) : 0;
 }
 
+struct rf_tokens *rf_tokens_share(struct rf_tokens *tokens)
+{
+    atomic_fetch_add(&tokens->other_owners_count, 1);
+    return tokens;
+}
+
 void rf_tokens_free(struct rf_tokens *tokens)
 {
-    if (tokens == NULL) {
+    if (tokens == NULL || atomic_fetch_sub(&tokens->other_owners_count, 1) > 0) {
         return;
     }
     for (size_t i = 0; i < tokens->count; i++) {

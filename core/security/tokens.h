@@ -123,6 +123,9 @@ RF_NODISCARD int rf_tokens_load(const char *path, struct rf_tokens **ret_tokens,
 /* NULL is allowed. */
 void rf_tokens_free(struct rf_tokens *tokens);
 
+/* Adds an owner, who must also call rf_tokens_free. Threads: any. */
+struct rf_tokens *rf_tokens_share(struct rf_tokens *tokens);
+
 /* The first 8 bytes of the file's SHA-256, big-endian: in hexadecimal, as sha256sum begins. */
 uint64_t rf_tokens_digest(const struct rf_tokens *tokens);
 

@@ -120,10 +120,13 @@ static void write_node(struct rf_writer *out, const struct rf_service_context *c
     write_metric(out, RF_METRIC_regfast_connections_max, info->connections_max);
     write_metric(out, RF_METRIC_regfast_tokens_digest, info->tokens_digest >> 16);
     const int64_t end_s = info->certificate_end_s;
-    write_family(out, RF_METRIC_regfast_tls_certificate_expiry_timestamp_seconds);
+    write_family(out, RF_METRIC_regfast_tls_certificate_timestamp_seconds);
     if (end_s != 0) {
-        rf_write_format(out, "regfast_tls_certificate_expiry_timestamp_seconds %" PRId64 "\n",
-                        end_s);
+        rf_write_format(out,
+                        "regfast_tls_certificate_timestamp_seconds{event=\"expiry\"} %" PRId64 "\n"
+                        "regfast_tls_certificate_timestamp_seconds{event=\"overdue\"} %" PRId64
+                        "\n",
+                        end_s, (int64_t)info->certificate_overdue_s);
     }
     write_metric(out, RF_METRIC_regfast_catalog_updates_total, catalog->version);
     write_metric(out, RF_METRIC_regfast_catalog_digest, catalog->digest >> 16);

@@ -86,6 +86,22 @@ bool rf_transfer_open(struct rf_transfer *transfer, CURLM *multi,
            (multi == NULL || rf_curl.multi_add_handle(multi, transfer->easy) == CURLM_OK);
 }
 
+bool rf_transfer_use_files(struct rf_transfer *transfer, const struct rf_tls_files *files)
+{
+    static const CURLoption options[RF_TLS_FILES_COUNT] = {[RF_TLS_CA] = CURLOPT_CAINFO_BLOB,
+                                                           [RF_TLS_CERT] = CURLOPT_SSLCERT_BLOB,
+                                                           [RF_TLS_KEY] = CURLOPT_SSLKEY_BLOB};
+    for (int i = 0; i < RF_TLS_FILES_COUNT; i++) {
+        struct curl_blob blob = {(void *)files->contents[i].data, files->contents[i].size,
+                                 CURL_BLOB_COPY};
+        if (blob.data != NULL &&
+            rf_curl.easy_setopt(transfer->easy, options[i], &blob) != CURLE_OK) {
+            return false;
+        }
+    }
+    return true;
+}
+
 void rf_transfer_close(struct rf_transfer *transfer)
 {
     /* libcurl accepts NULL, and an easy handle that was not added. */

@@ -12,6 +12,7 @@
 #include <stdint.h>
 
 #include "core/base/error.h"
+#include "core/security/tls_files.h"
 
 /* clang-format off */
 #define RF_CURL_FUNCTIONS(X) \
@@ -72,6 +73,9 @@ struct rf_transfer {
 bool rf_transfer_open(struct rf_transfer *transfer, CURLM *multi,
                       const struct rf_transfer_config *config);
 void rf_transfer_close(struct rf_transfer *transfer);
+
+/* Makes an open transfer use copies of the contents in force. Returns false on failure. */
+bool rf_transfer_use_files(struct rf_transfer *transfer, const struct rf_tls_files *files);
 
 /* A numeric CURLINFO_ value, or 0 if there is none. */
 long rf_transfer_info(const struct rf_transfer *transfer, CURLINFO info);

@@ -146,14 +146,14 @@ static uint32_t or_default(uint32_t value, uint32_t default_value)
     return value == 0 ? default_value : value;
 }
 
-/* Sets the part of `info` that a reload can change. */
-static void update_info(struct rf_info_source *info, const struct rf_server_config *config)
+static void describe_security(struct rf_info_source *info, const struct rf_security *security)
 {
-    const struct rf_tls_context *tls = config->security != NULL ? config->security->tls : NULL;
-    const struct rf_tokens *tokens = config->security != NULL ? config->security->tokens : NULL;
-    atomic_store(&info->connections_max,
-                 or_default(config->connections_max, RF_CONNECTIONS_MAX_DEFAULT));
-    atomic_store(&info->certificate_end_s, tls != NULL ? rf_tls_context_validity(tls).end_s : 0);
+    const struct rf_tls_context *tls = security != NULL ? security->tls : NULL;
+    const struct rf_tokens *tokens = security != NULL ? security->tokens : NULL;
+    const struct rf_tls_validity validity =
+        tls != NULL ? rf_tls_context_validity(tls) : (struct rf_tls_validity){0};
+    atomic_store(&info->certificate_overdue_s, validity.overdue_s);
+    atomic_store(&info->certificate_end_s, validity.end_s);
     atomic_store(&info->tokens_digest, tokens != NULL ? rf_tokens_digest(tokens) : 0);
 }
 
@@ -169,6 +169,7 @@ static void set_info(struct rf_server *server, const struct rf_server_config *co
         .advertise = config->advertise,
         .is_loopback = rf_address_is_loopback(&server->address),
         .started_ns = rf_clock_ns(),
+        .connections_max = or_default(config->connections_max, RF_CONNECTIONS_MAX_DEFAULT),
         .workers_count = server->workers_count,
         .counters = server->counters,
         .latencies = server->latencies,
@@ -178,7 +179,7 @@ static void set_info(struct rf_server *server, const struct rf_server_config *co
         .admin_requests = &server->workers[server->workers_count].counters.requests,
         .dns_requests = config->dns_requests,
     };
-    update_info(&server->info, config);
+    describe_security(&server->info, config->security);
     for (unsigned i = 0; i < server->workers_count; i++) {
         server->counters[i] = &server->workers[i].counters;
         server->latencies[i] = &server->workers[i].latency;
@@ -363,10 +364,19 @@ const int *rf_server_listeners(const struct rf_server *server)
 
 void rf_server_reconfigure(struct rf_server *server, const struct rf_server_config *config)
 {
-    update_info(&server->info, config);
+    atomic_store(&server->info.connections_max,
+                 or_default(config->connections_max, RF_CONNECTIONS_MAX_DEFAULT));
     for (unsigned i = 0; i < server->started_count && i < server->workers_count; i++) {
         atomic_store(&server->workers[i].busy_poll_us, config->busy_poll_us);
-        rf_security_offer(&server->workers[i].security, config->security);
+    }
+    rf_server_set_security(server, config->security); /* this wakes the workers */
+}
+
+void rf_server_set_security(struct rf_server *server, struct rf_security *security)
+{
+    describe_security(&server->info, security);
+    for (unsigned i = 0; i < server->started_count && i < server->workers_count; i++) {
+        rf_security_offer(&server->workers[i].security, security);
         rf_engine_wake(server->workers[i].engine);
     }
 }

@@ -126,6 +126,9 @@ const int *rf_server_listeners(const struct rf_server *server);
  * disconnects no client. */
 void rf_server_reconfigure(struct rf_server *server, const struct rf_server_config *config);
 
+/* Applies only `security`, to which the workers take their own references. */
+void rf_server_set_security(struct rf_server *server, struct rf_security *security);
+
 /* Wakes all workers, and returns the oldest time at which one last handled a wake-up. Never
  * blocks. */
 uint64_t rf_server_heartbeat(struct rf_server *server);

@@ -226,6 +226,7 @@ size_t rf_info_reply_encode(uint8_t *out, size_t out_size, uint32_t request_id,
     const int64_t certificate_end_s = source->certificate_end_s;
     if (certificate_end_s > 0) {
         add_u64(&rows, "certificate_expiry_s", (uint64_t)certificate_end_s);
+        add_u64(&rows, "certificate_overdue_s", (uint64_t)source->certificate_overdue_s);
     }
     add_externals(&rows, source, catalog);
     add_requests(&rows, source);

@@ -37,6 +37,7 @@ struct rf_info_source {
     uint64_t started_ns;
     _Atomic(uint64_t) connections_max;
     _Atomic(int64_t) certificate_end_s;                /* Unix time; 0: no TLS */
+    _Atomic(int64_t) certificate_overdue_s;            /* see rf_tls_validity */
     _Atomic(uint64_t) tokens_digest;                   /* 0: no tokens */
     unsigned workers_count;                            /* that serve the client port */
     const struct rf_server_counters *const *counters;  /* [workers_count] */

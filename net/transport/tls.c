@@ -7,17 +7,19 @@
 #include <errno.h>
 #include <limits.h>
 #include <openssl/err.h>
-#include <openssl/pem.h>
 #include <openssl/ssl.h>
 #include <pthread.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "core/base/alloc.h"
 #include "core/security/secret_file.h"
 #include "core/security/secure_dir.h"
+#include "core/security/tls_files.h"
 
 enum {
     FILE_SIZE_MAX = 1 << 20,
+    OVERDUE_S_MAX = 30 * 24 * 3600,
     RECORD_OVERHEAD = SSL3_RT_HEADER_LENGTH + 1 + EVP_GCM_TLS_TAG_LEN, /* 1: the content type */
 };
 
@@ -92,13 +94,10 @@ static void create_bio_method(void)
 
 /* ---- the context ---- */
 
-/* Without this callback, OpenSSL would prompt on the terminal. */
-static int refuse_passphrase(char *out, int size, int is_writing, void *has_asked)
+struct rf_tls_validity rf_tls_validity_of(int64_t begin_s, int64_t end_s)
 {
-    (void)is_writing;
-    memset(out, 0, (size_t)size);
-    *(bool *)has_asked = true;
-    return -1;
+    return (struct rf_tls_validity){begin_s, end_s,
+                                    end_s - MIN((end_s - begin_s) / 5, OVERDUE_S_MAX)};
 }
 
 static bool narrow_validity(struct rf_tls_validity *validity, const X509 *certificate)
@@ -109,54 +108,35 @@ static bool narrow_validity(struct rf_tls_validity *validity, const X509 *certif
         ASN1_TIME_to_tm(X509_get0_notAfter(certificate), &end) != 1) {
         return false;
     }
-    const int64_t begin_s = timegm(&begin);
-    const int64_t end_s = timegm(&end);
-    validity->begin_s = begin_s > validity->begin_s ? begin_s : validity->begin_s;
-    validity->end_s = end_s < validity->end_s ? end_s : validity->end_s;
+    const struct rf_tls_validity own = rf_tls_validity_of(timegm(&begin), timegm(&end));
+    validity->begin_s = MAX(validity->begin_s, own.begin_s);
+    validity->end_s = MIN(validity->end_s, own.end_s);
+    validity->overdue_s = MIN(validity->overdue_s, own.overdue_s);
     return true;
 }
 
-static int use_chain(struct rf_tls_context *context, BIO *pem, struct rf_error *err)
+static int use_chain(struct rf_tls_context *context, struct rf_slice pem, struct rf_error *err)
 {
-    bool has_asked = false;
-    unsigned count = 0;
-    X509 *certificate;
-    while ((certificate = PEM_read_bio_X509(pem, NULL, refuse_passphrase, &has_asked)) != NULL) {
-        const bool is_used = narrow_validity(&context->validity, certificate) &&
-                             (count == 0 ? SSL_CTX_use_certificate(context->ssl, certificate)
-                                         : SSL_CTX_add1_chain_cert(context->ssl, certificate)) == 1;
-        X509_free(certificate);
-        if (!is_used) {
-            break;
+    rf_certificates *chain = rf_pem_certificates(pem, err);
+    int code = chain != NULL ? 0 : -EINVAL;
+    for (int i = 0; code == 0 && i < sk_X509_num(chain); i++) {
+        X509 *certificate = sk_X509_value(chain, i);
+        if (!narrow_validity(&context->validity, certificate) ||
+            (i == 0 ? SSL_CTX_use_certificate(context->ssl, certificate)
+                    : SSL_CTX_add1_chain_cert(context->ssl, certificate)) != 1) {
+            code = rf_error_set(err, -EINVAL, "certificate %d cannot be used: %s", i + 1,
+                                reason_of(take_error()));
         }
-        count++;
     }
-    const unsigned long error = take_error();
-    if (ERR_GET_LIB(error) != ERR_LIB_PEM || ERR_GET_REASON(error) != PEM_R_NO_START_LINE) {
-        return rf_error_set(err, -EINVAL, "certificate %u cannot be used: %s", count + 1,
-                            reason_of(error));
-    }
-    return count > 0
-               ? 0
-               : rf_error_set(err, -EINVAL,
-                              "no certificate; expected PEM, with the line BEGIN CERTIFICATE");
+    sk_X509_pop_free(chain, X509_free);
+    return code;
 }
 
-static int use_key(struct rf_tls_context *context, BIO *pem, struct rf_error *err)
+static int use_key(struct rf_tls_context *context, struct rf_slice pem, struct rf_error *err)
 {
-    bool has_asked = false;
-    EVP_PKEY *key = PEM_read_bio_PrivateKey(pem, NULL, refuse_passphrase, &has_asked);
-    int code = 0;
-    if (key == NULL) {
-        code = rf_error_set(err, -EINVAL, "%s",
-                            has_asked ? "the key has a passphrase; remove it with `openssl pkey`"
-                                      : "no private key; expected PEM, with the line BEGIN PRIVATE "
-                                        "KEY");
-    } else if (X509_check_private_key(SSL_CTX_get0_certificate(context->ssl), key) != 1) {
-        code = rf_error_set(err, -EINVAL,
-                            "the key does not match the first certificate of -tls-cert; replace "
-                            "both files together, and put the registry's certificate first");
-    } else if (SSL_CTX_use_PrivateKey(context->ssl, key) != 1) {
+    EVP_PKEY *key = rf_pem_key(pem, SSL_CTX_get0_certificate(context->ssl), err);
+    int code = key != NULL ? 0 : -EINVAL;
+    if (code == 0 && SSL_CTX_use_PrivateKey(context->ssl, key) != 1) {
         code = rf_error_set(err, -EINVAL, "the key cannot be used: %s", reason_of(take_error()));
     }
     EVP_PKEY_free(key);
@@ -165,15 +145,13 @@ static int use_key(struct rf_tls_context *context, BIO *pem, struct rf_error *er
 }
 
 static int use_file(struct rf_tls_context *context, const char *option, const char *path,
-                    int (*use)(struct rf_tls_context *, BIO *, struct rf_error *),
+                    int (*use)(struct rf_tls_context *, struct rf_slice, struct rf_error *),
                     struct rf_error *err)
 {
     struct rf_slice contents;
     int code = rf_secret_file_read(path, FILE_SIZE_MAX, &contents, err);
     if (code == 0) {
-        BIO *pem = BIO_new_mem_buf(contents.data, (int)contents.size);
-        code = pem != NULL ? use(context, pem, err) : rf_error_set(err, -ENOMEM, "out of memory");
-        BIO_free(pem);
+        code = use(context, contents, err);
         rf_secret_file_free(contents);
     }
     return code < 0 ? rf_error_prefix(err, code, "%s '%s'", option, path) : 0;
@@ -226,7 +204,7 @@ int rf_tls_context_new(const struct rf_tls_config *config, struct rf_tls_context
     struct rf_tls_context *context = rf_alloc(sizeof(*context));
     ERR_clear_error();
     *context = (struct rf_tls_context){.ssl = SSL_CTX_new(TLS_server_method()),
-                                       .validity = {INT64_MIN, INT64_MAX}};
+                                       .validity = {INT64_MIN, INT64_MAX, INT64_MAX}};
     int code = context->ssl != NULL
                    ? configure(context->ssl, config->groups, err)
                    : rf_error_set(err, -EINVAL, "cannot set up TLS: %s", reason_of(take_error()));

@@ -26,7 +26,12 @@ struct rf_tls_config {
 struct rf_tls_validity {
     int64_t begin_s;
     int64_t end_s;
+    int64_t overdue_s; /* from then on, the renewal of one of them is overdue */
 };
+
+/* The validity of one certificate. Its renewal is overdue in the last fifth, and for at most 30
+ * days. Issuers such as cert-manager renew when a third remains. */
+struct rf_tls_validity rf_tls_validity_of(int64_t begin_s, int64_t end_s);
 
 struct rf_tls_context; /* private to tls.c */
 

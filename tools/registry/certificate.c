@@ -3,9 +3,9 @@
 
 #include "core/base/clock.h"
 
-enum { HOUR_S = 3600, DAY_S = 24 * HOUR_S, NOTICE_S = 30 * DAY_S };
+enum { HOUR_S = 3600, DAY_S = 24 * HOUR_S };
 
-#define REMEDY "run `regfast secure renew` or replace -tls-cert, and send SIGHUP"
+#define REMEDY "run `regfast secure renew`, or ask your issuer, and replace the file"
 
 static const char *format(int64_t unix_s, char text[RF_TIME_TEXT_SIZE])
 {
@@ -19,7 +19,6 @@ void rf_certificate_warn(struct rf_certificate_warnings *warnings, struct rf_tls
         return;
     }
     char text[RF_TIME_TEXT_SIZE];
-    const int64_t fifth_s = (validity.end_s - validity.begin_s) / 5;
     if (now_s > validity.end_s) {
         rf_log(log, RF_LOG_ERROR,
                "certificate_expired not_after=%s text=\"clients refuse this registry: " REMEDY "\"",
@@ -31,7 +30,7 @@ void rf_certificate_warn(struct rf_certificate_warnings *warnings, struct rf_tls
                "then: check the clocks of this host and of the issuer\"",
                format(validity.begin_s, text));
         warnings->next_s = now_s + HOUR_S;
-    } else if (validity.end_s - now_s <= (fifth_s < NOTICE_S ? fifth_s : NOTICE_S)) {
+    } else if (now_s >= validity.overdue_s) {
         rf_log(log, RF_LOG_WARN, "certificate_expires not_after=%s text=\"" REMEDY "\"",
                format(validity.end_s, text));
         warnings->next_s = now_s + DAY_S;

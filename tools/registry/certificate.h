@@ -16,8 +16,8 @@ struct rf_certificate_warnings {
     int64_t next_s; /* Unix time */
 };
 
-/* Logs once a day from 30 days before the expiry, or in the last fifth of a shorter validity; and
- * hourly while the certificate is not valid. Call it about every second with the Unix time. */
+/* Logs once a day while the renewal is overdue, and hourly while the certificate is not valid.
+ * Call it about every second with the Unix time. */
 void rf_certificate_warn(struct rf_certificate_warnings *warnings, struct rf_tls_validity validity,
                          int64_t now_s, const struct rf_log *log);
 

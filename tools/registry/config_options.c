@@ -98,15 +98,15 @@ static const struct rf_option table[] = {
      .text = &values.security_options.secure_dir},
     {.name = "tls-cert",
      .value_name = "FILE",
-     .help = "Serve TLS on -addr with this certificate chain, in PEM format. SIGHUP reloads it. "
-             "Default: " RF_SECURE_CERT " in -secure-dir.",
+     .help = "Serve TLS on -addr with this certificate chain, in PEM format. It is reloaded when "
+             "it changes. Default: " RF_SECURE_CERT " in -secure-dir.",
      .type = RF_OPTION_TEXT,
      .scope = HELP_TLS | RF_CONFIG_SOURCES_SECURITY,
      .text = &values.security.tls.cert},
     {.name = "tls-key",
      .value_name = "FILE",
-     .help = "Private key of -tls-cert, in PEM format and without a passphrase. SIGHUP reloads it. "
-             "Default: " RF_SECURE_KEY " in -secure-dir.",
+     .help = "Private key of -tls-cert, in PEM format and without a passphrase. It is reloaded "
+             "when it changes. Default: " RF_SECURE_KEY " in -secure-dir.",
      .type = RF_OPTION_TEXT,
      .scope = HELP_TLS | RF_CONFIG_SOURCES_SECURITY,
      .text = &values.security.tls.key},

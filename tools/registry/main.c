@@ -89,6 +89,45 @@ static int reload_keys(const struct rf_registry *registry, struct rf_error *err)
     return 0;
 }
 
+static void replace_security(struct rf_registry *registry, struct rf_security *security)
+{
+    rf_security_release(registry->security);
+    registry->security = security;
+    registry->certificate_warnings = (struct rf_certificate_warnings){0};
+}
+
+/* The tokens wait for SIGHUP, because a truncated file is valid and would revoke members. */
+static int load_certificate(void *context, struct rf_error *err)
+{
+    struct rf_registry *registry = context;
+    const struct rf_security *old = registry->security;
+    struct rf_security_config config = {.tls = registry->config.security.tls,
+                                        .allows_plaintext = !old->requires_tls};
+    config.tls.groups = old->groups; /* SIGHUP may have changed them since the start */
+    struct rf_security *security = NULL;
+    const int code =
+        rf_security_options_load(&registry->config.security_options, &config, &security, err);
+    if (code == 0) {
+        security->tokens = old->tokens != NULL ? rf_tokens_share(old->tokens) : NULL;
+        rf_server_set_security(registry->server, security);
+        replace_security(registry, security);
+    }
+    return code;
+}
+
+/* Call it before the certificate is loaded, so that no change in between is missed. */
+static struct rf_tls_files watch_certificate(struct rf_registry *registry)
+{
+    const struct rf_tls_config *tls = &registry->config.security.tls;
+    struct rf_tls_files files = {.user = "clients",
+                                 .paths = {[RF_TLS_CERT] = tls->cert, [RF_TLS_KEY] = tls->key},
+                                 .log = &registry->log,
+                                 .apply = load_certificate,
+                                 .context = registry};
+    rf_tls_files_init(&files);
+    return files;
+}
+
 static void apply_reload(struct rf_registry *registry, struct rf_registry_config *next)
 {
     next->server.connections_max = rf_registry_limit_connections(next);
@@ -129,6 +168,7 @@ static int reload_all(struct rf_registry *registry, struct rf_error *err)
         return code;
     }
     code = rf_registry_config_check_change(&registry->config, &next, err);
+    struct rf_tls_files files = watch_certificate(registry);
     struct rf_security *security = NULL;
     code = code < 0
                ? code
@@ -136,11 +176,12 @@ static int reload_all(struct rf_registry *registry, struct rf_error *err)
     code = code < 0 ? code : reload_keys(registry, err);
     if (code == 0) {
         rf_lease_source_set_tokens(registry->leases, security->tokens);
-        rf_security_release(registry->security);
-        registry->security = security;
-        registry->certificate_warnings = (struct rf_certificate_warnings){0};
+        replace_security(registry, security);
+        rf_tls_files_fini(&registry->tls_files);
+        registry->tls_files = files;
         apply_reload(registry, &next);
     } else {
+        rf_tls_files_fini(&files);
         rf_security_release(security);
     }
     rf_registry_config_fini(&next);
@@ -152,9 +193,8 @@ static void reload(struct rf_registry *registry)
     struct rf_error err = {0};
     rf_notify_send(&registry->notify, -1, "RELOADING=1\nMONOTONIC_USEC=%llu",
                    (unsigned long long)(rf_clock_ns() / 1000));
-    const bool is_reloaded = reload_all(registry, &err) == 0;
-    rf_counter_set(&registry->process_metrics.counters.last_reload_failed, !is_reloaded);
-    if (is_reloaded) {
+    registry->has_sighup_failed = reload_all(registry, &err) < 0;
+    if (!registry->has_sighup_failed) {
         notify_ready(registry);
         return;
     }
@@ -265,6 +305,9 @@ static int wait_for_end(struct rf_registry *registry, const sigset_t *signals)
     for (;;) {
         rf_lease_source_tick(registry->leases, rf_reconciler_thread_status(registry->reconciler));
         rf_process_metrics_sample(&registry->process_metrics);
+        rf_tls_files_poll(&registry->tls_files, rf_clock_ns());
+        rf_counter_set(&registry->process_metrics.counters.last_reload_failed,
+                       registry->has_sighup_failed || registry->tls_files.refusal.code < 0);
         if (registry->security->tls != NULL) {
             rf_certificate_warn(&registry->certificate_warnings,
                                 rf_tls_context_validity(registry->security->tls),
@@ -423,6 +466,7 @@ int main(int argc, char **argv)
     if (registry.config.check_config || registry.config.print_config) {
         return examine_config(&registry.config);
     }
+    registry.tls_files = watch_certificate(&registry);
     if (rf_security_options_load(&registry.config.security_options, &registry.config.security,
                                  &registry.security, &err) < 0 ||
         rf_etcd_options_check_files(&registry.config.etcd, &err) < 0 ||

@@ -384,6 +384,7 @@ void rf_registry_fini(struct rf_registry *registry)
     }
     rf_reconciler_thread_free(registry->reconciler);
     rf_security_release(registry->security);
+    rf_tls_files_fini(&registry->tls_files);
     rf_data_dir_close(&registry->data_dir);
     rf_notify_fini(&registry->notify);
     rf_registry_config_fini(&registry->config);

@@ -5,6 +5,7 @@
 #ifndef RF_TOOLS_REGISTRY_REGISTRY_H
 #define RF_TOOLS_REGISTRY_REGISTRY_H
 
+#include "core/security/tls_files.h"
 #include "gossip/gossip.h"
 #include "net/server/dns/server.h"
 #include "net/server/server.h"
@@ -36,6 +37,8 @@ struct rf_registry {
     uint32_t connections_max;       /* lowered to fit RLIMIT_NOFILE */
     struct rf_reconciler_thread *reconciler;
     struct rf_security *security; /* as last loaded */
+    struct rf_tls_files tls_files;
+    bool has_sighup_failed; /* the last one */
     struct rf_certificate_warnings certificate_warnings;
     struct rf_server *server;
     struct rf_dns_sockets dns_sockets; /* with -dns: open until the process ends */

@@ -98,6 +98,8 @@ struct host {
 
 struct rf_etcd_client {
     const struct rf_etcd_options *options;
+    struct rf_log log;
+    struct rf_tls_files tls_files;
     struct host hosts[RF_ETCD_ENDPOINTS_MAX];
     CURLM *multi;         /* NULL until a call is sent to the current endpoint */
     struct rf_list calls; /* oldest first */
@@ -304,8 +306,8 @@ static bool open_transfer(struct rf_etcd_call *call)
         .context = call};
     return rf_transfer_open(&call->transfer, client->multi, &config) &&
            SET(FRESH_CONNECT, is_single_use) && SET(FORBID_REUSE, is_single_use) &&
-           SET(SSLCERT, client->options->cert_file) && SET(SSLKEY, client->options->key_file) &&
-           SET(KEYPASSWD, "") && SET(CONNECT_TO, call->connect_to) &&
+           rf_transfer_use_files(&call->transfer, &client->tls_files) && SET(KEYPASSWD, "") &&
+           SET(CONNECT_TO, call->connect_to) &&
            (call->method->is_stream
                 ? SET(POST, 1L) && SET(READFUNCTION, read_request) && SET(READDATA, call)
                 : SET(POSTFIELDSIZE, (long)call->unsent.end) &&
@@ -611,6 +613,7 @@ void rf_etcd_client_run(struct rf_etcd_client *client, struct pollfd *fds, size_
                         uint64_t until_ns)
 {
     uint64_t now_ns = rf_clock_ns();
+    rf_tls_files_poll(&client->tls_files, now_ns);
     until_ns = rf_earlier(until_ns, send_calls(client, now_ns));
     rf_transfers_wait(client->multi, fds, fd_count,
                       rf_earlier(until_ns, now_ns + POLL_MS_MAX * RF_MS));
@@ -636,8 +639,8 @@ const char *rf_etcd_client_endpoint(const struct rf_etcd_client *client)
     return url_of(client, client->endpoint);
 }
 
-int rf_etcd_client_new(const struct rf_etcd_options *options, struct rf_etcd_client **ret_client,
-                       struct rf_error *err)
+int rf_etcd_client_new(const struct rf_etcd_options *options, struct rf_log log,
+                       struct rf_etcd_client **ret_client, struct rf_error *err)
 {
     RF_ASSERT(options->endpoints_count > 0 &&
               (options->user == NULL || options->password_file != NULL));
@@ -648,11 +651,16 @@ int rf_etcd_client_new(const struct rf_etcd_options *options, struct rf_etcd_cli
     struct rf_etcd_client *client = rf_alloc(sizeof(*client));
     *client = (struct rf_etcd_client){
         .options = options,
+        .log = log,
+        .tls_files = {.user = "etcd",
+                      .paths = {options->ca_file, options->cert_file, options->key_file},
+                      .log = &client->log},
         .needs_token = options->user != NULL,
         .can_reuse_cleartext =
             rf_curl.version_info(CURLVERSION_NOW)->version_num >= CLEARTEXT_REUSE_VERSION,
     };
     start_lookups(client);
+    rf_tls_files_init(&client->tls_files);
     *ret_client = client;
     return 0;
 }
@@ -670,5 +678,6 @@ void rf_etcd_client_free(struct rf_etcd_client *client)
         rf_lookup_free(client->hosts[i].lookup);
     }
     free(client->token_header);
+    rf_tls_files_fini(&client->tls_files);
     free(client);
 }

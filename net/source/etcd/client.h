@@ -22,6 +22,7 @@
 
 #include <etcd.pb-c.h>
 
+#include "core/base/log.h"
 #include "net/source/etcd/options.h"
 
 enum {
@@ -68,7 +69,7 @@ typedef void rf_etcd_callback(void *context, const void *response, const struct 
 
 /* Loads libcurl, and does not connect yet. `options` must outlive the client. Their files are read
  * at each use, so they can be replaced at run time. Errors: those of rf_curl_load. */
-RF_NODISCARD int rf_etcd_client_new(const struct rf_etcd_options *options,
+RF_NODISCARD int rf_etcd_client_new(const struct rf_etcd_options *options, struct rf_log log,
                                     struct rf_etcd_client **ret_client, struct rf_error *err);
 
 /* Cancels all calls. Accepts NULL. */

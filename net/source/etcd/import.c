@@ -166,7 +166,7 @@ static int open_source(const struct rf_driver_config *config, struct rf_external
                                             .scope = options->imports_text,
                                             .data_dir_fd = config->data_dir_fd,
                                             .log = config->log};
-    int code = rf_etcd_client_new(options, &source->client, err);
+    int code = rf_etcd_client_new(options, config->log, &source->client, err);
     code = code < 0 ? code : rf_mirror_new(&mirror, &source->mirror, err);
     code = code < 0 ? code : rf_loop_open(&source->loop, err);
     if (code < 0) {

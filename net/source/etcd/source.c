@@ -250,7 +250,7 @@ static int open_parts(struct rf_etcd_source *source, struct rf_error *err)
         .data_dir_fd = source->config.data_dir_fd,
         .log = source->config.log,
     };
-    int code = rf_etcd_client_new(options, &source->client, err);
+    int code = rf_etcd_client_new(options, source->config.log, &source->client, err);
     code = code < 0 ? code : rf_mirror_new(&mirror, &source->mirror, err);
     if (code < 0) {
         return code;

@@ -43,6 +43,8 @@ struct rf_kubernetes_source {
     struct rf_kubernetes_context context;
     const struct rf_kubernetes_options *options;
     struct rf_mirror *mirror;
+    struct rf_log log;
+    struct rf_tls_files tls_files;
     CURLM *multi;
     struct rf_loop loop; /* it is woken only to stop */
 
@@ -112,6 +114,7 @@ static int start_transfer(struct rf_kubernetes_source *source, struct transfer *
                                               .on_body = receive,
                                               .context = transfer};
     const bool is_started = rf_transfer_open(&transfer->http, source->multi, &config) &&
+                            rf_transfer_use_files(&transfer->http, &source->tls_files) &&
                             RF_TRANSFER_SET(&transfer->http, FORBID_REUSE, 1L) &&
                             RF_TRANSFER_SET(&transfer->http, SSL_SESSIONID_CACHE, 0L);
     rf_secret_file_free(token);
@@ -258,6 +261,7 @@ static void *run(void *context)
     struct pollfd stop = {.fd = source->loop.wake_fd, .events = POLLIN};
     rf_mirror_begin_list(source->mirror);
     while (rf_loop_continues(&source->loop)) {
+        rf_tls_files_poll(&source->tls_files, rf_clock_ns());
         run_transfers(source);
         const uint64_t next_ns = run_reflectors(source);
         report(source);
@@ -315,6 +319,10 @@ static int open_source(const struct rf_driver_config *config, struct rf_external
     source->options = options;
     source->started_ns = rf_clock_ns();
     source->count = reflectors_count(options);
+    source->log = config->log;
+    source->tls_files = (struct rf_tls_files){
+        .user = "kubernetes", .paths[RF_TLS_CA] = options->ca_file, .log = &source->log};
+    rf_tls_files_init(&source->tls_files);
     int code = rf_curl_load(err);
     code = code < 0 ? code : open_mirror(source, config->data_dir_fd, &config->log, err);
     code = code < 0 ? code : start_thread(source, err);
@@ -343,6 +351,7 @@ static void free_source(void *state)
         rf_reflector_free(source->reflectors[i]);
     }
     rf_mirror_free(source->mirror);
+    rf_tls_files_fini(&source->tls_files);
     free(source);
 }
 

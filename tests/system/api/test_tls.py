@@ -377,7 +377,7 @@ def test_reloads_under_load_drop_no_connection(cluster):
             is_over.set()
     for client in clients:
         client.result()
-    expiry_s = server.metric("tls_certificate_expiry_timestamp_seconds")
+    expiry_s = server.metric('tls_certificate_timestamp_seconds{event="expiry"}')
     assert ask(old) == "200" and expiry_s != expiry_of(old)
     until(lambda: expiry_of(server.connect()) == expiry_s)
     server.key.write_text("")
@@ -403,7 +403,7 @@ def test_a_chain_of_another_issuer_is_served_with_an_rsa_key_from_the_same_file(
     registry = cluster.registry("-tls-cert", leaf, "-tls-key", leaf)
     client = raw.Http1(cluster.enter(Tls(registry.connect_tcp(), context_of(root))).handshake())
     assert ask(client, request(target=b"/metrics")) == "200"
-    expiry_s = int(re.search(rb"\nregfast_tls_certificate_expiry_timestamp_seconds (\d+)", client.body)[1])
+    expiry_s = int(re.search(rb'\nregfast_tls_certificate_timestamp_seconds{event="expiry"} (\d+)', client.body)[1])
     assert round((expiry_of(client) - expiry_s) / 86400) == 20  # the intermediate expires first
     assert "certificate_" not in registry.log()
 
@@ -429,8 +429,8 @@ def test_files_that_cannot_be_used_are_named_with_a_remedy(cluster):
     run("openssl", "pkey", "-in", key, "-aes128", "-passout", "pass:secret", "-out", locked)
     for files, text in [((missing, key), f"-tls-cert '{missing}': "), ((cert, missing), f"-tls-key '{missing}': "),
                         ((empty, key), "empty"), ((cert, empty), "empty"),
-                        ((key, key), "no certificate"), ((cert, cert), "no private key"),
-                        ((cut, key), "certificate 2 cannot be used"), ((cert, locked), "has a passphrase"),
+                        ((key, key), "certificate 1 is missing"), ((cert, cert), "no private key"),
+                        ((cut, key), "certificate 2 is missing or incomplete"), ((cert, locked), "has a passphrase"),
                         ((cert, other_key), "does not match"), ((cert, rsa_key), "does not match"),
                         ((cert, key, "-tls-groups", "X25519:P-1"), "-tls-groups 'X25519:P-1'")]:
         line = refuses(2, text, *cluster.registry_command("-tls-cert", files[0], "-tls-key", *files[1:]))
@@ -444,4 +444,4 @@ def test_a_registry_without_tls_says_so(cluster):
         client.tcp.sendall(client.hello)
         reply = raw.Http1(client.tcp)
         assert reply.next() == "400" and "no TLS" in json.loads(reply.body)["message"]
-    assert b"\nregfast_tls_certificate_expiry" not in registry.request("GET", "/metrics").body
+    assert b"\nregfast_tls_certificate_" not in registry.request("GET", "/metrics").body

@@ -6,6 +6,7 @@ import time
 import pytest
 from fencing import Audit, Gate, await_agreement, await_token, enable_auth, endpoint, is_stale, key
 from harness import need, run, until
+from harness.certificates import Certificate, Volume
 
 pytestmark = pytest.mark.both_etcds
 
@@ -349,6 +350,30 @@ def test_tls_with_a_client_certificate(cluster):
     anonymous.wait_for("source_failed .*-etcd-cert-file")
     cluster.registry("-etcd", etcd.urls.replace("https", "http")).wait_for("source_failed .*whether etcd expects https")
     assert distrustful.request("GET", "/v1/groups/web").status == anonymous.request("GET", "/v1/groups/web").status == 503
+
+
+def test_the_client_certificate_and_the_ca_follow_their_files(cluster):
+    def issue(name):
+        ca = Certificate(cluster, name)
+        return Certificate(cluster, "leaf", ca, cluster.ip).files | {"ca": ca.pem}
+
+    def restart_etcd_and_add(*members):
+        etcd.kill()
+        etcd.start()
+        etcd.ctl("put", key(members[-1]), '{"Addr":"10.0.0.1:80"}')
+        await_token(registry, *members)
+
+    old, new = issue("old"), issue("new")
+    theirs, ours = Volume(cluster, **old), Volume(cluster, **old)
+    etcd = cluster.etcd(1, "--client-cert-auth", "--trusted-ca-file", theirs / "ca", tls=(theirs / "ca", theirs / "cert", theirs / "key"),
+                        ctl_options=("--cert", theirs / "cert", "--key", theirs / "key"))
+    registry = cluster.registry("-etcd", etcd.urls, *(word for name in old for word in (f"-etcd-{name}-file", ours / name)))
+    ours.swap(cert=new["cert"], ca=new["ca"])
+    registry.wait_for("tls_files_refused for=etcd .*does not match")
+    restart_etcd_and_add("a")
+    for volume in ours, theirs:
+        volume.swap(**new)
+    restart_etcd_and_add("a", "b")
 
 
 def test_an_endpoint_that_is_not_etcd_is_passed_over(cluster):

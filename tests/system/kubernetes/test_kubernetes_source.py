@@ -283,6 +283,10 @@ def test_the_certificate_is_verified_with_the_current_file(cluster):
     assert server.requests == misnamed.requests == []
     ca.write_bytes(secure.ca.read_bytes())
     registry.await_alive("web-0", group=WEB)
+    ca.write_bytes(secure.ca.read_bytes()[:300])
+    registry.wait_for("tls_files_refused for=kubernetes .*missing or incomplete")
+    count = len(server.requests)
+    until(lambda: len(server.requests) > count, "a new connection succeeds with the previous CA")
 
 
 def test_in_cluster_with_ipv6(cluster):

@@ -142,10 +142,10 @@ groups:
           runbook: docs/operations/runbook.md#regfastconnectionsnearlimit
 
       - alert: RegfastCertificateExpires
-        expr: regfast_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        expr: min by (job, instance) (regfast_tls_certificate_timestamp_seconds{event="overdue"}) < time()
         labels: {severity: warning}
         annotations:
-          summary: 'The certificate of {{ $labels.instance }} expires in less than 14 days.'
+          summary: 'The certificate of {{ $labels.instance }} is near the end of its lifetime.'
           runbook: docs/operations/runbook.md#regfastcertificateexpires
 
       - alert: RegfastReloadFailed

@@ -234,11 +234,12 @@ tests:
           - {labels: '{alertname="RegfastConnectionsNearLimit",instance="a"}', value: 1}
           - {labels: '{alertname="RegfastConnectionsNearLimit",instance="b"}', value: 1}
 
-  - name: 14 days and two minutes before the expiry
+  - name: a certificate with a day left, whose renewal is overdue in two minutes
     interval: 1m
     input_series:
       - *up
-      - {series: 'regfast_tls_certificate_expiry_timestamp_seconds{job="regfast",instance="a"}', values: 1209720x5}
+      - {series: 'regfast_tls_certificate_timestamp_seconds{job="regfast",instance="a",event="overdue"}', values: 120x5}
+      - {series: 'regfast_tls_certificate_timestamp_seconds{job="regfast",instance="a",event="expiry"}', values: 86400x5}
     promql_expr_test:
       - {expr: *firing, eval_time: 2m, exp_samples: []}
       - expr: *firing

@@ -37,7 +37,7 @@ static struct lines live_through(int64_t validity_s)
 {
     struct lines lines = {0};
     const struct rf_log log = {.level_max = RF_LOG_DEBUG, .write = count, .context = &lines};
-    const struct rf_tls_validity validity = {BEGIN_S, BEGIN_S + validity_s};
+    const struct rf_tls_validity validity = rf_tls_validity_of(BEGIN_S, BEGIN_S + validity_s);
     struct rf_certificate_warnings warnings = {0};
     for (lines.now_s = BEGIN_S - 2 * HOUR_S; lines.now_s < validity.end_s + 2 * HOUR_S;
          lines.now_s += 60) {

@@ -1,0 +1,170 @@
+/* SPDX-License-Identifier: MIT */
+#include "core/security/tls_files.h"
+
+#include <errno.h>
+#include <openssl/err.h>
+#include <openssl/pem.h>
+#include <openssl/x509v3.h>
+
+#include "core/base/clock.h"
+#include "core/security/secret_file.h"
+
+enum { FILE_SIZE_MAX = 4 << 20 };
+
+static char no_passphrase[] = ""; /* without one, OpenSSL may prompt on the terminal */
+
+rf_certificates *rf_pem_certificates(struct rf_slice pem, struct rf_error *err)
+{
+    BIO *input = BIO_new_mem_buf(pem.data, (int)pem.size);
+    rf_certificates *list = sk_X509_new_null();
+    X509 *next;
+    do {
+        next = input != NULL && list != NULL
+                   ? PEM_read_bio_X509_AUX(input, NULL, NULL, no_passphrase)
+                   : NULL;
+    } while (next != NULL && sk_X509_push(list, next) > 0);
+    X509_free(next);
+    BIO_free(input);
+    if (sk_X509_num(list) <= 0 || ERR_GET_REASON(ERR_peek_last_error()) != PEM_R_NO_START_LINE) {
+        (void)rf_error_set(
+            err, -EINVAL,
+            "expected certificates in PEM format, but certificate %d is missing or incomplete",
+            sk_X509_num(list) + 1);
+        sk_X509_pop_free(list, X509_free);
+        list = NULL;
+    }
+    ERR_clear_error();
+    return list;
+}
+
+EVP_PKEY *rf_pem_key(struct rf_slice pem, const X509 *certificate, struct rf_error *err)
+{
+    BIO *input = BIO_new_mem_buf(pem.data, (int)pem.size);
+    EVP_PKEY *key =
+        input != NULL ? PEM_read_bio_PrivateKey(input, NULL, NULL, no_passphrase) : NULL;
+    BIO_free(input);
+    if (key == NULL && memmem(pem.data, pem.size, "ENCRYPTED", strlen("ENCRYPTED")) != NULL) {
+        (void)rf_error_set(err, -EINVAL, "the key has a passphrase; remove it with `openssl pkey`");
+    } else if (key == NULL) {
+        (void)rf_error_set(err, -EINVAL, "no private key; expected a complete one in PEM format");
+    } else if (X509_check_private_key(certificate, key) != 1) {
+        (void)rf_error_set(err, -EINVAL,
+                           "the key does not match the first certificate; replace both files "
+                           "together, and put the registry's certificate first");
+        EVP_PKEY_free(key);
+        key = NULL;
+    }
+    ERR_clear_error();
+    return key;
+}
+
+/* A chain that is cut after its first certificate is valid PEM. Only the old chain reveals that. */
+static bool lacks_intermediate(rf_certificates *chain, struct rf_slice old_pem)
+{
+    rf_certificates *old = rf_pem_certificates(old_pem, NULL);
+    X509 *issuer = sk_X509_value(old, 1);
+    const bool is_lacking = sk_X509_num(chain) == 1 && issuer != NULL &&
+                            X509_self_signed(issuer, 0) != 1 &&
+                            X509_check_issued(issuer, sk_X509_value(chain, 0)) == X509_V_OK;
+    sk_X509_pop_free(old, X509_free);
+    return is_lacking;
+}
+
+static int check_chain(const struct rf_tls_files *files, rf_certificates *chain,
+                       struct rf_error *err)
+{
+    const X509 *leaf = sk_X509_value(chain, 0);
+    EVP_PKEY *key = rf_pem_key(files->polled[RF_TLS_KEY], leaf, err);
+    if (key == NULL) {
+        return rf_error_prefix(err, -EINVAL, "its key file");
+    }
+    EVP_PKEY_free(key);
+    if (X509_cmp_timeframe(NULL, X509_get0_notBefore(leaf), X509_get0_notAfter(leaf)) != 0) {
+        return rf_error_set(err, -EINVAL, "it has expired or is not valid yet; check the clock");
+    }
+    return lacks_intermediate(chain, files->contents[RF_TLS_CERT])
+               ? rf_error_set(err, -EINVAL, "the intermediate certificate is missing; append it")
+               : 0;
+}
+
+static int check_file(const struct rf_tls_files *files, enum rf_tls_file file, struct rf_error *err)
+{
+    if (files->paths[file] == NULL) {
+        return 0;
+    }
+    rf_certificates *list = rf_pem_certificates(files->polled[file], err);
+    const bool is_valid = list != NULL && (file == RF_TLS_CA || check_chain(files, list, err) == 0);
+    sk_X509_pop_free(list, X509_free);
+    return is_valid ? 0 : rf_error_prefix(err, -EINVAL, "'%s'", files->paths[file]);
+}
+
+/* Replaces `contents`, and returns whether they have changed. An unreadable file is absent. */
+static bool read_files(const struct rf_tls_files *files, struct rf_slice *contents,
+                       struct rf_error *err)
+{
+    bool has_changed = false;
+    for (int i = 0; i < RF_TLS_FILES_COUNT; i++) {
+        struct rf_slice text = {0};
+        if (files->paths[i] != NULL &&
+            rf_secret_file_read(files->paths[i], FILE_SIZE_MAX, &text, err) < 0) {
+            (void)rf_error_prefix(err, err->code, "'%s'", files->paths[i]);
+        }
+        has_changed |= !rf_slice_equal(text, contents[i]);
+        rf_secret_file_free(contents[i]);
+        contents[i] = text;
+    }
+    return has_changed;
+}
+
+static void load_if_changed(struct rf_tls_files *files, struct rf_error *err)
+{
+    bool has_changed = false;
+    for (int i = 0; i < RF_TLS_FILES_COUNT; i++) {
+        has_changed |= !rf_slice_equal(files->polled[i], files->contents[i]);
+    }
+    if (!has_changed || check_file(files, RF_TLS_CA, err) < 0 ||
+        check_file(files, RF_TLS_CERT, err) < 0 ||
+        (files->apply != NULL && files->apply(files->context, err) < 0)) {
+        return;
+    }
+    for (int i = 0; i < RF_TLS_FILES_COUNT; i++) {
+        rf_secret_file_free(files->contents[i]);
+        files->contents[i] = files->polled[i];
+        files->polled[i] = (struct rf_slice){0};
+    }
+    rf_log(files->log, RF_LOG_INFO, "tls_files_loaded for=%s", files->user);
+}
+
+void rf_tls_files_poll(struct rf_tls_files *files, uint64_t now_ns)
+{
+    if (now_ns < files->next_ns) {
+        return;
+    }
+    files->next_ns = now_ns + RF_S;
+    struct rf_error err = {0};
+    if (read_files(files, files->polled, &err)) {
+        return; /* the writer may not have finished */
+    }
+    if (err.code == 0) {
+        load_if_changed(files, &err);
+    }
+    if (err.code < 0 && strcmp(err.text, files->refusal.text) != 0) {
+        rf_log(files->log, RF_LOG_ERROR,
+               "tls_files_refused for=%s error=\"%s\" text=\"the previous files stay in use\"",
+               files->user, err.text);
+    }
+    files->refusal = err;
+}
+
+void rf_tls_files_init(struct rf_tls_files *files)
+{
+    (void)read_files(files, files->contents, &(struct rf_error){0}); /* a poll reports an error */
+}
+
+void rf_tls_files_fini(struct rf_tls_files *files)
+{
+    for (int i = 0; i < RF_TLS_FILES_COUNT; i++) {
+        rf_secret_file_free(files->contents[i]);
+        rf_secret_file_free(files->polled[i]);
+    }
+}

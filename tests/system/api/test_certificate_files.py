@@ -1,0 +1,101 @@
+# SPDX-License-Identifier: MIT
+"""A registry loads a changed certificate without a signal, and keeps the old one while the files are not usable."""
+import os
+import re
+
+import pytest
+from harness import run, until
+from harness.certificates import Certificate, Volume
+
+FAST = "-workers", 1, "-gossip-option", "leave-propagate=1ms"
+
+
+def has_failed(registry):
+    return registry.info()["last_reload_failed"] == 1
+
+
+def swap_the_link(volume, new):
+    volume.swap(**new.files)
+
+
+def rename(volume, new):
+    os.replace(new.cert, volume / "cert")
+    os.replace(new.key, volume / "key")
+
+
+def overwrite_and_keep_the_time(volume, new):
+    for name, text in new.files.items():
+        before = (volume / name).stat()
+        (volume / name).write_text(text)
+        os.utime(volume / name, ns=(before.st_atime_ns, before.st_mtime_ns))
+
+
+def test_a_new_pair_is_served(cluster):
+    volume = Volume(cluster, **Certificate(cluster, "first").files)
+    registry = cluster.registry(*FAST, *volume.options)
+    for replace in swap_the_link, overwrite_and_keep_the_time, rename:
+        new = Certificate(cluster, "next")
+        replace(volume, new)
+        until(lambda: new.is_served_by(registry), replace.__name__)
+
+
+def test_unusable_files_change_nothing_and_are_reported(cluster):
+    middle = Certificate(cluster, "middle", Certificate(cluster, "root"))
+    old, new, expired, early = (Certificate(cluster, "leaf", middle, days=1, age_hours=age) for age in (0, 0, 48, -48))
+    good = new.files | {"cert": new.pem + middle.pem}
+    cases = [({"cert": ""}, "the file is empty"),
+             ({"cert": new.pem[:300]}, "certificate 1 is missing or incomplete"),
+             ({"cert": new.pem + middle.pem[:300]}, "certificate 2 is missing or incomplete"),
+             ({"cert": new.pem}, "the intermediate certificate is missing"),
+             ({"key": good["key"][:100]}, "no private key"),
+             ({"key": old.files["key"]}, "the key does not match"),
+             (expired.files, "it has expired or is not valid yet"),
+             (early.files, "it has expired or is not valid yet")]
+    volumes = [Volume(cluster, **old.files | {"cert": old.pem + middle.pem}) for _ in cases]
+    registries = [cluster.registry(*FAST, *volume.options, "-plaintext", "allow") for volume in volumes]
+    for volume, (files, _) in zip(volumes, cases):
+        volume.swap(**good | files)
+    for registry, volume, (_, reason) in zip(registries, volumes, cases):
+        registry.wait_for(f"error tls_files_refused for=clients error=\"'{re.escape(str(volume / 'cert'))}': .*{reason}")
+        until(lambda: has_failed(registry))
+        until(lambda: "failed to reload" in registry.regfast("doctor", "-wait", "0", code=None).stdout)
+        assert old.is_served_by(registry)
+        volume.swap(**good)
+    for registry in registries:
+        until(lambda: new.is_served_by(registry) and not has_failed(registry))
+        assert registry.log().count("tls_files_refused") == 1
+
+
+@pytest.mark.threads
+def test_tokens_and_options_stay_as_the_last_sighup_has_loaded_them(cluster):
+    def renew(days):
+        before = registry.info()["certificate_expiry_s"]
+        secure.run("renew", "-days", days)
+        until(lambda: registry.info()["certificate_expiry_s"] != before, "the certificate is loaded")
+
+    secure, config = cluster.secure(), cluster.dir / "registry.conf"
+    config.write_text("plaintext = allow\n")
+    registry = cluster.registry(*FAST, *secure.options, "-config", config)
+    registry.hold("web", "a")
+    config.write_text("tls-groups = P-256:P-384\n")
+    assert "plaintext=refuse" in registry.reload()
+    secure.tokens.write_text("broken\n")
+    assert "nothing was reloaded" in registry.reload()
+    renew(100)
+    secure.tokens.write_text("# truncated\n")
+    renew(200)
+    assert registry.alive("web") == {"a"} and has_failed(registry)
+    assert "requires TLS" in cluster.regfast("-s", registry.addr, "groups", code=5).stderr
+    run("openssl", "s_client", "-connect", registry.addr, "-groups", "P-384", input="")
+    assert "tokens=0" in registry.reload()
+    until(lambda: registry.request("GET", "/v1/groups").status == 401)
+
+
+def test_a_key_that_others_can_read_is_loaded_once_it_is_private(cluster):
+    secure, new = cluster.secure(), Certificate(cluster, "new")
+    registry = cluster.registry(*FAST, *secure.options)
+    new.key.chmod(0o644)
+    run("cp", "-p", new.cert, new.key, secure.registry_dir)
+    registry.wait_for("tls_files_refused .*key.pem: .*0644")
+    (secure.registry_dir / "key.pem").chmod(0o600)
+    until(lambda: new.is_served_by(registry))
