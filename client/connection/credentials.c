@@ -157,6 +157,7 @@ static int set_tls(struct rf_credentials *credentials, const char *ca_file, cons
     /* No public CA issues a certificate for the fixed name. */
     const bool is_system = strcmp(ca_file, SYSTEM_CAS) == 0;
     const char *default_name = is_system ? "" : RF_TLS_SERVER_NAME;
+    credentials->accepts_host = name == NULL;
     code = set_server_name(credentials, name != NULL ? name : default_name, err);
     if (code < 0) {
         return code;

@@ -33,6 +33,7 @@ struct rf_credentials {
     SSL_CTX *tls;                           /* NULL: plaintext */
     char token[RF_TOKEN_SIZE_MAX + 1];      /* "": none */
     char server_name[RF_HOST_SIZE_MAX + 1]; /* "": the host of each address */
+    bool accepts_host;                      /* no name was set, so the given host is accepted too */
     char *ca_file;                          /* absolute; NULL: the system's CAs, or no TLS */
 
     /* private */

@@ -206,9 +206,10 @@ static int begin_handshake(struct rf_link *link, uint64_t now_ns, struct rf_erro
     link->handshake_deadline_ns = is_only ? UINT64_MAX : now_ns + link->connect_timeout_ns;
     if (credentials->tls != NULL) {
         const char *name = credentials->server_name;
-        return rf_tls_client_new(credentials->tls,
-                                 name[0] != '\0' ? name : link->registry->trusted_host, link->fd,
-                                 &link->tls, err);
+        const char *host = link->registry->trusted_host;
+        return rf_tls_client_new(credentials->tls, name[0] != '\0' ? name : host,
+                                 name[0] != '\0' && credentials->accepts_host ? host : NULL,
+                                 link->fd, &link->tls, err);
     }
     const struct rf_address peer = peer_of(link);
     return rf_credentials_check_plaintext(credentials, &peer, err);

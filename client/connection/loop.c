@@ -387,9 +387,11 @@ static void fail_receive(struct regfast_client *client, int code)
     struct rf_error err;
     const char *reason = rf_strerror(code);
     /* The gossip port closes a connection that speaks another protocol. */
-    const char *hint = client->session.has_received ? ""
-                                                    : "; check that this is a registry's client "
-                                                      "port (9800 by default), not its gossip port";
+    const char *hint = client->session.has_received
+                           ? ""
+                           : "; check that this is a registry's client "
+                             "port (9800 by default), not its gossip port, and that it is not at "
+                             "its connection limit";
     if (rf_session_is_within_reply(&client->session)) {
         (void)rf_error_set(&err, code, "connection lost within a reply: %s%s", reason, hint);
     } else if (client->calls.count > 0) {

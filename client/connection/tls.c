@@ -3,7 +3,6 @@
 
 #include <errno.h>
 #include <openssl/err.h>
-#include <openssl/pem.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 #include <stdlib.h>
@@ -13,6 +12,10 @@
 #include "core/base/assert.h"
 #include "core/base/text.h"
 #include "core/security/secure_dir.h"
+#include "core/security/tls_files.h"
+#include "core/value/address.h"
+
+enum { NAME_FLAGS = X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS | X509_CHECK_FLAG_NEVER_CHECK_SUBJECT };
 
 struct rf_tls_client {
     SSL *ssl;
@@ -21,6 +24,7 @@ struct rf_tls_client {
     int socket_code; /* the socket's error, or 0 */
     int first_byte;  /* from the peer; -1: none yet */
     bool has_failed;
+    const char *other_name;
     char name[];
 };
 
@@ -28,22 +32,15 @@ struct rf_tls_client {
 
 static int add_certificates(X509_STORE *store, struct rf_slice pem, struct rf_error *err)
 {
-    BIO *input = BIO_new_mem_buf(pem.data, (int)pem.size);
-    size_t count = 0;
-    X509 *certificate;
-    char passphrase[] = ""; /* without one, OpenSSL may prompt on the terminal */
-    while (input != NULL &&
-           (certificate = PEM_read_bio_X509(input, NULL, NULL, passphrase)) != NULL) {
-        count += X509_STORE_add_cert(store, certificate) == 1;
-        X509_free(certificate);
+    rf_certificates *list = rf_pem_certificates(pem, err);
+    int code = list != NULL ? 0 : -EINVAL;
+    for (int i = 0; code == 0 && i < sk_X509_num(list); i++) {
+        if (X509_STORE_add_cert(store, sk_X509_value(list, i)) != 1) {
+            code = rf_error_set(err, -ENOMEM, "no memory for a certificate");
+        }
     }
-    BIO_free(input);
-    if (count == 0 || ERR_GET_REASON(ERR_peek_last_error()) != PEM_R_NO_START_LINE) {
-        return rf_error_set(err, -EINVAL,
-                            "expected certificates in PEM format, such as the ca.pem of regfast "
-                            "secure init");
-    }
-    return 0;
+    sk_X509_pop_free(list, X509_free);
+    return code;
 }
 
 int rf_tls_client_context_new(struct rf_slice pem, SSL_CTX **ret_context, struct rf_error *err)
@@ -130,24 +127,53 @@ static bool attach_socket(struct rf_tls_client *tls)
 
 /* ---- a connection ---- */
 
+/* With a leading dot, OpenSSL would accept every name in that domain. */
+static bool has_name(X509 *certificate, const char *name)
+{
+    if (rf_host_is_ip(name)) {
+        return X509_check_ip_asc(certificate, name, 0) == 1;
+    }
+    return name[0] != '.' && X509_check_host(certificate, name, 0, NAME_FLAGS, NULL) == 1;
+}
+
+bool rf_tls_client_has_name(const struct rf_tls_client *tls, const char *name)
+{
+    X509 *certificate = SSL_get0_peer_certificate(tls->ssl);
+    return certificate != NULL && has_name(certificate, name);
+}
+
+/* Given a host name and an IP address, OpenSSL itself would require both. */
+static int accept_other_name(int is_valid, X509_STORE_CTX *store)
+{
+    const SSL *ssl = X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx());
+    const struct rf_tls_client *tls = BIO_get_data(SSL_get_rbio(ssl));
+    if (X509_STORE_CTX_get_error(store) == X509_V_ERR_HOSTNAME_MISMATCH &&
+        tls->other_name != NULL && has_name(X509_STORE_CTX_get0_cert(store), tls->other_name)) {
+        X509_STORE_CTX_set_error(store, X509_V_OK);
+        return 1;
+    }
+    return is_valid;
+}
+
 /* RFC 6066 allows no IP address as the server name. */
 static bool expect_name(struct rf_tls_client *tls)
 {
     X509_VERIFY_PARAM *parameters = SSL_get0_param(tls->ssl);
-    X509_VERIFY_PARAM_set_hostflags(parameters, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS |
-                                                    X509_CHECK_FLAG_NEVER_CHECK_SUBJECT);
+    X509_VERIFY_PARAM_set_hostflags(parameters, NAME_FLAGS);
+    SSL_set_verify(tls->ssl, SSL_VERIFY_PEER, accept_other_name);
     return X509_VERIFY_PARAM_set1_ip_asc(parameters, tls->name) == 1 ||
            (X509_VERIFY_PARAM_set1_host(parameters, tls->name, 0) == 1 &&
             SSL_set_tlsext_host_name(tls->ssl, tls->name) == 1);
 }
 
-int rf_tls_client_new(SSL_CTX *context, const char *name, int fd, struct rf_tls_client **ret_tls,
-                      struct rf_error *err)
+int rf_tls_client_new(SSL_CTX *context, const char *name, const char *other_name, int fd,
+                      struct rf_tls_client **ret_tls, struct rf_error *err)
 {
     RF_ASSERT(name[0] != '\0'); /* OpenSSL would accept any name */
     struct rf_tls_client *tls = calloc(1, sizeof(*tls) + strlen(name) + 1);
     if (tls != NULL) {
         strcpy(tls->name, name);
+        tls->other_name = other_name;
         tls->fd = fd;
         tls->first_byte = -1;
         tls->ssl = SSL_new(context);
@@ -184,7 +210,7 @@ static int explain_certificate(const struct rf_tls_client *tls, long result, str
     case X509_V_ERR_CERT_HAS_EXPIRED:
         return rf_error_set(err, RF_ETLS,
                             "the registry's certificate or its CA has expired; run regfast secure "
-                            "renew and reload the registry, or correct this host's clock");
+                            "renew and distribute cert.pem, or correct this host's clock");
     case X509_V_ERR_CERT_NOT_YET_VALID:
         return rf_error_set(err, RF_ETLS,
                             "the registry's certificate is not valid yet; correct the clock of "
@@ -192,9 +218,10 @@ static int explain_certificate(const struct rf_tls_client *tls, long result, str
     case X509_V_ERR_HOSTNAME_MISMATCH:
     case X509_V_ERR_IP_ADDRESS_MISMATCH:
         return rf_error_set(err, RF_ETLS,
-                            "the registry's certificate is not for the name %s; set the server "
-                            "name (REGFAST_SERVER_NAME) to one that it has",
-                            RF_QUOTED(tls->name));
+                            "the registry's " RF_TLS_WRONG_NAME
+                            " %s%s%s; set the server name (REGFAST_SERVER_NAME) to one that it has",
+                            RF_QUOTED(tls->name), tls->other_name != NULL ? " or " : "",
+                            tls->other_name != NULL ? RF_QUOTED(tls->other_name) : "");
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
     case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
@@ -228,7 +255,8 @@ static int explain_handshake(const struct rf_tls_client *tls, struct rf_error *e
     if (tls->socket_code < 0) {
         return rf_error_set(err, -ECONNRESET,
                             "connection lost in the TLS handshake; check that this is the client "
-                            "port (9800 by default) of a registry with TLS");
+                            "port (9800 by default) of a registry with TLS, and that it is not at "
+                            "its connection limit");
     }
     const char *reason = ERR_reason_error_string(ERR_peek_error());
     return rf_error_set(err, RF_ETLS,

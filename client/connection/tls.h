@@ -13,6 +13,9 @@
 #include "core/base/error.h"
 #include "core/base/slice.h"
 
+/* Part of the message about a trusted certificate with other names. */
+#define RF_TLS_WRONG_NAME "certificate is not for the name"
+
 struct rf_tls_client;
 
 /*
@@ -25,11 +28,15 @@ RF_NODISCARD int rf_tls_client_context_new(struct rf_slice pem, SSL_CTX **ret_co
 
 /*
  * Prepares a handshake on the connected socket `fd`, which the caller keeps. The certificate must
- * have `name`, a host name or an IP address.
+ * have `name`, a host name or an IP address, or else `other_name`. That one may be NULL, and is
+ * borrowed until the handshake ends.
  * Errors: -ENOMEM.
  */
-RF_NODISCARD int rf_tls_client_new(SSL_CTX *context, const char *name, int fd,
-                                   struct rf_tls_client **ret_tls, struct rf_error *err);
+RF_NODISCARD int rf_tls_client_new(SSL_CTX *context, const char *name, const char *other_name,
+                                   int fd, struct rf_tls_client **ret_tls, struct rf_error *err);
+
+/* Whether the certificate of the verified peer has this host name or IP address. */
+bool rf_tls_client_has_name(const struct rf_tls_client *tls, const char *name);
 
 /* Tells the peer that the connection ends, if the socket has room for that. */
 void rf_tls_client_shutdown(struct rf_tls_client *tls);

@@ -22,7 +22,7 @@ type Options struct {
 	CAFile string
 
 	// ServerName is the name that a registry's certificate must have. The default is
-	// $REGFAST_SERVER_NAME, or else "registry-group.regfast", or with "system" the given host.
+	// $REGFAST_SERVER_NAME, or else the given host or, except with "system", "registry-group.regfast".
 	ServerName string
 
 	// TokenFile names a file with the token, which may be replaced at any time. The default is

@@ -3,6 +3,7 @@
 package regfast
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
@@ -55,9 +56,6 @@ func newCredentials(o *Options) (*credentials, error) {
 	case c.serverName != "" && c.caFile == "":
 		return nil, errors.New("a server name needs TLS; set CAFile or REGFAST_CA")
 	}
-	if c.caFile != systemCAs { // no public CA issues a certificate for the default name
-		c.serverName = cmp.Or(c.serverName, defaultServerName)
-	}
 	return c, errors.Join(c.readCAs(), c.readToken())
 }
 
@@ -75,7 +73,9 @@ func (c *credentials) readCAs() error {
 		return fmt.Errorf("CA file: %w", err)
 	}
 	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(pem) {
+	// AppendCertsFromPEM would skip the last certificate of a half-written file.
+	isCut := bytes.Count(pem, []byte("-----BEGIN CERT")) != bytes.Count(pem, []byte("-----END CERTIFICATE-----"))
+	if isCut || !roots.AppendCertsFromPEM(pem) {
 		return fmt.Errorf("CA file %q: expected certificates in PEM format", c.caFile)
 	}
 	c.roots = roots
@@ -115,9 +115,32 @@ func (c *credentials) tlsConfig(host string) *tls.Config {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	_ = c.readCAs() // the last CAs stay
-	return &tls.Config{
+	config := &tls.Config{
 		RootCAs:    c.roots,
 		ServerName: cmp.Or(c.serverName, host),
 		MinVersion: tls.VersionTLS13,
 	}
+	if c.serverName == "" && c.caFile != systemCAs { // no public CA issues the default name
+		config.ServerName = defaultServerName
+		config.InsecureSkipVerify = true // crypto/tls can verify only one name, so verifyChain does it
+		config.VerifyConnection = func(state tls.ConnectionState) error {
+			return verifyChain(state.PeerCertificates, config.RootCAs, host)
+		}
+	}
+	return config
+}
+
+// verifyChain accepts a certificate for the default name or for the host.
+func verifyChain(chain []*x509.Certificate, roots *x509.CertPool, host string) error {
+	options := x509.VerifyOptions{DNSName: defaultServerName, Roots: roots, Intermediates: x509.NewCertPool()}
+	if host != "" && chain[0].VerifyHostname(host) == nil {
+		options.DNSName = host
+	}
+	for _, certificate := range chain[1:] {
+		options.Intermediates.AddCert(certificate)
+	}
+	if _, err := chain[0].Verify(options); err != nil {
+		return &tls.CertificateVerificationError{UnverifiedCertificates: chain, Err: err}
+	}
+	return nil
 }

@@ -20,8 +20,8 @@ struct regfast_options {
      * turns on TLS 1.3. NULL: the variable REGFAST_CA; without that, plaintext */
     const char *ca_file;
     /* The host name or IP address that a registry's certificate must have. NULL: the variable
-     * REGFAST_SERVER_NAME; without that "registry-group.regfast", which `regfast secure` puts in
-     * every certificate, or with "system" the given host */
+     * REGFAST_SERVER_NAME; without that the given host or, except with "system",
+     * "registry-group.regfast", which `regfast secure` puts in every certificate */
     const char *server_name;
     /* File with the token. NULL: `token`, or else the variable REGFAST_TOKEN_FILE, or else none */
     const char *token_file;

@@ -322,7 +322,7 @@ static const struct cli_command commands[] = {
         .arguments = "init DIR | token DIR NAME GRANT... | revoke DIR NAME | renew DIR",
         .summary = "create certificates, the gossip key and tokens",
         .help = "Maintains the files for TLS, tokens and encrypted gossip. No registry is\n"
-                "contacted: copy DIR/registry to each one, and send it SIGHUP after a change.\n"
+                "contacted: copy DIR/registry to each one, and send it SIGHUP for new tokens.\n"
                 "  init    creates a CA, and DIR/registry for -secure-dir; overwrites nothing\n"
                 "  token   adds a token, and writes it to DIR/NAME.token\n"
                 "  revoke  removes a token\n"
@@ -676,8 +676,8 @@ static const struct rf_option table[] = {
      .scope = CLI_SCOPE_QUERY | CLI_SCOPE_REGISTER | CLI_SCOPE_COMMON,
      .text = &rf_cli_values.connection.token_file},
     {"server-name", "NAME",
-     "Name in the certificate. Default: REGFAST_SERVER_NAME, or registry-group.regfast; with "
-     "-ca system, the host.",
+     "Name in the certificate. Default: REGFAST_SERVER_NAME, or else the host or "
+     "registry-group.regfast.",
      RF_OPTION_TEXT, .scope = CLI_SCOPE_QUERY | CLI_SCOPE_REGISTER | CLI_SCOPE_COMMON,
      .text = &rf_cli_values.connection.server_name},
     {"timeout", "DURATION",

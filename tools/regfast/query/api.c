@@ -83,11 +83,15 @@ static int call_port(const struct cli_api *api, struct rf_http_call call, char *
     call.timeout_ms = api->options->timeout_ms;
     if (credentials->tls != NULL) {
         call.server_name =
-            credentials->server_name[0] != '\0' ? credentials->server_name : api->address.host;
+            credentials->server_name[0] != '\0' ? credentials->server_name : api->trusted_host;
     }
-    const int code = credentials->tls == NULL && call.token != NULL
-                         ? call_plaintext(api, call, ret_body, err)
-                         : rf_http_call(&call, ret_body, err);
+    int code = credentials->tls == NULL && call.token != NULL
+                   ? call_plaintext(api, call, ret_body, err)
+                   : rf_http_call(&call, ret_body, err);
+    if (code == RF_ETLS && credentials->accepts_host && credentials->server_name[0] != '\0') {
+        call.server_name = api->trusted_host; /* libcurl verifies one name at a time */
+        code = rf_http_call(&call, ret_body, err);
+    }
     return code < 0 ? rf_error_prefix(err, code == RF_ETLS ? code : REGFAST_EUNAVAILABLE, "%s",
                                       api->name)
                     : code;
@@ -175,6 +179,7 @@ int rf_cli_api_try(const struct cli_options *options, bool may_use_admin, cli_at
     for (size_t i = 0; i < registries->count; i++) {
         struct rf_registry *registry = rf_registries_next(registries);
         api.address = registry->host_port;
+        api.trusted_host = registry->trusted_host;
         (void)rf_host_port_format(&api.address, api.name);
         const int code = attempt(&api, context, err);
         if (code != REGFAST_EUNAVAILABLE && !rf_is_refusal(code)) {
