@@ -215,8 +215,8 @@ static void warn_unless_current(int status)
         0, "warning: %s",
         state == REGFAST_CLUSTER_ALONE
             ? "the registry is alone: it hears no majority of the registries, and may miss members"
-            : "the answer is stale: no registry is synchronized with the cluster or the group's "
-              "source");
+            : "the answer is stale: if the cluster is new or has just restarted, this passes "
+              "within a minute; otherwise regfast doctor tells why");
 }
 
 static int run_command(const struct cli_command *command, int arguments_count, char **arguments)

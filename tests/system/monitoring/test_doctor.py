@@ -3,10 +3,13 @@
 import concurrent.futures
 import itertools
 import json
+import resource
 import threading
+import time
 
 import pytest
 from harness import run, shifted_clock, until
+from harness.certificates import Certificate
 
 FAST = ("-profile", "local", "-workers", 1, "-gossip-option", "leave-propagate=1ms")
 LONG = ("-wait", "30s", "-timeout", "20s")  # for a busy machine: doctor returns as soon as it finds nothing
@@ -169,9 +172,9 @@ def test_certificates_tokens_and_grants(cluster):
     b.reload()
     expect(a, "warning reload registry-2")
     secure.tokens.write_text(tokens + "# changed\n")
-    secure.run("renew", "-days", 5)
+    secure.run("renew", "-days", 30, env=shifted_clock("-25d"))
     b.reload()
-    expect(a, "warning certificate registry-2", "warning tokens")
+    expect(a, *(f"warning certificate {one.id}" for one in (a, b, c)), "warning tokens")
     secure.run("renew")
     for registry in a, b, c:
         registry.reload()
@@ -181,6 +184,103 @@ def test_certificates_tokens_and_grants(cluster):
     expired = c.again(*secure.expired_options())
     assert "has expired" in expect(a, "critical certificate registry-3")[0]["problem"]
     expired.stop()
+
+
+@pytest.mark.parametrize("days, hours_left, severity", [
+    (6, 144, None), (6, 48, None), (6, 20, "warning"), (6, 3, "critical"), (1, 20, None),
+    (365, 31 * 24, None), (365, 29 * 24, "warning"), (365, 20, "critical")])
+def test_expiry_is_relative_to_the_lifetime(cluster, days, hours_left, severity):
+    certificate = Certificate(cluster, "leaf", days=days, age_hours=days * 24 - hours_left)
+    registry = cluster.registry(*FAST, *certificate.options, "-plaintext", "allow")
+    expect(registry, *([f"{severity} certificate registry-1"] if severity else []))
+    overdue_s = int(registry.request("GET", "/metrics").body.split(b'{event="overdue"} ')[1].split()[0])
+    assert (overdue_s < time.time()) == bool(severity)
+    until(lambda: ("certificate_expires" in registry.log()) == bool(severity))
+
+
+@pytest.mark.parametrize("trust", ["file", "system"])
+def test_a_certificate_for_each_host(cluster, trust):
+    """The first registry has a certificate only for its name, and advertises its IP address."""
+    ca, hosts, registries = Certificate(cluster, "ca"), ("localhost", "127.0.0.2", "127.0.0.3"), []
+    for host in hosts:
+        registries.append(cluster.registry(*FAST, *Certificate(cluster, "leaf", ca, host).options,
+                                           "-addr", f"127.0.0.{len(registries) + 1}:0", join=registries[0] if registries else None))
+    addrs = [f"{host}:{registry.port}" for host, registry in zip(hosts, registries)]
+    env = {"REGFAST_CA": ca.cert} if trust == "file" else {"REGFAST_CA": "system", "SSL_CERT_FILE": ca.cert}
+    for seeds in addrs, addrs[:1]:
+        until(lambda: cluster.regfast("doctor", "-s", ",".join(seeds), env=env, code=None).stdout.startswith(
+            "No problems found. Registries that answer: 3 of 3."))
+    until(lambda: "list all registries by those names" in cluster.regfast(
+        "doctor", "-s", addrs[1], "-wait", "0", env=env, code=None).stdout)
+    for addr in addrs:  # this command uses libcurl
+        cluster.regfast("history", "registry-group", "-s", addr, "-ca", ca.cert, "-timeout", "20s")
+    cluster.regfast("history", "registry-group", "-s", registries[0].addr, "-ca", ca.cert, "-timeout", "20s", code=5)
+
+
+def test_an_address_that_the_certificate_lacks(cluster):
+    secure = cluster.secure()
+    registry = cluster.registry(*FAST, *secure.options, "-addr", f"{cluster.ip}:0")
+    expect(registry)
+    assert f"Dropped the name {cluster.ip};" in secure.run("renew", "-hosts", "10.0.0.4").stdout
+    assert cluster.ip in expect(registry, "notice certificate_names registry-1")[0]["problem"]
+
+
+@pytest.mark.parametrize("is_secured", [False, True])
+def test_a_connection_limit_that_many_addresses_share(cluster, is_secured):
+    options = *FAST, *(cluster.secure().options if is_secured else ()), "-protocol-detect-timeout", "10m"
+    a, b = cluster.registries(2, *options)
+    full = cluster.registry(*options, "-max-connections", 20, join=a)
+    until(lambda: a.info()["registries_connected"] == 3)
+    for number in range(1, 31):
+        cluster.enter(full.connect_tcp(f"127.0.1.{number}"))
+    advice = expect(a, "critical descriptors registry-3")[0]["advice"]
+    assert "connection limit" in advice and "firewall" not in advice
+    until(lambda: "connection limit" in full.regfast("doctor", code=4).stderr)
+    b.kill()
+    expect(a, "critical reachable registry-2", "critical descriptors registry-3")
+
+
+@pytest.mark.unsanitized  # the sanitizers need descriptors
+def test_exhausted_descriptors(cluster):
+    a, _, c = cluster.registries(3, "-workers", 1, "-gossip-option", "leave-propagate=1ms", "-io", "epoll")
+    expect(a)
+    limits = resource.prlimit(c.pid, resource.RLIMIT_NOFILE)
+    resource.prlimit(c.pid, resource.RLIMIT_NOFILE, (12, limits[1]))
+    advice = expect(a, "critical ports registry-3", options=("-timeout", "1s"))[0]["advice"]
+    assert "out of file descriptors" in advice and "firewall" not in advice
+    c.wait_for("accept_paused")
+    resource.prlimit(c.pid, resource.RLIMIT_NOFILE, limits)
+    expect(a)
+
+
+@pytest.mark.parametrize("running, has_member", [(0, False), (3, False), (1, True)])
+def test_a_replacement_whose_seeds_are_all_lost(cluster, running, has_member):
+    others = cluster.registries(running, *FAST)
+    lost = ",".join(f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}" for _ in range(3))
+    new = cluster.registry(*FAST, "-allow-leases", "-registries", lost)
+    if has_member:
+        cluster.start(cluster.build.regfast, "register", "-s", new.addr, "-lease", "-ttl", "3s",
+                      "-group", "web", "-id", "a", "-addr", "h:80")
+        until(lambda: new.info()["cluster_state"] == "alone")
+    options = [word for other in others for word in ("-s", other.addr)]
+    until(lambda: (findings := doctor(new, *options)) and findings[0]["problem"] ==
+          f"Registry '{new.id}' has not joined the cluster: no address in its -registries answers.")
+
+
+def test_a_fourth_registry_is_lost(cluster):
+    a, *_, fourth = cluster.registries(4, *FAST)
+    until(lambda: a.info()["cluster_size"] == 4)
+    fourth.kill()
+    finding, = expect(a, "critical reachable registry-4")
+    assert "No further failure is tolerated" in finding["problem"] and "cluster-size 3" in finding["advice"]
+
+
+@pytest.mark.realtime  # the cluster is new for a minute
+def test_a_new_cluster_says_that_its_stale_answers_will_pass(cluster):
+    seeds = [f"{cluster.ip}:{port}" for port in (7371, 7372, 7373)]
+    a, *_ = [cluster.registry(*FAST, "-allow-leases", "-bind", seed, "-registries", ",".join(seeds)) for seed in seeds]
+    put(a, "web", "a")
+    until(lambda: "if the cluster is new or has just restarted, this passes" in a.regfast("match", "web", "alice", code=None).stderr)
 
 
 def test_a_forgotten_drain(cluster):

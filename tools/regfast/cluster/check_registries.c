@@ -17,7 +17,6 @@
 
 enum {
     DAY_S = 24 * 3600,
-    CERTIFICATE_NOTICE_S = 14 * DAY_S,
     CLOCK_SKEW_MS_MAX = 5000,
     USED_PERCENT_MAX = 80,
     PROBES_WITHOUT_UDP_MIN = 3, /* fewer can be packet loss, or one member's firewall */
@@ -28,12 +27,13 @@ enum {
 #define WARNINGS "journalctl -u regfast -p warning -n 20"
 #define FIREWALL "nft list ruleset"
 #define RENEW "regfast secure renew cluster"
-#define RENEW_ADVICE "Renew it, copy cluster/registry/cert.pem to each registry, and reload them."
+#define RENEW_ADVICE "Renew it, and copy cluster/registry/cert.pem to each registry."
 
 struct round {
     const struct cli_cluster *cluster;
     struct cli_findings *findings;
-    /* Of the registries that have sent their status. */
+    size_t running_count; /* of the registries that are not listed as failed */
+    /* Of the registries that have sent their status, except those that could not join. */
     size_t answered_count;
     uint64_t size;          /* the largest cluster size */
     uint64_t connected_max; /* the most peer streams, plus one */
@@ -67,13 +67,48 @@ static bool has_status(const struct cli_registry *registry)
 static void check_refusal(const struct round *round, const struct cli_registry *registry)
 {
     const char *problem = CLI_TEXT("cannot be queried: %s", registry->error);
-    if (registry->code == REGFAST_ETLS) {
+    if (registry->has_wrong_name) {
         report(round, registry, CLI_CRITICAL, CLI_CHECK_CERTIFICATE, problem,
-               "Give it a valid certificate of this cluster (" RENEW "), and reload it.", RELOAD);
+               "If each host has its own certificate, set no server name, and list all registries "
+               "by those names in -registries. Or set its -advertise to a name in its certificate.",
+               "registry -print-config | grep -E 'advertise|tls-cert|secure-dir'");
+    } else if (registry->code == REGFAST_ETLS) {
+        report(round, registry, CLI_CRITICAL, CLI_CHECK_CERTIFICATE, problem,
+               "Give it a valid certificate of this cluster (" RENEW
+               "). If its CA is new, add that to this client's CA file.",
+               WARNINGS);
     } else {
         report(round, registry, CLI_CRITICAL, CLI_CHECK_TOKENS, problem,
                "Other registries accept this client. Copy their tokens file to it, and reload it.",
                RELOAD);
+    }
+}
+
+/* The other registries hear it, so the way in which the connection failed narrows the cause. */
+static void check_client_port(const struct round *round, const struct cli_registry *registry,
+                              const char *problem)
+{
+    if (strstr(registry->error, "connection lost") != NULL ||
+        strstr(registry->error, "cannot send") != NULL) {
+        report(round, registry, CLI_CRITICAL, CLI_CHECK_DESCRIPTORS, problem,
+               "It runs, but closes new connections. If its log has connection_refused, it is at "
+               "its connection limit: raise -max-connections and LimitNOFILE. Otherwise it has no "
+               "TLS, or a proxy or another program has its address.",
+               WARNINGS);
+    } else if (strstr(registry->error, "no reply in time") != NULL ||
+               strstr(registry->error, "no TLS handshake") != NULL) {
+        report(round, registry, CLI_CRITICAL, CLI_CHECK_PORTS, problem,
+               "Its port is open, and the others hear it. Possible causes: it is out of file "
+               "descriptors (accept_paused in its log), it is overloaded, or the network loses "
+               "packets.",
+               WARNINGS);
+    } else {
+        report(round, registry, CLI_CRITICAL, CLI_CHECK_PORTS, problem,
+               CLI_TEXT("It runs, since the others hear it. Possible causes: its -addr or "
+                        "-advertise is wrong, a firewall or a missing route blocks TCP to %s, or "
+                        "its listen queue is full.",
+                        registry->addr),
+               "ss -ltn; " FIREWALL);
     }
 }
 
@@ -101,17 +136,20 @@ static void check_silent(const struct round *round, const struct cli_registry *r
                "It gossips, but does not count toward the cluster size. A Go registry cannot be "
                "checked. Any other should have peer streams.",
                WARNINGS);
-    } else if (!is_failed && round->connected_max >= round->size && round->size > 0) {
-        report(round, registry, CLI_CRITICAL, CLI_CHECK_PORTS, problem,
-               CLI_TEXT("It runs, since the others hear it. Open TCP to %s in the firewall, or "
-                        "correct its -addr and -advertise.",
-                        registry->addr),
-               FIREWALL);
+    } else if (!is_failed && round->size > 0 &&
+               round->connected_max >= MIN(round->size, round->running_count)) {
+        check_client_port(round, registry, problem);
     } else {
-        report(round, registry, CLI_CRITICAL, CLI_CHECK_REACHABLE, problem,
-               "It has crashed, is suspended, or is cut off. If its host is up, restart it. If it "
-               "is gone for good, regfast force-leave lowers the cluster size.",
-               RESTART);
+        const bool is_last = round->size > 0 && round->answered_count == round->size / 2 + 1;
+        report(
+            round, registry, CLI_CRITICAL, CLI_CHECK_REACHABLE,
+            CLI_TEXT("%s%s", problem, is_last ? ". No further failure is tolerated" : ""),
+            CLI_TEXT(
+                "It has crashed, is suspended, or is cut off. If its host is up, restart it. If it "
+                "is gone for good, lower the cluster size with regfast force-leave%s.",
+                round->size > 3 ? CLI_TEXT(" or regfast cluster-size %" PRIu64, round->size - 1)
+                                : ""),
+            RESTART);
     }
 }
 
@@ -151,6 +189,27 @@ static const char *gossip_of(const struct cli_registry *registry)
     return gossip != NULL ? gossip : "its gossip port";
 }
 
+static bool lacks_majority(const struct cli_registry *registry)
+{
+    return 2 * rf_cli_info_number(registry, "registries_heard") <=
+           rf_cli_info_number(registry, "cluster_size");
+}
+
+static bool has_rejected_gossip(const struct cli_registry *registry)
+{
+    return rf_cli_info_number(registry, "peer_streams_rejected") > 0 ||
+           rf_cli_info_number(registry, "gossip_packets_rejected") > 0 ||
+           rf_cli_info_number(registry, "gossip_streams_rejected") > 0;
+}
+
+/* Whether it has tried its seeds, and has heard from no other node. */
+static bool is_unjoined(const struct cli_registry *registry)
+{
+    return rf_cli_info_number(registry, "serf_members") == 1 &&
+           rf_cli_info_number(registry, "gossip_join_attempts") > 0 && lacks_majority(registry) &&
+           !has_rejected_gossip(registry);
+}
+
 static void check_majority(const struct round *round, const struct cli_registry *registry,
                            const char *state)
 {
@@ -158,7 +217,16 @@ static void check_majority(const struct round *round, const struct cli_registry 
     const uint64_t size = rf_cli_info_number(registry, "cluster_size");
     const char *problem =
         CLI_TEXT("is %s: it hears %" PRIu64 " of %" PRIu64 " registries", state, heard, size);
-    if (2 * heard > size) {
+    const bool has_saved_ring = strcmp(state, "unavailable") != 0; /* it may be the last survivor */
+    if (is_unjoined(registry) && (round->cluster->count > 1 || !has_saved_ring)) {
+        report(
+            round, registry, CLI_CRITICAL, CLI_CHECK_MAJORITY,
+            "has not joined the cluster: no address in its -registries answers",
+            "If those hosts are gone, list running registries there, and restart it. Other "
+            "possible causes: they are stopped, a name or port is wrong, the gossip key or -label "
+            "differs, or the gossip port is blocked. Its log has the error for each address.",
+            "journalctl -u regfast -p warning | grep join_failed");
+    } else if (2 * heard > size) {
         report(round, registry, CLI_WARNING, CLI_CHECK_MAJORITY, problem,
                "That is normal for a few seconds after a start. If it lasts, read its log.",
                WARNINGS);
@@ -166,11 +234,9 @@ static void check_majority(const struct round *round, const struct cli_registry 
         report(round, registry, CLI_CRITICAL, CLI_CHECK_MAJORITY, problem,
                "Start or reconnect the others. Only if they are gone for good, and never during a "
                "partition, lower the size.",
-               CLI_TEXT("regfast cluster-size " CLI_ADMIN_OPTION " %zu", round->answered_count));
-    } else if (rf_cli_info_number(registry, "peer_streams_rejected") +
-                   rf_cli_info_number(registry, "gossip_packets_rejected") +
-                   rf_cli_info_number(registry, "gossip_streams_rejected") >
-               0) {
+               CLI_TEXT("regfast cluster-size " CLI_ADMIN_OPTION " %zu",
+                        MAX(round->answered_count, 1)));
+    } else if (has_rejected_gossip(registry)) {
         report(round, registry, CLI_CRITICAL, CLI_CHECK_MAJORITY, problem,
                "The others run, and it has rejected gossip. Compare its gossip key and -label with "
                "theirs, copy what differs, "
@@ -179,16 +245,12 @@ static void check_majority(const struct round *round, const struct cli_registry 
                "/etc/regfast/registry.conf");
     } else {
         report(round, registry, CLI_CRITICAL, CLI_CHECK_MAJORITY, problem,
-               CLI_TEXT("The others run. Open TCP and UDP between them and %s in the firewall.",
+               CLI_TEXT("The others run. Possible causes: a firewall or the network blocks TCP and "
+                        "UDP between them and %s, its -bind-advertise is wrong, or its -registries "
+                        "lists none of them.",
                         gossip_of(registry)),
                FIREWALL);
     }
-}
-
-static bool lacks_majority(const struct cli_registry *registry)
-{
-    return 2 * rf_cli_info_number(registry, "registries_heard") <=
-           rf_cli_info_number(registry, "cluster_size");
 }
 
 static void check_network(const struct round *round, const struct cli_registry *registry)
@@ -210,9 +272,10 @@ static void check_network(const struct round *round, const struct cli_registry *
                CLI_TEXT("has peer streams to %" PRIu64 " of the %" PRIu64 " others that run%s",
                         connected - 1, expected - 1,
                         is_split ? ", and takes its part for the whole cluster" : ""),
-               CLI_TEXT("Open TCP between %s and the gossip ports of the others. All need the same "
-                        "gossip key and -label, and one another in -registries.",
-                        gossip_of(registry)),
+               CLI_TEXT(
+                   "Possible causes: TCP is blocked between %s and the gossip ports of the others, "
+                   "the gossip keys or -label differ, or they lack one another in -registries.",
+                   gossip_of(registry)),
                FIREWALL);
     }
     const uint64_t probes = rf_cli_info_number(registry, "swim_probes_without_udp");
@@ -221,7 +284,10 @@ static void check_network(const struct round *round, const struct cli_registry *
                CLI_TEXT("gets no gossip by UDP: its last %" PRIu64
                         " probes were answered only over TCP",
                         probes),
-               CLI_TEXT("Open UDP to and from %s in the firewall.", gossip_of(registry)), FIREWALL);
+               CLI_TEXT("Possible causes: a firewall blocks UDP to or from %s, or a port mapping "
+                        "covers only TCP.",
+                        gossip_of(registry)),
+               FIREWALL);
     }
 }
 
@@ -340,19 +406,32 @@ static void check_descriptors(const struct round *round, const struct cli_regist
 static void check_certificate(const struct round *round, const struct cli_registry *registry)
 {
     const uint64_t end_s = rf_cli_info_number(registry, "certificate_expiry_s");
+    const uint64_t overdue_s = rf_cli_info_number(registry, "certificate_overdue_s");
     const uint64_t now_s = registry->answered_ms / 1000;
     char time[RF_TIME_TEXT_SIZE];
-    if (end_s != 0 && end_s < now_s + CERTIFICATE_NOTICE_S) {
+    if (end_s != 0 && overdue_s <= now_s) {
+        const uint64_t critical_s = MIN(DAY_S, (end_s - overdue_s) / 4);
         rf_cli_findings_add(
             round->findings,
             (struct cli_finding){
-                .severity = end_s < now_s + DAY_S ? CLI_CRITICAL : CLI_WARNING,
+                .severity = end_s < now_s + critical_s ? CLI_CRITICAL : CLI_WARNING,
                 .check = CLI_CHECK_CERTIFICATE,
                 .subject = registry->id,
                 .problem = CLI_TEXT("Registry '%s' has a certificate that expires at %.19sZ.",
                                     registry->id, rf_clock_format(end_s * 1000, time)),
                 .advice = RENEW_ADVICE,
                 .command = RENEW});
+    }
+    if (registry->is_uncertified) {
+        rf_cli_findings_add(
+            round->findings,
+            (struct cli_finding){
+                .severity = CLI_NOTICE,
+                .check = CLI_CHECK_NAMES,
+                .subject = registry->id,
+                .problem = CLI_TEXT("The certificate at %s lacks that address.", registry->addr),
+                .advice = "If curl or browsers use it, renew the certificate with all hosts.",
+                .command = RENEW " -hosts HOST,..."});
     }
 }
 
@@ -361,8 +440,9 @@ static void check_files(const struct round *round, const struct cli_registry *re
     if (rf_cli_info_number(registry, "last_reload_failed") != 0) {
         report(round, registry, CLI_WARNING, CLI_CHECK_RELOAD,
                "failed to reload, and keeps its old configuration, certificate and tokens",
-               "Correct the error that this prints; then it reloads.",
-               "registry -check-config && " RELOAD);
+               "Correct the file that its log names. A certificate is then loaded by itself. After "
+               "a failed SIGHUP, run " RELOAD " again.",
+               WARNINGS);
     }
     if (rf_cli_info_number(registry, "gossip_snapshot_failing") +
             rf_cli_info_number(registry, "ring_snapshot_failing") +
@@ -491,7 +571,8 @@ void rf_cli_check_registries(const struct cli_cluster *cluster, const char *stop
     struct round round = {.cluster = cluster, .findings = findings};
     for (size_t i = 0; i < cluster->count; i++) {
         const struct cli_registry *registry = &cluster->registries[i];
-        if (has_status(registry)) {
+        round.running_count += registry->state != REGFAST_MEMBER_FAILED;
+        if (has_status(registry) && !is_unjoined(registry)) {
             round.answered_count++;
             round.size = MAX(round.size, rf_cli_info_number(registry, "cluster_size"));
             round.connected_max =

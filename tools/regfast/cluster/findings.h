@@ -43,6 +43,7 @@ enum cli_severity { CLI_CRITICAL, CLI_WARNING, CLI_NOTICE };
     X(SHARES, "shares", "RegfastSharesUneven", true)                    \
     X(EMPTY, "empty_group", "RegfastRequestsFailing", true)             \
     X(VERSIONS, "versions", "RegfastVersionsDiffer", false)             \
+    X(NAMES, "certificate_names", NULL, false)                          \
     X(GRANTS, "grants", NULL, false)                                    \
     X(COVERAGE, "coverage", NULL, false)
 

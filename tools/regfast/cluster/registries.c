@@ -4,7 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/connection/credentials.h"
+#include "client/connection/client.h"
+#include "client/connection/tls.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/thread.h"
@@ -13,12 +14,15 @@
 
 /* ---- the list ---- */
 
-/* Opens a client for one address, with the TLS, token and timeout of the command line. */
+/* Opens a client for one address, with the TLS, token and timeout of the command line.
+ * `server_name` may be NULL. */
 static int open_registry(const struct cli_options *options, const char *addr,
-                         struct regfast_client **ret_client, char error[REGFAST_ERROR_SIZE])
+                         const char *server_name, struct regfast_client **ret_client,
+                         char error[REGFAST_ERROR_SIZE])
 {
     struct regfast_options client_options = options->connection;
     client_options.call_timeout_ms = (uint32_t)options->timeout_ms;
+    client_options.server_name = server_name != NULL ? server_name : client_options.server_name;
     *ret_client = NULL;
     client_options.no_discovery = 1;
     return regfast_open(addr, &client_options, ret_client, error, REGFAST_ERROR_SIZE);
@@ -34,22 +38,19 @@ bool rf_cli_cluster_has(const struct cli_cluster *cluster, const char *id)
     return false;
 }
 
-static void add_listed(struct cli_cluster *cluster, const struct regfast_member_list *list,
-                       const char *listed_by)
+static void add(struct cli_cluster *cluster, const char *id, const char *addr,
+                enum regfast_member_state state, const char *listed_by)
 {
-    for (size_t i = 0; i < list->count; i++) {
-        const struct regfast_member *member = list->members[i];
-        if (member->state == REGFAST_MEMBER_LEFT || rf_cli_cluster_has(cluster, member->id)) {
-            continue;
-        }
-        RF_MUST_GROW(cluster->registries, cluster->count, cluster->capacity);
-        struct cli_registry *registry = &cluster->registries[cluster->count++];
-        *registry = (struct cli_registry){.state = member->state, .listed_by = listed_by};
-        (void)snprintf(registry->id, sizeof(registry->id), "%s", member->id); /* names fit */
-        (void)snprintf(registry->addr, sizeof(registry->addr), "%s", member->addr);
-        registry->code =
-            open_registry(cluster->options, member->addr, &registry->client, registry->error);
+    if (state == REGFAST_MEMBER_LEFT || rf_cli_cluster_has(cluster, id)) {
+        return;
     }
+    RF_MUST_GROW(cluster->registries, cluster->count, cluster->capacity);
+    struct cli_registry *registry = &cluster->registries[cluster->count++];
+    *registry = (struct cli_registry){.cluster = cluster, .state = state, .listed_by = listed_by};
+    (void)snprintf(registry->id, sizeof(registry->id), "%s", id); /* names fit */
+    (void)snprintf(registry->addr, sizeof(registry->addr), "%.*s", REGFAST_NAME_SIZE - 1, addr);
+    registry->code =
+        open_registry(cluster->options, addr, NULL, &registry->client, registry->error);
 }
 
 static void read_seeds(struct cli_cluster *cluster)
@@ -65,14 +66,28 @@ static void read_seeds(struct cli_cluster *cluster)
     }
 }
 
+/* A registry that has not joined lists nothing, but its status tells why. */
+static void identify_unjoined(struct cli_seed *seed, struct regfast_client *client)
+{
+    struct cli_registry status = {0};
+    if (seed->code == REGFAST_EUNAVAILABLE && strstr(seed->error, "has not joined") != NULL &&
+        !seed->options->agreement && regfast_info(client, &status.info, NULL, 0) == 0) {
+        const char *id = rf_cli_info_text(&status, "node");
+        (void)snprintf(seed->unjoined_id, sizeof(seed->unjoined_id), "%s", id != NULL ? id : "");
+        regfast_info_list_free(status.info);
+    }
+}
+
 static void *ask_seed(void *context)
 {
     struct cli_seed *seed = context;
     struct regfast_client *client;
-    seed->code = open_registry(seed->options, seed->addr, &client, seed->error);
+    seed->code = open_registry(seed->options, seed->addr, NULL, &client, seed->error);
     if (seed->code == 0) {
+        seed->address = client->registries.entries[0].host_port;
         seed->code = regfast_members(client, CLI_REGISTRY_GROUP, &seed->list, seed->error,
                                      sizeof(seed->error));
+        identify_unjoined(seed, client);
         regfast_close(client);
     }
     return NULL;
@@ -87,7 +102,12 @@ int rf_cli_cluster_discover(struct cli_cluster *cluster)
     for (size_t i = 0; i < cluster->seeds_count; i++) {
         const struct cli_seed *seed = &cluster->seeds[i];
         if (seed->list != NULL) {
-            add_listed(cluster, seed->list, seed->addr);
+            for (size_t k = 0; k < seed->list->count; k++) {
+                const struct regfast_member *member = seed->list->members[k];
+                add(cluster, member->id, member->addr, member->state, seed->addr);
+            }
+        } else if (seed->unjoined_id[0] != '\0') {
+            add(cluster, seed->unjoined_id, seed->addr, REGFAST_MEMBER_ALIVE, seed->addr);
         } else if (failed == NULL || (rf_is_refusal(seed->code) && !rf_is_refusal(failed->code))) {
             failed = seed;
         }
@@ -155,20 +175,53 @@ bool rf_cli_cluster_find_pair(const struct cli_cluster *cluster, const char *nam
 
 /* ---- querying and comparing ---- */
 
-/* INFO comes first, because a registry that is not synchronized answers nothing else. */
-static void *query(void *context)
+static bool is_uncertified(const struct cli_registry *registry)
 {
-    struct cli_registry *registry = context;
-    if (registry->client == NULL) {
-        return NULL;
+    const struct rf_tls_client *tls = registry->client->link.tls;
+    for (size_t i = 0; tls != NULL && i < registry->cluster->seeds_count; i++) {
+        const char *host = registry->cluster->seeds[i].address.host;
+        if (!rf_host_is_ip(host) && rf_tls_client_has_name(tls, host)) {
+            return false;
+        }
     }
+    return tls != NULL && !rf_tls_client_has_name(tls, registry->client->registry->host_port.host);
+}
+
+/* INFO comes first, because a registry that is not synchronized answers nothing else. */
+static void ask(struct cli_registry *registry)
+{
     registry->asked_ms = rf_clock_wall_ns() / RF_MS;
     registry->code =
         regfast_info(registry->client, &registry->info, registry->error, sizeof(registry->error));
     registry->answered_ms = rf_clock_wall_ns() / RF_MS;
-    if (registry->code == 0 || rf_is_refusal(registry->code)) { /* digests need no grant */
+    registry->is_uncertified = registry->code == 0 && is_uncertified(registry);
+    registry->has_wrong_name =
+        registry->code == REGFAST_ETLS && strstr(registry->error, RF_TLS_WRONG_NAME) != NULL;
+    if (registry->code == 0 || registry->code == REGFAST_EDENIED ||
+        registry->code == REGFAST_EUNAUTHENTICATED) { /* digests need no grant */
         registry->code = regfast_groups(registry->client, &registry->groups, registry->error,
                                         sizeof(registry->error));
+    }
+}
+
+/* A registry may advertise an IP address, and have a certificate for its name in -registries. */
+static void *query(void *context)
+{
+    struct cli_registry *registry = context;
+    const struct cli_cluster *cluster = registry->cluster;
+    if (registry->client == NULL) {
+        return NULL;
+    }
+    ask(registry);
+    const size_t count = registry->client->credentials.accepts_host ? cluster->seeds_count : 0;
+    for (size_t i = 0; i < count && registry->has_wrong_name; i++) {
+        const char *name = cluster->seeds[i].address.host;
+        struct regfast_client *client;
+        if (open_registry(cluster->options, registry->addr, name, &client, registry->error) == 0) {
+            regfast_close(registry->client);
+            registry->client = client;
+            ask(registry);
+        }
     }
     return NULL;
 }

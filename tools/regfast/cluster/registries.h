@@ -8,9 +8,11 @@
 #ifndef RF_TOOLS_REGFAST_CLUSTER_REGISTRIES_H
 #define RF_TOOLS_REGFAST_CLUSTER_REGISTRIES_H
 
+#include "core/value/address.h"
 #include "tools/regfast/program.h"
 
 struct cli_registry {
+    const struct cli_cluster *cluster;
     char id[REGFAST_NAME_SIZE];
     char addr[REGFAST_NAME_SIZE];
     enum regfast_member_state state; /* in registry-group */
@@ -25,13 +27,17 @@ struct cli_registry {
     char error[REGFAST_ERROR_SIZE];
     int code;
     bool differs;
+    bool has_wrong_name; /* it was refused because of the names in its certificate */
+    bool is_uncertified; /* its certificate lacks `addr`, and all host names of -registries */
 };
 
 /* An entry of -registries. */
 struct cli_seed {
     const struct cli_options *options;
     char addr[2 * REGFAST_NAME_SIZE];
-    struct regfast_member_list *list; /* of registry-group; NULL: see `code` and `error` */
+    struct rf_host_port address;         /* `addr`, parsed */
+    char unjoined_id[REGFAST_NAME_SIZE]; /* of a registry there that has not joined, or "" */
+    struct regfast_member_list *list;    /* of registry-group; NULL: see `code` and `error` */
     char error[REGFAST_ERROR_SIZE];
     int code;
 };

@@ -116,9 +116,10 @@ static int fail_registry(const struct cli_options *options, int code, const char
         break;
     }
     if (code == -ETIMEDOUT) {
-        return rf_cli_fail(
-            code, "%s; is the registry suspended or overloaded? -registries selects another",
-            error);
+        return rf_cli_fail(code,
+                           "%s; is the registry suspended or overloaded, or out of file "
+                           "descriptors? -registries selects another",
+                           error);
     }
     return rf_cli_fail(code, "%s", error);
 }
