@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 from harness import TOP, need, run, until
+from harness.pages import NEEDS_SYSTEM, runbook_commands
 
 pytestmark = pytest.mark.packages
 
@@ -25,7 +26,7 @@ def root(cluster, sandbox, packages):
     need("mmdebstrap", "systemd-nspawn")
     debs, archives, root = packages("*.deb"), packages("*.tar.gz"), cluster.dir / "root"
     cluster.defer(run, "rm", "-rf", "--one-file-system", root)
-    run("mmdebstrap", "--variant=minbase", "--include=systemd,systemd-sysv,dbus,python3,curl,iproute2",
+    run("mmdebstrap", "--variant=minbase", "--include=systemd,systemd-sysv,dbus,python3,curl,iproute2,procps,systemd-timesyncd",
         '--aptopt=Acquire::Check-Valid-Until "false"', platform.freedesktop_os_release()["VERSION_CODENAME"], root, timeout=1200)
     for name in ("first", "next"):
         (root / "srv" / name).mkdir()
@@ -140,13 +141,16 @@ def secure(sh):
     until(lambda: sh("grep -l 10.0.0.11 /var/lib/regfast/registry.snapshot", code=None))
     print(client("python3 lookups.py systemctl restart regfast"))
 
-    sh("regfast secure token cluster operator monitor; regfast secure renew cluster -hosts 10.0.0.1,new.example")
-    client("regfast info", "cluster/operator", code=5)
+    sh("regfast secure token cluster monitor monitor; regfast secure renew cluster -hosts 10.0.0.1,new.example")
+    client("regfast info", "cluster/monitor", code=5)
     distribute("tokens")
     distribute("cert.pem")
     print(client("python3 lookups.py systemctl reload regfast"))
-    until(lambda: "tokens_digest" in client("regfast info", "cluster/operator", code=None))
+    until(lambda: "tokens_digest" in client("regfast info", "cluster/monitor", code=None))
     sh("curl -sS --cacert cluster/ca.pem --resolve new.example:9800:10.0.0.1 https://new.example:9800/livez")
+
+    sh("regfast secure renew cluster -hosts newer.example; cp cluster/registry/cert.pem /var/lib/regfast/secure/")  # no reload
+    until(lambda: sh("curl -s --cacert cluster/ca.pem --connect-to ::10.0.0.1: https://newer.example:9800/livez", code=None))
 
     rotate = "regfast keyring -admin /var/lib/regfast/admin.sock rotate /var/lib/regfast/secure/keyring.json"
     for outcome in "step 1", "step 2", "step 3", "done":
@@ -159,6 +163,13 @@ def secure(sh):
     sh("systemctl reload regfast")
     until(lambda: "unknown or revoked" in client("regfast match web alice 2>&1", code=None))
     end(sh, service)
+
+
+def runbook(sh):
+    """The commands that tests/system/monitoring/test_pages.py cannot run, or runs with a substitute for journalctl."""
+    for _, command in sum(runbook_commands().values(), []):
+        if NEEDS_SYSTEM.match(command) or command.startswith("journalctl"):
+            sh("cd next; " + command.partition(" | grep")[0])
 
 
 def purge(sh):
@@ -188,6 +199,7 @@ def test_from_install_to_purge(sh):
     remove_and_install(sh)
     end(sh, service)
     secure(sh)
+    runbook(sh)
     purge(sh)
     assert set(sh(STATE).splitlines()) == before
     static_archive(sh)

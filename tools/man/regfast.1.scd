@@ -145,7 +145,7 @@ In a pipe, lists are tab-separated and have no header.
 
 *secure* init DIR | token DIR NAME GRANT... | revoke DIR NAME | renew DIR
 	Maintains the files for TLS, tokens and encrypted gossip. No registry is contacted: copy DIR/registry to each one, and
-	send it SIGHUP after a change.
+	send it SIGHUP for new tokens.
 
 	```
 	  init    creates a CA, and DIR/registry for -secure-dir; overwrites nothing
@@ -228,7 +228,7 @@ Options take one dash or two, before or after the command. *--* ends the options
 	File with the token. Default: REGFAST\_TOKEN\_FILE.
 
 *-server-name* NAME
-	Name in the certificate. Default: REGFAST\_SERVER\_NAME, or registry-group.regfast; with -ca system, the host.
+	Name in the certificate. Default: REGFAST\_SERVER\_NAME, or else the host or registry-group.regfast.
 
 *-timeout* DURATION
 	Timeout for a request. Default: 3s; 600ms without a command; 1m for force-leave and keyring.

@@ -85,10 +85,12 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 ## TLS and tokens
 
 *-tls-cert* FILE
-	Serve TLS on -addr with this certificate chain, in PEM format. SIGHUP reloads it. Default: cert.pem in -secure-dir.
+	Serve TLS on -addr with this certificate chain, in PEM format. It is reloaded when it changes. Default: cert.pem in
+	\-secure-dir.
 
 *-tls-key* FILE
-	Private key of -tls-cert, in PEM format and without a passphrase. SIGHUP reloads it. Default: key.pem in -secure-dir.
+	Private key of -tls-cert, in PEM format and without a passphrase. It is reloaded when it changes. Default: key.pem in
+	\-secure-dir.
 
 *-tls-groups* GROUP:...
 	Key exchange groups, by their names in OpenSSL. SIGHUP reloads it. Default: X25519:P-256.

@@ -12,7 +12,8 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
-from harness import need, run, until
+from harness import need, run, shifted_clock, until
+from harness.pages import operator_token_command
 from harness.process import assert_no_crash
 from harness.prometheus import Prometheus
 
@@ -49,45 +50,31 @@ while True:
 """
 
 
-class Lab:
-    """When the constructor returns, doctor finds nothing and no alert is pending. `shell` is the operator's."""
+class Hosts:
+    """Five hosts on which nothing runs yet. `shell` is the operator's, with these variables, in the directory `home`."""
 
-    def __init__(self, cluster):
+    def __init__(self, cluster, **variables):
         need("nft", "ss", "curl")
         self.cluster = cluster
         self.hosts = {host.ip: host for host in (cluster.host() for _ in range(5))}
         self.home = cluster.dir / "home"
         self.home.mkdir()
-        self.secure = cluster.secure(*REGISTRIES, name="home/cluster")
-        self.secure.add("operator", "read:*", "operate:*", "monitor")
-        for group in "web", "cache":
-            self.secure.add(group, f"register:{group}")
-        self._write_shell()
+        self._write_shell(variables)
         for ip, host in self.hosts.items():
             (cluster.dir / "hosts" / ip).mkdir(parents=True)
             (cluster.dir / "hosts" / ip / "namespaces").write_text(str(host.pid))
             self.on(ip, "set -e" + BOOT)
-        for ip in REGISTRIES:
-            self._install_registry(ip)
-        self._start_services()
-        self.prometheus = Prometheus(cluster, [f"{ip}:9800" for ip in REGISTRIES], self.secure, SCRAPE_S, self.hosts[OPERATOR])
-        until(lambda: len(self.prometheus.query('regfast_group_members{group=~"web|cache",state="alive"} == 3')) == 6
-              and len(self.prometheus.query('regfast_cluster_state{scope="groups",state="current"} == 1')) == 3
-              and not self.prometheus.alerts("pending", "firing") and not self.doctor(), "the cluster is healthy", 180)
 
-    def _write_shell(self):
-        variables = {"LAB": self.cluster.dir,
-                     "PATH": f"{Path(__file__).parent}/bin:{self.cluster.build.dir}/bin:{os.environ['PATH']}",
-                     "REGFAST_REGISTRIES": ",".join(REGISTRIES), **self.secure.variables("operator")}
+    def _write_shell(self, variables):
+        variables |= {"LAB": self.cluster.dir, "no_proxy": "*",
+                      "PATH": f"{Path(__file__).parent}/bin:{self.cluster.build.dir}/bin:{os.environ['PATH']}"}
         command = [*self.hosts[OPERATOR].prefix, "env", "-C", str(self.home),
                    *(f"{name}={value}" for name, value in variables.items()), "bash", "--norc"]
         self.shell = self.cluster.dir / "shell"
         self.shell.write_text(f'#!/bin/sh\nexec {shlex.join(command)} "$@"\n')
         self.shell.chmod(0o755)
 
-    def _install_registry(self, ip):
-        config = f"id = r{ip[-1]}\naddr = :9800\nbind = {ip}:7370\nadvertise = {ip}:9800\n" \
-                 f"registries = {', '.join(REGISTRIES)}\nsecure-dir = {SECURE_DIR}\nworkers = 1\nmax-connections = 200\n"
+    def install_registry(self, ip, config):
         self.on(ip, f"mkdir /etc/regfast /var/lib/regfast && printf {shlex.quote(config)} >/etc/regfast/registry.conf")
         self.on(OPERATOR, f"scp -rp cluster/registry root@{ip}:{SECURE_DIR}")
         self.cluster.defer(self._stop_registry, ip)
@@ -96,6 +83,37 @@ class Lab:
     def _stop_registry(self, ip):
         self.on(ip, "systemctl stop regfast")
         assert_no_crash(["registry"], 0, self.on(ip, "journalctl"))
+
+    def on(self, ip, command, code=0):
+        """Runs a shell command on a host, and returns its output."""
+        return run(self.shell, "-c", command if ip == OPERATOR else f"ssh {ip} {shlex.quote(command)}", code=code).stdout
+
+
+class Lab(Hosts):
+    """When the constructor returns, doctor finds nothing and no alert is pending."""
+
+    def __init__(self, cluster, has_prometheus=True):
+        files = cluster.dir / "home/cluster"
+        super().__init__(cluster, REGFAST_REGISTRIES=",".join(REGISTRIES), REGFAST_CA=files / "ca.pem",
+                         REGFAST_TOKEN_FILE=files / "operator.token")
+        self.secure = cluster.secure(*REGISTRIES, name="home/cluster")
+        self.on(OPERATOR, operator_token_command())
+        for group in "web", "cache":
+            self.secure.add(group, "read:*", f"register:{group}")
+        for ip in REGISTRIES:
+            self.install_registry(ip, f"id = r{ip[-1]}\naddr = :9800\nbind = {ip}:7370\nadvertise = {ip}:9800\nworkers = 1\n"
+                                      f"registries = {', '.join(REGISTRIES)}\nsecure-dir = {SECURE_DIR}\nmax-connections = 200\n")
+        self._start_services()
+        until(lambda: self.on(OPERATOR, "regfast members cache", code=None).count("alive") == 3 and not self.doctor(),
+              "the cluster is healthy", 180)
+        if has_prometheus:
+            self._start_prometheus()
+
+    def _start_prometheus(self):
+        self.prometheus = Prometheus(self.cluster, [f"{ip}:9800" for ip in REGISTRIES], self.secure, SCRAPE_S, self.hosts[OPERATOR])
+        until(lambda: len(self.prometheus.query('regfast_group_members{group=~"web|cache",state="alive"} == 3')) == 6
+              and len(self.prometheus.query('regfast_cluster_state{scope="groups",state="current"} == 1')) == 3
+              and not self.prometheus.alerts("pending", "firing") and not self.doctor(), "the cluster is healthy", 180)
 
     def _start_services(self):
         self.on(OPERATOR, f"scp -p cluster/ca.pem cluster/web.token cluster/cache.token root@{SERVICES}:/var/lib/")
@@ -108,10 +126,6 @@ class Lab:
 
     def service(self, *command):
         self.cluster.start("env", "-C", "/var/lib", *command, name="service", host=self.hosts[SERVICES])
-
-    def on(self, ip, command, code=0):
-        """Runs a shell command on a host, and returns its output."""
-        return run(self.shell, "-c", command if ip == OPERATOR else f"ssh {ip} {shlex.quote(command)}", code=code).stdout
 
     def doctor(self):
         """The findings without the notices, with the default options."""
@@ -153,6 +167,11 @@ def change_everywhere(command, name):
                         f"root@$host:{SECURE_DIR}/ && ssh $host systemctl reload regfast; done")
 
 
+def age_certificate(lab):
+    lab.secure.run("renew", env=shifted_clock("-362d"))
+    change_everywhere("true", "cert.pem")(lab)
+
+
 def fill_disk(lab):
     lab.on(R1, "cat /dev/zero >/var/lib/regfast/core.4711", code=1)
     lab.on(OPERATOR, "REGFAST_TOKEN_FILE=cluster/root.token timeout 3 "
@@ -181,9 +200,10 @@ INCIDENTS = [
     Incident("a core file fills the disk of r1", fill_disk, "RegfastDataDirFailing", "data_dir",
              [(R1, "df -h /var/lib/regfast"), (R1, "du -ah /var/lib/regfast | sort -h | tail"),
               (R1, "FILE=/var/lib/regfast/core.4711 :: rm $FILE")]),
-    Incident("the certificate has three days left", change_everywhere("regfast secure renew cluster -days 3", "cert.pem"),
+    Incident("the certificate has three days left", age_certificate,
              "RegfastCertificateExpires", "certificate",
-             [(OPERATOR, "regfast secure renew cluster"), *distribute("cert.pem", *REGISTRIES)]),
+             [(OPERATOR, "regfast secure renew cluster"),
+              *((OPERATOR, f"HOST={ip} :: scp -p cluster/registry/cert.pem root@$HOST:{SECURE_DIR}/") for ip in REGISTRIES)]),
     Incident("a client holds 180 of r2's 200 connections", lambda lab: lab.service(sys.executable, "-c", HOLD_CONNECTIONS, R2),
              "RegfastConnectionsNearLimit", "descriptors",
              [(R2, """ss -Htn sport = :9800 | awk '{sub(/:[0-9]+$/, "", $5); print $5}' | sort | uniq -c"""),
@@ -193,7 +213,7 @@ INCIDENTS = [
     Incident("the token of the group cache is revoked", change_everywhere("regfast secure revoke cluster cache", "tokens"),
              "RegfastGroupDown", "group_down",
              [(OPERATOR, "GROUP=cache :: regfast history $GROUP"), (R1, "journalctl -u regfast -n 50"),
-              (OPERATOR, 'NAME=cache-2 GROUP=cache :: regfast secure token cluster $NAME "register:$GROUP"'),
+              (OPERATOR, "NAME=cache-2 GRANTS='read:* register:cache' :: regfast secure token cluster $NAME $GRANTS"),
               *distribute("tokens", *REGISTRIES),
               (OPERATOR, f"NAME=cache-2 HOST={SERVICES} FILE=/var/lib/cache.token :: "
                          "scp -p cluster/$NAME.token root@$HOST:$FILE")]),
