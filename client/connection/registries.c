@@ -47,7 +47,8 @@ static void entry_add(struct rf_registries *registries, const struct rf_registry
     entry->rank =
         registries->in_order ? registries->ranked++ : rf_random_next(&registries->random) >> 1;
     if (entry->is_configured) {
-        entry->trusted_host = entry->host_port.host;
+        entry->trusted_host =
+            entry->host_port.host[0] != '\0' ? entry->host_port.host : "localhost";
         registries->configured_count++;
     } else {
         entry->rank |= UINT64_C(1) << 63; /* after all configured registries */

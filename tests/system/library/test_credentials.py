@@ -201,6 +201,12 @@ def test_the_cas_of_the_system(build, cluster, secure, registry):
     cluster.regfast("-s", elsewhere.addr, "-server-name", "registry-group.regfast", "ping", env=env)
 
 
+def test_an_address_without_a_host_is_verified_as_localhost(cluster, secure):
+    registry = cluster.registry(*secure.options)
+    env = secure.variables() | {"REGFAST_CA": "system", "SSL_CERT_FILE": secure.ca}
+    cluster.regfast("-s", f":{registry.port}", "-timeout", "20s", "info", env=env)
+
+
 def test_a_token_is_sent_in_plaintext_only_to_loopback(cluster, secure, plaintext):
     env = {"REGFAST_TOKEN_FILE": secure.token_file("shop")}
     cluster.regfast("-s", plaintext.addr, "ping", env=env)
