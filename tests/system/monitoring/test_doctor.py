@@ -241,6 +241,7 @@ def test_a_connection_limit_that_many_addresses_share(cluster, is_secured):
 
 
 @pytest.mark.unsanitized  # the sanitizers need descriptors
+@pytest.mark.realtime  # a peer stream that times out cannot be opened again
 def test_exhausted_descriptors(cluster):
     a, _, c = cluster.registries(3, "-workers", 1, "-gossip-option", "leave-propagate=1ms", "-io", "epoll")
     expect(a)
