@@ -96,6 +96,7 @@ enum {
 #include "regfast/lists.h"
 #include "regfast/watch.h"
 #include "regfast/local.h"
+#include "regfast/load.h"
 #include "regfast/register.h"
 #include "regfast/handover.h"
 #include "regfast/error.h"

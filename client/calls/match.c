@@ -49,6 +49,33 @@ int regfast_match(struct regfast_client *client, const char *group, const void *
     return rf_request_do(&request, &match.call, errbuf, errbuf_size);
 }
 
+int rf_choice_take(struct rf_call *call, const uint8_t *payload, size_t size, struct rf_error *err)
+{
+    struct regfast_choice *choice = ((struct rf_choice_call *)call)->choice;
+    struct rf_wire_choice reply;
+    const int code = rf_wire_choice_decode(payload, size, &reply, err);
+    if (code == 0) {
+        copy_owner(&choice->member, reply.version, &reply.member);
+        copy_name(choice->zone, reply.zone);
+        choice->is_owner = reply.is_owner;
+    }
+    return code;
+}
+
+int regfast_match_with(struct regfast_client *client, const char *group, const void *key,
+                       size_t key_size, const struct regfast_match_options *options,
+                       struct regfast_choice *ret_choice, char *errbuf, size_t errbuf_size)
+{
+    struct rf_request request = {.op = RF_WIRE_MATCH_WITH,
+                                 .client = client,
+                                 .ret = ret_choice,
+                                 .group = group,
+                                 .key = {key, key_size},
+                                 .options = options};
+    struct rf_choice_call match = {.call.take = rf_choice_take, .choice = ret_choice};
+    return rf_request_do(&request, &match.call, errbuf, errbuf_size);
+}
+
 /* ---- lists of owners ---- */
 
 int rf_owners_take(struct rf_call *call, const uint8_t *payload, size_t size, struct rf_error *err)
@@ -99,11 +126,11 @@ int regfast_match_many(struct regfast_client *client, const char *group,
     return rf_client_report(code < 0 ? code : 0, &err, errbuf, errbuf_size);
 }
 
-int regfast_owners(struct regfast_client *client, const char *group, const void *key,
-                   size_t key_size, size_t count, struct regfast_owner *ret_owners, char *errbuf,
-                   size_t errbuf_size)
+static int find_owners(enum rf_wire_op op, struct regfast_client *client, const char *group,
+                       const void *key, size_t key_size, size_t count,
+                       struct regfast_owner *ret_owners, char *errbuf, size_t errbuf_size)
 {
-    struct rf_request request = {.op = RF_WIRE_OWNERS,
+    struct rf_request request = {.op = op,
                                  .client = client,
                                  .ret = ret_owners,
                                  .group = group,
@@ -112,6 +139,22 @@ int regfast_owners(struct regfast_client *client, const char *group, const void 
     struct rf_owners_call owners = {
         .call.take = rf_owners_take, .owners = ret_owners, .count_min = 1, .count_max = count};
     return rf_request_do(&request, &owners.call, errbuf, errbuf_size);
+}
+
+int regfast_owners(struct regfast_client *client, const char *group, const void *key,
+                   size_t key_size, size_t count, struct regfast_owner *ret_owners, char *errbuf,
+                   size_t errbuf_size)
+{
+    return find_owners(RF_WIRE_OWNERS, client, group, key, key_size, count, ret_owners, errbuf,
+                       errbuf_size);
+}
+
+int regfast_owners_across_zones(struct regfast_client *client, const char *group, const void *key,
+                                size_t key_size, size_t count, struct regfast_owner *ret_owners,
+                                char *errbuf, size_t errbuf_size)
+{
+    return find_owners(RF_WIRE_OWNERS_ACROSS_ZONES, client, group, key, key_size, count, ret_owners,
+                       errbuf, errbuf_size);
 }
 
 /* ---- ping ---- */

@@ -45,7 +45,18 @@ static int check_keys(const struct regfast_key *keys, size_t count, struct rf_er
     return 0;
 }
 
-static int check(const struct rf_request *request, struct rf_error *err)
+static int check_options(struct rf_request *request, struct rf_error *err)
+{
+    const int code = rf_match_options_read(request->options, &request->checked_options, err);
+    const size_t size_max = REGFAST_KEY_SIZE_MAX - request->checked_options.zone.size;
+    if (code == 0 && request->key.size > size_max) {
+        return rf_error_set(err, -EINVAL, "key of %zu bytes: allowed 0..%zu with this zone",
+                            request->key.size, size_max);
+    }
+    return code;
+}
+
+static int check(struct rf_request *request, struct rf_error *err)
 {
     const enum rf_wire_op op = request->op;
     if (request->client == NULL) {
@@ -64,7 +75,10 @@ static int check(const struct rf_request *request, struct rf_error *err)
         code = op == RF_WIRE_MATCH_MANY ? check_keys(request->keys, request->count, err)
                                         : check_key(request->key.data, request->key.size, err);
     }
-    if (code == 0 && op == RF_WIRE_OWNERS &&
+    if (code == 0 && op == RF_WIRE_MATCH_WITH) {
+        code = check_options(request, err);
+    }
+    if (code == 0 && (op == RF_WIRE_OWNERS || op == RF_WIRE_OWNERS_ACROSS_ZONES) &&
         (request->count < 1 || request->count > RF_WIRE_OWNERS_MAX)) {
         code = rf_error_set(err, -EINVAL, "%zu owners: allowed 1..%d", request->count,
                             RF_WIRE_OWNERS_MAX);
@@ -116,8 +130,14 @@ size_t rf_request_encode(const struct rf_request *request)
         return rf_wire_match_request_encode(out, out_size, 0, group, request->key);
     case RF_WIRE_MATCH_MANY:
         return encode_keys(request, group);
+    case RF_WIRE_MATCH_WITH:
+        return rf_wire_match_with_request_encode(
+            out, out_size, 0,
+            &(struct rf_wire_match_with_request){group, request->key, request->checked_options});
     case RF_WIRE_OWNERS:
-        return rf_wire_owners_request_encode(out, out_size, 0, group, request->key, request->count);
+    case RF_WIRE_OWNERS_ACROSS_ZONES:
+        return rf_wire_owners_request_encode(out, out_size, request->op, 0, group, request->key,
+                                             request->count);
     case RF_WIRE_MEMBERS:
         return rf_wire_members_request_encode(out, out_size, 0, group, request->key);
     case RF_WIRE_GROUPS:
@@ -158,31 +178,6 @@ int rf_request_do(struct rf_request *request, struct rf_call *call, char *errbuf
         rf_client_leave(request->client);
     }
     return rf_client_report(code, &err, errbuf, errbuf_size);
-}
-
-int rf_client_read_options(const char *name, const void *options, size_t size_min, void *known,
-                           size_t known_size, struct rf_error *err)
-{
-    memset(known, 0, known_size);
-    if (options == NULL) {
-        return 0;
-    }
-    const size_t size = *(const size_t *)options;
-    if (size < size_min) {
-        return rf_error_set(err, -EINVAL, "%s of size %zu: expected at least %zu; was `size` set?",
-                            name, size, size_min);
-    }
-    const uint8_t *bytes = options;
-    for (size_t i = known_size; i < size; i++) {
-        if (bytes[i] != 0) {
-            return rf_error_set(err, -EINVAL,
-                                "%s of %zu bytes, of which this library knows %zu, and the others "
-                                "are not 0: is the library older than the program?",
-                                name, size, known_size);
-        }
-    }
-    memcpy(known, options, size < known_size ? size : known_size);
-    return 0;
 }
 
 const char *regfast_strerror(int code)

@@ -7,6 +7,7 @@
 #define RF_CLIENT_CALLS_REQUEST_H
 
 #include "client/connection/client.h"
+#include "client/replica/options.h"
 
 /* The arguments of a public call. `op` determines which fields are used. */
 struct rf_request {
@@ -14,10 +15,12 @@ struct rf_request {
     struct regfast_client *client;
     const void *ret; /* the result pointer */
     const char *group;
-    struct rf_slice key;            /* for lists: the pagination cursor */
-    const struct regfast_key *keys; /* [count], of MATCH_MANY */
-    size_t count;                   /* number of keys, or of requested owners */
-    uint64_t deadline_ns;           /* set by rf_request_begin */
+    struct rf_slice key;                         /* for lists: the pagination cursor */
+    const struct regfast_key *keys;              /* [count], of MATCH_MANY */
+    size_t count;                                /* number of keys, or of requested owners */
+    const struct regfast_match_options *options; /* of MATCH_WITH; may be NULL */
+    struct rf_match_options checked_options;     /* set by rf_request_begin */
+    uint64_t deadline_ns;                        /* set by rf_request_begin */
 };
 
 /*
@@ -45,7 +48,6 @@ int rf_request_do(struct rf_request *request, struct rf_call *call, char *errbuf
                   size_t errbuf_size);
 
 /* The smallest `size` of each public struct: that of the first release. These never change. */
-#define RF_SIZE_UP_TO(type, last) (offsetof(struct type, last) + sizeof(((struct type *)0)->last))
 enum {
     RF_OPTIONS_SIZE_MIN = RF_SIZE_UP_TO(regfast_options, token),
     RF_REGISTER_OPTIONS_SIZE_MIN =
@@ -54,13 +56,6 @@ enum {
     RF_LEASE_OPTIONS_SIZE_MIN = RF_SIZE_UP_TO(regfast_lease_options, token),
     RF_WATCH_STATUS_SIZE_MIN = RF_SIZE_UP_TO(regfast_watch_status, fencing_token),
 };
-
-/*
- * Copies the caller's option struct, which starts with its size or is NULL, into `known`. Fields
- * that it lacks become zero. Fields beyond `known_size` must be zero. `name` is for the message.
- */
-RF_NODISCARD int rf_client_read_options(const char *name, const void *options, size_t size_min,
-                                        void *known, size_t known_size, struct rf_error *err);
 
 /* Copies the message to `errbuf` if `code` is negative. Returns `code`. */
 int rf_client_report(int code, const struct rf_error *err, char *errbuf, size_t errbuf_size);

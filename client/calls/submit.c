@@ -21,6 +21,7 @@ static_assert(SUBMITTED_SIZE_MAX / REGFAST_SUBMITTED_MAX >= 4096, "a usual reque
 union answer {
     struct rf_call call;
     struct rf_match_call match;
+    struct rf_choice_call choice;
     struct rf_owners_call owners;
 };
 
@@ -68,23 +69,44 @@ static int submit(const struct rf_request *request, const union answer *answer, 
     return 0;
 }
 
+static int submit_key(struct rf_request *request, const union answer *answer, void *user,
+                      char *errbuf, size_t errbuf_size)
+{
+    struct rf_error err = {0};
+    int code = rf_request_begin(request, &err);
+    if (code == 0) {
+        code = submit(request, answer, user, &err);
+        rf_client_leave(request->client);
+    }
+    return rf_client_report(code, &err, errbuf, errbuf_size);
+}
+
 int regfast_submit_match(struct regfast_client *client, const char *group, const void *key,
                          size_t key_size, struct regfast_owner *owner, void *user, char *errbuf,
                          size_t errbuf_size)
 {
-    struct rf_error err = {0};
     struct rf_request request = {.op = RF_WIRE_MATCH,
                                  .client = client,
                                  .ret = owner,
                                  .group = group,
                                  .key = {key, key_size}};
     const union answer answer = {.match = {.call.take = rf_match_take, .owner = owner}};
-    int code = rf_request_begin(&request, &err);
-    if (code == 0) {
-        code = submit(&request, &answer, user, &err);
-        rf_client_leave(client);
-    }
-    return rf_client_report(code, &err, errbuf, errbuf_size);
+    return submit_key(&request, &answer, user, errbuf, errbuf_size);
+}
+
+int regfast_submit_match_with(struct regfast_client *client, const char *group, const void *key,
+                              size_t key_size, const struct regfast_match_options *options,
+                              struct regfast_choice *choice, void *user, char *errbuf,
+                              size_t errbuf_size)
+{
+    struct rf_request request = {.op = RF_WIRE_MATCH_WITH,
+                                 .client = client,
+                                 .ret = choice,
+                                 .group = group,
+                                 .key = {key, key_size},
+                                 .options = options};
+    const union answer answer = {.choice = {.call.take = rf_choice_take, .choice = choice}};
+    return submit_key(&request, &answer, user, errbuf, errbuf_size);
 }
 
 /* Returns 0 on success: a completion has no count. */

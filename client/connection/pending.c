@@ -21,7 +21,7 @@ static const char *group_of(const struct rf_call *call, char group[RF_NAME_SIZE_
     const uint8_t op = rf_wire_header_load(call->frame).op;
     size_t size = 0;
     if (op == RF_WIRE_MATCH || op == RF_WIRE_MATCH_MANY || op == RF_WIRE_OWNERS ||
-        op == RF_WIRE_MEMBERS) {
+        op == RF_WIRE_MEMBERS || op == RF_WIRE_MATCH_WITH || op == RF_WIRE_OWNERS_ACROSS_ZONES) {
         size = call->frame[RF_WIRE_HEADER_SIZE];
         memcpy(group, call->frame + RF_WIRE_HEADER_SIZE + 1, size);
     }

@@ -43,7 +43,7 @@ func (c *Client) MatchMany(ctx context.Context, group string, keys []string) ([]
 			if err != nil {
 				return nil, err
 			}
-			owners, batch = append(owners, found...), batch[count:]
+			owners, batch = append(owners, found.owners...), batch[count:]
 		}
 	}
 	return owners, nil
@@ -52,10 +52,20 @@ func (c *Client) MatchMany(ctx context.Context, group string, keys []string) ([]
 // Owners returns the replica set of a key: its owner, followed by the members that would take over.
 // n is 1 to [MaxOwners]. The result is shorter if the ring has fewer members.
 func (c *Client) Owners(ctx context.Context, group, key string, n int) ([]Owner, error) {
+	return c.owners(ctx, opOwners, group, key, n)
+}
+
+// OwnersAcrossZones is like Owners, but takes one member of every zone before a second one of any.
+func (c *Client) OwnersAcrossZones(ctx context.Context, group, key string, n int) ([]Owner, error) {
+	return c.owners(ctx, opOwnersAcrossZones, group, key, n)
+}
+
+func (c *Client) owners(ctx context.Context, op uint8, group, key string, n int) ([]Owner, error) {
 	if err := errors.Join(checkKey(key), checkRange("n", n, 1, MaxOwners)); err != nil {
 		return nil, err
 	}
-	return c.lookup(ctx, query{opOwners, group, n, []byte(key)})
+	found, err := c.lookup(ctx, query{op, group, n, []byte(key)})
+	return found.owners, err
 }
 
 // Members lists a group by id, including members that have recently left or failed. It fails with
@@ -109,31 +119,44 @@ func (c *Client) unlessClosed(err error) error {
 	return err
 }
 
-// A query is a MATCH_MANY or OWNERS request.
+// A query is the request of a lookup.
 type query struct {
 	op    uint8
 	group string
-	count int
-	keys  []byte
+	count int // of keys or owners; in MATCH_WITH the cost, or 0 for no spreading
+	rest  []byte
 }
 
-func (q query) send(ctx context.Context, cn *conn) ([]Owner, ClusterState, error) {
-	request := append(le.AppendUint16(appendNames(nil, q.group), uint16(q.count)), q.keys...)
+type answer struct {
+	owners  []Owner
+	zone    string // of MATCH_WITH
+	isOwner bool   // of MATCH_WITH
+}
+
+func (q query) send(ctx context.Context, cn *conn) (a answer, _ ClusterState, _ error) {
+	request := append(le.AppendUint16(appendNames(nil, q.group), uint16(q.count)), q.rest...)
 	payload, state, err := cn.roundTrip(ctx, q.op, request)
 	if err != nil {
-		return nil, state, err
+		return a, state, err
 	}
 	d := decoder{rest: payload}
-	token, count := fencingToken(d.u64()), d.u16()
-	d.require(count == q.count || q.op == opOwners && 0 < count && count < q.count)
-	owners := make([]Owner, min(count, q.count))
-	for i := range owners {
-		owners[i] = Owner{d.name(), d.name(), token, state}
+	token := fencingToken(d.u64())
+	if q.op == opMatchWith {
+		a.isOwner, a.owners = d.u8() == 1, []Owner{{d.name(), d.name(), token, state}}
+		a.zone, d.rest = string(d.rest), nil
+		d.require(isZone(a.zone))
+	} else {
+		count := d.u16()
+		d.require(count == q.count || q.op != opMatchMany && 0 < count && count < q.count)
+		a.owners = make([]Owner, min(count, q.count))
+		for i := range a.owners {
+			a.owners[i] = Owner{d.name(), d.name(), token, state}
+		}
 	}
 	if err := d.end(); err != nil {
-		return nil, Unavailable, err
+		return answer{}, Unavailable, err
 	}
-	return owners, state, nil
+	return a, state, nil
 }
 
 // A settlement records a search that found no current registry, so that not every lookup repeats it.
@@ -151,10 +174,10 @@ const (
 
 // lookup sends a query on the shared connection. If the answer is late or not current, it has the
 // client search for a better connection, and sends the query again.
-func (c *Client) lookup(ctx context.Context, q query) ([]Owner, error) {
+func (c *Client) lookup(ctx context.Context, q query) (answer, error) {
 	ctx, end, err := c.beginCall(ctx, q.group)
 	if err != nil {
-		return nil, err
+		return answer{}, err
 	}
 	defer end()
 	deadline, _ := ctx.Deadline()
@@ -163,7 +186,7 @@ func (c *Client) lookup(ctx context.Context, q query) ([]Owner, error) {
 		cn, settled := c.conn, cmp.Or(c.settled[q.group], c.settled[otherGroups])
 		isSettled, isSearching := time.Now().Before(settled.until), c.searching != nil
 		c.mu.Unlock()
-		o := outcome[[]Owner]{target: c.registries.given[0]}
+		o := outcome[answer]{target: c.registries.given[0]}
 		if cn.isOpen() {
 			hedge := time.AfterFunc(min(hedgeDelay, time.Until(deadline)/2), func() { c.replace(cn, q) })
 			o.target = cn.target
@@ -174,7 +197,7 @@ func (c *Client) lookup(ctx context.Context, q query) ([]Owner, error) {
 				return o.value, o.failure()
 			}
 		} else if isSettled && settled.err != nil {
-			return nil, c.unlessClosed(settled.err)
+			return answer{}, c.unlessClosed(settled.err)
 		}
 		if searching := c.replace(cn, q); searching != nil {
 			select {
@@ -203,7 +226,7 @@ func (c *Client) replace(old *conn, q query) <-chan struct{} {
 		return nil
 	case c.searching == nil:
 		c.searching = make(chan struct{})
-		s := search[[]Owner]{client: c, previous: old, timeout: c.options.Timeout, try: q.send}
+		s := search[answer]{client: c, previous: old, timeout: c.options.Timeout, try: q.send}
 		s.stagger = min(hedgeDelay, s.timeout/8)
 		c.tasks.Go(func() { c.settle(q.group, s.run(c.ctx)) })
 	}
@@ -211,7 +234,7 @@ func (c *Client) replace(old *conn, q query) <-chan struct{} {
 }
 
 // settle ends a search, and keeps its connection for the following lookups.
-func (c *Client) settle(group string, o outcome[[]Owner]) {
+func (c *Client) settle(group string, o outcome[answer]) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	close(c.searching)

@@ -53,6 +53,7 @@ const (
 	MaxKeySize = 65264 // bytes of a key
 	MaxOwners  = 1024  // members of a replica set
 	MaxWeight  = 65535 // weight of a member
+	MaxCost    = 65535 // cost of a request
 )
 
 // A ClusterState says how far an answer can be trusted.
@@ -103,8 +104,12 @@ type Member struct {
 	Instance   uint64        // of its lease, or 0
 	TTL        time.Duration // of its lease, or 0
 
+	zone   string
 	digest uint64 // its term of the group's digest
 }
+
+// Zone returns the member's metadata "zone". Members without it share one unnamed zone.
+func (m *Member) Zone() string { return m.zone }
 
 // isActive reports whether the member is in the ring as long as it is healthy.
 func (m *Member) isActive() bool { return m.State == "alive" || m.State == "leaving" }

@@ -340,6 +340,17 @@ func (r *Registration) Ownership(ctx context.Context, key string) (Ownership, er
 	return o, err
 }
 
+// Member returns this member as the copy in Watch lists it. It is nil if the copy lacks the member, or
+// has another process under its id.
+func (r *Registration) Member() *Member {
+	if w, err := r.Watch(); err == nil {
+		if m := cmp.Or(w.Snapshot(), &Snapshot{}).Member(r.service.ID); m != nil && m.Addr == r.Addr() {
+			return m
+		}
+	}
+	return nil
+}
+
 // Track is like [Watch.Track] for this member. It loses all keys when another process takes its id.
 func (r *Registration) Track() (*Tracker, error) {
 	w, err := r.Watch()

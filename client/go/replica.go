@@ -101,6 +101,7 @@ func (v *view) stateNow() ClusterState {
 
 // A replica keeps the copy of a group that the watches of one client share.
 type replica struct {
+	pools  poolCache
 	client *Client
 	group  string
 	refs   int // guarded by the client's mu

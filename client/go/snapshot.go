@@ -56,7 +56,7 @@ func newOwners(placement string, members []*Member, previous *owners) (*owners, 
 
 func isSameOwner(a, b *Member) bool {
 	return a == b || a.ID == b.ID && a.Addr == b.Addr && a.Weight == b.Weight &&
-		a.HashKey == b.HashKey && a.Instance == b.Instance
+		a.HashKey == b.HashKey && a.Instance == b.Instance && a.zone == b.zone
 }
 
 // of returns the owner of a key. There must be a ring.

@@ -44,6 +44,7 @@ func (s *stream) apply(page []byte) (isComplete bool, err error) {
 		if err != nil {
 			return false, err
 		}
+		m.zone = m.Meta["zone"]
 		m.digest = next.digestOf(m)
 		s.changes[m.ID] = m
 	}
@@ -86,6 +87,9 @@ func (s *Snapshot) digestOf(m *Member) uint64 {
 	b := le.AppendUint32(appendNames(nil, s.Group, m.ID, m.Addr), uint32(m.Weight))
 	if !ring.Supports(s.Placement) { // only v2 and crc32 have no hash keys
 		b = appendNames(b, cmp.Or(m.HashKey, m.ID))
+	}
+	if m.zone != "" {
+		b = appendNames(b, m.zone)
 	}
 	return xxh3.Hash(b)
 }

@@ -25,6 +25,20 @@ func KeyFromContext(ctx context.Context) (string, bool) {
 	return key, ok
 }
 
+type optionsKey struct{}
+
+// WithMatchOptions returns a context whose HTTP requests and gRPC calls stay in a zone, or are spread.
+// The options are not sent, so the members must be set to accept such calls.
+func WithMatchOptions(ctx context.Context, options MatchOptions) context.Context {
+	return context.WithValue(ctx, optionsKey{}, options)
+}
+
+// MatchOptionsFromContext returns the options that [WithMatchOptions] has set, or the zero value.
+func MatchOptionsFromContext(ctx context.Context) MatchOptions {
+	options, _ := ctx.Value(optionsKey{}).(MatchOptions)
+	return options
+}
+
 // A Transport is an [http.RoundTripper] that sends each request for the host GROUP, as in
 // "http://web/cart", to the owner of its key. The Host header stays the same. Requests for other
 // hosts, as after a redirect, go to [http.DefaultTransport]. Do not change its fields after first use.
@@ -87,15 +101,15 @@ func (t *Transport) RoundTrip(request *http.Request) (*http.Response, error) {
 	return response, err
 }
 
-func (t *Transport) match(request *http.Request) (Owner, error) {
+func (t *Transport) match(request *http.Request) (Choice, error) {
 	key, ok := KeyFromContext(request.Context())
 	if !ok {
 		if t.Key == nil {
-			return Owner{}, fmt.Errorf("%w: the request has no key; use WithKey, or set Transport.Key", ErrInvalid)
+			return Choice{}, fmt.Errorf("%w: the request has no key; use WithKey, or set Transport.Key", ErrInvalid)
 		}
 		key = t.Key(request)
 	}
-	return t.Watch.Match(request.Context(), key)
+	return t.Watch.MatchWith(request.Context(), key, MatchOptionsFromContext(request.Context()))
 }
 
 // CloseIdleConnections closes the idle connections to members. [http.Client] calls it.

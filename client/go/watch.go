@@ -157,6 +157,15 @@ func (w *Watch) matchNow(ctx context.Context, key string) (Owner, error) {
 
 // Owners returns the replica set of a key, as [Client.Owners] does. It uses ctx as Match does.
 func (w *Watch) Owners(ctx context.Context, key string, n int) ([]Owner, error) {
+	return w.owners(ctx, opOwners, key, n)
+}
+
+// OwnersAcrossZones is like Owners, but takes one member of every zone before a second one of any.
+func (w *Watch) OwnersAcrossZones(ctx context.Context, key string, n int) ([]Owner, error) {
+	return w.owners(ctx, opOwnersAcrossZones, key, n)
+}
+
+func (w *Watch) owners(ctx context.Context, op uint8, key string, n int) ([]Owner, error) {
 	if err := checkRange("n", n, 1, MaxOwners); err != nil {
 		return nil, err
 	}
@@ -169,9 +178,13 @@ func (w *Watch) Owners(ctx context.Context, key string, n int) ([]Owner, error) 
 	case len(s.owners.members) == 0:
 		return nil, s.emptyRing()
 	case ring == nil:
-		return w.replica.client.Owners(ctx, s.Group, key, n)
+		return w.replica.client.owners(ctx, op, s.Group, key, n)
 	}
-	indexes := ring.Owners(ring.Hash(key), n)
+	find := ring.Owners
+	if op == opOwnersAcrossZones {
+		find = w.replica.pools.of(s.owners).acrossZones
+	}
+	indexes := find(ring.Hash(key), n)
 	owners := make([]Owner, len(indexes))
 	for i, index := range indexes {
 		m := s.owners.members[index]

@@ -25,15 +25,17 @@ const (
 )
 
 const (
-	opConnectionError = 0
-	opMatchMany       = 2
-	opOwners          = 3
-	opPing            = 7
-	opWatch           = 8
-	opRegister        = 9
-	opDeregister      = 10
-	opAuth            = 11
-	opRegistries      = 13
+	opConnectionError   = 0
+	opMatchMany         = 2
+	opOwners            = 3
+	opPing              = 7
+	opWatch             = 8
+	opRegister          = 9
+	opDeregister        = 10
+	opAuth              = 11
+	opRegistries        = 13
+	opMatchWith         = 15
+	opOwnersAcrossZones = 16
 )
 
 const (

@@ -19,7 +19,7 @@
 /*
  * One thread's handle for lookups in a watch.
  * Threads: Any thread may create or free a reader at any time. Use it from one thread at a time. It
- * needs 64 bytes, which the watch keeps for reuse.
+ * needs 256 bytes.
  */
 struct regfast_reader;
 
@@ -174,43 +174,3 @@ REGFAST_API const struct regfast_move *regfast_moves_gained(const struct regfast
 
 /* Frees the result, with its strings. NULL is allowed. */
 REGFAST_API void regfast_moves_free(struct regfast_moves *moves);
-
-/*
- * ---- regfast_match_bounded: consistent hashing with bounded loads ----
- *
- * A hot key can overload its owner. regfast_match_bounded then sends some of its requests to the
- * next members on the ring. While no member is overloaded, the result equals that of
- * regfast_local_match.
- *
- * The load is this process's number of in-flight requests, each counted from regfast_match_bounded
- * to regfast_load_done.
- */
-
-/* An in-flight request. You provide the storage; all zero means no request. */
-struct regfast_load {
-    void *opaque[2];
-    uint64_t reserved[2]; /* for later versions */
-};
-
-/*
- * Selects the first member on the ring that has spare capacity, and counts a request against it. A
- * member's capacity is its weighted share of all in-flight requests, multiplied by `factor`.
- *
- * `factor` is greater than 1; 0 means 1.25. Values closer to 1 spread the load more evenly, but
- * send fewer requests to the key's owner.
- *
- * Errors: REGFAST_ENOTFOUND the group's ring is empty; REGFAST_ENOTREADY there is no copy yet;
- * -EINVAL an argument is NULL, the key is longer than REGFAST_KEY_SIZE_MAX, or `factor` is neither
- * 0 nor greater than 1.
- * Method: "Consistent Hashing with Bounded Loads", 2017.
- */
-REGFAST_API int regfast_match_bounded(struct regfast_reader *reader, const void *key,
-                                      size_t key_size, double factor,
-                                      struct regfast_owner *ret_owner,
-                                      struct regfast_load *ret_load);
-
-/*
- * Marks a request as completed, whether or not it succeeded. Any reader of the same watch may be
- * used. A load that is already completed or all zero is ignored.
- */
-REGFAST_API void regfast_load_done(struct regfast_reader *reader, struct regfast_load *load);

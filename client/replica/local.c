@@ -7,12 +7,13 @@
  * results.
  */
 #include <errno.h>
-#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/replica/options.h"
 #include "client/replica/private.h"
 #include "client/replica/replica.h"
+#include "core/balance/balancer.h"
 #include "core/base/clock.h"
 #include "core/ring/inline.h"
 
@@ -25,6 +26,7 @@ struct regfast_reader {
     alignas(64) struct rf_replica *replica;
     struct rf_hazard_record *record;
     size_t scans_count; /* not yet added to the replica's */
+    struct rf_balancer balancer;
 };
 
 int rf_replica_reader_new(struct rf_replica *replica, struct regfast_reader **ret_reader)
@@ -45,6 +47,7 @@ void regfast_reader_free(struct regfast_reader *reader)
 {
     if (reader != NULL) {
         rf_hazard_record_release(reader->record);
+        rf_balancer_fini(&reader->balancer);
         free(reader);
     }
 }
@@ -78,7 +81,7 @@ static inline bool is_bad_key(const void *key, size_t key_size)
 static inline void count_scans(struct regfast_reader *reader, const struct rf_view *view,
                                size_t count)
 {
-    if (!rf_ring_has_table(view->ring) && (reader->scans_count += count) >= RF_LOOKUPS_PER_SAMPLE) {
+    if (!view->has_table && (reader->scans_count += count) >= RF_LOOKUPS_PER_SAMPLE) {
         atomic_fetch_add(&reader->replica->scans_count, reader->scans_count);
         reader->scans_count = 0;
     }
@@ -220,8 +223,8 @@ int regfast_local_match_many(struct regfast_reader *reader, const struct regfast
     return code;
 }
 
-int regfast_local_owners(struct regfast_reader *reader, const void *key, size_t key_size,
-                         size_t count, struct regfast_owner *ret_owners)
+static int find_owners(struct regfast_reader *reader, bool is_across_zones, const void *key,
+                       size_t key_size, size_t count, struct regfast_owner *ret_owners)
 {
     if (reader == NULL || ret_owners == NULL || is_bad_key(key, key_size) || count < 1 ||
         count > REGFAST_OWNERS_MAX) {
@@ -230,15 +233,34 @@ int regfast_local_owners(struct regfast_reader *reader, const void *key, size_t 
     uint16_t slots[REGFAST_OWNERS_MAX];
     const struct rf_view *view = enter(reader);
     int code = code_of(view);
+    if (code == 0 && is_across_zones) {
+        code = rf_balancer_use(&reader->balancer, view->group);
+    }
     if (code == 0) {
+        const uint64_t hash = hash_any(view, key, key_size);
         count_scans(reader, view, count);
-        code = (int)rf_ring_owners(view->ring, hash_any(view, key, key_size), count, slots);
+        code =
+            (int)(is_across_zones ? rf_balancer_across_zones(&reader->balancer, hash, count, slots)
+                                  : rf_ring_owners(view->ring, hash, count, slots));
         for (int i = 0; i < code; i++) {
             copy_owner(view, slots[i], &ret_owners[i]);
         }
     }
     rf_hazard_leave(reader->record);
     return code;
+}
+
+int regfast_local_owners(struct regfast_reader *reader, const void *key, size_t key_size,
+                         size_t count, struct regfast_owner *ret_owners)
+{
+    return find_owners(reader, false, key, key_size, count, ret_owners);
+}
+
+int regfast_local_owners_across_zones(struct regfast_reader *reader, const void *key,
+                                      size_t key_size, size_t count,
+                                      struct regfast_owner *ret_owners)
+{
+    return find_owners(reader, true, key, key_size, count, ret_owners);
 }
 
 static int match_next(const struct rf_view *view, const void *key, size_t key_size,
@@ -275,89 +297,83 @@ int regfast_local_next_owner(struct regfast_reader *reader, const void *key, siz
     return code;
 }
 
-/* ---- bounded loads ---- */
+/* ---- zones and hot keys ---- */
 
-static const double factor_default = 1.25;
-
-struct bound {
-    const struct rf_view *view;
-    double loads_per_point; /* a member with n points accepts a request while it has fewer than n
-                               times this */
-    uint64_t count_seen;    /* of the member checked last */
-};
-
-/* An integer is below ceil(x) exactly if it is below x. */
-static bool has_capacity(void *user, uint16_t slot)
+static inline uint64_t coarse_now_ns(const struct regfast_reader *reader)
 {
-    struct bound *bound = user;
-    bound->count_seen = rf_load_count(bound->view->cells[slot]);
-    return (double)bound->count_seen <
-           bound->loads_per_point * rf_view_capacity(bound->view->group, slot);
+    return atomic_load_explicit(&reader->replica->now_ns, memory_order_relaxed);
 }
 
-/* One attempt. Returns false if concurrent requests left no member with spare capacity. */
-static bool assign(struct rf_replica *replica, const struct rf_view *view, uint64_t hash,
-                   double factor, uint16_t *ret_slot)
+static inline void copy_choice(const struct rf_view *view, struct rf_choice choice,
+                               uint64_t fencing_token, struct regfast_choice *ret_choice)
 {
-    const uint64_t total = atomic_load(&replica->loads.total); /* includes this request */
-    struct bound bound = {
-        .view = view,
-        .loads_per_point = factor * (double)total / (double)view->capacity,
-    };
-    uint16_t slot = rf_ring_owner_inline(view->ring, hash);
-    bool is_found = has_capacity(&bound, slot);
-    if (!is_found && rf_ring_owner_where(view->ring, hash, has_capacity, &bound, &slot)) {
-        is_found = has_capacity(&bound, slot); /* refreshes count_seen */
+    copy_owner(view, choice.slot, &ret_choice->member);
+    ret_choice->member.fencing_token = fencing_token;
+    ret_choice->is_owner = choice.is_owner;
+    memcpy(ret_choice->zone, choice.zone, RF_VIEW_TEXT_SIZE);
+    if (RF_UNLIKELY(choice.zone[RF_VIEW_TEXT_SIZE - 1] != '\0')) {
+        strcpy(ret_choice->zone, choice.zone);
     }
-    if (!is_found || !rf_load_add(&replica->loads, view->cells[slot], bound.count_seen)) {
-        return false;
-    }
-    *ret_slot = slot;
-    return true;
 }
 
-int regfast_match_bounded(struct regfast_reader *reader, const void *key, size_t key_size,
-                          double factor, struct regfast_owner *ret_owner,
-                          struct regfast_load *ret_load)
+/* The general path, for any view, key and options. */
+__attribute__((noinline)) static int choose_any(struct regfast_reader *reader, const void *key,
+                                                size_t key_size,
+                                                const struct regfast_match_options *options,
+                                                struct regfast_choice *ret_choice)
 {
-    factor = factor == 0 ? factor_default : factor;
-    if (reader == NULL || ret_owner == NULL || ret_load == NULL || is_bad_key(key, key_size) ||
-        !(factor > 1) || isinf(factor)) {
+    struct rf_match_options checked;
+    if (reader == NULL || ret_choice == NULL || is_bad_key(key, key_size) ||
+        rf_match_options_read(options, &checked, NULL) < 0) {
         return -EINVAL;
     }
-    struct rf_replica *replica = reader->replica;
-    int code = 0;
-    bool is_assigned = false;
-    (void)atomic_fetch_add(&replica->loads.total, 1); /* before the cell: see loads.h */
-    /* Total capacity exceeds the total load, so some member accepts the request unless other
-     * threads race with this one. Each retry uses the current view, whose members the total
-     * covers. */
-    while (code == 0 && !is_assigned) {
-        const struct rf_view *view = enter(reader);
-        code = code_of(view);
-        if (code == 0) {
-            uint16_t slot;
-            count_scans(reader, view, 1);
-            is_assigned = assign(replica, view, hash_any(view, key, key_size), factor, &slot);
-            if (is_assigned) {
-                copy_owner(view, slot, ret_owner);
-                *ret_load = (struct regfast_load){.opaque = {replica, view->cells[slot]}};
-            }
-        }
-        rf_hazard_leave(reader->record);
+    const struct rf_view *view = enter(reader);
+    int code = code_of(view);
+    code = code < 0 ? code : rf_balancer_use(&reader->balancer, view->group);
+    if (code == 0) {
+        count_scans(reader, view, 1);
+        copy_choice(view,
+                    rf_balancer_choose(&reader->balancer, hash_any(view, key, key_size), &checked,
+                                       coarse_now_ns(reader)),
+                    rf_match_options_are_plain(&checked) ? view->fencing_token : 0, ret_choice);
     }
-    if (code < 0) {
-        (void)atomic_fetch_sub(&replica->loads.total, 1);
-    }
+    rf_hazard_leave(reader->record);
     return code;
 }
 
-void regfast_load_done(struct regfast_reader *reader, struct regfast_load *load)
+static inline bool only_spreads(const struct regfast_match_options *options)
 {
-    if (reader != NULL && load != NULL && load->opaque[0] == reader->replica) {
-        rf_load_subtract(&reader->replica->loads, load->opaque[1]);
-        *load = (struct regfast_load){0};
+    return options != NULL && options->size == sizeof(*options) && options->spread &&
+           options->zone == NULL && options->cost <= RF_COST_MAX;
+}
+
+/* Spreading has a fast path, under the same conditions as regfast_local_match. */
+__attribute__((flatten)) int regfast_local_match_with(struct regfast_reader *reader,
+                                                      const void *key, size_t key_size,
+                                                      const struct regfast_match_options *options,
+                                                      struct regfast_choice *ret_choice)
+{
+    if (RF_UNLIKELY(key_size - 1 >= KEY_SIZE_SHORT || reader == NULL || key == NULL ||
+                    ret_choice == NULL || !only_spreads(options))) {
+        return choose_any(reader, key, key_size, options, ret_choice);
     }
+    const uint64_t hash = XXH3_64bits(key, key_size);
+    struct rf_balancer *balancer = &reader->balancer;
+    struct rf_hazard_value *value;
+    if (RF_UNLIKELY(!rf_hazard_try_enter(&reader->replica->hazard, reader->record, &value) ||
+
+                    rf_balancer_use(balancer, rf_view_of(value)->group) < 0)) {
+        rf_hazard_leave(reader->record);
+        return choose_any(reader, key, key_size, options, ret_choice);
+    }
+    rf_ring_prefetch(rf_view_of(value)->ring, hash); /* it arrives while the key is counted */
+    count_scans(reader, rf_view_of(value), 1);
+    const float cost = (float)MAX(options->cost, 1);
+    copy_choice(rf_view_of(value),
+                rf_balancer_spread(balancer, &balancer->all, hash, cost, coarse_now_ns(reader)), 0,
+                ret_choice);
+    rf_hazard_leave(reader->record);
+    return 0;
 }
 
 /* ---- ownership ---- */

@@ -8,15 +8,14 @@
 #include <pthread.h>
 
 #include "client/regfast.h"
-#include "client/replica/loads.h"
 #include "client/replica/view.h"
 #include "core/base/list.h"
 #include "core/catalog/member_table.h"
 #include "core/sync/hazard.h"
 
 struct rf_replica {
-    struct rf_hazard hazard; /* publishes views; first, for the readers */
-    struct rf_loads loads;
+    struct rf_hazard hazard;  /* publishes views; first, for the readers */
+    _Atomic(uint64_t) now_ns; /* of the last heartbeat or update: a free clock for readers */
     _Atomic(uint64_t) current_until_ns; /* see rf_replica_renew; written under the mutex */
     _Atomic(uint64_t) scans_count;      /* lookups without a table, since `scans_since_ns` */
     bool is_inherited;                  /* from the parent process, so lookups fail */

@@ -69,7 +69,6 @@ int rf_replica_new(const char *group, struct rf_replica **ret_replica, struct rf
     }
     memset(replica, 0, sizeof(*replica));
     rf_hazard_init(&replica->hazard, &view->hazard);
-    rf_loads_init(&replica->loads);
     strcpy(replica->group, group);
     replica->is_disconnected = true;
     (void)pthread_mutex_init(&replica->mutex, NULL); /* cannot fail without attributes */
@@ -89,7 +88,6 @@ void rf_replica_free(struct rf_replica *replica)
     rf_list_remove(&replicas, &replica->link);
     unlock_replicas();
     rf_hazard_fini(&replica->hazard);
-    rf_loads_fini(&replica->loads);
     rf_member_table_free(replica->table);
     rf_catalog_free(replica->committed);
     (void)pthread_mutex_destroy(&replica->mutex);
@@ -262,13 +260,11 @@ static int swap_view(struct rf_replica *replica, uint64_t instance, uint64_t ver
                                           .catalog = replica->committed,
                                           .before = rf_replica_view(replica)};
     struct rf_view *view = NULL;
-    struct rf_loads_next next;
-    const int code = rf_view_new(&source, &replica->loads, &view, &next);
+    const int code = rf_view_new(&source, &view);
     if (code < 0) {
         return code;
     }
     replica->committed = NULL;
-    rf_loads_enter(&replica->loads, view->group, view->cells, &next);
     (void)pthread_mutex_lock(&replica->mutex);
     rf_trackers_record(replica, view);
     view->hazard.needs_slow_path |= replica->is_inherited;
@@ -283,7 +279,6 @@ static int swap_view(struct rf_replica *replica, uint64_t instance, uint64_t ver
         note_confirmed(replica, *update_ns);
     }
     (void)pthread_mutex_unlock(&replica->mutex);
-    rf_loads_leave(&replica->loads);
     return 0;
 }
 
@@ -303,10 +298,10 @@ static bool table_pays(struct rf_replica *replica, const struct rf_ring *ring, u
 
 void rf_replica_tidy(struct rf_replica *replica, uint64_t now_ns)
 {
+    atomic_store(&replica->now_ns, now_ns);
     if (rf_hazard_reclaim(&replica->hazard)) {
         return;
     }
-    rf_loads_sweep(&replica->loads);
     const struct rf_view *view = rf_replica_view(replica);
     if (replica->table == NULL || replica->committed != NULL || replica->is_updating ||
         rf_member_table_has_changes(replica->table)) {

@@ -74,17 +74,13 @@ static void free_view(struct rf_hazard_value *value)
 static struct rf_view *allocate(size_t slots_count)
 {
     const size_t line_size = alignof(struct rf_view);
-    size_t size = sizeof(struct rf_view) +
-                  slots_count * (sizeof(struct rf_view_owner) + sizeof(struct rf_load_cell *));
-    size = (size + line_size - 1) / line_size * line_size;
+    const size_t size = sizeof(struct rf_view) + slots_count * sizeof(struct rf_view_owner);
     struct rf_view *view = aligned_alloc(line_size, size);
     if (view != NULL) {
         struct rf_view_owner *owners = (struct rf_view_owner *)(view + 1);
-        struct rf_load_cell **cells = (struct rf_load_cell **)(owners + slots_count);
         *view = (struct rf_view){
             .hazard = {.free = free_view},
             .owners = owners,
-            .cells = cells,
             .size = size,
         };
     }
@@ -140,8 +136,7 @@ static void unshare(const struct rf_view_source *source, struct rf_shared_catalo
     }
 }
 
-int rf_view_new(const struct rf_view_source *source, struct rf_loads *loads,
-                struct rf_view **ret_view, struct rf_loads_next *ret_next)
+int rf_view_new(const struct rf_view_source *source, struct rf_view **ret_view)
 {
     struct rf_shared_catalog *shared = share(source);
     if (shared == NULL) {
@@ -152,25 +147,21 @@ int rf_view_new(const struct rf_view_source *source, struct rf_loads *loads,
     const struct rf_ring *ring = group == NULL ? NULL : group->ring;
     const size_t slots_count = ring == NULL ? 0 : rf_ring_slots_count(ring);
     struct rf_view *view = allocate(slots_count);
-    int code = view == NULL
-                   ? -ENOMEM
-                   : rf_loads_prepare(loads, group, (struct rf_load_cell **)view->cells, ret_next);
-    if (code < 0) {
-        free(view);
+    if (view == NULL) {
         unshare(source, shared);
-        return code;
+        return -ENOMEM;
     }
     bool is_short = true;
     for (size_t slot = 0; slot < slots_count; slot++) {
         struct rf_view_owner *owner = (struct rf_view_owner *)&view->owners[slot];
         if (rf_group_slot(group, (uint16_t)slot) != NULL) {
-            view->capacity += rf_view_capacity(group, (uint16_t)slot);
             is_short &= fill_owner(owner, rf_group_slot(group, (uint16_t)slot));
         } else {
             memset(owner, 0, sizeof(*owner)); /* a free slot */
         }
     }
     view->ring = ring;
+    view->has_table = rf_ring_has_table(ring);
     view->spec = catalog->default_spec; /* the placement of the only group */
     view->version = rf_wire_version_number(source->version);
     view->fencing_token = rf_wire_fencing_token(source->version);

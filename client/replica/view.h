@@ -10,7 +10,6 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "client/replica/loads.h"
 #include "core/catalog/weighted.h"
 #include "core/sync/hazard.h"
 
@@ -44,9 +43,8 @@ struct rf_view {
     enum rf_view_kind kind;
     struct rf_placement_spec spec;
 
-    const struct rf_group *group;      /* NULL: no members */
-    struct rf_load_cell *const *cells; /* by slot */
-    uint64_t capacity;                 /* the sum of rf_view_capacity */
+    bool has_table;
+    const struct rf_group *group; /* NULL: no members */
     uint64_t instance;
     struct rf_shared_catalog *shared;
     _Atomic(struct rf_weighted_ring *) next; /* see rf_view_next_ring */
@@ -62,13 +60,6 @@ static inline struct rf_view *rf_view_of(struct rf_hazard_value *value)
 static inline uint64_t rf_view_wire_version(const struct rf_view *view)
 {
     return rf_wire_version(view->version, view->fencing_token);
-}
-
-/* A member's relative capacity for bounded loads: its points, or in v2 its unrounded weight. */
-static inline uint32_t rf_view_capacity(const struct rf_group *group, uint16_t slot)
-{
-    return group->spec.placement == RF_PLACEMENT_V2 ? rf_group_slot(group, slot)->weight
-                                                    : rf_ring_member(group->ring, slot)->replicas;
 }
 
 static inline bool rf_view_has_next_weights(const struct rf_view *view)
@@ -97,10 +88,9 @@ struct rf_view_source {
 };
 
 /*
- * On success, takes ownership of source->catalog. Finds or creates the cells in `loads`.
+ * On success, takes ownership of source->catalog.
  * Errors: -ENOMEM; nothing has changed.
  */
-RF_NODISCARD int rf_view_new(const struct rf_view_source *source, struct rf_loads *loads,
-                             struct rf_view **ret_view, struct rf_loads_next *ret_next);
+RF_NODISCARD int rf_view_new(const struct rf_view_source *source, struct rf_view **ret_view);
 
 #endif

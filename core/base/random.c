@@ -4,6 +4,7 @@
 #include <sys/random.h>
 #include <unistd.h>
 
+#include "core/base/assert.h"
 #include "core/base/clock.h"
 
 uint64_t rf_random_seed(void)
@@ -14,4 +15,12 @@ uint64_t rf_random_seed(void)
         seed = rf_clock_boot_ns() ^ (uintptr_t)&seed << 16 ^ (uint64_t)getpid() << 48;
     }
     return seed;
+}
+
+struct rf_secret rf_secret_new(void)
+{
+    struct rf_secret secret;
+    const int code = getentropy(secret.bytes, sizeof(secret.bytes));
+    RF_ASSERT(code == 0);
+    return secret;
 }

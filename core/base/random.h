@@ -20,6 +20,14 @@ struct rf_random {
  */
 uint64_t rf_random_seed(void);
 
+/* The key of a keyed hash. */
+struct rf_secret {
+    uint8_t bytes[16];
+};
+
+/* Takes one from the operating system. Early in boot it waits for the entropy pool. */
+struct rf_secret rf_secret_new(void);
+
 static inline uint64_t rf_random_next(struct rf_random *random)
 {
     uint64_t z = (random->state += 0x9e3779b97f4a7c15);

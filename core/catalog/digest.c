@@ -5,10 +5,11 @@
 #include <xxhash.h>
 
 #include "core/base/assert.h"
+#include "core/value/meta.h"
 
 enum {
     FIELD_SIZE_MAX = 1 + RF_NAME_SIZE_MAX,
-    MEMBER_SIZE_MAX = 4 * FIELD_SIZE_MAX + 4,
+    MEMBER_SIZE_MAX = 5 * FIELD_SIZE_MAX + 4,
 };
 
 /* The length prefix makes the encoding unambiguous. */
@@ -38,6 +39,10 @@ uint64_t rf_digest_member(const struct rf_member *member)
     at = put_u(at, member->weight, 4);
     if (member->hash_key != NULL) {
         at = put_text(at, member->hash_key);
+    }
+    char zone[RF_ZONE_SIZE];
+    if (rf_meta_zone(member->meta, zone)[0] != '\0') {
+        at = put_text(at, zone);
     }
     return XXH3_64bits(bytes, (size_t)(at - bytes));
 }

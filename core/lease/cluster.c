@@ -437,6 +437,11 @@ void rf_leases_set_digest(struct rf_leases *leases, uint64_t digest)
     leases->digest = digest;
 }
 
+struct rf_secret rf_leases_secret(const struct rf_leases *leases)
+{
+    return leases->secret;
+}
+
 bool rf_leases_peer_digest(const struct rf_leases *leases, const char *name, uint64_t *ret_digest)
 {
     for (size_t i = 0; i < leases->tables_count; i++) {
@@ -471,6 +476,7 @@ struct rf_leases *rf_leases_new(const struct rf_leases_config *config, struct rf
                         : config->settings.panic_threshold.stamp;
     /* Assume the largest cluster until gossip reports, so that no majority is assumed too early. */
     leases->size_estimate = RF_LEASES_SIZE_MAX;
+    leases->secret = config->secret;
     leases->allows_leases = config->allows_leases;
     leases->incomplete_ns = config->is_first_start ? 0 : RF_LEASES_INCOMPLETE_S * RF_S;
     rf_lease_update(leases);

@@ -31,6 +31,7 @@
 #ifndef RF_CORE_LEASE_LEASES_H
 #define RF_CORE_LEASE_LEASES_H
 
+#include "core/base/random.h"
 #include "core/base/slice.h"
 #include "core/catalog/freshness.h"
 #include "core/value/drain.h"
@@ -116,7 +117,8 @@ struct rf_leases_config {
     const char *name; /* this registry's name; the string is copied */
     uint64_t run;     /* random, not 0 */
     bool allows_leases;
-    bool is_first_start; /* there is a data directory, but it has no registry.snapshot yet */
+    struct rf_secret secret; /* random; see rf_leases_secret */
+    bool is_first_start;     /* there is a data directory, but it has no registry.snapshot yet */
     struct rf_lease_settings settings;
 };
 
@@ -316,6 +318,9 @@ struct rf_leases_status {
 };
 
 struct rf_leases_status rf_leases_status(const struct rf_leases *leases);
+
+/* A secret on which connected registries agree, so that their lists of hot keys can be merged. */
+struct rf_secret rf_leases_secret(const struct rf_leases *leases);
 
 /* Gets the catalog digest of a connected registry, or returns false. */
 bool rf_leases_peer_digest(const struct rf_leases *leases, const char *name, uint64_t *ret_digest);

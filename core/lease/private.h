@@ -247,6 +247,7 @@ struct rf_leases {
     uint32_t size_estimate; /* the cluster size as estimated from -registries and gossip */
     uint32_t heard_count;
     uint32_t connected_count;
+    struct rf_secret secret;
     bool allows_leases; /* this registry or a peer has -allow-leases */
     /* rf_leases_set_gossip has been called. Until then, `size_estimate` is RF_LEASES_SIZE_MAX, so
      * that this registry does not assume a majority too early. */

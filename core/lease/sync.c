@@ -246,6 +246,7 @@ static size_t send_status(struct rf_leases *leases, struct rf_lease_stream *stre
     status.majority_ms = (uint32_t)(leases->majority_ns / RF_MS);
     status.incomplete_ms = (uint32_t)(leases->incomplete_ns / RF_MS);
     status.allows_leases = leases->allows_leases;
+    status.secret = (ProtobufCBinaryData){sizeof(leases->secret.bytes), leases->secret.bytes};
     status.size = &size;
     status.size_estimate = leases->has_gossip ? leases->size_estimate : 0;
     status.digest = leases->digest;
@@ -362,6 +363,10 @@ static int receive_status(struct rf_leases *leases, int stream, const RfPeer__St
     peer->digest = status->digest;
     peer->agreed_ns = peer->digest == leases->digest ? leases->time.now_ns : peer->agreed_ns;
     leases->stamp = peer->size.stamp > leases->stamp ? peer->size.stamp : leases->stamp;
+    if (status->secret.len == sizeof(leases->secret.bytes) &&
+        memcmp(status->secret.data, leases->secret.bytes, status->secret.len) > 0) {
+        memcpy(leases->secret.bytes, status->secret.data, status->secret.len);
+    }
     leases->allows_leases |= status->allows_leases != 0;
     rf_lease_update(leases);
     if (status->is_caught_up && peer->is_connected && leases->has_majority) {

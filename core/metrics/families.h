@@ -117,7 +117,9 @@
       "Failed operations on client and DNS sockets, excluding connection resets.")                 \
     X(COUNTER, regfast_worker_events_total, "event",                                               \
       "Batches of requests processed by the workers, their waits for I/O by blocking or by busy "  \
-      "polling, and receives retried because no shared io_uring buffer was free.")                 \
+      "polling, and receives retried because no shared io_uring buffer was free. Also lookups "    \
+      "that sent a hot key away from its owner (key_spread), or whose zone had no member "         \
+      "(zone_fallback).")                                                                          \
     X(COUNTER, regfast_dns_replies_truncated_total, "",                                            \
       "DNS replies that were too small to list all members.")                                      \
     X(GAUGE, regfast_dns_connections_open, "", "DNS TCP connections currently open.")              \

@@ -24,13 +24,13 @@ enum {
     STEPS_PER_WORK = 2,    /* about 5 ns */
     REST_MAX = 1024,       /* members located by hashing their points: 16 KiB of stack */
     CHUNK_POINTS = 256,    /* hashed per batch, on the stack */
-    WALK_WHERE = 4096,     /* members not found within this many points are located by hashing */
 };
 
 struct search {
     const struct rf_ring *ring;
     uint64_t hash;
-    size_t wanted; /* at most the number of members */
+    struct rf_ring_filter *filter; /* may be NULL */
+    size_t wanted;                 /* at most the number of members */
     size_t found;
     size_t steps;
     uint16_t *slots; /* [wanted], the first `found` of them set */
@@ -53,15 +53,40 @@ static bool is_found(const struct search *search, uint16_t slot)
     return false;
 }
 
+static inline bool is_wanted(const struct search *search, uint16_t slot)
+{
+    return !is_found(search, slot) &&
+           (search->filter == NULL || search->filter->accepts(search->filter, slot));
+}
+
 static void add_found(struct search *search, uint16_t slot)
 {
+    if (search->filter != NULL && search->filter->take != NULL) {
+        search->filter->take(search->filter, slot);
+    }
     if (search->has_seen) {
         search->seen[slot / 64] |= (uint64_t)1 << slot % 64;
     }
     search->slots[search->found++] = slot;
 }
 
-/* What find_rest would cost, in points walked. Cost: O(found). */
+/* steps_to_hash_rest with a filter. It checks the slots only once the walk has cost as much. */
+static size_t steps_to_hash_wanted(const struct search *search)
+{
+    size_t steps = STEPS_PER_SLOT * search->ring->slots_count;
+    if (search->steps < steps) {
+        return steps;
+    }
+    for (size_t slot = 0; slot < search->ring->slots_count; slot++) {
+        const struct rf_ring_member *member = rf_ring_member(search->ring, (uint16_t)slot);
+        if (member != NULL && is_wanted(search, (uint16_t)slot)) {
+            steps += STEPS_PER_MEMBER + STEPS_PER_POINT * (size_t)member->replicas;
+        }
+    }
+    return steps;
+}
+
+/* What find_rest would cost, in points walked. Cost: O(found) without a filter. */
 static size_t steps_to_hash_rest(const struct search *search)
 {
     const struct rf_ring *ring = search->ring;
@@ -70,6 +95,9 @@ static size_t steps_to_hash_rest(const struct search *search)
     }
     if (ring->placement == RF_PLACEMENT_V2) {
         return STEPS_PER_LAYER * ring->layers_count;
+    }
+    if (search->filter != NULL) {
+        return steps_to_hash_wanted(search);
     }
     size_t points_count = ring->points_count;
     for (size_t i = 0; i < search->found; i++) {
@@ -91,7 +119,7 @@ static void walk_line(struct search *search, struct rf_ring_cursor *at)
     for (; at->at < count && search->found < search->wanted; at->at++) {
         const uint16_t slot =
             at->at < RF_RING_LINE_POINTS ? slots[at->at] : rf_ring_cursor_slot(ring, *at);
-        if (!is_found(search, slot)) {
+        if (is_wanted(search, slot)) {
             add_found(search, slot);
         }
     }
@@ -192,7 +220,7 @@ static void add_candidate(void *user, struct rf_ring_point point)
 {
     struct search *search = user;
     const bool is_full = has_enough_candidates(search);
-    if (!is_found(search, point.slot) &&
+    if (is_wanted(search, point.slot) &&
         (!is_full ||
          is_nearer(search->ring, &point, &search->nearest[search->nearest_count - 1]))) {
         search->nearest_count += !is_full;
@@ -204,7 +232,7 @@ static void add_candidate(void *user, struct rf_ring_point point)
 static void take_candidates(struct search *search)
 {
     for (size_t i = 0; i < search->nearest_count; i++) {
-        if (!is_found(search, search->nearest[i].slot)) {
+        if (is_wanted(search, search->nearest[i].slot)) {
             add_found(search, search->nearest[i].slot);
         }
     }
@@ -216,10 +244,11 @@ static void find_rest(struct search *search)
 {
     for (size_t slot = 0; slot < search->ring->slots_count; slot++) {
         if (rf_ring_member(search->ring, (uint16_t)slot) != NULL &&
-            !is_found(search, (uint16_t)slot)) {
+            is_wanted(search, (uint16_t)slot)) {
             add_candidate(search, first_point(search->ring, search->hash, (uint16_t)slot));
         }
     }
+    RF_ASSERT(search->nearest_count > 0);
     take_candidates(search);
 }
 
@@ -256,10 +285,19 @@ size_t rf_ring_owners(const struct rf_ring *ring, uint64_t hash, size_t count, u
 size_t rf_ring_owners_counted(const struct rf_ring *ring, uint64_t hash, size_t count,
                               uint16_t *ret_slots, size_t *work)
 {
+    count = count < ring->members_count ? count : ring->members_count;
+    *work += rf_ring_owners_where(ring, hash, NULL, count, ret_slots);
+    return count;
+}
+
+size_t rf_ring_owners_where(const struct rf_ring *ring, uint64_t hash,
+                            struct rf_ring_filter *filter, size_t count, uint16_t *ret_slots)
+{
     struct search search;
     search.ring = ring;
     search.hash = hash;
-    search.wanted = count < ring->members_count ? count : ring->members_count;
+    search.filter = filter;
+    search.wanted = count;
     search.found = search.steps = search.nearest_count = 0;
     search.slots = ret_slots;
     search.has_seen = search.wanted > SCAN_MAX; /* 8 KiB, not worth clearing for a few results */
@@ -267,53 +305,9 @@ size_t rf_ring_owners_counted(const struct rf_ring *ring, uint64_t hash, size_t 
         memset(search.seen, 0, (ring->slots_count / 64 + 1) * sizeof(search.seen[0]));
     }
     (ring->block != NULL ? walk : scan)(&search);
-    if (search.found < search.wanted) {
+    while (search.found < search.wanted) { /* taking one candidate may rule out others */
         search.steps += steps_to_hash_rest(&search);
         find_rest(&search);
     }
-    *work += search.steps / STEPS_PER_WORK + search.found;
-    RF_ASSERT(search.found == search.wanted);
-    return search.found;
-}
-
-/* ---- the first member that a filter accepts ---- */
-
-/* Finds the nearest accepted member by hashing the points of all accepted members. */
-static bool find_where(const struct rf_ring *ring, uint64_t hash,
-                       bool (*accepts)(void *user, uint16_t slot), void *user, uint16_t *ret_slot)
-{
-    struct rf_ring_point nearest = {0};
-    bool is_found = false;
-    for (size_t slot = 0; slot < ring->slots_count; slot++) {
-        if (rf_ring_member(ring, (uint16_t)slot) == NULL || !accepts(user, (uint16_t)slot)) {
-            continue;
-        }
-        struct rf_ring_point candidate = first_point(ring, hash, (uint16_t)slot);
-        if (!is_found || is_nearer(ring, &candidate, &nearest)) {
-            nearest = candidate;
-            is_found = true;
-        }
-    }
-    if (is_found) {
-        *ret_slot = nearest.slot;
-    }
-    return is_found;
-}
-
-bool rf_ring_owner_where(const struct rf_ring *ring, uint64_t hash,
-                         bool (*accepts)(void *user, uint16_t slot), void *user, uint16_t *ret_slot)
-{
-    if (ring->block == NULL) {
-        return find_where(ring, hash, accepts, user, ret_slot);
-    }
-    struct rf_ring_cursor at = rf_ring_cursor_find(ring, hash);
-    size_t points_max = ring->points_count < WALK_WHERE ? ring->points_count : WALK_WHERE;
-    for (size_t i = 0; i < points_max; i++, at = rf_ring_cursor_next(ring, at)) {
-        uint16_t slot = rf_ring_cursor_slot(ring, at);
-        if (accepts(user, slot)) {
-            *ret_slot = slot;
-            return true;
-        }
-    }
-    return points_max < ring->points_count && find_where(ring, hash, accepts, user, ret_slot);
+    return search.steps / STEPS_PER_WORK + search.found;
 }

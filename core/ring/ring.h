@@ -139,14 +139,20 @@ size_t rf_ring_owners(const struct rf_ring *ring, uint64_t hash, size_t count, u
 size_t rf_ring_owners_counted(const struct rf_ring *ring, uint64_t hash, size_t count,
                               uint16_t *ret_slots, size_t *work);
 
+/* Selects members. Embed it in a struct that has its state. */
+struct rf_ring_filter {
+    /* Called in any order, and repeatedly. A member that it has refused once stays refused. */
+    bool (*accepts)(struct rf_ring_filter *filter, uint16_t slot);
+    /* Called for each result in turn; may be NULL. */
+    void (*take)(struct rf_ring_filter *filter, uint16_t slot);
+};
+
 /*
- * Finds the first member at or after `hash` for which accepts(user, slot) is true, and returns
- * whether there is one. `accepts` may be called more than once for a slot.
- * Cost: walks at most 4096 points, then hashes the points of all accepted members.
+ * Like rf_ring_owners, among the members that `filter` accepts, or all if it is NULL. There must be
+ * `count` of them. Returns its cost, in units of about 5 ns.
  */
-bool rf_ring_owner_where(const struct rf_ring *ring, uint64_t hash,
-                         bool (*accepts)(void *user, uint16_t slot), void *user,
-                         uint16_t *ret_slot);
+size_t rf_ring_owners_where(const struct rf_ring *ring, uint64_t hash,
+                            struct rf_ring_filter *filter, size_t count, uint16_t *ret_slots);
 
 enum rf_placement rf_ring_placement(const struct rf_ring *ring);
 size_t rf_ring_members_count(const struct rf_ring *ring);

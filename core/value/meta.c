@@ -37,6 +37,16 @@ static bool is_valid_text(struct rf_slice text)
     return true;
 }
 
+int rf_zone_check(struct rf_slice zone, struct rf_error *err)
+{
+    if (zone.size >= RF_ZONE_SIZE || !is_valid_text(zone)) {
+        return rf_error_set(
+            err, -EINVAL, "zone %s: expected at most %d bytes of UTF-8 without control characters",
+            QUOTED(zone), RF_ZONE_SIZE - 1);
+    }
+    return 0;
+}
+
 int rf_meta_pair_check(struct rf_meta_pair pair, struct rf_error *err)
 {
     if (pair.key.size == 0) {
@@ -53,7 +63,7 @@ int rf_meta_pair_check(struct rf_meta_pair pair, struct rf_error *err)
                             "meta: key %s: value %s: expected UTF-8 without control characters",
                             QUOTED(pair.key), QUOTED(pair.value));
     }
-    return 0;
+    return rf_slice_equal_text(pair.key, RF_ZONE_KEY) ? rf_zone_check(pair.value, err) : 0;
 }
 
 static int check_unreserved(struct rf_meta_pair pair, struct rf_error *err)
@@ -143,6 +153,17 @@ bool rf_meta_next(const char **at, struct rf_meta_pair *ret_pair)
                                       .value = rf_slice(equals + 1, (size_t)(end - equals - 1))};
     *at = end + 1;
     return true;
+}
+
+const char *rf_meta_zone(const char *meta, char zone[RF_ZONE_SIZE])
+{
+    zone[0] = '\0';
+    for (struct rf_meta_pair pair; rf_meta_next(&meta, &pair);) {
+        if (rf_slice_equal_text(pair.key, RF_ZONE_KEY) && pair.value.size < RF_ZONE_SIZE) {
+            (void)append(zone, pair.value, '\0');
+        }
+    }
+    return zone;
 }
 
 static int32_t next_weight_of(struct rf_meta_pair pair)

@@ -16,11 +16,13 @@
 #include "core/base/slice.h"
 
 #define RF_NEXT_WEIGHT_KEY "next-weight"
+#define RF_ZONE_KEY "zone"
 
 enum {
     RF_NO_NEXT_WEIGHT = -1,
     RF_META_BYTES_MAX = 4096, /* bytes of all keys and values */
     RF_META_PAIRS_MAX = 256,
+    RF_ZONE_SIZE = 256, /* of a zone's name and NUL: one length byte on the wire */
     RF_META_TEXT_SIZE = RF_META_BYTES_MAX + 2 * RF_META_PAIRS_MAX + 1, /* of the string and NUL */
 };
 
@@ -66,6 +68,12 @@ struct rf_meta_strings {
 
 /* `meta` must be valid. Leaves out a valid next weight. */
 void rf_meta_split(const char *meta, struct rf_meta_strings *ret_strings);
+
+/* Copies the zone of valid metadata, or "" if it has none. Returns `zone`. */
+const char *rf_meta_zone(const char *meta, char zone[RF_ZONE_SIZE]);
+
+/* Validates the name of a zone, which may be empty. Errors: -EINVAL. */
+RF_NODISCARD int rf_zone_check(struct rf_slice zone, struct rf_error *err);
 
 /* The next weight, 0..65535, or RF_NO_NEXT_WEIGHT if its pair is absent or has another value. */
 int32_t rf_meta_next_weight(const char *meta);

@@ -8,6 +8,7 @@
 #include "core/wire/wire.h"
 
 enum {
+    CHOICE_HEAD_SIZE = 8 + 1,            /* version, whether it is the owner */
     OWNERS_HEAD_SIZE = 8 + 2,            /* version, count */
     PAGE_HEAD_SIZE = 8 + 8 + 1 + 2,      /* of members or groups: version, digest, more, count */
     INFO_HEAD_SIZE = 2,                  /* count */
@@ -74,6 +75,19 @@ static uint8_t *put_name(uint8_t *at, struct rf_slice name)
     return at + 1 + name.size;
 }
 
+size_t rf_wire_choice_encode(uint8_t *out, size_t out_size, uint32_t request_id,
+                             const struct rf_wire_choice *choice)
+{
+    uint8_t payload[RF_WIRE_CHOICE_SIZE_MAX];
+    rf_store_le64(payload, choice->version);
+    payload[8] = choice->is_owner;
+    uint8_t *at =
+        put_name(put_name(payload + CHOICE_HEAD_SIZE, choice->member.id), choice->member.addr);
+    at = mempcpy(at, choice->zone.data, choice->zone.size);
+    return rf_wire_frame_encode(out, out_size, RF_WIRE_MATCH_WITH, RF_WIRE_OK, request_id,
+                                rf_slice(payload, (size_t)(at - payload)));
+}
+
 /* The placement follows the list's head. */
 static int add_placement(struct rf_wire_list *list, struct rf_slice placement)
 {
@@ -109,7 +123,8 @@ static int begin(struct rf_wire_list *list, uint8_t *out, size_t out_size, enum 
 int rf_wire_owners_reply_begin(struct rf_wire_list *list, uint8_t *out, size_t out_size,
                                enum rf_wire_op op, uint32_t request_id, uint64_t version)
 {
-    RF_ASSERT(op == RF_WIRE_MATCH_MANY || op == RF_WIRE_OWNERS);
+    RF_ASSERT(op == RF_WIRE_MATCH_MANY || op == RF_WIRE_OWNERS ||
+              op == RF_WIRE_OWNERS_ACROSS_ZONES);
     int code =
         begin(list, out, out_size, op, request_id, OWNERS_HEAD_SIZE, false, RF_WIRE_KEYS_MAX);
     if (code == 0) {
@@ -492,6 +507,21 @@ int rf_wire_match_reply_decode(const uint8_t *payload, size_t size, struct rf_wi
     ret->version = rf_load_le64(payload);
     ret->owner = owner;
     return 0;
+}
+
+int rf_wire_choice_decode(const uint8_t *payload, size_t size, struct rf_wire_choice *ret,
+                          struct rf_error *err)
+{
+    if (size < CHOICE_HEAD_SIZE) {
+        return reject_head("match", size, err);
+    }
+    struct input input = {payload + CHOICE_HEAD_SIZE, payload + size};
+    *ret = (struct rf_wire_choice){.version = rf_load_le64(payload), .is_owner = payload[8] == 1};
+    const bool has_member = payload[8] <= 1 && take_owner(&input, &ret->member);
+    ret->zone = rf_slice(input.at, (size_t)(input.end - input.at));
+    return has_member && rf_zone_check(ret->zone, NULL) == 0
+               ? 0
+               : rf_error_set(err, RF_EMALFORMED, "the member or its zone is truncated or invalid");
 }
 
 int rf_wire_owners_reply_decode(const uint8_t *payload, size_t size,

@@ -4,12 +4,46 @@
  */
 #include "core/wire/wire.h"
 
+#include <errno.h>
+
 enum {
-    COUNT_SIZE = 2,       /* after the group, in MATCH_MANY and OWNERS */
-    WATCH_TAIL_SIZE = 16, /* after the group: instance, version */
+    COUNT_SIZE = 2,        /* after the group, in MATCH_MANY and OWNERS */
+    OPTIONS_HEAD_SIZE = 3, /* after the group, in MATCH_WITH: the cost, and the size of the zone */
+    WATCH_TAIL_SIZE = 16,  /* after the group: instance, version */
 };
 
 /* ---- decoding of requests ---- */
+
+int rf_match_options_check(const struct rf_match_options *options, struct rf_error *err)
+{
+    if (options->cost > RF_COST_MAX) {
+        return rf_error_set(err, -EINVAL, "cost %u: allowed 1..%d", options->cost, RF_COST_MAX);
+    }
+    if (options->cost > 0 && !options->spread) {
+        return rf_error_set(err, -EINVAL, "cost %u: it has no effect unless spread is set too",
+                            options->cost);
+    }
+    return options->zone.size > 0 ? rf_zone_check(options->zone, err) : 0;
+}
+
+int rf_wire_match_with_request_decode(const uint8_t *payload, size_t size,
+                                      struct rf_wire_match_with_request *ret, struct rf_error *err)
+{
+    struct rf_wire_match_request head;
+    const int code = rf_wire_match_request_decode(payload, size, &head, err);
+    if (code < 0) {
+        return code;
+    }
+    const struct rf_slice rest = head.key;
+    if (rest.size < OPTIONS_HEAD_SIZE || rest.size - OPTIONS_HEAD_SIZE < rest.data[2]) {
+        return rf_error_set(err, RF_EMALFORMED, "the cost or the zone is truncated");
+    }
+    const uint16_t cost = rf_load_le16(rest.data); /* 0: do not spread */
+    const struct rf_slice zone = rf_wire_name_at(rest.data + 2);
+    *ret = (struct rf_wire_match_with_request){
+        head.group, rf_slice_after(rest, OPTIONS_HEAD_SIZE + zone.size), {zone, cost, cost > 0}};
+    return rf_zone_check(zone, err) < 0 ? rf_error_prefix(err, RF_EMALFORMED, "match") : 0;
+}
 
 /* Decodes a group, a count of `what` and the remaining bytes, which it returns as `key`. */
 static int decode_counted(const uint8_t *payload, size_t size, unsigned count_max, const char *what,
@@ -202,6 +236,23 @@ size_t rf_wire_match_request_encode(uint8_t *out, size_t out_size, uint32_t requ
     return (size_t)(at - out);
 }
 
+size_t rf_wire_match_with_request_encode(uint8_t *out, size_t out_size, uint32_t request_id,
+                                         const struct rf_wire_match_with_request *request)
+{
+    const struct rf_match_options *options = &request->options;
+    assert_group(request->group);
+    uint8_t *at =
+        begin(out, out_size, RF_WIRE_REQUEST_SIZE_MAX, RF_WIRE_MATCH_WITH, request_id,
+              1 + request->group.size + OPTIONS_HEAD_SIZE + options->zone.size + request->key.size);
+    if (at == NULL) {
+        return 0;
+    }
+    at = put_name(at, request->group);
+    rf_store_le16(at, (uint16_t)(options->cost > 0 ? options->cost : options->spread));
+    at = put(put_name(at + 2, options->zone), request->key);
+    return (size_t)(at - out);
+}
+
 size_t rf_wire_match_many_request_encode(uint8_t *out, size_t out_size, uint32_t request_id,
                                          struct rf_slice group, const struct rf_slice *keys,
                                          size_t keys_count)
@@ -230,15 +281,16 @@ size_t rf_wire_match_many_request_encode(uint8_t *out, size_t out_size, uint32_t
     return (size_t)(at - out);
 }
 
-size_t rf_wire_owners_request_encode(uint8_t *out, size_t out_size, uint32_t request_id,
-                                     struct rf_slice group, struct rf_slice key, size_t count)
+size_t rf_wire_owners_request_encode(uint8_t *out, size_t out_size, enum rf_wire_op op,
+                                     uint32_t request_id, struct rf_slice group,
+                                     struct rf_slice key, size_t count)
 {
     assert_group(group);
     RF_ASSERT(count >= 1 && count <= RF_WIRE_OWNERS_MAX);
     if (key.size > RF_WIRE_REQUEST_SIZE_MAX) {
         return 0;
     }
-    uint8_t *at = begin(out, out_size, RF_WIRE_REQUEST_SIZE_MAX, RF_WIRE_OWNERS, request_id,
+    uint8_t *at = begin(out, out_size, RF_WIRE_REQUEST_SIZE_MAX, op, request_id,
                         1 + group.size + COUNT_SIZE + key.size);
     if (at == NULL) {
         return 0;

@@ -44,6 +44,7 @@ enum {
     RF_WIRE_ERROR_TEXT_SIZE_MAX = 255,                   /* fits struct rf_error */
     RF_WIRE_OWNER_SIZE_MAX = 2 * (1 + RF_NAME_SIZE_MAX), /* an entry of MATCH_MANY or OWNERS */
     RF_WIRE_MATCH_REPLY_SIZE_MAX = RF_WIRE_HEADER_SIZE + 9 + 2 * RF_NAME_SIZE_MAX, /* a frame */
+    RF_WIRE_CHOICE_SIZE_MAX = RF_WIRE_MATCH_REPLY_SIZE_MAX + 2 + RF_NAME_SIZE_MAX,
     RF_WIRE_OWNER_SHORT_SIZE_MAX = 62, /* an encoded owner and its size fill a cache line */
     RF_WIRE_MATCH_REPLY_SHORT_CAPACITY = RF_WIRE_HEADER_SIZE + 8 + RF_WIRE_OWNER_SHORT_SIZE_MAX,
 };
@@ -74,6 +75,8 @@ enum rf_wire_op {
     RF_WIRE_GOSSIP = 12, /* no payload; the reply is the gossip address, as HOST:PORT */
     RF_WIRE_REGISTRIES = 13,
     RF_WIRE_DEREGISTER_CRASHED = 14,
+    RF_WIRE_MATCH_WITH = 15,
+    RF_WIRE_OWNERS_ACROSS_ZONES = 16, /* has the payloads of OWNERS */
 };
 
 enum rf_wire_status {
@@ -244,6 +247,35 @@ RF_NODISCARD static inline int rf_wire_match_request_decode(const uint8_t *paylo
     return 0;
 }
 
+enum { RF_COST_MAX = UINT16_MAX };
+
+/* What a lookup can ask for, in every API. Zeroed: the plain owner. */
+struct rf_match_options {
+    struct rf_slice zone; /* empty: any */
+    uint32_t cost;        /* of the request, if it may be spread: 1..RF_COST_MAX; 0 means 1 */
+    bool spread;
+};
+
+/* Whether the result is the key's only owner. No other result has a fencing token. */
+static inline bool rf_match_options_are_plain(const struct rf_match_options *options)
+{
+    return !options->spread && options->zone.size == 0;
+}
+
+/* Errors: -EINVAL names the invalid option. */
+RF_NODISCARD int rf_match_options_check(const struct rf_match_options *options,
+                                        struct rf_error *err);
+
+struct rf_wire_match_with_request {
+    struct rf_slice group;
+    struct rf_slice key;
+    struct rf_match_options options;
+};
+
+RF_NODISCARD int rf_wire_match_with_request_decode(const uint8_t *payload, size_t size,
+                                                   struct rf_wire_match_with_request *ret,
+                                                   struct rf_error *err);
+
 struct rf_wire_match_many_request {
     struct rf_slice group;
     uint16_t count; /* 1..RF_WIRE_KEYS_MAX */
@@ -333,11 +365,14 @@ RF_NODISCARD int rf_wire_watch_request_decode(const uint8_t *payload, size_t siz
 
 size_t rf_wire_match_request_encode(uint8_t *out, size_t out_size, uint32_t request_id,
                                     struct rf_slice group, struct rf_slice key);
+size_t rf_wire_match_with_request_encode(uint8_t *out, size_t out_size, uint32_t request_id,
+                                         const struct rf_wire_match_with_request *request);
 size_t rf_wire_match_many_request_encode(uint8_t *out, size_t out_size, uint32_t request_id,
                                          struct rf_slice group, const struct rf_slice *keys,
                                          size_t keys_count);
-size_t rf_wire_owners_request_encode(uint8_t *out, size_t out_size, uint32_t request_id,
-                                     struct rf_slice group, struct rf_slice key, size_t count);
+size_t rf_wire_owners_request_encode(uint8_t *out, size_t out_size, enum rf_wire_op op,
+                                     uint32_t request_id, struct rf_slice group,
+                                     struct rf_slice key, size_t count);
 size_t rf_wire_members_request_encode(uint8_t *out, size_t out_size, uint32_t request_id,
                                       struct rf_slice group, struct rf_slice after);
 size_t rf_wire_groups_request_encode(uint8_t *out, size_t out_size, uint32_t request_id,
@@ -463,6 +498,18 @@ static inline size_t rf_wire_match_reply_short(uint8_t *out, uint32_t request_id
     return RF_WIRE_HEADER_SIZE + payload_size;
 }
 
+/* The reply to MATCH_WITH. */
+struct rf_wire_choice {
+    uint64_t version; /* of the group */
+    struct rf_wire_owner member;
+    struct rf_slice zone; /* of the member; may be empty */
+    bool is_owner;
+};
+
+/* Returns the frame size, at most RF_WIRE_CHOICE_SIZE_MAX, or 0 if it exceeds `out_size`. */
+size_t rf_wire_choice_encode(uint8_t *out, size_t out_size, uint32_t request_id,
+                             const struct rf_wire_choice *choice);
+
 /* A list reply under construction. The caller provides the storage; the fields are private. */
 struct rf_wire_list {
     uint8_t *frame;
@@ -477,8 +524,8 @@ struct rf_wire_list {
 /*
  * These start a list reply at `out`. They return -ENOBUFS if even an empty list does not fit; 300
  * bytes are always enough for that. For MEMBERS and GROUPS, limit `out_size` to
- * RF_WIRE_PAGE_SIZE_MAX and add entries until -ENOBUFS. An owners reply (`op` is RF_WIRE_MATCH_MANY
- * or RF_WIRE_OWNERS) always fits RF_WIRE_OWNERS_REPLY_SIZE_MAX.
+ * RF_WIRE_PAGE_SIZE_MAX and add entries until -ENOBUFS. An owners reply
+ * always fits RF_WIRE_OWNERS_REPLY_SIZE_MAX.
  */
 RF_NODISCARD int rf_wire_owners_reply_begin(struct rf_wire_list *list, uint8_t *out,
                                             size_t out_size, enum rf_wire_op op,
@@ -566,6 +613,9 @@ struct rf_wire_match_reply {
 
 RF_NODISCARD int rf_wire_match_reply_decode(const uint8_t *payload, size_t size,
                                             struct rf_wire_match_reply *ret, struct rf_error *err);
+
+RF_NODISCARD int rf_wire_choice_decode(const uint8_t *payload, size_t size,
+                                       struct rf_wire_choice *ret, struct rf_error *err);
 
 /* MATCH_MANY: one owner per key, in order. OWNERS: distinct members, starting with the owner. */
 struct rf_wire_owners_reply {

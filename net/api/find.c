@@ -245,6 +245,83 @@ void rf_api_reply_discovery(const struct rf_request *request, const struct rf_bo
     rf_rpc_reply_body(request->call, request->context, "application/json", format, &view);
 }
 
+bool rf_api_admit_options(struct rf_rpc *call, const struct rf_match_options *options,
+                          bool is_hypothetical)
+{
+    struct rf_error err;
+    const int code = is_hypothetical && !rf_match_options_are_plain(options)
+                         ? rf_error_set(&err, -EINVAL,
+                                        "zone and spread cannot be combined with next_owner or "
+                                        "without; send two requests")
+                         : rf_match_options_check(options, &err);
+    if (code < 0) {
+        rf_rpc_fail_error(call, &err);
+    }
+    return code == 0;
+}
+
+bool rf_api_get_count(const struct rf_request *request, const char *name, uint32_t max,
+                      uint32_t *count)
+{
+    const struct rf_slice text = rf_request_query(request, name);
+    struct rf_slice rest = text;
+    uint64_t number = *count;
+    if (text.size > 0 &&
+        (!rf_scan_number(&rest, 10, &number) || rest.size > 0 || number < 1 || number > max)) {
+        rf_rpc_fail(request->call, RF_CODE_INVALID_ARGUMENT, "%s %s: allowed 1..%u", name,
+                    RF_SCAN_QUOTED(text), max);
+        return false;
+    }
+    *count = (uint32_t)number;
+    return true;
+}
+
+bool rf_api_get_options(const struct rf_request *request, bool is_hypothetical,
+                        struct rf_match_options *ret_options)
+{
+    *ret_options = (struct rf_match_options){.zone = rf_request_query(request, "zone")};
+    return rf_api_get_flag(request, "spread", "true", &ret_options->spread) &&
+           rf_api_get_count(request, "cost", RF_COST_MAX, &ret_options->cost) &&
+           rf_api_admit_options(request->call, ret_options, is_hypothetical);
+}
+
+bool rf_api_choose(struct rf_rpc *call, const struct rf_service_context *context,
+                   const struct rf_group *group, uint64_t hash,
+                   const struct rf_match_options *options, struct rf_choice *ret_choice)
+{
+    const bool is_ok =
+        rf_service_choose(context, group, hash, options, ret_choice, &call->work_size);
+    if (!is_ok) {
+        rf_rpc_fail_memory(call);
+    }
+    return is_ok;
+}
+
+size_t rf_api_owners(struct rf_rpc *call, const struct rf_service_context *context,
+                     const struct rf_group *group, struct rf_slice key, size_t count,
+                     bool is_across_zones, uint16_t *ret_slots)
+{
+    count = rf_service_owners(context, group, rf_service_hash(context, group, key), count,
+                              is_across_zones, ret_slots, &call->work_size);
+    if (count == 0) {
+        rf_rpc_fail_memory(call);
+    }
+    return count;
+}
+
+const struct rf_group *rf_api_find_hot_keys(struct rf_rpc *call,
+                                            const struct rf_service_context *context,
+                                            struct rf_slice name, struct rf_hot_list *ret_list)
+{
+    const struct rf_group *group = rf_api_find(call, context, name, RF_NEED_OWNER);
+    if (group != NULL) {
+        rf_hot_keys_list(context->sampler->hot, group, context->now_ns, ret_list);
+        ret_list->has_texts &= context->principal.is_admin;
+        call->work_size += RF_HOT_LIST_WORK_SIZE + rf_work_of_keys(group, ret_list->count, 0);
+    }
+    return group;
+}
+
 bool rf_api_admit_keys(struct rf_rpc *call, size_t count)
 {
     if (count > RF_WIRE_KEYS_MAX) {
@@ -273,5 +350,8 @@ const struct rf_batch *rf_api_match_keys(struct rf_rpc *call,
         }
     }
     rf_service_count(context, without->group, count);
+    for (size_t i = 0; i < count; i++) {
+        rf_service_sample(context, without->group, keys[i]);
+    }
     return batches;
 }

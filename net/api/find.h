@@ -50,6 +50,10 @@ static inline bool rf_api_has_shares(const struct rf_group *group)
 bool rf_api_get_flag(const struct rf_request *request, const char *name, const char *word,
                      bool *ret_is_set);
 
+/* Reads a query parameter of 1..`max`. If it is absent, *count stays. */
+bool rf_api_get_count(const struct rf_request *request, const char *name, uint32_t max,
+                      uint32_t *count);
+
 /* Reads the query parameters `state`, `meta` and `all`. The filter borrows `buffer`. */
 bool rf_api_get_filter(const struct rf_request *request, char buffer[RF_META_TEXT_SIZE],
                        struct rf_member_filter *ret_filter);
@@ -75,6 +79,27 @@ struct rf_body_view rf_api_list_view(const struct rf_request *request);
  * list of groups that may be incomplete is an error. */
 void rf_api_reply_discovery(const struct rf_request *request, const struct rf_body_format *format,
                             const char *empty);
+
+/* Checks the options of a lookup. `is_hypothetical`: it also has `next_owner` or `without`. */
+bool rf_api_admit_options(struct rf_rpc *call, const struct rf_match_options *options,
+                          bool is_hypothetical);
+
+/* Reads and checks the query parameters `zone`, `spread` and `cost`. */
+bool rf_api_get_options(const struct rf_request *request, bool is_hypothetical,
+                        struct rf_match_options *ret_options);
+
+/* rf_service_choose and rf_service_owners. False or 0: the call has failed. */
+bool rf_api_choose(struct rf_rpc *call, const struct rf_service_context *context,
+                   const struct rf_group *group, uint64_t hash,
+                   const struct rf_match_options *options, struct rf_choice *ret_choice);
+size_t rf_api_owners(struct rf_rpc *call, const struct rf_service_context *context,
+                     const struct rf_group *group, struct rf_slice key, size_t count,
+                     bool is_across_zones, uint16_t *ret_slots);
+
+/* Finds a group with a ring, and lists its hot keys. Only the admin socket gets their texts. */
+const struct rf_group *rf_api_find_hot_keys(struct rf_rpc *call,
+                                            const struct rf_service_context *context,
+                                            struct rf_slice name, struct rf_hot_list *ret_list);
 
 /* Whether one request may contain `count` keys. */
 bool rf_api_admit_keys(struct rf_rpc *call, size_t count);

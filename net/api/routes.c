@@ -54,6 +54,7 @@ const struct rf_route rf_routes[] = {
     {"/v1/drains", RF_ALLOW_GET, RF_METHOD_DRAIN, RF_ACCESS_LIST, rf_v1_drains, 0},
     {"/v1/groups/{group}/history", RF_ALLOW_GET, RF_METHOD_HISTORY, RF_ACCESS_READ,
      rf_v1_group_history, 0},
+    {"/v1/groups/{group}/hot", RF_ALLOW_GET, RF_METHOD_HOT_KEYS, RF_ACCESS_READ, rf_v1_hot_keys, 0},
     {"/v1/history", RF_ALLOW_GET, RF_METHOD_HISTORY, RF_ACCESS_LIST, rf_v1_history, 0},
     {"/openapi.json", RF_ALLOW_GET, RF_METHOD_SCHEMA, RF_ACCESS_PUBLIC, rf_v1_openapi, 0},
 

@@ -30,8 +30,8 @@ enum {
      * its other connections. Work is counted in bytes of formatted output, about 5 ns each. */
     RF_RPC_TURN_SIZE = 8 * 1024,
     RF_RPC_COPIED_PER_WORK = 8,                      /* bytes that are only copied and sent */
-    RF_RPC_EXTRA_FIELDS_MAX = 4,                     /* from rf_rpc_set_reply_header */
-    RF_RPC_EXTRA_SIZE_MAX = 1536,                    /* their names and values, in bytes */
+    RF_RPC_EXTRA_FIELDS_MAX = 6,                     /* from rf_rpc_set_reply_header */
+    RF_RPC_EXTRA_SIZE_MAX = 2304,                    /* their names and values, in bytes */
     RF_RPC_FIELDS_MAX = 5 + RF_RPC_EXTRA_FIELDS_MAX, /* all headers of a reply */
     RF_RPC_FIELDS_SIZE_MAX = 256 + RF_RPC_EXTRA_SIZE_MAX,
 };

@@ -18,9 +18,9 @@ struct rf_request {
     const struct rf_service_context *context;
     struct rf_slice path;         /* undecoded */
     struct rf_slice appended_uri; /* undecoded; `data` is NULL without rf_request_detach_uri */
+    struct rf_slice query;        /* undecoded */
 
     /* private */
-    struct rf_slice query; /* undecoded */
     struct rf_path_param {
         struct rf_slice name, value; /* `value` is undecoded */
     } params[RF_PATH_PARAMS_MAX];

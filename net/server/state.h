@@ -183,6 +183,8 @@ struct rf_worker {
     size_t work_size;         /* in this round */
     bool has_backlog;         /* the last round left connections waiting for their turn */
     bool has_skipped_backlog; /* in the last round */
+    struct rf_sampler sampler;
+    struct rf_balancers balancers;
     struct rf_ring_waits ring_waits;
     struct rf_alarms ring_waiters; /* used as a set: a list link would not fit a connection */
     uint64_t ring_wakes_count;
@@ -233,6 +235,8 @@ static inline struct rf_service_context rf_worker_enter(struct rf_worker *worker
         .writes = &worker->writes,
         .encoder = &worker->encoder,
         .pool = &worker->pool,
+        .sampler = &worker->sampler,
+        .balancers = &worker->balancers,
         .ring_waits = &worker->ring_waits,
         .authorizer = worker->authorizer.has_tls || worker->authorizer.tokens != NULL
                           ? &worker->authorizer

@@ -20,6 +20,7 @@
 #include "net/server/output.h"
 #include "net/server/tls.h"
 #include "net/server/writes.h"
+#include "net/service/status.h"
 
 enum {
     /* Rounds in which a stopping worker still empties its backlog. With 64 accepts per round, only
@@ -417,6 +418,7 @@ static int set_up(struct rf_worker *worker, struct rf_error *err)
     worker->accept_at_ns = UINT64_MAX;
     worker->now_ns = rf_clock_ns();
     worker->answered_ns = worker->now_ns;
+    worker->sampler.hot = rf_status_snapshot_hot_keys(config->info->status);
     rf_watches_init(&worker->watches, &worker->counters);
     rf_encoder_add_client(config->encoder, &worker->encoder, worker->engine->wake_fd);
     rf_spin_init(&worker->spin, config->busy_poll_us);
@@ -464,6 +466,7 @@ static void *run(void *context)
     rf_alarms_fini(&worker->alarms);
     rf_alarms_fini(&worker->ring_waiters);
     rf_sites_fini(&worker->sites);
+    rf_balancers_fini(&worker->balancers);
     rf_watches_fini(&worker->watches);
     rf_token_hasher_free(worker->authorizer.hasher);
     worker->is_ended = true;

@@ -44,6 +44,7 @@
     X(DEREGISTER, "deregister")                                                    \
     X(DRAIN, "drain") /* also undrain, and the list of drains */                   \
     X(HISTORY, "history")                                                          \
+    X(HOT_KEYS, "hot_keys")                                                        \
     X(FORCE_LEAVE, "force_leave")                                                  \
     X(CLUSTER_SIZE, "cluster_size")                                                \
     X(PANIC_THRESHOLD, "panic_threshold")                                          \

@@ -13,6 +13,8 @@
 #include "net/base/buffer.h"
 #include "net/service/counters.h"
 #include "net/service/info.h"
+#include "net/service/load/balancers.h"
+#include "net/service/load/hot_keys.h"
 #include "net/service/watches.h"
 
 struct rf_authorizer;
@@ -45,6 +47,8 @@ struct rf_service_context {
     struct rf_encoder_client *encoder;   /* per worker; may be NULL */
     struct rf_buffer_pool *pool;         /* per worker */
     struct rf_ring_waits *ring_waits;    /* per worker */
+    struct rf_sampler *sampler;          /* per worker */
+    struct rf_balancers *balancers;      /* per worker */
     struct rf_authorizer *authorizer;    /* per worker; NULL without TLS and tokens */
     uint64_t ring_wakes_count;           /* how often the worker has woken them */
     struct rf_principal principal;

@@ -40,6 +40,8 @@
     X(bodies_encoded, regfast_reply_cache_total, "body,miss")                           \
     X(ring_misses, regfast_reply_cache_total, "ring,miss")                              \
     X(watch_bytes, regfast_watch_bytes_total, "")                                       \
+    X(keys_spread, regfast_worker_events_total, "key_spread")                           \
+    X(zone_fallbacks, regfast_worker_events_total, "zone_fallback")                     \
     X(batches, regfast_worker_events_total, "batch")                                    \
     X(waits_blocked, regfast_worker_events_total, "blocking_wait")                      \
     X(waits_spun, regfast_worker_events_total, "busy_wait")

@@ -11,6 +11,7 @@
 #include "core/base/list.h"
 #include "core/base/map.h"
 #include "core/base/text.h"
+#include "core/catalog/digest.h"
 #include "core/security/tokens.h"
 
 enum { SCAN_MAX = 10000 }; /* bounds the time for which a reader holds the lock */
@@ -62,8 +63,10 @@ static struct entry *entry_new(struct rf_change change)
                             &change.output,
                             &change.before.addr,
                             &change.before.hash_key,
+                            &change.before.zone,
                             &change.after.addr,
                             &change.after.hash_key,
+                            &change.after.zone,
                             &change.ring_before.placement,
                             &change.ring_after.placement};
     enum { TEXTS_COUNT = sizeof(texts) / sizeof(texts[0]) };
@@ -201,15 +204,20 @@ void rf_history_free(struct rf_history *history)
 
 /* ---- comparing catalogs ---- */
 
-static struct rf_member_summary summary_of(const struct rf_member *member)
+/* The result borrows `zone`. */
+static struct rf_member_summary summary_of(const struct rf_member *member, char zone[RF_ZONE_SIZE])
 {
-    return member == NULL ? (struct rf_member_summary){0}
-                          : (struct rf_member_summary){.addr = member->addr,
-                                                       .hash_key = member->hash_key,
-                                                       .weight = member->weight,
-                                                       .state = member->state,
-                                                       .is_unhealthy = member->is_unhealthy,
-                                                       .in_ring = rf_member_is_in_ring(member)};
+    if (member == NULL) {
+        return (struct rf_member_summary){0};
+    }
+    return (struct rf_member_summary){.addr = member->addr,
+                                      .hash_key = member->hash_key,
+                                      .zone =
+                                          *rf_meta_zone(member->meta, zone) != '\0' ? zone : NULL,
+                                      .weight = member->weight,
+                                      .state = member->state,
+                                      .is_unhealthy = member->is_unhealthy,
+                                      .in_ring = rf_member_is_in_ring(member)};
 }
 
 static struct rf_ring_summary ring_of(const struct rf_group *group)
@@ -255,9 +263,7 @@ static const char *reason_of(const struct rf_member *before, const struct rf_mem
     if (before->in_panic != after->in_panic) {
         return after->in_panic ? "panic" : "panic_ended";
     }
-    return before->weight != after->weight || !rf_text_is_equal(before->hash_key, after->hash_key)
-               ? "updated"
-               : NULL;
+    return rf_digest_member(before) != rf_digest_member(after) ? "updated" : NULL;
 }
 
 static void add_group(struct rf_history *history, const struct rf_group *before,
@@ -281,10 +287,11 @@ static void add_group(struct rf_history *history, const struct rf_group *before,
         const struct rf_member *member = new != NULL ? new : old;
         change.reason = reason_of(old, new);
         if (change.reason != NULL && member != NULL) {
+            char zones[2][RF_ZONE_SIZE];
             change.id = member->id;
             change.output = new != NULL ? new->output : NULL;
-            change.before = summary_of(old);
-            change.after = summary_of(new);
+            change.before = summary_of(old, zones[0]);
+            change.after = summary_of(new, zones[1]);
             (void)append(history, &change);
         }
     }

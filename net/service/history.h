@@ -25,6 +25,7 @@ enum {
 struct rf_member_summary {
     const char *addr;     /* NULL: the group does not have this member */
     const char *hash_key; /* optional */
+    const char *zone;     /* optional */
     uint32_t weight;
     enum rf_member_state state;
     bool is_unhealthy;

@@ -255,3 +255,35 @@ bool rf_service_is_starting(const struct rf_service_context *context, uint64_t w
     return rf_catalog_state(context->catalog, NULL) == RF_CLUSTER_UNAVAILABLE &&
            !context->is_stopping && context->now_ns < context->info->started_ns + wait_ns;
 }
+
+bool rf_service_choose(const struct rf_service_context *context, const struct rf_group *group,
+                       uint64_t hash, const struct rf_match_options *options,
+                       struct rf_choice *ret_choice, size_t *work)
+{
+    struct rf_balancer *balancer = rf_balancers_use(context->balancers, group);
+    if (balancer == NULL) {
+        return false;
+    }
+    *ret_choice = rf_balancer_choose(balancer, hash, options, context->now_ns);
+    rf_counter_add(&context->counters->keys_spread, !ret_choice->is_owner);
+    rf_counter_add(&context->counters->zone_fallbacks,
+                   options->zone.size > 0 && !rf_slice_equal_text(options->zone, ret_choice->zone));
+    *work += balancer->work;
+    return true;
+}
+
+size_t rf_service_owners(const struct rf_service_context *context, const struct rf_group *group,
+                         uint64_t hash, size_t count, bool is_across_zones, uint16_t *ret_slots,
+                         size_t *work)
+{
+    if (!is_across_zones) {
+        return rf_ring_owners_counted(group->ring, hash, count, ret_slots, work);
+    }
+    struct rf_balancer *balancer = rf_balancers_use(context->balancers, group);
+    if (balancer == NULL) {
+        return 0;
+    }
+    count = rf_balancer_across_zones(balancer, hash, count, ret_slots);
+    *work += balancer->work;
+    return count;
+}

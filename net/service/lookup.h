@@ -139,11 +139,21 @@ static inline void rf_service_count(const struct rf_service_context *context,
                            context->now_ns);
 }
 
+/* Offers a key to the list of hot keys. Do so for each lookup that is counted. */
+static inline void rf_service_sample(const struct rf_service_context *context,
+                                     const struct rf_group *group, struct rf_slice key)
+{
+    if (!rf_sampler_skip(context->sampler, 1, context->now_ns)) {
+        rf_sampler_offer(context->sampler, group, key, context->now_ns);
+    }
+}
+
 /* Hashes a key with the group's placement, and counts the lookup. */
 static inline uint64_t rf_service_hash(const struct rf_service_context *context,
                                        const struct rf_group *group, struct rf_slice key)
 {
     rf_service_count(context, group, 1);
+    rf_service_sample(context, group, key);
     return rf_placement_spec_hash(group->spec, key.data, key.size);
 }
 
@@ -154,5 +164,15 @@ static inline const struct rf_member *rf_service_owner(const struct rf_service_c
 {
     return rf_group_slot(group, rf_ring_owner(group->ring, rf_service_hash(context, group, key)));
 }
+
+/* The member for a hash, with valid options. Adds its cost to *work. False: out of memory. */
+bool rf_service_choose(const struct rf_service_context *context, const struct rf_group *group,
+                       uint64_t hash, const struct rf_match_options *options,
+                       struct rf_choice *ret_choice, size_t *work);
+
+/* rf_ring_owners_counted, or rf_balancer_across_zones. Returns 0 if out of memory. */
+size_t rf_service_owners(const struct rf_service_context *context, const struct rf_group *group,
+                         uint64_t hash, size_t count, bool is_across_zones, uint16_t *ret_slots,
+                         size_t *work);
 
 #endif

@@ -9,6 +9,7 @@
 
 struct rf_status_snapshot {
     struct rf_history *history;
+    struct rf_hot_keys *hot_keys;
     pthread_mutex_t lock; /* held only to copy one of the next two */
     struct rf_registry_digests digests;
     struct rf_externals externals;
@@ -18,6 +19,7 @@ struct rf_status_snapshot *rf_status_snapshot_new(void)
 {
     struct rf_status_snapshot *status = rf_alloc(sizeof(*status));
     status->history = rf_history_new();
+    status->hot_keys = rf_hot_keys_new();
     (void)pthread_mutex_init(&status->lock, NULL); /* cannot fail without attributes */
     return status;
 }
@@ -26,6 +28,7 @@ void rf_status_snapshot_free(struct rf_status_snapshot *status)
 {
     if (status != NULL) {
         rf_history_free(status->history);
+        rf_hot_keys_free(status->hot_keys);
         (void)pthread_mutex_destroy(&status->lock);
         free(status);
     }
@@ -34,6 +37,11 @@ void rf_status_snapshot_free(struct rf_status_snapshot *status)
 struct rf_history *rf_status_snapshot_history(struct rf_status_snapshot *status)
 {
     return status != NULL ? status->history : NULL;
+}
+
+struct rf_hot_keys *rf_status_snapshot_hot_keys(struct rf_status_snapshot *status)
+{
+    return status != NULL ? status->hot_keys : NULL;
 }
 
 static void copy(struct rf_status_snapshot *status, void *to, const void *from, size_t size)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * status.h - data that other threads provide for operators: the history of changes, the
- * external sources, and the catalog digests of all registries.
+ * status.h - data that other threads provide for operators: the history of changes, the hot keys,
+ * the external sources, and the catalog digests of all registries.
  *
  * They have locks, which are held for microseconds.
  */
@@ -11,6 +11,7 @@
 #include "core/base/error.h"
 #include "core/value/source.h"
 #include "net/service/history.h"
+#include "net/service/load/hot_keys.h"
 
 enum { RF_REGISTRY_DIGESTS_MAX = 64 }; /* clusters have three or five */
 
@@ -43,6 +44,7 @@ void rf_status_snapshot_free(struct rf_status_snapshot *status);
 
 /* Lifetime: that of `status`. NULL if that is NULL. */
 struct rf_history *rf_status_snapshot_history(struct rf_status_snapshot *status);
+struct rf_hot_keys *rf_status_snapshot_hot_keys(struct rf_status_snapshot *status);
 
 /* Publish a copy. Threads: one for each value. */
 void rf_status_snapshot_set_digests(struct rf_status_snapshot *status,

@@ -18,7 +18,8 @@ enum {
     /* That includes a MATCH_MANY of this many bytes, and this many owners. */
     RF_LIGHT_KEYS_SIZE_MAX = 256,
     RF_LIGHT_OWNERS_MAX = 4,
-    RF_BATCH_WORK_SIZE = 256 * 1024, /* a turn of a batch of keys: see batch.h */
+    RF_HOT_LIST_WORK_SIZE = 16 * 1024, /* rf_hot_keys_list */
+    RF_BATCH_WORK_SIZE = 256 * 1024,   /* a turn of a batch of keys: see batch.h */
 };
 
 /* Hashing and finding `count` keys of `size` bytes in total. The other placements may use MD5. */

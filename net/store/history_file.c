@@ -17,11 +17,12 @@ static bool decode_side(const RfSaved__Side *side, struct rf_member_summary *ret
                         struct rf_ring_summary *ret_ring)
 {
     if (side == NULL || side->state >= RF_MEMBER_STATES_COUNT || !fits(side->addr) ||
-        !fits(side->hash_key) || !fits(side->placement)) {
+        !fits(side->hash_key) || !fits(side->zone) || !fits(side->placement)) {
         return false;
     }
     *ret_member = (struct rf_member_summary){.addr = rf_from_field(side->addr),
                                              .hash_key = rf_from_field(side->hash_key),
+                                             .zone = rf_from_field(side->zone),
                                              .weight = side->weight,
                                              .state = (enum rf_member_state)side->state,
                                              .is_unhealthy = side->is_unhealthy,
@@ -67,6 +68,7 @@ static RfSaved__Side encode_side(struct rf_member_summary member, struct rf_ring
     RfSaved__Side side = RF_SAVED__SIDE__INIT;
     side.addr = rf_to_field(member.addr);
     side.hash_key = rf_to_field(member.hash_key);
+    side.zone = rf_to_field(member.zone);
     side.weight = member.weight;
     side.state = member.state;
     side.is_unhealthy = member.is_unhealthy;

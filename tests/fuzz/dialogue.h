@@ -235,6 +235,8 @@ static struct dialogue dialogue_run(const struct rf_protocol *protocol, const ui
                                                .latencies = latencies};
     static struct rf_buffer_pool pool = {.size_max = DIALOGUE_POOL_SIZE};
     static struct rf_watches watches;
+    static struct rf_sampler sampler;
+    static struct rf_balancers balancers;
     rf_watches_init(&watches, &counters);
     struct rf_writes own_writes = {.inbox = rf_write_inbox_new(-1)};
     struct dialogue d = {
@@ -242,6 +244,8 @@ static struct dialogue dialogue_run(const struct rf_protocol *protocol, const ui
         .context = {.catalog = dialogue_catalog(0),
                     .info = &info,
                     .counters = &counters,
+                    .sampler = &sampler,
+                    .balancers = &balancers,
                     .watches = &watches,
                     .writes = &own_writes,
                     .pool = &pool,
@@ -262,6 +266,7 @@ static struct dialogue dialogue_run(const struct rf_protocol *protocol, const ui
     pool.size -= d.others_size;
     RF_ASSERT(pool.size == 0 && watches.count == 0);
     rf_buffer_pool_fini(&pool);
+    rf_balancers_fini(&balancers);
     rf_watches_fini(&watches);
     return d;
 }

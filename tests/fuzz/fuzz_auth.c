@@ -24,6 +24,8 @@ static const char *const files[2] = {A " read:web register:web\n" B " monitor", 
 static struct rf_tokens *tokens[2];
 static struct rf_authorizer authorizer;
 static struct rf_server_counters counters;
+static struct rf_sampler sampler;
+static struct rf_balancers balancers;
 static const struct rf_server_counters *const all_counters[] = {&counters};
 static struct rf_histogram latency;
 static const struct rf_histogram *const latencies[] = {&latency};
@@ -142,6 +144,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     const struct rf_service_context context = {.catalog = catalog,
                                                .info = &info,
                                                .counters = &counters,
+                                               .sampler = &sampler,
+                                               .balancers = &balancers,
                                                .watches = &watches,
                                                .writes = &writes,
                                                .pool = &pool,

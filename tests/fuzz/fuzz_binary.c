@@ -27,6 +27,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static struct rf_catalog *catalog;
 static struct rf_server_counters counters;
+static struct rf_sampler sampler;
+static struct rf_balancers balancers;
 static const struct rf_server_counters *const counters_of_workers[] = {&counters};
 static struct rf_histogram latency;
 static const struct rf_histogram *const latencies_of_workers[] = {&latency};
@@ -110,7 +112,10 @@ static void converse(struct replies *out, const uint8_t *data, size_t size, size
                                          .catalog = catalog,
                                          .info = &info,
                                          .counters = &counters,
+                                         .sampler = &sampler,
+                                         .balancers = &balancers,
                                          .watches = &watches};
+    rf_balancers_fini(&balancers);
     memset(&counters, 0, sizeof(counters));
     out->size = 0;
     out->status = RF_PROTOCOL_NEED_INPUT;

@@ -79,7 +79,7 @@ static void check_view(struct rf_replica *replica, struct regfast_reader *reader
     }
     for (uint64_t key = 0; key < KEYS_TRIED; key++) {
         struct regfast_owner owner;
-        struct regfast_load load = {0};
+        struct regfast_choice choice;
         int code = regfast_local_match(reader, &key, sizeof(key), &owner);
         RF_ASSERT((code == 0) == (view->ring != NULL));
         if (code == 0 && view->group != NULL) { /* it is: a ring is a group's */
@@ -87,9 +87,12 @@ static void check_view(struct rf_replica *replica, struct regfast_reader *reader
             const struct rf_member *wanted = rf_group_owner(view->group, hash);
             RF_ASSERT(wanted != NULL && strcmp(owner.id, wanted->id) == 0);
             RF_ASSERT(strcmp(owner.addr, wanted->addr) == 0);
-            code = regfast_match_bounded(reader, &key, sizeof(key), 0, &owner, &load);
+            code = regfast_local_match_with(
+                reader, &key, sizeof(key),
+                &(struct regfast_match_options){.size = sizeof(struct regfast_match_options),
+                                                .spread = 1},
+                &choice);
             RF_ASSERT(code == 0);
-            regfast_load_done(reader, &load);
         }
     }
 }
@@ -171,7 +174,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         rf_replica_resume(replica, &instance, &version);
         check_view(replica, reader);
     }
-    RF_ASSERT(atomic_load(&replica->loads.total) == 0);
     regfast_reader_free(reader);
     rf_replica_free(replica);
     return 0;

@@ -56,9 +56,9 @@ static uint64_t moves_of(const struct rf_ring *before, const struct rf_ring *aft
     return sum;
 }
 
-static bool is_odd(void *user, uint16_t slot)
+static bool is_odd(struct rf_ring_filter *filter, uint16_t slot)
 {
-    (void)user;
+    (void)filter;
     return slot % 2 == 1;
 }
 
@@ -72,9 +72,16 @@ static void compare_at(const struct rf_ring *table, const struct rf_ring *scanne
     RF_ASSERT(rf_ring_owner(scanned, hash) == expected[0]);
     RF_ASSERT(rf_ring_owners(scanned, hash, wanted, found) == count);
     RF_ASSERT(memcmp(found, expected, count * sizeof(found[0])) == 0);
-    RF_ASSERT(rf_ring_owner_where(table, hash, is_odd, NULL, expected) ==
-              rf_ring_owner_where(scanned, hash, is_odd, NULL, found));
-    RF_ASSERT(found[0] == expected[0]);
+    size_t odd_count = 0;
+    for (size_t i = 0; i < count; i++) {
+        expected[odd_count] = expected[i];
+        odd_count += expected[i] % 2;
+    }
+    for (int i = 0; i < 2; i++) {
+        (void)rf_ring_owners_where(i == 0 ? table : scanned, hash,
+                                   &(struct rf_ring_filter){.accepts = is_odd}, odd_count, found);
+        RF_ASSERT(memcmp(found, expected, odd_count * sizeof(found[0])) == 0);
+    }
 }
 
 /* Keys lie anywhere, around points, around the borders of sectors, and around position 0. */

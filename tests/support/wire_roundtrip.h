@@ -101,12 +101,21 @@ static inline long wire_request_again(const struct rf_wire_header *header, const
         return (long)rf_wire_match_many_request_encode(out, out_size, id, request.group, keys,
                                                        count);
     }
+    case RF_WIRE_MATCH_WITH: {
+        struct rf_wire_match_with_request request;
+        code = rf_wire_match_with_request_decode(payload, size, &request, &err);
+        return code < 0 ? code
+                        : (long)rf_wire_match_with_request_encode(out, out_size, id, &request);
+    }
+    case RF_WIRE_OWNERS_ACROSS_ZONES:
     case RF_WIRE_OWNERS: {
         struct rf_wire_owners_request request;
         code = rf_wire_owners_request_decode(payload, size, &request, &err);
-        return code < 0 ? code
-                        : (long)rf_wire_owners_request_encode(out, out_size, id, request.group,
-                                                              request.key, request.count);
+        return code < 0
+                   ? code
+                   : (long)rf_wire_owners_request_encode(out, out_size, (enum rf_wire_op)header->op,
+                                                         id, request.group, request.key,
+                                                         request.count);
     }
     case RF_WIRE_MEMBERS: {
         struct rf_wire_members_request request;
@@ -295,6 +304,13 @@ static inline long wire_reply_again(const struct rf_wire_header *header, const u
                         : (long)rf_wire_match_reply_encode(out, out_size, header->request_id,
                                                            reply.version, &reply.owner);
     }
+    case RF_WIRE_MATCH_WITH: {
+        struct rf_wire_choice reply;
+        int code = rf_wire_choice_decode(payload, header->payload_size, &reply, NULL);
+        return code < 0 ? code
+                        : (long)rf_wire_choice_encode(out, out_size, header->request_id, &reply);
+    }
+    case RF_WIRE_OWNERS_ACROSS_ZONES:
     case RF_WIRE_MATCH_MANY:
     case RF_WIRE_OWNERS:
         return wire_owners_again(header, payload, out, out_size);

@@ -45,7 +45,8 @@ In a pipe, lists are tab-separated and have no header.
 ; begin generated regfast-commands: edit tools/regfast/commands.c, then run tools/generate-reference
 
 *match* GROUP KEY...
-	Prints each key with the id and address of its owner. The KEY - reads keys from standard input, one per line.
+	Prints each key with the id and address of its owner. The KEY - reads keys from standard input, one per line. With -zone
+	or -spread it also prints the zone of the member, and whether it is the owner.
 
 	With -placement and -servers there is no GROUP, and no registry is queried. The result is the server that nginx,
 	HAProxy, twemproxy or gRPC would choose.
@@ -116,6 +117,13 @@ In a pipe, lists are tab-separated and have no header.
 *history* GROUP [ID]
 	Prints the latest changes of a group or of one member, oldest first, as the registry has seen them. It keeps 1000 for
 	each group, and saves them in its -data-dir.
+
+*hot* GROUP
+	Prints the 20 hottest keys of a group, with their share of the lookups that reached the registries in about the last 20
+	seconds. Lookups in a client's local copy are not seen.
+
+	Keys may be secrets, so each is shown as a keyed hash. With -admin, the column KEY has their text if that registry runs
+	with -hot-key-text.
 
 *what-if* GROUP [-remove ID]... [-add ID]... [-weight ID=N]...
 	Prints how many keys a change to the group would move between which members, and the shares before and after. The tables
@@ -252,8 +260,22 @@ Options take one dash or two, before or after the command. *--* ends the options
 	(1000 for v2 and crc32); 0 means down. HASH\_KEY is the name in twemproxy or the id in HAProxy, where the others are
 	numbered in order.
 
+*-zone* NAME
+	Choose among the members of this zone, or among all if it has none.
+
+*-spread*
+	Let a hot key go to another of its first owners.
+
+*-cost* N
+	With -spread: the work that each of these requests causes. Default: 1.
+
 *-next-owner*
 	Also print the owner of each key once all members have their next weights, or - if none.
+
+## Options of owners
+
+*-across* zones
+	Take one member of every zone before a second one of any.
 
 ## Options of members and groups and watch
 
@@ -385,10 +407,18 @@ Options take one dash or two, before or after the command. *--* ends the options
 *-limit* N
 	Number of changes to show. Default: 100.
 
+## Options of hot and drain and undrain and force-leave and cluster-size and panic-threshold and keyring
+
+*-admin* PATH
+	Admin socket of a registry: admin.sock in its -data-dir, or its -admin. Default: REGFAST\_ADMIN.
+
 ## Options of what-if
 
 *-remove* ID
 	A member to remove. May be repeated.
+
+*-remove-zone* NAME
+	A zone whose members to remove. May be repeated.
 
 *-add* ID[:WEIGHT][@HASH\_KEY]
 	A member to add. WEIGHT defaults to its previous weight, or to the default of register. Placements other than v2 and
@@ -409,11 +439,6 @@ Options take one dash or two, before or after the command. *--* ends the options
 
 *-group* GROUP
 	The group in the printed commands.
-
-## Options of drain and undrain and force-leave and cluster-size and panic-threshold and keyring
-
-*-admin* PATH
-	Admin socket of a registry: admin.sock in its -data-dir, or its -admin. Default: REGFAST\_ADMIN.
 
 ## Options of drain
 

@@ -163,6 +163,10 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 	Total memory for the buffers of slow clients, in MiB. A connection that exceeds it is closed. Each worker gets at least
 	8 MiB. Default: 1024.
 
+*-hot-key-text*
+	Keep the text of frequent keys in memory, and show it in regfast hot, but only on the admin socket. Keys may be secrets,
+	such as login cookies.
+
 *-allow-leases*
 	Allow registration by lease without tokens. Anyone who can reach -addr can then add, change and remove leased members.
 

@@ -14,7 +14,8 @@ static const struct cli_command commands[] = {
         .arguments = "GROUP KEY...",
         .summary = "find the member that owns a key",
         .help = "Prints each key with the id and address of its owner. The KEY - reads keys\n"
-                "from standard input, one per line.\n"
+                "from standard input, one per line. With -zone or -spread it also prints the\n"
+                "zone of the member, and whether it is the owner.\n"
                 "\n"
                 "With -placement and -servers there is no GROUP, and no registry is queried.\n"
                 "The result is the server that nginx, HAProxy, twemproxy or gRPC would choose.",
@@ -47,7 +48,7 @@ static const struct cli_command commands[] = {
         .arguments_min = 3,
         .arguments_max = 3,
         .section = CLI_SECTION_QUERY,
-        .scope = CLI_SCOPE_QUERY,
+        .scope = CLI_SCOPE_QUERY | CLI_SCOPE_OWNERS,
     },
     {
         .name = "members",
@@ -221,6 +222,26 @@ static const struct cli_command commands[] = {
         .arguments_max = 2,
         .section = CLI_SECTION_DIAGNOSE,
         .scope = CLI_SCOPE_QUERY | CLI_SCOPE_HISTORY,
+    },
+    {
+        .name = "hot",
+        .arguments = "GROUP",
+        .summary = "list the most frequent keys",
+        .help = "Prints the 20 hottest keys of a group, with their share of the lookups that\n"
+                "reached the registries in about the last 20 seconds. Lookups in a client's\n"
+                "local copy are not seen.\n"
+                "\n"
+                "Keys may be secrets, so each is shown as a keyed hash. With -admin, the column\n"
+                "KEY has their text if that registry runs with -hot-key-text.",
+        .example = "$ regfast hot web\n"
+                   "HASH               SHARE  OWNER\n"
+                   "5f0c9a3e71b2d4c7  31.2 %  web-3\n"
+                   "c41d07b9e2a85f36   4.0 %  web-1",
+        .run = rf_cli_hot,
+        .arguments_min = 1,
+        .arguments_max = 1,
+        .section = CLI_SECTION_DIAGNOSE,
+        .scope = CLI_SCOPE_QUERY | CLI_SCOPE_ADMIN,
     },
     {
         .name = "what-if",
@@ -621,6 +642,15 @@ static const struct rf_option table[] = {
      "file. WEIGHT defaults to 1 (1000 for v2 and crc32); 0 means down. HASH_KEY is the name in "
      "twemproxy or the id in HAProxy, where the others are numbered in order.",
      RF_OPTION_TEXT, .scope = CLI_SCOPE_MATCH, .text = &rf_cli_values.servers},
+    {"zone", "NAME", "Choose among the members of this zone, or among all if it has none.",
+     RF_OPTION_TEXT, .scope = CLI_SCOPE_MATCH, .text = &rf_cli_values.match.zone},
+    {"spread", NULL, "Let a hot key go to another of its first owners.", RF_OPTION_FLAG,
+     .scope = CLI_SCOPE_MATCH, .flag = &rf_cli_values.spread},
+    {"cost", "N", "With -spread: the work that each of these requests causes. Default: 1.",
+     RF_OPTION_NUMBER, .min = 1, .max = UINT16_MAX, .scope = CLI_SCOPE_MATCH,
+     .number32 = &rf_cli_values.match.cost},
+    {"across", "zones", "Take one member of every zone before a second one of any.", RF_OPTION_TEXT,
+     .scope = CLI_SCOPE_OWNERS, .text = &rf_cli_values.across},
     {"next-owner", NULL,
      "Also print the owner of each key once all members have their next weights, or - if none.",
      RF_OPTION_FLAG, .scope = CLI_SCOPE_MATCH, .flag = &rf_cli_values.next_owner},
@@ -653,6 +683,8 @@ static const struct rf_option table[] = {
      .number = &rf_cli_values.wait_ms},
     {"remove", "ID", "A member to remove. May be repeated.", RF_OPTION_TEXT_LIST,
      .scope = CLI_SCOPE_WHAT_IF, .list = &rf_cli_values.remove},
+    {"remove-zone", "NAME", "A zone whose members to remove. May be repeated.", RF_OPTION_TEXT_LIST,
+     .scope = CLI_SCOPE_WHAT_IF, .list = &rf_cli_values.remove_zone},
     {"add", "ID[:WEIGHT][@HASH_KEY]",
      "A member to add. WEIGHT defaults to its previous weight, or to the default of register. "
      "Placements other than v2 and crc32 need HASH_KEY. An ID with a colon needs WEIGHT, and one "

@@ -20,6 +20,7 @@ enum {
     CLI_SCOPE_KEYRING = 16,
     CLI_SCOPE_WHAT_IF = 32,
     CLI_SCOPE_DOCTOR = 64,
+    CLI_SCOPE_OWNERS = 128,
     CLI_SCOPE_FILTER = 256, /* lists of members and groups */
     CLI_SCOPE_EXPLAIN = 512,
     CLI_SCOPE_COMMON = 1024, /* not a command: options shown in the general help */

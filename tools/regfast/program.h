@@ -70,6 +70,10 @@ struct cli_options {
     /* match and import, with registration.placement */
     const char *servers;
     bool next_owner;
+    struct regfast_match_options match; /* -zone and -cost */
+    bool spread;
+    /* owners */
+    const char *across;
     /* lists */
     bool all;
     struct rf_option_list states;
@@ -94,6 +98,7 @@ struct cli_options {
     uint64_t wait_ms;
     /* what-if */
     struct rf_option_list remove;
+    struct rf_option_list remove_zone;
     struct rf_option_list add;
     struct rf_option_list weight;
 };
@@ -107,7 +112,7 @@ cli_run rf_cli_match, rf_cli_owners, rf_cli_members, rf_cli_groups, rf_cli_info,
     rf_cli_import, rf_cli_run, rf_cli_bench, rf_cli_secure;
 
 cli_run rf_cli_drain, rf_cli_undrain, rf_cli_history, rf_cli_explain_at, rf_cli_panic_threshold,
-    rf_cli_keyring_rotate;
+    rf_cli_keyring_rotate, rf_cli_hot;
 
 /*
  * POSTs `request` to `path` on the admin socket, and takes it. Returns CLI_OK
@@ -152,6 +157,9 @@ static inline json_int_t rf_cli_number(const json_t *object, const char *key)
 {
     return json_integer_value(json_object_get(object, key));
 }
+
+/* The zone of a member, or "". */
+const char *rf_cli_zone(const struct regfast_member *member);
 
 /* The HEALTH column: "-" for a member that has left or failed. */
 const char *rf_cli_health(const struct regfast_member *member);

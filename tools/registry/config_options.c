@@ -297,6 +297,12 @@ static const struct rf_option table[] = {
      .max = MIB_MAX,
      .default_value = "1024",
      .number = &values.buffers_mib},
+    {.name = "hot-key-text",
+     .help = "Keep the text of frequent keys in memory, and show it in regfast hot, but only on "
+             "the admin socket. Keys may be secrets, such as login cookies.",
+     .type = RF_OPTION_FLAG,
+     .scope = HELP_CLIENTS,
+     .flag = &values.keeps_hot_keys},
     {.name = "allow-leases",
      .help = "Allow registration by lease without tokens. Anyone who can reach -addr can then "
              "add, change and remove leased members.",

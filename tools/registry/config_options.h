@@ -55,6 +55,7 @@ struct rf_registry_config {
     uint64_t rings_size_max;       /* bytes */
     enum rf_log_level log_level;
     bool allow_leases;
+    bool keeps_hot_keys;
     bool allow_local_checks;
     uint32_t cluster_size; /* 0: not given */
     struct rf_etcd_options etcd;

@@ -80,6 +80,11 @@ uint32_t rf_registry_limit_connections(const struct rf_registry_config *config)
                                                         : config->server.connections_max;
 }
 
+static struct rf_hot_keys *hot_keys_of(const struct rf_registry *registry)
+{
+    return rf_status_snapshot_hot_keys(rf_reconciler_thread_status(registry->reconciler));
+}
+
 static int start_server(struct rf_registry *registry, struct rf_error *err)
 {
     const struct rf_registry_config *config = &registry->config;
@@ -114,6 +119,9 @@ static int start_server(struct rf_registry *registry, struct rf_error *err)
                                   .count = RF_PROCESS_COUNTERS_COUNT};
     server_config.counters[4] = rf_lease_source_counters(registry->leases);
     server_config.counters[5] = rf_reconciler_thread_file_counters(registry->reconciler);
+    if (config->keeps_hot_keys) {
+        rf_hot_keys_keep_texts(hot_keys_of(registry));
+    }
     int ret = rf_server_start(&server_config, &registry->server, err);
     if (ret < 0) {
         return ret;
@@ -145,6 +153,7 @@ static int start_dns(struct rf_registry *registry, struct rf_error *err)
         .records_max = registry->config.dns_records_max,
         .publisher = rf_reconciler_thread_publisher(registry->reconciler),
         .counters = &registry->dns_counters,
+        .hot_keys = hot_keys_of(registry),
         .security = registry->security,
     };
     const int ret = rf_dns_server_start(&config, &registry->dns, err);

@@ -8,6 +8,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"math"
+	"math/rand/v2"
 	"net"
 	"net/http"
 	"slices"
@@ -106,6 +108,29 @@ func BenchmarkMatch(b *testing.B) {
 			b.ReportMetric(testing.AllocsPerRun(1, ours)/float64(len(keys)), "allocs/match")
 		})
 	}
+}
+
+// BenchmarkSpread compares a lookup that spreads with a plain one, for keys with Zipf's exponent 0.9.
+func BenchmarkSpread(b *testing.B) {
+	ctx, watch := b.Context(), watchGroup(b, Start(b, 1), names("web-%04d", 50))
+	drawn := make([]string, 1<<19)
+	for i := range drawn {
+		low, high := math.Pow(0.5, 0.1), math.Pow(200_000, 0.1)
+		drawn[i] = strings.Clone(keys[int(math.Pow(low+rand.Float64()*(high-low), 10)-0.5)])
+	}
+	compare(b, len(drawn), func() {
+		for _, key := range drawn {
+			if choice, _ := watch.MatchWith(ctx, key, regfast.MatchOptions{Spread: true}); choice.ID == "" {
+				b.Fatal("no member")
+			}
+		}
+	}, func() {
+		for _, key := range drawn {
+			if owner, _ := watch.Match(ctx, key); owner.ID == "" {
+				b.Fatal("no owner")
+			}
+		}
+	})
 }
 
 // BenchmarkJoin lets a member enter and leave a ring of 1000. Our time includes sending that change to

@@ -151,7 +151,10 @@ func (p *picker) Pick(info balancer.PickInfo) (result balancer.PickResult, err e
 		return result, cmp.Or(p.watch.Err(), balancer.ErrNoSubConnAvailable)
 	}
 	// This blocks only for a placement that a registry must compute, and then delays only this call.
-	owner, err := p.watch.Match(info.Ctx, key)
+	owner, err := p.watch.MatchWith(info.Ctx, key, regfast.MatchOptionsFromContext(info.Ctx))
+	if errors.Is(err, regfast.ErrInvalid) {
+		return result, status.Error(codes.Internal, err.Error())
+	}
 	if err != nil {
 		return result, err
 	}

@@ -61,14 +61,18 @@ type member struct {
 
 // serve starts a member of "web".
 func serve(t *testing.T, client *regfast.Client, s regfast.Service, options ...grpc.ServerOption) member {
+	return serveWith(t, client, s, nil, options...)
+}
+
+func serveWith(t *testing.T, client *regfast.Client, s regfast.Service, accepted []regfastgrpc.Option, options ...grpc.ServerOption) member {
 	if s.Group = "web"; s.Addr == "" {
 		s.Addr = NewIP() + ":18080"
 	}
 	listener := Must(net.Listen("tcp", s.Addr))
 	r := Must(client.Register(s))
 	server := grpc.NewServer(append(options,
-		grpc.UnaryInterceptor(regfastgrpc.UnaryServerInterceptor(r, keyOf)),
-		grpc.StreamInterceptor(regfastgrpc.StreamServerInterceptor(r, keyOf)))...)
+		grpc.UnaryInterceptor(regfastgrpc.UnaryServerInterceptor(r, keyOf, accepted...)),
+		grpc.StreamInterceptor(regfastgrpc.StreamServerInterceptor(r, keyOf, accepted...)))...)
 	pb.RegisterHealthServer(server, service{health.NewServer()})
 	go server.Serve(listener)
 	t.Cleanup(server.Stop)
@@ -186,4 +190,34 @@ func TestIdleChannelResumesWithoutRegistries(t *testing.T) {
 
 	_, err := call(ctx, dial(t, cluster.Client()), "key")
 	wantStatus(t, err, codes.Unavailable, "no registry is available")
+}
+
+func TestTheServerDecidesWhetherCallsMayLeaveTheOwner(t *testing.T) {
+	t.Parallel()
+	zone, spread := regfastgrpc.AcceptZone, regfastgrpc.AcceptSpread
+	// One key is sent to two zones, and spread over four members. This many of them serve it.
+	for want, options := range map[int][]regfastgrpc.Option{1: nil, 2: {zone}, 4: {spread}} {
+		t.Run(fmt.Sprint(options), func(t *testing.T) {
+			ctx, client, ids := begin(t), Start(t, 1).Client(), []string{"a1", "a2", "b1", "b2"}
+			for _, id := range ids {
+				serveWith(t, client, regfast.Service{ID: id, Meta: map[string]string{"zone": id[:1]}}, options)
+			}
+			AwaitRing(t, Must(client.Watch("web")), ids...)
+			conn := dial(t, client, grpc.WithDisableRetry())
+			served := map[string]bool{}
+			for i := range 300 {
+				match := []regfast.MatchOptions{{Zone: "a"}, {Zone: "b"}, {Spread: true}}[i%3]
+				if addr, err := call(regfast.WithMatchOptions(ctx, match), conn, "k"); err == nil {
+					served[addr] = true
+				} else {
+					wantStatus(t, err, codes.Unavailable, "the key belongs to")
+				}
+			}
+			if len(served) != want {
+				t.Errorf("served by %v, want %d members", served, want)
+			}
+			_, err := call(regfast.WithMatchOptions(ctx, regfast.MatchOptions{Cost: 1}), conn, "k")
+			wantStatus(t, err, codes.Internal, "unless Spread is set")
+		})
+	}
 }

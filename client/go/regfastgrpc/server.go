@@ -4,6 +4,7 @@ package regfastgrpc
 
 import (
 	"context"
+	"slices"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -19,12 +20,40 @@ import (
 // that its handler will use, whichever client has made the call.
 type KeyFunc func(ctx context.Context, request any) (key string, ok bool)
 
-func checkOwner(ctx context.Context, member *regfast.Registration, key string) error {
+// An Option lets a member serve keys that it does not own. It applies to all calls of the interceptor,
+// whatever their callers have asked for. To check writes strictly, chain two interceptors, each with a
+// [KeyFunc] for only one kind of request.
+type Option int
+
+const (
+	// AcceptZone also accepts the keys that the member owns within its zone.
+	AcceptZone Option = iota + 1
+	// AcceptSpread accepts all keys while the member is in the ring. Only a client knows which are hot.
+	AcceptSpread
+)
+
+// isAccepted reports whether an option covers a key that the member does not own.
+func isAccepted(ctx context.Context, member *regfast.Registration, key string, options []Option) bool {
+	self := member.Member()
+	watch, err := member.Watch()
+	switch {
+	case err != nil || self == nil || !self.InRing:
+		return false
+	case slices.Contains(options, AcceptSpread):
+		return true
+	case slices.Contains(options, AcceptZone):
+		choice, err := watch.MatchWith(ctx, key, regfast.MatchOptions{Zone: self.Zone()})
+		return err == nil && choice.ID == self.ID
+	}
+	return false
+}
+
+func checkOwner(ctx context.Context, member *regfast.Registration, key string, options []Option) error {
 	ownership, err := member.Ownership(ctx, key)
 	if err != nil {
 		return status.Error(codes.Unavailable, err.Error())
 	}
-	if !ownership.Mine {
+	if !ownership.Mine && !isAccepted(ctx, member, key, options) {
 		return status.Errorf(codes.Unavailable, "regfast: the key belongs to %q at %s; retry", ownership.ID, ownership.Addr)
 	}
 	return nil
@@ -36,11 +65,11 @@ func checkOwner(ctx context.Context, member *regfast.Registration, key string) e
 // Put it before any interceptor that sets headers, or the client will not retry. While the registries
 // are unreachable, it goes by the last copy of the group. A handler that must stop then checks the
 // state of [regfast.Registration.Ownership].
-func UnaryServerInterceptor(member *regfast.Registration, keyOf KeyFunc) grpc.UnaryServerInterceptor {
+func UnaryServerInterceptor(member *regfast.Registration, keyOf KeyFunc, options ...Option) grpc.UnaryServerInterceptor {
 	_, _ = member.Watch() // starts it ahead of the calls, which report any error
 	return func(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 		if key, ok := keyOf(ctx, request); ok {
-			if err := checkOwner(ctx, member, key); err != nil {
+			if err := checkOwner(ctx, member, key, options); err != nil {
 				return nil, err
 			}
 		}
@@ -52,10 +81,10 @@ func UnaryServerInterceptor(member *regfast.Registration, keyOf KeyFunc) grpc.Un
 // message that has one. When the member loses that key, the stream's context is canceled, further
 // messages fail, and the stream ends with UNAVAILABLE. A handler that is blocked in Recv notices that
 // with the client's next message.
-func StreamServerInterceptor(member *regfast.Registration, keyOf KeyFunc) grpc.StreamServerInterceptor {
+func StreamServerInterceptor(member *regfast.Registration, keyOf KeyFunc, options ...Option) grpc.StreamServerInterceptor {
 	watch, _ := member.Watch() // after an error, checkOwner fails before the watch is used
 	return func(server any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
-		s := &ownedStream{ServerStream: stream, member: member, watch: watch, keyOf: keyOf}
+		s := &ownedStream{ServerStream: stream, member: member, watch: watch, keyOf: keyOf, options: options}
 		s.ctx, s.cancel = context.WithCancelCause(stream.Context())
 		defer s.cancel(nil)
 		return s.unlessLost(handler(server, s))
@@ -65,16 +94,17 @@ func StreamServerInterceptor(member *regfast.Registration, keyOf KeyFunc) grpc.S
 // An ownedStream has a context that ends when the member loses the stream's key.
 type ownedStream struct {
 	grpc.ServerStream
-	member *regfast.Registration
-	watch  *regfast.Watch
-	keyOf  KeyFunc // nil once the key is known
-	ctx    context.Context
-	cancel context.CancelCauseFunc
+	member  *regfast.Registration
+	watch   *regfast.Watch
+	keyOf   KeyFunc // nil once the key is known
+	options []Option
+	ctx     context.Context
+	cancel  context.CancelCauseFunc
 }
 
 // check ends the stream unless the member owns the key, and reports whether the stream goes on.
 func (s *ownedStream) check(key string) bool {
-	if err := checkOwner(s.ctx, s.member, key); err != nil {
+	if err := checkOwner(s.ctx, s.member, key, s.options); err != nil {
 		s.cancel(err)
 	}
 	return s.ctx.Err() == nil

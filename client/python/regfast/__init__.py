@@ -30,13 +30,14 @@ from ._library import DeniedError, Error, ForkedError, NotFoundError, RefusedErr
 from ._library import UnauthenticatedError, UnavailableError, version
 from ._register import Registration, RegistrationState, register
 from ._tracker import Move, Moves, Tracker
-from ._values import ClusterState, Failure, Group, GroupList, Health, Member, MemberList, MemberState
+from ._values import Choice, ClusterState, Failure, Group, GroupList, Health, Member, MemberList, MemberState
 from ._values import Owner, Ownership, Reason, Source, WatchState
 from ._watch import Watch, WatchStatus
 
 __all__ = [
     "AsyncClient",
     "Change",
+    "Choice",
     "Client",
     "ClusterState",
     "DeniedError",

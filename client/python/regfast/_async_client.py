@@ -12,7 +12,7 @@ from ._client import Client
 from ._guard import ClosedError, T, renew_in_children
 from ._library import FilePath, Registries, error_of
 from ._threads import in_thread
-from ._values import ClusterState, GroupList, MemberList, Owner
+from ._values import Choice, ClusterState, GroupList, MemberList, Owner
 from ._watch import Watch
 
 CALLS_MAX = 16  # in progress at one time; each has a thread
@@ -102,13 +102,19 @@ class AsyncClient:
         """See Client.match."""
         return await self._run(self._client.match, group, key)
 
+    async def match_with(
+        self, group: str, key: bytes | str, *, zone: str | None = None, spread: bool = False, cost: int | None = None
+    ) -> Choice:
+        """See Client.match_with."""
+        return await self._run(lambda: self._client.match_with(group, key, zone=zone, spread=spread, cost=cost))
+
     async def match_many(self, group: str, keys: Sequence[bytes | str]) -> list[Owner]:
         """See Client.match_many."""
         return await self._run(self._client.match_many, group, keys)
 
-    async def owners(self, group: str, key: bytes | str, count: int) -> list[Owner]:
+    async def owners(self, group: str, key: bytes | str, count: int, *, across_zones: bool = False) -> list[Owner]:
         """See Client.owners."""
-        return await self._run(self._client.owners, group, key, count)
+        return await self._run(lambda: self._client.owners(group, key, count, across_zones=across_zones))
 
     async def members(self, group: str) -> MemberList:
         """See Client.members."""

@@ -12,8 +12,8 @@ from . import _library
 from ._guard import Guard, T, renew_in_children
 from ._library import FilePath, Registries, bytes_of, call, key_of, lib, registries_of
 from ._library import secret_of, strings_of, text_of
-from ._values import ClusterState, Group, GroupList, MemberList, Owner
-from ._values import c_keys_of, entries_of, member_list_of, owner_of, owners_of_count
+from ._values import Choice, ClusterState, Group, GroupList, MemberList, Owner
+from ._values import c_keys_of, choice_of, entries_of, match_options_of, member_list_of, owner_of, owners_of_count
 from ._watch import Watch
 
 CALL_TIMEOUT_S = 3.0  # the default of the library
@@ -159,6 +159,20 @@ class Client:
         self._call("regfast_match", bytes_of(group, "group"), data, len(data), owner)
         return owner_of(owner)
 
+    def match_with(
+        self, group: str, key: bytes | str, *, zone: str | None = None, spread: bool = False, cost: int | None = None
+    ) -> Choice:
+        """Like `match`, for state that several members may hold: see regfast_match_with(3).
+
+        `zone` chooses among the members of that zone, or among all if it has none. With `spread`, a hot
+        key goes to one of its first owners; `cost` is then the work of this request, from 1 to 65535.
+        """
+        found = _library.CChoice()
+        data = key_of(key)
+        options = match_options_of(zone, spread, cost)
+        self._call("regfast_match_with", bytes_of(group, "group"), data, len(data), options, found)
+        return choice_of(found.member.id, found.member.addr, found.zone, found.is_owner)
+
     def match_many(self, group: str, keys: Sequence[bytes | str]) -> list[Owner]:
         """Finds the owners of many keys: much faster than one call for each."""
         c_keys = c_keys_of(keys)
@@ -166,12 +180,14 @@ class Client:
         self._call("regfast_match_many", bytes_of(group, "group"), c_keys, len(c_keys), owners)
         return [owner_of(owner) for owner in owners]
 
-    def owners(self, group: str, key: bytes | str, count: int) -> list[Owner]:
+    def owners(self, group: str, key: bytes | str, count: int, *, across_zones: bool = False) -> list[Owner]:
         """Finds the owner of a key and its successors on the ring, `count` members in total: the
-        members on which to replicate the key's data. Returns fewer if the ring is smaller."""
+        members on which to replicate the key's data. Returns fewer if the ring is smaller.
+        `across_zones` takes one member of every zone before a second one of any."""
         owners = owners_of_count(count)
         data = key_of(key)
-        found = self._call("regfast_owners", bytes_of(group, "group"), data, len(data), max(count, 0), owners)
+        function = "regfast_owners_across_zones" if across_zones else "regfast_owners"
+        found = self._call(function, bytes_of(group, "group"), data, len(data), max(count, 0), owners)
         return [owner_of(owner) for owner in owners[:found]]
 
     def members(self, group: str) -> MemberList:

@@ -64,6 +64,14 @@ class COwner(Structure):
     ]
 
 
+class CMatchOptions(Structure):
+    _fields_ = [("size", c_size_t), ("zone", c_char_p), ("spread", c_int), ("cost", c_uint32)]
+
+
+class CChoice(Structure):
+    _fields_ = [("member", COwner), ("is_owner", c_int), ("zone", c_char * NAME_SIZE), ("reserved", c_uint64 * 4)]
+
+
 class COwnership(Structure):
     _fields_ = [("is_mine", c_int), ("is_current", c_int), ("owner", COwner), ("reserved", c_uint64 * 4)]
 
@@ -269,6 +277,14 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
         c_int,
         [c_void_p, c_char_p, c_char_p, c_size_t, c_size_t, POINTER(COwner), *ERRBUF],
     ),
+    "regfast_owners_across_zones": (
+        c_int,
+        [c_void_p, c_char_p, c_char_p, c_size_t, c_size_t, POINTER(COwner), *ERRBUF],
+    ),
+    "regfast_match_with": (
+        c_int,
+        [c_void_p, c_char_p, c_char_p, c_size_t, POINTER(CMatchOptions), POINTER(CChoice), *ERRBUF],
+    ),
     "regfast_members": (c_int, [c_void_p, c_char_p, POINTER(POINTER(CMemberList)), *ERRBUF]),
     "regfast_member_list_free": (None, [POINTER(CMemberList)]),
     "regfast_groups": (c_int, [c_void_p, POINTER(POINTER(CGroupList)), *ERRBUF]),
@@ -287,6 +303,8 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "regfast_local_match_many": (c_int, [c_void_p, POINTER(CKey), c_size_t, POINTER(COwner)]),
     "regfast_local_next_owner": (c_int, [c_void_p, c_char_p, c_size_t, POINTER(COwner)]),
     "regfast_local_owners": (c_int, [c_void_p, c_char_p, c_size_t, c_size_t, POINTER(COwner)]),
+    "regfast_local_owners_across_zones": (c_int, [c_void_p, c_char_p, c_size_t, c_size_t, POINTER(COwner)]),
+    "regfast_local_match_with": (c_int, [c_void_p, c_char_p, c_size_t, POINTER(CMatchOptions), POINTER(CChoice)]),
     "regfast_local_ownership": (c_int, [c_void_p, c_char_p, c_char_p, c_size_t, POINTER(COwnership)]),
     "regfast_tracker_new": (c_int, [c_void_p, c_char_p, POINTER(c_void_p), *ERRBUF]),
     "regfast_tracker_free": (None, [c_void_p]),
@@ -342,6 +360,7 @@ declare(local, "regfast_moves_")
 declare(local, "regfast_transfer_")
 # Without `argtypes`, whose conversions cost more than the lookup. The caller passes exact types.
 unchecked_local_match = local["regfast_local_match"]
+unchecked_local_match_with = local["regfast_local_match_with"]
 ErrorBuffer = c_char * ERROR_SIZE
 
 

@@ -3,12 +3,14 @@
 
 import ctypes
 import enum
+import functools
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Self
 
 from . import _library
-from ._library import key_of, text_of
+from ._library import bytes_of, key_of, text_of
 
 
 class Constant(enum.StrEnum):
@@ -104,6 +106,16 @@ class Owner:
     version: int  # of the group, counted by the registry that answered
     # For a group in etcd: stands for one membership on every registry, and is greater for later ones.
     fencing_token: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Choice:
+    """The member that should serve a request. Others may serve the same key, so there is no fencing token."""
+
+    id: str
+    addr: str
+    zone: str  # of the member, or ""
+    is_owner: bool  # False: the key is hot, and was spread away from its owner
 
 
 @dataclass(frozen=True, slots=True)
@@ -243,6 +255,22 @@ def member_list_of(c_list: "ctypes._Pointer[_library.CMemberList]") -> MemberLis
         bool(read.panic),
         read.fencing_token or None,
     )
+
+
+# Both are cached, because they cost more than a local lookup.
+@functools.lru_cache(maxsize=4096)
+def choice_of(id: bytes, addr: bytes, zone: bytes, is_owner: int) -> Choice:
+    return Choice(text_of(id), text_of(addr), text_of(zone), bool(is_owner))
+
+
+@functools.lru_cache(maxsize=256)
+def match_options_of(zone: str | None, spread: bool, cost: int | None) -> "ctypes._Pointer[_library.CMatchOptions]":
+    name = b"" if zone is None else bytes_of(zone, "zone")
+    if len(name) >= _library.NAME_SIZE or re.search("[\0-\x1f\x7f-\x9f\ud800-\udfff]", zone or ""):
+        raise ValueError(f"zone {zone!r}: expected at most 255 bytes of UTF-8 without control characters")
+    if cost is not None and not (spread and 1 <= cost <= 65535):
+        raise ValueError(f"cost {cost!r}: expected 1 to 65535, together with spread=True")
+    return ctypes.pointer(_library.CMatchOptions(ctypes.sizeof(_library.CMatchOptions), name, bool(spread), cost or 0))
 
 
 def owners_of_count(count: int) -> "ctypes.Array[_library.COwner]":

@@ -17,11 +17,12 @@ from typing import Protocol, Self
 from . import _library
 from ._changes import Change, change_of
 from ._guard import ClosedError, Guard, T, renew_in_children
-from ._library import bytes_of, call, error_of, key_of, lib, local, text_of, unchecked_local_match
+from ._library import bytes_of, call, error_of, key_of, lib, local, text_of
+from ._library import unchecked_local_match, unchecked_local_match_with
 from ._threads import in_thread
 from ._tracker import Tracker
-from ._values import MemberList, Owner, Owners, Ownership, WatchState
-from ._values import c_keys_of, member_list_of, owner_of, owners_of_count
+from ._values import Choice, MemberList, Owner, Owners, Ownership, WatchState
+from ._values import c_keys_of, choice_of, match_options_of, member_list_of, owner_of, owners_of_count
 
 SLICE_S = 0.1  # maximum time in one blocking call, which delays signal handlers and `close`
 # Member lists are built for at most one part in PACE_PERIOD of the time, as rings are in the library.
@@ -301,6 +302,21 @@ class Watch:
         self._results.append(result)
         return found
 
+    def match_with(
+        self, key: bytes | str, *, zone: str | None = None, spread: bool = False, cost: int | None = None
+    ) -> Choice:
+        """Like Client.match_with. The watch finds the hot keys among its own lookups, which takes some
+        thousands of them."""
+        found = _library.CChoice()
+        data = key_of(key)
+        size = len(data)
+        options = match_options_of(zone, spread, cost)
+        is_simple = HAS_GIL and size <= 255  # as in `match`
+        if not is_simple or unchecked_local_match_with(self._reader, data, SIZES[size], options, ctypes.byref(found)):
+            self._lookup("regfast_local_match_with", data, size, options, found)
+        member = found.member
+        return choice_of(member.id, member.addr, found.zone, found.is_owner)
+
     def match_many(self, keys: Sequence[bytes | str]) -> list[Owner]:
         """Finds the owners of many keys, all from the same version of the group."""
         c_keys = c_keys_of(keys)
@@ -308,11 +324,12 @@ class Watch:
         self._lookup("regfast_local_match_many", c_keys, len(c_keys), owners)
         return [self._owners[o.id, o.addr, o.version, o.fencing_token] for o in owners]
 
-    def owners(self, key: bytes | str, count: int) -> list[Owner]:
+    def owners(self, key: bytes | str, count: int, *, across_zones: bool = False) -> list[Owner]:
         """Finds the owner of a key and its successors on the ring, like Client.owners."""
         owners = owners_of_count(count)
         data = key_of(key)
-        found = self._lookup("regfast_local_owners", data, len(data), max(count, 0), owners)
+        function = "regfast_local_owners_across_zones" if across_zones else "regfast_local_owners"
+        found = self._lookup(function, data, len(data), max(count, 0), owners)
         return [owner_of(owner) for owner in owners[:found]]
 
     def next_owner(self, key: bytes | str) -> Owner:

@@ -86,6 +86,7 @@ static struct outcome answer_group(const struct rf_dns_context *context,
     } else if (has_key && result.group != NULL) {
         rf_group_touch(catalog, result.group, context->now_ns);
         rf_group_count_lookups(result.group, 1, context->random, context->now_ns);
+        rf_sampler_offer(context->sampler, result.group, rf_slice_text(name->key), context->now_ns);
     }
     if (result.group == NULL) {
         return failure(catalog, &result, matches_count);

@@ -10,6 +10,7 @@
 #include "net/api/dns/counters.h"
 #include "net/api/dns/hosts.h"
 #include "net/protocol/dns/message.h"
+#include "net/service/load/hot_keys.h"
 
 struct rf_dns_context {
     const struct rf_catalog *catalog;
@@ -18,6 +19,7 @@ struct rf_dns_context {
     enum rf_dns_transport transport;
     uint64_t random;            /* chooses which address comes first */
     struct rf_dns_cache *cache; /* the calling thread's own */
+    struct rf_sampler *sampler; /* the calling thread's own */
     uint64_t now_ns;
     bool may_wait;        /* for a ring that is not built; otherwise the reply is SERVFAIL */
     uint32_t records_max; /* in the answer for a whole group; 0: as many as fit */

@@ -43,6 +43,8 @@ const struct rf_grpc_route rf_grpc_routes[] = {
      rf_grpc_drains, &regfast__v1__drains_request__descriptor},
     {"regfast.v1.Registry", "History", RF_GRPC_UNARY, RF_METHOD_HISTORY, RF_ACCESS_READ,
      rf_grpc_history, &regfast__v1__history_request__descriptor},
+    {"regfast.v1.Registry", "HotKeys", RF_GRPC_UNARY, RF_METHOD_HOT_KEYS, RF_ACCESS_READ,
+     rf_grpc_hot_keys, &regfast__v1__hot_keys_request__descriptor},
     {"grpc.health.v1.Health", "Check", RF_GRPC_UNARY, RF_METHOD_HEALTH, RF_ACCESS_HEALTH,
      rf_grpc_health_check, &grpc__health__v1__health_check_request__descriptor},
     {"grpc.health.v1.Health", "Watch", RF_GRPC_SERVER_STREAM, RF_METHOD_HEALTH, RF_ACCESS_HEALTH,

@@ -86,6 +86,7 @@ void rf_grpc_drains(struct rf_rpc *call, const struct rf_service_context *contex
 struct summary_message {
     Regfast__V1__Member item;
     struct rf_protobuf_name addr, hash_key;
+    Regfast__V1__Member__MetaEntry zone, *meta;
 };
 
 static Regfast__V1__Member *fill_summary(struct summary_message *message,
@@ -102,6 +103,12 @@ static Regfast__V1__Member *fill_summary(struct summary_message *message,
     item->in_ring = member->in_ring;
     item->weight = member->weight;
     item->hash_key = optional_name(member->hash_key, &message->hash_key);
+    regfast__v1__member__meta_entry__init(&message->zone);
+    message->zone.key = (char *)RF_ZONE_KEY;
+    message->zone.value = (char *)member->zone;
+    message->meta = &message->zone;
+    item->meta = &message->meta;
+    item->n_meta = member->zone != NULL;
     return item;
 }
 
@@ -153,6 +160,34 @@ void rf_grpc_history(struct rf_rpc *call, const struct rf_service_context *conte
         regfast__v1__history_response__init(&part);
         part.n_gaps = 1;
         part.gaps = (Regfast__V1__Gap *[]){&item};
+        rf_protobuf_add(call, &part.base);
+    }
+}
+
+/* ---- hot keys ---- */
+
+void rf_grpc_hot_keys(struct rf_rpc *call, const struct rf_service_context *context,
+                      const void *message)
+{
+    const Regfast__V1__HotKeysRequest *request = message;
+    struct rf_hot_list list;
+    const struct rf_group *group =
+        rf_api_find_hot_keys(call, context, rf_protobuf_bytes(request->group), &list);
+    if (group == NULL) {
+        return;
+    }
+    Regfast__V1__HotKeysResponse part = REGFAST__V1__HOT_KEYS_RESPONSE__INIT;
+    part.rate = list.rate;
+    rf_protobuf_add(call, &part.base);
+    part.rate = 0;
+    for (const struct rf_hot_key *key = list.keys; key < list.keys + list.count; key++) {
+        struct rf_protobuf_name owner;
+        Regfast__V1__HotKey item = REGFAST__V1__HOT_KEY__INIT;
+        item.hash = rf_protobuf_text(key->hash);
+        item.share = key->share;
+        item.owner = rf_protobuf_name(key->owner, &owner);
+        part.n_keys = 1;
+        part.keys = (Regfast__V1__HotKey *[]){&item};
         rf_protobuf_add(call, &part.base);
     }
 }

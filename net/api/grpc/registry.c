@@ -110,18 +110,42 @@ static bool read_key(struct rf_rpc *call, ProtobufCBinaryData text, ProtobufCBin
     return true;
 }
 
+static void match_with(struct rf_rpc *call, const struct rf_service_context *context,
+                       const struct rf_group *group, struct rf_slice key,
+                       const struct rf_match_options *options)
+{
+    struct rf_choice choice;
+    if (rf_api_choose(call, context, group, rf_service_hash(context, group, key), options,
+                      &choice)) {
+        const struct rf_member *member = rf_group_slot(group, choice.slot);
+        struct names names;
+        Regfast__V1__MatchResponse response = REGFAST__V1__MATCH_RESPONSE__INIT;
+        response.id = rf_protobuf_name(member->id, &names.id);
+        response.addr = rf_protobuf_name(member->addr, &names.addr);
+        response.zone = rf_protobuf_text(choice.zone);
+        response.is_owner = choice.is_owner;
+        rf_protobuf_add(call, &response.base);
+    }
+}
+
 void rf_grpc_match(struct rf_rpc *call, const struct rf_service_context *context,
                    const void *message)
 {
     const Regfast__V1__MatchRequest *request = message;
+    const struct rf_match_options options = {rf_protobuf_bytes(request->zone), request->cost,
+                                             request->spread};
     struct rf_slice key;
-    if (!read_key(call, request->key, request->key_bytes, &key)) {
+    if (!read_key(call, request->key, request->key_bytes, &key) ||
+        !rf_api_admit_options(call, &options, request->next_owner)) {
         return;
     }
     const struct rf_group *group =
         rf_api_find(call, context, rf_protobuf_bytes(request->group), RF_NEED_OWNER);
     const struct rf_group *next = NULL;
-    if (group != NULL && (!request->next_owner || rf_api_find_next(call, context, group, &next))) {
+    if (group != NULL && !rf_match_options_are_plain(&options)) {
+        match_with(call, context, group, key, &options);
+    } else if (group != NULL &&
+               (!request->next_owner || rf_api_find_next(call, context, group, &next))) {
         const struct rf_member *owner = rf_service_owner(context, group, key);
         struct names names, next_names;
         Regfast__V1__Owner next_owner;
@@ -215,10 +239,12 @@ void rf_grpc_owners(struct rf_rpc *call, const struct rf_service_context *contex
         rf_api_find(call, context, rf_protobuf_bytes(request->group), RF_NEED_OWNER);
     if (group != NULL) {
         uint16_t slots[RF_WIRE_OWNERS_MAX];
-        const uint64_t hash = rf_service_hash(context, group, key);
         const size_t wanted = request->n == 0 ? RF_OWNERS_DEFAULT : request->n;
-        reply_owners(call, group, slots,
-                     rf_ring_owners_counted(group->ring, hash, wanted, slots, &call->work_size));
+        const size_t count =
+            rf_api_owners(call, context, group, key, wanted, request->across_zones, slots);
+        if (count > 0) {
+            reply_owners(call, group, slots, count);
+        }
     }
 }
 

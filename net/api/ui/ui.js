@@ -15,6 +15,7 @@ const ROWS_MORE = 100;
 const PROBLEM_GROUPS_MAX = 20; // each takes a request when it changes
 const HISTORY_MAX = 100; // changes in one request
 const RUN_MAX = 3; // more equal changes in a row are shown as one
+const ZONE_IDS_MAX = 4; // they fit on the line of their zone
 const KEYS_MAX = 1000;
 const SAMPLE_KEYS = Array.from({ length: KEYS_MAX }, (_, i) => `user-${i + 1}`);
 
@@ -41,7 +42,7 @@ const hasDeparted = ({ state }) => state === "failed" || state === "left";
 
 // The reasons of the history: [text, tone].
 const CHANGES = {
-  registered: ["joined"], replaced: ["was replaced"], updated: ["changed its weight or hash key"],
+  registered: ["joined"], replaced: ["was replaced"], updated: ["changed its weight, zone or hash key"],
   check_failed: ["is unhealthy", "bad"], check_passed: ["passed its first check"], recovered: ["is healthy"],
   panic: ["keeps its keys in panic mode", "bad"], panic_ended: ["is out of panic mode"],
   draining: ["is draining"], drained: ["was drained", "warn"], undrained: ["was undrained"],
@@ -70,7 +71,7 @@ const view = {
 // `status` and `digests` stay null without the grant monitor.
 const noData = () => ({
   status: null, catalog: null, changes: null, digests: null,
-  group: null, ring: null, answer: null, preview: null, history: null,
+  group: null, ring: null, answer: null, preview: null, history: null, hot: null,
   drains: [],
   problems: new Map(), // name of a group -> its unhealthy and failed members
   clockOffset: 0, // the registry's time minus the browser's, in ms
@@ -265,15 +266,16 @@ async function loadGroup() {
   const wantsAll = view.wantsAll || Boolean(member);
   const [key, ownKeys] = [$("key").value, $("own-keys").value];
   const inputs = [chosen, clusterState(), groups().find((group) => group.name === chosen)?.version];
-  const [group, history, ring, answer, preview] = await Promise.all(!chosen ? [] : [
+  const [group, history, ring, answer, preview, hot] = await Promise.all(!chosen ? [] : [
     renew(data.group, [inputs, wantsAll], async () => ({ ...await ask(["groups", chosen], `?shares=true&all=${wantsAll}`), name: chosen })),
     renew(data.history, [inputs, member, data.changes[0]], // the history may follow the version by a moment
       () => ask(["groups", chosen, "history"], `?${new URLSearchParams({ limit: HISTORY_MAX, id: member })}`)),
     renew(data.ring, inputs, () => ask(["ring", chosen])),
     key && renew(data.answer, [inputs, key], () => ask(["explain", chosen, key])),
     without && renew(data.preview, [inputs, without, ownKeys], () => askMoves(chosen, without, ownKeys)),
+    ask(["groups", chosen, "hot"]),
   ]);
-  Object.assign(data, { group, history, ring, answer, preview });
+  Object.assign(data, { group, history, ring, answer, preview, hot });
   assignColors(owners().map((member) => member.id));
   if (!data.colors.has(view.without)) view.without = null;
   if (preview?.id !== view.without) data.preview = null;
@@ -434,6 +436,26 @@ function drawMembers() {
       `Not shown or searched: ${omitted.join(" and ")} earlier.`, button("all", "", "Load them")));
 }
 
+function drawZones() {
+  const zones = new Map((data.group?.members ?? []).filter(({ state }) => state !== "left").map(({ meta }) => [meta.zone ?? "", []]));
+  for (const member of owners()) zones.get(member.meta.zone ?? "").push(member);
+  $("zones-card").hidden = Boolean(view.member) || ![...zones.keys()].some(Boolean);
+  fill("zones", firstRows("zones", [...zones].sort(([a], [b]) => naturally(a, b)), ([zone, members]) => {
+    const ids = members.map(({ id }) => id).sort(naturally);
+    const shown = ids.slice(0, ZONE_IDS_MAX).flatMap((id, i) => [i > 0 && ", ", name(id)]);
+    return row([bold(zone ? name(zone) : "No zone"), " ", html("span", { class: "note" }, shown, ids.length > ZONE_IDS_MAX && ", …")],
+      html("span", { class: ids.length ? "" : "failed" }, `${ids.length}\u00a0in\u00a0ring`),
+      html("span", {}, percent(members.reduce((sum, { share }) => sum + share, 0))));
+  }));
+}
+
+function drawHotKeys() {
+  const keys = data.hot?.keys ?? [];
+  $("hot-card").hidden = Boolean(view.member) || !keys.length;
+  fill("hot", firstRows("hot", keys, ({ hash, owner, share }) =>
+    row([html("code", {}, hash)], html("div", {}, dotted(owner)), html("span", {}, percent(share)))));
+}
+
 function moveLists({ moves, source }) {
   const heirs = new Map();
   for (const { to } of moves) heirs.set(to, (heirs.get(to) ?? 0) + 1);
@@ -468,6 +490,8 @@ function drawGroup() {
   $("preview").hidden = !out;
   const registries = token() || !data.status ? location.host : data.status.gossip;
   fill("first-command", ["regfast register", "-group web -id web-1", "-addr 127.0.0.1:8081", `-registries ${registries}`].join(" \\\n  "));
+  drawHotKeys();
+  drawZones();
   if (!data.group) return;
   fill("group-name", name(data.group.name));
   fill("group-summary", `${counted((data.group.members ?? []).filter((member) => !hasDeparted(member)).length, "running member")} · placement ${data.group.placement ?? data.status?.placement ?? "unknown"}${data.group.fencing_token ? ` · fencing token ${data.group.fencing_token}` : ""}`);

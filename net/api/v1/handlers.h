@@ -8,7 +8,7 @@
 #include "net/rpc/router.h"
 
 /* v1.c: reads */
-rf_handler rf_v1_match, rf_v1_match_many, rf_v1_owners, rf_v1_explain;
+rf_handler rf_v1_match, rf_v1_match_many, rf_v1_owners, rf_v1_explain, rf_v1_hot_keys;
 rf_handler rf_v1_groups, rf_v1_group, rf_v1_member, rf_v1_openapi;
 
 /* registration.c: PUT and DELETE /v1/groups/{group}/members/{id} */

@@ -117,6 +117,10 @@ static void write_summary(struct rf_writer *out, const char *before,
                     rf_member_health_name(member->is_unhealthy), member->in_ring ? "true" : "false",
                     member->weight);
     write_optional(out, ",\"hash_key\":", member->hash_key);
+    if (member->zone != NULL) {
+        rf_write_json(out, ",\"meta\":{\"" RF_ZONE_KEY "\":", member->zone);
+        rf_write(out, "}");
+    }
     rf_write(out, "}");
 }
 
@@ -136,13 +140,8 @@ static void write_change(void *out, const struct rf_change *change)
 
 static void answer_history(const struct rf_request *request, struct rf_history_query query)
 {
-    const struct rf_slice text = rf_request_query(request, "limit");
-    struct rf_slice rest = text;
-    uint64_t limit = RF_HISTORY_CHANGES_DEFAULT;
-    (void)rf_scan_number(&rest, 10, &limit); /* anything else stays in `rest` */
-    if (rest.size > 0 || limit < 1 || limit > RF_HISTORY_CHANGES_MAX) {
-        rf_rpc_fail(request->call, RF_CODE_INVALID_ARGUMENT, "limit %s: allowed 1..%d",
-                    RF_SCAN_QUOTED(text), RF_HISTORY_CHANGES_MAX);
+    uint32_t limit = RF_HISTORY_CHANGES_DEFAULT;
+    if (!rf_api_get_count(request, "limit", RF_HISTORY_CHANGES_MAX, &limit)) {
         return;
     }
     query.limit = limit;

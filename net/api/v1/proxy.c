@@ -17,7 +17,7 @@ enum {
     TRAEFIK_NAME_SIZE_MAX = 200, /* Traefik reads the reply as YAML, which limits a key's size */
 };
 
-#define ROUTE_SETTINGS "query, header, cookie, segment, missing, allow"
+#define ROUTE_SETTINGS "query, header, cookie, segment, missing, allow, zone, spread, cost, across"
 
 /* Percent-encodes all but the unreserved characters of RFC 3986. Returns a pointer to the NUL. */
 static char *escape(const char *name, char *out)
@@ -211,12 +211,14 @@ struct route_headers {
     char id[ESCAPED_NAME_SIZE];
     char addr[RF_NAME_SIZE_MAX + 1];
     char next[RF_NAME_SIZE_MAX + 1];
+    char zone[ESCAPED_NAME_SIZE];
 };
 
-static_assert(sizeof(struct route_headers) + 64 <= RF_RPC_EXTRA_SIZE_MAX, "with their names");
+static_assert(sizeof(struct route_headers) + 96 <= RF_RPC_EXTRA_SIZE_MAX, "with their names");
 
+/* `choice` is NULL for a plain lookup. */
 static void reply_route(struct rf_rpc *call, const struct rf_member *owner,
-                        const struct rf_member *next)
+                        const struct rf_member *next, const struct rf_choice *choice)
 {
     if (!is_routable(owner)) {
         rf_rpc_fail(call, RF_CODE_UNAVAILABLE,
@@ -235,18 +237,48 @@ static void reply_route(struct rf_rpc *call, const struct rf_member *owner,
     rf_rpc_set_reply_header(call, "Regfast-Id", headers->id);
     rf_rpc_set_reply_header(call, "Regfast-Addr", headers->addr);
     rf_rpc_set_reply_header(call, "Regfast-Next", headers->next);
+    if (choice != NULL) {
+        (void)escape(choice->zone, headers->zone);
+        rf_rpc_set_reply_header(call, "Regfast-Zone", headers->zone);
+        rf_rpc_set_reply_header(call, "Regfast-Is-Owner", choice->is_owner ? "true" : "false");
+    }
     rf_rpc_set_reply_header(call, "Cache-Control", "no-store"); /* the key is not in the URL */
     /* nginx and Caddy do not read a body, and would close the connection if there were one. */
     (void)rf_rpc_reply(call, 200, "text/plain");
+}
+
+static void route_key(const struct rf_request *request, const struct rf_group *group,
+                      struct rf_slice key, const struct rf_match_options *options, bool is_across)
+{
+    struct rf_rpc *call = request->call;
+    const uint64_t hash = rf_service_hash(request->context, group, key);
+    struct rf_choice choice;
+    if (rf_match_options_are_plain(options) && !is_across) {
+        uint16_t slots[2];
+        const size_t count = rf_ring_owners_counted(group->ring, hash, 2, slots, &call->work_size);
+        reply_route(call, rf_group_slot(group, slots[0]), rf_group_slot(group, slots[count - 1]),
+                    NULL);
+    } else if (rf_api_choose(call, request->context, group, hash, options, &choice)) {
+        struct rf_balancer *balancer = rf_balancers_use(request->context->balancers, group);
+        RF_ASSERT(balancer != NULL); /* it has just made the choice */
+        const uint16_t next =
+            rf_balancer_backup(balancer, hash, choice.slot, options->zone, is_across);
+        call->work_size += balancer->work;
+        reply_route(call, rf_group_slot(group, choice.slot), rf_group_slot(group, next), &choice);
+    }
 }
 
 void rf_v1_route(const struct rf_request *request)
 {
     bool allows_stale;
     bool is_key_optional;
+    bool is_across;
+    struct rf_match_options options;
     if (!rf_request_check_query(request, ROUTE_SETTINGS) ||
         !rf_api_get_flag(request, "allow", "stale", &allows_stale) ||
-        !rf_api_get_flag(request, "missing", "any", &is_key_optional)) {
+        !rf_api_get_flag(request, "missing", "any", &is_key_optional) ||
+        !rf_api_get_flag(request, "across", "zones", &is_across) ||
+        !rf_api_get_options(request, false, &options)) {
         return;
     }
     struct rf_rpc *call = request->call;
@@ -265,10 +297,7 @@ void rf_v1_route(const struct rf_request *request)
             random_key = rf_random_seed();
             key = rf_slice(&random_key, sizeof(random_key));
         }
-        uint16_t slots[2];
-        const size_t count = rf_ring_owners_counted(
-            group->ring, rf_service_hash(request->context, group, key), 2, slots, &call->work_size);
-        reply_route(call, rf_group_slot(group, slots[0]), rf_group_slot(group, slots[count - 1]));
+        route_key(request, group, key, &options, is_across);
     }
     rf_writer_clear(&memory);
 }

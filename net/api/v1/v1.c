@@ -206,14 +206,47 @@ static void write_next_owner(struct rf_writer *out, const struct rf_member *owne
     rf_write(out, "}");
 }
 
+/* A lookup that has a zone, or may be spread. */
+static void match_with(const struct rf_request *request, const struct rf_match_options *options)
+{
+    struct rf_rpc *call = request->call;
+    const struct rf_group *group = rf_api_get_group(request, RF_NEED_OWNER);
+    const struct rf_slice key = rf_request_param(request, "key");
+    struct rf_choice choice;
+    if (group == NULL ||
+        !rf_api_choose(call, request->context, group, rf_service_hash(request->context, group, key),
+                       options, &choice)) {
+        return;
+    }
+    if (options->spread) { /* the answer does not follow from the group's version */
+        call->reply.version = (struct rf_version){0};
+        call->reply.is_cached = false;
+        rf_rpc_set_reply_header(call, "Cache-Control", "no-store");
+    }
+    struct rf_writer *out = rf_request_reply_json(request);
+    begin_owner(out, rf_group_slot(group, choice.slot));
+    rf_write_json(out, ",\"zone\":", choice.zone);
+    rf_write(out, choice.is_owner ? ",\"is_owner\":true}\n" : ",\"is_owner\":false}\n");
+}
+
 void rf_v1_match(const struct rf_request *request)
 {
     struct rf_without without;
     const struct rf_group *next = NULL;
-    bool wants_next;
-    if (read_next_owner(request, &wants_next) &&
-        exclude(request, rf_api_get_group(request, need_of(request)), &without) &&
-        (!wants_next || rf_api_find_next(request->call, request->context, without.group, &next))) {
+    struct rf_match_options options = {0};
+    bool wants_next = false;
+    if (request->query.size > 0 &&
+        !(rf_request_check_query(request, "zone, spread, cost, next_owner, without, since, wait") &&
+          read_next_owner(request, &wants_next) &&
+          rf_api_get_options(request, wants_next || rf_request_query(request, "without").size > 0,
+                             &options))) {
+        return;
+    }
+    if (!rf_match_options_are_plain(&options)) {
+        match_with(request, &options);
+    } else if (exclude(request, rf_api_get_group(request, need_of(request)), &without) &&
+               (!wants_next ||
+                rf_api_find_next(request->call, request->context, without.group, &next))) {
         const struct rf_slice key = rf_request_param(request, "key");
         struct rf_writer *out = rf_request_reply_json(request);
         begin_owner(out, owner_of(request, &without, key));
@@ -255,7 +288,9 @@ void rf_v1_match_many(const struct rf_request *request)
     const struct rf_group *group = NULL;
     const struct rf_group *next = NULL;
     bool wants_next = false;
-    if (body != NULL && admit_keys(call, keys) && read_next_owner(request, &wants_next)) {
+    if (body != NULL && admit_keys(call, keys) &&
+        rf_request_check_query(request, "next_owner, without") &&
+        read_next_owner(request, &wants_next)) {
         group = rf_api_find(call, request->context, rf_request_param(request, "group"),
                             need_of(request));
     }
@@ -292,26 +327,23 @@ void rf_v1_match_many(const struct rf_request *request)
 
 void rf_v1_owners(const struct rf_request *request)
 {
-    uint64_t count = RF_OWNERS_DEFAULT;
-    const struct rf_slice n = rf_request_query(request, "n");
-    struct rf_slice rest = n;
-    (void)rf_scan_number(&rest, 10, &count); /* anything else stays in `rest` */
-    if (rest.size > 0 || count < 1 || count > RF_WIRE_OWNERS_MAX) {
-        rf_rpc_fail(request->call, RF_CODE_INVALID_ARGUMENT, "n %s: allowed 1..%d",
-                    RF_SCAN_QUOTED(n), RF_WIRE_OWNERS_MAX);
-        return;
-    }
-    if (count > RF_LIGHT_OWNERS_MAX && rf_rpc_defer(request->call, request->context)) {
+    uint32_t wanted = RF_OWNERS_DEFAULT;
+    bool is_across;
+    if (!rf_request_check_query(request, "n, across, since, wait") ||
+        !rf_api_get_count(request, "n", RF_WIRE_OWNERS_MAX, &wanted) ||
+        !rf_api_get_flag(request, "across", "zones", &is_across) ||
+        (wanted > RF_LIGHT_OWNERS_MAX && rf_rpc_defer(request->call, request->context))) {
         return;
     }
     const struct rf_group *group = rf_api_get_group(request, RF_NEED_OWNER);
-    if (group == NULL) {
+    uint16_t slots[RF_WIRE_OWNERS_MAX];
+    const size_t count =
+        group == NULL ? 0
+                      : rf_api_owners(request->call, request->context, group,
+                                      rf_request_param(request, "key"), wanted, is_across, slots);
+    if (count == 0) {
         return;
     }
-    uint16_t slots[RF_WIRE_OWNERS_MAX];
-    count = rf_ring_owners_counted(
-        group->ring, rf_service_hash(request->context, group, rf_request_param(request, "key")),
-        count, slots, &request->call->work_size);
     struct rf_writer *out = rf_request_reply_json(request);
     rf_write(out, "{\"owners\":[");
     for (size_t i = 0; i < count; i++) {
@@ -321,8 +353,35 @@ void rf_v1_owners(const struct rf_request *request)
     end_reply(out, group);
 }
 
+void rf_v1_hot_keys(const struct rf_request *request)
+{
+    struct rf_hot_list list;
+    const struct rf_group *group = rf_api_find_hot_keys(request->call, request->context,
+                                                        rf_request_param(request, "group"), &list);
+    if (group == NULL) {
+        return;
+    }
+    rf_rpc_set_reply_header(request->call, "Cache-Control", "no-store");
+    struct rf_writer *out = rf_request_reply_json(request);
+    rf_write_json(out, "{\"registry\":", request->context->info->node_id);
+    rf_write_format(out, ",\"rate\":%.2f,\"keys\":[", list.rate);
+    for (const struct rf_hot_key *key = list.keys; key < list.keys + list.count; key++) {
+        rf_write_comma(out);
+        rf_write_format(out, "{\"hash\":\"%s\",\"share\":%.6f", key->hash, key->share);
+        rf_write_json(out, ",\"owner\":", key->owner);
+        if (list.has_texts) {
+            rf_write_json(out, ",\"key\":", key->text);
+        }
+        rf_write(out, "}");
+    }
+    rf_write(out, "]}\n");
+}
+
 void rf_v1_explain(const struct rf_request *request)
 {
+    if (!rf_request_check_query(request, "since, wait")) {
+        return;
+    }
     const struct rf_group *group = rf_api_get_group(request, RF_NEED_OWNER);
     if (group != NULL && !rf_ring_has_shares(group->ring)) {
         group = rf_api_with_shares(request->call, request->context, group, true);

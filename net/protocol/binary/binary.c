@@ -94,7 +94,39 @@ static struct rf_wire_owner owner_of(const struct rf_member *member)
                                   .addr = rf_slice_text(member->addr)};
 }
 
+static enum answer reply_no_memory(struct run *run, const struct request *request)
+{
+    return reply_error(run, &request->header, RF_CODE_UNAVAILABLE,
+                       "out of memory; retry on another registry");
+}
+
 /* ---- match ---- */
+
+/* Counts `count` consecutive MATCH requests for run->found, the first of which is at `frame`. */
+static inline void count_matches(const struct run *run, const uint8_t *frame, size_t count)
+{
+    const struct rf_service_context *context = run->context;
+    const struct rf_group *group = run->found.group;
+    rf_service_count(context, group, count);
+    for (; group != NULL && count > 0 && !rf_sampler_skip(context->sampler, count, context->now_ns);
+         count--) {
+        const struct rf_slice payload = rf_slice(frame + RF_WIRE_HEADER_SIZE, rf_load_le32(frame));
+        rf_service_sample(context, group, rf_slice_after(payload, 1 + group->name_size));
+        frame = payload.data + payload.size;
+    }
+}
+
+/* The same for the validated keys of a MATCH_MANY. */
+static void count_keys(const struct run *run, struct rf_wire_cursor keys)
+{
+    const struct rf_service_context *context = run->context;
+    struct rf_slice key;
+    rf_service_count(context, run->found.group, keys.left);
+    while (!rf_sampler_skip(context->sampler, keys.left, context->now_ns) &&
+           rf_wire_keys_next(&keys, &key)) {
+        rf_service_sample(context, run->found.group, key);
+    }
+}
 
 /* Callers need the attribute `flatten`, or XXH3 is not inlined. */
 static inline uint64_t hash_key(const struct rf_placement_spec *spec, const uint8_t *key,
@@ -203,7 +235,7 @@ static enum answer reply_owners(struct run *run, size_t *ret_answered)
     }
     run->consumed = (size_t)(matches.frames[i] - run->in);
     *ret_answered = i;
-    rf_service_count(run->context, group, i);
+    count_matches(run, at, i);
     return i == matches.count ? ANSWERED : NO_SPACE;
 }
 
@@ -215,7 +247,7 @@ static enum answer reply_one(struct run *run, const struct request *request,
     const enum answer answer = owner != NULL ? reply_owner(run, request->header.request_id, owner)
                                              : reply_result(run, &request->header, &run->found);
     *ret_answered = answer == ANSWERED;
-    rf_service_count(run->context, run->found.group, *ret_answered);
+    count_matches(run, run->in + run->consumed, *ret_answered);
     run->consumed += *ret_answered * (RF_WIRE_HEADER_SIZE + request->header.payload_size);
     return answer;
 }
@@ -315,9 +347,9 @@ static bool add_owners(struct rf_wire_list *list, const struct rf_group *group,
     }
 }
 
-/* Replies with `count` members of run->found, which are the result for `keys_count` keys. */
+/* Replies with `count` members of run->found. */
 static enum answer reply_slots(struct run *run, const struct request *request,
-                               const uint16_t *slots, size_t count, size_t keys_count)
+                               const uint16_t *slots, size_t count)
 {
     const struct rf_group *group = run->found.group;
     const size_t need = RF_WIRE_OWNERS_REPLY_SIZE_MAX(count);
@@ -328,7 +360,6 @@ static enum answer reply_slots(struct run *run, const struct request *request,
     if (code < 0 || !add_owners(&list, group, slots, count)) {
         return no_space(run, need);
     }
-    rf_service_count(run->context, group, keys_count);
     return wrote(run, rf_wire_list_end(&list, false), need);
 }
 
@@ -366,6 +397,7 @@ __attribute__((noinline)) static enum answer answer_in_turns(struct run *run,
                                                              struct rf_wire_match_many_request many)
 {
     const struct rf_group *group = run->found.group;
+    const struct rf_wire_cursor keys = many.keys;
     uint64_t hashes[RF_WIRE_KEYS_MAX];
     for (size_t i = 0; i < many.count; i += KEYS_AT_ONCE) {
         (void)hash_keys(&group->spec, &many.keys, many.keys_end, &hashes[i]);
@@ -376,15 +408,18 @@ __attribute__((noinline)) static enum answer answer_in_turns(struct run *run,
     struct rf_binary_state *state = rf_binary_state_of(run->peer, run->context);
     if (state == NULL ||
         (state->batch == NULL && (state->batch = calloc(1, sizeof(*state->batch))) == NULL)) {
-        return reply_error(run, &request->header, RF_CODE_UNAVAILABLE,
-                           "out of memory; retry on another registry");
+        return reply_no_memory(run, request);
     }
     struct rf_batch *batch = state->batch;
     if (!rf_batch_continue(batch, &(struct rf_without){.group = group}, hashes, many.count,
                            &run->work_size)) {
         return end_turn(run);
     }
-    return reply_slots(run, request, batch->slots, many.count, many.count);
+    const enum answer answer = reply_slots(run, request, batch->slots, many.count);
+    if (answer == ANSWERED) {
+        count_keys(run, keys);
+    }
+    return answer;
 }
 
 static void end_batch(struct rf_peer *peer)
@@ -417,6 +452,7 @@ static enum answer answer_match_many(struct run *run, const struct request *requ
         return answer_in_turns(run, request, many);
     }
     run->work_size += work_size;
+    const struct rf_wire_cursor keys = many.keys;
     struct rf_wire_list list;
     bool has_space =
         rf_wire_owners_reply_begin(&list, out_at(run), out_space(run), RF_WIRE_MATCH_MANY,
@@ -440,7 +476,7 @@ static enum answer answer_match_many(struct run *run, const struct request *requ
     if (!has_space) {
         return no_space(run, need);
     }
-    rf_service_count(run->context, group, many.count);
+    count_keys(run, keys);
     return wrote(run, rf_wire_list_end(&list, false), need);
 }
 
@@ -462,9 +498,48 @@ static enum answer answer_owners(struct run *run, const struct request *request)
     }
     uint16_t slots[RF_WIRE_OWNERS_MAX];
     uint64_t hash = rf_placement_spec_hash(group->spec, owners.key.data, owners.key.size);
-    size_t count = rf_ring_owners_counted(group->ring, hash, owners.count, slots, &run->work_size);
+    const bool is_across = request->header.op == RF_WIRE_OWNERS_ACROSS_ZONES;
+    const size_t count = rf_service_owners(run->context, group, hash, owners.count, is_across,
+                                           slots, &run->work_size);
     run->work_size += rf_work_of_keys(group, 1, owners.key.size);
-    return reply_slots(run, request, slots, count, 1);
+    const enum answer answer =
+        count > 0 ? reply_slots(run, request, slots, count) : reply_no_memory(run, request);
+    if (answer == ANSWERED) {
+        rf_service_count(run->context, group, 1);
+        rf_service_sample(run->context, group, owners.key);
+    }
+    return answer;
+}
+
+static enum answer answer_match_with(struct run *run, const struct request *request)
+{
+    struct rf_wire_match_with_request match;
+    struct rf_error err;
+    const int code = rf_wire_match_with_request_decode(request->payload,
+                                                       request->header.payload_size, &match, &err);
+    if (code < 0) {
+        return reply_refused(run, &request->header, code, &err);
+    }
+    const struct rf_group *group = find_group(run, match.group);
+    if (group == NULL) {
+        return reply_result(run, &request->header, &run->found);
+    }
+    if (out_space(run) < RF_WIRE_CHOICE_SIZE_MAX) { /* a lookup must be counted only once */
+        return no_space(run, RF_WIRE_CHOICE_SIZE_MAX);
+    }
+    struct rf_choice choice;
+    run->work_size += rf_work_of_keys(group, 1, match.key.size);
+    if (!rf_service_choose(run->context, group, rf_service_hash(run->context, group, match.key),
+                           &match.options, &choice, &run->work_size)) {
+        return reply_no_memory(run, request);
+    }
+    const uint64_t version = rf_group_wire_version(group);
+    const struct rf_wire_choice reply = {
+        rf_match_options_are_plain(&match.options) ? version : rf_wire_version_number(version),
+        owner_of(rf_group_slot(group, choice.slot)), rf_slice_text(choice.zone), choice.is_owner};
+    return wrote(
+        run, rf_wire_choice_encode(out_at(run), out_space(run), request->header.request_id, &reply),
+        RF_WIRE_CHOICE_SIZE_MAX);
 }
 
 /* The payload of each operation with RF_ACCESS_READ begins with its group. */
@@ -490,6 +565,8 @@ static const struct operation {
     [RF_WIRE_REGISTRIES] = {rf_binary_answer_watch, RF_METHOD_WATCH, RF_ACCESS_LIST},
     [RF_WIRE_DEREGISTER_CRASHED] = {rf_binary_answer_lease, RF_METHOD_DEREGISTER,
                                     RF_ACCESS_REGISTER},
+    [RF_WIRE_MATCH_WITH] = {answer_match_with, RF_METHOD_MATCH, RF_ACCESS_READ},
+    [RF_WIRE_OWNERS_ACROSS_ZONES] = {answer_owners, RF_METHOD_OWNERS, RF_ACCESS_READ},
 };
 
 enum rf_access rf_binary_access(enum rf_wire_op op)

@@ -17,7 +17,7 @@ enum {
     /* MATCH requests that are parsed, hashed and prefetched as one batch: enough to hide memory
      * latency, and few enough to stay in the L1 cache. */
     RF_BINARY_MATCHES_MAX = 64,
-    RF_BINARY_OPERATIONS_COUNT = RF_WIRE_DEREGISTER_CRASHED + 1,
+    RF_BINARY_OPERATIONS_COUNT = RF_WIRE_OWNERS_ACROSS_ZONES + 1,
 };
 
 /* What the table of operations declares. `op` is below RF_BINARY_OPERATIONS_COUNT. */

@@ -196,6 +196,6 @@ enum answer rf_binary_answer_unknown(struct run *run, const struct request *requ
 {
     struct rf_error err = {0};
     (void)rf_error_set(&err, RF_EUNSUPPORTED, "operation %u is unknown; supported are 1..%d",
-                       request->header.op, RF_WIRE_DEREGISTER_CRASHED);
+                       request->header.op, RF_WIRE_OWNERS_ACROSS_ZONES);
     return reply_error(run, &request->header, RF_CODE_UNIMPLEMENTED, err.text);
 }

@@ -116,6 +116,7 @@ static int init(struct rf_dns_server *server, const struct rf_dns_server_config 
 {
     server->listener = config->sockets.tcp;
     server->source.counters = config->counters;
+    server->source.sampler.hot = config->hot_keys;
     server->source.records_max = config->records_max;
     rf_dns_server_reload(server, config->security);
     server->source.random.state = rf_random_seed();

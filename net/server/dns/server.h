@@ -23,6 +23,7 @@ struct rf_dns_server_config {
     uint32_t records_max;           /* in the answer for a whole group; 0: as many as fit */
     struct rf_publisher *publisher; /* of catalogs */
     struct rf_dns_counters *counters;
+    struct rf_hot_keys *hot_keys; /* may be NULL */
     struct rf_security *security; /* may be NULL; the server takes its own reference */
 };
 

@@ -19,6 +19,7 @@ struct rf_dns_source {
     struct rf_random random;
     struct rf_dns_counters *counters;
     struct rf_dns_cache cache;
+    struct rf_sampler sampler;
     uint32_t records_max;
     uint64_t now_ns; /* when the thread last woke */
 };
@@ -35,6 +36,7 @@ static inline size_t rf_dns_source_answer(struct rf_dns_source *source,
         .transport = transport,
         .random = rf_random_next(&source->random),
         .cache = &source->cache,
+        .sampler = &source->sampler,
         .now_ns = source->now_ns,
         .may_wait = source->now_ns < wait_end_ns,
         .records_max = source->records_max,

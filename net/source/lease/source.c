@@ -346,9 +346,11 @@ void rf_lease_source_tick(struct rf_lease_source *source, struct rf_status_snaps
     struct rf_registry_digests digests = {.at_ns = rf_clock_ns()};
     const struct rf_leases *leases = rf_lease_lock(&source->shared);
     list_registries(source, leases, catalog, &digests);
+    const struct rf_secret secret = rf_leases_secret(leases);
     rf_lease_unlock(&source->shared);
     rf_reader_leave(&reader);
     rf_status_snapshot_set_digests(status, &digests);
+    rf_hot_keys_set_secret(rf_status_snapshot_hot_keys(status), secret);
     rf_ring_snapshot_save(&source->snapshot);
     rf_reader_fini(&reader);
 }
@@ -426,8 +428,10 @@ static int init(struct rf_lease_source *self, struct rf_error *err)
             return code;
         }
     }
-    const struct rf_leases_config leases = {
-        .name = config->name, .run = rf_random_seed() | 1, .allows_leases = config->allows_leases};
+    const struct rf_leases_config leases = {.name = config->name,
+                                            .run = rf_random_seed() | 1,
+                                            .secret = rf_secret_new(),
+                                            .allows_leases = config->allows_leases};
     int code =
         rf_ring_snapshot_open(&self->snapshot, &self->shared, config->data_dir_fd, &leases, err);
     if (code < 0) {

@@ -12,7 +12,7 @@ import raw
 
 V1 = "/regfast.v1.Registry/"
 MATCH, MATCH_MANY, OWNERS, MEMBERS, GROUPS, INFO, PING, WATCH, REGISTER, DEREGISTER, AUTH, GOSSIP = range(1, 13)
-REGISTRIES, DEREGISTER_CRASHED = 13, 14
+REGISTRIES, DEREGISTER_CRASHED, MATCH_WITH, OWNERS_ACROSS_ZONES = range(13, 17)
 CODES = {"200": "ok", "401": "unauthenticated", "403": "denied", "grpc 0": "ok", "grpc 16": "unauthenticated",
          "grpc 7": "denied", 0: "ok", 10: "unauthenticated", 11: "denied"}
 
@@ -143,7 +143,7 @@ def reads(group, member="m"):
     body = json.dumps({"group": group, "key": "k", "keys": ["k"]}).encode()
     yield from over_http(*(("GET", path) for path in (
         f"/v1/match/{group}/k", f"/v1/match/{escaped}/k", f"/v1/match/{group}/k?without={member}2", f"/v1/owners/{group}/k",
-        f"/v1/match/{group}/k?next_owner=true",
+        f"/v1/match/{group}/k?next_owner=true", f"/v1/match/{group}/k?zone=a&spread=true", f"/v1/groups/{group}/hot",
         f"/v1/explain/{group}/k", f"/v1/groups/{group}", f"/v1/groups/{group}?delta=true",
         f"/v1/groups/{group}/members/{member}", f"/v1/ring/{group}", f"/v1/groups/{group}/history",
         f"/v1/sd/prometheus?group={group}", f"/v1/sd/traefik?group={group}",
@@ -157,9 +157,10 @@ def reads(group, member="m"):
     twice = proto("registry-group") + proto(group)  # the last value of a field counts
     yield from over_grpc({"/R/Match": proto(group, "k"), "/R/Members": twice, V1 + "Match": proto(group, "k"),
                           V1 + "MatchMany": proto(group, "k"), V1 + "Owners": proto(group, "k"), V1 + "Members": proto(group),
-                          V1 + "GetMember": proto(group, member), V1 + "History": proto(group)})
+                          V1 + "GetMember": proto(group, member), V1 + "History": proto(group), V1 + "HotKeys": proto(group)})
     yield from over_grpc({V1 + "Watch": proto(group)}, is_stream=True)
     yield from over_binary((MATCH, name(group) + b"k"), (MATCH_MANY, name(group) + b"\1\0\1\0k"),
+                           (MATCH_WITH, name(group) + b"\1\0\1ak"), (OWNERS_ACROSS_ZONES, name(group) + b"\1\0k"),
                            (OWNERS, name(group) + b"\1\0k"), (MEMBERS, name(group) + b"\0"), (WATCH, binary_watch(group)))
 
 

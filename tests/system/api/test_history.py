@@ -43,7 +43,7 @@ def registry(cluster):
 def test_each_change_has_its_time_and_reason(registry):
     start = text(instant())
     assert put(registry, "other") == 200
-    for fields in {}, {}, {"meta": {"zone": "a"}}, {"weight": 5}, {"weight": 5, "healthy": False, "output": "disk full"}, {"weight": 5}:
+    for fields in {}, {}, {"meta": {"rack": "a"}}, {"weight": 5}, {"weight": 5, "healthy": False, "output": "disk full"}, {"weight": 5}:
         assert put(registry, "a", **fields) == 200
     assert drain(registry, "a", {"reason": "new disk"})[0] == drain(registry, "a", method="DELETE")[0] == 200
     assert put(registry, "a", weight=0) == registry.request("DELETE", "/v1/groups/web/members/a").status == 200

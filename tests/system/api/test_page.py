@@ -89,6 +89,19 @@ class TestPage:
         self.see_part("#warning", "No contact with etcd (")
         self.check("source")
 
+    def test_zones_and_hot_keys(self):
+        registry = self.cluster.registry("-allow-leases")
+        for i, zone in enumerate(["eu-1"] * 6 + ["eu-2", ""]):
+            registry.request("PUT", f"/v1/groups/web/members/web-{i}",
+                             {"addr": "h:80", "ttl": 600, "meta": {"zone": zone}, "healthy": zone != "eu-2"})
+        self.open(registry)
+        self.see("#zones b", "No zone", "eu-1", "eu-2")
+        self.see_part("#zones", "web-0, web-1, web-2, web-3, …")
+        regfast(registry, "match", "web", *["alice", "alice", "alice", "bob"] * 100)
+        self.see_part("#hot li:first-child", "75.0%")
+        self.see("#hot code", *(row[0] for row in regfast(registry, "hot", "web")))
+        self.check("zones")
+
     def test_the_preview_counts_keys_that_move_between_other_members(self):
         registry = self.cluster.registry()
         services = [registry.service("web", f"web-{i}", f"10.0.0.{i}:80", "-placement", "ring_hash") for i in range(3)]

@@ -41,7 +41,7 @@ GO_ALICE = 200, GO_JSON, f'{{"code":0,"data":{{"service":{GO_ONE}}},"msg":"succe
 # A target with more arguments of curl, and its answer. V stands for a version and its digest, and T for a time.
 CASES = {
     "/v1/match/web/alice": ok(ONE),
-    "/v1/match/%77eb/%62ob?group=idle&other=1": ok(TWO),
+    "/v1/match/%77eb/%62ob?next_owner=false": ok(TWO),
     "/v1/match/web/alice?without=web-1": ok(TWO),
     "/v1/match/web/alice?without=web-2": ok(ONE),
     "/v1/match/registry-group/k?without=registry-1":

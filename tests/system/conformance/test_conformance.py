@@ -3,6 +3,7 @@
 import re
 import shutil
 import time
+from collections import Counter
 from urllib.parse import quote
 
 import pytest
@@ -149,6 +150,59 @@ def test_answers_have_the_fencing_token(start, cluster, shared_etcd):
             expected = listed(*owners(registry, KEY, count), token=token)
             driver.reaches(expected, "local", count, KEY)
             assert driver.ask("remote", count, KEY) == f"current {expected}"
+    for place in "local", "remote":
+        assert driver.ask("across", place, 3, KEY) == expected
+        for options in (1, ""), (0, "x"):
+            assert driver.ask("choose", place, *options, KEY) == listed(*owners(registry, KEY, 1)) + " owner"
+
+
+# ---- zones and hot keys ----
+
+@pytest.mark.parametrize("placement", ["v2", "crc32", "nginx"])
+def test_zones(start, registry, placement):
+    def check(**changes):
+        for name, zone in changes.items():
+            zones[name] = zone
+            put(registry, name, placement=placement, weight=1 + 40 * (name != "f"), meta={"zone": zone} if zone else {})
+        for key in SAMPLE[:12]:
+            order = owners(registry, key, 16)
+            across = sorted(order, key=lambda name: [each for each in order if zones[each] == zones[name]].index(name))
+            for place in "local", "remote":
+                driver.reaches(listed(*across[:key[0] + 1]), "across", place, key[0] + 1, key)
+                for zone in "xyz":
+                    owner = next((name for name in order if zones[name] == zone), order[0])
+                    driver.reaches(f"{listed(owner)} owner {zones[owner]}".strip(), "choose", place, 0, zone, key)
+
+    zones = {}
+    put(registry, "a", placement=placement, weight=41)
+    driver = watching(start(registry))
+    check(a="x", b="x", c="x", d="y", e="y", f="z", g="", h="")
+    check(f="y", a="")  # the ring stays the same, and the zone z is lost
+
+
+@pytest.mark.parametrize("place", ["local", "remote"])
+def test_hot_keys(start, registry, place):
+    def shares(zone, key, cost=1):
+        """Sends the hot key among cold ones. Returns each member's share of the costs."""
+        loads = Counter()
+        for _ in range(250):
+            for each, each_cost in (key, cost), (next(cold), 1):
+                _, member, kind, _ = driver.ask("choose", place, each_cost, zone, each).split()
+                assert kind == "owner" or each == key
+                loads[member[0]] += each_cost
+        return {name: load / loads.total() for name, load in loads.items()}
+
+    cold = (b"cold-%d" % number for number in range(10000))
+    for name, weight, zone in ("a", 1000, "x"), ("b", 3000, "x"), ("c", 2000, "y"), ("d", 2000, "y"):
+        put(registry, name, weight=weight, meta={"zone": zone})
+    driver = watching(start(registry))
+    assert shares("x", KEY) == pytest.approx({"a": 0.25, "b": 0.75}, abs=0.06)
+    for key, cost in (KEY, 1), (b"bob", 200):
+        assert shares("", key, cost) == pytest.approx({"a": 0.125, "b": 0.375, "c": 0.25, "d": 0.25}, abs=0.06)
+    assert all(" owner " in driver.ask("choose", place, 1, "", KEY) for _ in range(8))  # it is cheap beside bob
+    put(registry, "e", weight=4000, meta={"zone": "x"})
+    until(lambda: "e=" in driver.ask("local", 16, KEY))
+    assert shares("x", KEY) == pytest.approx({"a": 0.125, "b": 0.375, "e": 0.5}, abs=0.06)
 
 
 # ---- failures of registries ----

@@ -34,8 +34,7 @@ def test_the_examples_find_a_service_that_answers_http(build, cluster):
     copies = r": web-[12] at .* a copy on web-[12] at .*\n"
     assert re.fullmatch(f"alice{copies}bob{copies}", example("owners", "web", "alice", "bob"))
     assert "4 threads got 1000000 answers each" in example("local", "web").splitlines()
-    loads = re.fullmatch(r"web-[12]: (\d+)\nweb-[12]: (\d+)\n", example("bounded", "web", "alice")).groups()
-    assert sorted(loads) == ["375", "625"]  # equal weights: 1.25 * 1000 / 2
+    assert re.fullmatch(r"(web-[12] owner\n){11}(?=(.*\n)*.* copy)(web-[12] \w+\n){29}", example("spread", "web", "alice"))
     watch = cluster.start(build.dir / "examples/watch", registry.addr, "web", 600)
     watch.wait_for("(?m)^127.*: web-1 alive web-2 alive$")
     info = example("info")
@@ -66,7 +65,7 @@ def registry(module_cluster):
     ("service web web-1 nowhere {gossip}", 1, "HOST:PORT"),
     *((command, 2, "usage") for command in ("match {addr} web", "owners {addr} web", "list", "event_loop {addr} web",
                                             "watch {addr} web", "local {addr}", "ownership {addr} web",
-                                            "bounded {addr} web", "info", "service web")),
+                                            "spread {addr} web", "info", "service web")),
 ])
 def test_an_example_says_what_is_wrong(build, registry, command, code, text):
     name, *arguments = command.format(addr=registry.addr, gossip=registry.gossip).split()

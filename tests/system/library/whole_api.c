@@ -164,16 +164,25 @@ static void check_lookups(void)
     struct regfast_ownership *ownership = NEW(regfast_ownership, 1);
     CHECK(regfast_local_ownership(reader, remote[1].id, "bob", 3, ownership) == 0 &&
           ownership->is_mine);
-    struct regfast_load *load = NEW(regfast_load, 1);
-    CHECK(regfast_match_bounded(reader, "bob", 3, 0, &local[1], load) == 0);
-    regfast_load_done(reader, load);
+    struct regfast_match_options *options = NEW(regfast_match_options, 1);
+    *options = (struct regfast_match_options){
+        .size = sizeof(struct regfast_match_options), .zone = "none", .spread = 1, .cost = 2};
+    struct regfast_choice *choice = NEW(regfast_choice, 1);
+    CHECK(regfast_local_match_with(reader, "bob", 3, options, choice) == 0 && choice->is_owner);
+    CHECK(regfast_match_with(client, "web", "bob", 3, options, choice, ERRBUF) == 0 &&
+          strcmp(choice->member.id, remote[1].id) == 0);
+    choice->is_owner = 0;
+    CHECK(regfast_submit_match_with(client, "web", "bob", 3, options, choice, NULL, ERRBUF) == 0);
+    CHECK(regfast_owners_across_zones(client, "web", "bob", 3, 2, remote, ERRBUF) == 2);
+    CHECK(regfast_next_completion(client, NEW(regfast_completion, 1)) == 1 && choice->is_owner);
+    CHECK(regfast_local_owners_across_zones(reader, "bob", 3, 2, local) == 2);
 }
 
 static void check_refusals(struct regfast_registration *registration)
 {
     struct regfast_owner owners[2];
     struct regfast_ownership ownership;
-    struct regfast_load load;
+    struct regfast_choice choice;
     struct regfast_watch_status status = {.size = sizeof(status)};
     struct regfast_member_list *members;
     struct regfast_moves *moves;
@@ -184,7 +193,10 @@ static void check_refusals(struct regfast_registration *registration)
         regfast_local_owners(reader, "k", 1, 2, owners),
         regfast_local_next_owner(reader, "k", 1, owners),
         regfast_local_ownership(reader, "a", "k", 1, &ownership),
-        regfast_match_bounded(reader, "k", 1, 0, owners, &load),
+        regfast_local_match_with(reader, "k", 1,
+                                 &(struct regfast_match_options){
+                                     .size = sizeof(struct regfast_match_options), .spread = 1},
+                                 &choice),
         regfast_watch_status(watch, &status),
         regfast_watch_wait(watch, 0, 0, ERRBUF),
         regfast_watch_members(watch, &members, ERRBUF),

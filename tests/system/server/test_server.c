@@ -72,7 +72,8 @@ static void server_answers_thousands_of_pipelined_requests_in_order(void **state
             size +=
                 rf_wire_members_request_encode(data + size, SIZE - size, i, group, rf_slice("", 0));
         } else if (i % 50 == 3) {
-            size += rf_wire_owners_request_encode(data + size, SIZE - size, i, group, key_bytes, 3);
+            size += rf_wire_owners_request_encode(data + size, SIZE - size, RF_WIRE_OWNERS, i,
+                                                  group, key_bytes, 3);
         } else {
             size += rf_wire_match_request_encode(data + size, SIZE - size, i, group, key_bytes);
         }

@@ -20,8 +20,9 @@ enum {
     RING_POINTS_MAX = 4 * 1024 * 1024, /* of a group whose ring is built here */
 
     DRAIN_S_MAX = 24 * 3600,
-    SHARE_FACTOR_MAX = 2,   /* between a member's share and what its weight asks for */
-    WEIGHT_FACTOR_MAX = 10, /* between the largest weight and the median */
+    SHARE_FACTOR_MAX = 2,        /* between a member's share and what its weight asks for */
+    ZONE_LOAD_PERCENT_MAX = 150, /* of the mean, if all zones get the same traffic */
+    WEIGHT_FACTOR_MAX = 10,      /* between the largest weight and the median */
     POINTS_LIKELY_MIN = 10, /* in v2 and crc32, a smaller weight was probably meant as a factor */
 };
 
@@ -96,6 +97,7 @@ static bool has_in_ring(const struct regfast_member_list *list, const struct reg
     const struct regfast_member *other = found != NULL ? *found : NULL;
     return other != NULL && other->in_ring && other->weight == member->weight &&
            strcmp(other->addr, member->addr) == 0 &&
+           strcmp(rf_cli_zone(other), rf_cli_zone(member)) == 0 &&
            rf_text_is_equal(other->hash_key, member->hash_key);
 }
 
@@ -409,6 +411,43 @@ static void check_changing_group(const struct scan *scan, const struct regfast_g
     }
 }
 
+/* Only a notice, because Kubernetes also gives zones to groups whose clients do not use them. */
+static void check_zones(const struct scan *scan, const char *group,
+                        const struct regfast_member_list *list)
+{
+    json_t *weights = json_object(); /* by zone */
+    double total = 0;
+    for (size_t i = 0; i < list->count; i++) {
+        const struct regfast_member *member = list->members[i];
+        if (member->in_ring) {
+            const char *zone = rf_cli_zone(member);
+            (void)json_object_set_new(weights, zone,
+                                      json_integer(rf_cli_number(weights, zone) + member->weight));
+            total += member->weight;
+        }
+    }
+    const char *zone;
+    json_t *weight;
+    json_object_foreach(weights, zone, weight)
+    {
+        const double load = total / (double)json_object_size(weights) / json_number_value(weight);
+        if (100 * load > ZONE_LOAD_PERCENT_MAX) {
+            report(scan, group,
+                   (struct cli_finding){
+                       .severity = CLI_NOTICE,
+                       .check = CLI_CHECK_ZONES,
+                       .member = zone,
+                       .problem = CLI_TEXT(
+                           "has a zone that is too small: if all zones get the same traffic, the "
+                           "members %s get %.1f times the mean load",
+                           zone[0] != '\0' ? CLI_TEXT("in '%s'", zone) : "without a zone", load),
+                       .advice = "This matters if lookups use zone or across=zones. Give every "
+                                 "member a zone, and every zone about the same total weight."});
+        }
+    }
+    json_decref(weights);
+}
+
 static void check_each_group(struct scan *scan)
 {
     size_t counts[2] = {0}; /* of the groups without and with members out of the ring */
@@ -429,6 +468,7 @@ static void check_each_group(struct scan *scan)
         if (list != NULL) {
             check_members(scan, group->name, list);
             check_shares(scan, group->name, list);
+            check_zones(scan, group->name, list);
             check_token(scan, group->name, list);
         } else if (scan->changing_count > changing_count) {
             check_changing_group(scan, group);

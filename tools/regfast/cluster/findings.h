@@ -41,6 +41,7 @@ enum cli_severity { CLI_CRITICAL, CLI_WARNING, CLI_NOTICE };
     X(UNHEALTHY, "unhealthy_members", "RegfastMembersUnhealthy", true)  \
     X(DRAINED, "drained_members", "RegfastDrainForgotten", true)        \
     X(SHARES, "shares", "RegfastSharesUneven", true)                    \
+    X(ZONES, "zones", NULL, true)                                       \
     X(EMPTY, "empty_group", "RegfastRequestsFailing", true)             \
     X(VERSIONS, "versions", "RegfastVersionsDiffer", false)             \
     X(NAMES, "certificate_names", NULL, false)                          \

@@ -45,7 +45,11 @@ static bool has_digest(const struct search *search, const struct past *past, con
     json_t *member;
     json_object_foreach(past->members, id, member)
     {
+        char meta[RF_META_TEXT_SIZE];
+        (void)snprintf(meta, sizeof(meta), RF_ZONE_KEY "=%s\n",
+                       rf_cli_field(json_object_get(member, "meta"), RF_ZONE_KEY, ""));
         const struct rf_member value = {.group = search->group,
+                                        .meta = meta,
                                         .id = id,
                                         .addr = rf_cli_field(member, "addr", ""),
                                         .hash_key = rf_cli_field(member, "hash_key", NULL),

@@ -24,6 +24,11 @@ static const struct rf_column columns[] = {{"KEY", RF_TEXT},
                                            {"ADDR", RF_TEXT},
                                            {"NEXT OWNER", RF_TEXT},
                                            {"NEXT ADDR", RF_TEXT}};
+static const struct rf_column choice_columns[] = {{"KEY", RF_TEXT},
+                                                  {"MEMBER", RF_TEXT},
+                                                  {"ADDR", RF_TEXT},
+                                                  {"ZONE", RF_TEXT},
+                                                  {"IS OWNER", RF_TEXT}};
 static const struct rf_column server_columns[] = {{"KEY", RF_TEXT}, {"SERVER", RF_TEXT}};
 
 struct batch {
@@ -52,6 +57,23 @@ static const struct regfast_member *find_next_owner(const struct batch *batch,
     return rf_cli_ring_find(&batch->listed, rf_ring_member(ring, rf_ring_owner(ring, hash))->id);
 }
 
+static void print_row(struct batch *batch, const struct regfast_key *key, const char *const *cells,
+                      size_t count)
+{
+    if (batch->is_terminal) {
+        rf_table_add(&batch->table, "%.*s", (int)key->size, (const char *)key->data);
+        for (size_t i = 0; i < count; i++) {
+            rf_table_add(&batch->table, "%s", cells[i]);
+        }
+        return;
+    }
+    (void)fwrite(key->data, 1, key->size, stdout); /* not in the table: a key may have any bytes */
+    for (size_t i = 0; i < count; i++) {
+        rf_cli_print("\t%s", cells[i]);
+    }
+    (void)putchar('\n');
+}
+
 static void print_match(struct batch *batch, size_t index)
 {
     const struct regfast_key *key = &batch->keys[index];
@@ -60,20 +82,8 @@ static void print_match(struct batch *batch, size_t index)
     const bool wants_next = batch->options->next_owner;
     const char *cells[] = {owner->id, owner->addr, next != NULL ? next->id : "-",
                            next != NULL ? next->addr : "-"};
-    const size_t count = wants_next ? 4 : 2;
-    if (batch->is_terminal) {
-        rf_table_add(&batch->table, "%.*s", (int)key->size, (const char *)key->data);
-        for (size_t i = 0; i < count; i++) {
-            rf_table_add(&batch->table, "%s", cells[i]);
-        }
-        return;
-    }
-    if (batch->matches == NULL) { /* bypass the table: a key may contain any bytes */
-        (void)fwrite(key->data, 1, key->size, stdout);
-        for (size_t i = 0; i < count; i += 2) {
-            rf_cli_print("\t%s\t%s", cells[i], cells[i + 1]);
-        }
-        (void)putchar('\n');
+    if (batch->matches == NULL) {
+        print_row(batch, key, cells, wants_next ? 4 : 2);
         return;
     }
     (void)json_array_append_new(
@@ -91,17 +101,45 @@ static void print_match(struct batch *batch, size_t index)
 static void print_server(struct batch *batch, const struct regfast_key *key)
 {
     const char *server = rf_cli_servers_owner(&batch->servers, key->data, key->size);
-    if (batch->is_terminal) {
-        rf_table_add(&batch->table, "%.*s", (int)key->size, (const char *)key->data);
-        rf_table_add(&batch->table, "%s", server);
-    } else if (batch->matches == NULL) {
-        (void)fwrite(key->data, 1, key->size, stdout);
-        rf_cli_print("\t%s\n", server);
+    if (batch->matches == NULL) {
+        print_row(batch, key, &server, 1);
     } else {
         (void)json_array_append_new(
             batch->matches, json_pack("{s:o, s:o}", "key", rf_cli_json_text(key->data, key->size),
                                       "server", rf_cli_json_name(server)));
     }
+}
+
+static bool has_match_options(const struct cli_options *options)
+{
+    return options->spread || options->match.zone != NULL || options->match.cost != 0;
+}
+
+/* Looks up one key with -zone or -spread, and prints the result. */
+static int match_with(struct batch *batch, const struct regfast_key *key,
+                      char error[REGFAST_ERROR_SIZE])
+{
+    struct regfast_match_options options = batch->options->match;
+    options.size = sizeof(options);
+    options.spread = batch->options->spread;
+    struct regfast_choice choice;
+    const int code = regfast_match_with(batch->options->client, batch->group, key->data, key->size,
+                                        &options, &choice, error, REGFAST_ERROR_SIZE);
+    if (code == 0 && batch->matches == NULL) {
+        const char *cells[] = {choice.member.id, choice.member.addr,
+                               choice.zone[0] != '\0' ? choice.zone : "-",
+                               choice.is_owner ? "yes" : "no"};
+        print_row(batch, key, cells, 4);
+    } else if (code == 0) {
+        (void)json_array_append_new(batch->matches,
+                                    json_pack("{s:o, s:o, s:o, s:I, s:s, s:b}", "key",
+                                              rf_cli_json_text(key->data, key->size), "id",
+                                              rf_cli_json_name(choice.member.id), "addr",
+                                              rf_cli_json_name(choice.member.addr), "version",
+                                              (json_int_t)choice.member.version, "zone",
+                                              choice.zone, "is_owner", choice.is_owner));
+    }
+    return code;
 }
 
 /* Looks up the batched keys and prints the results. */
@@ -112,6 +150,10 @@ static int flush(struct batch *batch)
     if (batch->servers.placed.ring != NULL) {
         for (size_t i = 0; i < batch->count; i++) {
             print_server(batch, &batch->keys[i]);
+        }
+    } else if (has_match_options(batch->options)) {
+        for (size_t i = 0; code == 0 && i < batch->count; i++) {
+            code = match_with(batch, &batch->keys[i], error);
         }
     } else {
         code = regfast_match_many(batch->options->client, batch->group, batch->keys, batch->count,
@@ -199,6 +241,8 @@ static int match_group(struct batch *batch)
         status = rf_cli_ring_load(options, batch->group, &batch->listed);
         status = status == CLI_OK ? rf_cli_next_ring_build(&batch->listed, NULL, 0, &batch->next)
                                   : status;
+    } else if (has_match_options(options)) {
+        batch->table = (struct rf_table){RF_TABLE(choice_columns)};
     } else {
         batch->table.columns_count -= 2;
     }
@@ -240,6 +284,10 @@ static int match_servers(struct batch *batch)
 
 int rf_cli_match(const struct cli_options *options)
 {
+    if (has_match_options(options) && (options->servers != NULL || options->next_owner)) {
+        return rf_cli_fail(
+            -EINVAL, "match: -zone and -spread cannot be combined with -servers or -next-owner");
+    }
     static struct batch batch;
     batch.options = options;
     batch.is_terminal = !options->json && rf_terminal(stdout).is_tty;

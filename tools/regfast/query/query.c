@@ -48,10 +48,14 @@ int rf_cli_owners(const struct cli_options *options)
     if (rf_options_parse_number("N", arguments[2], 1, REGFAST_OWNERS_MAX, &count, &err) < 0) {
         return rf_cli_fail(-EINVAL, "owners: %s", err.text);
     }
+    if (options->across != NULL && strcmp(options->across, "zones") != 0) {
+        return rf_cli_fail(-EINVAL, "owners: -across '%s': expected zones", options->across);
+    }
     char error[REGFAST_ERROR_SIZE];
     static struct regfast_owner owners[REGFAST_OWNERS_MAX];
-    const int got = regfast_owners(options->client, arguments[0], arguments[1],
-                                   strlen(arguments[1]), count, owners, error, sizeof(error));
+    const int got = (options->across != NULL ? regfast_owners_across_zones : regfast_owners)(
+        options->client, arguments[0], arguments[1], strlen(arguments[1]), count, owners, error,
+        sizeof(error));
     if (got < 0) {
         return rf_cli_fail_call(options, arguments[0], got, error);
     }

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/grow.h"
 #include "core/ring/arcs.h"
 #include "core/value/member.h"
 #include "tools/common/table.h"
@@ -25,8 +26,8 @@ struct plan {
     struct cli_ring ring;
     /* From -remove, -weight and -add. The weight is 0 for -remove, and for -add until it is known.
      */
-    struct rf_weighted_member changes[3 * RF_OPTION_LIST_MAX];
-    size_t changes_count;
+    struct rf_weighted_member *changes;
+    size_t changes_count, changes_capacity;
     struct cli_next_ring after;
     struct rf_ring_move *moves;
     size_t moves_count;
@@ -48,6 +49,7 @@ static int add_change(struct plan *plan, const char *option, const char *text, s
         return fail_usage(option, text, "expected an ID of 1 to 255 bytes");
     }
     change.id = RF_MUST(strndup(text, id_size));
+    RF_MUST_GROW(plan->changes, plan->changes_count, plan->changes_capacity);
     plan->changes[plan->changes_count++] = change;
     for (size_t i = 0; i + 1 < plan->changes_count; i++) {
         if (strcmp(plan->changes[i].id, change.id) == 0) {
@@ -201,6 +203,25 @@ static int check_changes(struct plan *plan, const struct cli_options *options)
         status = status == CLI_OK ? check_hash_key(plan, &plan->changes[i]) : status;
     }
     return status;
+}
+
+/* This overrides the other changes to the zone's members. */
+static int remove_zone(struct plan *plan, const char *zone)
+{
+    const size_t count_before = plan->changes_count;
+    for (size_t i = 0; i < plan->ring.list->count; i++) {
+        const struct regfast_member *member = plan->ring.list->members[i];
+        if (strcmp(rf_cli_zone(member), zone) == 0) {
+            RF_MUST_GROW(plan->changes, plan->changes_count, plan->changes_capacity);
+            plan->changes[plan->changes_count++] = (struct rf_weighted_member){.id = member->id};
+        }
+    }
+    return plan->changes_count > count_before
+               ? CLI_OK
+               : rf_cli_fail(
+                     REGFAST_ENOTFOUND,
+                     "group '%s': no member is in the zone '%s'; regfast members shows the zones",
+                     plan->ring.group, zone);
 }
 
 /* ---- the new ring ---- */
@@ -439,6 +460,9 @@ int rf_cli_what_if(const struct cli_options *options)
     status =
         status == CLI_OK ? rf_cli_ring_load(options, options->arguments[0], &plan.ring) : status;
     status = status == CLI_OK ? check_changes(&plan, options) : status;
+    for (size_t i = 0; status == CLI_OK && i < options->remove_zone.count; i++) {
+        status = remove_zone(&plan, options->remove_zone.texts[i]);
+    }
     status = status == CLI_OK ? make_after(&plan) : status;
     if (status != CLI_OK) {
         return status;

@@ -81,14 +81,26 @@ func lookup(isRemote bool, n int, key string) (reply string, err error) {
 	default:
 		owners, err = watch.Owners(ctx, key, n)
 	}
+	if reply, err = describe(owners, err); err == nil && isRemote {
+		reply = owners[0].State.String() + " " + reply
+	}
+	return reply, err
+}
+
+func describe(owners []regfast.Owner, err error) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	reply = fmt.Sprint(choose(isRemote, owners[0].State.String()+" ", ""), owners[0].FencingToken)
+	reply := fmt.Sprint(owners[0].FencingToken)
 	for _, owner := range owners {
 		reply += " " + owner.ID + "=" + owner.Addr
 	}
 	return reply, nil
+}
+
+func describeChoice(choice regfast.Choice, err error) (string, error) {
+	reply, err := describe([]regfast.Owner{choice.Owner}, err)
+	return reply + choose(choice.IsOwner, " owner ", " copy ") + choice.Zone, err
 }
 
 func send(_ context.Context, t *regfast.Transfer) error {
@@ -100,6 +112,17 @@ func run(name string, args []string) (reply string, err error) {
 	switch name {
 	case "remote", "local":
 		return lookup(name == "remote", number(args[0]), key(args[1]))
+	case "choose":
+		options := regfast.MatchOptions{Spread: args[1] != "0", Cost: number(args[1]), Zone: args[2]}
+		if args[0] == "local" {
+			return describeChoice(watch.MatchWith(ctx, key(args[3]), options))
+		}
+		return describeChoice(client.MatchWith(ctx, group, key(args[3]), options))
+	case "across":
+		if args[0] == "local" {
+			return describe(watch.OwnersAcrossZones(ctx, key(args[2]), number(args[1])))
+		}
+		return describe(client.OwnersAcrossZones(ctx, group, key(args[2]), number(args[1])))
 	case "watch":
 		watch = must(client.Watch(group))
 		_, err = watch.Next(ctx, nil)

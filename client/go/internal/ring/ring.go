@@ -97,6 +97,21 @@ func (r *Ring) search(hash uint64) int {
 // Owners returns the first n distinct members from a hash on, or all if there are fewer.
 func (r *Ring) Owners(hash uint64, n int) []int {
 	owners := make([]int, 0, min(n, len(r.members)))
+	for member := range r.Walk(hash) {
+		if owners = append(owners, member); len(owners) == n {
+			break
+		}
+	}
+	return owners
+}
+
+// Walk yields each member once, in the order of their first points from a hash on.
+func (r *Ring) Walk(hash uint64) iter.Seq[int] {
+	return func(yield func(int) bool) { r.walk(hash, yield) }
+}
+
+func (r *Ring) walk(hash uint64, yield func(int) bool) {
+	left := len(r.members)
 	seen := make([]uint64, len(r.members)/64+1)
 	var buffer sorter
 	for ; ; hash = nextSector(hash) {
@@ -110,8 +125,8 @@ func (r *Ring) Owners(hash uint64, n int) []int {
 				continue
 			}
 			seen[member/64] |= 1 << (member % 64)
-			if owners = append(owners, member); len(owners) == cap(owners) {
-				return owners
+			if left--; !yield(member) || left == 0 {
+				return
 			}
 		}
 	}

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <regfast.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -72,6 +73,38 @@ static int run_local(void)
     const int code = count == 1 ? regfast_local_match(reader, key.data, key.size, owners)
                                 : regfast_local_owners(reader, key.data, key.size, count, owners);
     return print_owners(owners, code == 0 ? 1 : code);
+}
+
+static int run_choose(void)
+{
+    const bool is_local = strcmp(word(), "local") == 0;
+    const uint32_t cost = number();
+    const struct regfast_match_options options = {
+        .size = sizeof(options), .zone = word(), .spread = cost > 0, .cost = cost};
+    const struct regfast_key key = hex_key();
+    struct regfast_choice choice;
+    const int code =
+        is_local
+            ? regfast_local_match_with(reader, key.data, key.size, &options, &choice)
+            : regfast_match_with(client, group, key.data, key.size, &options, &choice, NULL, 0);
+    if (code == 0) {
+        print_owners(&choice.member, 1);
+        printf(" %s %s", choice.is_owner ? "owner" : "copy", choice.zone);
+    }
+    return code;
+}
+
+static int run_across(void)
+{
+    struct regfast_owner owners[OWNERS_MAX];
+    const bool is_local = strcmp(word(), "local") == 0;
+    const uint32_t count = number();
+    const struct regfast_key key = hex_key();
+    return print_owners(
+        owners, is_local
+                    ? regfast_local_owners_across_zones(reader, key.data, key.size, count, owners)
+                    : regfast_owners_across_zones(client, group, key.data, key.size, count, owners,
+                                                  NULL, 0));
 }
 
 static int run_watch(void)
@@ -192,7 +225,7 @@ static int run(const char *name)
         {"status", run_status}, {"owns", run_owns},         {"track", run_track},
         {"moves", run_moves},   {"register", run_register}, {"state", run_state},
         {"weight", run_weight}, {"healthy", run_healthy},   {"received", run_received},
-        {"leave", run_leave},
+        {"leave", run_leave},   {"choose", run_choose},     {"across", run_across},
     };
     for (size_t i = 0; i < sizeof(commands) / sizeof(commands[0]); i++) {
         if (strcmp(commands[i].name, name) == 0) {

@@ -37,6 +37,18 @@ class Driver:
         key = bytes.fromhex(key)
         return describe([self.copy.match(key)] if count == "1" else self.copy.owners(key, int(count)))
 
+    def _at(self, place, method, *arguments, **options):
+        if place == "local":
+            return getattr(self.copy, method)(*arguments, **options)
+        return getattr(self.client, method)(self.group, *arguments, **options)
+
+    def choose(self, place, cost, zone, key):
+        choice = self._at(place, "match_with", bytes.fromhex(key), zone=zone, spread=cost != "0", cost=int(cost) or None)
+        return [0, f"{choice.id}={choice.addr}", "owner" if choice.is_owner else "copy", choice.zone]
+
+    def across(self, place, count, key):
+        return describe(self._at(place, "owners", bytes.fromhex(key), int(count), across_zones=True))
+
     def status(self):
         status = self.copy.status
         if status.is_refused:

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: MIT
  *
- * Readers: answers in every form, bounded loads by their definition, and many threads at once.
+ * Readers: answers in every form, zones by their definition, hot keys, and many threads at once.
  */
 #include <errno.h>
-#include <math.h>
 #include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -19,10 +18,11 @@
 
 #include "client/replica/private.h"
 #include "client/replica/replica.h"
+#include "core/base/clock.h"
 #include "core/base/random.h"
 #include "net/protocol/binary/watch_page.h"
 
-enum { IDS = 24, LOADS_MAX = 3000, THREADS = 4 };
+enum { IDS = 24, THREADS = 4 };
 
 static struct rf_member_table *table;
 static struct rf_catalog *catalog;
@@ -153,7 +153,6 @@ static void arguments_that_are_none_are_refused(void **state)
 {
     (void)state;
     struct regfast_owner owner;
-    struct regfast_load load = {0};
     const struct regfast_key bad = {NULL, 1};
     const size_t too_large = REGFAST_KEY_SIZE_MAX + 1;
     static const char key[REGFAST_KEY_SIZE_MAX + 1];
@@ -173,413 +172,268 @@ static void arguments_that_are_none_are_refused(void **state)
     assert_int_equal(regfast_local_owners(reader, "k", 1, 0, &owner), -EINVAL);
     assert_int_equal(regfast_local_owners(reader, "k", 1, REGFAST_OWNERS_MAX + 1, &owner), -EINVAL);
     assert_int_equal(regfast_local_owners(reader, "k", 1, 1, &owner), 1);
-    const double factors[] = {1, 0.5, -2, (double)NAN, (double)INFINITY};
-    for (size_t i = 0; i < sizeof(factors) / sizeof(factors[0]); i++) {
-        assert_int_equal(regfast_match_bounded(reader, "k", 1, factors[i], &owner, &load), -EINVAL);
-    }
-    assert_int_equal(regfast_match_bounded(reader, "k", 1, 0, &owner, NULL), -EINVAL);
-    assert_int_equal(regfast_match_bounded(NULL, "k", 1, 0, &owner, &load), -EINVAL);
-    regfast_load_done(reader, &load); /* never began */
-    regfast_load_done(NULL, &load);
-    regfast_load_done(reader, NULL);
     regfast_reader_free(NULL);
 }
 
-/* ---- bounded loads ---- */
-
-struct request {
-    struct regfast_load load;
-    int number; /* of its member */
-};
-
-/* The definition, counted beside. */
-static uint64_t loads[IDS];
-static struct request requests[LOADS_MAX];
-static size_t requests_count;
+/* ---- zones ---- */
 
 static int number_of(const char *id)
 {
     return (int)strtol(id + 1, NULL, 10);
 }
 
-static uint64_t sum_of_loads(void)
+/* The zone 0 is the unnamed one. */
+static void put_in_zone(int number, uint32_t weight, int zone, const char *placement)
 {
-    uint64_t sum = 0;
-    const struct rf_group *group = group_now();
-    for (size_t i = 0; i < group->members_count; i++) {
-        sum += rf_member_is_in_ring(rf_group_member_at(group, i))
-                   ? loads[number_of(rf_group_member_at(group, i)->id)]
-                   : 0;
-    }
-    return sum;
+    char id[16];
+    char addr[16];
+    char meta[32];
+    (void)snprintf(id, sizeof(id), "m%d", number);
+    (void)snprintf(addr, sizeof(addr), "h:%d", number + 1);
+    (void)snprintf(meta, sizeof(meta), "a=zone=1\nzone=%d\nzones=2\n", zone);
+    const struct rf_member member = {.id = id,
+                                     .group = "web",
+                                     .addr = addr,
+                                     .weight = weight,
+                                     .has_weight = true,
+                                     .placement = placement,
+                                     .meta = zone > 0 ? meta : NULL};
+    assert_true(rf_member_table_put(table, &member, NULL) >= 0);
 }
 
-static double sum_of_weights(void)
+static struct regfast_choice choose(uint64_t key, struct regfast_match_options options)
 {
-    double sum = 0;
-    RF_GROUP_EACH(member, group_now()) {
-        sum += rf_member_is_in_ring(member) ? member->weight : 0;
-    }
-    return sum;
+    struct regfast_choice choice;
+    options.size = sizeof(options);
+    assert_int_equal(regfast_local_match_with(reader, &key, sizeof(key), &options, &choice), 0);
+    return choice;
 }
 
-/* Who gets the key: the first one round the ring with spare capacity. */
-static int wanted_of(uint64_t key, double factor)
+/* Derives both kinds of answer from the list of all owners. */
+static void check_zones(uint64_t key, const int zones[IDS], int zone, int wanted)
 {
-    uint16_t slots[IDS];
-    const struct rf_group *group = group_now();
-    const uint64_t hash = rf_placement_hash(RF_PLACEMENT_V2, &key, sizeof(key));
-    const size_t count = rf_ring_owners(group->ring, hash, IDS, slots);
-    const double each = factor * (double)(sum_of_loads() + 1) / sum_of_weights();
-    for (size_t i = 0; i < count; i++) {
-        const struct rf_member *member = rf_group_slot(group, slots[i]);
-        if ((double)loads[number_of(member->id)] < each * member->weight) {
-            return number_of(member->id);
+    struct regfast_owner all[IDS];
+    struct regfast_owner across[IDS];
+    const int count = regfast_local_owners(reader, &key, sizeof(key), IDS, all);
+    int first = 0;
+    while (first < count && zones[number_of(all[first].id)] != zone) {
+        first++;
+    }
+    char name[16];
+    (void)snprintf(name, sizeof(name), "%d", zone);
+    const struct regfast_choice choice = choose(key, (struct regfast_match_options){.zone = name});
+    assert_string_equal(choice.member.id, all[first < count ? first : 0].id);
+    assert_int_equal(strtol(choice.zone, NULL, 10), zones[number_of(choice.member.id)]);
+    assert_true(choice.is_owner);
+
+    const int found =
+        regfast_local_owners_across_zones(reader, &key, sizeof(key), (size_t)wanted, across);
+    assert_int_equal(found, wanted < count ? wanted : count);
+    bool is_taken[IDS] = {0};
+    for (int at = 0; at < found;) {
+        bool is_used[IDS] = {0};
+        for (int i = 0; i < count && at < found; i++) {
+            if (!is_taken[i] && !is_used[zones[number_of(all[i].id)]]) {
+                is_taken[i] = is_used[zones[number_of(all[i].id)]] = true;
+                assert_string_equal(across[at++].id, all[i].id);
+            }
         }
     }
-    fail_msg("nobody has room");
-    return -1;
 }
 
-static void begin(uint64_t key, double factor)
-{
-    struct regfast_owner owner;
-    struct request *request = &requests[requests_count];
-    const int wanted = wanted_of(key, factor);
-    assert_int_equal(
-        regfast_match_bounded(reader, &key, sizeof(key), factor, &owner, &request->load), 0);
-    request->number = number_of(owner.id);
-    assert_int_equal(request->number, wanted);
-    requests_count++;
-    loads[wanted]++;
-    struct rf_member member = {0};
-    assert_true(rf_member_table_find(table, "web", owner.id, &member));
-    const double share = (double)member.weight / sum_of_weights();
-    assert_true((double)loads[wanted] <=
-                ceil(factor * (double)sum_of_loads() * share * (1 + 1e-12)));
-}
-
-static void end(size_t i)
-{
-    loads[requests[i].number]--;
-    regfast_load_done(reader, &requests[i].load);
-    regfast_load_done(reader, &requests[i].load); /* once more does nothing */
-    requests[i] = requests[--requests_count];
-}
-
-static void assert_nothing_is_under_way(void)
-{
-    assert_int_equal(atomic_load(&replica->loads.total), 0);
-    for (size_t i = 0; i < replica->loads.count; i++) {
-        assert_int_equal(rf_load_count(replica->loads.cells[i]), 0);
-    }
-}
-
-static void change_members(struct rf_random *random)
-{
-    const int number = 1 + (int)rf_random_below(random, IDS - 1); /* 0 stays */
-    const uint32_t replicas = 1 + (uint32_t)rf_random_below(random, 40);
-    switch (rf_random_below(random, 4)) {
-    case 0:
-        put_number(number, replicas, RF_MEMBER_LEFT);
-        break;
-    case 1: {
-        char id[16];
-        (void)snprintf(id, sizeof(id), "m%d", number);
-        (void)rf_member_table_remove(table, "web", id);
-        break;
-    }
-    default:
-        put_number(number, rf_random_below(random, 8) == 0 ? 3000 : replicas, RF_MEMBER_ALIVE);
-        break;
-    }
-    assert_true(transmit() >= 0);
-}
-
-static void bounded_match_is_the_first_with_capacity_whoever_comes_and_goes(void **state)
+static void zones_follow_their_definition_in_each_placement_with_any_weights(void **state)
 {
     (void)state;
-    const double factors[] = {1.0000001, 1.05, 1.25, 2, 1e9};
-    for (uint64_t seed = 1; seed <= 5; seed++) {
-        struct rf_random random = {.state = seed};
-        const double factor = factors[seed - 1];
+    static const char *const placements[] = {"v2", "crc32", "nginx", "ketama"};
+    struct rf_random random = {1};
+    int zones[IDS];
+    for (int round = 0; round < 48; round++) {
+        const uint64_t zones_count = 1 + rf_random_below(&random, round % 2 == 0 ? 4 : IDS);
+        struct rf_random weights = {(uint64_t)round / 2}; /* every other round changes only zones */
         for (int i = 0; i < IDS; i++) {
-            put_number(i, 1 + (uint32_t)rf_random_below(&random, 40), RF_MEMBER_ALIVE);
+            zones[i] = (int)rf_random_below(&random, zones_count);
+            put_in_zone(i,
+                        rf_random_below(&weights, 3) > 0 ? 1
+                        : round < 24                     ? 5000
+                                                         : 40,
+                        zones[i], placements[round / 12]);
+        }
+        assert_int_equal(transmit(), 1);
+        for (int i = 0; i < 100; i++) {
+            check_zones(rf_random_next(&random), zones,
+                        1 + (int)rf_random_below(&random, zones_count), 1 + i % IDS);
+        }
+    }
+}
+
+/* ---- hot keys ---- */
+
+static const struct regfast_match_options spreading = {.spread = 1};
+static uint64_t loads[IDS];
+
+/* Member i has the weight 1000 + i * `step`, and is in the zone 1 or 2. */
+static void put_members(int count, uint32_t step)
+{
+    for (int i = 0; i < count; i++) {
+        put_in_zone(i, 1000 + (uint32_t)i * step, 1 + i % 2, NULL);
+    }
+    assert_int_equal(transmit(), 1);
+}
+
+/* Sets `loads`. Every `period`th lookup is for the key `hot`. No other key may leave its owner. */
+static void run_lookups(int count, uint64_t hot, int period, struct regfast_match_options options)
+{
+    static struct rf_random random = {2};
+    memset(loads, 0, sizeof(loads));
+    for (int i = 0; i < count; i++) {
+        const uint64_t key = i % period == 0 ? hot : 100 + rf_random_below(&random, 200000);
+        struct regfast_match_options each = options;
+        each.cost = key == hot && options.cost > 0 ? options.cost : 1;
+        const struct regfast_choice choice = choose(key, each);
+        const struct regfast_choice owner =
+            choose(key, (struct regfast_match_options){.zone = options.zone});
+        assert_int_equal(choice.is_owner, strcmp(choice.member.id, owner.member.id) == 0);
+        assert_true(choice.is_owner || key == hot);
+        loads[number_of(choice.member.id)] += each.cost;
+    }
+}
+
+static void a_hot_key_is_spread_by_weight_also_when_another_becomes_hot(void **state)
+{
+    (void)state;
+    put_members(8, 1000);
+    for (uint64_t hot = 1; hot <= 3; hot++) {
+        run_lookups(36000, hot, 3, spreading);
+        for (uint64_t i = 0; i < 8; i++) {
+            assert_in_range(loads[i], 900 * (i + 1), 1100 * (i + 1));
+        }
+    }
+}
+
+static void a_hot_key_stays_in_its_zone_until_that_is_lost(void **state)
+{
+    (void)state;
+    const struct regfast_match_options options = {
+        .size = sizeof(options), .zone = "2", .spread = 1};
+    put_members(8, 0);
+    for (int used = 1; used >= 0; used--) {
+        run_lookups(8000, 1, 2, options);
+        for (int i = 0; i < 8; i += 2) {
+            assert_in_range(loads[i + used], 1900, 2100);
+            assert_int_equal(loads[i + !used], 0);
+            put_number(i + 1, 1000, RF_MEMBER_FAILED);
         }
         assert_true(transmit() >= 0);
-        for (int step = 0; step < 3000; step++) {
-            if (rf_random_below(&random, 50) == 0) {
-                change_members(&random);
-            }
-            /* It grows and shrinks in waves. */
-            const bool grows = rf_random_below(&random, 10) < (step / 500 % 2 == 0 ? 8 : 3);
-            if (grows && requests_count < LOADS_MAX) {
-                /* Many ask for one key. */
-                begin(rf_random_below(&random, rf_random_below(&random, 2) == 0 ? 3 : 100000),
-                      factor);
-            } else if (requests_count > 0) {
-                end(rf_random_below(&random, requests_count));
-            }
-        }
-        while (requests_count > 0) {
-            end(requests_count - 1);
-        }
-        assert_nothing_is_under_way();
     }
-    assert_true(replica->loads.count <= IDS);
 }
 
-static void key_stays_where_it_is_while_loads_are_light(void **state)
+static void a_rare_key_is_spread_only_if_it_is_costly_again_and_again(void **state)
 {
     (void)state;
-    for (int i = 0; i < IDS; i++) {
-        put_number(i, 100, RF_MEMBER_ALIVE);
+    put_members(8, 0);
+    for (int i = 0; i < 5; i++) {
+        assert_true(choose(2, (struct regfast_match_options){.spread = 1, .cost = 65535}).is_owner);
     }
-    assert_int_equal(transmit(), 1);
-    for (uint64_t key = 0; key < 1000; key++) {
-        struct regfast_owner bare;
-        struct regfast_owner owner;
-        struct regfast_load load;
-        assert_int_equal(regfast_local_match(reader, &key, sizeof(key), &bare), 0);
-        assert_int_equal(regfast_match_bounded(reader, &key, sizeof(key), 0, &owner, &load), 0);
-        assert_string_equal(owner.id, bare.id);
-        assert_string_equal(owner.addr, bare.addr);
-        assert_int_equal(owner.version, bare.version);
-        regfast_load_done(reader, &load);
+    for (int pass = 0; pass < 2; pass++) {
+        run_lookups(80000, 1, 500, (struct regfast_match_options){.spread = 1, .cost = 500});
     }
-    assert_nothing_is_under_way();
+    for (int i = 0; i < 8; i++) {
+        assert_in_range(loads[i], 13000, 27000); /* the owner alone would have 90000 */
+    }
 }
 
-static void one_member_gets_all_and_one_light_one_among_heavy_is_found(void **state)
+static void a_new_member_gets_only_its_share_of_a_hot_key(void **state)
 {
     (void)state;
-    enum { MANY = 2000 };
-    static struct regfast_load held[MANY];
-    struct regfast_owner owner;
-    put_number(0, 60000, RF_MEMBER_ALIVE);
-    assert_int_equal(transmit(), 1);
-    for (int i = 0; i < MANY; i++) {
-        assert_int_equal(regfast_match_bounded(reader, "k", 1, 1.0001, &owner, &held[i]), 0);
-        assert_string_equal(owner.id, "m0");
+    put_members(8, 0);
+    run_lookups(3000, 1, 1, spreading);
+    put_members(9, 0);
+    run_lookups(450, 1, 1, spreading);
+    for (int i = 0; i < 9; i++) {
+        assert_in_range(loads[i], 45, 55);
     }
-    /* All have as much as their weight allows, but for one of a single point, far away. */
-    put_number(1, 1, RF_MEMBER_ALIVE);
-    assert_int_equal(transmit(), 1);
-    struct regfast_load load;
-    for (uint64_t key = 0; key < 20; key++) {
-        assert_int_equal(regfast_match_bounded(reader, &key, sizeof(key), 1.00001, &owner, &load),
-                         0);
-        const double capacity = 1.00001 * (MANY + 1) * 60000 / 60001;
-        assert_string_equal(owner.id, MANY < capacity ? "m0" : "m1");
-        regfast_load_done(reader, &load);
-    }
-    for (int i = 0; i < MANY; i++) {
-        regfast_load_done(reader, &held[i]);
-    }
-    assert_nothing_is_under_way();
 }
 
-static void member_far_away_with_capacity_is_found_when_all_near_ones_are_full(void **state)
+static void a_key_cools_down_while_the_reader_is_idle(void **state)
 {
     (void)state;
-    enum { HEAVY = 3, MANY = 300 };
-    static struct regfast_load held[MANY];
-    struct regfast_owner owner;
-    for (int i = 0; i < HEAVY; i++) {
-        put_number(i, 20000, RF_MEMBER_ALIVE);
+    put_members(8, 0);
+    run_lookups(3000, 1, 1, spreading);
+    rf_replica_heartbeat(replica, 3600 * RF_S);
+    for (int i = 0; i < 8; i++) {
+        assert_true(choose(1, spreading).is_owner);
     }
-    assert_int_equal(transmit(), 1);
-    for (uint64_t i = 0; i < MANY; i++) {
-        assert_int_equal(regfast_match_bounded(reader, &i, sizeof(i), 1.0001, &owner, &held[i]), 0);
-        loads[number_of(owner.id)]++;
-    }
-    put_number(HEAVY, 2, RF_MEMBER_ALIVE); /* 2 points of 60002 */
-    put_number(HEAVY + 1, 1, RF_MEMBER_ALIVE);
-    assert_int_equal(transmit(), 1);
-    for (int i = 0; i < HEAVY; i++) { /* and more than is left for them */
-        put_number(i, 19000 + (uint32_t)i, RF_MEMBER_ALIVE);
-    }
-    assert_int_equal(transmit(), 1);
-    for (uint64_t key = 0; key < 50; key++) {
-        struct regfast_load load;
-        const int wanted = wanted_of(key, 1.0000001);
-        assert_int_equal(regfast_match_bounded(reader, &key, sizeof(key), 1.0000001, &owner, &load),
-                         0);
-        assert_int_equal(number_of(owner.id), wanted);
-        regfast_load_done(reader, &load);
-    }
-    for (int i = 0; i < MANY; i++) {
-        regfast_load_done(reader, &held[i]);
-    }
-    memset(loads, 0, sizeof(loads));
-    assert_nothing_is_under_way();
-}
-
-static void load_of_a_member_that_left_counts_again_when_it_is_back(void **state)
-{
-    (void)state;
-    struct regfast_owner owner;
-    struct regfast_load load;
-    put_number(1, 1, RF_MEMBER_ALIVE);
-    assert_int_equal(transmit(), 1);
-    assert_int_equal(regfast_match_bounded(reader, "k", 1, 0, &owner, &load), 0);
-    put_number(1, 1, RF_MEMBER_LEFT);
-    put_number(2, 1, RF_MEMBER_ALIVE);
-    assert_int_equal(transmit(), 1);
-    assert_int_equal(atomic_load(&replica->loads.total), 0);
-    assert_int_equal(replica->loads.count, 2);
-    put_number(1, 1, RF_MEMBER_ALIVE);
-    assert_int_equal(transmit(), 1);
-    assert_int_equal(atomic_load(&replica->loads.total), 1);
-    put_number(1, 1, RF_MEMBER_LEFT);
-    assert_int_equal(transmit(), 1);
-    regfast_load_done(reader, &load);
-    put_number(3, 1, RF_MEMBER_ALIVE);
-    assert_int_equal(transmit(), 1);
-    assert_int_equal(replica->loads.count, 2); /* nothing is remembered of it */
-    assert_nothing_is_under_way();
-}
-
-static void nobody_to_ask_counts_nothing(void **state)
-{
-    (void)state;
-    struct regfast_owner owner;
-    struct regfast_load load = {0};
-    assert_int_equal(regfast_match_bounded(reader, "k", 1, 0, &owner, &load), REGFAST_ENOTREADY);
-    assert_int_equal(transmit(), 1);
-    assert_int_equal(regfast_match_bounded(reader, "k", 1, 0, &owner, &load), REGFAST_ENOTFOUND);
-    assert_int_equal(regfast_local_match(reader, "k", 1, &owner), REGFAST_ENOTFOUND);
-    assert_int_equal(regfast_local_owners(reader, "k", 1, 1, &owner), REGFAST_ENOTFOUND);
-    regfast_load_done(reader, &load);
-    assert_nothing_is_under_way();
 }
 
 /* ---- threads ---- */
 
 static atomic_bool is_over;
-static _Atomic(uint64_t) taken[IDS];
 
-/* Its own readers, now and then a new one; ends requests of which it has several. */
-static void *run_requests(void *argument)
+/* Returns NULL unless an answer was wrong. */
+static void *run_reader(void *argument)
 {
-    enum { HELD = 16 };
-    struct rf_random random = {.state = (uint64_t)(uintptr_t)argument};
-    struct regfast_load held[HELD] = {0};
-    while (!atomic_load_explicit(&is_over, memory_order_relaxed)) {
-        struct regfast_reader *own = NULL;
-        if (rf_replica_reader_new(replica, &own) != 0) {
-            abort();
+    struct rf_random random = {(uintptr_t)argument};
+    while (!atomic_load(&is_over)) {
+        const uint64_t key = rf_random_below(&random, 1 + rf_random_below(&random, 100));
+        const struct regfast_match_options options = {
+            .size = sizeof(options), .zone = key % 2 == 0 ? "1" : NULL, .spread = 1};
+        struct regfast_choice choice;
+        if (regfast_local_match_with(argument, &key, sizeof(key), &options, &choice) != 0 ||
+            choice.zone[0] != '1' + number_of(choice.member.id) % 2 ||
+            (key % 2 == 0 && choice.zone[0] != '1')) {
+            return argument;
         }
-        for (int i = 0; i < 1000; i++) {
-            struct regfast_owner owner;
-            const uint64_t key = rf_random_below(&random, 1000);
-            struct regfast_load *load = &held[rf_random_below(&random, HELD)];
-            regfast_load_done(own, load);
-            if (regfast_match_bounded(own, &key, sizeof(key), 1.01, &owner, load) != 0 ||
-                owner.id[0] != 'm' || strcmp(owner.addr, "h:1") != 0 ||
-                regfast_local_match(own, &key, sizeof(key), &owner) != 0 || owner.id[0] != 'm' ||
-                strcmp(owner.addr, "h:1") != 0) {
-                abort();
-            }
-        }
-        struct regfast_watch_status status = {.size = sizeof(status)};
-        struct regfast_member_list *list = NULL;
-        rf_replica_status(replica, 1, 1, &status);
-        if (rf_replica_members(replica, &list, NULL) != 0 || list->count < 1 ||
-            status.version > list->version) {
-            abort();
-        }
-        regfast_member_list_free(list);
-        for (size_t i = 0; i < HELD && rf_random_below(&random, 4) == 0; i++) {
-            regfast_load_done(own, &held[i]);
-        }
-        regfast_reader_free(own);
     }
-    struct regfast_reader *last = NULL;
-    if (rf_replica_reader_new(replica, &last) != 0) {
-        abort();
-    }
-    for (size_t i = 0; i < HELD; i++) {
-        regfast_load_done(last, &held[i]);
-    }
-    regfast_reader_free(last);
     return NULL;
 }
 
-static void requests_of_many_threads_are_counted_rightly_while_members_change(void **state)
+static void many_threads_spread_while_the_group_grows_and_shrinks(void **state)
 {
     (void)state;
     pthread_t threads[THREADS];
-    struct rf_random random = {.state = 3};
-    put_number(0, 10, RF_MEMBER_ALIVE);
-    assert_int_equal(transmit(), 1);
-    atomic_store(&is_over, false);
-    for (size_t i = 0; i < THREADS; i++) {
-        assert_int_equal(
-            pthread_create(&threads[i], NULL, run_requests, (void *)(uintptr_t)(i + 1)), 0);
+    struct regfast_reader *readers[THREADS];
+    struct rf_random random = {3};
+    put_members(IDS, 0);
+    for (int i = 0; i < THREADS; i++) {
+        assert_int_equal(rf_replica_reader_new(replica, &readers[i]), 0);
+        assert_int_equal(pthread_create(&threads[i], NULL, run_reader, readers[i]), 0);
     }
-    for (int step = 0; step < 500; step++) {
-        change_members(&random);
-        rf_replica_heartbeat(replica, (uint64_t)step);
+    for (uint32_t round = 1; round < 100; round++) {
+        for (int i = 1; i < IDS; i++) {
+            put_number(i, 1000, RF_MEMBER_FAILED);
+        }
+        put_members(2 + (int)rf_random_below(&random, IDS - 1), round);
+        rf_clock_sleep(RF_MS);
     }
     atomic_store(&is_over, true);
-    for (size_t i = 0; i < THREADS; i++) {
-        (void)pthread_join(threads[i], NULL);
+    for (int i = 0; i < THREADS; i++) {
+        void *failure;
+        assert_int_equal(pthread_join(threads[i], &failure), 0);
+        assert_null(failure);
+        regfast_reader_free(readers[i]);
     }
-    assert_nothing_is_under_way();
-    assert_false(rf_hazard_reclaim(&replica->hazard));
-    assert_int_equal(replica->hazard.retired_count, 0);
 }
 
-static void *run_begins(void *argument)
-{
-    struct rf_random random = {.state = (uint64_t)(uintptr_t)argument};
-    struct regfast_reader *own = NULL;
-    if (rf_replica_reader_new(replica, &own) != 0) {
-        abort();
-    }
-    for (int i = 0; i < 3000; i++) {
-        struct regfast_owner owner;
-        struct regfast_load load;
-        const uint64_t key = rf_random_below(&random, 3);
-        if (regfast_match_bounded(own, &key, sizeof(key), 1.1, &owner, &load) != 0) {
-            abort();
-        }
-        atomic_fetch_add(&taken[number_of(owner.id)], 1);
-    }
-    regfast_reader_free(own);
-    return NULL;
-}
-
-/* While requests only begin, capacities only grow: so in the end nobody has more than by all. */
-static void nobody_is_over_its_capacity_however_many_threads_ask(void **state)
+static void invalid_options_and_an_empty_ring_are_errors(void **state)
 {
     (void)state;
-    pthread_t threads[THREADS];
-    uint64_t replicas_sum = 0;
-    uint64_t sum = 0;
-    for (int i = 0; i < IDS; i++) {
-        put_number(i, 1 + (uint32_t)i, RF_MEMBER_ALIVE);
-        replicas_sum += 1 + (uint64_t)i;
-        atomic_store(&taken[i], 0);
-    }
+    struct regfast_choice choice;
+    assert_int_equal(regfast_local_match_with(reader, "k", 1, NULL, &choice), REGFAST_ENOTREADY);
     assert_int_equal(transmit(), 1);
-    for (size_t i = 0; i < THREADS; i++) {
-        assert_int_equal(pthread_create(&threads[i], NULL, run_begins, (void *)(uintptr_t)(i + 1)),
-                         0);
+    assert_int_equal(regfast_local_match_with(reader, "k", 1, NULL, &choice), REGFAST_ENOTFOUND);
+    char long_zone[REGFAST_NAME_SIZE + 1] = "";
+    memset(long_zone, 'z', REGFAST_NAME_SIZE);
+    const size_t size = sizeof(struct regfast_match_options);
+    const struct regfast_match_options invalid[] = {{size, .cost = 1},
+                                                    {size, .spread = 1, .cost = 65536},
+                                                    {size, .zone = "a\n"},
+                                                    {size, .zone = long_zone},
+                                                    {.spread = 1}};
+    for (size_t i = 0; i < sizeof(invalid) / sizeof(invalid[0]); i++) {
+        assert_int_equal(regfast_local_match_with(reader, "k", 1, &invalid[i], &choice), -EINVAL);
     }
-    for (size_t i = 0; i < THREADS; i++) {
-        (void)pthread_join(threads[i], NULL);
-    }
-    for (int i = 0; i < IDS; i++) {
-        sum += atomic_load(&taken[i]);
-    }
-    assert_int_equal(sum, THREADS * 3000);
-    assert_int_equal(atomic_load(&replica->loads.total), sum);
-    for (int i = 0; i < IDS; i++) {
-        const double capacity = ceil(1.1 * (double)sum * (1 + i) / (double)replicas_sum);
-        assert_true((double)atomic_load(&taken[i]) <= capacity);
-    }
+    assert_int_equal(regfast_local_match_with(NULL, "k", 1, NULL, &choice), -EINVAL);
+    assert_int_equal(regfast_local_match_with(reader, "k", 1, NULL, NULL), -EINVAL);
 }
 
 static void a_busy_copy_gets_a_table_and_keeps_its_answers(void **state)
@@ -615,21 +469,22 @@ int main(void)
             all_forms_answer_as_the_ring_does_for_keys_and_names_of_any_size, start, tear_down),
         cmocka_unit_test_setup_teardown(arguments_that_are_none_are_refused, start, tear_down),
         cmocka_unit_test_setup_teardown(
-            bounded_match_is_the_first_with_capacity_whoever_comes_and_goes, start, tear_down),
-        cmocka_unit_test_setup_teardown(key_stays_where_it_is_while_loads_are_light, start,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(one_member_gets_all_and_one_light_one_among_heavy_is_found,
+            zones_follow_their_definition_in_each_placement_with_any_weights, start, tear_down),
+        cmocka_unit_test_setup_teardown(a_hot_key_is_spread_by_weight_also_when_another_becomes_hot,
                                         start, tear_down),
-        cmocka_unit_test_setup_teardown(
-            member_far_away_with_capacity_is_found_when_all_near_ones_are_full, start, tear_down),
+        cmocka_unit_test_setup_teardown(a_hot_key_stays_in_its_zone_until_that_is_lost, start,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(a_rare_key_is_spread_only_if_it_is_costly_again_and_again,
+                                        start, tear_down),
+        cmocka_unit_test_setup_teardown(a_new_member_gets_only_its_share_of_a_hot_key, start,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(a_key_cools_down_while_the_reader_is_idle, start,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(many_threads_spread_while_the_group_grows_and_shrinks,
+                                        start, tear_down),
+        cmocka_unit_test_setup_teardown(invalid_options_and_an_empty_ring_are_errors, start,
+                                        tear_down),
         cmocka_unit_test_setup_teardown(a_busy_copy_gets_a_table_and_keeps_its_answers, start,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(load_of_a_member_that_left_counts_again_when_it_is_back,
-                                        start, tear_down),
-        cmocka_unit_test_setup_teardown(nobody_to_ask_counts_nothing, start, tear_down),
-        cmocka_unit_test_setup_teardown(
-            requests_of_many_threads_are_counted_rightly_while_members_change, start, tear_down),
-        cmocka_unit_test_setup_teardown(nobody_is_over_its_capacity_however_many_threads_ask, start,
                                         tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

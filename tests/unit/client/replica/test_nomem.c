@@ -18,7 +18,7 @@
 #include "core/catalog/digest.h"
 #include "tests/support/failing_alloc.h"
 
-enum { INSTANCE = 5, MEMBERS = 40 };
+enum { INSTANCE = 5, MEMBERS = 60 };
 
 /* What a registry knows: members 0..count-1 but for one, all of the same weight. */
 struct oracle {
@@ -112,8 +112,7 @@ static void run_scenario(void)
     const struct oracle second = {MEMBERS, 3, 2}; /* one goes, many come */
     const struct oracle third = {MEMBERS, 3, 3};  /* the same, of another version */
     struct regfast_member_list *list = NULL;
-    struct regfast_load load = {0};
-    struct regfast_owner owner;
+    struct regfast_choice choice;
     int code = rf_replica_new("web", &replica, NULL);
     if (code < 0) {
         assert_int_equal(code, -ENOMEM);
@@ -126,12 +125,14 @@ static void run_scenario(void)
     }
     send_again(NULL, &first);
     assert_published(&first);
-    assert_int_equal(regfast_match_bounded(reader, "k", 1, 0, &owner, &load), 0);
+    const struct regfast_match_options options = {.size = sizeof(options), .spread = 1};
+    code = regfast_local_match_with(reader, "k", 1, &options, &choice);
+    assert_true(code == 0 || code == -ENOMEM);
+    assert_true(code == 0 || regfast_local_match_with(reader, "k", 1, &options, &choice) == 0);
     send_again(&first, &second);
     assert_published(&second);
     send_again(&second, &third);
     assert_published(&third);
-    regfast_load_done(reader, &load);
     code = rf_replica_members(replica, &list, NULL);
     if (code < 0) {
         assert_int_equal(code, -ENOMEM);

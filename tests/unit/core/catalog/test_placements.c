@@ -113,15 +113,19 @@ static void assert_copy_agrees(const struct rf_group *group)
     for (int i = 0; i < KEYS; i++) {
         char key[32];
         struct regfast_owner owner;
-        struct regfast_load load;
+        struct regfast_choice choice;
         const size_t size = (size_t)snprintf(key, sizeof(key), "x{%d-user}", i);
         const uint64_t hash = rf_placement_spec_hash(group->spec, key, size);
         const char *wanted = rf_group_slot(group, rf_ring_owner(group->ring, hash))->id;
         assert_int_equal(regfast_local_match(reader, key, size, &owner), 0);
         assert_string_equal(owner.id, wanted);
-        assert_int_equal(regfast_match_bounded(reader, key, size, 0, &owner, &load), 0);
-        assert_string_equal(owner.id, wanted);
-        regfast_load_done(reader, &load);
+        assert_int_equal(regfast_local_match_with(
+                             reader, key, size,
+                             &(struct regfast_match_options){
+                                 .size = sizeof(struct regfast_match_options), .zone = "none"},
+                             &choice),
+                         0);
+        assert_string_equal(choice.member.id, wanted);
     }
 }
 

@@ -252,6 +252,26 @@ static void wire_document_owners_is_read_and_written(void **state)
     assert_next_owner(&reply.owners, "web-2", "10.0.0.2:80");
 }
 
+static void wire_document_match_with_is_read_and_written(void **state)
+{
+    (void)state;
+    size_t size;
+    struct rf_wire_match_with_request request;
+    const uint8_t *payload =
+        open_frame("match_with.request", RF_WIRE_MATCH_WITH, RF_WIRE_OK, 3, &size);
+    assert_int_equal(rf_wire_match_with_request_decode(payload, size, &request, NULL), 0);
+    assert_text(request.key, "alice");
+    assert_text(request.options.zone, "eu");
+    assert_true(request.options.spread && request.options.cost == 1);
+
+    struct rf_wire_choice reply;
+    payload = open_frame("match_with.reply", RF_WIRE_MATCH_WITH, RF_WIRE_OK, 3, &size);
+    assert_int_equal(rf_wire_choice_decode(payload, size, &reply, NULL), 0);
+    assert_true(reply.version == 42 && !reply.is_owner);
+    assert_text(reply.member.id, "web-2");
+    assert_text(reply.zone, "eu");
+}
+
 static void wire_document_members_is_read_and_written(void **state)
 {
     (void)state;
@@ -903,6 +923,7 @@ int main(void)
         cmocka_unit_test(wire_document_match_is_read_and_written),
         cmocka_unit_test(wire_document_match_many_is_read_and_written),
         cmocka_unit_test(wire_document_owners_is_read_and_written),
+        cmocka_unit_test(wire_document_match_with_is_read_and_written),
         cmocka_unit_test(wire_document_members_is_read_and_written),
         cmocka_unit_test(wire_document_groups_is_read_and_written),
         cmocka_unit_test(a_weight_of_nothing_is_taken_of_members_out_of_the_ring_only),

@@ -23,6 +23,8 @@
 
 static struct rf_member_table *table;
 static struct rf_server_counters counters;
+static struct rf_sampler sampler;
+static struct rf_balancers balancers;
 static struct rf_histogram latency;
 static struct rf_watches watches;
 static struct rf_buffer_pool pool;
@@ -113,6 +115,8 @@ static int set_up(void **state)
     pool = (struct rf_buffer_pool){.size_max = 8 << 20};
     context = (struct rf_service_context){.info = &info,
                                           .counters = &counters,
+                                          .sampler = &sampler,
+                                          .balancers = &balancers,
                                           .watches = &watches,
                                           .pool = &pool,
                                           .now_ns = RF_S,

@@ -26,6 +26,7 @@
 static struct rf_member_table *table;
 static struct rf_catalog *catalog;
 static struct rf_dns_counters counters;
+static struct rf_sampler sampler;
 static struct rf_dns_cache cache;
 static struct rf_dns_context context;
 static uint16_t edns_size; /* 0: the query has no EDNS */
@@ -39,7 +40,7 @@ static int set_up(void **state)
     catalog = NULL;
     memset(&counters, 0, sizeof(counters));
     cache = (struct rf_dns_cache){0};
-    context = (struct rf_dns_context){.counters = &counters, .cache = &cache};
+    context = (struct rf_dns_context){.counters = &counters, .sampler = &sampler, .cache = &cache};
     edns_size = 0;
     return rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL);
 }

@@ -28,6 +28,8 @@ enum {
 
 static struct rf_catalog *catalog;
 static struct rf_server_counters counters;
+static struct rf_sampler sampler;
+static struct rf_balancers balancers;
 static const struct rf_server_counters *const counters_of_workers[] = {&counters};
 static struct rf_histogram latency;
 static const struct rf_histogram *const latencies_of_workers[] = {&latency};
@@ -116,8 +118,9 @@ static void add_match_many(const char *group, size_t count)
 
 static void add_owners(const char *group, const char *key, size_t count)
 {
-    stream_added(rf_wire_owners_request_encode(stream_at(), stream_room(), stream.requests_count,
-                                               bytes(group), bytes(key), count));
+    stream_added(rf_wire_owners_request_encode(stream_at(), stream_room(), RF_WIRE_OWNERS,
+                                               stream.requests_count, bytes(group), bytes(key),
+                                               count));
 }
 
 static void add_members(const char *group, const char *after)
@@ -189,6 +192,8 @@ static struct rf_service_context context_now(void)
     return (struct rf_service_context){.catalog = catalog,
                                        .info = &info,
                                        .counters = &counters,
+                                       .sampler = &sampler,
+                                       .balancers = &balancers,
                                        .watches = &watches,
                                        .now_ns = 3500000000};
 }

@@ -1,0 +1,269 @@
+/* SPDX-License-Identifier: MIT */
+#include "core/balance/balancer.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "core/base/container.h"
+
+enum { INDEX_WORK = 24 }; /* for each member */
+
+/* ---- the index ---- */
+
+void rf_balancer_fini(struct rf_balancer *balancer)
+{
+    RF_MAP_EACH(zone, &balancer->zones, struct rf_zone) {
+        free(zone->pool.spreader);
+    }
+    rf_map_fini(&balancer->zones);
+    free(balancer->all.spreader);
+    free(balancer->slots);
+    *balancer = (struct rf_balancer){0};
+}
+
+/* Records the mean load of each pool, and then empties it. */
+static void reset_pools(struct rf_balancer *balancer)
+{
+    balancer->all.mean_load = 0;
+    RF_MAP_EACH(zone, &balancer->zones, struct rf_zone) {
+        zone->pool.mean_load = 0;
+    }
+    for (size_t i = 0; i < balancer->slots_count; i++) {
+        const struct rf_balancer_slot *slot = &balancer->slots[i];
+        if (slot->zone != NULL) {
+            struct rf_pool *pool = &slot->zone->pool;
+            balancer->all.mean_load +=
+                slot->loads[RF_POOL_GROUP] / (float)balancer->all.members_count;
+            pool->mean_load += slot->loads[RF_POOL_ZONE] / (float)pool->members_count;
+        }
+    }
+    balancer->all.members_count = 0;
+    RF_MAP_EACH(zone, &balancer->zones, struct rf_zone) {
+        zone->pool.members_count = 0;
+    }
+}
+
+/* Fills in `slots`, except for the loads, and counts the members. False: out of memory. */
+static bool index_members(struct rf_balancer *balancer, const struct rf_group *group,
+                          struct rf_balancer_slot *slots, size_t count)
+{
+    balancer->round_sizes = (uint16_t *)(slots + count);
+    reset_pools(balancer);
+    for (size_t i = 0; i < count; i++) {
+        const struct rf_member *member = rf_group_slot(group, (uint16_t)i);
+        if (member == NULL) {
+            continue;
+        }
+        char name[RF_ZONE_SIZE];
+        struct rf_zone *zone =
+            rf_map_get(&balancer->zones, sizeof(*zone), rf_meta_zone(member->meta, name), NULL);
+        if (zone == NULL) {
+            return false;
+        }
+        strcpy(zone->name, name);
+        balancer->round_sizes[zone->pool.members_count++]++;
+        balancer->all.members_count++;
+        slots[i] = (struct rf_balancer_slot){zone, .inverse_weight = 1 / (float)member->weight};
+    }
+    return true;
+}
+
+/* Returns the bytes that the pool's spreader takes from now on. */
+static size_t resize_pool(struct rf_pool *pool)
+{
+    if (pool->spreader != NULL && !rf_spreader_set_members(pool->spreader, pool->members_count)) {
+        free(pool->spreader);
+        pool->spreader = NULL;
+    }
+    return pool->spreader != NULL ? pool->spreader->size : 0;
+}
+
+/* A new member starts with the mean load, or it would get all requests of the hot keys at first.
+ * Loads stay with their slots. If a slot has passed to another member, the error soon decays. */
+static void carry_loads(const struct rf_balancer *balancer, struct rf_balancer_slot *slots,
+                        size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (i < balancer->slots_count && balancer->slots[i].zone == slots[i].zone) {
+            memcpy(slots[i].loads, balancer->slots[i].loads, sizeof(slots[i].loads));
+        } else if (slots[i].zone != NULL) {
+            slots[i].loads[RF_POOL_GROUP] = balancer->all.mean_load;
+            slots[i].loads[RF_POOL_ZONE] = slots[i].zone->pool.mean_load;
+        }
+    }
+}
+
+int rf_balancer_index(struct rf_balancer *balancer, const struct rf_group *group)
+{
+    const size_t count = rf_ring_slots_count(group->ring);
+    struct rf_balancer_slot *slots = calloc(count, sizeof(slots[0]) + sizeof(uint16_t));
+    if (slots == NULL || !index_members(balancer, group, slots, count)) {
+        free(slots);
+        rf_balancer_fini(balancer);
+        return -ENOMEM;
+    }
+    carry_loads(balancer, slots, count);
+    free(balancer->slots);
+    balancer->slots = slots;
+    balancer->slots_count = count;
+    balancer->size = count * sizeof(slots[0]) + resize_pool(&balancer->all);
+    RF_MAP_EACH(zone, &balancer->zones, struct rf_zone) {
+        balancer->size += sizeof(*zone) + strlen(zone->name) + resize_pool(&zone->pool);
+        if (zone->pool.members_count == 0) {
+            rf_map_delete(&balancer->zones, zone);
+        }
+    }
+    balancer->ring = group->ring;
+    balancer->serial = rf_ring_serial(group->ring);
+    balancer->digest = group->digest;
+    balancer->work += INDEX_WORK * count;
+    return 0;
+}
+
+/* ---- owners in a zone ---- */
+
+/* The zone's pool. Without a name, or if the zone has no member, it is that of all members. */
+static struct rf_pool *find_pool(struct rf_balancer *balancer, struct rf_slice name)
+{
+    if (name.size == 0) {
+        return &balancer->all;
+    }
+    char text[RF_ZONE_SIZE];
+    *(char *)mempcpy(text, name.data, name.size) = '\0';
+    struct rf_zone *zone = rf_map_find(&balancer->zones, text, NULL);
+    return zone != NULL ? &zone->pool : &balancer->all;
+}
+
+struct zone_filter {
+    struct rf_ring_filter filter;
+    const struct rf_balancer_slot *slots;
+    const struct rf_pool *pool;
+};
+
+static bool is_in_zone(struct rf_ring_filter *filter, uint16_t slot)
+{
+    const struct zone_filter *self = RF_CONTAINER(filter, struct zone_filter, filter);
+    return &self->slots[slot].zone->pool == self->pool;
+}
+
+/* `count` is at most the number of members in the pool. */
+static void find_owners(struct rf_balancer *balancer, const struct rf_pool *pool, uint64_t hash,
+                        size_t count, uint16_t *ret_slots)
+{
+    struct zone_filter zone = {{.accepts = is_in_zone}, balancer->slots, pool};
+    balancer->work += rf_ring_owners_where(
+        balancer->ring, hash, pool == &balancer->all ? NULL : &zone.filter, count, ret_slots);
+}
+
+uint16_t rf_balancer_zone_owner(struct rf_balancer *balancer, const struct rf_pool *pool,
+                                uint64_t hash)
+{
+    uint16_t owner;
+    find_owners(balancer, pool, hash, 1, &owner);
+    return owner;
+}
+
+/* ---- owners across zones ---- */
+
+/* Every zone gives `rounds_count` members, if it has them, and the first `extra_count` zones that
+ * offer one more give that too. So a single walk finds the members of all rounds. */
+struct quota_filter {
+    struct rf_ring_filter filter;
+    const struct rf_balancer_slot *slots;
+    size_t rounds_count;
+    size_t extra_count;
+    uint16_t next_index[RF_WIRE_OWNERS_MAX]; /* in `result`, for each round */
+    uint16_t *result;
+};
+
+static bool has_quota(struct rf_ring_filter *filter, uint16_t slot)
+{
+    const struct quota_filter *self = RF_CONTAINER(filter, struct quota_filter, filter);
+    return self->slots[slot].zone->taken_count < self->rounds_count + (self->extra_count > 0);
+}
+
+static void use_quota(struct rf_ring_filter *filter, uint16_t slot)
+{
+    struct quota_filter *self = RF_CONTAINER(filter, struct quota_filter, filter);
+    const size_t round = self->slots[slot].zone->taken_count++;
+    self->extra_count -= round == self->rounds_count;
+    self->result[self->next_index[round]++] = slot;
+}
+
+size_t rf_balancer_across_zones(struct rf_balancer *balancer, uint64_t hash, size_t count,
+                                uint16_t *ret_slots)
+{
+    count = MIN(count, balancer->all.members_count);
+    struct quota_filter quota = {{has_quota, use_quota}, balancer->slots, .extra_count = count};
+    quota.result = ret_slots;
+    while (balancer->round_sizes[quota.rounds_count] < quota.extra_count) {
+        quota.extra_count -= balancer->round_sizes[quota.rounds_count++];
+        quota.next_index[quota.rounds_count] = (uint16_t)(count - quota.extra_count);
+    }
+    uint16_t found[RF_WIRE_OWNERS_MAX];
+    balancer->work += rf_ring_owners_where(balancer->ring, hash, &quota.filter, count, found);
+    for (size_t i = 0; i < count; i++) {
+        balancer->slots[found[i]].zone->taken_count = 0;
+    }
+    return count;
+}
+
+uint16_t rf_balancer_backup(struct rf_balancer *balancer, uint64_t hash, uint16_t slot,
+                            struct rf_slice zone, bool is_across)
+{
+    uint16_t first[2] = {slot, slot};
+    if (is_across && balancer->zones.table.count > 1) {
+        (void)rf_balancer_across_zones(balancer, hash, 2, first);
+        return first[balancer->slots[first[0]].zone == balancer->slots[slot].zone];
+    }
+    if (balancer->all.members_count > 1) {
+        const struct rf_pool *pool = find_pool(balancer, zone);
+        find_owners(balancer, pool->members_count > 1 ? pool : &balancer->all, hash, 2, first);
+    }
+    return first[first[0] == slot];
+}
+
+/* ---- hot keys ---- */
+
+/* Creates the pool's spreader, or lets its counts decay. False: out of memory. */
+bool rf_balancer_renew(struct rf_balancer *balancer, struct rf_pool *pool, enum rf_pool_level level,
+                       uint64_t now_ns)
+{
+    float factor = 0;
+    if (pool->spreader != NULL) {
+        factor = rf_spreader_decay(pool->spreader, now_ns);
+    } else if ((pool->spreader = rf_spreader_new(pool->members_count, now_ns)) != NULL) {
+        balancer->size += pool->spreader->size;
+    } else {
+        return false;
+    }
+    for (size_t i = 0; i < balancer->slots_count; i++) {
+        struct rf_balancer_slot *slot = &balancer->slots[i];
+        if (slot->zone != NULL && (level == RF_POOL_GROUP || &slot->zone->pool == pool)) {
+            slot->loads[level] *= factor;
+        }
+    }
+    balancer->work += balancer->slots_count + pool->spreader->sets_count;
+    return true;
+}
+
+/* Finds more owners than the key needs now, because its number of copies varies. */
+struct rf_hot_owners *rf_balancer_cache_owners(struct rf_balancer *balancer, struct rf_pool *pool,
+                                               uint64_t hash, size_t copies, uint32_t *cached_at)
+{
+    const size_t count = MIN(2 * copies, MIN(pool->members_count, (size_t)RF_COPIES_MAX));
+    struct rf_hot_owners *owners = rf_spreader_add_owners(pool->spreader, hash, count, cached_at);
+    find_owners(balancer, pool, hash, count, owners->slots);
+    return owners;
+}
+
+struct rf_choice rf_balancer_choose(struct rf_balancer *balancer, uint64_t hash,
+                                    const struct rf_match_options *options, uint64_t now_ns)
+{
+    struct rf_pool *pool = find_pool(balancer, options->zone);
+    if (options->spread) {
+        return rf_balancer_spread(balancer, pool, hash, (float)MAX(options->cost, 1), now_ns);
+    }
+    const uint16_t owner = rf_balancer_owner(balancer, pool, hash);
+    return (struct rf_choice){balancer->slots[owner].zone->name, owner, true};
+}

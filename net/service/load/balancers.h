@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * balancers.h - one worker's balancers, for the groups in which lookups use zones or spread.
+ */
+#ifndef RF_NET_SERVICE_LOAD_BALANCERS_H
+#define RF_NET_SERVICE_LOAD_BALANCERS_H
+
+#include "core/balance/balancer.h"
+#include "core/base/list.h"
+
+/* Enough to spread among 40 000 members. Beyond it, the least recently used group is dropped, and
+ * has to find its hot keys again. */
+enum { RF_BALANCERS_SIZE_MAX = 32 * 1024 * 1024 };
+
+/* Zeroed: empty. */
+struct rf_balancers {
+    struct rf_map groups;
+    struct rf_list by_use; /* the most recent is last */
+    size_t size;           /* bytes of all but the last, which may still grow */
+};
+
+void rf_balancers_fini(struct rf_balancers *balancers);
+
+/* Returns the group's balancer after rf_balancer_use, or NULL if out of memory. Its `work` counts
+ * from this call. Lifetime: until the next call. */
+struct rf_balancer *rf_balancers_use(struct rf_balancers *balancers, const struct rf_group *group);
+
+#endif
