@@ -151,7 +151,7 @@ def test_completion_knows_what_help_says(build, addr):
     assert offered("run", "-check", "t") == ["tcp"]
     assert output("complete", "--", "run", "--", "./s") == "\tfiles\n"
     assert offered("register", "-profile=w") == ["-profile=wan"]
-    assert offered("match", "web", "-s") == ["-s", "-server-name", "-servers"]
+    assert offered("match", "web", "-s") == ["-s", "-server-name", "-servers", "-spread"]
     assert offered("match", "-placement", "k") == ["ketama", "ketama_plain"]
     assert offered("-s", addr, "match", "web", "") == []
     assert offered("-s", "127.0.0.1:1", "members", "") == []  # nobody is there
