@@ -165,7 +165,7 @@ def test_the_guide_a_rolling_update_and_loss_of_all_registries(cluster, sandbox,
     node.write("cache.yaml", re.sub(r"( +)image: .*", r"\1image: localhost/web\n\1imagePullPolicy: Never\n"
                                     r"\1command: [/busybox, httpd, -f, -p, '11211']", example)
                .replace("      containers:", "      terminationGracePeriodSeconds: 1\n      containers:"))
-    assert re.search(r"alice\tcache-0\t10\.201\.0\.\d+:11211\n$", shell("".join(re.findall(r"(?s)```sh\n(.*?)```", guide))))
+    assert re.search(r"alice\tcache-1\t10\.201\.0\.\d+:11211\n$", shell("".join(re.findall(r"(?s)```sh\n(.*?)```", guide))))
     await_all_healthy()
 
     before = owners()
