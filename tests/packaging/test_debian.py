@@ -170,6 +170,7 @@ def runbook(sh):
     for _, command in sum(runbook_commands().values(), []):
         if NEEDS_SYSTEM.match(command) or command.startswith("journalctl"):
             sh("cd next; " + command.partition(" | grep")[0])
+    sh("systemctl stop systemd-timedated")  # timedatectl has started it, and it has temporary files
 
 
 def purge(sh):
