@@ -16,7 +16,9 @@ SHIPPED = TOP / "tools/packaging/proxies"
 ECHO = TOP / "tests/system/proxies/echo.js"
 HUB = TOP / "client/examples/hub.js"
 NODE_ENV = {"NODE_PATH": "/usr/share/nodejs"}  # Debian's package ws, also for another build of Node
-PROXIES = ("nginx", "haproxy", "caddy", "traefik")
+PROXIES = ("nginx", "haproxy", "caddy", "traefik", "envoy")
+NEWEST = ("nginx-newest", "caddy-newest")  # tools/test --full installs them under these names, beside Debian's versions
+CLIENT_IP = "127.0.0.7"
 ROOMS = [f"Room {i}/é" for i in range(100)]
 
 NGINX = """daemon off; user root; pid nginx.pid; error_log stderr; events { worker_connections 4096; }
@@ -105,7 +107,9 @@ class Site:
         arguments = {"nginx": ("-e", "stderr", "-p", directory, "-c", "main.conf"),
                      "haproxy": ("-db", "-f", directory / "haproxy.cfg"),
                      "caddy": ("run", "--config", directory / "Caddyfile"),
-                     "traefik": (f"--configFile={directory}/traefik.yml",)}[kind]
+                     "traefik": (f"--configFile={directory}/traefik.yml",),
+                     "envoy": ("--disable-hot-restart", "--concurrency", 2, "-l", "warn", "-c", directory / "envoy.yaml"),
+                     }[kind.removesuffix("-newest")]
         self.proxy = self.cluster.start(kind, *arguments, host=self.host, env={"REGFAST_TOKEN": token, "HOME": directory})
         until(lambda: not self.proxy.running() or self._is_proxy_up(), f"{kind} answers")
         assert self.proxy.running(), self.proxy.log() + self.proxy.output()
@@ -119,8 +123,9 @@ class Site:
             text = text.replace(f"#{word} ", "")
         if self.secure:
             text = text.replace("url: http://10.", "url: https://10.").replace("/etc/regfast/ca.pem", str(self.secure.ca))
-        text = text.replace("query=room", key).replace("rooms query room", "rooms " + key.replace("=", " "))
-        text = re.sub(r"10\.0\.0\.(\d):9800", lambda found: self.registries[int(found[1]) - 1].addr, text)
+        text = text.replace("query=room", key)
+        text = re.sub(r"10\.0\.0\.(\d)(:|, port_value: )9800",
+                      lambda found: self.registries[int(found[1]) - 1].addr.replace(":", found[2]), text)
         return re.sub("/etc/regfast|/etc/traefik|/usr/share/regfast/proxies", str(directory), text)
 
     def _is_proxy_up(self):
@@ -132,6 +137,7 @@ class Site:
         connection = self.host.socket()
         try:
             connection.settimeout(TIMEOUT_S)
+            connection.bind((CLIENT_IP, 0))
             connection.connect(("127.0.0.1", port))
         except OSError:
             connection.close()

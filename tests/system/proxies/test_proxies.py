@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The shipped configurations in nginx, HAProxy, Caddy and Traefik."""
+"""The shipped configurations in nginx, HAProxy, Caddy, Traefik and Envoy."""
 import collections
 import contextlib
 import http.client
@@ -13,13 +13,15 @@ from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import quote, quote_plus
 
 import pytest
-from harness import until
-from rooms import ECHO, HUB, PROXIES, ROOMS, Site, Visitors, path_of
+from harness import TOP, until
+from rooms import CLIENT_IP, ECHO, HUB, NEWEST, PROXIES, ROOMS, Site, Visitors, path_of
 
 pytestmark = [pytest.mark.full, pytest.mark.realtime]  # the proxies give a registry 500 ms
-each_proxy = pytest.mark.parametrize("kind", PROXIES)
+each_proxy = pytest.mark.parametrize("kind", PROXIES + NEWEST)
 
 ODD_KEYS = ["Alice", "alice", "a b", "a+b", "a&b=c", "a;b", "100%", "%41", "a/b", "..", "é😀", '"a"', "{a}", "$a", "k" * 2000]
+ROUTING_HEADERS = ("Regfast-Id", "Regfast-Addr", "Regfast-Next", "Forwarded", "X-Real-IP",
+                   "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Forwarded-Uri")
 TOLERANCE_S = 0.05
 
 
@@ -60,7 +62,9 @@ def test_requests_reach_the_owner_unchanged(site, kind):
             for name in "Authorization", "Content-Type":
                 assert seen["headers"].get(name.lower()) == headers.get(name)
         assert site.request(path_of(room), "HEAD", headers=headers).member == owner
-        assert site.request("/", headers=headers).status == 400
+        reply = site.request("/", headers=headers)
+        is_grpc = kind == "envoy" and "application/grpc" in headers.values()  # Envoy translates 400 to INTERNAL
+        assert (reply.status, reply.headers["grpc-status"]) == ((200, "13") if is_grpc else (400, None))
 
 
 @each_proxy
@@ -87,6 +91,66 @@ def test_a_key_in_a_header_a_cookie_or_the_path(site, kind):
 
 
 @each_proxy
+def test_a_first_visit_without_the_cookie_reaches_any_member(site, kind):
+    site.start_proxy(kind, key=re.search(r"`(cookie=room&.*?)`", (TOP / "docs/guides/proxies.md").read_text())[1])
+    until(lambda: site.request("/").status == 200, "the proxy reaches a registry")
+    for headers in {}, {"Cookie": "a=1; room="}:
+        assert {site.request("/", headers=headers).member for _ in range(100)} == set(site.members)
+    owners = site.owners([f"k{i}" for i in range(30)])
+    assert {key: site.request("/", headers={"Cookie": "room=" + key}).member for key in owners} == owners
+
+
+def assert_has_only_the_proxys_headers(site, path, more=()):
+    """Returns the member that has answered."""
+    reply = site.request(path, headers=dict.fromkeys(ROUTING_HEADERS, "192.0.2.1") | dict(more))
+    assert reply.status == 200 and b"192.0.2.1" not in reply.body, reply.body
+    seen = json.loads(reply.body)["headers"]
+    assert [seen["x-forwarded-" + name].split(",")[0] for name in ("for", "host", "proto")] == [CLIENT_IP, "rooms.example.com", "http"]
+    return reply.member
+
+
+@each_proxy
+def test_a_clients_routing_headers_reach_neither_the_registry_nor_the_member(site, kind):
+    start_proxy(site, kind)
+    for room, owner in site.owners(ROOMS[:10]).items():
+        for more in {}, {"Connection": "Regfast-Addr"}, {"X-Envoy-Original-Dst-Host": f"{site.host.ip}:8081"}:
+            assert assert_has_only_the_proxys_headers(site, path_of(room), more) == owner
+    for name, key in {"X-Forwarded-For": CLIENT_IP, "X-Forwarded-Host": "rooms.example.com"}.items():
+        site.stop_proxy()
+        site.start_proxy(kind, key="header=" + name)
+        until(lambda: site.request("/").status == 200, "the proxy reaches a registry")
+        assert {site.request("/", headers={name: f"192.0.2.{i}"}).member for i in range(20)} == {site.owners([key])[key]}, name
+
+
+@each_proxy
+def test_a_client_cannot_add_or_change_a_setting(cluster, kind):
+    """A registry replies 400 to each of these settings, so none may arrive as one."""
+    settings = "query=a&cookie=a&allow=x&missing=x&spread=x&cost=x&zone=&unknown=x"
+    paths = ["/", f"/&{settings}", f"/{settings}/uri/", f"/%3F{settings}", f"/v1/route/carts/{settings}/uri/"]
+    headers = dict.fromkeys(("X-Forwarded-Uri", "X-Original-Uri", "X-Envoy-Original-Path"), f"/v1/route/carts?{settings}")
+
+    def statuses(query):
+        return {site.request(f"{path}?{query}", headers=headers).status for path in paths}
+    site = Site(cluster)
+    start_proxy(site, kind)
+    assert statuses(f"room=a&{settings}") == {503}  # the group is empty, so the proxy also asks with allow=stale
+    site.start_members(1)
+    assert statuses(f"room=a&{settings}") == statuses(f"{settings}&room=a%26unknown=x") == {200}
+    assert statuses("missing=any") == statuses("query=a&a=1") == {400}
+    for path in "/../../query=room&missing=any/uri/", "/%2e%2e/%2e%2e/query=room&missing=any/uri/", "/_regfast/stale?missing=any":
+        assert site.request(path).status in (400, 404), path
+
+
+@each_proxy
+def test_a_registry_on_loopback_accepts_the_host_of_a_lookup(cluster, kind):
+    site = Site(cluster)
+    local = cluster.registry("-addr", "127.0.0.1:0", "-bind", "127.0.0.1:0", host=site.host)
+    local.addr = f"127.0.0.1:{local.port}"
+    site.registries = [local] * 3
+    start_proxy(site, kind)  # it would refuse the client's Host with 403
+
+
+@each_proxy
 def test_an_empty_group_and_then_odd_members(cluster, kind):
     site = Site(cluster)
     start_proxy(site, kind)
@@ -102,10 +166,11 @@ def test_an_empty_group_and_then_odd_members(cluster, kind):
     assert site.routes() == owners
 
 
-def test_haproxy_refuses_a_member_with_a_host_name(cluster):
+@pytest.mark.parametrize("kind", ["haproxy", "envoy"])
+def test_a_member_with_a_host_name_is_refused(cluster, kind):
     site = Site(cluster)
     site.put("a", "localhost:80")
-    start_proxy(site, "haproxy")
+    start_proxy(site, kind)
     assert site.routes(["a"]) == {"a": 503}
 
 
@@ -114,6 +179,7 @@ def test_nginx_can_fail_over_to_the_successor(site):
     start_proxy(site, "nginx", "failover")
     assert "dead" in site.owners().values()
     routes = site.routes()
+    assert_has_only_the_proxys_headers(site, path_of(next(room for room, owner in site.owners().items() if owner == "dead")))
     for registry in site.registries:
         registry.request("DELETE", "/v1/groups/rooms/members/dead")
     assert routes == site.owners()
@@ -162,7 +228,7 @@ def test_tokens(cluster, kind):
     for registry in site.registries:
         registry.reload()
     site.start_proxy(kind, token="other")
-    refusal = 503 if kind in ("nginx", "haproxy") else 403
+    refusal = 503 if kind.startswith(("nginx", "haproxy")) else 403
     until(lambda: site.request("/?room=a", headers=site.secure.header()).status == refusal, "the lookup is refused")
     site.stop_proxy()
 

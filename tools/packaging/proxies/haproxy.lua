@@ -1,13 +1,14 @@
--- http-request lua.regfast_route GROUP query|header|cookie|segment NAME
+-- http-request lua.regfast_route GROUP SETTINGS, where SETTINGS is the query of /v1/route.
 -- Sets txn.regfast_status, and with an owner txn.regfast_host and txn.regfast_port.
-core.register_action("regfast_route", {"http-req"}, function(txn, group, place, name)
+core.register_action("regfast_route", {"http-req"}, function(txn, group, settings)
     local headers = {["x-forwarded-uri"] = {txn.f:pathq()}}
-    local wanted = ({header = name:lower(), cookie = "cookie"})[place]
+    local query = "&" .. settings:lower()
+    local wanted = query:match("&header=([^&]+)") or query:match("&(cookie)=")
     local values = wanted and txn.http:req_get_headers()[wanted]
     if values then
         headers[wanted] = {values[0], table.unpack(values)}
     end
-    local url = ("http://127.0.0.1:9799/v1/route/%s?%s=%s"):format(group, place, name)
+    local url = ("http://127.0.0.1:9799/v1/route/%s?%s"):format(group, settings)
     local reply = core.httpclient():get{url = url, headers = headers, timeout = 5000}
     if reply.status >= 500 then -- no registry has a current answer
         reply = core.httpclient():get{url = url .. "&allow=stale", headers = headers, timeout = 5000}
@@ -18,4 +19,4 @@ core.register_action("regfast_route", {"http-req"}, function(txn, group, place, 
         txn:set_var("txn.regfast_host", host)
         txn:set_var("txn.regfast_port", port)
     end
-end, 3)
+end, 2)

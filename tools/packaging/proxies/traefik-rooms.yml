@@ -4,7 +4,7 @@ http:
     rooms:
       entryPoints: [web]
       rule: PathPrefix(`/`)
-      middlewares: [rooms-owner]
+      middlewares: [routing-headers, rooms-owner]
     rooms-stale: # no registry has a current answer
       parentRefs: [rooms]
       rule: PathPrefix(`/`)
@@ -57,6 +57,9 @@ http:
         authResponseHeaders: [Regfast-Addr]
         trustForwardHeader: false
         maxResponseBodySize: 4096
+    routing-headers: # Traefik itself replaces X-Forwarded-* and X-Real-IP
+      headers:
+        customRequestHeaders: {Forwarded: "", Regfast-Id: "", Regfast-Addr: "", Regfast-Next: "", Regfast-Again: ""}
     continue-without-owner:
       errors: {status: ["502-504"], statusRewrites: {"502-504": 200}, service: noop@internal}
     mark-again:

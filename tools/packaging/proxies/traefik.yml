@@ -4,10 +4,10 @@ entryPoints:
     address: :80
   regfast: # forwardAuth and the HTTP provider take one address, so they reach the registries through this one
     address: 127.0.0.1:9797
-    forwardedHeaders: {trustedIPs: [127.0.0.1]} # or X-Forwarded-Uri is lost
+    forwardedHeaders: {trustedIPs: [127.0.0.1], notAppendXForwardedFor: true} # or X-Forwarded-Uri is lost
   again:
     address: 127.0.0.1:9796
-    forwardedHeaders: {trustedIPs: [127.0.0.1]}
+    forwardedHeaders: {trustedIPs: [127.0.0.1], notAppendXForwardedFor: true}
 providers:
   providersThrottleDuration: 100ms
   file:
