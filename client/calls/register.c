@@ -13,6 +13,8 @@
 #include "client/calls/register.h"
 #include "client/calls/register_options.h"
 #include "client/calls/request.h"
+#include "client/calls/slow_start.h"
+#include "client/connection/registries.h"
 #include "client/handover/handover.h"
 #include "client/lease/renewer.h"
 #include "client/regfast.h"
@@ -44,9 +46,10 @@ enum {
 struct regfast_registration {
     struct rf_gossip *gossip; /* one of these two; both are NULL once it has left */
     struct rf_lease_renewer *lease;
-    struct rf_handover *handover; /* NULL: off */
-    pid_t process;                /* that has its threads */
-    bool is_weight_accepted;      /* see check_started */
+    struct rf_handover *handover;     /* NULL: off */
+    struct rf_slow_start *slow_start; /* NULL: off */
+    pid_t process;                    /* that has its threads */
+    bool is_weight_accepted;          /* see check_started */
     atomic_bool is_healthy;
     atomic_int state; /* enum regfast_registration_state */
     int state_fd;     /* eventfd, signaled when the state changes */
@@ -276,7 +279,7 @@ static int configure(struct regfast_registration *registration,
         .waits_for_name = true,
         .checks_weight = true,
         .chooses_weight = options->weight == 0,
-        .starts_draining = registration->handover != NULL,
+        .starts_draining = registration->handover != NULL || options->slow_start_ms > 0,
         .starts_unhealthy = options->starts_unhealthy != 0,
         .on_state = state_set,
         .on_state_context = registration,
@@ -364,8 +367,9 @@ static int start_lease(struct regfast_registration *registration,
         return code;
     }
     const struct rf_credentials_options credentials = RF_CREDENTIALS_OPTIONS(options->lease);
-    return rf_lease_renewer_start(&request, options->registries, &credentials, state_changed,
-                                  registration, &registration->lease, err);
+    return rf_lease_renewer_start(&request, options->slow_start_ms > 0, options->registries,
+                                  &credentials, state_changed, registration, &registration->lease,
+                                  err);
 }
 
 /* ---- weights ---- */
@@ -427,6 +431,7 @@ static int get_state(void *context)
 static int set_default_replicas(struct regfast_registration *registration, const char *replicas)
 {
     registration->default_replicas = replicas;
+    registration->weight[0] = '\0';
     return rf_gossip_set_tags(registration->gossip, registration->tags, tags_list(registration),
                               NULL);
 }
@@ -446,6 +451,56 @@ static int take_weight(void *context, uint32_t weight)
                          ? -EPERM
                          : set_default_replicas(registration, RF_REPLICAS_DEFAULT_TEXT);
     return code == -EPERM ? set_default_replicas(registration, RF_REPLICAS_GO_TEXT) : code;
+}
+
+/* ---- slow start: see struct rf_slow_start_member ---- */
+
+static bool is_ready(void *context)
+{
+    struct regfast_registration *registration = context;
+    return get_state(registration) == REGFAST_REGISTRATION_JOINED &&
+           (registration->lease == NULL || rf_lease_renewer_is_answered(registration->lease));
+}
+
+static bool is_refused(void *context)
+{
+    struct regfast_registration *registration = context;
+    return registration->lease != NULL &&
+           atomic_load(&registration->state) == REGFAST_REGISTRATION_JOINING;
+}
+
+static int set_step_weight(void *context, uint32_t weight, bool is_full)
+{
+    return is_full ? take_weight(context, weight) : announce(context, weight, NULL);
+}
+
+/* Gossip itself shows neither leased members nor drains, so the group is read at a registry. */
+static int find_registries(void *context, char *text, size_t size)
+{
+    struct regfast_registration *registration = context;
+    struct rf_gossip_members *nodes = NULL;
+    if (atomic_load(&registration->state) == REGFAST_REGISTRATION_JOINING ||
+        rf_gossip_members(registration->gossip, &nodes) < 0) {
+        return -EAGAIN;
+    }
+    size_t count = 0;
+    size_t used = 0;
+    bool has_go_registry = false;
+    for (size_t i = 0; i < nodes->count; i++) {
+        const struct rf_gossip_member *node = &nodes->items[i];
+        const char *addr = rf_gossip_member_tag(node, "addr");
+        if (node->state != RF_MEMBER_ALIVE || addr == NULL ||
+            !rf_text_is_equal(rf_gossip_member_tag(node, "group"), RF_REGISTRY_GROUP)) {
+            continue;
+        }
+        has_go_registry |= rf_gossip_member_tag(node, RF_PLACEMENT_TAG) == NULL;
+        if (count < RF_REGISTRIES_MAX && used + 1 + strlen(addr) < size) {
+            used +=
+                (size_t)snprintf(text + used, size - used, "%s%s", count++ > 0 ? "," : "", addr);
+        }
+    }
+    rf_gossip_members_free(nodes);
+    return has_go_registry ? -EPERM : count > 0 ? 0 : REGFAST_EUNAVAILABLE;
 }
 
 /* ---- registrations ---- */
@@ -478,6 +533,7 @@ static int registration_new(const struct regfast_register_options *options,
 void regfast_registration_free(struct regfast_registration *registration)
 {
     if (check_handle(registration, NULL) == 0) {
+        rf_slow_start_free(registration->slow_start);
         rf_handover_free(registration->handover);
         rf_gossip_free(registration->gossip);
         rf_lease_renewer_free(registration->lease);
@@ -515,7 +571,7 @@ static int read_options(const struct regfast_register_options *options,
         return rf_error_set(err, -EINVAL, "registries: expected HOST:PORT,... of 1..%d bytes",
                             REGISTRIES_TEXT_MAX);
     }
-    return 0;
+    return rf_slow_start_check(ret_known, err);
 }
 
 int regfast_register(const struct regfast_register_options *options,
@@ -542,6 +598,10 @@ int regfast_register(const struct regfast_register_options *options,
     }
     if (code == 0 && registration->handover != NULL) {
         code = rf_handover_start(registration->handover, &err);
+    } else if (code == 0 && known.slow_start_ms > 0) {
+        const struct rf_slow_start_member member = {registration, is_ready, is_refused,
+                                                    set_step_weight, find_registries};
+        code = rf_slow_start_new(&known, member, &registration->slow_start, &err);
     }
     if (code < 0) {
         regfast_registration_free(registration);
@@ -590,6 +650,10 @@ static int check_joined(struct regfast_registration *registration, struct rf_err
 static int check_started(struct regfast_registration *registration, struct rf_error *err)
 {
     int code = check_joined(registration, err);
+    if (code == 0 || (code == -ETIMEDOUT && registration->lease != NULL)) {
+        const int ramp_code = rf_slow_start_status(registration->slow_start, err);
+        code = ramp_code < 0 ? ramp_code : code;
+    }
     if (code < 0 || registration->handover == NULL || registration->is_weight_accepted ||
         !atomic_load(&registration->is_healthy)) {
         return code;
@@ -624,6 +688,7 @@ int regfast_set_weight(struct regfast_registration *registration, uint32_t weigh
     code = code < 0 ? code : check_open(registration, &err);
     if (code == 0) {
         rf_handover_end_join(registration->handover);
+        rf_slow_start_end(registration->slow_start, false);
         code = announce(registration, weight, &err);
     }
     return rf_client_report(code, &err, errbuf, errbuf_size);
@@ -639,6 +704,7 @@ int regfast_set_next_weight(struct regfast_registration *registration, int32_t n
                    : check_open(registration, &err);
     if (code == 0) {
         rf_handover_end_join(registration->handover);
+        rf_slow_start_end(registration->slow_start, true);
         code = announce_next(registration, next_weight, &err);
     }
     return rf_client_report(code, &err, errbuf, errbuf_size);
@@ -707,6 +773,7 @@ int regfast_set_unhealthy(struct regfast_registration *registration, const char 
 
 static int leave(struct regfast_registration *registration, uint32_t timeout_ms)
 {
+    rf_slow_start_end(registration->slow_start, false);
     rf_handover_stop(registration->handover);
     if (registration->lease != NULL) {
         const int code = rf_lease_renewer_leave(registration->lease, false, timeout_ms);
@@ -739,6 +806,7 @@ static void wait_ms(uint32_t time_ms)
 
 int rf_registration_report_crash(struct regfast_registration *registration, uint32_t timeout_ms)
 {
+    rf_slow_start_end(registration->slow_start, false);
     rf_handover_stop(registration->handover);
     if (registration->lease != NULL) {
         return rf_lease_renewer_leave(registration->lease, true, timeout_ms);
@@ -763,6 +831,7 @@ static int drain_and_leave(struct regfast_registration *registration, uint32_t d
         rf_is_refusal(status)) {
         return leave(registration, leave_timeout_ms); /* it has no keys */
     }
+    rf_slow_start_end(registration->slow_start, false);
     (void)rf_handover_run(registration->handover, 0); /* what is not sent in time is lost */
     int code = announce(registration, 0, NULL);
     if (code == -EPERM) {

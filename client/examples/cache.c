@@ -5,8 +5,8 @@
  *     cache 10.0.0.1:9800,10.0.0.2:9800 cache-1 10.0.3.7 10.0.0.9:6379
  *
  * It listens on a free port, joins the group "cache", and stops on SIGTERM. With -l it registers by
- * lease, and with -n it does no handover. For brevity it trusts its clients, uses only IPv4, and
- * treats values as short lines of text. The protocol:
+ * lease, and with -n it does no handover; -s SECONDS then gives it a slow start. For brevity it
+ * trusts its clients, uses only IPv4, and treats values as short lines of text. The protocol:
  *
  *     GET KEY...              a line for each key: HIT VALUE, MISS VALUE, or ERROR
  *     PUT KEY EXPIRES VALUE   an entry of a transfer; no reply
@@ -332,15 +332,17 @@ int main(int argc, char **argv)
         .size = sizeof(options), .group = "cache", .addr = addr, .gossip = &gossip};
     int option;
     int is_cold = 0;
-    while ((option = getopt(argc, argv, ":ln")) == 'l' || option == 'n') {
+    while ((option = getopt(argc, argv, ":lns:")) == 'l' || option == 'n' || option == 's') {
         if (option == 'l') {
             options.gossip = NULL;
             options.lease = &lease;
+        } else if (option == 's') {
+            options.slow_start_ms = 1000 * (uint32_t)strtoul(optarg, NULL, 10);
         }
         is_cold |= option == 'n';
     }
     if (option != -1 || argc - optind != 4) {
-        errx(2, "usage: cache [-l] [-n] REGISTRIES ID IP REDIS_IP:PORT");
+        errx(2, "usage: cache [-l] [-n] [-s SECONDS] REGISTRIES ID IP REDIS_IP:PORT");
     }
     options.registries = argv[optind];
     options.id = id = argv[optind + 1];

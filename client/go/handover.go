@@ -128,7 +128,7 @@ func (r *Registration) handOver(ctx context.Context, weight int) {
 
 func (r *Registration) takeWeight(weight int) {
 	r.mu.update(func() {
-		r.fields.weight, r.fields.nextWeight = weight, unset
+		r.fields.weight, r.fields.nextWeight, r.awaitsWeight = weight, unset, false
 		r.handover.received, r.handover.isStarting = nil, false
 	})
 }
@@ -152,12 +152,11 @@ func (r *Registration) hasOtherOwner() bool {
 
 // defaultWeight predicts the registry's choice: a group migrated from the Go registry keeps its weight.
 func (r *Registration) defaultWeight() int {
-	const usual, migrated = 1000, 10000
-	isMigrated := func(m *Member) bool { return m.isActive() && m.Weight == migrated }
+	isMigrated := func(m *Member) bool { return m.isActive() && m.Weight == migratedWeight }
 	if 2*r.countOthers(isMigrated) > r.countOthers((*Member).isActive) {
-		return migrated
+		return migratedWeight
 	}
-	return usual
+	return usualWeight
 }
 
 func (r *Registration) isHandedOver(weight int, before *Snapshot) bool {

@@ -16,6 +16,9 @@ import (
 const (
 	unset = -1 // instead of a weight
 
+	usualWeight    = 1000  // the default
+	migratedWeight = 10000 // the default in a group that has come from the Go registry
+
 	maxRenewalInterval = 5 * time.Second // so that a silent registry is noticed soon, whatever the TTL
 	maxStandbyInterval = time.Second
 	maxRetryInterval   = 2 * time.Second
@@ -147,6 +150,9 @@ func (r *Registration) newSearch(period time.Duration) *search[write] {
 
 // renew sends the lease whenever that is due or its fields change.
 func (r *Registration) renew() {
+	if r.mu.await(r.ctx, func() bool { return !r.awaitsWeight }) != nil {
+		return
+	}
 	expiry := time.AfterFunc(r.service.TTL, func() { r.mu.update(r.checkExpiry) })
 	defer expiry.Stop()
 	var logged error

@@ -72,6 +72,15 @@ func (c *Client) owners(ctx context.Context, op uint8, group, key string, n int)
 // [ErrNotFound] if there are none. It reads the group on a new connection, so prefer a [Watch] to
 // frequent calls.
 func (c *Client) Members(ctx context.Context, group string) ([]*Member, error) {
+	s, err := c.snapshot(ctx, group)
+	if err != nil {
+		return nil, err
+	}
+	return s.Members, nil
+}
+
+// snapshot reads the members and the placement of a group, and computes no ring.
+func (c *Client) snapshot(ctx context.Context, group string) (*Snapshot, error) {
 	ctx, end, err := c.beginCall(ctx, group)
 	if err != nil {
 		return nil, err
@@ -87,7 +96,7 @@ func (c *Client) Members(ctx context.Context, group string) ([]*Member, error) {
 	case len(o.value.received.Members) == 0:
 		return nil, fmt.Errorf("%w: no group %q", ErrNotFound, group)
 	}
-	return o.value.received.Members, nil
+	return o.value.received, nil
 }
 
 func checkKey(key string) error { return checkRange("the size of a key", len(key), 0, MaxKeySize) }

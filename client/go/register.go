@@ -52,6 +52,12 @@ type Service struct {
 	// StartUnhealthy keeps the member out of the ring until SetHealth(nil) is called.
 	StartUnhealthy bool
 
+	// SlowStart, up to an hour, is the time in which the weight rises from a tenth to its full value, while
+	// the member is healthy and not drained. The member takes its full weight as soon as half of the others
+	// are newer than it. It needs the grant read, and is invalid with Handover, the weight 1, and the
+	// placements ketama and ring_hash. SetWeight ends it.
+	SlowStart time.Duration
+
 	// DrainDelay is how long Shutdown waits for clients to notice. The default is 2 seconds.
 	DrainDelay time.Duration
 
@@ -78,6 +84,8 @@ func (s *Service) check() error {
 		checkRange("Weight", s.Weight, 0, MaxWeight),
 		checkRange("TTL", s.TTL, time.Second, time.Hour),
 		checkRange("CloseGrace", s.CloseGrace, 0, s.TTL),
+		checkRange("SlowStart", s.SlowStart, 0, time.Hour),
+		s.checkSlowStart(cmp.Or(s.Placement, "v2")),
 		checkRange("DrainDelay", s.DrainDelay, 0, time.Hour),
 		checkRange("HandoverTimeout", s.HandoverTimeout, 0, time.Hour),
 	}
@@ -121,7 +129,7 @@ type Registration struct {
 	close    func() error
 	holder   *conn                 // belongs to renew, and afterwards to leave
 	watch    atomic.Pointer[Watch] // is opened on first use, with mu held
-	endJoin  func()                // ends the handover of the start
+	endJoin  func()                // ends the slow start, or the handover of the start
 	weighing chan struct{}         // is held during a change of the weight
 
 	mu       monitor
@@ -133,6 +141,8 @@ type Registration struct {
 	expiry   time.Time // of the lease; zero until a registry has stored it
 	err      error
 	handover handoverState
+
+	awaitsWeight bool // nothing is sent until slow start has chosen the first weight
 }
 
 var lastInstance struct {
@@ -184,6 +194,8 @@ func (c *Client) Register(s Service) (*Registration, error) {
 	r.close = sync.OnceValue(r.leave)
 	if s.Handover != nil {
 		r.startHandover()
+	} else if s.SlowStart > 0 {
+		r.startRamp()
 	}
 	r.tasks.Go(r.renew)
 	return r, nil
@@ -223,7 +235,7 @@ func (r *Registration) wait(ctx context.Context, isDone func() bool) (err error)
 			return true
 		}
 		err = cmp.Or(r.err, ErrUnavailable)
-		return r.hasEnded() || r.tried == r.fields && (isRefusal(err) || errors.Is(err, ErrLimit))
+		return r.hasEnded() || (r.tried == r.fields || r.awaitsWeight) && (isRefusal(err) || errors.Is(err, ErrLimit))
 	})
 	if ctxErr != nil {
 		return fmt.Errorf("%w: %w", err, ctxErr)
@@ -272,8 +284,10 @@ func (r *Registration) SetWeight(ctx context.Context, weight int) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	if r.service.Handover != nil {
+	if r.endJoin != nil {
 		r.endJoin()
+	}
+	if r.service.Handover != nil {
 		r.handOver(ctx, weight)
 	}
 	r.takeWeight(weight)

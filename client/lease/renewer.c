@@ -55,6 +55,7 @@ struct rf_lease_renewer {
     bool is_answered;       /* a registry has stored the newest request, or reported a conflict */
     bool was_answered;      /* ever */
     bool has_new_output;    /* it has changed, and no request has been started for that yet */
+    bool awaits_weight;
     bool is_stopping;
 
     struct rf_registries registries;
@@ -430,12 +431,12 @@ static size_t step(struct rf_lease_renewer *renewer, struct pollfd *fds, uint64_
         request_changed(renewer);
     }
     const bool is_leave_sent = is_leaving(renewer) && renewer->round_left == 0;
-    if (renewer->state != REGFAST_REGISTRATION_LEFT && !is_leave_sent &&
+    if (renewer->state != REGFAST_REGISTRATION_LEFT && !is_leave_sent && !renewer->awaits_weight &&
         now_ns >= renewer->next_ns) {
         start_next(renewer, now_ns);
     }
     const bool is_last_round = is_leaving(renewer) && renewer->round_left == 0;
-    *ret_deadline_ns = is_last_round ? UINT64_MAX : renewer->next_ns;
+    *ret_deadline_ns = is_last_round || renewer->awaits_weight ? UINT64_MAX : renewer->next_ns;
     if (is_registered(renewer) && now_ns >= renewer->expiry_ns) {
         renewer->state = REGFAST_REGISTRATION_LOST;
         (void)rf_error_set(&renewer->status, -ETIMEDOUT,
@@ -575,8 +576,8 @@ static void destroy(struct rf_lease_renewer *renewer)
     free(renewer);
 }
 
-int rf_lease_renewer_start(const struct rf_lease_request *request, const char *registries,
-                           const struct rf_credentials_options *credentials,
+int rf_lease_renewer_start(const struct rf_lease_request *request, bool awaits_weight,
+                           const char *registries, const struct rf_credentials_options *credentials,
                            rf_lease_state_callback *on_state, void *context,
                            struct rf_lease_renewer **ret_renewer, struct rf_error *err)
 {
@@ -587,6 +588,7 @@ int rf_lease_renewer_start(const struct rf_lease_request *request, const char *r
     }
     rf_cond_init(&renewer->has_stepped);
     renewer->wake_fd = -1;
+    renewer->awaits_weight = awaits_weight;
     renewer->on_state = on_state;
     renewer->context = context;
     (void)rf_error_set(&renewer->status, -ETIMEDOUT, "not registered yet: no registry has replied");
@@ -675,7 +677,8 @@ void rf_lease_renewer_set_weight(struct rf_lease_renewer *renewer, bool has_weig
     struct rf_lease_request *request = &renewer->request;
     (void)pthread_mutex_lock(&lock);
     if (request->lease.member.has_weight != has_weight || request->lease.member.weight != weight ||
-        request->lease.member.meta != renewer->meta) {
+        request->lease.member.meta != renewer->meta || renewer->awaits_weight) {
+        renewer->awaits_weight = false;
         request->lease.member.has_weight = has_weight;
         request->lease.member.weight = weight;
         request->lease.member.meta = renewer->meta;

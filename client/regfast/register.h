@@ -96,6 +96,9 @@ struct regfast_register_options {
      * is freed */
     struct regfast_watch *handover_watch;
     uint32_t handover_timeout_ms; /* time limit of one handover; 0: 10000 */
+    /* Turns on slow start: the time in which the weight rises from a tenth to its full value, at
+     * most 3600000. 0: the member takes its full weight at once */
+    uint32_t slow_start_ms;
     /* Registers by gossip, with these options. NULL: its defaults, unless `lease` is set */
     const struct regfast_gossip_options *gossip;
     /* Registers by lease, with these options; `gossip` must then be NULL. NULL: by gossip */
@@ -121,6 +124,11 @@ struct regfast_register_options {
  * the other waits as its standby. If the member is deleted at a registry, the registration ends. If
  * its token is revoked, the state returns to REGFAST_REGISTRATION_JOINING, and the member is
  * registered again when access returns.
+ *
+ * With `slow_start_ms`, the member reads its group at a registry's client address before it takes
+ * keys, so a token needs the grant read. Its weight rises only while it is healthy and not drained.
+ * It takes its full weight as soon as half of the other members are newer than it. Slow start is
+ * off beside a Go registry, and invalid with handover, weight 1, "ketama" and "ring_hash".
  *
  * The process may fork workers. They do not inherit the registration's sockets, so its id becomes
  * free even if they outlive it.
@@ -158,7 +166,8 @@ REGFAST_API const char *regfast_registration_addr(const struct regfast_registrat
  * lease, -EEXIST also means that a Go registry is alive; and the registration has ended after
  * -EACCES, no registry allows leases, and -EIDRM, the member was deleted. After
  * REGFAST_EUNAUTHENTICATED, REGFAST_EDENIED or REGFAST_ETLS, no registry accepts the lease, and the
- * library keeps trying.
+ * library keeps trying. With slow start these three may also mean that it cannot read the group,
+ * and -EINVAL that the group's placement is unsuitable; it then has no keys, and keeps trying.
  */
 REGFAST_API int regfast_registration_wait(struct regfast_registration *registration,
                                           uint32_t timeout_ms, char *errbuf, size_t errbuf_size);
@@ -183,7 +192,7 @@ REGFAST_API int regfast_registration_fd(const struct regfast_registration *regis
  * Sets the weight, 0..65535, and returns at once. Clients see the change within about a second.
  * With weight 0 the member is removed from the ring and listed as REGFAST_MEMBER_DRAINING, until it
  * gets a weight again. If another process waits for its id meanwhile, the member leaves, and that
- * process takes over at once.
+ * process takes over at once. A slow start ends with this call.
  * Errors: -EINVAL the weight is too large; -ESHUTDOWN it has left; -ETIMEDOUT the gossip thread did
  * not respond, and the weight may still change later; -EPERM a Go registry is in the cluster, and
  * the weight is not 10000.

@@ -41,8 +41,8 @@ class Caches:
         before, self.counts = self.counts, Counts(*map(int, reply.split()))
         return self.counts - before
 
-    def start(self, name):
-        flags = ["-l"] * (self.kinds[name] == "lease") + ["-n"] * (not self.handover)
+    def start(self, name, *options):
+        flags = ["-l"] * (self.kinds[name] == "lease") + ["-n"] * (not self.handover) + list(options)
         self.processes[name] = self.cluster.start(self.cluster.build.dir / "examples/cache", *flags, self._seeds, name,
                                                   self.cluster.ip, self.store, name=name, env=self.env)
         self.addrs[name] = self.processes[name].wait_for(r"serves on (\S+)\n")[1]

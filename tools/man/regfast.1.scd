@@ -286,6 +286,11 @@ Options take one dash or two, before or after the command. *--* ends the options
 *-meta* KEY=VALUE
 	Only members with this metadata. If repeated, all pairs must match.
 
+## Options of members and groups and watch and run and register
+
+*-zone* NAME
+	Short for -meta zone=NAME.
+
 ## Options of members and groups and watch and explain and what-if
 
 *-all*
@@ -357,6 +362,10 @@ Options take one dash or two, before or after the command. *--* ends the options
 *-weight* N
 	Relative share of the keys, 1 to 65535. Default: 1000; 10000 if the cluster has a Go registry (which allows no other) or
 	most members have 10000; 1 for placements other than v2 and crc32.
+
+*-slow-start* DURATION
+	Join a running group with a tenth of the weight, and raise it in steps over this time. Default: 0, the full weight at
+	once.
 
 *-placement* PLACEMENT
 	Placement of the group: v2, crc32, nginx, ketama, ring\_hash or haproxy. Use the same on all its members. Default: the

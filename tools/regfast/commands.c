@@ -514,6 +514,8 @@ static const struct rf_option table[] = {
      .list = &rf_cli_values.states},
     {"meta", "KEY=VALUE", "Only members with this metadata. If repeated, all pairs must match.",
      RF_OPTION_TEXT_LIST, .scope = CLI_SCOPE_FILTER, .list = &rf_cli_values.meta},
+    {"zone", "NAME", "Short for -meta zone=NAME.", RF_OPTION_TEXT,
+     .scope = CLI_SCOPE_FILTER | CLI_SCOPE_REGISTER, .text = &rf_cli_values.zone},
     {"all", NULL, "Do not shorten lists.", RF_OPTION_FLAG,
      .scope = CLI_SCOPE_FILTER | CLI_SCOPE_EXPLAIN | CLI_SCOPE_WHAT_IF, .flag = &rf_cli_values.all},
     {"verbose", NULL, "Also show the key's hash and its position on the ring.", RF_OPTION_FLAG,
@@ -621,6 +623,11 @@ static const struct rf_option table[] = {
      "registry (which allows no other) or most members have 10000; 1 for placements other than v2 "
      "and crc32.",
      RF_OPTION_TEXT_LIST, .scope = CLI_SCOPE_REGISTER, .list = &rf_cli_values.weight},
+    {"slow-start", "DURATION",
+     "Join a running group with a tenth of the weight, and raise it in steps over this time. "
+     "Default: 0, the full weight at once.",
+     RF_OPTION_DURATION, .max = 3600 * 1000, .scope = CLI_SCOPE_REGISTER,
+     .number32 = &rf_cli_values.registration.slow_start_ms},
     {"placement", "PLACEMENT",
      "Placement of the group: v2, crc32, nginx, ketama, ring_hash or haproxy. Use the same on all "
      "its members. Default: the -placement of the registries.",

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/calls/slow_start.h"
 #include "client/connection/credentials.h"
 #include "core/value/entries.h"
 #include "core/value/member.h"
@@ -145,10 +146,10 @@ static int set_seeds(void)
     return CLI_OK;
 }
 
-/* Converts the -meta options to one static string. Returns an exit code. */
+/* Converts the options -meta and -zone to one static string. Returns an exit code. */
 static int join_meta(const char **ret_text)
 {
-    static struct rf_meta_pair pairs[RF_OPTION_LIST_MAX];
+    static struct rf_meta_pair pairs[RF_OPTION_LIST_MAX + 1];
     static char buffer[RF_META_TEXT_SIZE];
     const struct rf_option_list *list = &rf_cli_values.meta;
     struct rf_error err;
@@ -156,7 +157,12 @@ static int join_meta(const char **ret_text)
     for (size_t i = 0; code == 0 && i < list->count; i++) {
         code = rf_meta_pair_parse(list->texts[i], &pairs[i], &err);
     }
-    code = code < 0 ? code : rf_meta_build(pairs, list->count, buffer, ret_text, &err);
+    size_t count = list->count;
+    if (rf_cli_values.zone != NULL) {
+        pairs[count++] =
+            (struct rf_meta_pair){rf_slice_text("zone"), rf_slice_text(rf_cli_values.zone)};
+    }
+    code = code < 0 ? code : rf_meta_build(pairs, count, buffer, ret_text, &err);
     return code < 0 ? rf_cli_fail(-EINVAL, "-%s", err.text) : CLI_OK;
 }
 
@@ -188,6 +194,15 @@ static int read_meta(void)
     rf_cli_values.registration.meta = meta;
     rf_cli_values.registration.meta_count = strings.count;
     return CLI_OK;
+}
+
+/* Checked here, so that `run` does not start its program first. */
+static int check_slow_start(void)
+{
+    struct rf_error err;
+    return rf_slow_start_check(&rf_cli_values.registration, &err) < 0
+               ? rf_cli_fail(-EINVAL, "%s", err.text)
+               : CLI_OK;
 }
 
 /* An empty key usually comes from a missing secret, and must not turn encryption off. */
@@ -230,7 +245,8 @@ static int run_command(const struct cli_command *command, int arguments_count, c
     }
     if ((command->scope & CLI_SCOPE_REGISTER) != 0 &&
         (take_key(&rf_cli_values.gossip) != CLI_OK || read_lease() != CLI_OK ||
-         read_own_weight() != CLI_OK || read_meta() != CLI_OK || set_seeds() != CLI_OK)) {
+         read_own_weight() != CLI_OK || check_slow_start() != CLI_OK || read_meta() != CLI_OK ||
+         set_seeds() != CLI_OK)) {
         return CLI_USAGE;
     }
     if ((command->scope & CLI_SCOPE_FILTER) != 0 && read_filter() != CLI_OK) {

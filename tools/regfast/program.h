@@ -56,6 +56,7 @@ struct cli_options {
     struct regfast_register_options registration;
     struct regfast_gossip_options gossip;
     struct rf_option_list meta; /* KEY=VALUE */
+    const char *zone;
     bool lease;
     uint32_t ttl_ms, close_grace_ms;
     uint32_t drain_ms;

@@ -231,6 +231,7 @@ class RegisterOptions(Structure):
         ("handover_context", c_void_p),
         ("handover_watch", c_void_p),
         ("handover_timeout_ms", c_uint32),
+        ("slow_start_ms", c_uint32),
         ("gossip", POINTER(GossipOptions)),
         ("lease", POINTER(LeaseOptions)),
     ]

@@ -284,6 +284,7 @@ def register(
     hash_key: str | None = None,
     meta: Mapping[str, str] | None = None,
     starts_unhealthy: bool = False,
+    slow_start: float = 0,
     drain: float = 1.5,
     timeout: float | None = 30,
     bind: str | None = None,
@@ -317,7 +318,9 @@ def register(
 
     `addr` is the address at which clients reach this process. `registries` is as in Client, and may
     also list gossip addresses. The default `weight` is usually 1000. With `starts_unhealthy` the
-    member has no keys until `set_healthy(True)`. The other options are those of regfast_register(3).
+    member has no keys until `set_healthy(True)`. With `slow_start`, up to 3600 seconds, it joins a
+    running group with a tenth of its weight, and raises that in steps over this time; a token then
+    needs the grant read. The other options are those of regfast_register(3).
 
     With `lease` it registers by lease instead of gossip, at client addresses of registries with
     tokens or -allow-leases. `ttl` (default 30) and `close_grace` are whole seconds. `ca_file`,
@@ -347,6 +350,8 @@ def register(
         raise ValueError(f"ttl {ttl} s: allowed 1..3600")
     if not 0 <= close_grace <= 3600:
         raise ValueError(f"close_grace {close_grace} s: allowed 0..3600")
+    if not 0 <= slow_start <= 3600:
+        raise ValueError(f"slow_start {slow_start} s: allowed 0..3600")
     if not 0 <= drain <= 86400:
         raise ValueError(f"drain {drain} s: allowed 0..86400")
 
@@ -374,6 +379,7 @@ def register(
         starts_unhealthy=bool(starts_unhealthy),
         meta=(_library.CMeta * len(pairs))(*pairs),
         meta_count=len(pairs),
+        slow_start_ms=math.ceil(slow_start * 1000),
         handover_timeout_ms=milliseconds(handover_timeout, "handover_timeout"),
         **strings_of(id=id, group=group, addr=addr, registries=registries, placement=placement, hash_key=hash_key),
     )

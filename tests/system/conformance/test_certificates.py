@@ -30,7 +30,7 @@ def test_a_certificate_and_its_ca_are_rotated_under_load(start, cluster):
                               sys.executable, "-m", "http.server", "-b", cluster.ip, port, env=env),
                 cluster.start(cluster.build.regfast, "register", *member, "-id", "register", env=env)]
     driver = start(*registries, env=env)
-    driver.do("register", "library", addr, 10, 0)
+    driver.do("register", "library", addr, 10, 0, 0)
     for registry in registries:
         registry.await_alive("run", "register", "library", group="web")
     driver.do("watch")

@@ -16,7 +16,7 @@ OPTIONS = "-allow-leases", "-workers", "1", "-gossip-option", "leave-propagate=1
 SAMPLE = [bytes([number]) for number in range(100)]  # the keys that drivers report in moves and transfers
 KEY = b"alice"
 CLOSED, OTHER_CLOSED = "127.0.0.1:1", "127.0.0.1:2"  # addresses that refuse connections
-NO_HANDOVER = 0
+NO_HANDOVER = NO_SLOW_START = 0
 
 
 @pytest.fixture
@@ -62,8 +62,8 @@ def watching(driver):
     return driver
 
 
-def joined(driver, name="a", addr=CLOSED, ttl=30, handover=NO_HANDOVER):
-    driver.do("register", name, addr, ttl, handover)
+def joined(driver, name="a", addr=CLOSED, ttl=30, handover=NO_HANDOVER, slow_start=NO_SLOW_START):
+    driver.do("register", name, addr, ttl, handover, slow_start)
     driver.reaches("joined", "state")
     return driver
 
@@ -257,7 +257,7 @@ def test_current_is_preferred_to_alone_and_alone_to_stale(start, cluster, regist
     stale, alone = (cluster.registry(*OPTIONS, "-cluster-size", 3) for _ in range(2))
     put(stale, "stale")
     put(registry, "current")
-    start(alone).do("register", "alone", "h:80", 3, NO_HANDOVER)
+    start(alone).do("register", "alone", "h:80", 3, NO_HANDOVER, NO_SLOW_START)
     await_member(alone, "alone", state="alive")
     await_mark(alone, "alone")
     await_mark(stale, "1")
@@ -381,6 +381,117 @@ def test_a_revoked_token_is_reported_until_its_file_is_replaced(start, secured):
     await_member(secured, "a", state="alive")
     driver.reaches("mine current", "owns", "a", KEY)
     driver.reaches("current " + listed("a"), "remote", 1, KEY)
+
+
+# ---- slow start ----
+
+def weight_of(registry, name="a"):
+    return until(lambda: registry.members("web").get(name), f"{name} is listed")["weight"]
+
+
+def assert_weight_stays(registry):
+    """Watches for longer than a step of these tests takes, and than a library takes to read the group again."""
+    weight = weight_of(registry)
+    time.sleep(1.3)
+    assert weight_of(registry) == weight < 1000
+
+
+def weights_until_full(registry):
+    seen = []
+    until(lambda: seen.append(weight_of(registry)) or seen[-1] == 1000, "it has its full weight")
+    return seen
+
+
+def test_slow_start_goes_on_at_another_registry(cluster, start):
+    *first, last = connected(cluster, 3)
+    put(last, "old")
+    for registry in first:
+        await_member(registry, "old")
+    begun = time.monotonic()
+    joined(start(first[0]), addr="h:80", slow_start=4)
+    until(lambda: weight_of(last) >= 200)
+    first[0].kill()
+    seen = weights_until_full(last)
+    assert seen == sorted(seen) and set(seen) <= set(range(200, 1001, 100)) and time.monotonic() - begun > 3.8
+
+
+def test_slow_start_neither_ends_nor_repeats_when_a_registry_forgets_the_group(start, registry):
+    put(registry, "old")
+    joined(start(registry), "b", ttl=3, slow_start=1)
+    await_member(registry, "b", weight=1000)
+    joined(start(registry), ttl=3, slow_start=3600)
+    registry.kill()
+    registry = registry.again()
+    assert (weight_of(registry), weight_of(registry, "b")) == (100, 1000)
+    assert_weight_stays(registry)
+
+
+def test_slow_start_pauses_without_keys_and_ends_with_a_new_weight(start, registry):
+    put(registry, "old")
+    driver = joined(start(registry), slow_start=9)
+    driver.do("healthy", 0)
+    await_member(registry, "a", health="unhealthy")
+    assert_weight_stays(registry)
+    assert registry.write("PUT", "/v1/groups/web/members/a/drain", {}).status == 200
+    assert_weight_stays(registry)
+    driver.do("healthy", 1)
+    time.sleep(3)
+    assert registry.write("DELETE", "/v1/groups/web/members/a/drain").status == 200
+    await_member(registry, "a", state="alive")
+    assert weight_of(registry) < 400
+    until(lambda: weight_of(registry) > 100, "it goes on")
+    driver.do("weight", 777)
+    await_member(registry, "a", weight=777)
+    assert_weight_stays(registry)
+
+
+@pytest.mark.parametrize("weight_before", [0, 1000, 100], ids=["joined", "restarted", "restarted-in-its-slow-start"])
+def test_slow_start_ends_when_half_of_the_others_are_newer(start, registry, weight_before):
+    put(registry, "other", weight=weight_before, instance=1)
+    put(registry, "old")
+    joined(start(registry), slow_start=3600)
+    assert weight_of(registry) == 100
+    put(registry, "other", weight=100, instance=2)
+    await_member(registry, "a", weight=1000)
+
+
+def test_slow_start_is_skipped_without_other_owners_and_with_the_weights_of_the_go_registry(start, registry):
+    put(registry, "idle", weight=0)
+    joined(start(registry), slow_start=3600)
+    for name in "old-1", "old-2":
+        put(registry, name, weight=10000)
+    joined(start(registry), "b", slow_start=3600)
+    assert (weight_of(registry), weight_of(registry, "b")) == (1000, 10000)
+
+
+def test_slow_start_needs_to_read_and_stays_within_a_quota(start, secured):
+    def grant(text):
+        secure.tokens.write_text(re.sub(r"(?m)^(small\s+\S+).*", rf"\1 register:web {text}", secure.tokens.read_text()))
+        secured.reload()
+    secure = secured.secure
+    secure.add("small", "register:web")
+    secured.reload()
+    put(secured, "old")
+    driver = start(secured, env=secure.variables("small"))
+    driver.do("register", "a", CLOSED, 3, NO_HANDOVER, 2)
+    time.sleep(0.3)
+    assert driver.ask("state") == "joining" and "a" not in secured.members("web")
+    grant("read:web points=350")
+    await_member(secured, "a", weight=300)
+    time.sleep(4.5)  # without renewals the lease would expire
+    assert {"state": "alive", "weight": 300}.items() <= secured.members("web")["a"].items()
+    grant("read:web")
+    weights_until_full(secured)
+
+
+def test_slow_start_is_refused_with_handover_and_in_an_unsuitable_group(start, registry):
+    put(registry, "old", placement="ketama")
+    driver = watching(start(registry))
+    assert driver.ask("register", "a", CLOSED, 30, 10, 60) == "error invalid"
+    driver.do("register", "a", CLOSED, 30, NO_HANDOVER, 60)
+    time.sleep(0.5)
+    assert driver.ask("state") == "joining" and "a" not in registry.members("web")
+    driver.do("leave")
 
 
 # ---- handover ----

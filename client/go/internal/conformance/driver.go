@@ -27,7 +27,7 @@ var (
 	registration *regfast.Registration
 
 	refusals = map[error]string{regfast.ErrUnauthenticated: "unauthenticated", regfast.ErrDenied: "denied", regfast.ErrTLS: "tls"}
-	failures = map[error]string{regfast.ErrNotFound: "not_found", regfast.ErrUnavailable: "unavailable"}
+	failures = map[error]string{regfast.ErrNotFound: "not_found", regfast.ErrUnavailable: "unavailable", regfast.ErrInvalid: "invalid"}
 	states   = map[error]string{nil: "joined", regfast.ErrStandby: "waiting", regfast.ErrLeaseLost: "lost",
 		regfast.ErrDeleted: "left", regfast.ErrClosed: "left"}
 )
@@ -145,7 +145,7 @@ func run(name string, args []string) (reply string, err error) {
 		}
 	case "register":
 		service := regfast.Service{Group: group, ID: args[0], Addr: args[1], TTL: seconds(args[2]),
-			HandoverTimeout: seconds(args[3]), DrainDelay: 100 * time.Millisecond}
+			HandoverTimeout: seconds(args[3]), SlowStart: seconds(args[4]), DrainDelay: 100 * time.Millisecond}
 		if service.HandoverTimeout > 0 {
 			service.Handover = send
 		}

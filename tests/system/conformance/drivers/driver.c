@@ -181,6 +181,7 @@ static int run_register(void)
     options.addr = word();
     lease.ttl_s = number();
     options.handover_timeout_ms = number() * 1000;
+    options.slow_start_ms = number() * 1000;
     if (options.handover_timeout_ms > 0) {
         options.handover_send = send_transfer;
         options.handover_watch = watch;
@@ -247,6 +248,8 @@ static const char *error_name(int code)
         return "unauthenticated";
     case REGFAST_EDENIED:
         return "denied";
+    case -EINVAL:
+        return "invalid";
     case REGFAST_ETLS:
         return "tls";
     default:

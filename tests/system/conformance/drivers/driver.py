@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The Python package in the conformance suite: see docs/internals/conformance.md."""
+import errno
 import sys
 
 import regfast
@@ -67,10 +68,10 @@ class Driver:
         return moves and [sign + key.hex() for sign, find in (("-", moves.lost_to), ("+", moves.gained_from))
                           for key in SAMPLE if find(key)]
 
-    def register(self, member, addr, ttl, limit):
+    def register(self, member, addr, ttl, limit, slow_start):
         handover = {"handover": send, "handover_timeout": int(limit)} if limit != "0" else {}
         self.registration = regfast.register(self.group, id=member, addr=addr, registries=self.registries, lease=True,
-                                             ttl=int(ttl), drain=0.1, **handover)
+                                             ttl=int(ttl), drain=0.1, slow_start=int(slow_start), **handover)
 
     def state(self):
         return [self.registration.state]
@@ -94,5 +95,5 @@ for line in sys.stdin:
     try:
         reply = getattr(driver, name)(*arguments) or []
     except regfast.Error as error:
-        reply = ["error", ERRORS.get(type(error), error)]
+        reply = ["error", "invalid" if error.code == -errno.EINVAL else ERRORS.get(type(error), error)]
     print(*reply, flush=True)
