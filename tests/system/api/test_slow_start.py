@@ -66,6 +66,7 @@ def test_keys_move_only_to_a_gossiping_member(registry, placement, weight):
     assert_keys_move_only_to_the_new_member(registry, "gossip", placement, weight)
 
 
+@pytest.mark.threads
 @each_method
 def test_a_default_weight_is_a_default_again_afterwards(registry, method):
     put(registry, "a")

@@ -9,7 +9,7 @@ requests for 200 000 keys with Zipf exponent 0.9. All keys are cached beforehand
 import statistics
 import time
 
-from harness import Cluster
+from harness import Cluster, until
 from harness.caches import GROUP, Caches
 
 KEYS = 200000
@@ -22,7 +22,7 @@ def store_loads(cluster, seed, seconds, rate):
     for _ in range(2):
         caches = Caches(cluster, [cluster.registry("-allow-leases")], 10, ["lease"], KEYS, handover=False, seed=seed)
         caches.request()
-        assert caches.request(rate).store_requests == 0
+        until(lambda: caches.request().store_requests == 0, "all keys are cached at their owners")
         groups.append(caches)
     name = f"cold-{seed}"
     for caches, slow_start_s in zip(groups, (0, seconds)):
