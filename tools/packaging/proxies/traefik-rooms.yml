@@ -59,7 +59,8 @@ http:
         maxResponseBodySize: 4096
     routing-headers: # Traefik itself replaces X-Forwarded-* and X-Real-IP
       headers:
-        customRequestHeaders: {Forwarded: "", Regfast-Id: "", Regfast-Addr: "", Regfast-Next: "", Regfast-Again: ""}
+        customRequestHeaders: {Forwarded: "", Regfast-Id: "", Regfast-Addr: "", Regfast-Next: "",
+                               Regfast-Zone: "", Regfast-Is-Owner: "", Regfast-Again: ""}
     continue-without-owner:
       errors: {status: ["502-504"], statusRewrites: {"502-504": 200}, service: noop@internal}
     mark-again:
