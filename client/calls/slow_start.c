@@ -7,10 +7,12 @@
 #include <string.h>
 
 #include "client/connection/credentials.h"
+#include "client/replica/member_list.h"
 #include "core/base/clock.h"
 #include "core/base/thread.h"
 #include "core/ring/placement.h"
 #include "core/value/member.h"
+#include "core/value/meta.h"
 
 enum {
     STEPS = 10,
@@ -30,7 +32,8 @@ struct rf_slow_start {
     struct rf_slow_start_member member;
     char group[RF_NAME_SIZE_MAX + 1];
     char id[RF_NAME_SIZE_MAX + 1];
-    uint32_t weight; /* as configured; 0: the default */
+    char zone[RF_ZONE_SIZE]; /* empty: none */
+    uint32_t weight;         /* as configured; 0: the default */
     uint32_t full_weight;
     uint64_t step_ns;
 
@@ -128,31 +131,51 @@ static int take_first(struct rf_slow_start *ramp, struct regfast_member_list *li
     return 0;
 }
 
+struct member_counts {
+    size_t in_group;
+    size_t in_zone; /* that of this member */
+};
+
+static void count_member(const struct rf_slow_start *ramp, const struct regfast_member *member,
+                         struct member_counts *counts)
+{
+    const char *zone = rf_public_meta_zone(member->meta, member->meta_count);
+    counts->in_group++;
+    counts->in_zone += zone[0] != '\0' && strcmp(zone, ramp->zone) == 0;
+}
+
 /* A member that `list` lacks counts as it did before: a restarted registry may not know it yet. */
 static bool are_most_established(struct rf_slow_start *ramp, const struct regfast_member_list *list)
 {
     const struct regfast_member_list *first = ramp->first;
-    size_t new_count = 0;
+    struct member_counts newer = {0};
     for (size_t i = 0, at = 0; i < list->count; i++) { /* both lists are sorted by id */
         const struct regfast_member *member = list->members[i];
         while (at < first->count && strcmp(first->members[at]->id, member->id) < 0) {
             at++;
         }
         const struct regfast_member *before = at < first->count ? first->members[at] : NULL;
+        bool is_newer = false;
         if (strcmp(member->id, ramp->id) == 0) {
             ramp->is_drained = member->reason == REGFAST_REASON_DRAINED;
         } else if (before != NULL && before->in_ring && strcmp(before->id, member->id) == 0) {
             ramp->is_established[at] = member->in_ring && !has_started_again(ramp, before, member);
-            new_count += member->in_ring && !ramp->is_established[at];
+            is_newer = member->in_ring && !ramp->is_established[at];
         } else {
-            new_count += member->in_ring != 0;
+            is_newer = member->in_ring != 0;
+        }
+        if (is_newer) {
+            count_member(ramp, member, &newer);
         }
     }
-    size_t established_count = 0;
+    struct member_counts established = {0};
     for (size_t i = 0; i < first->count; i++) {
-        established_count += ramp->is_established[i];
+        if (ramp->is_established[i]) {
+            count_member(ramp, first->members[i], &established);
+        }
     }
-    return established_count > new_count;
+    return established.in_group > newer.in_group &&
+           (newer.in_zone == 0 || established.in_zone > newer.in_zone);
 }
 
 static int open_client(struct rf_slow_start *ramp, const char *registries,
@@ -310,6 +333,8 @@ int rf_slow_start_new(const struct regfast_register_options *options,
     rf_cond_init(&ramp->has_ended);
     (void)snprintf(ramp->group, sizeof(ramp->group), "%s", options->group);
     (void)snprintf(ramp->id, sizeof(ramp->id), "%s", options->id);
+    (void)snprintf(ramp->zone, sizeof(ramp->zone), "%s",
+                   rf_public_meta_zone(options->meta, options->meta_count));
     int code =
         options->lease != NULL ? open_client(ramp, options->registries, options->lease, err) : 0;
     code = code < 0 ? code : rf_thread_start(&ramp->thread, run, ramp);

@@ -5,7 +5,8 @@
  * Weights are relative, so a member that holds back shifts load to the others. It may do so only
  * while most other members of the ring are established: they had keys when it first read the group,
  * and have not restarted since. At least half of a group then has its full weight, also when all
- * members start together or restart in quick succession. client/go/slowstart.go has the same rules.
+ * members start together or restart in quick succession. The same holds within its zone, because
+ * lookups may stay there. client/go/slowstart.go has the same rules.
  */
 #ifndef RF_CLIENT_CALLS_SLOW_START_H
 #define RF_CLIENT_CALLS_SLOW_START_H

@@ -54,8 +54,8 @@ type Service struct {
 
 	// SlowStart, up to an hour, is the time in which the weight rises from a tenth to its full value, while
 	// the member is healthy and not drained. The member takes its full weight as soon as half of the others
-	// are newer than it. It needs the grant read, and is invalid with Handover, the weight 1, and the
-	// placements ketama and ring_hash. SetWeight ends it.
+	// in its group or zone are newer than it. It needs the grant read, and is invalid with Handover, the
+	// weight 1, and the placements ketama and ring_hash. SetWeight ends it.
 	SlowStart time.Duration
 
 	// DrainDelay is how long Shutdown waits for clients to notice. The default is 2 seconds.

@@ -42,7 +42,8 @@ func (s *Service) checkSlowStart(placement string) error {
 //
 // Weights are relative, so a member that holds back shifts load to the others. It may do so only while
 // most other members of the ring are established: they had keys when it first read the group, and have
-// not restarted since. At least half of a group then has its full weight.
+// not restarted since. At least half of a group then has its full weight. The same holds within its zone,
+// because lookups may stay there.
 type ramp struct {
 	*Registration
 	weight      int                // of the present step
@@ -115,7 +116,7 @@ func (p *ramp) takeFirst(group *Snapshot) bool {
 // areMostEstablished counts a member that the group lacks as it did before: a restarted registry may not
 // know it yet.
 func (p *ramp) areMostEstablished(group *Snapshot) bool {
-	newcomers := 0
+	newcomers, zoneNewcomers, zoneEstablished := 0, 0, 0
 	for _, m := range group.Members {
 		delete(p.established, m.ID)
 		switch before, hadKeys := p.first[m.ID]; {
@@ -125,10 +126,20 @@ func (p *ramp) areMostEstablished(group *Snapshot) bool {
 			p.established[m.ID] = true
 		case m.InRing:
 			newcomers++
+			if p.sharesZone(m) {
+				zoneNewcomers++
+			}
 		}
 	}
-	return len(p.established) > newcomers
+	for id := range p.established {
+		if p.sharesZone(p.first[id]) {
+			zoneEstablished++
+		}
+	}
+	return len(p.established) > newcomers && (zoneNewcomers == 0 || zoneEstablished > zoneNewcomers)
 }
+
+func (p *ramp) sharesZone(m *Member) bool { return m.zone != "" && m.zone == p.service.Meta["zone"] }
 
 // hasStartedAgain does not rely on Since alone, because that can also change with the registry.
 func (p *ramp) hasStartedAgain(before, now *Member) bool {

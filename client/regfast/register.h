@@ -127,7 +127,7 @@ struct regfast_register_options {
  *
  * With `slow_start_ms`, the member reads its group at a registry's client address before it takes
  * keys, so a token needs the grant read. Its weight rises only while it is healthy and not drained.
- * It takes its full weight as soon as half of the other members are newer than it. Slow start is
+ * It takes its full weight once half of the others in its group or zone are newer. Slow start is
  * off beside a Go registry, and invalid with handover, weight 1, "ketama" and "ring_hash".
  *
  * The process may fork workers. They do not inherit the registration's sockets, so its id becomes

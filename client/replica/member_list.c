@@ -128,3 +128,13 @@ const char *regfast_reason_name(enum regfast_reason reason)
 {
     return rf_member_reason_name((enum rf_member_reason)reason);
 }
+
+const char *rf_public_meta_zone(const struct regfast_meta *meta, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (strcmp(meta[i].key, RF_ZONE_KEY) == 0 && meta[i].value != NULL) {
+            return meta[i].value;
+        }
+    }
+    return "";
+}

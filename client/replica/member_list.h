@@ -34,4 +34,7 @@ void rf_member_list_add(struct rf_member_list_builder *builder, const struct rf_
 struct rf_member rf_member_from_public(const struct regfast_member *member);
 struct rf_member rf_member_from_options(const struct regfast_register_options *options);
 
+/* The zone in valid metadata, borrowed from it, or "". */
+const char *rf_public_meta_zone(const struct regfast_meta *meta, size_t count);
+
 #endif

@@ -455,6 +455,17 @@ def test_slow_start_ends_when_half_of_the_others_are_newer(start, registry, weig
     await_member(registry, "a", weight=1000)
 
 
+@pytest.mark.parametrize("old_count", [0, 1])
+def test_slow_start_ends_when_half_of_the_others_in_its_zone_are_newer(start, registry, old_count):
+    for number, zone in enumerate(["away"] * 4 + ["home"] * old_count):
+        put(registry, f"old-{number}", meta={"zone": zone})
+    joined(start(registry), slow_start=3600)
+    put(registry, "far", weight=100, meta={"zone": "away"})
+    assert_weight_stays(registry)
+    put(registry, "near", weight=100, meta={"zone": "home"})
+    await_member(registry, "a", weight=1000)
+
+
 def test_slow_start_is_skipped_without_other_owners_and_with_the_weights_of_the_go_registry(start, registry):
     put(registry, "idle", weight=0)
     joined(start(registry), slow_start=3600)

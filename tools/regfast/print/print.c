@@ -170,12 +170,7 @@ void rf_cli_add_meta(struct rf_table *table, const struct regfast_member *member
 
 const char *rf_cli_zone(const struct regfast_member *member)
 {
-    for (size_t i = 0; i < member->meta_count; i++) {
-        if (strcmp(member->meta[i].key, RF_ZONE_KEY) == 0) {
-            return member->meta[i].value;
-        }
-    }
-    return "";
+    return rf_public_meta_zone(member->meta, member->meta_count);
 }
 
 const char *rf_cli_health(const struct regfast_member *member)

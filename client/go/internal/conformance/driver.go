@@ -146,6 +146,7 @@ func run(name string, args []string) (reply string, err error) {
 	case "register":
 		service := regfast.Service{Group: group, ID: args[0], Addr: args[1], TTL: seconds(args[2]),
 			HandoverTimeout: seconds(args[3]), SlowStart: seconds(args[4]), DrainDelay: 100 * time.Millisecond}
+		service.Meta = map[string]string{"zone": "home"}
 		if service.HandoverTimeout > 0 {
 			service.Handover = send
 		}

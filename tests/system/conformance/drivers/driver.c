@@ -179,6 +179,8 @@ static int run_register(void)
         .size = sizeof(options), .group = group, .registries = registries, .lease = &lease};
     options.id = word();
     options.addr = word();
+    options.meta = &(const struct regfast_meta){"zone", "home"};
+    options.meta_count = 1;
     lease.ttl_s = number();
     options.handover_timeout_ms = number() * 1000;
     options.slow_start_ms = number() * 1000;

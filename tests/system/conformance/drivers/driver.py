@@ -71,7 +71,8 @@ class Driver:
     def register(self, member, addr, ttl, limit, slow_start):
         handover = {"handover": send, "handover_timeout": int(limit)} if limit != "0" else {}
         self.registration = regfast.register(self.group, id=member, addr=addr, registries=self.registries, lease=True,
-                                             ttl=int(ttl), drain=0.1, slow_start=int(slow_start), **handover)
+                                             ttl=int(ttl), drain=0.1, slow_start=int(slow_start), meta={"zone": "home"},
+                                             **handover)
 
     def state(self):
         return [self.registration.state]
