@@ -515,7 +515,7 @@ static const struct rf_option table[] = {
     {"meta", "KEY=VALUE", "Only members with this metadata. If repeated, all pairs must match.",
      RF_OPTION_TEXT_LIST, .scope = CLI_SCOPE_FILTER, .list = &rf_cli_values.meta},
     {"zone", "NAME", "Short for -meta zone=NAME.", RF_OPTION_TEXT,
-     .scope = CLI_SCOPE_FILTER | CLI_SCOPE_REGISTER, .text = &rf_cli_values.zone},
+     .scope = CLI_SCOPE_FILTER | CLI_SCOPE_REGISTER, .text = &rf_cli_values.match.zone},
     {"all", NULL, "Do not shorten lists.", RF_OPTION_FLAG,
      .scope = CLI_SCOPE_FILTER | CLI_SCOPE_EXPLAIN | CLI_SCOPE_WHAT_IF, .flag = &rf_cli_values.all},
     {"verbose", NULL, "Also show the key's hash and its position on the ring.", RF_OPTION_FLAG,

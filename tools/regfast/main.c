@@ -158,9 +158,9 @@ static int join_meta(const char **ret_text)
         code = rf_meta_pair_parse(list->texts[i], &pairs[i], &err);
     }
     size_t count = list->count;
-    if (rf_cli_values.zone != NULL) {
+    if (rf_cli_values.match.zone != NULL) {
         pairs[count++] =
-            (struct rf_meta_pair){rf_slice_text("zone"), rf_slice_text(rf_cli_values.zone)};
+            (struct rf_meta_pair){rf_slice_text("zone"), rf_slice_text(rf_cli_values.match.zone)};
     }
     code = code < 0 ? code : rf_meta_build(pairs, count, buffer, ret_text, &err);
     return code < 0 ? rf_cli_fail(-EINVAL, "-%s", err.text) : CLI_OK;

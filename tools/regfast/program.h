@@ -56,7 +56,6 @@ struct cli_options {
     struct regfast_register_options registration;
     struct regfast_gossip_options gossip;
     struct rf_option_list meta; /* KEY=VALUE */
-    const char *zone;
     bool lease;
     uint32_t ttl_ms, close_grace_ms;
     uint32_t drain_ms;
@@ -71,7 +70,7 @@ struct cli_options {
     /* match and import, with registration.placement */
     const char *servers;
     bool next_owner;
-    struct regfast_match_options match; /* -zone and -cost */
+    struct regfast_match_options match; /* its zone is the -zone of every command */
     bool spread;
     /* owners */
     const char *across;
