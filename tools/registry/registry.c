@@ -245,6 +245,7 @@ static int open_leases(struct rf_registry *registry, struct rf_error *err)
     const struct rf_registry_config *config = &registry->config;
     const struct rf_lease_source_config leases = {
         .name = config->gossip.name,
+        .secret = rf_secret_new(),
         .allows_leases = config->allow_leases,
         .allows_local = config->allow_local_checks,
         .tokens = registry->security->tokens,
@@ -253,6 +254,7 @@ static int open_leases(struct rf_registry *registry, struct rf_error *err)
         .catalogs = rf_reconciler_thread_publisher(registry->reconciler),
         .log = registry->log,
     };
+    rf_hot_keys_set_secret(hot_keys_of(registry), leases.secret);
     return rf_lease_source_new(&leases, &registry->leases, err);
 }
 

@@ -43,7 +43,6 @@ struct rf_hot_keys *rf_hot_keys_new(void)
     struct rf_hot_keys *hot = rf_alloc(sizeof(*hot));
     (void)pthread_mutex_init(&hot->lock, NULL); /* cannot fail without attributes */
     hot->seed = rf_random_seed();
-    hot->secret = rf_secret_new();
     return hot;
 }
 

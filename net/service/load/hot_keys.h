@@ -27,7 +27,7 @@ void rf_hot_keys_free(struct rf_hot_keys *hot);
 /* Keeps the text of the keys too. Call it before the first sample. */
 void rf_hot_keys_keep_texts(struct rf_hot_keys *hot);
 
-/* Replaces the random secret of the listed hashes. Threads: any. */
+/* Sets the secret of the listed hashes. Call it before the first list. Threads: any. */
 void rf_hot_keys_set_secret(struct rf_hot_keys *hot, struct rf_secret secret);
 
 /*

@@ -430,7 +430,7 @@ static int init(struct rf_lease_source *self, struct rf_error *err)
     }
     const struct rf_leases_config leases = {.name = config->name,
                                             .run = rf_random_seed() | 1,
-                                            .secret = rf_secret_new(),
+                                            .secret = config->secret,
                                             .allows_leases = config->allows_leases};
     int code =
         rf_ring_snapshot_open(&self->snapshot, &self->shared, config->data_dir_fd, &leases, err);

@@ -22,7 +22,8 @@ enum { RF_LEASE_SOURCE_FDS_MAX = RF_PEER_FDS_MAX + RF_CHECKS_FDS_MAX };
 
 /* The pointers, except `tokens`, and the descriptor are borrowed for the life of the source. */
 struct rf_lease_source_config {
-    const char *name; /* this registry's name */
+    const char *name;        /* this registry's name */
+    struct rf_secret secret; /* random; see rf_leases_secret */
     bool allows_leases;
     /* If set, health checks and crash probes (probes.h) may always connect to local addresses
      * (rf_address_is_local). Otherwise they may do so only for a lease that was written by an admin

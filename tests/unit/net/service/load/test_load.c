@@ -1,0 +1,105 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * The table of hot keys over time, and the memory limit of a worker's balancers.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+#include "core/base/clock.h"
+#include "core/catalog/member_table.h"
+#include "net/service/load/balancers.h"
+#include "net/service/load/hot_keys.h"
+
+enum { GROUPS = 500, MEMBERS = 100 }; /* more than a worker can spread among */
+
+static struct rf_member_table *table;
+static struct rf_catalog *catalog;
+
+static int set_up(void **state)
+{
+    (void)state;
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL), 0);
+    for (int i = 0; i < GROUPS * MEMBERS; i++) {
+        char id[16];
+        char group[16];
+        (void)snprintf(id, sizeof(id), "m%d", i % MEMBERS);
+        (void)snprintf(group, sizeof(group), "g%d", i / MEMBERS);
+        const struct rf_member member = {.id = id, .group = group, .addr = "h:1", .weight = 10};
+        assert_true(rf_member_table_put(table, &member, NULL) >= 0);
+    }
+    return rf_member_table_commit(table, &catalog, NULL);
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    rf_catalog_free(catalog);
+    rf_member_table_free(table);
+    return 0;
+}
+
+/* Looks up one key. Returns how often it has left its owner. */
+static int spread(struct rf_balancers *balancers, size_t group, int count)
+{
+    struct rf_balancer *balancer = rf_balancers_use(balancers, rf_catalog_group_at(catalog, group));
+    int away_count = 0;
+    for (int i = 0; i < count; i++) {
+        away_count +=
+            !rf_balancer_choose(balancer, 7, &(struct rf_match_options){.spread = true}, 0)
+                 .is_owner;
+    }
+    return away_count;
+}
+
+static void only_the_least_recently_used_groups_lose_their_counts(void **state)
+{
+    (void)state;
+    struct rf_balancers balancers = {0};
+    for (size_t group = 0; group < GROUPS; group++) {
+        assert_true(spread(&balancers, group, 100) > 0);
+        assert_true(spread(&balancers, 0, 10) > 0);
+        assert_true(balancers.size <= RF_BALANCERS_SIZE_MAX);
+    }
+    assert_int_equal(spread(&balancers, 1, 10), 0);
+    assert_true(spread(&balancers, GROUPS / 2, 10) > 0);
+    rf_balancers_fini(&balancers);
+}
+
+static void rates_and_shares_hold_at_any_traffic_and_end_with_it(void **state)
+{
+    (void)state;
+    const struct rf_group *group = rf_catalog_group_at(catalog, 0);
+    struct rf_sampler sampler = {.hot = rf_hot_keys_new()};
+    struct rf_hot_list list;
+    uint64_t now_ns = RF_S;
+    for (uint64_t rate = 20000; rate >= 20; rate /= 1000) {
+        for (uint64_t i = 0; i < 80 * rate; i++, now_ns += RF_S / rate) {
+            const uint64_t key = i % 4 == 0 ? rate : now_ns;
+            rf_sampler_offer(&sampler, group, rf_slice(&key, sizeof(key)), now_ns);
+        }
+        rf_hot_keys_list(sampler.hot, group, now_ns, &list);
+        assert_int_equal(list.count, 1);
+        assert_in_range(100 * list.keys[0].share, 23, 27);
+        assert_in_range(100 * list.rate / (double)rate, 90, 105);
+        rf_hot_keys_list(sampler.hot, rf_catalog_group_at(catalog, 1), now_ns, &list);
+        assert_int_equal(list.count, 0);
+        now_ns += 600 * RF_S;
+        rf_hot_keys_list(sampler.hot, group, now_ns, &list);
+        assert_int_equal(list.count, 0);
+    }
+    rf_hot_keys_free(sampler.hot);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(only_the_least_recently_used_groups_lose_their_counts),
+        cmocka_unit_test(rates_and_shares_hold_at_any_traffic_and_end_with_it),
+    };
+    return cmocka_run_group_tests(tests, set_up, tear_down);
+}
