@@ -184,12 +184,12 @@ def test_registries_share_the_hashes_and_only_the_admin_socket_has_the_text(clus
 
     first = cluster.registry(*OPTIONS, "-hot-key-text", "-admin", cluster.dir / "first")
     second = cluster.registry(*OPTIONS, "-admin", cluster.dir / "second", join=first)
-    stranger = cluster.registry(*OPTIONS)
-    for registry in first, stranger:
+    unrelated = cluster.registry(*OPTIONS)
+    for registry in first, unrelated:
         put(registry, "a1")
     second.await_alive("a1", group="web")
     until(lambda: hashes(first) == hashes(second), "both have one secret")
-    assert hashes(stranger) != hashes(first)
+    assert hashes(unrelated) != hashes(first)
     look_up(second, {"secret": 200, "other": 100})
     look_up(first, {"secret": 100})
     merged = cli(first, "hot", "web")

@@ -11,6 +11,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"log"
 	"math/rand/v2"
 	"net"
 	"net/http"
@@ -20,7 +21,6 @@ import (
 	"time"
 
 	"regfast"
-	. "regfast/internal/registrytest"
 )
 
 var (
@@ -36,12 +36,19 @@ var (
 
 const inFlight = 64
 
+func must[T any](value T, err error) T {
+	if err != nil {
+		log.Fatal(err)
+	}
+	return value
+}
+
 func serve(client *regfast.Client) {
-	listener := Must(net.Listen("tcp", "127.0.0.1:0"))
-	Must(client.Register(regfast.Service{Group: "web", ID: *id, Addr: listener.Addr().String(), TTL: time.Minute}))
+	listener := must(net.Listen("tcp", "127.0.0.1:0"))
+	must(client.Register(regfast.Service{Group: "web", ID: *id, Addr: listener.Addr().String(), TTL: time.Minute}))
 	var mu sync.Mutex
 	tokens, filled := 0.0, time.Now() // a bucket for half a second
-	Check(http.Serve(listener, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	log.Fatal(http.Serve(listener, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		reply := "refused"
 		mu.Lock()
 		tokens, filled = min(tokens+time.Since(filled).Seconds()**capacity, *capacity/2), time.Now()
@@ -58,7 +65,7 @@ func send(watch *regfast.Watch, keys []string) {
 	options := regfast.MatchOptions{Spread: *spread}
 	ctx := regfast.WithMatchOptions(context.Background(), options)
 	for _, key := range keys[:*warm] {
-		Must(watch.MatchWith(ctx, key, options))
+		must(watch.MatchWith(ctx, key, options))
 	}
 	http.DefaultTransport.(*http.Transport).MaxIdleConnsPerHost = inFlight
 	web := http.Client{Transport: &regfast.Transport{Watch: watch}}
@@ -67,8 +74,8 @@ func send(watch *regfast.Watch, keys []string) {
 	for range inFlight {
 		senders.Go(func() {
 			for key := range queue {
-				response := Must(web.Do(Must(http.NewRequestWithContext(regfast.WithKey(ctx, key), "GET", "http://"+*host+"/?key="+key, nil))))
-				fmt.Println(key, string(Must(io.ReadAll(response.Body))))
+				response := must(web.Do(must(http.NewRequestWithContext(regfast.WithKey(ctx, key), "GET", "http://"+*host+"/?key="+key, nil))))
+				fmt.Println(key, string(must(io.ReadAll(response.Body))))
 				response.Body.Close()
 			}
 		})
@@ -84,9 +91,9 @@ func send(watch *regfast.Watch, keys []string) {
 
 func main() {
 	flag.Parse()
-	client := Must(regfast.NewClient(*registries, nil))
+	client := must(regfast.NewClient(*registries, nil))
 	if *id != "" {
 		serve(client)
 	}
-	send(Must(client.Watch("web")), strings.Fields(string(Must(io.ReadAll(os.Stdin)))))
+	send(must(client.Watch("web")), strings.Fields(string(must(io.ReadAll(os.Stdin)))))
 }
