@@ -494,7 +494,7 @@ static int find_registries(void *context, char *text, size_t size)
             continue;
         }
         has_go_registry |= rf_gossip_member_tag(node, RF_PLACEMENT_TAG) == NULL;
-        if (count < RF_REGISTRIES_MAX && used + 1 + strlen(addr) < size) {
+        if (count < RF_REGISTRIES_CONFIGURED_MAX && used + 1 + strlen(addr) < size) {
             used +=
                 (size_t)snprintf(text + used, size - used, "%s%s", count++ > 0 ? "," : "", addr);
         }

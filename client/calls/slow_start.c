@@ -35,6 +35,7 @@ struct rf_slow_start {
     char zone[RF_ZONE_SIZE]; /* empty: none */
     uint32_t weight;         /* as configured; 0: the default */
     uint32_t full_weight;
+    bool gossips; /* then its credentials come only from the environment */
     uint64_t step_ns;
 
     struct regfast_client *client;
@@ -216,7 +217,8 @@ static void on_first_read_failed(struct rf_slow_start *ramp, int code, const cha
     if (code == -EINVAL) {
         (void)rf_error_set(&ramp->status, code, "%s", text);
     } else if (rf_is_refusal(code)) {
-        (void)rf_error_set(&ramp->status, code, "slow start must read the group: %s", text);
+        (void)rf_error_set(&ramp->status, code, "slow start must read the group%s: %s",
+                           ramp->gossips ? " with REGFAST_CA and REGFAST_TOKEN_FILE" : "", text);
     } else if (code == -EAGAIN && ramp->client == NULL) {
         ramp->read_ns = now_ns;
     } else {
@@ -326,6 +328,7 @@ int rf_slow_start_new(const struct regfast_register_options *options,
         .lock = PTHREAD_MUTEX_INITIALIZER,
         .status = {-ETIMEDOUT, "not registered yet: slow start waits for the list of members"},
         .member = member,
+        .gossips = options->lease == NULL,
         .weight = options->weight,
         .full_weight = options->weight != 0 ? options->weight : RF_REPLICAS_DEFAULT,
         .step_ns = options->slow_start_ms * RF_MS / (STEPS - 1),

@@ -4,7 +4,7 @@
  *
  * All protocols share one port, and are detected from a connection's first bytes. There is one
  * worker thread per usable core, each with its own listener (SO_REUSEPORT), engine, connections and
- * buffers. Workers share no mutable data. See docs/internals/server.md and
+ * buffers. Lookups never wait for another worker. See docs/internals/server.md and
  * docs/reference/limits.md.
  */
 #ifndef RF_NET_SERVER_SERVER_H

@@ -152,5 +152,6 @@ int rf_etcd_import_parse_value(const struct rf_etcd_import *import, const char *
     return code == 0 ? 0
                      : rf_error_set(err, code,
                                     "the value is not a service with a valid HOST:PORT in the "
-                                    "format of -etcd-import; check the format and the prefix");
+                                    "format of -etcd-import; check the format and the prefix, and "
+                                    "that the host is not 0.0.0.0 or ::");
 }
