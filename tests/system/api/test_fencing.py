@@ -11,7 +11,7 @@ from protocols import Client, reads
 pytestmark = pytest.mark.both_etcds
 
 # The Go registry's API, hypothetical owners, answers for proxies, and those that name no owner.
-WITHOUT_TOKEN = re.compile(r"/R/| /match| /members|without=|/ring/|[hH]istory|/sd/|/route/|HEAD")
+WITHOUT_TOKEN = re.compile(r"/R/| /match| /members|without=|/ring/|[hH]istory|/sd/|/route/|HEAD|zone=|/hot|HotKeys|binary 15")
 
 
 class Group:

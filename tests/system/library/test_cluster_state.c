@@ -217,7 +217,7 @@ static void copy_follows_a_registry_that_is_alone_if_none_is_current(void **stat
     assert_int_equal(regfast_watch_status(watch, &status), 0);
     struct rf_member member;
     assert_true(rf_member_table_find(second.table, "db", "db-1", &member));
-    member.meta = "zone=b\n";
+    member.meta = "rack=b\n";
     assert_int_equal(rf_member_table_put(second.table, &member, NULL), 1);
     served_publish(&second);
     assert_int_equal(regfast_watch_wait(watch, status.updates, TIMEOUT_MS, error, sizeof(error)),
