@@ -78,6 +78,17 @@ static bool is_foreign_peer(const struct regfast_client *client, int code)
     return code == RF_EUNAVAILABLE && !client->session.has_received && client->registries.count > 1;
 }
 
+/*
+ * Whether a registry that used to answer has closed a new connection without a reply. The port of a
+ * killed process accepts connections for a moment longer. That counts as unreachable too, so that a
+ * call keeps its retry for another registry.
+ */
+static bool is_dying_peer(const struct regfast_client *client, int code)
+{
+    return (code == -ECONNRESET || code == -EPIPE) && !client->session.has_received &&
+           client->registry->has_answered && client->registries.count > 1;
+}
+
 /* Fails the connection or connection attempt with `err`. */
 static void fail_connection(struct regfast_client *client, int code, struct rf_error *err)
 {
@@ -87,7 +98,8 @@ static void fail_connection(struct regfast_client *client, int code, struct rf_e
         code = -ECONNRESET; /* a revocation: the next connection shows which access remains */
     }
     const bool is_refused = rf_is_refusal(code);
-    bool was_reached = client->up_ns != 0 && !is_refused && !is_foreign_peer(client, code);
+    bool was_reached = client->up_ns != 0 && !is_refused && !is_foreign_peer(client, code) &&
+                       !is_dying_peer(client, code);
     if (was_reached && code != -ETIMEDOUT && client->session.has_received) {
         rf_registries_postpone(&client->registries, true, now_ns); /* its host is reachable */
     }

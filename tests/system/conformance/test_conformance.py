@@ -1,7 +1,11 @@
 # SPDX-License-Identifier: MIT
 """What every client library must do, against real registries: see docs/internals/conformance.md."""
+import contextlib
 import re
+import select
 import shutil
+import socketserver
+import threading
 import time
 from collections import Counter
 from urllib.parse import quote
@@ -224,6 +228,27 @@ def test_failover(start, cluster, fault):
     put(second, "b")
     driver.reaches(listed(*owners(second, KEY, 2)), "local", 2, KEY)
     assert all(change["after"]["in_ring"] for change in second.get("/v1/groups/web/history")["changes"] if change["id"] == "a")
+
+
+class DyingPort(socketserver.BaseRequestHandler):
+    """Relays to a registry, but ends each connection that asks for the key "last"."""
+
+    def handle(self):
+        with contextlib.suppress(OSError), self.server.registry.connect() as upstream:
+            others = {self.request: upstream, upstream: self.request}
+            while (data := (ready := select.select(others, [], [])[0][0]).recv(65536)) and b"last" not in data:
+                others[ready].sendall(data)
+
+
+def test_failover_while_the_port_of_a_killed_registry_still_accepts(start, cluster, registry):
+    put(registry, "a")
+    relay = cluster.enter(socketserver.ThreadingTCPServer((cluster.ip, 0), DyingPort))
+    relay.registry, relay.daemon_threads, relay.addr = registry, True, "%s:%d" % relay.server_address
+    threading.Thread(target=relay.serve_forever, daemon=True).start()
+    cluster.defer(relay.shutdown)
+    driver = start(relay)
+    for key in *SAMPLE, b"last":  # meanwhile the library learns the registry's own address
+        assert driver.ask("remote", 1, key) == "current " + listed("a")
 
 
 def test_a_copy_outlives_its_registry_and_follows_the_next_one(start, registry):
