@@ -50,7 +50,7 @@ class Manager:
         for fd in self.store.values():
             os.close(fd)
 
-    def start(self, cluster, *options):
+    def start(self, cluster, *options, host=None):
         """Starts a registry with the stored descriptors, and waits until it is ready."""
         self.messages = []
         store = dict(reversed(self.store.items()))
@@ -59,7 +59,7 @@ class Manager:
         variables = {"NOTIFY_SOCKET": self.path, "LISTEN_FDS": len(store), "LISTEN_FDNAMES": ":".join(store),
                      "WATCHDOG_USEC": 5000000}
         registry = cluster.registry("-busy-poll", "0", "-gossip-option", "leave-propagate=200ms", *options, name="registry-1",
-                                    wrapper=["bash", "-c", script, "-"], pass_fds=list(store.values()), env=variables)
+                                    wrapper=["bash", "-c", script, "-"], pass_fds=list(store.values()), env=variables, host=host)
         self.wait_for("READY=1")
         registry.dns_port = int(registry.wait_for(r"dns addr=\S+:(\d+)")[1])
         return registry
@@ -75,8 +75,9 @@ class TestSystemd:
         self.directory = self.cluster.dir
         self.manager = Manager(self.cluster.defer, ("@" if self.cluster.engine == "epoll" else "") + f"{self.directory}/notify")
 
-    def start(self, *options, workers=2):
-        return self.manager.start(self.cluster, "-dns", "127.0.0.1:0", "-data-dir", self.directory, "-workers", str(workers), *options)
+    def start(self, *options, workers=2, host=None):
+        return self.manager.start(self.cluster, "-dns", "127.0.0.1:0", "-data-dir", self.directory, "-workers", str(workers), *options,
+                                  host=host)
 
     def connect(self, addr):
         connection = http.client.HTTPConnection(addr, timeout=60)
@@ -149,12 +150,14 @@ class TestSystemd:
         assert time.monotonic() - began >= 3
 
     def test_another_address_replaces_the_stored_sockets(self):
-        first = self.start()
+        host = self.cluster.host()  # elsewhere, another test may have the same port on another address
+        self.manager = Manager(self.cluster.defer, f"{self.directory}/notify-host")  # an abstract socket is not visible there
+        first = self.start(host=host)
         first.kill()
-        wider = self.start("-addr", f":{first.port}", "-dns", f":{first.dns_port}")
+        wider = self.start("-addr", f":{first.port}", "-dns", f":{first.dns_port}", host=host)
         assert "registry-1" in wider.states("registry-group")
         wider.stop()
-        self.start("-addr", "127.0.0.2:0", workers=1)
+        self.start("-addr", "127.0.0.2:0", workers=1, host=host)
         assert sorted(self.manager.store) == ["clients-0", "dns-0", "dns-1"]
         with socket.socket(fileno=os.dup(self.manager.store["clients-0"])) as stored:
             assert stored.getsockname()[0] == "127.0.0.2"
