@@ -188,6 +188,7 @@ static int run_register(void)
         options.handover_send = send_transfer;
         options.handover_watch = watch;
     }
+    regfast_registration_free(registration);
     return regfast_register(&options, &registration, NULL, 0);
 }
 
