@@ -14,7 +14,8 @@ validation:
   unrecognized_links: warn
   anchors: warn
 plugins:
-  - search
+  - search:
+      separator: '[\s\-.,:;()\[\]*]+' # also within the names and declarations of the APIs
   - mkdocstrings:
       handlers:
         python:
@@ -32,7 +33,8 @@ plugins:
 markdown_extensions:
   - mdx_truly_sane_lists # nested lists are indented by two spaces
   - pymdownx.highlight
-  - pymdownx.superfences
+  - pymdownx.superfences:
+      relaxed_headers: true # the blocks of the binary protocol have names
   - toc:
       permalink: true
       slugify: !!python/object/apply:pymdownx.slugs.slugify {kwds: {case: lower}} # the anchors of GitHub
