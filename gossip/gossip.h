@@ -61,7 +61,7 @@ struct rf_gossip_config {
     const struct rf_gossip_tag *tags;
     size_t tags_count;
     /*
-     * Addresses to join, "HOST:PORT" each; the default port is RF_GOSSIP_PORT_DEFAULT. All are
+     * Addresses to join, "HOST:PORT" each; a host alone means both default ports. All are
      * tried at startup. A seed is retried with jittered backoff whenever no live member is at its
      * address (node/joiner.h), and its host name is resolved again on each attempt. A seed that is
      * this node is ignored.

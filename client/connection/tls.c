@@ -50,10 +50,10 @@ int rf_tls_client_context_new(struct rf_slice pem, SSL_CTX **ret_context, struct
     SSL_CTX *context = SSL_CTX_new(TLS_client_method());
     int code = 0;
     if (context == NULL || SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) != 1 ||
-        SSL_CTX_set1_groups_list(context, RF_TLS_GROUPS_DEFAULT) != 1 ||
+        SSL_CTX_set1_groups_list(context, RF_TLS_GROUPS) != 1 ||
         (pem.data == NULL && SSL_CTX_set_default_verify_paths(context) != 1)) {
         code = rf_error_set(err, -ENOMEM, "OpenSSL cannot set up TLS 1.3 with the groups %s",
-                            RF_TLS_GROUPS_DEFAULT);
+                            RF_TLS_GROUPS);
     } else if (pem.data != NULL) {
         code = add_certificates(SSL_CTX_get_cert_store(context), pem, err);
     }
@@ -261,7 +261,7 @@ static int explain_handshake(const struct rf_tls_client *tls, struct rf_error *e
     const char *reason = ERR_reason_error_string(ERR_peek_error());
     return rf_error_set(err, RF_ETLS,
                         "the TLS handshake failed: %s; the registry needs a certificate, TLS 1.3 "
-                        "and one of the groups " RF_TLS_GROUPS_DEFAULT,
+                        "and one of the groups " RF_TLS_GROUPS,
                         reason != NULL ? reason : "unknown error");
 }
 

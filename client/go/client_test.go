@@ -339,3 +339,19 @@ func TestMatchInABusyGroupDoesNotAllocate(t *testing.T) {
 		}
 	}
 }
+
+func TestTheGossipPortIsRefusedWithTheRemedy(t *testing.T) {
+	t.Parallel()
+	for _, c := range []*Cluster{Start(t, 1), Start(t, 1, "-label", "blue"), StartSecure(t, 1)} {
+		plain := Must(regfast.NewClient(c.Gossip[0], nil))
+		defer plain.Close()
+		for _, client := range []*regfast.Client{plain, c.Client(c.Gossip[0])} {
+			Until(t, "the error names the client port", func() bool {
+				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+				defer cancel()
+				_, err := client.Match(ctx, "web", "alice")
+				return strings.Contains(err.Error(), "client port (9800 by default)")
+			})
+		}
+	}
+}

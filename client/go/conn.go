@@ -14,6 +14,9 @@ import (
 	"sync"
 )
 
+// portHint is for a peer that has never answered as a registry.
+const portHint = "this is a registry's client port (" + defaultPort + " by default), not its gossip port"
+
 // A conn is a connection to one registry, on which requests are pipelined.
 type conn struct {
 	target
@@ -81,9 +84,9 @@ func handshake(ctx context.Context, socket net.Conn, config *tls.Config) (net.Co
 	case errors.As(err, new(*tls.CertificateVerificationError)):
 		return nil, fmt.Errorf("%w: %w; check the CA file and the server name", ErrTLS, err)
 	case errors.As(err, new(tls.RecordHeaderError)):
-		return nil, fmt.Errorf("%w: %w; check that the registry serves TLS", ErrTLS, err)
+		return nil, fmt.Errorf("%w: %w; check that the registry serves TLS, and that %s", ErrTLS, err, portHint)
 	case err != nil: // a registry that stops also ends handshakes, so this is no refusal
-		return nil, fmt.Errorf("TLS handshake: %w; check that the registry serves TLS", err)
+		return nil, fmt.Errorf("TLS handshake: %w; check that the registry serves TLS, and that %s", err, portHint)
 	}
 	return stream, nil
 }
@@ -107,8 +110,11 @@ func (cn *conn) close() {
 
 func (cn *conn) read(stream io.Reader) error {
 	r := bufio.NewReader(stream)
-	for {
+	for isFirst := true; ; isFirst = false {
 		f, err := readFrame(r)
+		if err != nil && isFirst {
+			return fmt.Errorf("the connection has ended: %w; check that %s", err, portHint)
+		}
 		if err != nil {
 			return fmt.Errorf("the connection has ended: %w", err)
 		}

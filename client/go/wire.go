@@ -51,7 +51,7 @@ const (
 
 var (
 	le           = binary.LittleEndian
-	errMalformed = errors.New("malformed reply; check that this is a registry's client address")
+	errMalformed = errors.New("malformed reply")
 )
 
 type frame struct {

@@ -64,7 +64,7 @@ struct regfast_register_options {
                           or else for  the default route, and advertises the new address when it
                           changes. With `lease` it uses the source address of the connection */
     /* "HOST:PORT,...": 1 to 64 registries; required. Each may be a client address, usually port
-     * 9800, or a gossip address, usually port 7370. The default port is 7370. The gossip address
+     * 9800, or a gossip address, usually port 7370. A host alone means both. The gossip address
      * of any other member also works. With `lease` they are 1 to 16 client addresses (default port
      * 9800), tried in random order, of registries with tokens or -allow-leases */
     const char *registries;

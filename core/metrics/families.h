@@ -138,7 +138,7 @@
       "Probes, suspicions, refutations, isolation checks and local pauses seen by the failure "    \
       "detector.")                                                                                 \
     X(COUNTER, regfast_gossip_paused_seconds_total, "",                                            \
-      "Total length of the pauses of this process that exceeded -pause-threshold.")                \
+      "Total length of the pauses of this process that delayed a gossip timer.")                   \
     X(COUNTER, regfast_gossip_events_total, "event",                                               \
       "TCP streams, state exchanges (push/pull) and their reasons (sync), writes of "              \
       "members.snapshot, name conflicts, member removals, queries, keyring requests, and "         \

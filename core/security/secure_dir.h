@@ -11,7 +11,7 @@
 
 /* Key exchange groups. A system's openssl.cnf may prefer P-384, which is ten times slower. grpcio
  * 1.51 needs P-256. */
-#define RF_TLS_GROUPS_DEFAULT "X25519:P-256"
+#define RF_TLS_GROUPS "X25519:P-256"
 
 /* The files in a registry's -secure-dir. */
 #define RF_SECURE_CERT "cert.pem"

@@ -6,8 +6,7 @@
  * machines' configuration all derive from it.
  *
  * The profiles are memberlist's DefaultLANConfig, DefaultWANConfig and DefaultLocalConfig, with
- * Serf's DefaultConfig. pause_threshold is not in memberlist. It is half the probe timeout; shorter
- * pauses are harmless, because buffered packets are read before timers run.
+ * Serf's DefaultConfig. Their values that are not tunable are in swim.c and serf.c.
  */
 #ifndef RF_GOSSIP_BASE_SETTINGS_H
 #define RF_GOSSIP_BASE_SETTINGS_H
@@ -42,54 +41,30 @@ enum { RF_GOSSIP_PROFILES_COUNT = RF_GOSSIP_LOCAL + 1 };
  * An NS row is a duration: it is given in milliseconds here, and becomes the configuration field
  * name_ns. A NUMBER row becomes the field `name`. `max` keeps sums of durations far from overflow.
  */
-#define RF_SWIM_SETTINGS(X)                                                                       \
-    X(NS, probe_interval, "probe-interval", 1000, 5000, 1000, 10, 3600000,                        \
-      "Interval between failure detection probes. Must be longer than probe-timeout.")            \
-    X(NS, probe_timeout, "probe-timeout", 500, 3000, 200, 1, 3600000,                             \
-      "Time to wait for the ack of a probe before probing indirectly. Should be well above the "  \
-      "round-trip time.")                                                                         \
-    X(NS, gossip_interval, "gossip-interval", 200, 500, 100, 10, 60000,                           \
-      "Interval between rounds of gossip.")                                                       \
-    X(NUMBER, gossip_nodes, "gossip-nodes", 3, 4, 3, 1, 32,                                       \
-      "Number of members that receive each round of gossip.")                                     \
-    X(NS, gossip_to_the_dead, "gossip-to-the-dead", 30000, 60000, 15000, 1, 86400000,             \
-      "How long a failed member still receives gossip, so that it can refute its failure.")       \
-    X(NS, push_pull_interval, "push-pull-interval", 30000, 60000, 15000, 100, 86400000,           \
-      "Interval between full state exchanges with one member, over TCP. Scaled up in clusters "   \
-      "of more than 32 members.")                                                                 \
-    X(NUMBER, indirect_checks, "indirect-checks", 3, 3, 1, 0, 32,                                 \
-      "Number of members that are asked to probe a member that did not answer.")                  \
-    X(NUMBER, retransmit_mult, "retransmit-mult", 4, 4, 2, 1, 1000,                               \
-      "Multiplier for the number of transmissions of a broadcast, which grows with log10 of the " \
-      "cluster size.")                                                                            \
-    X(NUMBER, suspicion_mult, "suspicion-mult", 4, 6, 3, 1, 1000,                                 \
-      "Multiplier for the suspicion timeout, which is this value times probe-interval times "     \
-      "log10 of the cluster size.")                                                               \
-    X(NUMBER, suspicion_max_timeout_mult, "suspicion-max-timeout-mult", 6, 6, 6, 1, 1000,         \
-      "Multiplier for the suspicion timeout while a suspicion is unconfirmed.")                   \
-    X(NUMBER, awareness_max, "awareness-max-mult", 8, 8, 8, 1, 1000,                              \
-      "Largest factor by which this node slows down its probes while its own health is "          \
-      "degraded.")                                                                                \
-    X(NS, tcp_timeout, "tcp-timeout", 10000, 30000, 1000, 10, 3600000,                            \
-      "Timeout for one exchange over TCP.")                                                       \
-    X(NS, pause_threshold, "pause-threshold", 250, 1500, 100, 0, 3600000,                         \
-      "If a timer fires this late, the node assumes that it was paused, and extends its "         \
-      "timeouts before it declares any member failed. 0 disables this.")                          \
-    X(NS, dead_node_reclaim, "dead-node-reclaim", 0, 0, 0, 0, 604800000,                          \
-      "How long a member must have been failed before its name may move to another address. 0 "   \
-      "means gossip-to-the-dead, which is also the upper bound.")
+#define RF_SWIM_SETTINGS(X)                                                                      \
+    X(NS, probe_interval, "probe-interval", 1000, 5000, 1000, 10, 3600000,                       \
+      "Interval between failure detection probes. Must be longer than probe-timeout.")           \
+    X(NS, probe_timeout, "probe-timeout", 500, 3000, 200, 1, 3600000,                            \
+      "Time to wait for the ack of a probe before probing indirectly. Should be well above the " \
+      "round-trip time.")                                                                        \
+    X(NS, gossip_interval, "gossip-interval", 200, 500, 100, 10, 60000,                          \
+      "Interval between rounds of gossip.")                                                      \
+    X(NUMBER, gossip_nodes, "gossip-nodes", 3, 4, 3, 1, 32,                                      \
+      "Number of members that receive each round of gossip.")                                    \
+    X(NS, push_pull_interval, "push-pull-interval", 30000, 60000, 15000, 100, 86400000,          \
+      "Interval between full state exchanges with one member, over TCP. Scaled up in clusters "  \
+      "of more than 32 members.")                                                                \
+    X(NUMBER, suspicion_mult, "suspicion-mult", 4, 6, 3, 1, 1000,                                \
+      "Multiplier for the suspicion timeout, which is this value times probe-interval times "    \
+      "log10 of the cluster size.")
 
 #define RF_SERF_SETTINGS(X)                                                                      \
-    X(NS, reap_interval, "reap-interval", 15000, 15000, 15000, 10, 86400000,                     \
-      "Interval between removals of expired members.")                                           \
     X(NS, reconnect_interval, "reconnect-interval", 30000, 30000, 30000, 10, 86400000,           \
       "Interval between attempts to reconnect to a failed member.")                              \
     X(NS, reconnect_timeout, "reconnect-timeout", 86400000, 86400000, 86400000, 10, 31536000000, \
       "Time after which a failed member is removed. Must be at least reconnect-interval.")       \
     X(NS, tombstone_timeout, "tombstone-timeout", 86400000, 86400000, 86400000, 10, 31536000000, \
       "Time after which a member that left is removed.")                                         \
-    X(NS, recent_intent, "recent-intent-timeout", 300000, 300000, 300000, 1000, 86400000,        \
-      "How long a join or leave intent for an unknown member is kept.")                          \
     X(NS, broadcast_timeout, "broadcast-timeout", 5000, 5000, 5000, 10, 60000,                   \
       "Timeout for each of the two broadcasts that announce a graceful leave.")                  \
     X(NS, leave_propagate, "leave-propagate", 1000, 1000, 1000, 0, 60000,                        \

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/text.h"
 
@@ -50,6 +51,7 @@ int rf_gossip_settings_apply(const struct rf_gossip_settings *settings,
     RF_SERF_SETTINGS(SERF_FIELD)
 #undef SWIM_FIELD
 #undef SERF_FIELD
+    applied.reap_interval_ns = MIN(applied.reap_interval_ns, applied.tombstone_timeout_ns);
     code = rf_swim_check_settings(&applied.swim, err);
     if (code == 0) {
         code = rf_serf_check_settings(&applied, err);

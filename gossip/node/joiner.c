@@ -36,6 +36,8 @@ int rf_joiner_init(struct rf_joiner *joiner, const char *const *seeds, size_t se
         if (host_port->host[0] == '\0') {
             strcpy(host_port->host, "127.0.0.1"); /* ":7370" means the local host */
         }
+        joiner->seeds[i].has_default_ports =
+            rf_host_port_parse(seeds[i], 0, &(struct rf_host_port){0}, NULL) < 0;
         joiner->seeds[i].is_for_clients = host_port->port == RF_GOSSIP_CLIENTS_PORT;
     }
     return 0;
@@ -342,8 +344,10 @@ static void seed_begin(struct rf_joiner *joiner, struct rf_seed *seed)
         seed_failed(joiner, seed, "no resources to resolve its name");
         return;
     }
+    struct rf_host_port clients = seed->host_port;
+    clients.port = seed->has_default_ports ? RF_GOSSIP_CLIENTS_PORT : clients.port;
     int code = seed->is_asked
-                   ? rf_lookup_start_by(joiner->find_gossip, &seed->host_port, joiner->wake_fd,
+                   ? rf_lookup_start_by(joiner->find_gossip, &clients, joiner->wake_fd,
                                         &seed->lookup, &err)
                    : rf_lookup_start(&seed->host_port, joiner->wake_fd, &seed->lookup, &err);
     if (code < 0) {
@@ -469,7 +473,11 @@ static void seed_reset(struct rf_joiner *joiner, struct rf_seed *seed)
     seed->is_other_tried = false;
     seed->is_foreign = false;
     seed->why[0] = '\0';
-    seed->is_asked = seed->is_for_clients && joiner->find_gossip != NULL;
+    /* A registry must reach all registries behind a name, so it tries their gossip port first. A
+     * member needs only one, and its name may be a load balancer that has only the client port. */
+    const bool asks_first =
+        seed->has_default_ports ? joiner->own_name == NULL : seed->is_for_clients;
+    seed->is_asked = asks_first && joiner->find_gossip != NULL;
 }
 
 /* Starts an attempt, unless the seed is connected. */
@@ -628,7 +636,8 @@ static void address_done(struct rf_joiner *joiner, struct rf_seed *seed,
         (void)snprintf(seed->why, sizeof(seed->why), "%s%s%s%s",
                        seed->is_asked ? "its gossip address " : "", is_named ? "" : address,
                        is_named ? "" : ": ", why);
-        seed->is_foreign = seed->is_foreign || may_be_foreign(output->code);
+        seed->is_foreign = seed->is_foreign || may_be_foreign(output->code) ||
+                           (seed->has_default_ports && output->code == -ECONNREFUSED);
         return;
     }
     bool is_new = !has_address(seed->joined, seed->joined_count, &output->address);
@@ -648,7 +657,7 @@ static void seed_done(struct rf_joiner *joiner, struct rf_seed *seed)
 {
     RF_ASSERT(seed->state == RF_SEED_JOINING);
     if (seed->has_success) {
-        seed->is_for_clients = seed->is_asked;
+        seed->is_for_clients = seed->is_asked && !seed->has_default_ports;
         seed_rest(joiner, seed);
     } else if (seed->why[0] == '\0') {
         seed_is_own(joiner, seed);

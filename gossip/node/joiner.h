@@ -65,15 +65,16 @@ enum rf_seed_state {
 struct rf_seed {
     struct rf_host_port host_port;
     enum rf_seed_state state;
-    uint64_t next_ns;             /* while idle: time of the next check */
-    uint64_t since_ns;            /* when the seed was lost */
-    bool is_failing;              /* the last attempt failed; only the first failure is a warning */
-    bool has_success;             /* one of its addresses was joined in this attempt */
-    bool is_own;                  /* all its addresses are this node's */
-    bool is_for_clients;          /* probably a registry's client address: query it first */
-    bool is_asked;                /* query it for its gossip address instead of joining it */
-    bool is_other_tried;          /* both protocols were tried in this attempt */
-    bool is_foreign;              /* something listens there, but may not speak gossip */
+    uint64_t next_ns;       /* while idle: time of the next check */
+    uint64_t since_ns;      /* when the seed was lost */
+    bool is_failing;        /* the last attempt failed; only the first failure is a warning */
+    bool has_success;       /* one of its addresses was joined in this attempt */
+    bool is_own;            /* all its addresses are this node's */
+    bool has_default_ports; /* given without a port: gossip and queries each use their default */
+    bool is_for_clients;    /* probably a registry's client address: query it first */
+    bool is_asked;          /* query it for its gossip address instead of joining it */
+    bool is_other_tried;    /* both protocols were tried in this attempt */
+    bool is_foreign;        /* something listens there, but may not speak gossip */
     char why[RF_ERROR_TEXT_SIZE]; /* the last failed address and its error */
     struct rf_lookup *lookup;
     uint64_t join_id;

@@ -27,6 +27,8 @@ void rf_serf_config_init(struct rf_serf_config *config, enum rf_gossip_profile p
 {
     RF_ASSERT((size_t)profile < sizeof(profiles) / sizeof(profiles[0]));
     *config = profiles[profile];
+    config->reap_interval_ns = 15000 * RF_MS;
+    config->recent_intent_ns = 300000 * RF_MS;
     config->members_max = RF_SERF_MEMBERS_MAX;
     config->intents_max = RF_SERF_INTENTS_MAX;
     rf_swim_config_init(&config->swim, profile);

@@ -67,10 +67,7 @@ static struct rf_node *node_add(struct rf_swim *swim, const struct rf_alive *ali
  * minutes. */
 static bool is_reclaimable(const struct rf_swim *swim, const struct rf_node *node, uint64_t now_ns)
 {
-    uint64_t after_ns = swim->config.gossip_to_the_dead_ns;
-    if (swim->config.dead_node_reclaim_ns > 0 && swim->config.dead_node_reclaim_ns < after_ns) {
-        after_ns = swim->config.dead_node_reclaim_ns;
-    }
+    const uint64_t after_ns = swim->config.gossip_to_the_dead_ns;
     return node->state == RF_NODE_LEFT ||
            (node->state == RF_NODE_DEAD && now_ns - node->state_change_ns > after_ns);
 }

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "core/base/assert.h"
+#include "core/base/clock.h"
 #include "core/base/text.h"
 #include "gossip/base/settings.h"
 #include "gossip/swim/private.h"
@@ -18,9 +19,21 @@ enum {
 };
 
 static const struct rf_swim_config profiles[] = {
-    [RF_GOSSIP_LAN] = {RF_SWIM_SETTINGS(RF_SETTING_LAN)},
-    [RF_GOSSIP_WAN] = {RF_SWIM_SETTINGS(RF_SETTING_WAN)},
-    [RF_GOSSIP_LOCAL] = {RF_SWIM_SETTINGS(RF_SETTING_LOCAL)},
+    [RF_GOSSIP_LAN] = {.tcp_timeout_ns = 10000 * RF_MS,
+                       .gossip_to_the_dead_ns = 30000 * RF_MS,
+                       .indirect_checks = 3,
+                       .retransmit_mult = 4,
+                       RF_SWIM_SETTINGS(RF_SETTING_LAN)},
+    [RF_GOSSIP_WAN] = {.tcp_timeout_ns = 30000 * RF_MS,
+                       .gossip_to_the_dead_ns = 60000 * RF_MS,
+                       .indirect_checks = 3,
+                       .retransmit_mult = 4,
+                       RF_SWIM_SETTINGS(RF_SETTING_WAN)},
+    [RF_GOSSIP_LOCAL] = {.tcp_timeout_ns = 1000 * RF_MS,
+                         .gossip_to_the_dead_ns = 15000 * RF_MS,
+                         .indirect_checks = 1,
+                         .retransmit_mult = 2,
+                         RF_SWIM_SETTINGS(RF_SETTING_LOCAL)},
 };
 
 void rf_swim_config_init(struct rf_swim_config *config, enum rf_gossip_profile profile)
@@ -28,6 +41,10 @@ void rf_swim_config_init(struct rf_swim_config *config, enum rf_gossip_profile p
     RF_ASSERT((size_t)profile < sizeof(profiles) / sizeof(profiles[0]));
     *config = profiles[profile];
     memcpy(config->vsn, rf_vsn_ours, RF_VSN_SIZE);
+    config->suspicion_max_timeout_mult = 6;
+    config->awareness_max = 8;
+    /* Shorter pauses are harmless, because buffered packets are read before timers run. */
+    config->pause_threshold_ns = config->probe_timeout_ns / 2;
     config->tcp_pings = true;
     config->packet_size = RF_PACKET_BUDGET;
     config->nodes_max = RF_SWIM_NODES_MAX;

@@ -59,9 +59,6 @@ struct rf_swim_config {
     uint64_t gossip_interval_ns;
     uint64_t push_pull_interval_ns;
     uint64_t gossip_to_the_dead_ns;
-    /* Time until a dead node's name may move. 0 means gossip_to_the_dead_ns, which is also the
-     * maximum. */
-    uint64_t dead_node_reclaim_ns;
     uint64_t pause_threshold_ns; /* a longer delay counts as a local pause (time.c); 0: never */
     /* Unix time at startup. Nodes with agreeing clocks share a probe schedule. 0: use a random
      * phase. */

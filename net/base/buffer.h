@@ -21,7 +21,8 @@ enum {
     RF_BUFFERS_SPARE_MAX = 64, /* cached per class: 6 MiB per worker */
 };
 
-#define RF_LOW_BUFFERS_TEXT "this registry is low on buffers; retry later, or raise -buffers-mib"
+#define RF_LOW_BUFFERS_TEXT \
+    "this registry is low on buffers; retry later, or raise -max-buffer-memory"
 
 /* Bytes [begin, end) of data are in use. */
 struct rf_buffer {

@@ -274,13 +274,6 @@ void rf_connections_expire(struct rf_worker *worker)
                 rf_connection_start_timer(worker, connection, (enum rf_timer_kind)i);
                 continue;
             }
-            if (i == RF_TIMER_IDLE && connection->tls != NULL) {
-                /* Without close_notify, its client would report an error. */
-                rf_counter_add(counted[i], 1);
-                rf_connection_begin_draining(worker, connection);
-                rf_connections_flush(worker);
-                continue;
-            }
             rf_connection_abort(worker, connection, counted[i]);
         }
     }

@@ -11,7 +11,6 @@ int rf_security_load(const struct rf_security_config *config, struct rf_security
     struct rf_security *security = rf_alloc(sizeof(*security));
     atomic_init(&security->references, 1);
     security->requires_tls = config->tls.cert != NULL && !config->allows_plaintext;
-    security->groups = config->tls.cert != NULL ? rf_strdup(config->tls.groups) : NULL;
     int code = config->tls.cert != NULL ? rf_tls_context_new(&config->tls, &security->tls, err) : 0;
     if (code == 0 && config->tokens != NULL) {
         code = rf_tokens_load(config->tokens, &security->tokens, err);
@@ -29,7 +28,6 @@ void rf_security_release(struct rf_security *security)
     if (security != NULL && atomic_fetch_sub(&security->references, 1) == 1) {
         rf_tls_context_free(security->tls);
         rf_tokens_free(security->tokens);
-        free(security->groups);
         free(security);
     }
 }

@@ -21,7 +21,6 @@ struct rf_security_config {
 struct rf_security {
     struct rf_tls_context *tls; /* may be NULL */
     struct rf_tokens *tokens;   /* may be NULL */
-    char *groups;               /* of `tls` */
     bool requires_tls;
     atomic_uint references; /* private */
 };

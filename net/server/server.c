@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "core/base/alloc.h"
@@ -227,6 +228,7 @@ static int start_workers(struct rf_server *server, const struct rf_server_config
     if (buffers_size_max < RF_BUFFERS_WORKER_SIZE_MIN) {
         buffers_size_max = RF_BUFFERS_WORKER_SIZE_MIN;
     }
+    const uint32_t stall_ms = or_default(config->stall_timeout_ms, RF_STALL_TIMEOUT_MS_DEFAULT);
     struct rf_worker_config worker_config = {
         .engine_kind = server->engine_kind,
         .engine_features = server->engine_features,
@@ -245,8 +247,8 @@ static int start_workers(struct rf_server *server, const struct rf_server_config
                              : 0,
         .hands_over = config->hands_over,
         .busy_poll_us = config->busy_poll_us,
-        .detect_timeout_ms = or_default(config->detect_timeout_ms, RF_DETECT_TIMEOUT_MS_DEFAULT),
-        .stall_timeout_ms = or_default(config->stall_timeout_ms, RF_STALL_TIMEOUT_MS_DEFAULT),
+        .detect_timeout_ms = or_default(config->detect_timeout_ms, 3 * MAX(stall_ms, 1000)),
+        .stall_timeout_ms = stall_ms,
         .idle_timeout_ms = config->idle_timeout_ms,
         .buffers_size_max = buffers_size_max,
     };

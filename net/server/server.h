@@ -29,8 +29,6 @@ enum {
     RF_CONNECTIONS_MAX_DEFAULT = 65536,
     RF_CONNECTIONS_MAX = 4 * 1024 * 1024,
 
-    /* A connection must send enough to identify its protocol within this time. */
-    RF_DETECT_TIMEOUT_MS_DEFAULT = 30 * 1000,
     /* A client that reads none of its pending replies for this long is disconnected. */
     RF_STALL_TIMEOUT_MS_DEFAULT = 10 * 1000,
 };
@@ -64,7 +62,8 @@ struct rf_server_config {
     /* 0 means the default above. */
     uint32_t connections_max;
     uint64_t buffers_size_max; /* bytes */
-    uint32_t detect_timeout_ms;
+    uint32_t
+        detect_timeout_ms; /* to identify the protocol; 0: three stall timeouts, at least 3 s */
     uint32_t stall_timeout_ms;
     uint32_t idle_timeout_ms; /* 0: idle connections stay open */
 

@@ -174,7 +174,7 @@ static int select_protocol(SSL *ssl, const unsigned char **ret_name, unsigned ch
 }
 
 /* Sets everything that matters, whatever the system's openssl.cnf says. */
-static int configure(SSL_CTX *ssl, const char *groups, struct rf_error *err)
+static int configure(SSL_CTX *ssl, struct rf_error *err)
 {
     SSL_CTX_set_options(ssl, SSL_OP_CIPHER_SERVER_PREFERENCE | SSL_OP_PRIORITIZE_CHACHA);
     SSL_CTX_set_mode(ssl, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_NO_AUTO_CHAIN);
@@ -186,12 +186,9 @@ static int configure(SSL_CTX *ssl, const char *groups, struct rf_error *err)
         SSL_CTX_set_num_tickets(ssl, 0) != 1 || SSL_CTX_set_ciphersuites(ssl, CIPHER_SUITES) != 1) {
         return rf_error_set(err, -EINVAL, "OpenSSL has no TLS 1.3: %s", reason_of(take_error()));
     }
-    if (SSL_CTX_set1_groups_list(ssl, groups) != 1) {
-        ERR_clear_error();
-        return rf_error_set(err, -EINVAL,
-                            "-tls-groups '%.100s': a group is unknown or repeated; expected names "
-                            "such as " RF_TLS_GROUPS_DEFAULT,
-                            groups);
+    if (SSL_CTX_set1_groups_list(ssl, RF_TLS_GROUPS) != 1) {
+        return rf_error_set(err, -EINVAL, "OpenSSL lacks the groups " RF_TLS_GROUPS ": %s",
+                            reason_of(take_error()));
     }
     return 0;
 }
@@ -206,7 +203,7 @@ int rf_tls_context_new(const struct rf_tls_config *config, struct rf_tls_context
     *context = (struct rf_tls_context){.ssl = SSL_CTX_new(TLS_server_method()),
                                        .validity = {INT64_MIN, INT64_MAX, INT64_MAX}};
     int code = context->ssl != NULL
-                   ? configure(context->ssl, config->groups, err)
+                   ? configure(context->ssl, err)
                    : rf_error_set(err, -EINVAL, "cannot set up TLS: %s", reason_of(take_error()));
     code = code < 0 ? code : use_file(context, "-tls-cert", config->cert, use_chain, err);
     code = code < 0 ? code : use_file(context, "-tls-key", config->key, use_key, err);
@@ -285,7 +282,7 @@ static const char *remedy_of(unsigned long error)
         return "; the client needs TLS 1.3";
     case SSL_R_NO_SUITABLE_KEY_SHARE:
     case SSL_R_NO_SHARED_GROUPS:
-        return "; add one of the client's groups to -tls-groups";
+        return "; the client must offer one of the groups " RF_TLS_GROUPS;
     case SSL_R_NO_APPLICATION_PROTOCOL:
         return "; the client must offer h2, http/1.1 or no ALPN";
     case SSL_R_TLSV1_ALERT_UNKNOWN_CA:

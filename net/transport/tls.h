@@ -17,9 +17,8 @@
 enum { RF_TLS_RECORD_SIZE_MAX = 5 + 16 * 1024 + 256 }; /* with its header; RFC 8446, 5.2 */
 
 struct rf_tls_config {
-    const char *cert;   /* path of the certificate chain, PEM */
-    const char *key;    /* path of its private key, PEM */
-    const char *groups; /* key exchange groups, separated by colons */
+    const char *cert; /* path of the certificate chain, PEM */
+    const char *key;  /* path of its private key, PEM */
 };
 
 /* Unix times in seconds, between which every certificate of a chain is valid. */

@@ -17,6 +17,7 @@ from urllib.parse import quote
 import pytest
 
 from .etcd import Etcd
+from .keys import write_keyring
 from .network import Network
 from .process import TIMEOUT_S, Process, need, run, until
 from .secure import Secure
@@ -307,6 +308,10 @@ class Cluster:
         """Runs `regfast secure init`, and returns a Secure. The certificate has `ip`, loopback and `hosts`."""
         self.secures.append(Secure(self, name, hosts))
         return self.secures[-1]
+
+    def keyring(self, *keys):
+        """Writes a new keyring file, and returns the option that names it."""
+        return "-keyring-file", write_keyring(self.dir / f"{next(self._numbers)}.keys", keys)
 
     def serf(self, name, *options, host=None):
         """Starts a real Serf agent on free ports, unless `options` name others. All its output is in output()."""

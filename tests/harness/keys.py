@@ -3,6 +3,7 @@
 import base64
 import hashlib
 import json
+import re
 
 
 def fingerprint(key):
@@ -14,3 +15,9 @@ def write_keyring(path, content, mode=0o600):
     path.write_text(content if isinstance(content, str) else json.dumps(content))
     path.chmod(mode)
     return path
+
+
+def key_on_input(arguments):
+    """Returns the arguments of `regfast keyring` with "-" in place of a key, and its standard input."""
+    key = next((argument for argument in arguments if re.fullmatch(r"[\w+/=]{24,44}", str(argument))), "")
+    return ["-" if argument == key else argument for argument in arguments], key + "\n"

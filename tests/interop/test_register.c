@@ -683,8 +683,8 @@ SCENARIO(a_running_member_keeps_its_weight_when_a_go_registry_comes)
 /* A registry with these addresses. */
 static struct process *program_start(const char *name, const char *bind, const char *addr)
 {
-    return process_start(name, ARGUMENTS(registry_program, "-id", name, "-bind", bind, "-addr",
-                                         addr, "-insecure-gossip"));
+    return process_start(name,
+                         ARGUMENTS(registry_program, "-id", name, "-bind", bind, "-addr", addr));
 }
 
 static void any_address(char text[64])
@@ -791,9 +791,9 @@ SCENARIO(a_registry_that_advertises_loopback_is_joined_where_it_answered)
     snprintf(advertised, sizeof(advertised), "127.0.0.1:%u", (unsigned)machine.port);
     machine.port = fixture_port_of_all();
     rf_address_format(&machine, addr);
-    struct process *registry = process_start(
-        "registry", ARGUMENTS(registry_program, "-id", "registry", "-bind", bind, "-bind-advertise",
-                              advertised, "-addr", addr, "-insecure-gossip"));
+    struct process *registry =
+        process_start("registry", ARGUMENTS(registry_program, "-id", "registry", "-bind", bind,
+                                            "-bind-advertise", advertised, "-addr", addr));
     struct regfast_register_options options = options_for(addr);
     gossip_options.bind = ":0";
     struct regfast_registration *registration = registered(&options);

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 from harness import run, until
+from harness.keys import write_keyring
 
 pytestmark = pytest.mark.packages
 
@@ -25,15 +26,17 @@ def test_a_registry_and_a_service_from_start_to_stop(sandbox, archive, tmp_path,
     def start(name, *image_and_arguments):
         sandbox.podman("run", "-d", "--name", name, "--security-opt", f"seccomp={paths[profile]}", "--network", "host",
                        "--cap-drop", "all", "--read-only", "--ulimit", "nofile=4096", "--ulimit", "nproc=4096",
-                       "--log-driver", "k8s-file", *image_and_arguments)
+                       "--log-driver", "k8s-file", "-v", f"{write_keyring(tmp_path / name, [KEY])}:/keyring.json:U",
+                       *image_and_arguments)
 
     def ask(*arguments):
         return sandbox.run(archive / "bin/regfast", *arguments, code=None).stdout
 
     paths = {"default": "/usr/share/containers/seccomp.json", "ours": archive / "seccomp.json",
              "linux-4.18": old_kernel_profile(tmp_path / "old.json")}
-    start("registry", "regfast", "-advertise", "127.0.0.1", "-bind-advertise", "127.0.0.1", "-encrypt", KEY)
-    start("web", "web", "-group", "web", "-port", 8081, "-registries", "localhost", "-encrypt", KEY, "--", "/service")
+    keyring = "-keyring-file", "/keyring.json"
+    start("registry", "regfast", "-advertise", "127.0.0.1", "-bind-advertise", "127.0.0.1", *keyring)
+    start("web", "web", "-group", "web", "-port", 8081, "-registries", "localhost", *keyring, "--", "/service")
     until(lambda: ":8081" in ask("match", "web", "alice"))
     assert json.loads(sandbox.podman("exec", "registry", "regfast", "info", "-json"))["engine"] == expected_engine
     sandbox.podman("exec", "registry", "regfast", "-admin", "/var/lib/regfast/admin.sock", "keyring", "list")
@@ -47,7 +50,8 @@ def test_a_registry_and_a_service_from_start_to_stop(sandbox, archive, tmp_path,
 def test_a_registry_and_a_service_with_tls_and_a_token(sandbox, archive, tmp_path):
     def start(name, *arguments):
         sandbox.podman("run", "-d", "--name", name, "--network", "host", "--cap-drop", "all", "--read-only",
-                       "--ulimit", "nofile=4096", "--ulimit", "nproc=4096", "--log-driver", "k8s-file", *arguments)
+                       "--ulimit", "nofile=4096", "--ulimit", "nproc=4096", "--log-driver", "k8s-file", "-v", f"{write_keyring(tmp_path / name, [KEY])}:/keyring.json:U",
+                       *arguments)
 
     def ask():
         return sandbox.run(regfast, "-ca", files / "ca.pem", "-token-file", tmp_path / "web.token", "match", "web", "alice", code=None)
@@ -57,6 +61,7 @@ def test_a_registry_and_a_service_with_tls_and_a_token(sandbox, archive, tmp_pat
     run(regfast, "secure", "token", files, "web", "read:*", "register:web")
     run("cp", files / "web.token", tmp_path)
     run("chown", "-R", "65532", files / "registry")
+    keyring = "-keyring-file", "/keyring.json"
     start("registry", "-v", f"{files}/registry:/secure:ro", "regfast", "-secure-dir", "/secure",
           "-advertise", "127.0.0.1", "-bind-advertise", "127.0.0.1")
     start("web", "-v", f"{files}/ca.pem:/ca.pem:ro", "-v", f"{tmp_path}/web.token:/web.token:ro", "-e", "REGFAST_CA=/ca.pem",

@@ -6,6 +6,7 @@ import sys
 
 import pytest
 from harness import Registry, need, run, until
+from harness.keys import write_keyring
 
 pytestmark = pytest.mark.packages
 
@@ -37,9 +38,11 @@ def test_both_processors_form_one_cluster_by_name(cluster, unpack):
                   f"--host-record=in-dns.test,{ADDRESSES['in-dns']}", host=host).wait_for("started")
     roots = {processor: unpack(processor) for processor in CPUS}
     x86, arm = (make_root(host, root) for root in roots.values())
+    for root in roots.values():
+        write_keyring(root / "keyring.json", [KEY])
     nodes = (x86, "in-hosts", "in-dns"), (arm, "in-dns", "in-hosts")
     registries = [cluster.start(*emulated, "/bin/registry", "-id", name, "-addr", ADDRESSES[name], "-bind", ADDRESSES[name],
-                                "-registries", seed, "-encrypt", KEY, name=name, host=host) for emulated, name, seed in nodes]
+                                "-registries", seed, "-keyring-file", "/keyring.json", name=name, host=host) for emulated, name, seed in nodes]
     for emulated, name, _ in nodes:
         await_alive(2, "registry-group", *emulated, "/bin/regfast", "-s", name)
 
@@ -48,7 +51,7 @@ def test_both_processors_form_one_cluster_by_name(cluster, unpack):
     for seed in ADDRESSES:
         for emulated, name in ((x86, "x86"), (arm, "ärm")):
             cluster.start(*emulated, "/bin/regfast", "register", "-group", "web", "-id", f"{name}-{seed}", "-addr", "127.0.0.1:80",
-                          "-registries", seed, "-encrypt", KEY, name="service", host=host)
+                          "-registries", seed, "-keyring-file", "/keyring.json", name="service", host=host)
     regfast, owners = roots[platform.machine()] / "bin/regfast", set()
     for ip in ADDRESSES.values():
         await_alive(4, "web", regfast, "-s", ip)

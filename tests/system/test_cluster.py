@@ -43,7 +43,7 @@ def test_python_gives_the_same_owners(cluster, regfast):
 
 
 def test_a_partition_heals(cluster):
-    a, b, c = cluster.registries(3, *FAST, "-insecure-gossip", hosts=True)
+    a, b, c = cluster.registries(3, *FAST, hosts=True)
     with cluster.partition(c.host):
         a.await_state("registry-group", c.id, "failed")
         b.service("web", "web-1", "127.0.0.1:8081")

@@ -249,7 +249,7 @@ static int check_text(const struct rf_option *option, const char *value, struct 
     }
     if (!rf_text_is_clean(value)) {
         return rf_error_set(err, -EINVAL, "-%s %s: contains control characters", option->name,
-                            option->is_secret ? option->value_name : RF_QUOTED(value));
+                            RF_QUOTED(value));
     }
     return 0;
 }
@@ -375,10 +375,21 @@ const struct rf_option *rf_options_suggest(const struct rf_options *options, con
     return NULL;
 }
 
+int rf_options_refuse_key(const char *source, struct rf_error *err)
+{
+    return rf_error_set(err, -EINVAL,
+                        "%s is not supported, because it would expose the gossip key: write "
+                        "[\"KEY\"] to a file with mode 0600, and use -keyring-file instead",
+                        source);
+}
+
 /* `name` is the part of `argument` that should have named an option. */
 static int refuse_unknown(const struct rf_options *options, const char *argument, const char *name,
                           struct rf_error *err)
 {
+    if (has_name(name, "encrypt")) {
+        return rf_options_refuse_key("-encrypt", err);
+    }
     const struct rf_option *similar = rf_options_suggest(options, name);
     char text[RF_OPTION_NAME_SIZE];
     return similar == NULL

@@ -62,7 +62,6 @@ struct rf_option {
     bool *is_given;              /* set to true if the option is given; may be NULL */
     bool may_be_empty;           /* "" or an empty address list selects the default */
     bool is_repeatable;          /* for a TEXT: repetitions are joined by commas */
-    bool is_secret;              /* for a TEXT: the value is never printed */
 };
 
 /* An option may have several rows that differ only in scope and help. */
@@ -138,5 +137,11 @@ void rf_options_print_text(const char *text, int indent, FILE *stream);
 /* Parses a number as RF_OPTION_NUMBER does. Errors: -EINVAL, "NAME '0': allowed 1..65535". */
 RF_NODISCARD int rf_options_parse_number(const char *name, const char *text, uint64_t min,
                                          uint64_t max, uint64_t *ret_number, struct rf_error *err);
+
+/* Users of Serf expect -encrypt KEY. Ignoring its variable would leave their gossip unencrypted. */
+#define RF_KEY_VARIABLE "REGFAST_ENCRYPT"
+
+/* Returns -EINVAL, with the remedy for a gossip key in `source`, an option or a variable. */
+RF_NODISCARD int rf_options_refuse_key(const char *source, struct rf_error *err);
 
 #endif

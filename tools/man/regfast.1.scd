@@ -191,8 +191,8 @@ In a pipe, lists are tab-separated and have no header.
 	Lists or changes the gossip keys on every node, through the admin socket. NODES counts the nodes that have a key, IN USE
 	those that encrypt with it. rotate installs a new key, uses it, and removes all others. It stops if a node does not
 	answer or lacks the key, and may be repeated. With FILE it changes only that keyring file, one verified step per run,
-	for you to copy to the nodes. Registries with -secure-dir or tokens need that. KEY is a fingerprint, a key in base64, or
-	\- to read the key from standard input.
+	for you to copy to the nodes. Registries with -secure-dir or tokens need that. KEY is a fingerprint, or - to read a key
+	in base64 from standard input.
 
 *ping*
 	Prints which registry answers, and the duration of one request. Exits with 4 if none answers, or if that registry is
@@ -226,8 +226,8 @@ Options take one dash or two, before or after the command. *--* ends the options
 ## Common options
 
 *-registries*, *-s* HOST:PORT,...
-	Registries to contact: in order, but for a lease in random order. A host without a port means 9800. May be repeated, or
-	set by REGFAST\_REGISTRIES. Default: 127.0.0.1:9800.
+	Registries to contact: in order, but for a lease in random order. A host without a port means the default ports. May be
+	repeated, or set by REGFAST\_REGISTRIES. Default: 127.0.0.1:9800.
 
 *-ca* FILE
 	CA certificates, such as the ca.pem of regfast secure, or the word system. Turns on TLS. Default: REGFAST\_CA.
@@ -340,12 +340,8 @@ Options take one dash or two, before or after the command. *--* ends the options
 *-bind-advertise* HOST:PORT
 	Gossip address to advertise. Default: -bind.
 
-*-encrypt* KEY
-	Gossip key: 16, 24 or 32 bytes in base64. Other users can see it in the process list, so prefer -keyring-file or
-	REGFAST\_ENCRYPT, which child processes do not inherit.
-
 *-keyring-file* FILE
-	File with the gossip keys: a JSON array as Serf writes it, mode 0600. Replaces -encrypt.
+	File with the gossip keys: a JSON array as Serf writes it, mode 0600.
 
 *-gossip-encryption* STEP
 	Step of turning on encryption in a running cluster: accept, send or require. See registry(1). Default: require.
@@ -512,9 +508,6 @@ Options take one dash or two, before or after the command. *--* ends the options
 *REGFAST\_CA*, *REGFAST\_SERVER\_NAME*, *REGFAST\_TOKEN\_FILE*
 	Defaults for *-ca*, *-server-name* and *-token-file*. An empty value is an error. With a CA there is no fallback to
 	plaintext. Without one, a token is sent only to a loopback address.
-
-*REGFAST\_ENCRYPT*
-	Default for *-encrypt*. An empty value is an error. The program of *run* does not inherit it.
 
 # FILES
 

@@ -56,8 +56,8 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 ## Common options
 
 *-registries*, *-s* HOST:PORT,...
-	Join the cluster through these registries, by gossip or client address; a host without a port means 7370. The list may
-	include this registry. May be repeated. Default: start a new cluster.
+	Join the cluster through these registries, by gossip or client address. A host without a port means the default ports.
+	The list may include this registry. May be repeated. Default: start a new cluster.
 
 *-data-dir* DIR
 	Directory for the admin socket, and for the members and the cluster size, which are used after a restart. Each registry
@@ -92,9 +92,6 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 	Private key of -tls-cert, in PEM format and without a passphrase. It is reloaded when it changes. Default: key.pem in
 	\-secure-dir.
 
-*-tls-groups* GROUP:...
-	Key exchange groups, by their names in OpenSSL. SIGHUP reloads it. Default: X25519:P-256.
-
 *-plaintext* MODE
 	What a registry with TLS does with plaintext clients: refuse all requests except health checks, or allow them during a
 	migration. SIGHUP reloads it. Default: refuse.
@@ -109,19 +106,12 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 	Encrypt gossip with the keys in this file, a JSON array of base64 keys. SIGHUP reloads it. The first key encrypts, and
 	all decrypt. The mode must be 0600. Default: keyring.json in -secure-dir.
 
-*-encrypt* KEY
-	Encrypt gossip with this key: 16, 24 or 32 bytes in base64. Other users can see it in the process list, so prefer
-	\-keyring-file.
-
 *-gossip-encryption* STEP
 	Turns on encryption in a running cluster: accept sends plaintext and accepts both, send encrypts and accepts both,
 	require refuses plaintext. Finish each step on all nodes before the next. SIGHUP reloads it. Default: require.
 
 *-label* NAME
 	Cluster label. Gossip with a different label or with none is ignored. Serf agents send no label.
-
-*-insecure-gossip*
-	Do not warn that gossip is not encrypted.
 
 ## Placement
 
@@ -148,20 +138,13 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 	Maximum number of client connections. A further one replaces an idle connection of the address that has the most, or is
 	refused. SIGHUP reloads it. Default: 65536.
 
-*-idle-timeout* DURATION
-	Close a connection that sends nothing for this long. 0 disables the timeout. HTTP/2, gRPC, long polls and event streams
-	are exempt. Default: 0.
-
 *-stall-timeout* DURATION
 	Close a connection that leaves its replies unread for this long. Also the time to complete an HTTP or gRPC request, and
 	a binary one while buffers are short. Default: 10s.
 
-*-protocol-detect-timeout* DURATION
-	Close a new connection that has not sent enough to identify its protocol within this time. Default: 30s.
-
-*-buffers-mib* MIB
-	Total memory for the buffers of slow clients, in MiB. A connection that exceeds it is closed. Each worker gets at least
-	8 MiB. Default: 1024.
+*-max-buffer-memory* SIZE
+	Total memory for the buffers of slow clients. A connection that exceeds it is closed. Each worker gets at least 8 MiB.
+	Default: 1GiB.
 
 *-hot-key-text*
 	Keep the text of frequent keys in memory, and show it in regfast hot, but only on the admin socket. Keys may be secrets,
@@ -281,10 +264,6 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 *-gossip-option* NAME=VALUE
 	Override one value of the profile; the names follow. May be repeated, or hold several pairs separated by commas.
 
-*-pause-threshold* DURATION
-	If a timer fires this late, the node assumes that it was paused, and extends its timeouts before it declares any member
-	failed. 0 disables this. Range: 0 to 1h. Default: lan 250ms, wan 1500ms, local 100ms.
-
 ## Gossip options
 
 *probe-interval*=DURATION
@@ -301,41 +280,13 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 *gossip-nodes*=N
 	Number of members that receive each round of gossip. Range: 1 to 32. Default: lan 3, wan 4, local 3.
 
-*gossip-to-the-dead*=DURATION
-	How long a failed member still receives gossip, so that it can refute its failure. Range: 1ms to 24h. Default: lan 30s,
-	wan 1m, local 15s.
-
 *push-pull-interval*=DURATION
 	Interval between full state exchanges with one member, over TCP. Scaled up in clusters of more than 32 members. Range:
 	100ms to 24h. Default: lan 30s, wan 1m, local 15s.
 
-*indirect-checks*=N
-	Number of members that are asked to probe a member that did not answer. Range: 0 to 32. Default: lan 3, wan 3, local 1.
-
-*retransmit-mult*=N
-	Multiplier for the number of transmissions of a broadcast, which grows with log10 of the cluster size. Range: 1 to 1000.
-	Default: lan 4, wan 4, local 2.
-
 *suspicion-mult*=N
 	Multiplier for the suspicion timeout, which is this value times probe-interval times log10 of the cluster size. Range: 1
 	to 1000. Default: lan 4, wan 6, local 3.
-
-*suspicion-max-timeout-mult*=N
-	Multiplier for the suspicion timeout while a suspicion is unconfirmed. Range: 1 to 1000. Default: lan 6, wan 6, local 6.
-
-*awareness-max-mult*=N
-	Largest factor by which this node slows down its probes while its own health is degraded. Range: 1 to 1000. Default: lan
-	8, wan 8, local 8.
-
-*tcp-timeout*=DURATION
-	Timeout for one exchange over TCP. Range: 10ms to 1h. Default: lan 10s, wan 30s, local 1s.
-
-*dead-node-reclaim*=DURATION
-	How long a member must have been failed before its name may move to another address. 0 means gossip-to-the-dead, which
-	is also the upper bound. Range: 0 to 168h. Default: lan 0, wan 0, local 0.
-
-*reap-interval*=DURATION
-	Interval between removals of expired members. Range: 10ms to 24h. Default: lan 15s, wan 15s, local 15s.
 
 *reconnect-interval*=DURATION
 	Interval between attempts to reconnect to a failed member. Range: 10ms to 24h. Default: lan 30s, wan 30s, local 30s.
@@ -346,9 +297,6 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 
 *tombstone-timeout*=DURATION
 	Time after which a member that left is removed. Range: 10ms to 8760h. Default: lan 24h, wan 24h, local 24h.
-
-*recent-intent-timeout*=DURATION
-	How long a join or leave intent for an unknown member is kept. Range: 1s to 24h. Default: lan 5m, wan 5m, local 5m.
 
 *broadcast-timeout*=DURATION
 	Timeout for each of the two broadcasts that announce a graceful leave. Range: 10ms to 1m. Default: lan 5s, wan 5s, local

@@ -419,8 +419,8 @@ static const struct cli_command commands[] = {
                 "rotate installs a new key, uses it, and removes all others. It stops if a node\n"
                 "does not answer or lacks the key, and may be repeated. With FILE it changes only\n"
                 "that keyring file, one verified step per run, for you to copy to the nodes.\n"
-                "Registries with -secure-dir or tokens need that. KEY is a fingerprint, a key in\n"
-                "base64, or - to read the key from standard input.",
+                "Registries with -secure-dir or tokens need that. KEY is a fingerprint, or - to\n"
+                "read a key in base64 from standard input.",
         .example = "$ regfast keyring list\n"
                    "FINGERPRINT       NODES  IN USE\n"
                    "8d1c6f0be27a4953      3       3",
@@ -596,13 +596,9 @@ static const struct rf_option table[] = {
     {"bind-advertise", "HOST:PORT", "Gossip address to advertise. Default: -bind.",
      RF_OPTION_HOST_PORT, .port_default = 7370, .scope = CLI_SCOPE_REGISTER, .may_be_empty = true,
      .text = &rf_cli_values.gossip.bind_advertise},
-    {"encrypt", "KEY",
-     "Gossip key: 16, 24 or 32 bytes in base64. Other users can see it in the process list, so "
-     "prefer -keyring-file or REGFAST_ENCRYPT, which child processes do not inherit.",
-     RF_OPTION_TEXT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.gossip.encrypt},
     {"keyring-file", "FILE",
-     "File with the gossip keys: a JSON array as Serf writes it, mode 0600. Replaces -encrypt.",
-     RF_OPTION_TEXT, .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.gossip.keyring_file},
+     "File with the gossip keys: a JSON array as Serf writes it, mode 0600.", RF_OPTION_TEXT,
+     .scope = CLI_SCOPE_REGISTER, .text = &rf_cli_values.gossip.keyring_file},
     {"gossip-encryption", "STEP",
      "Step of turning on encryption in a running cluster: accept, send or require. See "
      "registry(1). Default: require.",
@@ -701,7 +697,7 @@ static const struct rf_option table[] = {
      .scope = CLI_SCOPE_WHAT_IF, .list = &rf_cli_values.weight},
     {"registries", "HOST:PORT,...",
      "Registries to contact: in order, but for a lease in random order. A host without a port "
-     "means 9800. May be repeated, or set by REGFAST_REGISTRIES.",
+     "means the default ports. May be repeated, or set by REGFAST_REGISTRIES.",
      RF_OPTION_HOST_PORTS, .short_name = "s", .port_default = CLI_PORT_DEFAULT,
      .scope = CLI_SCOPE_QUERY | CLI_SCOPE_REGISTER | CLI_SCOPE_COMMON,
      .default_value = CLI_SERVER_DEFAULT, .text = &rf_cli_values.server,

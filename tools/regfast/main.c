@@ -9,7 +9,6 @@
 
 #include "client/calls/slow_start.h"
 #include "client/connection/credentials.h"
-#include "core/value/entries.h"
 #include "core/value/member.h"
 #include "core/value/meta.h"
 #include "tools/common/options.h"
@@ -17,7 +16,6 @@
 #include "tools/regfast/commands.h"
 
 enum {
-    SEEDS_TEXT_SIZE = 16 * 1024, /* what regfast_register accepts */
     QUERY_TIMEOUT_MS = 3000,
     OVERVIEW_TIMEOUT_MS = 600, /* a missing registry should be reported within a second */
     ADMIN_TIMEOUT_MS = 60000,  /* the registry may query all other nodes */
@@ -88,8 +86,7 @@ static int read_lease(void)
 {
     struct cli_options *values = &rf_cli_values;
     const struct rf_credentials_options credentials = RF_CREDENTIALS_OPTIONS(&values->connection);
-    values->lease |= rf_credentials_have_token(&credentials) && values->gossip.encrypt == NULL &&
-                     values->gossip.keyring_file == NULL;
+    values->lease |= rf_credentials_have_token(&credentials) && values->gossip.keyring_file == NULL;
     if (!values->lease && (values->ttl_ms > 0 || values->close_grace_ms > 0)) {
         return rf_cli_fail(-EINVAL, "-ttl and -close-grace need -lease");
     }
@@ -121,28 +118,6 @@ static int read_registries_variable(void)
                        &err) < 0) {
         return rf_cli_fail(-EINVAL, CLI_REGISTRIES_VARIABLE ": %s", err.text);
     }
-    return CLI_OK;
-}
-
-/* Writes out the port of each registry, because libregfast would default to the gossip port. */
-static int set_seeds(void)
-{
-    static char seeds[SEEDS_TEXT_SIZE];
-    struct rf_entries entries = rf_entries(rf_cli_values.server);
-    const char *entry;
-    size_t size;
-    size_t used = 0;
-    while (rf_entries_next(&entries, &entry, &size, NULL) == 1) {
-        const bool has_port = entry[size - 1] != ']' && memchr(entry, ':', size) != NULL;
-        used +=
-            (size_t)snprintf(seeds + used, sizeof(seeds) - used, "%s%.*s%s", used == 0 ? "" : ",",
-                             (int)size, entry, has_port ? "" : ":" CLI_PORT_DEFAULT_TEXT);
-        if (used >= sizeof(seeds)) {
-            return rf_cli_fail(-EINVAL, "-registries is too long: allowed %zu bytes",
-                               sizeof(seeds) - 1);
-        }
-    }
-    rf_cli_values.registration.registries = seeds;
     return CLI_OK;
 }
 
@@ -205,18 +180,13 @@ static int check_slow_start(void)
                : CLI_OK;
 }
 
-/* An empty key usually comes from a missing secret, and must not turn encryption off. */
-static int take_key(struct regfast_gossip_options *gossip)
+static int refuse_key_variable(void)
 {
-    const char *key = getenv("REGFAST_ENCRYPT"); /* set by exec, so it stays valid after unsetenv */
-    if (key != NULL && gossip->encrypt == NULL && gossip->keyring_file == NULL) {
-        if (key[0] == '\0') {
-            return rf_cli_fail(
-                -EINVAL, "REGFAST_ENCRYPT is set but empty; set it to the gossip key, or unset it");
-        }
-        gossip->encrypt = key;
+    struct rf_error err;
+    if (getenv(RF_KEY_VARIABLE) == NULL) {
+        return CLI_OK;
     }
-    return CLI_OK;
+    return rf_cli_fail(rf_options_refuse_key(RF_KEY_VARIABLE, &err), "%s", err.text);
 }
 
 static void warn_unless_current(int status)
@@ -244,15 +214,14 @@ static int run_command(const struct cli_command *command, int arguments_count, c
         return CLI_USAGE;
     }
     if ((command->scope & CLI_SCOPE_REGISTER) != 0 &&
-        (take_key(&rf_cli_values.gossip) != CLI_OK || read_lease() != CLI_OK ||
-         read_own_weight() != CLI_OK || check_slow_start() != CLI_OK || read_meta() != CLI_OK ||
-         set_seeds() != CLI_OK)) {
+        (refuse_key_variable() != CLI_OK || read_lease() != CLI_OK || read_own_weight() != CLI_OK ||
+         check_slow_start() != CLI_OK || read_meta() != CLI_OK)) {
         return CLI_USAGE;
     }
     if ((command->scope & CLI_SCOPE_FILTER) != 0 && read_filter() != CLI_OK) {
         return CLI_USAGE;
     }
-    (void)unsetenv("REGFAST_ENCRYPT"); /* child processes must not inherit the key */
+    rf_cli_values.registration.registries = rf_cli_values.server;
     rf_cli_values.arguments = arguments;
     rf_cli_values.arguments_count = arguments_count;
     if (rf_cli_values.timeout_ms == 0) {

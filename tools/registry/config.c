@@ -122,9 +122,8 @@ static void set_admin(struct rf_registry_config *config)
     }
 }
 
-static int set_limits(struct rf_registry_config *config, struct rf_error *err)
+static int set_busy_poll(struct rf_registry_config *config, struct rf_error *err)
 {
-    config->server.buffers_size_max = config->buffers_mib << 20;
     int ret = rf_busy_poll_parse(config->busy_poll, &config->server.busy_poll_us, err);
     return ret < 0 ? rf_error_prefix(err, ret, "option -busy-poll") : 0;
 }
@@ -184,7 +183,7 @@ int rf_registry_config_init(struct rf_registry_config *config, int argc, char **
     set_admin(config);
     if ((ret = check_ports(config, err)) < 0 ||
         (ret = rf_placement_spec_parse(config->placement, &config->spec, err)) < 0 ||
-        (ret = set_limits(config, err)) < 0 ||
+        (ret = set_busy_poll(config, err)) < 0 ||
         (ret = rf_etcd_options_parse(&config->etcd, err)) < 0 ||
         (ret = rf_gossip_settings_check(&gossip->settings, gossip->profile, err)) < 0 ||
         (ret = set_id(config, err)) < 0 ||

@@ -30,7 +30,7 @@ RF_NODISCARD int rf_registry_config_check_change(const struct rf_registry_config
                                                  const struct rf_registry_config *next,
                                                  struct rf_error *err);
 
-/* Prints each option with its value and source. Secrets are masked. */
+/* Prints each option with its value and source. */
 void rf_registry_config_print(const struct rf_registry_config *config, FILE *stream);
 
 /*

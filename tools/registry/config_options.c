@@ -6,7 +6,6 @@
 #include "net/server/dns/sockets.h"
 
 enum {
-    MIB_MAX = 1024 * 1024,             /* 1 TiB; more is probably a typo */
     TIMEOUT_MS_MAX = 24 * 3600 * 1000, /* a day */
 };
 
@@ -55,16 +54,15 @@ static const struct {
     {HELP_GOSSIP_OPTIONS, "Gossip options"},
 };
 
-/* Gossip settings are values of -gossip-option, except for -pause-threshold. */
-#define IS_NESTED(name) (RF_SETTING_##name != RF_SETTING_pause_threshold)
+/* Gossip settings are values of -gossip-option. */
 #define SETTING_TYPE_NS "DURATION", .type = RF_OPTION_DURATION
 #define SETTING_TYPE_NUMBER "N", .type = RF_OPTION_NUMBER
 #define SETTING(kind, id, option, lan, wan, local, least, most, meaning) \
     {.name = option,                                                     \
      .value_name = SETTING_TYPE_##kind,                                  \
      .help = setting_help[RF_SETTING_##id],                              \
-     .parent = IS_NESTED(id) ? "gossip-option" : NULL,                   \
-     .scope = IS_NESTED(id) ? HELP_GOSSIP_OPTIONS : HELP_TIMING,         \
+     .parent = "gossip-option",                                          \
+     .scope = HELP_GOSSIP_OPTIONS,                                       \
      .min = least,                                                       \
      .max = most,                                                        \
      .number = &values.gossip.settings.values[RF_SETTING_##id],          \
@@ -74,9 +72,9 @@ static const struct rf_option table[] = {
     {.name = "registries",
      .short_name = "s",
      .value_name = "HOST:PORT,...",
-     .help = "Join the cluster through these registries, by gossip or client address; a host "
-             "without a port means 7370. The list may include this registry. May be repeated. "
-             "Default: start a new cluster.",
+     .help = "Join the cluster through these registries, by gossip or client address. A host "
+             "without a port means the default ports. The list may include this registry. May be "
+             "repeated. Default: start a new cluster.",
      .type = RF_OPTION_HOST_PORTS,
      .port_default = RF_GOSSIP_PORT_DEFAULT,
      .scope = HELP_FIRST,
@@ -110,13 +108,6 @@ static const struct rf_option table[] = {
      .type = RF_OPTION_TEXT,
      .scope = HELP_TLS | RF_CONFIG_SOURCES_SECURITY,
      .text = &values.security.tls.key},
-    {.name = "tls-groups",
-     .value_name = "GROUP:...",
-     .help = "Key exchange groups, by their names in OpenSSL. SIGHUP reloads it.",
-     .type = RF_OPTION_TEXT,
-     .scope = HELP_TLS | RF_CONFIG_RELOADABLE | RF_CONFIG_SOURCES_SECURITY,
-     .default_value = RF_TLS_GROUPS_DEFAULT,
-     .text = &values.security.tls.groups},
     {.name = "plaintext",
      .value_name = "MODE",
      .help = "What a registry with TLS does with plaintext clients: refuse all requests except "
@@ -181,14 +172,6 @@ static const struct rf_option table[] = {
      .type = RF_OPTION_TEXT,
      .scope = HELP_FIRST,
      .text = &values.gossip.name},
-    {.name = "encrypt",
-     .value_name = "KEY",
-     .help = "Encrypt gossip with this key: 16, 24 or 32 bytes in base64. Other users can see it "
-             "in the process list, so prefer -keyring-file.",
-     .type = RF_OPTION_TEXT,
-     .scope = HELP_ENCRYPTION | RF_CONFIG_SOURCES_SECURITY,
-     .is_secret = true,
-     .text = &values.security_options.encrypt},
     {.name = "gossip-encryption",
      .value_name = "STEP",
      .help = "Turns on encryption in a running cluster: accept sends plaintext and accepts both, "
@@ -206,11 +189,6 @@ static const struct rf_option table[] = {
      .type = RF_OPTION_TEXT,
      .scope = HELP_ENCRYPTION,
      .text = &values.gossip.label},
-    {.name = "insecure-gossip",
-     .help = "Do not warn that gossip is not encrypted.",
-     .type = RF_OPTION_FLAG,
-     .scope = HELP_ENCRYPTION,
-     .flag = &values.insecure_gossip},
     {.name = "placement",
      .value_name = "PLACEMENT",
      .help = "Placement for members that do not specify one: v2, crc32 (the Go registry's), nginx, "
@@ -258,15 +236,6 @@ static const struct rf_option table[] = {
      .max = RF_CONNECTIONS_MAX,
      .default_value = "65536",
      .number32 = &values.server.connections_max},
-    {.name = "idle-timeout",
-     .value_name = "DURATION",
-     .help = "Close a connection that sends nothing for this long. 0 disables the timeout. HTTP/2, "
-             "gRPC, long polls and event streams are exempt.",
-     .type = RF_OPTION_DURATION,
-     .scope = HELP_CLIENTS,
-     .max = TIMEOUT_MS_MAX,
-     .default_value = "0",
-     .number32 = &values.server.idle_timeout_ms},
     {.name = "stall-timeout",
      .value_name = "DURATION",
      .help = "Close a connection that leaves its replies unread for this long. Also the time to "
@@ -277,26 +246,16 @@ static const struct rf_option table[] = {
      .max = TIMEOUT_MS_MAX,
      .default_value = "10s",
      .number32 = &values.server.stall_timeout_ms},
-    {.name = "protocol-detect-timeout",
-     .value_name = "DURATION",
-     .help = "Close a new connection that has not sent enough to identify its protocol within this "
-             "time.",
-     .type = RF_OPTION_DURATION,
+    {.name = "max-buffer-memory",
+     .value_name = "SIZE",
+     .help = "Total memory for the buffers of slow clients. A connection that exceeds it is "
+             "closed. Each worker gets at least 8 MiB.",
+     .type = RF_OPTION_SIZE,
      .scope = HELP_CLIENTS,
-     .min = 1,
-     .max = TIMEOUT_MS_MAX,
-     .default_value = "30s",
-     .number32 = &values.server.detect_timeout_ms},
-    {.name = "buffers-mib",
-     .value_name = "MIB",
-     .help = "Total memory for the buffers of slow clients, in MiB. A connection that exceeds it "
-             "is closed. Each worker gets at least 8 MiB.",
-     .type = RF_OPTION_NUMBER,
-     .scope = HELP_CLIENTS,
-     .min = 1,
-     .max = MIB_MAX,
-     .default_value = "1024",
-     .number = &values.buffers_mib},
+     .min = 1024 * 1024,
+     .max = (uint64_t)1024 * 1024 * 1024 * 1024,
+     .default_value = "1GiB",
+     .number = &values.server.buffers_size_max},
     {.name = "hot-key-text",
      .help = "Keep the text of frequent keys in memory, and show it in regfast hot, but only on "
              "the admin socket. Keys may be secrets, such as login cookies.",

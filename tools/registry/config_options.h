@@ -49,7 +49,6 @@ struct rf_registry_config {
     uint32_t dns_records_max; /* 0: no limit */
     const char *data_dir;     /* NULL: no persistence */
     const char *admin;        /* path of the admin socket; NULL: none */
-    bool insecure_gossip;     /* suppresses the warning about unencrypted gossip */
     const char *placement;
     struct rf_placement_spec spec; /* parsed from `placement` */
     uint64_t rings_size_max;       /* bytes */
@@ -65,7 +64,6 @@ struct rf_registry_config {
     const char *registries;
     struct rf_security_options security_options;
     const char *busy_poll;
-    uint64_t buffers_mib;
 
     /* Storage that the fields above point into. */
     struct rf_config_sources sources;

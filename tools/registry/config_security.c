@@ -15,31 +15,9 @@
 #include "core/security/secret_file.h"
 #include "core/security/secure_dir.h"
 
-static int set_key(struct rf_security_options *options, struct rf_gossip_config *gossip,
-                   struct rf_error *err)
-{
-    if (options->encrypt == NULL) {
-        return 0;
-    }
-    if (gossip->keyring_file != NULL) {
-        return rf_error_set(
-            err, -EINVAL,
-            "options -encrypt and -keyring-file exclude each other; put all keys in the file");
-    }
-    int size = rf_key_parse(options->encrypt, strlen(options->encrypt), options->key_bytes, err);
-    if (size < 0) {
-        return rf_error_prefix(err, size, "option -encrypt");
-    }
-    options->key = (struct rf_gossip_key){options->key_bytes, (size_t)size};
-    gossip->keys = &options->key;
-    gossip->keys_count = 1;
-    return 0;
-}
-
 /* Options that name a file override the one in -secure-dir. */
-static int set_secure_paths(struct rf_security_options *options,
-                            struct rf_security_config *security, struct rf_gossip_config *gossip,
-                            struct rf_error *err)
+static void set_secure_paths(struct rf_security_options *options,
+                             struct rf_security_config *security, struct rf_gossip_config *gossip)
 {
     const struct {
         const char **path;
@@ -51,18 +29,12 @@ static int set_secure_paths(struct rf_security_options *options,
     static_assert(sizeof(files) / sizeof(files[0]) ==
                       sizeof(options->secure_paths) / sizeof(char *),
                   "storage for each path");
-    if (options->encrypt != NULL) {
-        return rf_error_set(err, -EINVAL,
-                            "options -encrypt and -secure-dir exclude each other; put the key "
-                            "into " RF_SECURE_KEYRING " in that directory");
-    }
     for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++) {
         if (*files[i].path == NULL) {
             options->secure_paths[i] = rf_asprintf("%s/%s", options->secure_dir, files[i].name);
             *files[i].path = options->secure_paths[i];
         }
     }
-    return 0;
 }
 
 int rf_security_options_apply(struct rf_security_options *options,
@@ -72,12 +44,10 @@ int rf_security_options_apply(struct rf_security_options *options,
     if ((security->tls.cert == NULL) != (security->tls.key == NULL)) {
         return rf_error_set(err, -EINVAL, "options -tls-cert and -tls-key: give both, or neither");
     }
-    const int ret =
-        options->secure_dir != NULL ? set_secure_paths(options, security, gossip, err) : 0;
-    if (ret < 0) {
-        return ret;
+    if (options->secure_dir != NULL) {
+        set_secure_paths(options, security, gossip);
     }
-    const bool has_key = gossip->keyring_file != NULL || options->encrypt != NULL;
+    const bool has_key = gossip->keyring_file != NULL;
     if (gossip->encryption != RF_ENCRYPTION_REQUIRE && (!has_key || security->tokens != NULL)) {
         return rf_error_set(err, -EINVAL, "option -gossip-encryption %s %s",
                             rf_encryption_names[gossip->encryption],
@@ -92,7 +62,7 @@ int rf_security_options_apply(struct rf_security_options *options,
                             "cluster by gossip: add -keyring-file, or use -secure-dir");
     }
     security->allows_plaintext = strcmp(options->plaintext, "allow") == 0;
-    return set_key(options, gossip, err);
+    return 0;
 }
 
 static int explain_access(int code, struct rf_error *err)

@@ -11,13 +11,10 @@
 /* Zeroed, then filled by the option parser. */
 struct rf_security_options {
     const char *secure_dir; /* NULL: none */
-    const char *encrypt;    /* NULL: none */
     const char *plaintext;
 
     /* Storage that the configurations point into. */
     char *secure_paths[4]; /* owned; the files in `secure_dir` that are in use, or NULL */
-    struct rf_gossip_key key;
-    uint8_t key_bytes[RF_KEY_SIZE_MAX];
 };
 
 /*

@@ -82,6 +82,9 @@ static int refuse_name(const struct rf_options *options, const char *name, struc
             err, -EINVAL,
             "expected NAME = VALUE; NAME is an option in lower case, without the leading dash");
     }
+    if (strcmp(name, "encrypt") == 0) {
+        return rf_options_refuse_key(name, err);
+    }
     const struct rf_option *similar = rf_options_suggest(options, name);
     if (similar == NULL) {
         return rf_error_set(err, -EINVAL, "unknown option '%s'; -help-all lists all", name);
@@ -121,9 +124,8 @@ static int on_setting(void *context, const char *section, const char *name, cons
 static int refuse_file(const char *path, int code, struct rf_error *err)
 {
     return rf_error_set(err, code, "cannot read %s: %s; %s", path, rf_strerror(code),
-                        code == -EACCES
-                            ? "make it readable (chmod 644), and keep keys in -keyring-file"
-                            : "select another file with -config");
+                        code == -EACCES ? "make it readable (chmod 644)"
+                                        : "select another file with -config");
 }
 
 static int read_file(struct rf_config_sources *sources, const char *path, bool may_be_missing,
@@ -227,6 +229,9 @@ bool rf_config_sources_find_typo(const struct rf_config_sources *sources, struct
 int rf_config_sources_read(struct rf_config_sources *sources, const char *path,
                            struct rf_error *err)
 {
+    if (getenv(RF_KEY_VARIABLE) != NULL) {
+        return rf_options_refuse_key(RF_KEY_VARIABLE, err);
+    }
     path = path != NULL ? path : get_variable(PREFIX "CONFIG");
     int code = 0;
     if (path == NULL) {
@@ -326,10 +331,10 @@ void rf_config_sources_print(const struct rf_config_sources *sources, size_t ind
         source =
             rf_options_given_text(&sources->arguments, index) != NULL ? "command line" : "default";
     }
-    const int used = option->parent != NULL
-                         ? fprintf(stream, "%s = %s=%s", option->parent, option->name, value)
-                         : fprintf(stream, "%s%s = %s", value[0] == '\0' ? "#" : "", option->name,
-                                   option->is_secret && value[0] != '\0' ? "(secret)" : value);
+    const int used =
+        option->parent != NULL
+            ? fprintf(stream, "%s = %s=%s", option->parent, option->name, value)
+            : fprintf(stream, "%s%s = %s", value[0] == '\0' ? "#" : "", option->name, value);
     (void)fprintf(stream, "%*s # %s\n", used < SOURCE_COLUMN ? SOURCE_COLUMN - used : 0, "",
                   source);
 }

@@ -18,8 +18,7 @@ static const char *expose_clients(const struct rf_registry_config *config,
 
 static const char *expose_gossip(const struct rf_registry_config *config)
 {
-    const bool has_key = config->gossip.keys_count > 0 || config->gossip.keyring_file != NULL;
-    return has_key || config->insecure_gossip ? NULL : "join, read and change the cluster";
+    return config->gossip.keyring_file != NULL ? NULL : "join, read and change the cluster";
 }
 
 static const char *expose_dns(const struct rf_security *security)

@@ -103,7 +103,6 @@ static int load_certificate(void *context, struct rf_error *err)
     const struct rf_security *old = registry->security;
     struct rf_security_config config = {.tls = registry->config.security.tls,
                                         .allows_plaintext = !old->requires_tls};
-    config.tls.groups = old->groups; /* SIGHUP may have changed them since the start */
     struct rf_security *security = NULL;
     const int code =
         rf_security_options_load(&registry->config.security_options, &config, &security, err);

@@ -150,7 +150,7 @@ def use_binary(server, is_large):
 
 @pytest.mark.parametrize("use, is_large", [(use_http, False), (use_http, True), (use_binary, True)])
 def test_memory_of_an_idle_connection(cluster, secure, engine, use, is_large):
-    server = start_registry(cluster, secure, "-tls-groups", "X25519")
+    server = start_registry(cluster, secure)
     server.context = context_of(secure.ca)
     sizes_mib = []
     for count in 300, IDLE_COUNT:  # the first ones fill what does not grow, such as the engine's buffers

@@ -6,9 +6,11 @@ import http.client
 import json
 import os
 import re
+import select
 import socket
 
 import pytest
+import raw
 from harness import TIMEOUT_S, need, run, until
 from harness.keys import fingerprint
 
@@ -42,7 +44,7 @@ def request(registry, *arguments):
 
 @pytest.fixture(scope="module")
 def registry(module_cluster):
-    return start(module_cluster, "-encrypt", KEY)
+    return start(module_cluster, *module_cluster.keyring(KEY))
 
 
 @pytest.mark.parametrize("path", ["force-leave", "keyring/list", "keyring/install"])
@@ -102,8 +104,8 @@ def test_curl_reaches_admin_and_client_routes(registry, version):
 
 
 def test_force_leave_is_logged_and_counted_and_a_key_is_not_logged(cluster):
-    registry = start(cluster, "-encrypt", KEY)
-    service = registry.service("web", "web-1", "10.0.0.1:80", "-encrypt", KEY, "-profile", "local")
+    registry = start(cluster, *cluster.keyring(KEY))
+    service = registry.service("web", "web-1", "10.0.0.1:80", *cluster.keyring(KEY), "-profile", "local")
     status, error = request(registry, "POST", "/v1/admin/force-leave", {"name": "web-1"})
     assert (status, error["code"]) == (409, "failed_precondition")
     service.kill()
@@ -175,3 +177,23 @@ def test_a_slow_request_delays_neither_other_requests_nor_shutdown(cluster):
     registry.stop()
     response = slow.getresponse()
     assert response.status == 503 or json.loads(response.read())["nodes"][0]["state"] != "done"
+
+
+@pytest.mark.full
+@pytest.mark.unsanitized
+def test_an_idle_connection_is_closed_unless_it_holds_a_lease_or_polls_or_has_http2(cluster):
+    registry = start(cluster, "-allow-leases")
+    held, poll, http2, idle = (cluster.enter(contextlib.closing(connect(registry))) for _ in range(4))
+    lease = {"addr": "h:1", "ttl": 600, "instance": 1, "sequence": 1, "hold": True}
+    assert exchange(held, "PUT", "/v1/groups/web/members/a", lease)[0] == 200
+    absent = registry.get("/v1/groups")["version"][:17] + "0"
+    poll.request("GET", f"/v1/groups/db?since={absent}&wait=5m")
+    http2.sock.sendall(raw.PREFACE)
+    assert http2.sock.recv(1)
+    exchange(idle, "GET", "/v1/groups")
+    idle.sock.settimeout(60 + TIMEOUT_S)
+    assert idle.sock.recv(1) == b""
+    closed = select.poll()
+    for connection in held, poll, http2:
+        closed.register(connection.sock, select.POLLRDHUP)
+    assert closed.poll(1000) == []

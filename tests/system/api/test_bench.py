@@ -65,7 +65,7 @@ def test_a_peer_that_does_not_compile_is_an_error(cluster):
 
 
 def test_connections_that_the_server_closes_give_no_figure(cluster):
-    run = compare(cluster, "-protocols", "http", "-idle", "20", "-registry-args", "-idle-timeout 100ms")
+    run = compare(cluster, "-protocols", "http", "-idle", "40", "-registry-args", "-max-connections 20")
     assert run.returncode == 1
     assert re.search("registry-http: .*idle connection", run.stderr)
 

@@ -77,7 +77,7 @@ def test_tokens_and_options_stay_as_the_last_sighup_has_loaded_them(cluster):
     config.write_text("plaintext = allow\n")
     registry = cluster.registry(*FAST, *secure.options, "-config", config)
     registry.hold("web", "a")
-    config.write_text("tls-groups = P-256:P-384\n")
+    config.write_text("")
     assert "plaintext=refuse" in registry.reload()
     secure.tokens.write_text("broken\n")
     assert "nothing was reloaded" in registry.reload()
@@ -86,7 +86,6 @@ def test_tokens_and_options_stay_as_the_last_sighup_has_loaded_them(cluster):
     renew(200)
     assert registry.alive("web") == {"a"} and has_failed(registry)
     assert "requires TLS" in cluster.regfast("-s", registry.addr, "groups", code=5).stderr
-    run("openssl", "s_client", "-connect", registry.addr, "-groups", "P-384", input="")
     assert "tokens=0" in registry.reload()
     until(lambda: registry.request("GET", "/v1/groups").status == 401)
 

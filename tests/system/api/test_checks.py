@@ -258,7 +258,7 @@ def test_a_name_that_moves_is_resolved_again(cluster, checker):
     host, hosts = cluster.host(), cluster.dir / "hosts"
     hosts.write_text("127.0.0.5 db.test\n")
     host.run("mount", "--bind", hosts, "/etc/hosts")
-    registry = cluster.registry("-allow-leases", "-allow-local-checks", "-insecure-gossip", host=host)
+    registry = cluster.registry("-allow-leases", "-allow-local-checks", host=host)
     old, new = cluster.enter(host.socket()), cluster.enter(host.socket())
     for listener, ip in (old, "127.0.0.5"), (new, "127.0.0.6"):
         listener.bind((ip, 80))

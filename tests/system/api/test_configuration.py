@@ -37,22 +37,21 @@ class TestReading:
 
     def test_each_source_overrides_the_one_before(self):
         values = self.values("label = file\nbind = :1\nprofile = wan\ndata-dir = file\n", "-profile", "local",
-                             REGFAST_DATA_DIR="variable", REGFAST_PROFILE="lan", REGFAST_LABEL="", REGFAST_ENCRYPT=KEY)
+                             REGFAST_DATA_DIR="variable", REGFAST_PROFILE="lan", REGFAST_LABEL="")
         assert values["label"] == ("file", "r.conf:1")
         assert values["data-dir"] == ("variable", "REGFAST_DATA_DIR")
         assert values["profile"] == ("local", "command line")
-        assert values["encrypt"] == ("(secret)", "REGFAST_ENCRYPT")
         # These follow from the values that really count.
         assert re.search("-1$", values["id"][0])
         assert values["admin"] == ("variable/admin.sock", "default")
         assert values["probe-timeout"] == ("200ms", "default")
 
     def test_gossip_options_are_overridden_one_by_one(self):
-        values = self.values("gossip-option = gossip-nodes=1, tcp-timeout=1s\ngossip-option = reap-interval=1s\n",
-                             "-gossip-option", "gossip-nodes=3", REGFAST_GOSSIP_OPTION="gossip-nodes=2,tcp-timeout=2s")
+        values = self.values("gossip-option = gossip-nodes=1, probe-interval=1s\ngossip-option = gossip-interval=1s\n",
+                             "-gossip-option", "gossip-nodes=3", REGFAST_GOSSIP_OPTION="gossip-nodes=2,probe-interval=2s")
         assert values["gossip-nodes"] == ("3", "command line")
-        assert values["tcp-timeout"] == ("2s", "REGFAST_GOSSIP_OPTION")
-        assert values["reap-interval"] == ("1s", "r.conf:2")
+        assert values["probe-interval"] == ("2s", "REGFAST_GOSSIP_OPTION")
+        assert values["gossip-interval"] == ("1s", "r.conf:2")
         assert "already set in line 1" in self.refusal("gossip-option = gossip-nodes=1\n" * 2)
 
     def test_a_list_grows_within_one_source_and_is_replaced_by_the_next(self):
@@ -63,7 +62,7 @@ class TestReading:
         assert values["id"] == ("a#b", "r.conf:1")
         assert values["registries"] == ("a, b,[::1]:7", "r.conf:5")
 
-    @pytest.mark.parametrize("name", ["encrypt", "keyring-file", "secure-dir", "tls-cert", "tls-key", "tls-groups",
+    @pytest.mark.parametrize("name", ["keyring-file", "secure-dir", "tls-cert", "tls-key",
                                       "tokens-file", "plaintext", "gossip-encryption"])
     def test_an_empty_security_option_is_an_error_in_every_source(self, name):
         variable = "REGFAST_" + name.upper().replace("-", "_")
@@ -80,21 +79,20 @@ class TestReading:
             "addr = :7370": "need a port each",
             "gossip-option = probe-timeout=5s": "probe-interval=1s",
             "probe-timeout = 5s": "perhaps gossip-option = probe-timeout=VALUE",
-            "idle-timeout = 500": "needs a unit",
+            "stall-timeout = 500": "needs a unit",
             "busy-poll = yes": "expected adaptive",
             "id = b": "already set in line 1",
             'label = "a"': "without quotes",
-            "insecure-gossip": "NAME = true",
+            "allow-leases": "NAME = true",
             "[gossip]": "no sections",
             "version = true": "remove the line",
             "label = a\0b": "plain text",
             "registries = " + "a," * 40000: "several lines",
             "keyring-file = missing": "create it",
             f"encrypt {KEY}": "NAME = VALUE",
-            f"encrypt = {KEY}x": "16, 24 or 32",
+            f"encrypt = {KEY}": "use -keyring-file",
         }.items():
             assert re.search("r.conf:2: .*" + re.escape(words), self.refusal(f"id = a\n{line}\n"))
-        assert "REGFAST_ENCRYPT: " in self.refusal("", REGFAST_ENCRYPT=KEY + "\n")
         assert "cannot read missing: No such file" in self.refusal("", "-config", "missing")
         assert "cannot read .: Is a directory" in self.refusal("", "-config", ".")
 
@@ -147,5 +145,5 @@ def test_a_reload_applies_all_or_nothing(cluster):
     for _ in range(4):
         cluster.enter(registry.connect())
     until(lambda: "3 clients are connected, the limit" in registry.log(), "a client is refused")
-    cluster.registry("-encrypt", OTHER_KEY, join=registry, name="other")
+    cluster.registry(*cluster.keyring(OTHER_KEY), join=registry, name="other")
     until(lambda: " debug catalog " in registry.log(), "the publisher logs at the new level")

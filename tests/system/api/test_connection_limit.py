@@ -28,7 +28,7 @@ HOLDS = {
 
 def start(cluster, workers, *options):
     return cluster.registry("-max-connections", LIMIT, "-workers", workers, "-stall-timeout", "10m",
-                            "-protocol-detect-timeout", "10m", "-gossip-option", "leave-propagate=1ms", *options)
+                            "-gossip-option", "leave-propagate=1ms", *options)
 
 
 def connect(stack, registry, source, data):
@@ -105,7 +105,7 @@ def test_idle_connections_go_before_watches_and_eviction_ends_at_equal_shares(cl
 
 @pytest.mark.both_engines
 def test_a_connection_that_does_not_begin_its_protocol_is_closed(cluster):
-    registry = cluster.registry("-stall-timeout", "200ms", "-protocol-detect-timeout", "200ms")
+    registry = cluster.registry("-stall-timeout", "200ms")
     with contextlib.ExitStack() as stack:
         http2 = raw.Http2(registry.port, raw.MAGIC)
         stack.callback(http2.close)

@@ -211,7 +211,7 @@ def test_a_request_that_needs_no_token_has_a_small_body(registry):
 @pytest.mark.parametrize("path, message", [("/grpc.health.v1.Health/Watch", b""),
                                            ("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", b"\x3a\0")])
 def test_streams_that_need_no_token_leave_room_for_the_others(cluster, path, message):
-    registry = start(cluster, "-workers", "1", "-buffers-mib", "8", tokens={})
+    registry = start(cluster, "-workers", "1", "-max-buffer-memory", "8MiB", tokens={})
     for padding in 15000, 0:  # small streams take what the large ones leave
         block = b"".join(raw.field(*pair) for pair in (
             (b":method", b"POST"), (b":scheme", b"http"), (b":authority", b"a"), (b":path", path.encode()),

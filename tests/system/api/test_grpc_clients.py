@@ -362,8 +362,7 @@ class TestLife:
                 return change
 
     def test_watch_from_before_a_group_exists_until_the_registry_stops(self, clients, cluster):
-        own = cluster.registry("-idle-timeout", "1s", "-gossip-option", "tombstone-timeout=500ms",
-                               "-gossip-option", "reap-interval=100ms")
+        own = cluster.registry("-gossip-option", "tombstone-timeout=500ms")
         channels = clients.all_channels(cluster, own.addr)
         until(lambda: own.states("registry-group"), "the registry lists itself")
         healths = [channel.start(HEALTH + "Watch", {}) for channel in channels]
@@ -400,12 +399,12 @@ class TestLife:
             assert [health.next(), health.next()] == [SERVING, NOT_SERVING]
             assert_status(health.end(), "UNAVAILABLE", "registry")
 
-    def test_an_idle_channel_survives_the_idle_timeout_and_a_restart(self, clients, cluster):
+    def test_an_idle_channel_survives_the_stall_timeout_and_a_restart(self, clients, cluster):
         """grpcio does not read an idle connection. After a close without GOAWAY its next call fails."""
         port = cluster.reserve_port()
 
         def start():
-            own = cluster.registry(*NO_PROBES, "-idle-timeout", "1s", "-addr", f"127.0.0.1:{port}")
+            own = cluster.registry(*NO_PROBES, "-stall-timeout", "1s", "-addr", f"127.0.0.1:{port}")
             announce(own, ONE)
             return own
 
@@ -461,7 +460,7 @@ class TestLife:
 
     def test_a_registry_that_is_cut_off_marks_its_answers(self, clients, cluster):
         own = cluster.registry("-gossip-option", "probe-interval=200ms", "-gossip-option", "probe-timeout=100ms",
-                               "-gossip-option", "tcp-timeout=1s", "-gossip-option", "leave-propagate=1ms")
+                               "-profile", "local", "-gossip-option", "leave-propagate=1ms")
         peer = cluster.registry(join=own)
         until(lambda: own.info()["registries_connected"] == 2, "the registries meet")
         with contextlib.ExitStack() as pauses:

@@ -186,7 +186,7 @@ class TestSlow(Hostile):
 
 class TestFewBuffers(Hostile):
     """The clients ask for several times the buffers that there are."""
-    options = (*Hostile.options, "-buffers-mib", "8")
+    options = (*Hostile.options, "-max-buffer-memory", "8MiB")
 
     def crowd(self, count, data):
         for _ in range(count):

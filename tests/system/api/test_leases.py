@@ -224,14 +224,6 @@ def test_an_open_connection_renews_nothing(registry):
     await_member([registry], "open", state="failed", reason="expired")
 
 
-def test_a_held_connection_is_never_idle(cluster):
-    registry = cluster.registry(*WRITE, "-idle-timeout", "1s")
-    held = registry.hold("web", "held")
-    assert registry.hold("web", "plain", hold=False).sock.recv(1) == b""
-    held.close()
-    await_member([registry], "held", reason="crashed")
-
-
 @pytest.mark.parametrize("version", ["http1", "http2", "grpc"])
 def test_a_closed_connection_ends_the_lease_only_if_the_address_refuses(cluster, registry, version):
     listening = cluster.enter(socket.create_server(("127.0.0.1", 0)))

@@ -22,7 +22,7 @@ BIG = b"/v1/groups/big"
 
 @pytest.fixture
 def registry(cluster):
-    registry = cluster.registry("-allow-leases", "-workers", "1", "-buffers-mib", "16", "-stall-timeout", "300s",
+    registry = cluster.registry("-allow-leases", "-workers", "1", "-max-buffer-memory", "16MiB", "-stall-timeout", "300s",
                                 "-gossip-option", "leave-propagate=1ms")
     write_all(registry, [put("web", "web-1")] + [put("big", f"m{i}", meta=PAD) for i in range(COUNT)])
     until(lambda: len(registry.get("/v1/groups/big")["members"]) == COUNT, "all are listed")
@@ -59,7 +59,7 @@ def test_clients_that_do_not_read_hold_limited_memory(registry, connect):
         if stalled[-1].next(has_body=False) != "200":
             break
     assert 4 < len(stalled) < 10
-    assert "raise -buffers-mib" in registry.get(BIG.decode())["message"]
+    assert "raise -max-buffer-memory" in registry.get(BIG.decode())["message"]
     assert registry.get("/v1/match/web/alice")["id"] == "web-1"
     for client in stalled:
         client.close()

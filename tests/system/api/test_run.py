@@ -105,12 +105,6 @@ class TestServices:
             os.kill(pid, cure)
             until(lambda: self.registry.states("web")["it"] == "alive" and self.owners() == before, "it has its keys back")
 
-    def test_the_key_may_come_from_a_variable_that_the_service_does_not_get(self):
-        key = "MDEyMzQ1Njc4OWFiY2RlZg=="
-        self.registry = self.cluster.registry("-encrypt", key)
-        run = self.joined(self.service(), before=("env", "REGFAST_ENCRYPT=" + key))
-        assert key.encode() not in Path(f"/proc/{run.pids()[0]}/environ").read_bytes()
-
     @pytest.mark.parametrize("way", [(), ("-lease",)], ids=["gossip", "lease"])
     def test_every_registry_tells_a_crash_from_a_stop(self, way):
         """The workers keep the port open, so no registry could find out by itself."""
@@ -250,7 +244,7 @@ class TestServices:
                 ([], ["sleep", "-x"], 2, "unknown option '-x'; write -- before the program"),
                 (["/"], [], 126, "Permission denied"),
                 (["true"], ["-port", str(self.registry.port)], 125, f"already listens at {self.registry.addr}"),
-                (self.service(), ["-encrypt", "x", "-restart"], 125, "encrypt"),
+                (self.service(), [*self.cluster.keyring("x"), "-restart"], 125, "keyring file"),
                 (["true"], ["-check", "ftp://a/"], 2, "expected tcp, http[s]://"),
                 (["true"], ["-stop-signal", "KILL"], 2, "-stop-signal 'KILL': expected HUP"),
                 (["true"], ["-check-fall", "0"], 2, "allowed 1..100"),

@@ -145,7 +145,7 @@ def test_the_tcp_check_leaves_no_trace_in_mariadb(cluster):
     (cluster.dir / "init.sql").write_text("create user app;\n")
     host.run("mount", "--bind", cluster.dir / "hosts", "/etc/hosts")
     host.run("mariadb-install-db", "--no-defaults", "--force", "--skip-test-db", f"--datadir={data}")
-    registry = cluster.registry("-allow-leases", "-insecure-gossip", host=host)
+    registry = cluster.registry("-allow-leases", host=host)
     server = cluster.start(cluster.build.regfast, "run", "-group", "db", "-id", "it", "-port", "3306", "-registries", registry.addr,
                            "-check-interval", "20ms", "-grace", "1m", "--", "mariadbd", "--no-defaults", "--user=root",
                            f"--datadir={data}", "--socket=socket", f"--init-file={cluster.dir}/init.sql",

@@ -119,8 +119,8 @@ def test_records_may_arrive_byte_by_byte_and_requests_in_any_records(server):
 @pytest.mark.both_engines
 def test_a_request_may_come_with_the_end_of_a_handshake_that_needs_a_second_hello(cluster):
     need("openssl")
-    server = Server(cluster, "-tls-groups", "P-256")
-    client = run("openssl", "s_client", "-connect", server.registry.addr, "-groups", "X25519:P-256", "-ign_eof", "-msg",
+    server = Server(cluster)
+    client = run("openssl", "s_client", "-connect", server.registry.addr, "-groups", "P-384:P-256", "-ign_eof", "-msg",
                  input=request(b"Connection: close", target=b"/livez").decode())
     assert client.stdout.count("ClientHello") == 2 and "HTTP/1.1 200" in client.stdout
     client = server.open()
@@ -204,7 +204,7 @@ def test_a_paused_registry_drops_the_writes_that_their_clients_have_cancelled(cl
 
 @pytest.mark.both_engines
 def test_timeouts_apply_under_tls(cluster):
-    server = Server(cluster, "-protocol-detect-timeout", "3s", "-idle-timeout", "3s", "-stall-timeout", "1s")
+    server = Server(cluster, "-stall-timeout", "1s")
     partial, unfinished = server.open(), server.open()
     silent = server.connect()
     idle = server.connect()
@@ -213,14 +213,14 @@ def test_timeouts_apply_under_tls(cluster):
     stalled.send(LARGE * 200)
     partial.tcp.sendall(partial.hello[:-1])
     unfinished.tcp.sendall(unfinished.hello)
-    assert idle.next() == "closed"
     assert is_closed(silent.socket) and is_closed(partial) and is_closed(unfinished)
-    until(lambda: server.closed("slow_client") == 1 and server.metric("connections_open") == 1)
+    until(lambda: server.closed("slow_client") == 1 and server.metric("connections_open") == 2)
+    assert ask(idle) == "200"
 
 
 @pytest.mark.both_engines
 def test_a_handshake_has_a_deadline_of_its_own(cluster):
-    server = Server(cluster, "-protocol-detect-timeout", "10m")
+    server = Server(cluster, "-stall-timeout", "10m")
     partial, unfinished, gone = server.open(), server.open(), server.open()
     partial.tcp.sendall(partial.hello[:-1])
     for client in unfinished, gone:
@@ -235,7 +235,7 @@ def test_a_handshake_has_a_deadline_of_its_own(cluster):
 @pytest.mark.both_engines
 @pytest.mark.parametrize("kind", ["unread_replies", "partial_records"])
 def test_clients_that_hold_buffers_are_shed(cluster, kind):
-    server = Server(cluster, "-buffers-mib", "8", "-stall-timeout", "10m" if kind == "unread_replies" else "500ms")
+    server = Server(cluster, "-max-buffer-memory", "8MiB", "-stall-timeout", "10m" if kind == "unread_replies" else "500ms")
     good = server.connect(raw.Connection)
     good.send(lists.PREFACE)
 
@@ -282,7 +282,7 @@ def tls_1_2(context):
 
 REFUSALS = {
     "tls_1_2": (tls_1_2, "protocol version", "the client needs TLS 1.3"),
-    "group": (lambda context: context.set_ecdh_curve("secp521r1"), "handshake failure", "-tls-groups"),
+    "group": (lambda context: context.set_ecdh_curve("secp521r1"), "handshake failure", "X25519:P-256"),
     "alpn": (lambda context: context.set_alpn_protocols(["imap"]), "no application protocol", "must offer h2"),
     "ca": (None, "certificate verify failed", "give the client the CA"),
 }
@@ -431,8 +431,7 @@ def test_files_that_cannot_be_used_are_named_with_a_remedy(cluster):
                         ((empty, key), "empty"), ((cert, empty), "empty"),
                         ((key, key), "certificate 1 is missing"), ((cert, cert), "no private key"),
                         ((cut, key), "certificate 2 is missing or incomplete"), ((cert, locked), "has a passphrase"),
-                        ((cert, other_key), "does not match"), ((cert, rsa_key), "does not match"),
-                        ((cert, key, "-tls-groups", "X25519:P-1"), "-tls-groups 'X25519:P-1'")]:
+                        ((cert, other_key), "does not match"), ((cert, rsa_key), "does not match")]:
         line = refuses(2, text, *cluster.registry_command("-tls-cert", files[0], "-tls-key", *files[1:]))
         assert key.read_text().splitlines()[1] not in line
 

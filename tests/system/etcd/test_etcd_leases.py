@@ -256,7 +256,7 @@ def test_the_majority_decides_on_health_and_checks_outlive_a_registry(cluster):
     listener = cluster.enter(server.socket())
     listener.bind((server.ip, 80))
     listener.listen(4096)
-    registries = [current(cluster, etcd.urls, "-insecure-gossip", host=cluster.host()) for _ in range(3)]
+    registries = [current(cluster, etcd.urls, host=cluster.host()) for _ in range(3)]
     names = [f"m{number}" for number in range(8)]
     for name in names:
         assert put(registries[0], name, addr=f"{server.ip}:80", check="tcp", check_interval_ms=500, check_timeout_ms=10000,

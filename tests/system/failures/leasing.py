@@ -17,7 +17,7 @@ each_verdict = pytest.mark.parametrize("verdict", ["drop", "reject"])
 def start(cluster, count=3, has_data=False, seed_port=7370):
     """Registries that all name one another. Returns when each confirms writes."""
     hosts = [cluster.host() for _ in range(count)]
-    registries = [cluster.registry("-allow-leases", "-insecure-gossip", "-workers", 1, "-gossip-option", "leave-propagate=1ms",
+    registries = [cluster.registry("-allow-leases", "-workers", 1, "-gossip-option", "leave-propagate=1ms",
                                    "-addr", f"{host.ip}:9800", "-bind", f"{host.ip}:7370",
                                    "-registries", ",".join(f"{other.ip}:{seed_port}" for other in hosts),
                                    *(("-data-dir", cluster.dir / host.ip) if has_data else ()), host=host) for host in hosts]

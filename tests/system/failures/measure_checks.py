@@ -83,7 +83,7 @@ def seconds_until_out(registries):
 
 @pytest.mark.parametrize("count", [1, 3])
 def test_pauses_slow_answers_refusals_and_hangs(cluster, count):
-    registries, host = cluster.registries(count, "-allow-leases", "-insecure-gossip", hosts=True), cluster.host()
+    registries, host = cluster.registries(count, "-allow-leases", hosts=True), cluster.host()
     start_server(cluster, host, 81)
     server, members = start_server(cluster, host, 80), []
     for way in WAYS:
@@ -114,7 +114,7 @@ def test_pauses_slow_answers_refusals_and_hangs(cluster, count):
 @pytest.mark.parametrize("count", [1, 3])
 def test_packet_loss(cluster, count):
     """Each host drops 20 % of what it receives, even from itself. That is 36 % of the round trips."""
-    registries, host = cluster.registries(count, "-allow-leases", "-insecure-gossip", hosts=True), cluster.host()
+    registries, host = cluster.registries(count, "-allow-leases", hosts=True), cluster.host()
     pem = cluster.dir / "server.pem"
     run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=web", "-keyout", pem, "-out", pem)
     start_server(cluster, host, 80, pem)

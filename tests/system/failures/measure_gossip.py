@@ -75,8 +75,8 @@ def gossip_cpu_ms(registry):
 
 @pytest.mark.parametrize("departed_count", [0, 3600])
 def test_cost_of_departed_members(cluster, departed_count):
-    """Short timeouts let the departed members grow old within seconds."""
-    options = "gossip-to-the-dead=1s", "recent-intent-timeout=1s", "reap-interval=5s", "gossip-interval=20ms", "gossip-nodes=32"
+    """Departed members count as old after 5 minutes."""
+    options = "gossip-interval=20ms", "gossip-nodes=32"
     registry = cluster.registry("-workers", "1", *(word for option in options for word in ("-gossip-option", option)))
     names = [f"web-5d8f7c9b64-{number:05}" for number in range(departed_count)]
     announce(registry, [("web", name, "h:1") for name in names + [f"sink-{number}" for number in range(32)]])
@@ -84,7 +84,7 @@ def test_cost_of_departed_members(cluster, departed_count):
     time.sleep(5)
     depart(registry, [f"sink-{number}" for number in range(32)])
     registry.service("web", "stays", "h:1")
-    time.sleep(20)
+    time.sleep(330 if departed_count else 60)
     before_ms = gossip_cpu_ms(registry)
     time.sleep(10)
     rest_ms = gossip_cpu_ms(registry) - before_ms

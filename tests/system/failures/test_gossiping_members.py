@@ -33,7 +33,7 @@ def addrs(registry):
 
 
 def with_defaults(cluster, host, *options, **more):
-    return cluster.registry("-insecure-gossip", *options, host=host, free_ports=False, **more)
+    return cluster.registry(*options, host=host, free_ports=False, **more)
 
 
 def register_with_defaults(cluster, host, seed, wrapper=()):
@@ -115,7 +115,7 @@ def test_run_same_id_gap(cluster, successor_is):
     def is_owner(host):
         return f'"{host.ip}:80"'.encode() in registry.request("GET", KEY).body
 
-    registry = cluster.registry("-insecure-gossip", host=cluster.host())
+    registry = cluster.registry(host=cluster.host())
     old_host, new_host = cluster.host(), cluster.host()
     old = run(old_host)
     until(lambda: is_owner(old_host))
@@ -188,7 +188,7 @@ def test_a_member_gives_up_its_keys_before_it_leaves(cluster, options):
 
 @pytest.mark.realtime
 def test_registries_agree_on_a_dead_member_without_udp(cluster):
-    registries = cluster.registries(3, "-insecure-gossip", "-gossip-option", "push-pull-interval=1h",
+    registries = cluster.registries(3, "-gossip-option", "push-pull-interval=1h",
                                     "-gossip-option", "probe-interval=300ms", "-gossip-option", "probe-timeout=150ms",
                                     "-gossip-option", "suspicion-mult=1000", hosts=True)
     host = cluster.host()

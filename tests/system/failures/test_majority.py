@@ -15,7 +15,7 @@ def grow(cluster, count):
     """Registries that are current at once for any TTL, because the first one has started by itself."""
     registries = []
     for number in range(count):
-        registries.append(cluster.registry("-allow-leases", "-insecure-gossip", "-workers", 1, "-data-dir", cluster.dir / str(number),
+        registries.append(cluster.registry("-allow-leases", "-workers", 1, "-data-dir", cluster.dir / str(number),
                                            "-admin", cluster.dir / f"{number}.sock",
                                            join=registries[0] if number else None, host=cluster.host()))
     until(lambda: all(registry.info()["registries_connected"] == count for registry in registries), "all have their streams")

@@ -193,7 +193,7 @@ def test_a_name_with_several_addresses_counts_each(cluster, port):
     def start_on(host):
         if host.run("mount", "--bind", cluster.dir / "hosts", "/etc/hosts", code=None).returncode != 0:
             pytest.skip("this user cannot mount over /etc/hosts")
-        return cluster.registry("-allow-leases", "-insecure-gossip", "-addr", f"{host.ip}:9800", "-bind", f"{host.ip}:7370",
+        return cluster.registry("-allow-leases", "-addr", f"{host.ip}:9800", "-bind", f"{host.ip}:7370",
                                 "-registries", f"registries.test:{port}", host=host, env={"RESOLV_MULTI": "on"})
 
     hosts = [cluster.host() for _ in range(3)]
@@ -215,7 +215,7 @@ def test_a_reused_address_opens_no_peer_stream(cluster):
         names, values = re.findall(r"^Tcp: (.*)", Path(f"/proc/{host.pid}/net/snmp").read_text(), re.MULTILINE)
         return int(values.split()[names.split().index("PassiveOpens")])
 
-    options, host = ("-allow-leases", "-insecure-gossip"), cluster.host()
+    options, host = ("-allow-leases",), cluster.host()
     ours = cluster.registry(*options, host=cluster.host())
     crashed = cluster.registry(*options, join=ours, host=host)
     until(lambda: ours.info()["registries_connected"] == 2)

@@ -238,7 +238,7 @@ def test_a_slow_registry_gets_a_greater_number_before_the_next_one_is_left(clust
 
 @pytest.mark.realtime
 def test_a_fast_clock_does_not_bring_back_an_old_health(cluster):
-    options = *OPTIONS, "-allow-leases", "-insecure-gossip", "-cluster-size", "3"
+    options = *OPTIONS, "-allow-leases", "-cluster-size", "3"
     fast = cluster.registry(*options, host=cluster.host(), env=shifted_clock("+30"))
     others = [cluster.registry(*options, host=cluster.host(), join=fast) for _ in range(2)]
     until(lambda: all(leasing.put(registry, "base", ttl=600) == 200 for registry in (fast, *others)), "all confirm writes")

@@ -67,7 +67,7 @@ def test_the_values_of_common_charts_reach_the_objects(cluster, plane):
         "podLabels": {"inject": False, "app.kubernetes.io/name": "other"}, "podAnnotations": {"port": 9800},
         "service": {"type": "NodePort", "labels": {"c": "d"}, "annotations": {"e": "f"}}, "serviceAccount": {"annotations": {"g": "h"}},
         "podSecurityContext": {"runAsUser": 1000, "runAsGroup": None}, "securityContext": {"readOnlyRootFilesystem": False},
-        "extraEnv": [{"name": "REGFAST_BUFFERS_MIB", "value": "256"}], "extraEnvFrom": [{"configMapRef": {"name": "more"}}],
+        "extraEnv": [{"name": "REGFAST_MAX_BUFFER_MEMORY", "value": "256MiB"}], "extraEnvFrom": [{"configMapRef": {"name": "more"}}],
         "extraVolumes": [{"name": "more", "emptyDir": {}}], "extraVolumeMounts": [{"name": "more", "mountPath": "/more"}],
         "affinity": {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "rack"}]}},
         "topologySpreadConstraints": [{"topologyKey": "rack", "maxSkew": 2, "whenUnsatisfiable": "DoNotSchedule"}]}

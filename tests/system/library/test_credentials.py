@@ -249,7 +249,7 @@ def test_empty_and_invalid_secrets(build, secure, tmp_path):
             refuses(2, f"'{empty}': the file is empty", build.regfast, *command, env=secure.variables() | {variable: empty})
             text = refuses(2, "not a token", build.regfast, *command, env=secure.variables() | {variable: WRONG_TOKEN})
             assert WRONG_TOKEN not in text
-    refuses(2, "REGFAST_ENCRYPT is set but empty", build.regfast, *service, env={"REGFAST_ENCRYPT": ""})
+    refuses(2, "REGFAST_ENCRYPT is not supported", build.regfast, *service, env={"REGFAST_ENCRYPT": ""})
     for option in ("-ca", "-token-file", "-server-name"):
         refuses(2, "empty", build.regfast, option, "", "ping")
     refuses(2, "PEM", build.regfast, "-ca", secure.token_file(), "ping")

@@ -163,7 +163,7 @@ def test_a_member_that_came_and_went_during_a_pause_is_reported(cluster):
 
 
 def test_a_registry_that_is_alone_does_not_make_a_copy_current(cluster):
-    a, b, c = cluster.registries(3, "-profile", "local", "-insecure-gossip", hosts=True)
+    a, b, c = cluster.registries(3, "-profile", "local", hosts=True)
     c.service("web", "a", "a:80", "-profile", "local")
     example = follow(cluster, c, host=c.host)
     with cluster.partition(c.host):

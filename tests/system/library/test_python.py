@@ -964,7 +964,7 @@ def test_the_wheel_needs_no_compiler_no_network_and_no_library(build, cluster):
         return run("env", "-i", "PATH=/nowhere", cluster.dir / "venv/bin/python", *arguments, cwd="/").stdout
 
     key = "A" * 22 + "=="
-    registry = cluster.registry("-encrypt", key)
+    registry = cluster.registry(*cluster.keyring(key))
     wheel = run(WHEEL, build.dir / "wheel/libregfast.so.0", cluster.dir).stdout.strip()
     run(sys.executable, "-m", "venv", "--without-pip", cluster.dir / "venv")
     pip = max(Path("/usr/share/python-wheels").glob("pip-*.whl")) / "pip"  # installing it is slow

@@ -96,7 +96,7 @@ def test_a_wrong_size_and_separate_clusters(cluster):
 def test_a_firewall(cluster, rule, expected):
     registries = []
     for host in (cluster.host() for _ in range(3)):
-        registries.append(cluster.registry(*FAST, "-insecure-gossip", "-addr", f"{host.ip}:9800", host=host,
+        registries.append(cluster.registry(*FAST, "-addr", f"{host.ip}:9800", host=host,
                                            join=registries[0] if registries else None))
     a, _, c = registries
     expect(a)
@@ -227,7 +227,7 @@ def test_an_address_that_the_certificate_lacks(cluster):
 
 @pytest.mark.parametrize("is_secured", [False, True])
 def test_a_connection_limit_that_many_addresses_share(cluster, is_secured):
-    options = *FAST, *(cluster.secure().options if is_secured else ()), "-protocol-detect-timeout", "10m"
+    options = *FAST, *(cluster.secure().options if is_secured else ()), "-stall-timeout", "10m"
     a, b = cluster.registries(2, *options)
     full = cluster.registry(*options, "-max-connections", 20, join=a)
     until(lambda: a.info()["registries_connected"] == 3)

@@ -22,7 +22,7 @@ def plug(hosts, *addresses):
 
 
 def start(cluster, host, name, *options):
-    return cluster.registry("-profile", "local", "-insecure-gossip", *options, name=name, host=host, free_ports=False)
+    return cluster.registry("-profile", "local", *options, name=name, host=host, free_ports=False)
 
 
 def start_both(cluster, hosts, seed, *options):

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 from harness import refuses, run, until
-from harness.keys import fingerprint
+from harness.keys import fingerprint, key_on_input
 from harness.keys import write_keyring as write
 
 A = "b2xkIGtleSBvZiAzMiBieXRlcyBmb3IgdGhlIHRlc3Q="  # 32 bytes
@@ -33,8 +33,9 @@ def encrypted(cluster, name, initial, *options, **keywords):
     return registry
 
 
-def keys(registry, *arguments, code=0, **options):
-    result = registry.cluster.regfast("-admin", f"{registry.id}.sock", "keyring", *arguments, code=code, **options)
+def keys(registry, *arguments, code=0):
+    arguments, key = key_on_input(arguments)
+    result = registry.cluster.regfast("-admin", f"{registry.id}.sock", "keyring", *arguments, code=code, input=key)
     assert not any(key in result.stdout + result.stderr for key in (A, B, C))
     assert code != 0 or result.stderr == ""
     return result
@@ -74,7 +75,7 @@ def test_rotation_reaches_every_registry_and_outlives_a_restart(cluster, pair):
     for registry in registries:
         registry.await_alive("a", "b", "c")
     assert listed(a) == [(A, 3, 3)]
-    assert keys(b, "install", "-", input=B + "\n").stdout == ""
+    assert keys(b, "install", B).stdout == ""
     assert listed(c) == [(A, 3, 3), (B, 3, 0)]
     assert keys(c, "use", fingerprint(B)).stdout == ""
     assert listed(a) == [(A, 3, 0), (B, 3, 3)]
@@ -129,10 +130,11 @@ def test_wrong_usage_ends_with_2_and_a_missing_socket_with_4(build, cluster):
                             ("install", "install, use or remove and a KEY"),
                             (f"list {A}", "install, use or remove and a KEY"),
                             (f"burn {A}", "allowed list, install, use, remove"),
-                            ("install short", "base64 of 16, 24 or 32 bytes"),
-                            ("use Zm9vYmFy", "base64 of 16, 24 or 32 bytes"),
+                            *((f"{step} {B}", "- with the key on standard input") for step in ("install", "use", "remove")),
                             ("list -relay-factor 6", "0..5")):
-        refuses(2, text, *command, *arguments.split())
+        assert B not in refuses(2, text, *command, *arguments.split())
+    for key in "short", "Zm9vYmFy":
+        refuses(2, "base64 of 16, 24 or 32 bytes", *command, "install", "-", input=key)
     refuses(2, "REGFAST_ADMIN", build.regfast, "keyring", "list")
     refuses(4, "none.sock", build.regfast, "-admin", "none.sock", "keyring", "list")
     cluster.regfast("keyring", "list", env={"REGFAST_ADMIN": "a.sock"})
@@ -181,8 +183,7 @@ def test_the_keys_stay_if_sighup_finds_a_bad_file(cluster):
 def test_unencrypted_gossip_on_an_open_address_is_warned_of(cluster):
     log = cluster.registry("-bind", "0.0.0.0:0").log()
     assert re.search(r"insecure_ports .*-bind 0.0.0.0:\d+ can join, read and change the cluster; use regfast secure init", log)
-    for options in (["-insecure-gossip"], ["-encrypt", A], ["-keyring-file", write(Path("keys"), [A])],
-                    ["-bind", "127.0.0.1:0"]):
+    for options in cluster.keyring(A), ("-bind", "127.0.0.1:0"):
         assert "insecure" not in cluster.registry("-bind", "0.0.0.0:0", *options).log()
 
 
@@ -193,7 +194,7 @@ def test_one_warning_names_each_open_port_and_what_it_allows(cluster):
         return dict(re.findall(r"reaches -(\w+) 0.0.0.0:\d+ can ([^;]+);", log))
 
     assert exposures() == {"addr": "read all groups", "bind": "join, read and change the cluster", "dns": "resolve all groups"}
-    assert exposures("-encrypt", A, "-allow-leases") == {
+    assert exposures(*cluster.keyring(A), "-allow-leases") == {
         "addr": "read all groups, and add, change and remove leased members", "dns": "resolve all groups"}
     secure = cluster.secure()
     assert exposures(*secure.options) == {}
@@ -203,15 +204,10 @@ def test_one_warning_names_each_open_port_and_what_it_allows(cluster):
 
 def test_bad_keys_and_labels_are_refused_at_the_start(cluster):
     keyring = write(Path("a.keys"), [A])
-    for code, text, *options in (
-            (2, "option -encrypt: key of 16 characters that is not base64", "-encrypt", "!not base64 !!!!"),
-            (2, "option -encrypt: key of 8 characters, expected base64 of 16, 24 or 32 bytes", "-encrypt", "Zm9vYmFy"),
-            (2, "-encrypt", "-encrypt", ""),
-            (2, "exclude each other", "-encrypt", A, "-keyring-file", keyring),
-            (1, "label of 256 bytes, allowed 0..255", "-label", "l" * 256)):
-        refuses(code, text, *cluster.registry_command(*options))
+    refuses(1, "label of 256 bytes, allowed 0..255", *cluster.registry_command("-label", "l" * 256))
     for spoil, text in ((lambda: keyring.chmod(0o640), "mode 0640 lets other users read it, expected 0600"),
                         (lambda: write(keyring, ["Zm9vYmFy"]), "line 1: entry 1: key of 8 characters"),
+                        (lambda: write(keyring, ["!not base64 !!!!"]), "key of 16 characters that is not base64"),
                         (lambda: write(keyring, {"keys": []}), "expected a JSON array of keys"),
                         (lambda: write(keyring, ""), "the file is empty"),
                         (keyring.unlink, "create it, mode 0600"),
@@ -220,24 +216,24 @@ def test_bad_keys_and_labels_are_refused_at_the_start(cluster):
         assert f"keyring file '{keyring}'" in refuses(1, text, *cluster.registry_command("-keyring-file", keyring))
 
 
-def test_key_and_label_admit_a_service_or_keep_it_out(build, cluster):
+def test_key_and_label_admit_a_service_or_keep_it_out(cluster):
     def register(registry, name, *options):
         return cluster.service(registry.gossip, "web", name, "10.0.0.1:80", *options)
 
     a, plain = encrypted(cluster, "a", [A, B], "-label", "blue"), cluster.registry()
     keyring = write(Path("service.keys"), [A, C])
-    admitted = {"by-key": register(a, "by-key", "-encrypt", A, "-label", "blue"),
+    admitted = {"by-key": register(a, "by-key", *cluster.keyring(A), "-label", "blue"),
                 "by-file": register(a, "by-file", "-keyring-file", keyring, "-label", "blue")}
     silent = ("the peer closed the connection without a reply: check that the labels match"
               " (is the port right? by default a registry has 7370 for gossip and 9800 for clients)")
     kept_out = [(register(registry, name, *options), f"register '{name}': not joined yet: {registry.gossip}: {why}; still trying")
                 for registry, name, options, why in (
-        (a, "wrong-key", ("-encrypt", C, "-label", "blue"), "the peer encrypts with another key: give both the cluster's key"),
+        (a, "wrong-key", (*cluster.keyring(C), "-label", "blue"), "the peer encrypts with another key: give both the cluster's key"),
         (a, "no-key", ("-label", "blue"),
          "the peer encrypts, and this node has no key: give it the cluster's key; a service of a secured cluster needs only a token"),
-        (a, "wrong-label", ("-encrypt", A, "-label", "red"), silent),
-        (a, "no-label", ("-encrypt", A), silent),
-        (plain, "needless-key", ("-encrypt", A),
+        (a, "wrong-label", (*cluster.keyring(A), "-label", "red"), silent),
+        (a, "no-label", cluster.keyring(A), silent),
+        (plain, "needless-key", cluster.keyring(A),
          "the peer does not encrypt, and this node has keys: give the peer the cluster's key"))]
     for name, service in admitted.items():
         service.wait_for(f"(?m)^joined group 'web' as '{name}'")
@@ -248,15 +244,19 @@ def test_key_and_label_admit_a_service_or_keep_it_out(build, cluster):
     admitted["by-key"].stop()
     kept_out[0][0].stop()
 
-    command = (build.regfast, "register", "-group", "web", "-id", "web-1", "-addr", "10.0.0.1:80", "-registries", a.gossip,
-               "-bind", "127.0.0.1:0")
-    refuses(2, "a key and a keyring file", *command, "-encrypt", A, "-keyring-file", keyring)
-    refuses(2, "encrypt: key of 5 characters", *command, "-encrypt", "short")
+
+def test_a_key_in_an_argument_or_a_variable_is_refused_and_not_shown(build, cluster):
+    member = "-group", "web", "-id", "a", "-addr", "127.0.0.1:80"
+    for command, end in ((cluster.registry_command(), ()), ((build.regfast, "register", *member), ()),
+                         ((build.regfast, "run", *member), ("--", "true"))):
+        for options, variables in (f"-encrypt {A}", {}), (f"--encrypt={A}", {}), ("", {"REGFAST_ENCRYPT": A}):
+            assert A[:8] not in refuses(2, "use -keyring-file", *command, *options.split(), *end, env=variables)
 
 
 def test_a_stuck_disk_delays_neither_sighup_nor_the_end(build, cluster):
     a = encrypted(cluster, "a", [A], "-profile", "local", wrapper=cluster.stuck_disk())
-    cluster.start(build.regfast, "-admin", "a.sock", "keyring", "install", B)
+    with write(Path("new.key"), B).open() as key:
+        cluster.start(build.regfast, "-admin", "a.sock", "keyring", "install", "-", stdin=key)
     until(lambda: list(Path().glob("a.keys.??????")))
     reload(a, "signal=SIGHUP: the keyring is unchanged until its file can be read")
     a.stop()

@@ -80,8 +80,9 @@ class Tap:
             pass
 
 
-@pytest.mark.parametrize("options", [(), ("-encrypt", OLD)], ids=["plain", "encrypted"])
-def test_streams_are_encrypted_whenever_gossip_is(cluster, options):
+@pytest.mark.parametrize("key", [None, OLD], ids=["plain", "encrypted"])
+def test_streams_are_encrypted_whenever_gossip_is(cluster, key):
+    options = cluster.keyring(key) if key else ()
     registries, taps = [], [Tap(cluster), Tap(cluster)]
     for tap in taps:
         registries.append(cluster.registry("-allow-leases", "-bind-advertise", tap.addr, *options,
@@ -96,7 +97,7 @@ def test_streams_are_encrypted_whenever_gossip_is(cluster, options):
 def test_a_recorded_stream_is_rejected_also_after_a_restart(cluster):
     registries, taps = [], [Tap(cluster), Tap(cluster)]
     for tap in taps:
-        registries.append(cluster.registry("-allow-leases", "-bind-advertise", tap.addr, "-encrypt", OLD,
+        registries.append(cluster.registry("-allow-leases", "-bind-advertise", tap.addr, *cluster.keyring(OLD),
                                            join=registries[0] if registries else None))
         host, port = registries[-1].gossip.rsplit(":", 1)
         tap.target = host, int(port)
@@ -132,8 +133,8 @@ def test_streams_follow_a_key_rotation(cluster):
     first = start("a", OLD)
     second = start("b", OLD, first)
     await_connected([first, second])
-    for step in ("install", NEW), ("use", NEW), ("remove", OLD):
-        cluster.regfast("-admin", cluster.dir / "a/admin.sock", "keyring", *step)
+    for step, key in ("install", NEW), ("use", NEW), ("remove", OLD):
+        cluster.regfast("-admin", cluster.dir / "a/admin.sock", "keyring", step, "-", input=key)
     third = start("c", NEW, first)
     await_connected([first, second, third])
     put(first)
@@ -141,14 +142,14 @@ def test_streams_follow_a_key_rotation(cluster):
 
 
 def test_a_stream_without_the_key_is_rejected_and_idle_connections_lock_no_peer_out(cluster):
-    first = cluster.registry("-encrypt", OLD)
+    first = cluster.registry(*cluster.keyring(OLD))
     host, port = first.gossip.rsplit(":", 1)
     with socket.create_connection((host, port)) as connection:
         connection.sendall(b"\xb7RP\x01" + bytes(16) + b"\x02\0\0\0\0\x0a\0")
         first.wait_for("peer_rejected addr=.* does not encrypt; give it the gossip key")
     for _ in range(100):
         cluster.enter(socket.create_connection((host, port))).send(b"\xb7")
-    await_connected([first, cluster.registry("-encrypt", OLD, join=first)])
+    await_connected([first, cluster.registry(*cluster.keyring(OLD), join=first)])
 
 
 def test_a_dead_registry_counts_until_the_size_is_set_and_the_size_survives_a_restart(cluster):

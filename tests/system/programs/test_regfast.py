@@ -131,8 +131,9 @@ def test_agreement_names_the_group_that_differs(cluster):
     assert re.search("(?m)^c +web +[0-9a-f]{16}  [0-9a-f]{16}$", b.regfast("doctor", "-agreement", "-wait", 0, code=1).stdout)
 
 
-@pytest.mark.parametrize("options", [(), ("-encrypt", "pUqJrVyVRj5jsiYEkM/tFQ==")], ids=["plain", "encrypted"])
-def test_recognizes_a_gossip_address(cluster, options):
+@pytest.mark.parametrize("key", [None, "pUqJrVyVRj5jsiYEkM/tFQ=="], ids=["plain", "encrypted"])
+def test_recognizes_a_gossip_address(cluster, key):
+    options = cluster.keyring(key) if key else ()
     gossip = cluster.registry(*options).gossip
     assert cluster.regfast("-s", gossip, "members", "web", code=4).stderr == \
         f"regfast: {gossip} is a gossip address; clients use port 9800, or the port of the registry's -addr\n"

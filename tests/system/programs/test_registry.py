@@ -93,7 +93,7 @@ def test_fails_if_its_output_cannot_be_written(build, option):
     ("-gossip-option workers=1", "perhaps -workers"),
     ("-gossip-option gossip-nodes=1 -gossip-option gossip-nodes=2", "-gossip-option gossip-nodes is given twice"),
     ("-probe-interval 1s", "perhaps -gossip-option probe-interval=VALUE"),
-    ("-pause-threshold 2h", "allowed 0..1h"),
+    ("-gossip-option leave-propagate=2m", "allowed 0..1m"),
     ("-id a -id b", "option -id is given twice"),
     ("-profile moon", "moon"),
     ("-bogus", "bogus"),
@@ -359,8 +359,9 @@ def test_a_killed_service_is_detected_by_its_closed_port(cluster, count):
     until(lambda: all(registry.request("GET", "/v1/match/web/key").status != 200 for registry in registries))
 
 
-@pytest.mark.parametrize("options", [(), ("-encrypt", "MDEyMzQ1Njc4OWFiY2RlZg==")], ids=["plain", "encrypted"])
-def test_joins_by_the_client_address(cluster, options):
+@pytest.mark.parametrize("key", [None, "MDEyMzQ1Njc4OWFiY2RlZg=="], ids=["plain", "encrypted"])
+def test_joins_by_the_client_address(cluster, key):
+    options = cluster.keyring(key) if key else ()
     cluster.registry(*options, "-registries", cluster.registry(*options).addr).wait_for(" joined seed=")
 
 

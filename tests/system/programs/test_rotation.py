@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from harness import refuses, run, until
 from harness.gossip import pack
-from harness.keys import fingerprint, write_keyring
+from harness.keys import fingerprint, key_on_input, write_keyring
 
 OLD, OTHER = "b2xkIGtleSBvZiAzMiBieXRlcyBmb3IgdGhlIHRlc3Q=", "dGhpcmQga2V5IG9mIDE2IQ=="
 QUICK = ("-workers", 1, "-gossip-option", "leave-propagate=1ms")
@@ -29,7 +29,8 @@ def start(cluster, name, *options, join=None):
 
 
 def keyring(registry, *arguments, code=0):
-    return registry.cluster.regfast("-admin", f"{registry.id}.sock", "keyring", *arguments, code=code)
+    arguments, key = key_on_input(arguments)
+    return registry.cluster.regfast("-admin", f"{registry.id}.sock", "keyring", *arguments, code=code, input=key)
 
 
 def nodes(registry):
@@ -214,14 +215,20 @@ def test_nothing_changes_if_a_node_cannot_keep_the_key(cluster):
     a.await_alive("a", "b")
     for arguments in ["rotate"], ["rotate", "-force"], ["install", OTHER]:
         assert "node 'b' has a read-only keyring file" in keyring(a, *arguments, code=1).stderr
-    Path("b.keys").chmod(0o600)
-    cluster.service(a.gossip, "web", "variable", "10.0.0.1:80", env={"REGFAST_ENCRYPT": OLD})
-    a.await_alive("variable", group="web")
-    for arguments in ["rotate"], ["rotate", "a.keys"], ["install", OTHER]:
-        assert "node 'variable' has its key from -encrypt or REGFAST_ENCRYPT" in keyring(a, *arguments, code=1).stderr
     assert stored("a.keys") == stored("b.keys") == [OLD] and "keys_changed" not in a.log() + b.log()
+
+
+@pytest.mark.unsanitized
+def test_only_force_changes_a_key_that_a_library_has_in_memory(cluster, regfast):
+    a = start(cluster, "a", "-keyring-file", write_keyring(Path("a.keys"), [OLD]))
+    cluster.enter(regfast.register(group="web", id="library", addr="10.0.0.1:80", registries=a.gossip,
+                                   bind=f"{cluster.ip}:0", encrypt=OLD, drain=0))
+    a.await_alive("library", group="web")
+    for arguments in ["rotate"], ["rotate", "a.keys"], ["install", OTHER]:
+        assert "node 'library' has its key only in memory" in keyring(a, *arguments, code=1).stderr
+    assert stored("a.keys") == [OLD] and "keys_changed" not in a.log()
     keyring(a, "rotate", "-force")
-    assert nodes(a)["variable"] == ("memory", [fingerprint(*stored("b.keys"))])
+    assert nodes(a)["library"] == ("memory", [fingerprint(*stored("a.keys"))])
 
 
 def test_nothing_changes_while_a_member_is_paused(cluster):

@@ -39,7 +39,7 @@ class Site:
         self.secure = cluster.secure() if secure else None
         if secure:
             self.secure.add("proxy", "read:rooms")
-        options = self.secure.options if secure else ("-insecure-gossip", "-allow-leases")
+        options = self.secure.options if secure else ("-allow-leases",)
         self.registries = []
         for i in range(3):  # with new data directories they do not wait for members of an earlier run
             self.registries.append(cluster.registry("-workers", "1", "-data-dir", cluster.dir / f"data{i}", *options,

@@ -47,7 +47,7 @@ class Run:
         self.registries = []
         for number in range(3):
             self.registries.append(cluster.registry(
-                "-allow-leases", "-insecure-gossip", "-workers", 1, "-etcd", self.etcd.urls, "-data-dir", cluster.dir / f"r{number}",
+                "-allow-leases", "-workers", 1, "-etcd", self.etcd.urls, "-data-dir", cluster.dir / f"r{number}",
                 host=cluster.host(), join=self.registries[0] if self.registries else None))
         self.parts = [Part("store", self.store.host, lambda: self.store.start() or self.store.process, self.store.process)]
         self.parts += [Part("etcd", node.host, lambda node=node: node.start() or node.process, node.process)

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "gossip/gossip.h"
 #include "tools/common/table.h"
 #include "tools/regfast/admin/keyring_api.h"
 
@@ -67,6 +68,14 @@ int rf_cli_keyring(const struct cli_options *options)
     if ((key == NULL) != is_list) {
         return rf_cli_fail(-EINVAL, "keyring: expected list, or install, use or remove and a KEY");
     }
-    return key != NULL && strcmp(key, "-") == 0 ? run_with_input(options, operation)
-                                                : run(options, operation, key);
+    if (key != NULL && strcmp(key, "-") == 0) {
+        return run_with_input(options, operation);
+    }
+    if (key != NULL && strlen(key) != RF_KEY_FINGERPRINT_SIZE - 1) {
+        return rf_cli_fail(-EINVAL,
+                           "keyring %s: expected a fingerprint, or - with the key on standard "
+                           "input, because other users can see arguments",
+                           operation);
+    }
+    return run(options, operation, key);
 }

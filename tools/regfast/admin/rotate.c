@@ -117,10 +117,10 @@ static int check_node(const json_t *node, const char *path, const struct rf_keyr
     const char *name = rf_cli_field(node, "name", "?");
     const char *store = rf_cli_field(node, "keyring", "?");
     if (strcmp(store, rf_key_store_names[RF_KEY_STORE_MEMORY]) == 0) {
-        return rf_cli_fail(-EIO,
-                           "node '%s' has its key from -encrypt or REGFAST_ENCRYPT, and cannot "
-                           "hold two: give it a -keyring-file",
-                           name);
+        return rf_cli_fail(
+            -EIO,
+            "node '%s' has its key only in memory, and cannot hold two: give it a keyring file",
+            name);
     }
     if (strcmp(store, rf_key_store_names[RF_KEY_STORE_UNKNOWN]) == 0) {
         (void)rf_cli_fail(-EIO,

@@ -92,9 +92,15 @@ static int call_port(const struct cli_api *api, struct rf_http_call call, char *
         call.server_name = api->trusted_host; /* libcurl verifies one name at a time */
         code = rf_http_call(&call, ret_body, err);
     }
-    return code < 0 ? rf_error_prefix(err, code == RF_ETLS ? code : REGFAST_EUNAVAILABLE, "%s",
-                                      api->name)
-                    : code;
+    if (code >= 0) {
+        return code;
+    }
+    const struct rf_error cause = *err;
+    const bool may_be_gossip =
+        api->address.port != CLI_PORT_DEFAULT && code != -ECONNREFUSED && code != -ETIMEDOUT;
+    return rf_error_set(
+        err, code == RF_ETLS ? code : REGFAST_EUNAVAILABLE, "%s: %s%s", api->name, cause.text,
+        may_be_gossip ? "; is this the client port (" CLI_PORT_DEFAULT_TEXT " by default)?" : "");
 }
 
 static int code_of(int status)

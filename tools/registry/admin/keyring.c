@@ -76,8 +76,8 @@ static const char *store_obstacle(enum rf_key_store store, bool force)
         return "has a read-only keyring file: make it and its directory writable, or " BY_FILE;
     case RF_KEY_STORE_MEMORY:
         return force ? NULL
-                     : "has its key from -encrypt or REGFAST_ENCRYPT, and would lose the change at "
-                       "a restart: give it a -keyring-file, or add -force";
+                     : "has its key only in memory, and would lose the change at a restart: give "
+                       "it a keyring file, or add -force";
     case RF_KEY_STORE_LOCKED:
         return "has tokens, and takes keys only from its keyring file: " BY_FILE;
     case RF_KEY_STORE_PLAINTEXT:

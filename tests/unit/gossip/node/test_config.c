@@ -44,7 +44,7 @@ static void profiles_have_the_constants_of_memberlist(void **state)
         assert_int_equal(swim->suspicion_mult, expected[i].suspicion);
         assert_int_equal(swim->suspicion_max_timeout_mult, 6);
         assert_int_equal(swim->awareness_max, 8);
-        assert_int_equal(swim->dead_node_reclaim_ns, 0);
+        assert_int_equal(swim->pause_threshold_ns, expected[i].timeout * MS / 2);
         assert_int_equal(config.reap_interval_ns, 15000 * MS);
         assert_int_equal(config.reconnect_interval_ns, 30000 * MS);
         assert_int_equal(config.reconnect_timeout_ns, 86400000 * MS);
@@ -120,7 +120,7 @@ static void settings_that_do_not_go_together_are_refused(void **state)
     assert_string_equal(err.text,
                         "gossip option probe-timeout=1s must be less than probe-interval=1s");
     assert_int_equal(config.members_max, 77); /* untouched */
-    assert_int_equal(config.reap_interval_ns, 0);
+    assert_int_equal(config.reconnect_interval_ns, 0);
     assert_int_equal(rf_gossip_settings_check(&settings, RF_GOSSIP_WAN, &err), 0);
 
     settings = (struct rf_gossip_settings){0};

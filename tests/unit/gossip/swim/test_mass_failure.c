@@ -95,7 +95,7 @@ static void extra_probes_without_any_answer_accuse_nobody(void **state)
     assert_int_equal(node->state, RF_NODE_ALIVE);
 }
 
-/* With gossip-to-the-dead=1ms, dead nodes are purged at once. */
+/* With gossip_to_the_dead_ns of 1 ms, dead nodes are purged at once. */
 static void a_node_that_is_removed_is_not_probed_any_more(void **state)
 {
     (void)state;

@@ -470,7 +470,7 @@ static void lookups_go_on_while_buffers_are_too_short_for_lists(void **state)
 {
     (void)state;
     struct rf_buffer *taken = rf_buffer_get(&pool, 7 << 20);
-    assert_has(get("/v1/groups/big"), "raise -buffers-mib");
+    assert_has(get("/v1/groups/big"), "raise -max-buffer-memory");
     assert_has(get_with("/v1/groups/web", EVENTS), " 503 ");
     assert_has(get("/v1/match/big/k"), " 200 ");
     rf_buffer_put(&pool, taken);

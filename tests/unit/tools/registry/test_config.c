@@ -45,7 +45,7 @@ static void config_defaults_are_those_of_the_go_registry(void **state)
     assert_int_equal(config.server.busy_poll_us, RF_BUSY_POLL_ADAPTIVE);
     assert_int_equal(config.server.connections_max, RF_CONNECTIONS_MAX_DEFAULT);
     assert_int_equal(config.server.buffers_size_max, RF_BUFFERS_SIZE_MAX_DEFAULT);
-    assert_int_equal(config.server.detect_timeout_ms, RF_DETECT_TIMEOUT_MS_DEFAULT);
+    assert_int_equal(config.server.detect_timeout_ms, 0);
     assert_int_equal(config.server.stall_timeout_ms, RF_STALL_TIMEOUT_MS_DEFAULT);
     assert_int_equal(config.server.idle_timeout_ms, 0);
     assert_int_equal(config.spec.placement, RF_PLACEMENT_V2);
@@ -137,15 +137,12 @@ static void config_limits_of_the_server_are_options(void **state)
     struct rf_registry_config config;
     struct rf_error err;
     assert_int_equal(parse(&config, &err, "-busy-poll", "50us", "-max-connections", "7",
-                           "-buffers-mib", "16", "-protocol-detect-timeout=1ms",
-                           "-stall-timeout=2ms", "-idle-timeout=3ms", NULL),
+                           "-max-buffer-memory", "16MiB", "-stall-timeout=2ms", NULL),
                      0);
     assert_int_equal(config.server.busy_poll_us, 50);
     assert_int_equal(config.server.connections_max, 7);
     assert_int_equal(config.server.buffers_size_max, 16 << 20);
-    assert_int_equal(config.server.detect_timeout_ms, 1);
     assert_int_equal(config.server.stall_timeout_ms, 2);
-    assert_int_equal(config.server.idle_timeout_ms, 3);
     rf_registry_config_fini(&config);
 
     assert_int_equal(parse(&config, &err, "-busy-poll", "often", NULL), -EINVAL);
@@ -153,8 +150,8 @@ static void config_limits_of_the_server_are_options(void **state)
     assert_non_null(strstr(err.text, "often"));
     assert_int_equal(parse(&config, &err, "-max-connections", "0", NULL), -EINVAL);
     assert_int_equal(parse(&config, &err, "-stall-timeout", "0", NULL), -EINVAL);
-    assert_int_equal(parse(&config, &err, "-idle-timeout", "86400001ms", NULL), -EINVAL);
-    assert_non_null(strstr(err.text, "0..24h"));
+    assert_int_equal(parse(&config, &err, "-stall-timeout", "86400001ms", NULL), -EINVAL);
+    assert_non_null(strstr(err.text, "1ms..24h"));
 }
 
 static void config_errors_name_the_option_and_what_is_allowed(void **state)

@@ -87,9 +87,9 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
-            {{- if not (toJson .Values.extraEnv | contains "\"REGFAST_BUFFERS_MIB\"") }}
+            {{- if not (toJson .Values.extraEnv | contains "\"REGFAST_MAX_BUFFER_MEMORY\"") }}
             # A variable, so that extraArgs can override it.
-            - {name: REGFAST_BUFFERS_MIB, value: "128"}
+            - {name: REGFAST_MAX_BUFFER_MEMORY, value: "128MiB"}
             {{- end }}
             {{- range .Values.extraEnv }}
             - {{ toJson . }}
