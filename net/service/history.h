@@ -42,7 +42,7 @@ struct rf_change {
     uint64_t at_ms; /* Unix time */
     const char *group;
     const char *id;     /* NULL: a change of the entire group */
-    const char *reason; /* a member's, or one of docs/operations/history.md */
+    const char *reason; /* a member's, or one of docs/reference/logs.md */
     const char *output; /* optional: of a failed check, or the reason of a drain */
     struct rf_member_summary before, after;
     struct rf_ring_summary ring_before, ring_after;

@@ -14,6 +14,11 @@ def runbook_commands():
             for section in page.split("\n### ")}
 
 
+def blocks(name, language):
+    """The code blocks of one language in a page of docs/operations."""
+    return re.findall(rf"(?ms)^```{language}\n(.*?)^```", (TOP / f"docs/operations/{name}.md").read_text(encoding="utf-8"))
+
+
 def operator_token_command():
     """The command that creates the token with which the manual operates a cluster."""
-    return re.search("regfast secure token cluster operator .*", (TOP / "docs/operations/cluster.md").read_text(encoding="utf-8"))[0]
+    return re.search("regfast secure token cluster operator .*", blocks("cluster", "sh")[0])[0]

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 from harness import TOP, need, run, until
-from harness.pages import NEEDS_SYSTEM, runbook_commands
+from harness.pages import NEEDS_SYSTEM, blocks, runbook_commands
 
 pytestmark = pytest.mark.packages
 
@@ -123,7 +123,7 @@ def remove_and_install(sh):
 
 
 def secure(sh):
-    """The README's cluster, with one registry. Its files come from an operator's account, and `cp -p` keeps that owner."""
+    """The manual's cluster, with one registry. Its files come from an operator's account, and `cp -p` keeps that owner."""
     def client(script, token="web", **options):
         __tracebackhide__ = True
         return sh(f"export REGFAST_CA=cluster/ca.pem REGFAST_TOKEN_FILE={token}.token; {script}", **options)
@@ -131,7 +131,7 @@ def secure(sh):
     def distribute(name):
         sh(f"cp cluster/registry/{name} /var/lib/regfast/secure/new; mv /var/lib/regfast/secure/{{new,{name}}}")
 
-    commands, options = re.findall(r"(?s)```\n(.*?)```", (TOP / "README.md").read_text().split("## Run a cluster")[1])[:2]
+    commands, options = blocks("cluster", "sh")[0], blocks("cluster", "ini")[0]
     sh(commands + "cp cluster/web.token .; chown -R 1000:1000 cluster; cp -rp cluster/registry /var/lib/regfast/secure")
     sh("ip addr add 10.0.0.1/32 dev lo; grep -v ^registries >/etc/regfast/registry.conf", input=options)
     sh("registry -check-config; systemctl restart regfast; regfast cluster-size -admin /var/lib/regfast/admin.sock 1")

@@ -107,7 +107,7 @@ def test_the_format_of_a_page(shell):
                  "$ test -t 1 && echo terminal\nterminal\n$ echo regfast: no >&2; false\nregfast: no\n```\n", seconds=0)
 
 
-@pytest.mark.parametrize("name", ["README.md", "docs/operations/security.md", "docs/getting-started.md"])
+@pytest.mark.parametrize("name", ["README.md", "docs/getting-started.md"])
 def test_the_commands_work(shell, name):
     need("curl", "python3")
     page = (TOP / name).read_text(encoding="utf-8")

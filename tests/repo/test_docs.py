@@ -59,7 +59,13 @@ def test_the_documentation():
     run(CHECK, TOP)
 
 
-def test_the_proxy_guide_shows_the_shipped_files():
-    guide = (TOP / "docs/guides/proxies.md").read_text(encoding="utf-8")
-    shown = dict(re.findall(r"(?ms)^`tools/packaging/proxies/([\w.-]+)`:\n\n```\w+\n(.*?)^```", guide))
+def test_the_task_pages_stay_short():
+    pages = [page for directory in ("docs", "docs/guides", "docs/operations") for page in (TOP / directory).glob("*.md")]
+    words = sum(len(page.read_text(encoding="utf-8").split()) for page in pages)
+    assert words <= 27000, "remove repetition and corner cases, but keep whole sentences"
+
+
+def test_the_proxy_reference_shows_the_shipped_files():
+    page = (TOP / "docs/reference/proxies.md").read_text(encoding="utf-8")
+    shown = dict(re.findall(r"(?ms)^`tools/packaging/proxies/([\w.-]+)`:\n\n```\w+\n(.*?)^```", page))
     assert shown == {path.name: path.read_text(encoding="utf-8") for path in (TOP / "tools/packaging/proxies").iterdir()}

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""What docs/CONTRIBUTING.md promises about adding a member field or a source."""
+"""What docs/internals/extending.md promises about adding a member field or a source."""
 import json
 import re
 import shutil

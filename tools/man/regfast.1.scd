@@ -498,7 +498,7 @@ Options take one dash or two, before or after the command. *--* ends the options
 *5*
 	Access is refused: the token is missing or unknown or lacks a grant, or TLS has failed. Every registry was tried.
 
-*run* exits with the status of its program; _docs/guides/registration.md_ lists its own codes.
+*run* exits with the status of its program; _docs/reference/registration.md_ lists its own codes.
 
 # ENVIRONMENT
 

@@ -20,7 +20,7 @@
  *     port R N (of a: 80, or 100 plus the number of its process), status M CODE
  *         fail the run unless true; in IDS a capital is unhealthy, and "-" is none
  *
- * The world checks the bounds of docs/guarantees.md at every step.
+ * The world checks the bounds of docs/internals/leases.md at every step.
  */
 #ifndef RF_TESTS_SIM_LEASES_WORLD_H
 #define RF_TESTS_SIM_LEASES_WORLD_H

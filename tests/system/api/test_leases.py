@@ -313,7 +313,7 @@ def test_beside_a_go_registry_only_renewals_are_accepted(cluster):
 # ---- the scripts of the manual ----
 
 def script(index, *addrs):
-    page = (TOP / "docs/guides/registration.md").read_text(encoding="utf-8")
+    page = (TOP / "docs/reference/registration.md").read_text(encoding="utf-8")
     text = re.findall(r"```(?:sh|python)\n(.*?)```", page, re.S)[index].replace("curl ", "curl -q --noproxy '*' ")
     return text.replace("10.0.0.1:9800 10.0.0.2:9800 10.0.0.3:9800", " ".join(addrs)).replace("10.0.0.5:8081", NOBODY)
 

@@ -410,7 +410,7 @@ def test_writes_with_the_least_permissions_and_an_auth_token_that_expires(cluste
 
 
 def test_a_cluster_in_which_only_some_registries_have_etcd(cluster, store):
-    """The steps of docs/guides/etcd.md#move-from-embedded-leases."""
+    """The steps of docs/guides/etcd.md#move-existing-leases-to-etcd."""
     old = cluster.registry(*WRITE)
     new = store.registry(join=old)
     for name in "a", "b":

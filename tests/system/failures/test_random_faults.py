@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Three registries and 100 members under random faults. An oracle checks the bounds of docs/guarantees.md.
+"""Three registries and 100 members under random faults. An oracle checks the bounds of docs/internals/leases.md.
 
 The registries have tokens and skewed clocks. Further members go through scenarios with checks, drains and successors.
 Gossiping and leased members share a group, unless the leases are in etcd.

@@ -65,8 +65,8 @@ def test_the_first_program_of_the_guide(cluster, tmp_path):
     registry = cluster.registry()
     registry.service("web", "web-1", "127.0.0.1:8081")
     project = tmp_path / "shop"
-    project.mkdir()
-    (tmp_path / "regfast").symlink_to(TOP)
+    (project / "third_party").mkdir(parents=True)
+    (project / "third_party/regfast").symlink_to(MODULE)
     (project / "main.go").write_text(blocks(GUIDE, "go")[0].replace("127.0.0.1:9800", registry.addr))
     shutil.copy(MODULE / "go.sum", project)  # so that no checksum database is needed
     outputs = [go(*command.split(), cwd=project).stdout for command in re.findall(r"(?m)^\$ go ((?:mod|run) .*)", GUIDE)]

@@ -74,10 +74,14 @@ class Hosts:
         self.shell.write_text(f'#!/bin/sh\nexec {shlex.join(command)} "$@"\n')
         self.shell.chmod(0o755)
 
-    def install_registry(self, ip, config):
-        self.on(ip, f"mkdir /etc/regfast /var/lib/regfast && printf {shlex.quote(config)} >/etc/regfast/registry.conf")
-        self.on(OPERATOR, f"scp -rp cluster/registry root@{ip}:{SECURE_DIR}")
+    def install_package(self, ip):
+        self.on(ip, "mkdir /etc/regfast /var/lib/regfast")
         self.cluster.defer(self._stop_registry, ip)
+
+    def install_registry(self, ip, config):
+        self.install_package(ip)
+        self.on(ip, f"printf {shlex.quote(config)} >/etc/regfast/registry.conf")
+        self.on(OPERATOR, f"scp -rp cluster/registry root@{ip}:{SECURE_DIR}")
         self.on(ip, "systemctl start regfast")
 
     def _stop_registry(self, ip):

@@ -1,37 +1,45 @@
 # SPDX-License-Identifier: MIT
-"""Runs the commands of the README's cluster and of the runbook, with the tokens that the pages create.
+"""Runs the commands that set up a cluster, and those of the runbook, with the tokens that the pages create.
 
 tests/packaging/test_debian.py runs those that need a booted system, and tests/repo the first steps of the README.
 """
 import re
-import sys
 
 import pytest
 from harness import TOP, until
-from harness.pages import NEEDS_SYSTEM, runbook_commands
+from harness.pages import NEEDS_SYSTEM, blocks, runbook_commands
 from lab import OPERATOR, R1, R2, R3, REGISTRIES, SECURE_DIR, SERVICES, Hosts, Lab
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.realtime]  # the commands have their default timeouts
 
 
-def test_the_cluster_of_the_readme(cluster):
-    page = (TOP / "README.md").read_text(encoding="utf-8").split("## Run a cluster")[1].split("\n## ")[0]
-    page = re.sub(r"10\.0\.0\.1\d", OPERATOR, page).replace("10.0.0.", "10.77.0.")
-    create, config, register, operate = re.findall(r"(?s)```\n(.*?)```", page)
-    assert "`regfast " not in page, "a command outside of a block would not be run"
+def test_a_cluster_is_set_up_and_its_credentials_are_changed(cluster):
+    def local(text):
+        return text.replace("10.0.0.", "10.77.0.")
+
+    def operate(commands, code=0):
+        return lab.on(OPERATOR, "set -e\n" + variables + commands, code)
+
+    create, configure, variables, restart = map(local, blocks("cluster", "sh"))
+    add_token, distribute, curl, revoke, renew = map(local, blocks("security", "sh"))
+    register = re.findall(r"(?m)^\$ (.*\n)", local((TOP / "docs/guides/registration.md").read_text(encoding="utf-8")))[:2]
     lab = Hosts(cluster)
-    lab.on(OPERATOR, "set -e\n" + create)
     for ip in REGISTRIES:
-        lab.install_registry(ip, config + f"id = {ip}\nworkers = 1\n")  # these hosts share their name
-    (lab.home / "health").touch()
-    cluster.start(lab.shell, "-c", f"exec {sys.executable} -m http.server -b {OPERATOR} 80", name="web")
-    cluster.start(lab.shell, "-ec", f"cd cluster\n{register}wait", name="services")
-    variables = "cd cluster\n" + register.splitlines()[0] + "\n"
+        lab.install_package(ip)
+    (lab.home / "registry.conf").write_text(local(blocks("cluster", "ini")[0]) + "workers = 1\n")
+    # These hosts share their name, which is the default id.
+    operate(create + configure.replace("    ssh", '    ssh $host "echo id = $host >>/etc/regfast/registry.conf"\n    ssh', 1))
+    cluster.start(lab.shell, "-ec", "cd cluster\n" + "".join(register), name="service")
     for ip in REGISTRIES:
-        until(lambda: lab.on(OPERATOR, variables + f"regfast -s {ip} members web", code=None).count("\thealthy") == 2)
-    output = lab.on(OPERATOR, "set -e\n" + variables + operate)
-    assert "No problems found" in output
-    until(lambda: "draining" in lab.on(OPERATOR, variables + "regfast members web"))
+        until(lambda: "web-1" in operate(f"regfast -s {ip} match web alice", None), "the service has registered")
+    until(lambda: "No problems found" in operate("regfast doctor", None))
+    assert "requires TLS" in operate(f"curl http://{R1}:9800/v1/groups")
+
+    operate(add_token + distribute)
+    until(lambda: '"web"' in operate(curl), "the new token is accepted")
+    operate(revoke + distribute + renew)
+    until(lambda: "unauthenticated" in operate(curl), "the revoked token is refused")
+    lab.on(R1, "set -e\n" + restart)
 
 
 def test_the_commands_of_the_runbook(cluster):
