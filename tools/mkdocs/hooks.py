@@ -21,7 +21,7 @@ def output(*command, **options):
 
 def c_page(path):
     """A manual page as HTML, with its headings in Markdown, so that the contents and the search list them."""
-    html = output("mandoc", "-T", "html", "-O", "fragment", path)
+    html = output("mandoc", "-T", "html", "-O", "fragment", path).replace("\n<br/>\n", "\n")  # or code gets empty lines
     html = re.sub(r'(?s)<table class="(head|foot)">.*?</table>|</?(section|div)\b[^>]*>', "", html)
     return f"# {path.stem}\n" + re.sub(
         r"(?s)<h([12])\b.*?><a\b.*?>(.*?)</a></h\1>",
@@ -36,7 +36,7 @@ def c_pages():
             alias = re.match(r"\.so man3/(\w+)", path.read_text())
             c_page_of[path.stem] = alias[1] if alias else path.stem
             if not alias:
-                pages[f"api/c/{path.stem}.md"] = c_page(path)
+                pages[path.stem] = c_page(path)
     return pages
 
 
@@ -48,7 +48,7 @@ def go_page(name, directory):
     for entry in re.split(r"(?m)^(?=(?:const|var|func|type) )", "".join(sections))[1:]:
         declaration, indent, comment = entry.partition("\n    ")
         if title := re.match(r"(?:type|func) (?:\((?:\w+ )?\*?(\w+).*?\) )?(\w+)", declaration):
-            parts.append(f"### {title[1]}.{title[2]}" if title[1] else f"## {title[2]}")
+            parts.append(f"### {title[1]}.{title[2]}" if title[1] else f"{'###' if title[2].startswith('New') else '##'} {title[2]}")
         parts += [f"```go\n{declaration.strip()}\n```", textwrap.dedent(indent + comment)]
     return "\n\n".join(parts)
 
@@ -64,15 +64,17 @@ def manual_sections():
 
 
 def on_files(files, config):
-    go = {"api/go/regfast.md": go_page("regfast", "client/go"),
-          "api/go/regfastgrpc.md": go_page("regfastgrpc", "client/go/regfastgrpc")}
-    python, c = {"api/python.md": "# The Python API\n\n::: regfast\n"}, c_pages()
-    for path, text in (go | python | c).items():
-        files.append(File.generated(config, path, content=text))
+    def add(name, text):
+        files.append(file := File.generated(config, f"api/{name}.md", content=text))
+        return file.src_uri
+
+    apis = [{"Go": [add("go/regfast", go_page("regfast", "client/go")),
+                    add("go/regfastgrpc", go_page("regfastgrpc", "client/go/regfastgrpc"))]},
+            {"Python": add("python", "# The Python API\n\n::: regfast\n")},
+            {"C": [add(f"c/{name}", text) for name, text in c_pages().items()]}]
     files.append(File.generated(config, "api/style.css", abs_src_path=str(Path(__file__).with_name("style.css"))))
     *for_users, for_contributors = manual_sections()
-    config.nav = ["README.md", *for_users, {"API reference": [{"Go": list(go)}, {"Python": "api/python.md"}, {"C": list(c)}]},
-                  for_contributors]
+    config.nav = ["README.md", *for_users, {"API reference": apis}, for_contributors]
     return files
 
 
