@@ -233,7 +233,8 @@ class Cluster:
             for registry in running:
                 if registry.is_paused:
                     registry.send_signal(signal.SIGCONT)
-                registry.send_signal(signal.SIGTERM)
+                if not registry.is_stopping:  # a second signal would abort the graceful stop
+                    registry.terminate()
             for registry in running:
                 code = registry.wait()
                 assert code in (0, -signal.SIGKILL), f"{registry.name} ended with code {code}"

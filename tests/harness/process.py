@@ -94,7 +94,8 @@ def run(*command, code=0, env=None, **options):
     removes a variable. `options` go to subprocess.run.
     """
     __tracebackhide__ = True
-    defaults = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "timeout": TIMEOUT_S}
+    # Linux may share the CPU equally among sessions, so a program in pytest's session would starve beside the servers.
+    defaults = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "timeout": TIMEOUT_S, "start_new_session": True}
     if options.get("text", True):
         defaults |= {"encoding": "utf-8", "errors": "surrogateescape"}
     if "input" not in options:
@@ -139,7 +140,7 @@ class Process:
             defaults = {"stdin": subprocess.DEVNULL, "stdout": output, "stderr": log, "start_new_session": True}
             self.popen = subprocess.Popen(**popen_arguments(command, env), **defaults | options)
         self.pid = self.popen.pid
-        self.is_paused = False
+        self.is_paused = self.is_stopping = False
 
     def output(self):
         """Standard output so far."""
@@ -172,12 +173,13 @@ class Process:
         """After SIGSTOP it waits until all threads have stopped. They keep running until one of them takes the signal."""
         if number in (signal.SIGSTOP, signal.SIGCONT):
             self.is_paused = number == signal.SIGSTOP
+        self.is_stopping |= number == signal.SIGTERM
         self.popen.send_signal(number)
         if number == signal.SIGSTOP and self.popen.returncode is None:
             os.waitid(os.P_PID, self.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def terminate(self):
-        self.popen.terminate()
+        self.send_signal(signal.SIGTERM)
 
     def wait(self, seconds=TIMEOUT_S):
         """Waits for the end. Returns the exit code, or the negated number of the signal."""

@@ -69,8 +69,8 @@ foreach(part forget rest)
                          LABELS interop)
 endforeach()
 
-# The whole registry, on each engine. The quiet minute has one registry of either engine; it and that
-# of test_serf cost the longest, so that they start first where tests run side by side.
+# The whole registry, on each engine. The quiet minute has one registry of either engine. The longest
+# tests have a COST, so that they start first where tests run side by side.
 rf_interop_program(test_registry)
 function(rf_registry_test name)
     add_test(NAME interop.${name} COMMAND test_registry ${ARGN} $<TARGET_FILE:registry>
@@ -81,7 +81,8 @@ rf_registry_test(registry_uring services uring)
 rf_registry_test(registry_epoll services epoll)
 rf_registry_test(registry_quiet quiet auto)
 rf_registry_test(registry_behave behave auto)
-set_tests_properties(interop.registry_quiet interop.serf_quiet PROPERTIES COST 60)
+set_tests_properties(interop.registry_quiet interop.serf_quiet interop.registry_uring interop.registry_epoll
+                     PROPERTIES COST 60)
 
 # These assert that no healthy member is suspected, or that something happens within a bound.
 rf_label(realtime "^interop|^driver.(sockets|hostile|nomem|register|keys|restart)")

@@ -42,6 +42,8 @@ class Hostile:
         with Cluster(build, engine, tmp_path_factory.mktemp("hostile")) as cluster:
             registry = start_registry(cluster, *self.options)
             clients = [raw.Http1(registry.port), raw.Http1(registry.port), raw.Http2(registry.port).settle()]
+            clients[0].send(request(target=b"/livez"))  # a connection that stays silent during a slow test would be closed
+            assert clients[0].next() == "200"
             yield registry, *clients
             for client in clients:  # or the registry would wait for them as it stops
                 client.close()
