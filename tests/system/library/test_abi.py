@@ -14,13 +14,13 @@ pytestmark = pytest.mark.unsanitized
 def abidiff(build, baseline):
     need("abidiff")
     # No --headers-dir: the baseline has no locations, so every struct would count as private and be ignored.
-    return run("abidiff", "--no-architecture", "--exported-interfaces-only", baseline,
+    return run("abidiff", "--no-architecture", "--exported-interfaces-only", "--no-added-syms", baseline,
                build.dir / "client/libregfast.so", code=None)
 
 
 def test_the_library_has_the_baseline_abi(build):
     done = abidiff(build, BASELINE)
-    assert done.returncode == 0, f"{done.stdout}{done.stderr}If that is intended: cmake --build {build.dir} --target abi_baseline"
+    assert done.returncode == 0, f"{done.stdout}{done.stderr}If a struct has only grown as regfast.h allows: cmake --build {build.dir} --target abi_baseline"
 
 
 @pytest.mark.parametrize("pattern, replacement, named", [
@@ -34,3 +34,10 @@ def test_a_difference_is_found(build, tmp_path, pattern, replacement, named):
     (tmp_path / "other.abi").write_text(re.sub(pattern, replacement, BASELINE.read_text()))
     done = abidiff(build, tmp_path / "other.abi")
     assert done.returncode & ABI_CHANGE and named in done.stdout
+
+
+def test_a_new_function_is_accepted(build, tmp_path):
+    older, count = re.subn(r"(?s)<elf-symbol name='regfast_ping'.*?/>|<function-decl name='regfast_ping'.*?</function-decl>", "",
+                           BASELINE.read_text())
+    (tmp_path / "older.abi").write_text(older)
+    assert count >= 2 and abidiff(build, tmp_path / "older.abi").returncode == 0

@@ -107,12 +107,31 @@ static void the_first_frame_is_small_and_a_newer_version_is_accepted(void **stat
                      RF_PEER_PREFACE_SIZE);
 }
 
+/* Version 0.1.0 sends these bytes. They were computed from the description in frame.h. */
+static void a_stream_of_the_first_release_is_read(void **state)
+{
+    (void)state;
+    static const uint8_t preface[] = "\xb7RP\x02ssssssssssssssss";
+    static const uint8_t sealed[] =
+        "\x23\0\0\0\x01\x01nnnnnnnnnnnn"
+        "\x4f\x38\xd9\x4b\x19\xa2\xe4\xe3\xd1\x5f\x19\x63\x38\x5e\xec\x4a\xa7\x14\xd7\xf5\xd9\x9d";
+    struct rf_keyring *keyring = keyring_of("0123456789abcdef");
+    assert_int_equal(rf_peer_framing_init(&receiver, rf_slice_text("blue")), 0);
+    memcpy(receiver.ours, "\xb7RP\x02rrrrrrrrrrrrrrrr", RF_PEER_PREFACE_SIZE);
+    assert_int_equal(receive(&receiver, keyring, preface, sizeof(preface) - 1),
+                     sizeof(preface) - 1);
+    assert_int_equal(receive(&receiver, keyring, sealed, sizeof(sealed) - 1), sizeof(sealed) - 1);
+    assert_true(rf_slice_equal_text(message, "secret"));
+    rf_keyring_free(keyring);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(an_encrypted_frame_is_valid_once_at_its_position),
         cmocka_unit_test(different_keys_are_named_as_the_cause),
         cmocka_unit_test(the_first_frame_is_small_and_a_newer_version_is_accepted),
+        cmocka_unit_test(a_stream_of_the_first_release_is_read),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
