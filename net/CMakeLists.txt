@@ -51,6 +51,9 @@ endforeach()
 file(GLOB_RECURSE outbound_sources CONFIGURE_DEPENDS outbound/*.c)
 add_library(rf_outbound STATIC ${outbound_sources})
 target_link_libraries(rf_outbound PUBLIC rf_core rf_curl)
+if(RF_STATIC) # for this file only, so that static and dynamic programs share all other objects
+    set_source_files_properties(outbound/curl.c PROPERTIES COMPILE_DEFINITIONS RF_STATIC)
+endif()
 
 # Where members come from: the sources, replication between registries, and the data directory.
 file(GLOB_RECURSE source_sources CONFIGURE_DEPENDS source/*.c peer/*.c store/*.c)

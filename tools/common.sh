@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: MIT
 # shellcheck shell=bash
 #
-# common.sh - sourced by tools/test, tools/demo and tools/package: lists and installs the required
+# common.sh - sourced by tools/test, tools/demo and tools/release: lists and installs the required
 # packages, and builds with progress output. Requires only bash 5.
 
 # One line for each package: its name for apt, a probe for systems without dpkg, and optionally its

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The files that tools/package has built, and a sandbox in which to run them as root."""
+"""The files that tools/release has built, and a sandbox in which to run them as root."""
 import os
 import platform
 import shutil
@@ -17,7 +17,7 @@ def packages():
     def find(pattern):
         found = sorted((TOP / "build/packages").glob(pattern))
         if not found:
-            pytest.skip(f"build/packages has no {pattern}; run tools/package")
+            pytest.skip(f"build/packages has no {pattern}; run tools/release")
         return found
     return find
 
@@ -96,11 +96,12 @@ def sandbox(cluster):
 
 
 @pytest.fixture
-def archive(unpack, sandbox, tmp_path):
-    """The unpacked archive of this processor. Builds the images `regfast`, and `web`, whose /service listens on port 8081."""
+def archive(packages, unpack, sandbox, tmp_path):
+    """The unpacked archive of this processor. Loads the image `regfast`, and builds `web`, whose /service listens on port 8081."""
     need("podman", "runc", "busybox")
     archive = unpack(platform.machine())
-    sandbox.podman("build", "-f", archive / "Containerfile", "-t", "regfast", archive)
+    loaded = sandbox.podman("load", "-i", *packages(f"regfast-*-image-{platform.machine()}.tar"))
+    sandbox.podman("tag", loaded.split()[-1], "regfast")
     web = tmp_path / "web"
     web.mkdir()
     shutil.copy(shutil.which("busybox"), web)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The Debian packages in a fresh root of this release, booted with systemd: install, upgrade, secure, purge."""
+"""The Debian packages in fresh roots of this release and of Debian 13, booted with systemd: install, upgrade, secure, purge."""
 import json
 import platform
 import re
@@ -20,14 +20,15 @@ STATE = """find / -xdev -regextype egrep -regex '/srv|/var/(log|cache|lib/apt)|/
 cat /etc/passwd /etc/group"""
 
 
-@pytest.fixture
-def root(cluster, sandbox, packages):
+@pytest.fixture(params=sorted({platform.freedesktop_os_release().get("VERSION_CODENAME", "trixie"), "trixie"}))
+def root(request, cluster, sandbox, packages):
     """In its /srv are the packages in first/, the same with a higher version in next/, and the static archives."""
     need("mmdebstrap", "systemd-nspawn")
-    debs, archives, root = packages("*.deb"), packages("*.tar.gz"), cluster.dir / "root"
+    debs = packages(f"*_{run('dpkg', '--print-architecture').stdout.strip()}.deb") + packages("*_all.deb")
+    archives, root = packages("*-linux-*.tar.gz"), cluster.dir / "root"
     cluster.defer(run, "rm", "-rf", "--one-file-system", root)
     run("mmdebstrap", "--variant=minbase", "--include=systemd,systemd-sysv,dbus,python3,curl,iproute2,procps,systemd-timesyncd",
-        '--aptopt=Acquire::Check-Valid-Until "false"', platform.freedesktop_os_release()["VERSION_CODENAME"], root, timeout=1200)
+        '--aptopt=Acquire::Check-Valid-Until "false"', request.param, root, timeout=1200)
     for name in ("first", "next"):
         (root / "srv" / name).mkdir()
     for file in (*archives, Path(__file__).with_name("lookups.py")):
@@ -80,7 +81,8 @@ def await_owner(sh, text):
 
 def first_commands(sh):
     began = time.monotonic()
-    sh(f"{APT} install ./first/regfast_*.deb ./first/regfast-registry_*.deb; systemctl is-active regfast")
+    commands = re.search(r"(?ms)^arch=.*?apt install.*?$", (TOP / "docs/install.md").read_text())[0]
+    sh(f"cd first; {commands.replace('sudo apt', APT)}; systemctl is-active regfast")
     service = background(sh, "regfast run -group web -port 8081 -- python3 -m http.server -b 127.0.0.1 8081")
     await_owner(sh, "127.0.0.1:8081")
     end(sh, service)
@@ -181,7 +183,7 @@ def purge(sh):
 
 
 def static_archive(sh):
-    commands = re.search(r"(?ms)^tar -xf.*?enable --now.*?$", (TOP / "docs/install.md").read_text())[0]
+    commands = re.search(r"(?ms)^tar -xf \S+-linux.*?enable --now.*?$", (TOP / "docs/install.md").read_text())[0]
     sh(commands.replace("sudo ", ""))
     assert sh(f"readlink /proc/{main_pid(sh)}/exe") == "/usr/local/bin/registry\n"
     assert json.loads(sh("/usr/local/bin/regfast info -json"))["engine"] == "uring"
@@ -204,3 +206,19 @@ def test_from_install_to_purge(sh):
     purge(sh)
     assert set(sh(STATE).splitlines()) == before
     static_archive(sh)
+
+
+def test_the_arm64_packages_find_their_libraries_in_debian_13(cluster, packages):
+    """The packages are only unpacked, because their scripts would need an emulator for the whole system."""
+    need("mmdebstrap", "qemu-aarch64-static")
+    root = cluster.dir / "root"
+    cluster.defer(run, "rm", "-rf", "--one-file-system", root)
+    debs = packages("regfast*_arm64.deb") + packages("libregfast0_*_arm64.deb")
+    run("mmdebstrap", "--variant=extract", "--architectures=arm64", "--include=base-files", *(f"--include={deb}" for deb in debs),
+        '--aptopt=Acquire::Check-Valid-Until "false"', "--hook-dir=/usr/share/mmdebstrap/hooks/file-mirror-automount",
+        "trixie", root, timeout=1200)
+    host, emulated = cluster.host(configured=False), ("qemu-aarch64-static", "-L", root)
+    registry = cluster.start(*emulated, root / "usr/bin/registry", "-id", "arm", "-addr", "127.0.0.1", "-bind", "127.0.0.1",
+                             "-allow-leases", name="registry", host=host)  # leases load libcurl
+    until(lambda: "arm" in host.run(*emulated, root / "usr/bin/regfast", "match", "registry-group", "alice", code=None).stdout, seconds=180)
+    registry.stop()

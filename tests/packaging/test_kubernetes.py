@@ -110,7 +110,6 @@ class Node:
         self.sandbox.podman("build", "-t", "pause", "-f", "-", "web", input='FROM web\nENTRYPOINT ["/busybox", "sleep", "1000000"]\n')
         eventually(lambda: self.sandbox.run("ctr", "version", code=None).returncode == 0)
         tagged = f"regfast:{self.cluster.build.cache['CMAKE_PROJECT_VERSION']}"
-        self.sandbox.podman("tag", "regfast", tagged)
         for number, image in enumerate((tagged, "web", "pause")):
             self.sandbox.podman("save", "-o", f"{number}.tar", image)
             self.sandbox.run("ctr", "-n", "k8s.io", "images", "import", "--snapshotter", "native", f"{number}.tar")
@@ -132,7 +131,7 @@ def programs():
         pytest.skip("containernetworking-plugins is not installed")
 
 
-def test_the_guide_a_rolling_update_and_loss_of_all_registries(cluster, sandbox, archive):
+def test_the_guide_a_rolling_update_and_loss_of_all_registries(cluster, sandbox, archive, packages):
     def shell(script):
         return sandbox.run("bash", "-ec", f"trap 'kill $(jobs -p) 2>/dev/null || true' EXIT\n{script}", env=variables).stdout
 
@@ -161,7 +160,8 @@ def test_the_guide_a_rolling_update_and_loss_of_all_registries(cluster, sandbox,
     example, member = re.findall(r"(?s)```yaml\n(.*?)```", guide)
     variables = {"PATH": f"{archive}/bin:{os.environ['PATH']}", "KUBECONFIG": cluster.dir / "kubeconfig", "HOME": cluster.dir,
                  "IMAGE": "localhost/regfast"}
-    (cluster.dir / "chart").symlink_to(archive / "chart")
+    [chart] = packages("*-chart.tgz")
+    (cluster.dir / chart.name).symlink_to(chart)
     node.write("cache.yaml", re.sub(r"( +)image: .*", r"\1image: localhost/web\n\1imagePullPolicy: Never\n"
                                     r"\1command: [/busybox, httpd, -f, -p, '11211']", example)
                .replace("      containers:", "      terminationGracePeriodSeconds: 1\n      containers:"))

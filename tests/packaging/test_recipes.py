@@ -4,7 +4,7 @@ import json
 import re
 
 import pytest
-from harness import TOP, run
+from harness import TOP, need, run
 
 pytestmark = pytest.mark.unsanitized  # a sanitizer adds calls of its own to the programs
 
@@ -19,11 +19,10 @@ def libraries(text):
     return set(re.findall(r"\b(?:lib[\w-]+|zlib1g)-dev\b", text))
 
 
-def test_each_library_of_the_build_is_in_both_recipes():
+def test_each_library_of_the_build_is_in_the_recipe():
     table = run("bash", "-c", 'source common.sh; echo "$build_needs"', cwd=TOP / "tools").stdout
     needed = libraries(" ".join(re.findall(r"(?m)^lib\S+|^zlib\S+", table))) - {"libcmocka-dev"}
-    assert libraries(recipe("debian/control").split("\n\n")[0]) == needed - {"libc6-dev"}
-    assert needed - libraries(recipe("static/build")) == {"libmimalloc-dev", "libcurl4-openssl-dev"}  # built from source
+    assert needed - libraries(recipe("build")) == {"libmimalloc-dev", "libcurl4-openssl-dev"}  # built from source
 
 
 def test_no_program_calls_what_a_static_glibc_cannot_do(build):
@@ -39,7 +38,7 @@ def test_no_program_calls_what_a_static_glibc_cannot_do(build):
 def test_the_registry_takes_the_options_of_the_chart_and_the_image(build, ip):
     """Without Helm, which tests/system/kubernetes/test_chart.py needs."""
     text = re.sub(r"{{.*?}}", "7", recipe("chart/templates/statefulset.yaml")).replace("$(POD_NAME)", "pod").replace("$(POD_IP)", ip)
-    variables = dict(re.findall(r"(REGFAST_\w+)=(\S+)", recipe("container/Containerfile")))
+    variables = dict(re.findall(r'"(REGFAST_\w+)=(.*?)"', recipe("container/pack")))
     variables |= dict(re.findall(r'name: (REGFAST_\w+), value: "(.*)"', text))
     printed = run(build.registry, "-print-config", *re.findall(r" - (-\S+)", text.replace("-registries=7", "-registries=a")),
                   env=variables | {"KUBERNETES_SERVICE_HOST": ip, "KUBERNETES_SERVICE_PORT": 443}).stdout
@@ -47,8 +46,38 @@ def test_the_registry_takes_the_options_of_the_chart_and_the_image(build, ip):
         assert word in printed
 
 
-def test_the_chart_has_the_version_of_the_programs(build):
-    assert re.findall(r"(?m)^(?:version|appVersion): (.*)", recipe("chart/Chart.yaml")) == [build.cache["CMAKE_PROJECT_VERSION"]] * 2
+@pytest.mark.parametrize("name, pattern", [
+    ("tools/packaging/chart/Chart.yaml", r"^version: (.*)"), ("tools/packaging/chart/Chart.yaml", r"^appVersion: (.*)"),
+    ("client/python/pyproject.toml", r'^version = "(.*)"'), ("CHANGELOG.md", r"^## (\S+), \d{4}-\d\d-\d\d$")])
+def test_each_file_has_the_version_of_the_programs(build, name, pattern):
+    assert re.search(pattern, (TOP / name).read_text(encoding="utf-8"), re.MULTILINE)[1] == build.cache["CMAKE_PROJECT_VERSION"]
+
+
+def test_the_installation_page_has_the_version_of_the_programs(build):
+    page = (TOP / "docs/install.md").read_text(encoding="utf-8")
+    assert set(re.findall(r"regfast[-_:](\d+\.\d+\.\d+)", page)) == {build.cache["CMAKE_PROJECT_VERSION"]}
+
+
+def test_a_release_needs_the_tag_of_its_version_and_unchanged_files(build, tmp_path):
+    def git(*arguments):
+        run("git", "-c", "user.name=test", "-c", "user.email=", *arguments, cwd=tmp_path, env={"GIT_CONFIG_GLOBAL": "/dev/null"})
+
+    def check(tag, code):
+        return run(tmp_path / "tools/release", "--tag", tag, "--help", code=code).stderr  # --help ends it before the build
+
+    need("git")
+    tag = "v" + build.cache["CMAKE_PROJECT_VERSION"]
+    run("cp", "--parents", "CMakeLists.txt", "LICENSE", "tools/release", "tools/common.sh", "tools/packaging/archive.sh", tmp_path, cwd=TOP)
+    git("init")
+    git("add", ".")
+    git("commit", "-m", "release")
+    assert "not those of that tag" in check(tag, 2)
+    git("tag", tag)
+    git("tag", "v0.0.1")
+    check(tag, 0)
+    assert f"the tag must be {tag}" in check("v0.0.1", 2)
+    (tmp_path / "LICENSE").write_text("changed")
+    assert "not those of that tag" in check(tag, 2)
 
 
 def test_the_seccomp_profile_adds_only_io_uring():

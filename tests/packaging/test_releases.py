@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The README's commands in bare roots of Debian's releases. Each takes minutes, and prints its times."""
 import os
+import platform
 import re
 import subprocess
 
@@ -21,7 +22,7 @@ done
 
 @pytest.mark.parametrize("release, user, commands", [
     ("bookworm", "root", ["tools/demo", "tools/test"]),
-    ("trixie", "tester", ["tools/demo", "tools/test", "tools/package debian"]),
+    ("trixie", "tester", ["tools/demo", "tools/test", f"tools/release {platform.machine()}"]),
     ("testing", "root", ["tools/test", "cmake --build build/release --target wheel"])], ids=["12", "13", "testing"])
 def test_a_bare_system_builds_and_passes(tmp_path, capsys, release, user, commands):
     need("mmdebstrap", "git")

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""Usage of tools/test, tools/demo and tools/package, and how they install packages."""
+"""Usage of tools/test, tools/demo and tools/release, and how they install packages."""
 import pytest
 from harness import TOP, run
 
@@ -33,7 +33,7 @@ def shell(script, code=0):
     return done.stdout + done.stderr
 
 
-@pytest.mark.parametrize("script", ["tools/test", "tools/demo", "tools/package", "tests/soak/fuzz"])
+@pytest.mark.parametrize("script", ["tools/test", "tools/demo", "tools/release", "tests/soak/fuzz"])
 def test_help_and_unknown_options(script):
     assert f"usage: {script}" in run(TOP / script, "--help").stdout
     assert "--bogus" in run(TOP / script, "--bogus", code=2).stderr

@@ -14,7 +14,7 @@ from harness import TOP, need, run, until
 pytestmark = pytest.mark.full
 
 CHART = TOP / "tools/packaging/chart"
-IMAGE_VARIABLES = dict(re.findall(r"(REGFAST_\w+)=(\S+)", (TOP / "tools/packaging/container/Containerfile").read_text()))
+IMAGE_VARIABLES = dict(re.findall(r'"(REGFAST_\w+)=(.*?)"', (TOP / "tools/packaging/container/pack").read_text()))
 ACCOUNT_DIR = "/var/run/secrets/kubernetes.io/serviceaccount"
 VARIANTS = ["replicas=1,kubernetes.enabled=false,networkPolicy.enabled=false",
             "kubernetes.allNamespaces=true,networkPolicy.clients=null,networkPolicy.gossipPeers[0].ipBlock.cidr=10.0.0.0/8",

@@ -1,10 +1,15 @@
 # SPDX-License-Identifier: MIT
-# Extra objects for static programs. These are objects, so the linker takes them before libc's malloc.
-set(mimalloc ${RF_MIMALLOC_SOURCE}/src/static.c)
-add_library(rf_static OBJECT isolate.c ${mimalloc})
-set_source_files_properties(${mimalloc} PROPERTIES
-                            INCLUDE_DIRECTORIES ${RF_MIMALLOC_SOURCE}/include
-                            COMPILE_DEFINITIONS "MI_MALLOC_OVERRIDE;NDEBUG"
-                            COMPILE_OPTIONS "-w;-std=gnu17;-fno-builtin-malloc;-ftls-model=initial-exec")
-target_link_libraries(rf_static PUBLIC PkgConfig::CRYPTO ${CRYPTO_STATIC_LIBRARIES})
-target_link_options(rf_static INTERFACE -static-pie)
+# What tools/release links into the programs.
+if(RF_MIMALLOC_SOURCE)
+    # An object, so the linker takes it before libc's malloc. It is visible, so shared libraries use it too.
+    add_library(mimalloc OBJECT ${RF_MIMALLOC_SOURCE}/src/static.c)
+    set_target_properties(mimalloc PROPERTIES C_VISIBILITY_PRESET default C_EXTENSIONS ON)
+    target_include_directories(mimalloc PRIVATE ${RF_MIMALLOC_SOURCE}/include)
+    target_compile_definitions(mimalloc PRIVATE MI_MALLOC_OVERRIDE NDEBUG)
+    target_compile_options(mimalloc PRIVATE -w -fno-builtin-malloc -ftls-model=initial-exec)
+endif()
+if(RF_STATIC)
+    add_library(rf_static OBJECT isolate.c)
+    target_link_libraries(rf_static PUBLIC PkgConfig::CRYPTO ${CRYPTO_STATIC_LIBRARIES})
+    target_link_options(rf_static INTERFACE -static-pie)
+endif()
