@@ -175,7 +175,6 @@ static void begin_session(struct regfast_client *client, uint64_t now_ns)
     struct rf_error err;
     client->up_ns = now_ns;
     client->serial++;
-    client->failure.code = 0;
     client->watches.is_incomplete = false;
     int code = rf_session_begin(&client->session, now_ns, &err);
     if (code == 0 && client->credentials.token[0] != '\0') {
@@ -263,11 +262,31 @@ int rf_client_adopt(struct regfast_client *client, int fd, struct rf_error *err)
 
 /* ---- sending and receiving ---- */
 
+static void fail_transfer(struct regfast_client *client, int code)
+{
+    struct rf_error err;
+    const char *reason = rf_strerror(code);
+    /* The gossip port closes a connection that speaks another protocol. */
+    const char *hint = client->session.has_received
+                           ? ""
+                           : "; check that this is a registry's client "
+                             "port (9800 by default), not its gossip port, and that it is not at "
+                             "its connection limit";
+    if (rf_session_is_within_reply(&client->session)) {
+        (void)rf_error_set(&err, code, "connection lost within a reply: %s%s", reason, hint);
+    } else if (client->calls.count > 0) {
+        (void)rf_error_set(&err, code, "connection lost before the reply: %s%s", reason, hint);
+    } else {
+        (void)rf_error_set(&err, code, "connection lost: %s%s", reason, hint);
+    }
+    fail_connection(client, code, &err);
+}
+
 static void flush(struct regfast_client *client)
 {
     struct rf_error err;
     if (client->up_ns != 0 && rf_link_flush(&client->link, &client->session, &err) < 0) {
-        fail_connection(client, err.code, &err);
+        fail_transfer(client, err.code);
     }
 }
 
@@ -394,35 +413,18 @@ static void take_events(struct regfast_client *client)
     }
 }
 
-static void fail_receive(struct regfast_client *client, int code)
-{
-    struct rf_error err;
-    const char *reason = rf_strerror(code);
-    /* The gossip port closes a connection that speaks another protocol. */
-    const char *hint = client->session.has_received
-                           ? ""
-                           : "; check that this is a registry's client "
-                             "port (9800 by default), not its gossip port, and that it is not at "
-                             "its connection limit";
-    if (rf_session_is_within_reply(&client->session)) {
-        (void)rf_error_set(&err, code, "connection lost within a reply: %s%s", reason, hint);
-    } else if (client->calls.count > 0) {
-        (void)rf_error_set(&err, code, "connection lost before the reply: %s%s", reason, hint);
-    } else {
-        (void)rf_error_set(&err, code, "connection lost: %s%s", reason, hint);
-    }
-    fail_connection(client, code, &err);
-}
-
 void rf_client_receive(struct regfast_client *client)
 {
     for (int i = 0; i < RECEIVES_MAX && client->up_ns != 0 && client->link.is_readable; i++) {
         const int code = rf_link_receive(&client->link, &client->session);
         if (code < 0) {
-            fail_receive(client, code);
+            fail_transfer(client, code);
             break;
         }
         take_events(client);
+        if (client->up_ns != 0 && client->session.has_received) {
+            client->failure.code = 0; /* not earlier: the wrong port accepts connections too */
+        }
     }
     struct rf_error err;
     if (client->watches.publish_ns != 0 && rf_client_watches_publish(client, &err) < 0) {

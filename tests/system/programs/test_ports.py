@@ -1,10 +1,11 @@
 # SPDX-License-Identifier: MIT
 """A host without a port, and the wrong one of a registry's two ports, in the programs and the libraries."""
 import re
+import socket
 import sys
 
 import pytest
-from harness import until
+from harness import TIMEOUT_S, until
 
 KEY = "MDEyMzQ1Njc4OWFiY2RlZg=="
 QUICK = "-workers", 1, "-gossip-option", "leave-propagate=1ms"
@@ -59,6 +60,15 @@ def test_a_client_that_gets_the_gossip_port_names_the_client_port(cluster, regfa
         cluster.start(cluster.build.regfast, "-s", gossip, *command.split()).wait_for(remedy)
     with regfast.Client(gossip) as client, pytest.raises(regfast.Error, match=remedy):
         client.match("web", "k")
+
+
+@pytest.mark.realtime
+def test_a_watch_keeps_the_cause_while_its_next_connection_has_no_answer(cluster):
+    listener = cluster.enter(socket.create_server((cluster.ip, 0)))
+    listener.settimeout(TIMEOUT_S)
+    watch = cluster.start(cluster.build.regfast, "-s", f"{cluster.ip}:{listener.getsockname()[1]}", "watch", "web")
+    listener.accept()[0].close()
+    assert "the last failure" in watch.wait_for("no update in time.*\n")[0]
 
 
 def test_the_command_line_of_the_go_registry(cluster):
