@@ -334,6 +334,13 @@ static bool is_connected(const struct rf_joiner *joiner, const struct rf_seed *s
 
 /* ---- seeds ---- */
 
+/* A registry does not query a name that stands for several registries. It could get its own answer,
+ * and conclude that it has no other seed. */
+static bool tries_both_ports(const struct rf_seed *seed)
+{
+    return seed->has_default_ports && seed->nodes.size <= 1;
+}
+
 /* Starts to resolve the seed, or to query it for its gossip address. */
 static void seed_begin(struct rf_joiner *joiner, struct rf_seed *seed)
 {
@@ -345,7 +352,7 @@ static void seed_begin(struct rf_joiner *joiner, struct rf_seed *seed)
         return;
     }
     struct rf_host_port clients = seed->host_port;
-    clients.port = seed->has_default_ports ? RF_GOSSIP_CLIENTS_PORT : clients.port;
+    clients.port = tries_both_ports(seed) ? RF_GOSSIP_CLIENTS_PORT : clients.port;
     int code = seed->is_asked
                    ? rf_lookup_start_by(joiner->find_gossip, &clients, joiner->wake_fd,
                                         &seed->lookup, &err)
@@ -637,7 +644,7 @@ static void address_done(struct rf_joiner *joiner, struct rf_seed *seed,
                        seed->is_asked ? "its gossip address " : "", is_named ? "" : address,
                        is_named ? "" : ": ", why);
         seed->is_foreign = seed->is_foreign || may_be_foreign(output->code) ||
-                           (seed->has_default_ports && output->code == -ECONNREFUSED);
+                           (tries_both_ports(seed) && output->code == -ECONNREFUSED);
         return;
     }
     bool is_new = !has_address(seed->joined, seed->joined_count, &output->address);

@@ -188,13 +188,13 @@ def test_a_serf_agent_as_seed_does_not_count(cluster, tags):
     until(lambda: put(registry, "a") == 200)
 
 
-@pytest.mark.parametrize("port", [7370, 9800])
+@pytest.mark.parametrize("port", ["", ":7370", ":9800"])
 def test_a_name_with_several_addresses_counts_each(cluster, port):
     def start_on(host):
         if host.run("mount", "--bind", cluster.dir / "hosts", "/etc/hosts", code=None).returncode != 0:
             pytest.skip("this user cannot mount over /etc/hosts")
         return cluster.registry("-allow-leases", "-addr", f"{host.ip}:9800", "-bind", f"{host.ip}:7370",
-                                "-registries", f"registries.test:{port}", host=host, env={"RESOLV_MULTI": "on"})
+                                "-registries", f"registries.test{port}", host=host, env={"RESOLV_MULTI": "on"})
 
     hosts = [cluster.host() for _ in range(3)]
     (cluster.dir / "hosts").write_text("".join(f"{host.ip} registries.test\n" for host in hosts))

@@ -5,7 +5,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "gossip/gossip.h"
+#include "gossip/envelope/keyring.h"
 #include "tools/common/table.h"
 #include "tools/regfast/admin/keyring_api.h"
 
