@@ -26,7 +26,7 @@ def test_a_registry_and_a_service_from_start_to_stop(sandbox, archive, tmp_path,
     def start(name, *image_and_arguments):
         sandbox.podman("run", "-d", "--name", name, "--security-opt", f"seccomp={paths[profile]}", "--network", "host",
                        "--cap-drop", "all", "--read-only", "--ulimit", "nofile=4096", "--ulimit", "nproc=4096",
-                       "--log-driver", "k8s-file", "-v", f"{write_keyring(tmp_path / name, [KEY])}:/keyring.json:U",
+                       "--log-driver", "k8s-file", "-v", f"{write_keyring(tmp_path / f'{name}.json', [KEY])}:/keyring.json:U",
                        *image_and_arguments)
 
     def ask(*arguments):
@@ -50,8 +50,7 @@ def test_a_registry_and_a_service_from_start_to_stop(sandbox, archive, tmp_path,
 def test_a_registry_and_a_service_with_tls_and_a_token(sandbox, archive, tmp_path):
     def start(name, *arguments):
         sandbox.podman("run", "-d", "--name", name, "--network", "host", "--cap-drop", "all", "--read-only",
-                       "--ulimit", "nofile=4096", "--ulimit", "nproc=4096", "--log-driver", "k8s-file", "-v", f"{write_keyring(tmp_path / name, [KEY])}:/keyring.json:U",
-                       *arguments)
+                       "--ulimit", "nofile=4096", "--ulimit", "nproc=4096", "--log-driver", "k8s-file", *arguments)
 
     def ask():
         return sandbox.run(regfast, "-ca", files / "ca.pem", "-token-file", tmp_path / "web.token", "match", "web", "alice", code=None)

@@ -3,6 +3,7 @@
 import json
 import platform
 import re
+import shlex
 import shutil
 import time
 from pathlib import Path
@@ -215,7 +216,7 @@ def test_the_arm64_packages_find_their_libraries_in_debian_13(cluster, packages)
     cluster.defer(run, "rm", "-rf", "--one-file-system", root)
     debs = packages("regfast*_arm64.deb") + packages("libregfast0_*_arm64.deb")
     run("mmdebstrap", "--variant=extract", "--architectures=arm64", "--include=base-files", *(f"--include={deb}" for deb in debs),
-        '--aptopt=Acquire::Check-Valid-Until "false"', "--hook-dir=/usr/share/mmdebstrap/hooks/file-mirror-automount",
+        '--aptopt=Acquire::Check-Valid-Until "false"', f'--setup-hook=cp --parents {shlex.join(map(str, debs))} "$1"',
         "trixie", root, timeout=1200)
     host, emulated = cluster.host(configured=False), ("qemu-aarch64-static", "-L", root)
     registry = cluster.start(*emulated, root / "usr/bin/registry", "-id", "arm", "-addr", "127.0.0.1", "-bind", "127.0.0.1",
