@@ -5,11 +5,12 @@ import ctypes
 import enum
 import functools
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Self
 
 from . import _library
+from ._guard import T
 from ._library import bytes_of, key_of, text_of
 
 
@@ -205,6 +206,12 @@ def entries_of(pointers: Any, count: int) -> list[Any]:
     return [pointer.contents for pointer in pointers[:count]]
 
 
+def tuple_of(items: Iterable[T]) -> tuple[T, ...]:
+    """CPython 3.11 builds a tuple from an iterator by resizing it. Each such tuple later adds an entry to a free list,
+    and the process grows by some MiB in all. A tuple that is built from a list reuses an entry."""
+    return tuple(list(items))
+
+
 def owner_of(owner: _library.COwner) -> Owner:
     return Owner(text_of(owner.id), text_of(owner.addr), owner.version, owner.fencing_token or None)
 
@@ -246,7 +253,7 @@ def member_of(m: _library.CMember) -> Member:
 
 def member_list_of(c_list: "ctypes._Pointer[_library.CMemberList]") -> MemberList:
     read = c_list.contents
-    members = tuple(map(member_of, entries_of(read.members, read.count)))
+    members = tuple_of(map(member_of, entries_of(read.members, read.count)))
     return MemberList(
         read.version,
         read.digest,

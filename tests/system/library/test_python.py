@@ -1022,3 +1022,21 @@ def test_ctypes_has_the_structs_and_constants_of_the_header(regfast, build):
         input="".join(f'_Static_assert({fact}, "{fact}");\n' for fact in facts))
     assert set(library.NAMES.values()) == set(re.findall(r"(REGFAST_\w+) = -\d", header))
     assert set(library.FUNCTIONS) <= set(re.findall(r"REGFAST_API [^(;]*\b(regfast_\w+)\(", header))
+
+
+def test_repeated_calls_keep_no_memory(regfast, cluster):
+    """A steady loop never starts the garbage collector, which is what empties CPython's free lists."""
+    registry = cluster.registry("-allow-leases")
+    registry.write("PUT", "/v1/groups/web/members/a", {"addr": "h:1", "ttl": 600})
+    with regfast.Client(registry.addr, call_timeout=60) as client, client.watch("web") as web:
+        def first_moves():
+            with web.track("a") as tracker:
+                assert tracker.wait(60).gained
+
+        web.wait(timeout=60)
+        for call in client.groups, lambda: client.members("web"), first_moves:
+            gc.collect()
+            before = sys.getallocatedblocks()
+            for _ in range(1000):
+                call()
+            assert sys.getallocatedblocks() - before < 500
