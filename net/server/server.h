@@ -62,8 +62,8 @@ struct rf_server_config {
     /* 0 means the default above. */
     uint32_t connections_max;
     uint64_t buffers_size_max; /* bytes */
-    uint32_t
-        detect_timeout_ms; /* to identify the protocol; 0: three stall timeouts, at least 3 s */
+    /* The time for a client to identify its protocol. 0: three stall timeouts, at least 3 s. */
+    uint32_t detect_timeout_ms;
     uint32_t stall_timeout_ms;
     uint32_t idle_timeout_ms; /* 0: idle connections stay open */
 
