@@ -69,3 +69,9 @@ def test_the_proxy_reference_shows_the_shipped_files():
     page = (TOP / "docs/reference/proxies.md").read_text(encoding="utf-8")
     shown = dict(re.findall(r"(?ms)^`tools/packaging/proxies/([\w.-]+)`:\n\n```\w+\n(.*?)^```", page))
     assert shown == {path.name: path.read_text(encoding="utf-8") for path in (TOP / "tools/packaging/proxies").iterdir()}
+
+
+def test_install_commands_select_one_architecture():
+    """A release has packages for two architectures, and apt refuses to install both."""
+    for file in (*TOP.glob("docs/**/*.md"), *TOP.glob("tools/regfast/**/*.c")):
+        assert not re.findall(r"apt install .*\*\.deb", file.read_text(encoding="utf-8")), file

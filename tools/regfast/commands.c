@@ -359,7 +359,7 @@ static const struct cli_command commands[] = {
         .example = "$ regfast secure init cluster -hosts 10.0.0.1,10.0.0.2,10.0.0.3\n"
                    "$ regfast secure token cluster shop 'read:*' 'register:shop-*'\n"
                    "cluster/shop.token: give it to the client, as REGFAST_TOKEN_FILE\n"
-                   "cluster/registry/tokens: copy it to every registry, and send it SIGHUP",
+                   "cluster/registry/tokens: copy it to every registry, and reload each (SIGHUP)",
         .run = rf_cli_secure,
         .arguments_min = 1,
         .arguments_max = ARGUMENTS_ANY,

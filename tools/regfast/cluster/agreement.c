@@ -195,7 +195,7 @@ static int fail_check(const struct cli_cluster *cluster)
         return rf_cli_fail(
             -EIO,
             "doctor: '%s' and '%s' have different tokens files, whose SHA-256 begins with %s and "
-            "%s; copy the current one to every registry, and send it SIGHUP",
+            "%s; copy the current one to every registry, and reload each (SIGHUP)",
             pair[0]->id, pair[1]->id, rf_cli_info_text(pair[0], "tokens_digest"),
             rf_cli_info_text(pair[1], "tokens_digest"));
     }

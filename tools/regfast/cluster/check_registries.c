@@ -526,17 +526,17 @@ static void check_settings(const struct round *round)
     } settings[] = {
         {"placement", "default placements, so they name different owners for a key", CLI_CRITICAL,
          CLI_CHECK_PLACEMENT,
-         "Give all the same placement in /etc/regfast/registry.conf. On each host that you change:",
+         "Give all the same placement in /etc/regfast/registry.conf. As root on each changed host:",
          RESTART},
         {"tokens_digest", "tokens files; their SHA-256 begins with", CLI_WARNING, CLI_CHECK_TOKENS,
-         "Copy the current file to every registry. On each host:", RELOAD},
+         "Copy the current file to every registry. As root on each host:", RELOAD},
         {"sources", "sources of members", CLI_CRITICAL, CLI_CHECK_SOURCES,
          "Give all the same -etcd, -etcd-import and -kubernetes, and restart those that you "
          "change.",
          RESTART},
         {"program_version", "versions", CLI_WARNING, CLI_CHECK_VERSIONS,
-         "Finish the upgrade, one registry at a time. On each host that is behind:",
-         "apt install ./regfast_*.deb ./regfast-registry_*.deb"},
+         "Finish the upgrade, one registry at a time. As root on each host that is behind:",
+         "apt install ./regfast*_$(dpkg --print-architecture).deb"},
     };
     for (size_t i = 0; i < sizeof(settings) / sizeof(settings[0]); i++) {
         const struct cli_registry *pair[2];

@@ -18,7 +18,7 @@
 #include "tools/regfast/program.h"
 #include "tools/regfast/secure/directory.h"
 
-#define DISTRIBUTE "to every registry, and send it SIGHUP"
+#define DISTRIBUTE "to every registry, and reload each (SIGHUP)"
 
 enum { DAYS_DEFAULT = 365, GOSSIP_KEY_SIZE = 32, DATE_SIZE = sizeof("2000-01-01") };
 
