@@ -141,6 +141,8 @@ class Member:
                 body["sequence"] = next(self.sequence)
             response = request(self.host, registry, method, f"/v1/groups/leased/members/{self.name}?instance={self.instance}", body)
             status = response and response.status
+            if status == 408 and now() - before > 10:  # this thread got no CPU in the middle of its request
+                status = None
             assert status in (None, 200, 202, 409, 503) or (self.kind, status) == ("staged", 410), (self.name, response.json)
             if body:
                 self.writes.append(Write(before, now(), status, registry))
@@ -462,6 +464,9 @@ class World:
     def settle(self):
         """Waits until all are current and list the gossiping members. Returns the seconds, and the same test for leases."""
         def differences(group, *kinds):
+            for task in self.tasks:
+                if task.done():
+                    task.result()  # a member whose thread has failed would only seem to be missing
             running = {member.name for kind in kinds for member in self.idle[kind]}
             views = {registry.id: view_of(registry, group, "gossiping" in kinds) or View("silent", {}, {}, None)
                      for registry in self.registries}

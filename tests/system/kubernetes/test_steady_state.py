@@ -55,7 +55,7 @@ class Site:
         self.seeds = ",".join(registry.addr for registry in self.registries)
         self.addr = self.registries[1].addr  # for members without a server, so that their checks pass
         self.ports = itertools.count(10000)
-        self.rounds, self.counts, self.services = 0, collections.Counter(), []
+        self.rounds, self.counts, self.services, self.stopping = 0, collections.Counter(), [], []
         self.registries[0].write("PUT", "/v1/groups/web/members/first", {"addr": self.addr})
         self.drivers = {library: self.start(*command, self.seeds, "web", name=library, kind=Driver)
                         for library, command in drivers.items()}
@@ -132,6 +132,7 @@ class Site:
         self.connection.getresponse().close()
 
     def replace_services(self):
+        self.stopping = [service for service in self.stopping if service.running()] + self.services  # this reaps the others
         for service in self.services:
             self.counts["service", service.running()] += 1
             service.send_signal(self.random.choice((signal.SIGTERM, signal.SIGKILL)))
