@@ -7,6 +7,7 @@ import re
 import selectors
 import socket
 import threading
+import time
 
 from harness import TIMEOUT_S, until
 
@@ -133,6 +134,7 @@ class Gate:
         self._held, self._released = threading.Event(), threading.Event()
         self.is_frozen = False  # then that call's connection carries nothing more
         self.drops = None  # a pattern; a connection whose client sends it carries nothing more
+        self.latency_s = 0  # added to each request
         self.lists_count = 0
         self._clients = []
         self._listener = socket.create_server((cluster.ip, 0))
@@ -205,5 +207,7 @@ class Gate:
                     for ready, _ in selector.select():
                         if not (data := ready.fileobj.recv(65536)) or (ready.fileobj is client and self._is_dropped(client, data)):
                             return
+                        if ready.fileobj is client:
+                            time.sleep(self.latency_s)
                         if not (is_held and self.is_frozen):
                             ready.data.sendall(data)

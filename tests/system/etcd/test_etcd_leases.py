@@ -204,6 +204,19 @@ def test_the_close_grace_outlasts_the_registry_and_a_renewal_ends_it(store):
     assert [b.members("web")[name]["reason"] for name in ("crashed", "back")] == ["crashed", "expired"]
 
 
+@pytest.mark.realtime
+def test_crashes_wait_for_a_slow_etcd_longer_than_a_request_would(cluster):
+    gate = Gate(cluster, cluster.etcd().nodes[0], Gate.WATCH)
+    gate.release()
+    registry = current(cluster, gate.url)
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+        connections = list(pool.map(lambda number: registry.hold("web", f"m{number}", close_grace=number % 2), range(200)))
+    gate.latency_s = 0.3  # 16 writes run at a time, so the last ones wait for much longer than 4 s
+    for connection in connections:
+        connection.close()
+    until(lambda: not registry.alive("web"), "all have crashed")
+
+
 # ---- drain marks ----
 
 def test_a_mark_is_kept_where_its_group_is(store):

@@ -113,6 +113,11 @@ static void make_way(struct rf_etcd_job *job)
     }
     struct rf_etcd_job *oldest = first(jobs, RF_ETCD_JOB_QUEUED);
     if (oldest != NULL && activate(oldest)) {
+        if (oldest->order.write == NULL) {
+            /* No client waits for this job or would repeat it, so its time in the queue does not
+             * count. Otherwise, when many members crash at once, some would stay for their TTL. */
+            oldest->deadline_ns = rf_clock_ns() + JOB_TIMEOUT_MS * RF_MS;
+        }
         move(oldest, RF_ETCD_JOB_READY);
     }
 }
