@@ -24,7 +24,7 @@ if(RF_FUZZ)
     foreach(name slice groups reflector)
         list(APPEND counting_sources ${PROJECT_SOURCE_DIR}/net/source/kubernetes/${name}.c)
     endforeach()
-    foreach(name frames layout seals store)
+    foreach(name frames formats layout options seals store)
         list(APPEND counting_sources ${PROJECT_SOURCE_DIR}/net/source/etcd/${name}.c)
     endforeach()
     list(FILTER counting_sources EXCLUDE REGEX

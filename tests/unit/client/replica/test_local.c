@@ -305,7 +305,7 @@ static void a_hot_key_is_spread_by_weight_also_when_another_becomes_hot(void **s
     for (uint64_t hot = 1; hot <= 3; hot++) {
         run_lookups(36000, hot, 3, spreading);
         for (uint64_t i = 0; i < 8; i++) {
-            assert_in_range(loads[i], 900 * (i + 1), 1100 * (i + 1));
+            assert_uint_in_range(loads[i], 900 * (i + 1), 1100 * (i + 1));
         }
     }
 }
@@ -319,7 +319,7 @@ static void a_hot_key_stays_in_its_zone_until_that_is_lost(void **state)
     for (int used = 1; used >= 0; used--) {
         run_lookups(8000, 1, 2, options);
         for (int i = 0; i < 8; i += 2) {
-            assert_in_range(loads[i + used], 1900, 2100);
+            assert_uint_in_range(loads[i + used], 1900, 2100);
             assert_int_equal(loads[i + !used], 0);
             put_number(i + 1, 1000, RF_MEMBER_FAILED);
         }
@@ -338,7 +338,7 @@ static void a_rare_key_is_spread_only_if_it_is_costly_again_and_again(void **sta
         run_lookups(80000, 1, 500, (struct regfast_match_options){.spread = 1, .cost = 500});
     }
     for (int i = 0; i < 8; i++) {
-        assert_in_range(loads[i], 13000, 27000); /* the owner alone would have 90000 */
+        assert_uint_in_range(loads[i], 13000, 27000); /* the owner alone would have 90000 */
     }
 }
 
@@ -350,7 +350,7 @@ static void a_new_member_gets_only_its_share_of_a_hot_key(void **state)
     put_members(9, 0);
     run_lookups(450, 1, 1, spreading);
     for (int i = 0; i < 9; i++) {
-        assert_in_range(loads[i], 45, 55);
+        assert_uint_in_range(loads[i], 45, 55);
     }
 }
 

@@ -84,8 +84,8 @@ static void rates_and_shares_hold_at_any_traffic_and_end_with_it(void **state)
         }
         rf_hot_keys_list(sampler.hot, group, now_ns, &list);
         assert_int_equal(list.count, 1);
-        assert_in_range(100 * list.keys[0].share, 23, 27);
-        assert_in_range(100 * list.rate / (double)rate, 90, 105);
+        assert_uint_in_range(100 * list.keys[0].share, 23, 27);
+        assert_uint_in_range(100 * list.rate / (double)rate, 90, 105);
         rf_hot_keys_list(sampler.hot, rf_catalog_group_at(catalog, 1), now_ns, &list);
         assert_int_equal(list.count, 0);
         now_ns += 600 * RF_S;
