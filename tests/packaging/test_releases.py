@@ -35,6 +35,8 @@ def test_a_bare_system_builds_and_passes(tmp_path, capsys, release, user, comman
     hooks = ['chroot "$1" useradd --create-home tester',
              'echo "tester ALL=NOPASSWD: ALL" >"$1/etc/sudoers.d/tester"',
              'cp /etc/hosts "$1/etc/hosts"; mkdir "$1/srv/regfast"',
+             # The host may reach its mirrors through a proxy with a private CA.
+             '[ ! -d /usr/local/share/ca-certificates ] || cp -r --parents /usr/local/share/ca-certificates "$1"',
              f"tar-in {tmp_path}/sources.tar /srv/regfast", f"upload {tmp_path}/script /srv/script",
              f'chroot "$1" chown -R {user} /srv',
              f'chroot "$1" env -i PATH=/usr/sbin:/usr/bin runuser -u {user} -- bash /srv/script {arguments} 2>&1']
