@@ -73,8 +73,10 @@ def on_files(files, config):
             {"Python": add("python", "# The Python API\n\n::: regfast\n")},
             {"C": [add(f"c/{name}", text) for name, text in c_pages().items()]}]
     files.append(File.generated(config, "api/style.css", abs_src_path=str(Path(__file__).with_name("style.css"))))
+    notes = (TOP / "CHANGELOG.md").read_text().replace("](docs/", "](")
+    files.append(File.generated(config, "CHANGELOG.md", content=notes))
     *for_users, for_contributors = manual_sections()
-    config.nav = ["README.md", *for_users, {"API reference": apis}, for_contributors]
+    config.nav = ["README.md", "CHANGELOG.md", *for_users, {"API reference": apis}, for_contributors]
     return files
 
 
