@@ -3,7 +3,7 @@
  * member.h - a member of a group: one service instance.
  *
  * This is the one type for a member in sources, leases, the catalog and a client's copy. To add a
- * field, add it to the struct and to the table below it; docs/CONTRIBUTING.md has the other steps.
+ * field, add it to the struct and to the table below it; see docs/internals/extending.md.
  */
 #ifndef RF_CORE_VALUE_MEMBER_H
 #define RF_CORE_VALUE_MEMBER_H

@@ -3,8 +3,8 @@
  * source.h - the kinds of source from which members come, and what sets each kind apart.
  *
  * Gossip and leases share their groups. Every other source is external: it follows another server
- * and reports whole groups, which then have no other members. docs/CONTRIBUTING.md explains how to
- * add one.
+ * and reports whole groups, which then have no other members. docs/internals/extending.md explains
+ * how to add one.
  */
 #ifndef RF_CORE_VALUE_SOURCE_H
 #define RF_CORE_VALUE_SOURCE_H
