@@ -36,7 +36,10 @@ class Service:
 
     def pid(self, other_than=None):
         def read():
-            text = path.read_text().strip() if path.exists() else ""
+            try:
+                text = path.read_text().strip()
+            except FileNotFoundError:  # a server renames the file during an upgrade
+                return None
             return text and int(text) != other_than and int(text)
         path = self.dir / "server.pid"
         return until(read, "the server writes its pid")

@@ -385,7 +385,8 @@ def test_a_registry_that_is_alone_is_used_only_if_no_other_is_left(site, kind):
     def has_only_its_own_member():
         alone.request("PUT", "/v1/groups/rooms/members/only", {"addr": f"{site.host.ip}:8081", "ttl": 600})
         return [name for name, member in alone.members("rooms").items() if member["in_ring"]] == ["only"]
-    until(has_only_its_own_member, "the registry gives up the members that it cannot hear", seconds=120)
+    # Without replies, a registry probes only one node every 8 s, in random order. The last one can take over 2 minutes.
+    until(has_only_its_own_member, "the registry gives up the members that it cannot hear", seconds=240)
     assert alone.request("GET", "/readyz").status == 200
     assert site.routes() == site.owners()
     for registry in site.registries:
