@@ -61,7 +61,8 @@ static struct registry registry_start(const char *name, const char *registries)
                                                     registries != NULL ? "-registries" : NULL,
                                                     registries};
     registry.process = process_start(name, arguments);
-    if (regfast_open(registry.addr, NULL, &registry.client, error, sizeof(error)) < 0) {
+    const struct regfast_options options = {.size = sizeof(options), .no_discovery = 1};
+    if (regfast_open(registry.addr, &options, &registry.client, error, sizeof(error)) < 0) {
         fail_msg("%s", error);
     }
     assert_soon(registry_answers(&registry));

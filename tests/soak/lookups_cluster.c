@@ -271,9 +271,12 @@ void cluster_start(const char *registry_program)
         seeds_size += (size_t)snprintf(seeds + seeds_size, sizeof(seeds) - seeds_size, "%s%s",
                                        i > 0 ? "," : "", registry->bind);
     }
+    /* Each of these clients observes one registry, so it must not fail over to another. */
+    const struct regfast_options options = {.size = sizeof(options), .no_discovery = 1};
     for (int i = 0; i < REGISTRIES; i++) {
         registry_begin(i);
-        assert_int_equal(regfast_open(registries[i].addr, NULL, &registries[i].client, NULL, 0), 0);
+        assert_int_equal(regfast_open(registries[i].addr, &options, &registries[i].client, NULL, 0),
+                         0);
     }
     for (int i = 0; i < MEMBERS; i++) {
         (void)snprintf(members[i].bind, sizeof(members[i].bind), "%s:%u", fixture_host(),

@@ -86,8 +86,8 @@ static void *read_members(void *argument)
 {
     const int index = (int)(intptr_t)argument;
     struct regfast_client *client = NULL;
-    const struct regfast_options options = {.size = sizeof(options),
-                                            .call_timeout_ms = READ_TIMEOUT_MS};
+    const struct regfast_options options = {
+        .size = sizeof(options), .call_timeout_ms = READ_TIMEOUT_MS, .no_discovery = 1};
     if (regfast_open(registry_server(index), &options, &client, NULL, 0) < 0) {
         abort(); /* a thread cannot fail the test */
     }
