@@ -408,6 +408,7 @@ def test_binary_and_grpc_carry_the_settings_of_a_check(cluster, registry):
 
 
 @pytest.mark.both_engines
+@pytest.mark.realtime  # etcd must store all registrations within 4 s
 def test_a_binary_connection_holds_leases_up_to_its_limit_and_all_end_with_it(cluster):
     registry = cluster.registry(*WRITE)
     connection = Binary(cluster, registry)

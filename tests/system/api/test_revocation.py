@@ -353,6 +353,7 @@ def test_a_renewal_does_not_exceed_a_quota(cluster, trick):
     assert refused(put(registry, "app", "web", "1", instance=1), "raise points=")
 
 
+@pytest.mark.realtime  # all must leave within a minute, and etcd must store each batch within 4 s
 def test_members_that_come_and_go_cannot_fill_the_catalog(cluster):
     registry = start(cluster, app="register:* members=100")
     connection = Client(registry.connect, registry.secure.token("app")).start_binary()
