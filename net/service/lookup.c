@@ -260,7 +260,7 @@ bool rf_service_choose(const struct rf_service_context *context, const struct rf
                        uint64_t hash, const struct rf_match_options *options,
                        struct rf_choice *ret_choice, size_t *work)
 {
-    struct rf_balancer *balancer = rf_balancers_use(context->balancers, group);
+    struct rf_balancer *balancer = rf_balancers_use(context->balancers, group, context->now_ns);
     if (balancer == NULL) {
         return false;
     }
@@ -279,7 +279,7 @@ size_t rf_service_owners(const struct rf_service_context *context, const struct 
     if (!is_across_zones) {
         return rf_ring_owners_counted(group->ring, hash, count, ret_slots, work);
     }
-    struct rf_balancer *balancer = rf_balancers_use(context->balancers, group);
+    struct rf_balancer *balancer = rf_balancers_use(context->balancers, group, context->now_ns);
     if (balancer == NULL) {
         return 0;
     }

@@ -259,7 +259,8 @@ static void route_key(const struct rf_request *request, const struct rf_group *g
         reply_route(call, rf_group_slot(group, slots[0]), rf_group_slot(group, slots[count - 1]),
                     NULL);
     } else if (rf_api_choose(call, request->context, group, hash, options, &choice)) {
-        struct rf_balancer *balancer = rf_balancers_use(request->context->balancers, group);
+        struct rf_balancer *balancer =
+            rf_balancers_use(request->context->balancers, group, request->context->now_ns);
         RF_ASSERT(balancer != NULL); /* it has just made the choice */
         const uint16_t next =
             rf_balancer_backup(balancer, hash, choice.slot, options->zone, is_across);

@@ -12,6 +12,9 @@
  * has to find its hot keys again. */
 enum { RF_BALANCERS_SIZE_MAX = 32 * 1024 * 1024 };
 
+/* A group that is unused for this long is dropped too, so that removed groups do not accumulate. */
+enum { RF_BALANCERS_IDLE_S = 600 };
+
 /* Zeroed: empty. */
 struct rf_balancers {
     struct rf_map groups;
@@ -23,6 +26,7 @@ void rf_balancers_fini(struct rf_balancers *balancers);
 
 /* Returns the group's balancer after rf_balancer_use, or NULL if out of memory. Its `work` counts
  * from this call. Lifetime: until the next call. */
-struct rf_balancer *rf_balancers_use(struct rf_balancers *balancers, const struct rf_group *group);
+struct rf_balancer *rf_balancers_use(struct rf_balancers *balancers, const struct rf_group *group,
+                                     uint64_t now_ns);
 
 #endif

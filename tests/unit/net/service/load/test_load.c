@@ -46,7 +46,8 @@ static int tear_down(void **state)
 /* Looks up one key. Returns how often it has left its owner. */
 static int spread(struct rf_balancers *balancers, size_t group, int count)
 {
-    struct rf_balancer *balancer = rf_balancers_use(balancers, rf_catalog_group_at(catalog, group));
+    struct rf_balancer *balancer =
+        rf_balancers_use(balancers, rf_catalog_group_at(catalog, group), 0);
     int away_count = 0;
     for (int i = 0; i < count; i++) {
         away_count +=
@@ -54,6 +55,22 @@ static int spread(struct rf_balancers *balancers, size_t group, int count)
                  .is_owner;
     }
     return away_count;
+}
+
+static void unused_groups_are_dropped_before_the_memory_is_full(void **state)
+{
+    (void)state;
+    struct rf_balancers balancers = {0};
+    const uint64_t idle_ns = RF_BALANCERS_IDLE_S * RF_S;
+    const struct rf_group *used = rf_catalog_group_at(catalog, 0);
+    for (size_t group = 0; group < 3; group++) {
+        (void)spread(&balancers, group, 1);
+    }
+    assert_non_null(rf_balancers_use(&balancers, used, idle_ns - 1));
+    assert_true(balancers.size > 0);
+    assert_non_null(rf_balancers_use(&balancers, used, idle_ns));
+    assert_int_equal(balancers.size, 0);
+    rf_balancers_fini(&balancers);
 }
 
 static void only_the_least_recently_used_groups_lose_their_counts(void **state)
@@ -98,6 +115,7 @@ static void rates_and_shares_hold_at_any_traffic_and_end_with_it(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(unused_groups_are_dropped_before_the_memory_is_full),
         cmocka_unit_test(only_the_least_recently_used_groups_lose_their_counts),
         cmocka_unit_test(rates_and_shares_hold_at_any_traffic_and_end_with_it),
     };
