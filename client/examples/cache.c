@@ -159,7 +159,13 @@ static void get(const char *key, FILE **store, FILE *out)
         memcpy(value, entry->value, strlen(entry->value) + 1);
     }
     pthread_mutex_unlock(&mutex);
-    if (!is_hit && !fetch(store, key, value)) {
+    /* The second attempt uses a new connection. The first fails if Redis has closed the old one, or
+     * if this process was paused during the read. */
+    int has_value = is_hit;
+    for (int attempt = 0; attempt < 2 && !has_value; attempt++) {
+        has_value = fetch(store, key, value);
+    }
+    if (!has_value) {
         fputs("ERROR\n", out);
         return;
     }

@@ -95,6 +95,13 @@ def test_redis_is_the_store_and_entries_expire(cluster):
     addr = cache.wait_for(r"serves on (\S+)\n")[1]
     until(lambda: ask(addr, "GET a") == ["HIT one two"])
     assert ask(addr, "GET b b", "PUT a 1 old", "PUT c", "GET a", "what") == ["MISS ", "HIT ", "MISS one two", "ERROR"]
+
+    ip, port = addr.split(":")
+    with socket.create_connection((ip, port), TIMEOUT_S) as connection, connection.makefile() as replies:
+        for key in b"before", b"after":  # the cache loses its connection to Redis in between
+            connection.sendall(b"GET %s\n" % key)
+            assert replies.readline() == "MISS \n"
+            assert ask(store, "CLIENT KILL TYPE normal") != [":0"]
     redis.kill()
     assert ask(addr, "GET a d") == ["HIT one two", "ERROR"]
 
