@@ -70,7 +70,9 @@ groups:
           runbook: docs/operations/runbook.md#regfastudpblocked
 
       - alert: RegfastInvalidGossip
-        expr: rate(regfast_gossip_packets_dropped_total{reason="invalid"}[5m]) > 0
+        expr: |
+          rate(regfast_gossip_packets_dropped_total{reason="invalid"}[5m]) > 0
+          or rate(regfast_gossip_stream_errors_total{reason="invalid"}[5m]) > 0
         for: 15m
         labels: {severity: warning}
         annotations:

@@ -124,6 +124,18 @@ tests:
         exp_samples:
           - {labels: '{alertname="RegfastInvalidGossip",instance="b"}', value: 1}
 
+  - name: a node with another key keeps trying to join, which uses only TCP
+    interval: 1m
+    input_series:
+      - *up
+      - {series: 'regfast_gossip_stream_errors_total{job="regfast",instance="a",reason="invalid"}', values: 0 1x20}
+      - {series: 'regfast_gossip_stream_errors_total{job="regfast",instance="b",reason="invalid"}', values: 0+2x20}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 17m
+        exp_samples:
+          - {labels: '{alertname="RegfastInvalidGossip",instance="b"}', value: 1}
+
   - name: registries are stopped and not started again
     interval: 1m
     input_series:
