@@ -20,7 +20,7 @@ const portHint = "this is a registry's client port (" + defaultPort + " by defau
 // A conn is a connection to one registry, on which requests are pipelined.
 type conn struct {
 	target
-	localIP  net.IP
+	socket   *net.TCPConn
 	token    string          // the last one that the registry has accepted
 	ctx      context.Context // ends with the connection, and has the reason as its cause
 	fail     context.CancelCauseFunc
@@ -52,7 +52,7 @@ func (c *Client) dial(ctx context.Context, to target) (*conn, error) {
 
 	cn := &conn{
 		target:   to,
-		localIP:  socket.LocalAddr().(*net.TCPAddr).IP,
+		socket:   socket.(*net.TCPConn),
 		requests: make(chan frame, 64),
 		handlers: map[uint32]func(frame){},
 	}

@@ -61,6 +61,9 @@ type write struct {
 
 // send counts a final result as Current, and one that other registries should get too as Alone.
 func (w write) send(ctx context.Context, cn *conn, op uint8, request []byte) (write, ClusterState, error) {
+	// The kernel retransmits a request even if the process is dead or frozen. Without a time limit, an
+	// old renewal would arrive when a partition ends, and give the member keys for another TTL.
+	limitRetransmission(cn.socket, maxRenewalInterval)
 	payload, _, err := cn.roundTrip(ctx, op, request)
 	if err != nil {
 		return w, Unavailable, err
@@ -85,7 +88,7 @@ func (r *Registration) put(ctx context.Context, cn *conn, hold bool) (write, Clu
 	const holdFlag, weightFlag, unhealthyFlag = 1, 2, 4
 	s := &r.service
 	r.mu.Lock()
-	r.fillHost(cn.localIP)
+	r.fillHost(cn.socket.LocalAddr().(*net.TCPAddr).IP)
 	r.sequence++
 	w, addr := write{fields: r.fields, sequence: r.sequence, sent: time.Now()}, r.addr
 	r.mu.Unlock()

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "client/lease/attempt.h"
 
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <string.h>
 
 #include "core/base/clock.h"
@@ -55,6 +57,14 @@ static int authenticate(struct rf_lease_attempt *attempt, struct rf_error *err)
                : 0;
 }
 
+/* The kernel retransmits a request even if the process is dead or frozen. Without a time limit, an
+ * old renewal would arrive when a partition ends, and give the member keys for another TTL. */
+static void limit_retransmission(const struct rf_link *link)
+{
+    const int timeout_ms = (int)(link->connect_timeout_ns / RF_MS);
+    (void)setsockopt(link->fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms, sizeof(timeout_ms));
+}
+
 int rf_lease_attempt_step(struct rf_lease_attempt *attempt, uint64_t now_ns, struct rf_error *err)
 {
     rf_link_wait(&attempt->link, 0);
@@ -64,6 +74,7 @@ int rf_lease_attempt_step(struct rf_lease_attempt *attempt, uint64_t now_ns, str
     }
     if (!attempt->is_up) { /* the preface and AUTH go out together with the first request */
         attempt->is_up = true;
+        limit_retransmission(&attempt->link);
         code = rf_session_begin(&attempt->session, now_ns, err);
         code = code < 0 ? code : authenticate(attempt, err);
         if (code == 0 && rf_credentials_allow_discovery(attempt->credentials)) {

@@ -27,7 +27,8 @@ struct rf_lease_attempt {
     char token[RF_TOKEN_SIZE_MAX + 1]; /* for this connection */
 };
 
-/* Starts connecting. Errors: -EMFILE, -ENOMEM and others; the attempt stays closed. */
+/* Starts connecting. `timeout_ns` also limits how long the kernel retransmits a request.
+ * Errors: -EMFILE, -ENOMEM and others; the attempt stays closed. */
 RF_NODISCARD int rf_lease_attempt_open(struct rf_lease_attempt *attempt, uint64_t timeout_ns,
                                        uint64_t now_ns, struct rf_error *err);
 

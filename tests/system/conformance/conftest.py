@@ -20,6 +20,6 @@ def command(request, build):
 
 @pytest.fixture
 def start(cluster, command):
-    """start(REGISTRY..., group=, env=) returns a new Driver."""
-    return lambda *registries, group="web", env=None: cluster.start(
-        *command, ",".join(registry.addr for registry in registries), group, name="driver", kind=Driver, env=env)
+    """start(REGISTRY..., group=, env=, host=) returns a new Driver."""
+    return lambda *registries, group="web", **options: cluster.start(
+        *command, ",".join(registry.addr for registry in registries), group, name="driver", kind=Driver, **options)

@@ -323,6 +323,25 @@ def test_a_lost_lease_is_reported_and_regained(start, registry):
     driver.reaches("joined", "state")
 
 
+def test_the_end_of_a_partition_revives_no_dead_or_frozen_member(start, cluster):
+    """The kernel retransmits an unacknowledged renewal even if its process no longer runs."""
+    def unacknowledged():
+        return re.findall(r"(?m)^(?:ESTAB|FIN-WAIT-1) +\d+ +[1-9]", host.run("ss", "-tnH").stdout)
+
+    host, registry = cluster.host(), cluster.registry(*OPTIONS, host=cluster.host())
+    dead, frozen = (joined(start(registry, host=host), name, ttl=3) for name in ("dead", "frozen"))
+    with contextlib.ExitStack() as pause:
+        with cluster.partition(host):
+            until(lambda: len(unacknowledged()) >= 2, "both members have sent a renewal")
+            dead.kill()
+            pause.enter_context(frozen.paused())
+            time.sleep(6)  # longer than a renewal may be retransmitted
+        until(lambda: not unacknowledged(), "the renewals are delivered or discarded")
+        time.sleep(0.5)
+        assert {member["reason"] for member in registry.members("web").values()} == {"expired"}
+    await_member(registry, "frozen", state="alive")
+
+
 def test_a_replaced_instance_is_the_standby(start, registry):
     old = joined(start(registry), ttl=3)
     new = joined(start(registry), addr=OTHER_CLOSED)
