@@ -86,7 +86,7 @@ enum rf_wire_status {
     RF_WIRE_UNSUPPORTED = 3, /* unknown operation; the connection stays open */
     RF_WIRE_TOO_LARGE = 4,   /* a limit was exceeded; closes only if the frame is too large */
     RF_WIRE_UNAVAILABLE = 5, /* not synchronized, or shutting down: retry on another registry */
-    RF_WIRE_INTERNAL = 6,    /* server error, such as out of memory; the connection stays open */
+    RF_WIRE_INTERNAL = 6,    /* server error; the connection stays open */
     RF_WIRE_STALE = 7,       /* like RF_WIRE_OK, but possibly outdated: try another registry too */
     RF_WIRE_ALONE = 8, /* like RF_WIRE_OK, from a registry without a majority: prefer another one */
     RF_WIRE_NOT_FOUND_ALONE = 9,  /* like RF_WIRE_NOT_FOUND, from such a registry */
