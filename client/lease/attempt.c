@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "client/lease/attempt.h"
 
+#include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <string.h>
@@ -83,6 +84,9 @@ int rf_lease_attempt_step(struct rf_lease_attempt *attempt, uint64_t now_ns, str
         return code < 0 ? code : 1;
     }
     code = rf_link_receive(&attempt->link, &attempt->session);
+    if (code == -ETIMEDOUT || code == -EHOSTUNREACH) { /* from limit_retransmission */
+        return rf_error_set(err, code, "no reply in time");
+    }
     if (code < 0) {
         return rf_error_set(err, code,
                             "the connection was closed; a lease needs a registry's client "

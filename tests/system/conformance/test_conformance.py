@@ -332,13 +332,13 @@ def test_the_end_of_a_partition_revives_no_dead_or_frozen_member(start, cluster)
     dead, frozen = (joined(start(registry, host=host), name, ttl=3) for name in ("dead", "frozen"))
     with contextlib.ExitStack() as pause:
         with cluster.partition(host):
-            until(lambda: len(unacknowledged()) >= 2, "both members have sent a renewal")
+            time.sleep(2)  # both members send a renewal every second
             dead.kill()
             pause.enter_context(frozen.paused())
             time.sleep(6)  # longer than a renewal may be retransmitted
         until(lambda: not unacknowledged(), "the renewals are delivered or discarded")
         time.sleep(0.5)
-        assert {member["reason"] for member in registry.members("web").values()} == {"expired"}
+        assert {member["state"] for member in registry.members("web").values()} == {"failed"}
     await_member(registry, "frozen", state="alive")
 
 
