@@ -93,11 +93,12 @@ run_pytest()
 
 # count_reports PRESET DIRECTORY: a sanitizer report is a failure even if the test passed. A test may
 # miss it, for example in a program that it polls until the answer is right, or kills at the end.
+# If a test kills a program during its leak check, LeakSanitizer logs that it has lost a thread. That is no finding.
 count_reports()
 {
     local report
     for report in "$2"/*; do
-        if [[ -s $report ]]; then
+        if grep -qsvxE '==[0-9]+==Unable to get registers from thread [0-9]+\.' "$report"; then
             cat "$report"
             count_failure "$1: a sanitizer's report, which is above"
         fi

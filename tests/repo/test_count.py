@@ -153,6 +153,14 @@ def test_a_sanitizer_report_that_the_test_ignores_is_a_failure(report, tmp_path)
     assert "AddressSanitizer: SEGV" in (tmp_path / "log").read_text()
 
 
+@pytest.mark.parametrize("rest, failed", [("", 0), ("==7==ERROR: LeakSanitizer: detected memory leaks\n", 1)], ids=["alone", "leak"])
+def test_a_kill_during_the_leak_check_is_no_failure_and_hides_none(report, tmp_path, rest, failed):
+    (tmp_path / "reports").mkdir()
+    (tmp_path / "reports/report.7").write_text("==8==Unable to get registers from thread 7.\n" + rest)
+    _, lines = report(script=f"count_reports p {tmp_path}/reports")
+    assert lines[-1] == f"0 passed, {failed} failed"
+
+
 def test_the_ten_slowest_tests_are_named(report):
     _, lines = report(script="times=('9.5 a: second' '1e-05 a: last' '123 a: first' '122 a: first' '2 a: '{1..12})")
     slowest = [line for line in lines if re.match(r" *[\d.]+ s  ", line)]
