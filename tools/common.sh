@@ -193,7 +193,9 @@ stop_daemons()
     while read -r package kind name _; do
         if [[ $kind == daemon && " ${*:2} " == *" $package "* ]]; then
             say "turning off the service $name, which came with its package"
-            as_root update-rc.d "$name" disable || say "could not disable the service $name"
+            # update-rc.d fails for a service that has only a systemd unit.
+            as_root update-rc.d "$name" disable 2>/dev/null || as_root systemctl disable "$name" ||
+                say "could not disable the service $name"
             as_root invoke-rc.d --quiet "$name" stop || say "could not stop the service $name"
         fi
     done <<<"$1"

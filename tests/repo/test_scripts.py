@@ -1,7 +1,9 @@
 # SPDX-License-Identifier: MIT
 """Usage of tools/test, tools/demo and tools/release, and how they install packages."""
+import re
+
 import pytest
-from harness import TOP, run
+from harness import TOP, need, run
 
 # The messages of apt 2.6.1. In the second, the other process ended while apt looked for it.
 LISTS_LOCKED = """E: Could not get lock /var/lib/apt/lists/lock. It is held by process 7910 (apt-get)
@@ -114,3 +116,19 @@ def test_only_the_service_of_a_new_package_is_turned_off():
         install_packages $'old daemon old-service\\nhuge any bash\\nnew daemon new-service'""")
     assert "installing new" in output and "old" not in output and "huge" not in output
     assert "update-rc.d new-service disable" in output and "invoke-rc.d --quiet new-service stop" in output
+
+
+def test_a_service_without_an_init_script_is_disabled():
+    output = shell("""as_root() { [[ $1 != update-rc.d ]] && echo "$*"; }; stop_daemons 'new daemon new-service' new""")
+    assert "systemctl disable new-service" in output and "could not" not in output
+
+
+def test_every_installed_server_is_listed_under_the_name_of_its_service():
+    need("dpkg-query")
+    needs = re.findall(r"(?m)^(\S+) +(command|file|daemon) (\S+)$", (TOP / "tools/test").read_text())
+    assert needs
+    for package, kind, name in needs:
+        files = run("dpkg-query", "--listfiles", package, code=None).stdout
+        services = re.findall(r"(?m)/systemd/system/([^/\n]+)\.service$", files)
+        if name in services or (services and kind == "daemon"):
+            assert kind == "daemon" and name in services, package
