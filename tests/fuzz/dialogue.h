@@ -113,6 +113,10 @@ static void dialogue_feed(struct dialogue *d)
         d->idle_feeds_count = result.consumed + result.written > 0 ? 0 : d->idle_feeds_count + 1;
         RF_ASSERT(d->idle_feeds_count <= DIALOGUE_IDLE_FEEDS_MAX);
         RF_ASSERT(!result.is_turn_over || status == RF_PROTOCOL_NEED_OUTPUT);
+        if (result.is_turn_over && result.deadline_ns != 0) { /* the request waits for a ring */
+            RF_ASSERT(result.deadline_ns > d->context.now_ns);
+            return;
+        }
         if (status == RF_PROTOCOL_NEED_INPUT) {
             RF_ASSERT(result.need == 0 || result.need > (size_t)(d->in_end - d->in));
             RF_ASSERT(result.deadline_ns == 0 || result.deadline_ns > d->context.now_ns);
@@ -236,6 +240,7 @@ static struct dialogue dialogue_run(const struct rf_protocol *protocol, const ui
     static struct rf_buffer_pool pool = {.size_max = DIALOGUE_POOL_SIZE};
     static struct rf_watches watches;
     static struct rf_sampler sampler;
+    static struct rf_ring_waits ring_waits;
     static struct rf_balancers balancers;
     rf_watches_init(&watches, &counters);
     struct rf_writes own_writes = {.inbox = rf_write_inbox_new(-1)};
@@ -245,6 +250,7 @@ static struct dialogue dialogue_run(const struct rf_protocol *protocol, const ui
                     .info = &info,
                     .counters = &counters,
                     .sampler = &sampler,
+                    .ring_waits = &ring_waits,
                     .balancers = &balancers,
                     .watches = &watches,
                     .writes = &own_writes,

@@ -25,6 +25,7 @@ static struct rf_tokens *tokens[2];
 static struct rf_authorizer authorizer;
 static struct rf_server_counters counters;
 static struct rf_sampler sampler;
+static struct rf_ring_waits ring_waits;
 static struct rf_balancers balancers;
 static const struct rf_server_counters *const all_counters[] = {&counters};
 static struct rf_histogram latency;
@@ -145,6 +146,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                                .info = &info,
                                                .counters = &counters,
                                                .sampler = &sampler,
+                                               .ring_waits = &ring_waits,
                                                .balancers = &balancers,
                                                .watches = &watches,
                                                .writes = &writes,

@@ -28,6 +28,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 static struct rf_catalog *catalog;
 static struct rf_server_counters counters;
 static struct rf_sampler sampler;
+static struct rf_ring_waits ring_waits;
 static struct rf_balancers balancers;
 static const struct rf_server_counters *const counters_of_workers[] = {&counters};
 static struct rf_histogram latency;
@@ -113,6 +114,7 @@ static void converse(struct replies *out, const uint8_t *data, size_t size, size
                                          .info = &info,
                                          .counters = &counters,
                                          .sampler = &sampler,
+                                         .ring_waits = &ring_waits,
                                          .balancers = &balancers,
                                          .watches = &watches};
     rf_balancers_fini(&balancers);
