@@ -51,8 +51,7 @@ bool rf_scan_has_control(struct rf_slice text)
 bool rf_scan_has_item(struct rf_slice list, const char *word)
 {
     while (list.size > 0) {
-        struct rf_slice item = rf_scan_until(&list, ',');
-        if (rf_scan_is_nocase(rf_scan_trim(rf_scan_until(&item, ';')), word)) {
+        if (rf_scan_is_nocase(rf_scan_trim(rf_scan_until(&list, ',')), word)) {
             return true;
         }
     }

@@ -45,7 +45,7 @@ struct rf_slice rf_scan_trim(struct rf_slice text);
 /* Whether it has a control character other than a tab. */
 bool rf_scan_has_control(struct rf_slice text);
 
-/* Whether a list such as "a, b;q=1" has the item `word`, in any case. */
+/* Whether a list such as "a, b" has the item `word`, in any case. */
 bool rf_scan_has_item(struct rf_slice list, const char *word);
 
 /* Removes a number in base 10 or 16 from the start of `text`. False: there is no digit, or the

@@ -216,8 +216,14 @@ bool rf_rpc_accepts(const struct rf_rpc *call, const char *type)
     struct rf_slice value;
     do {
         value = rf_rpc_next_header(call, "accept", &offset);
-    } while (value.data != NULL && !rf_scan_has_item(value, type));
-    return value.data != NULL;
+        for (struct rf_slice list = value; list.size > 0;) {
+            struct rf_slice range = rf_scan_until(&list, ','); /* such as "text/html;q=1" */
+            if (rf_scan_is_nocase(rf_scan_trim(rf_scan_until(&range, ';')), type)) {
+                return true;
+            }
+        }
+    } while (value.data != NULL);
+    return false;
 }
 
 bool rf_rpc_admit_body(struct rf_rpc *call, uint64_t size)
