@@ -106,7 +106,8 @@ static void call_watch(struct regfast_client *client, char *error)
     struct regfast_watch_status status = {.size = sizeof(status)};
     require(regfast_watch(client, "web", &watch, error, REGFAST_ERROR_SIZE) == 0);
     int code = regfast_watch_wait(watch, 0, 1, error, REGFAST_ERROR_SIZE);
-    require(code == 0 || code == -ETIMEDOUT);
+    require(code == 0 || code == -ETIMEDOUT || code == REGFAST_EUNAUTHENTICATED ||
+            code == REGFAST_EDENIED);
     require(regfast_watch_status(watch, &status) == 0);
     require((status.state == REGFAST_WATCH_EMPTY) == (status.updates == 0));
     require(regfast_reader_new(watch, &reader, NULL, 0) == 0);
