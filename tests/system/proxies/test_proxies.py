@@ -21,7 +21,8 @@ each_proxy = pytest.mark.parametrize("kind", PROXIES + NEWEST)
 
 ODD_KEYS = ["Alice", "alice", "a b", "a+b", "a&b=c", "a;b", "100%", "%41", "a/b", "..", "é😀", '"a"', "{a}", "$a", "k" * 2000]
 ROUTING_HEADERS = ("Regfast-Id", "Regfast-Addr", "Regfast-Next", "Regfast-Zone", "Regfast-Is-Owner", "Forwarded", "X-Real-IP",
-                   "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Forwarded-Uri")
+                   "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Port", "X-Forwarded-Prefix", "X-Forwarded-Proto",
+                   "X-Forwarded-Uri")
 TOLERANCE_S = 0.05
 
 
