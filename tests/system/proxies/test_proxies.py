@@ -175,6 +175,17 @@ def test_a_member_with_a_host_name_is_refused(cluster, kind):
     assert site.routes(["a"]) == {"a": 503}
 
 
+@pytest.mark.parametrize("kind", ["caddy", "caddy-newest"])
+def test_caddy_repeats_a_lookup_that_another_server_has_answered(site, kind):
+    """Caddy can send a lookup to a member (docs/reference/proxies.md). Here a web server replaces the first registry."""
+    for status in 200, 302, 404:
+        server = f":8090 {{\n respond /livez 200\n respond {status}\n}}\n"
+        site.start_proxy(kind, edit=lambda text: text.replace(site.registries[0].addr, "127.0.0.1:8090") + server)
+        time.sleep(1.5)  # the first health check can come before the web server listens
+        assert site.routes() == site.owners(), status
+        site.stop_proxy()
+
+
 def test_nginx_can_fail_over_to_the_successor(site):
     site.put("dead", f"{site.host.ip}:1")
     start_proxy(site, "nginx", "failover")
