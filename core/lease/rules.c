@@ -8,6 +8,7 @@
 
 #include "core/base/text.h"
 #include "core/lease/leases.h"
+#include "core/value/address.h"
 
 /* A tombstone (the record of a DELETE) is retained for this extra time, so that it also rejects a
  * PUT that was still in transit during the DELETE. */
@@ -55,6 +56,34 @@ void rf_lease_add_check(struct rf_member *member, const struct rf_member *failed
         member->failure = failed->failure;
     }
     member->is_unhealthy |= awaits_check || failed != NULL;
+}
+
+/* ---- silence ---- */
+
+bool rf_lease_hosts_add(struct rf_lease_hosts *hosts, const char *addr)
+{
+    struct rf_host_port parsed;
+    const char *host = rf_host_port_parse(addr, 0, &parsed, NULL) == 0 ? parsed.host : addr;
+    const uint64_t hash = XXH3_64bits(host, strlen(host));
+    size_t i = 0;
+    while (i < hosts->count && hosts->hashes[i] != hash) {
+        i++;
+    }
+    if (i == hosts->count && i < RF_LEASE_SILENT_HOSTS_MIN) {
+        hosts->hashes[hosts->count++] = hash;
+    }
+    return hosts->count == RF_LEASE_SILENT_HOSTS_MIN;
+}
+
+bool rf_lease_is_silent_cluster(struct rf_lease_lateness cluster,
+                                const struct rf_lease_hosts *late_hosts)
+{
+    return 2 * cluster.late_count > cluster.count && late_hosts->count == RF_LEASE_SILENT_HOSTS_MIN;
+}
+
+bool rf_lease_is_silent_group(struct rf_lease_lateness group)
+{
+    return 10 * (group.count - group.late_count) < group.count;
 }
 
 /* ---- writes ---- */

@@ -70,6 +70,39 @@ bool rf_lease_is_failing(bool was_failing, size_t failures, size_t passes, size_
 void rf_lease_add_check(struct rf_member *member, const struct rf_member *failed,
                         bool awaits_check);
 
+/* ---- silence ----
+ *
+ * A member is "late" if it has renewed no lease for half of its TTL. If nearly all members are
+ * late, their path to the registries has probably failed, and their groups are "silent". An expiry
+ * in a silent group starts a "hold", during which expired members stay listed. */
+
+enum {
+    RF_LEASE_SILENT_HOSTS_MIN = 3, /* one or two hosts can plausibly fail together */
+    RF_LEASE_HOLD_S_MAX = 15 * 60,
+};
+
+/* Leased members, or a sample of them. */
+struct rf_lease_lateness {
+    size_t count;
+    size_t late_count;
+};
+
+/* The distinct hosts of late members, counted up to RF_LEASE_SILENT_HOSTS_MIN. Starts zeroed. */
+struct rf_lease_hosts {
+    size_t count;
+    uint64_t hashes[RF_LEASE_SILENT_HOSTS_MIN];
+};
+
+/* Adds the host of a member's `addr`. Returns true once there are enough hosts for silence. */
+bool rf_lease_hosts_add(struct rf_lease_hosts *hosts, const char *addr);
+
+/* A group is silent if both of these functions return true. The first requires that most members
+ * of the cluster are late, at enough hosts. The second requires that fewer than a tenth of the
+ * group's members are on time. */
+bool rf_lease_is_silent_cluster(struct rf_lease_lateness cluster,
+                                const struct rf_lease_hosts *late_hosts);
+bool rf_lease_is_silent_group(struct rf_lease_lateness group);
+
 /* Returns how many seconds a tombstone is retained. `ttl_s` is the longest TTL among the leases
  * that the tombstone may delete, or 0 if that is unknown. */
 uint32_t rf_lease_tombstone_s(uint32_t ttl_s);
