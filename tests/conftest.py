@@ -42,8 +42,8 @@ def build_of(config):
     return Build(directory)
 
 
-def backend_of(item):
-    return item.callspec.params.get("backend") if hasattr(item, "callspec") else None
+def parameter_of(item, name):
+    return item.callspec.params.get(name) if hasattr(item, "callspec") else None
 
 
 def pytest_generate_tests(metafunc):
@@ -60,11 +60,13 @@ def pytest_collection_modifyitems(config, items):
     sanitizers = build_of(config).sanitizers
     left_out = {item for item in items if item.get_closest_marker("unsanitized") and sanitizers
                 or item.get_closest_marker("asan") and "address" not in sanitizers
-                or item.get_closest_marker("embedded_only") and backend_of(item) == "etcd"}
+                or item.get_closest_marker("embedded_only") and parameter_of(item, "backend") == "etcd"}
     config.hook.pytest_deselected(items=list(left_out))
     items[:] = [item for item in items if item not in left_out]
     for item in items:
+        variants = parameter_of(item, "engine"), parameter_of(item, "backend")
         if (item.get_closest_marker("packages") or item.get_closest_marker("long")
+                or any(marker.args[0] in variants for marker in item.iter_markers("full_with"))
                 or item.get_closest_marker("full_if_sanitized") and sanitizers):
             item.add_marker("full")
         # For tools/test-results.

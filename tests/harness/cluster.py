@@ -23,6 +23,7 @@ from .process import TIMEOUT_S, Process, need, run, until
 from .secure import Secure
 
 TOP = Path(__file__).resolve().parents[2]
+QUICK_STOP = "-gossip-option", "leave-propagate=1ms"  # otherwise each test would end with a second of waiting
 
 
 def override(defaults, options):
@@ -275,7 +276,7 @@ class Cluster:
         With a `lease_store` and `awaits_etcd`, it also waits until the registry has read etcd.
         """
         name = name or f"registry-{len(self._registries) + 1}"
-        options = override(("-registries", join.gossip) if join else (), options)
+        options = override((*QUICK_STOP, *(("-registries", join.gossip) if join else ())), options)
         if self.lease_store:
             prefix = join.etcd_prefix if join else f"{self.ip}-{name}"
             store = self.lease_store_of_hosts if host else self.lease_store

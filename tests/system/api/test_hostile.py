@@ -13,7 +13,7 @@ from hostile import LARGE, OWNER, Hostile
 from hostile_inputs import KIB, MIB
 from raw import block, frame, headers, request, streams, u32
 
-pytestmark = pytest.mark.both_engines
+pytestmark = [pytest.mark.both_engines, pytest.mark.full_with("epoll")]
 
 BATCHES = 'worker_events_total{event="batch"}'
 

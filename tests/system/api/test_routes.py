@@ -8,7 +8,7 @@ from urllib.parse import quote
 import pytest
 from harness import TOP, need, run, until
 
-pytestmark = [pytest.mark.threads, pytest.mark.both_engines]
+pytestmark = [pytest.mark.threads, pytest.mark.both_engines, pytest.mark.full_with("epoll")]
 
 VERSIONS = ["--http1.1", "--http2-prior-knowledge"]
 JSON = "application/json"

@@ -10,12 +10,11 @@ from harness import need, run, until
 from harness.certificates import Certificate, Volume
 from harness.secure import SERVER_NAME
 
-pytestmark = pytest.mark.realtime  # calls and leases have time limits
-
 OPTIONS = "-workers", 1, "-allow-leases", "-plaintext", "allow", "-gossip-option", "leave-propagate=1ms"
 KEY = b"alice"
 
 
+@pytest.mark.realtime  # no call may time out, and no lease may expire
 def test_a_certificate_and_its_ca_are_rotated_under_load(start, cluster):
     """Only files change. Then the registries restart, so that the old processes must connect with the new CA."""
     need("curl")

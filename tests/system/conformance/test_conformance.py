@@ -14,8 +14,6 @@ import pytest
 from harness import until
 from harness.placements import vectors
 
-pytestmark = pytest.mark.realtime  # calls, heartbeats and leases have time limits
-
 OPTIONS = "-allow-leases", "-workers", "1", "-gossip-option", "leave-propagate=1ms"
 SAMPLE = [bytes([number]) for number in range(100)]  # the keys that drivers report in moves and transfers
 KEY = b"alice"
@@ -212,6 +210,7 @@ def test_hot_keys(start, registry, place):
 # ---- failures of registries ----
 
 @pytest.mark.parametrize("fault", ["stop", "kill", "pause"])
+@pytest.mark.realtime  # a call has 3 s to find the next registry
 def test_failover(start, cluster, fault):
     """Only the first registry is given, so the library must also have learned the others."""
     first, second, _ = connected(cluster, 3)
@@ -265,6 +264,7 @@ def test_a_copy_outlives_its_registry_and_follows_the_next_one(start, registry):
     driver.reaches(listed("b"), "local", 2, KEY)
 
 
+@pytest.mark.realtime  # the pause must end within the heartbeat timeout
 def test_a_paused_client_does_not_trust_its_copy(start, registry):
     put(registry, "a")
     driver = watching(start(registry))
@@ -277,6 +277,7 @@ def test_a_paused_client_does_not_trust_its_copy(start, registry):
         assert driver.ask("owns", "a", KEY) == "mine unsure"
 
 
+@pytest.mark.realtime  # the first answer must come from the best registry
 def test_current_is_preferred_to_alone_and_alone_to_stale(start, cluster, registry):
     """The registries do not know one another, and each lists a member that is named after its state."""
     stale, alone = (cluster.registry(*OPTIONS, "-cluster-size", 3) for _ in range(2))
@@ -323,6 +324,7 @@ def test_a_lost_lease_is_reported_and_regained(start, registry):
     driver.reaches("joined", "state")
 
 
+@pytest.mark.realtime  # the faults must fall between two renewals
 def test_the_end_of_a_partition_revives_no_dead_or_frozen_member(start, cluster):
     """The kernel retransmits an unacknowledged renewal even if its process no longer runs."""
     def unacknowledged():
@@ -391,6 +393,7 @@ def test_refusals(start, cluster, secured, registry):
     assert start(registry, secured, env=access).ask("remote", 1, KEY) == "current " + listed("a")
 
 
+@pytest.mark.realtime  # it counts the connections within a fixed time
 def test_repeated_refusals_cause_few_connections(start, secured):
     driver = start(secured, group="db", env=secured.secure.variables("old"))
     before, end = secured.info()["connections_accepted"], time.monotonic() + 1.5
@@ -446,6 +449,7 @@ def weights_until_full(registry):
     return seen
 
 
+@pytest.mark.realtime  # a slow start follows the clock
 def test_slow_start_goes_on_at_another_registry(cluster, start):
     *first, last = connected(cluster, 3)
     put(last, "old")
@@ -459,6 +463,7 @@ def test_slow_start_goes_on_at_another_registry(cluster, start):
     assert seen == sorted(seen) and set(seen) <= set(range(200, 1001, 100)) and time.monotonic() - begun > 3.8
 
 
+@pytest.mark.realtime  # a slow start follows the clock
 def test_slow_start_neither_ends_nor_repeats_when_a_registry_forgets_the_group(start, registry):
     put(registry, "old")
     joined(start(registry), "b", ttl=3, slow_start=1)
@@ -470,6 +475,7 @@ def test_slow_start_neither_ends_nor_repeats_when_a_registry_forgets_the_group(s
     assert_weight_stays(registry)
 
 
+@pytest.mark.realtime  # a slow start follows the clock
 def test_slow_start_pauses_without_keys_and_ends_with_a_new_weight(start, registry):
     put(registry, "old")
     driver = joined(start(registry), slow_start=9)
@@ -490,6 +496,7 @@ def test_slow_start_pauses_without_keys_and_ends_with_a_new_weight(start, regist
 
 
 @pytest.mark.parametrize("weight_before", [0, 1000, 100], ids=["joined", "restarted", "restarted-in-its-slow-start"])
+@pytest.mark.realtime  # a slow start follows the clock
 def test_slow_start_ends_when_half_of_the_others_are_newer(start, registry, weight_before):
     put(registry, "other", weight=weight_before, instance=1)
     put(registry, "old")
@@ -500,6 +507,7 @@ def test_slow_start_ends_when_half_of_the_others_are_newer(start, registry, weig
 
 
 @pytest.mark.parametrize("old_count", [0, 1])
+@pytest.mark.realtime  # a slow start follows the clock
 def test_slow_start_ends_when_half_of_the_others_in_its_zone_are_newer(start, registry, old_count):
     for number, zone in enumerate(["away"] * 4 + ["home"] * old_count):
         put(registry, f"old-{number}", meta={"zone": zone})
@@ -510,6 +518,7 @@ def test_slow_start_ends_when_half_of_the_others_in_its_zone_are_newer(start, re
     await_member(registry, "a", weight=1000)
 
 
+@pytest.mark.realtime  # a slow start follows the clock
 def test_slow_start_is_skipped_without_other_owners_and_with_the_weights_of_the_go_registry(start, registry):
     put(registry, "idle", weight=0)
     joined(start(registry), slow_start=3600)
@@ -519,6 +528,7 @@ def test_slow_start_is_skipped_without_other_owners_and_with_the_weights_of_the_
     assert (weight_of(registry), weight_of(registry, "b")) == (1000, 10000)
 
 
+@pytest.mark.realtime  # a slow start follows the clock
 def test_slow_start_needs_to_read_and_stays_within_a_quota(start, secured):
     def grant(text):
         secure.tokens.write_text(re.sub(r"(?m)^(small\s+\S+).*", rf"\1 register:web {text}", secure.tokens.read_text()))

@@ -652,6 +652,7 @@ def check(cluster, stalls, settings):
     assert not {name: oracle.counts[name] for name in enough if oracle.counts[name] < enough[name]}, "it has seen too little"
 
 
+@pytest.mark.full_with("etcd")
 def test_short(cluster, stalls, settings):
     check(cluster, stalls, settings(seconds=120, seed=3))
 

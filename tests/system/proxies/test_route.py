@@ -7,7 +7,7 @@ from urllib.parse import quote, unquote
 import pytest
 from harness import need, run, until
 
-pytestmark = pytest.mark.both_engines
+pytestmark = [pytest.mark.both_engines, pytest.mark.full_with("epoll")]
 each_version = pytest.mark.parametrize("version", ["--http1.1", "--http2-prior-knowledge"])
 
 STALE_S = 180  # a registry that was starved of CPU is stale for up to a minute
