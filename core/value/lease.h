@@ -72,6 +72,7 @@ struct rf_lease_request {
     bool has_crashed; /* for RF_LEASE_DELETE: list the member as failed instead of left */
     bool is_forced;   /* drain even the last member, an unknown one, or without a majority */
     bool is_held;     /* for RF_LEASE_PUT: RF_LEASE_CLOSED follows if the client disconnects */
+    bool holds_unconfirmed; /* with `is_held`: even if no majority has confirmed the PUT */
 };
 
 /*

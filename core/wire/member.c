@@ -11,7 +11,8 @@ enum {
     FLAG_HOLD = 1,
     FLAG_WEIGHT = 2,
     FLAG_UNHEALTHY = 4,
-    FLAGS_ALL = 7,
+    FLAG_HOLD_UNCONFIRMED = 8,
+    FLAGS_ALL = 15,
 
     REPLY_HEAD_SIZE = 11,
 };
@@ -143,6 +144,7 @@ static void take_fields(struct reader *reader, struct rf_wire_lease_request *ret
     const uint64_t flags = take_number(reader, 1);
     reader->has_failed |= flags > FLAGS_ALL;
     ret->request.is_held = (flags & FLAG_HOLD) != 0;
+    ret->request.holds_unconfirmed = (flags & FLAG_HOLD_UNCONFIRMED) != 0;
     member->has_weight = (flags & FLAG_WEIGHT) != 0;
     member->is_unhealthy = (flags & FLAG_UNHEALTHY) != 0;
     member->weight = (uint32_t)take_number(reader, 2);
@@ -189,6 +191,7 @@ static uint8_t *put_fields(uint8_t *at, const struct rf_lease_request *request)
     const struct rf_lease *lease = &request->lease;
     const struct rf_member *member = &lease->member;
     const unsigned flags = (request->is_held ? FLAG_HOLD : 0) |
+                           (request->holds_unconfirmed ? FLAG_HOLD_UNCONFIRMED : 0) |
                            (member->has_weight ? FLAG_WEIGHT : 0) |
                            (member->is_unhealthy ? FLAG_UNHEALTHY : 0);
     at = put_number(at, lease->sequence, 8);

@@ -46,8 +46,9 @@ def test_the_schemas_have_the_fields_of_the_table():
     openapi = json.loads(read("net/api/v1/openapi.json"))
     put = openapi["paths"]["/v1/groups/{group}/members/{id}"]["put"]["requestBody"]["content"]["application/json"]["schema"]
     grpc = "net/api/grpc/regfast.proto"
-    assert set(put["properties"]) == stated | {"healthy", "hold", "meta", "next_weight"}
-    assert message(grpc, "RegisterRequest") == stated | {"group", "id", "draining", "unhealthy", "hold", "meta", "next_weight"}
+    assert set(put["properties"]) == stated | {"healthy", "hold", "hold_unconfirmed", "meta", "next_weight"}
+    assert message(grpc, "RegisterRequest") == stated | {"group", "id", "draining", "unhealthy", "hold", "hold_unconfirmed",
+                                                         "meta", "next_weight"}
     written_by_hand = {"id", "addr", "state", "health", "in_ring", "weight", "next_weight", "meta", "share", "fencing_token"}
     assert message(grpc, "Member") == listed | written_by_hand
     assert set(openapi["components"]["schemas"]["Member"]["properties"]) == {name.removesuffix("_ms") for name in listed} | written_by_hand

@@ -64,7 +64,8 @@ static int fail_unknown(const char *name, struct rf_error *err)
         at = stpcpy(stpcpy(at, field->name), ", ");
     }
     return rf_error_set(err, -EINVAL,
-                        "unknown field %s; allowed are %snext_weight, healthy, hold and meta",
+                        "unknown field %s; allowed are %snext_weight, healthy, hold, "
+                        "hold_unconfirmed and meta",
                         RF_QUOTED(name), names);
 }
 
@@ -96,9 +97,12 @@ static int read_field(const char *name, json_t *value, struct rf_lease_draft *dr
     struct rf_member *member = &draft->request.lease.member;
     member->has_weight |= strcmp(name, "weight") == 0;
     const bool is_hold = strcmp(name, "hold") == 0;
-    if (is_hold || strcmp(name, "healthy") == 0) {
+    const bool is_hold_unconfirmed = strcmp(name, "hold_unconfirmed") == 0;
+    const bool is_healthy = strcmp(name, "healthy") == 0;
+    if (is_hold || is_hold_unconfirmed || is_healthy) {
         draft->request.is_held |= is_hold && json_is_true(value);
-        member->is_unhealthy |= !is_hold && json_is_false(value);
+        draft->request.holds_unconfirmed |= is_hold_unconfirmed && json_is_true(value);
+        member->is_unhealthy |= is_healthy && json_is_false(value);
         return json_is_boolean(value)
                    ? 0
                    : rf_error_set(err, -EINVAL, "%s is not a boolean; write true or false", name);

@@ -251,7 +251,10 @@ static void update_held(struct rf_pending_write *pending, enum rf_code code)
         *link = held->origin.next_held;
         rf_pending_write_free(held);
     }
-    if (pending->request.is_held && (code == RF_CODE_OK || code == RF_CODE_SUPERSEDED)) {
+    /* A client that has not asked for it closes the connection after an unconfirmed write. */
+    const bool is_kept = code == RF_CODE_OK || code == RF_CODE_SUPERSEDED ||
+                         (code == RF_CODE_UNCONFIRMED && pending->request.holds_unconfirmed);
+    if (pending->request.is_held && is_kept) {
         pending->origin.phase = RF_WRITE_HELD;
     }
 }

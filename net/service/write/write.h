@@ -102,7 +102,7 @@ RF_NODISCARD int rf_service_start_admin(const struct rf_service_context *context
 struct rf_write_step rf_service_step_admin(const struct rf_service_context *context,
                                            struct rf_pending_write *pending);
 
-/* Releases a write in any phase; NULL is allowed. A confirmed PUT with `is_held` passes to its
+/* Releases a write in any phase; NULL is allowed. A PUT that holds its lease passes to its
  * connection, until the next write of that member there. */
 void rf_service_end_write(struct rf_writes *writes, struct rf_pending_write *pending);
 

@@ -219,6 +219,30 @@ def test_a_minority_stores_a_write_and_sends_the_client_to_the_others(minority):
     assert count(minority, "http", "register", "unconfirmed") == before + 2
 
 
+@pytest.mark.parametrize("protocol", ["http2", "grpc", "binary"])
+def test_an_unconfirmed_write_holds_a_lease_only_on_request(minority, protocol):
+    def write_and_close(name, is_requested):
+        if protocol == "binary":
+            with minority.connect() as connection:
+                connection.sendall(PREFACE + register(name, 1, is_held=True, holds_unconfirmed=is_requested))
+                assert connection.recv(4096)[12] == UNCONFIRMED
+            return
+        client = Client(minority.connect, None)
+        body = {"addr": NOBODY, "ttl": 600, "hold_unconfirmed": is_requested, **HOLD}
+        request = "PUT", f"/v1/groups/web/members/{name}", json.dumps(body).encode()
+        if protocol == "grpc":  # instance 1, sequence 1, hold, hold_unconfirmed
+            fields = proto("web", name, NOBODY) + b"\x20\1\xa8\1\1\xb0\1\1\xb8\1" + bytes([is_requested])
+            request = client.grpc_request("/regfast.v1.Registry/Register", fields)
+        connection = client.start_http2(*request)
+        assert connection.next() in ("202", "grpc 0")
+        connection.close()
+
+    write_and_close(f"plain-{protocol}", False)
+    write_and_close(f"asked-{protocol}", True)
+    await_member([minority], f"asked-{protocol}", state="failed", reason="crashed")
+    assert minority.states("web")[f"plain-{protocol}"] == "alive"
+
+
 def test_an_open_connection_renews_nothing(registry):
     registry.hold("web", "open", ttl=1)
     await_member([registry], "open", state="failed", reason="expired")
@@ -346,8 +370,9 @@ def frame(op, payload, request_id=1):
     return struct.pack("<IBBHI", len(payload), op, 0, 0, request_id) + payload
 
 
-def register(name, instance=0, is_held=False, ttl=600, weight=None, request_id=1, addr=NOBODY, sequence=1):
-    numbers = struct.pack("<QBHHH11x", sequence if instance else 0, is_held | (weight is not None) << 1, weight or 0, ttl, 0)
+def register(name, instance=0, is_held=False, ttl=600, weight=None, request_id=1, addr=NOBODY, sequence=1, holds_unconfirmed=False):
+    flags = is_held | (weight is not None) << 1 | holds_unconfirmed << 3
+    numbers = struct.pack("<QBHHH11x", sequence if instance else 0, flags, weight or 0, ttl, 0)
     return frame(REGISTER, sized("web") + sized(name) + struct.pack("<Q", instance) + sized(addr) + numbers + bytes(4) + b"a=b\n", request_id)
 
 
