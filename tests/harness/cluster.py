@@ -134,7 +134,7 @@ class Registry(Process):
             return response
 
     def write(self, *request):
-        """As `request`, but repeats an unconfirmed write. A registry waits only 100 ms for its peers."""
+        """As `request`, but repeats an unconfirmed write. A registry waits only 500 ms for its peers."""
         return until(lambda: (reply := self.request(*request)).status != 202 and reply, "the write is confirmed or refused")
 
     def hold(self, group, name, status=200, **fields):

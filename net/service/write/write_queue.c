@@ -131,7 +131,7 @@ void rf_pending_write_submit(struct rf_pending_write *pending, struct rf_write_i
     pending->result.code = 0;
     pending->result.text[0] = '\0';
     pending->lease_result = (struct rf_lease_result){0};
-    pending->version = pending->deadline_ns = 0;
+    pending->version = pending->executed_ns = 0;
     pending->inbox = inbox;
     atomic_store(&pending->is_abandoned, false);
     if (inbox != NULL) {

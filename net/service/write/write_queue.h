@@ -88,7 +88,7 @@ struct rf_pending_write {
 
     /* For the consumer's own use, until it completes the write. */
     uint64_t version;
-    uint64_t deadline_ns;
+    uint64_t executed_ns;
     struct rf_ring_wait ring_wait;
     struct rf_list_link link;
 

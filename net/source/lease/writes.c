@@ -19,7 +19,11 @@
 #include "core/lease/quota.h"
 
 enum {
+    /* A write waits this long for all connected peers, so that each of them lists it. */
     PEERS_WAIT_MS = 100,
+    /* It waits this long for a majority, which allows a round trip of 300 ms between registries. A
+       longer wait would overlap a library's attempt at the next registry. */
+    MAJORITY_WAIT_MS = 500,
     /* How long a drain or undrain waits for the peers and the disk. It is longer because an
        operator prefers a confirmed result to a fast one. */
     DRAIN_WAIT_MS = 1000,
@@ -80,6 +84,18 @@ static int admit(void *context, struct rf_lease *lease, bool is_new, struct rf_e
      * when it recovers or in panic mode, and the limits are not checked again then. */
     member.is_unhealthy = false;
     return writes->source->admit(writes->source->admit_context, &member, err);
+}
+
+/* Returns when a write that is executed stops waiting for the peers and the disk. */
+static uint64_t wait_end_ns(const struct rf_lease_writes *writes,
+                            const struct rf_pending_write *write)
+{
+    if (rf_lease_op_is_drain(write->request.op)) {
+        return write->executed_ns + DRAIN_WAIT_MS * RF_MS;
+    }
+    const bool is_confirmed =
+        rf_leases_confirmation(writes->shared->leases, write->version).is_confirmed;
+    return write->executed_ns + (is_confirmed ? PEERS_WAIT_MS : MAJORITY_WAIT_MS) * RF_MS;
 }
 
 /* Returns false if the write must keep waiting for the peers or the disk. Otherwise sets the
@@ -408,7 +424,7 @@ bool rf_lease_writes_execute(struct rf_lease_writes *writes)
         rf_list_append(&writes->done, &write->link);
         return true;
     }
-    write->deadline_ns = rf_clock_ns() + (is_drain ? DRAIN_WAIT_MS : PEERS_WAIT_MS) * RF_MS;
+    write->executed_ns = rf_clock_ns();
     write->ring_wait = (struct rf_ring_wait){0};
     rf_list_append(&writes->waiting, &write->link);
     writes->unreported = write;
@@ -427,11 +443,12 @@ uint64_t rf_lease_writes_review(struct rf_lease_writes *writes)
         const bool is_shown = write != writes->unreported &&
                               rf_catalog_shows(writes->catalog, write->request.lease.member.group,
                                                &write->ring_wait, now_ns);
-        if (is_shown && settle(writes, write, now_ns >= write->deadline_ns)) {
+        const uint64_t end_ns = wait_end_ns(writes, write);
+        if (is_shown && settle(writes, write, now_ns >= end_ns)) {
             rf_list_append(&writes->done, &write->link);
         } else {
             rf_list_append(&writes->waiting, &write->link);
-            next_ns = rf_earlier(next_ns, is_shown ? write->deadline_ns : write->ring_wait.end_ns);
+            next_ns = rf_earlier(next_ns, is_shown ? end_ns : write->ring_wait.end_ns);
         }
     }
     atomic_store(&writes->shared->has_waiting_writes, next_ns != UINT64_MAX);
