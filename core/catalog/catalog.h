@@ -62,10 +62,12 @@ struct rf_group {
     _Atomic(uint64_t) *used_ns;    /* see rf_group_touch; NULL if rings are not cached */
     struct rf_placement_spec spec; /* hash keys with this */
     uint8_t wait_s; /* rf_freshness_wait_s of the longest TTL of its running members */
-    /* Replaces `wait_s` if the group may resume. It is `wait_s` while a member is kept, otherwise
-     * RF_WAIT_S_MIN if a member has that waiting time, as gossiping ones do, and otherwise 0. */
+    /* Replaces `wait_s` if the group may resume. It is RF_WAIT_S_MIN if a member has that waiting
+     * time, as gossiping ones do, and otherwise 0. */
     uint8_t resumed_wait_s;
-    uint8_t source; /* the external rf_member_source that it belongs to, otherwise 0 */
+    bool has_kept;   /* `kept_count` is not 0; a lookup reads no other cache line for it */
+    bool has_leases; /* it lists a member with an embedded lease, in any state */
+    uint8_t source;  /* the external rf_member_source that it belongs to, otherwise 0 */
     const struct rf_wire_owner_short *const *entries;
     const struct rf_member *const *const *slots; /* see rf_group_slot */
     /* While a large ring is being rebuilt: the last version of the group that has one. In v2: a
@@ -169,6 +171,9 @@ static inline enum rf_cluster_state rf_catalog_state(const struct rf_catalog *ca
         return rf_freshness_state(*freshness, RF_WAIT_S_MIN);
     }
     if (!rf_source_is_external(group->source)) {
+        if (RF_UNLIKELY(group->has_kept || (freshness->awaits_hold && group->has_leases))) {
+            return RF_CLUSTER_STALE;
+        }
         const bool may_resume = (freshness->resumed_waits >> group->wait_s & 1) != 0;
         return may_resume && group->resumed_wait_s <= freshness->current_s
                    ? RF_CLUSTER_CURRENT

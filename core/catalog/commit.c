@@ -124,6 +124,7 @@ static void count_member(struct rf_group_block *block, struct rf_wait_counts *wa
     group->state_counts[member->state] += (uint32_t)sign;
     group->next_weights_count += rf_member_next_weight(member) >= 0 ? sign : 0;
     group->kept_count += member->is_kept ? sign : 0;
+    block->leases_count += member->source == RF_MEMBER_LEASE ? sign : 0;
     block->in_panic_count += member->in_panic ? sign : 0;
     if (rf_member_state_is_active(member->state) && member->weight == RF_REPLICAS_GO) {
         group->go_weight_count += sign;
@@ -258,8 +259,9 @@ static bool fill_block(const struct rf_member_table *table, struct rf_member_tab
     next->digest = rf_digest_group(next->spec, block->members_sum);
     next->source = (uint8_t)group->origin.source;
     next->wait_s = rf_source_is_external(next->source) ? RF_WAIT_S_MIN : longest_wait(waits, 0);
-    const uint8_t gossip_wait_s = waits->counts[RF_WAIT_S_MIN] > 0 ? RF_WAIT_S_MIN : 0;
-    next->resumed_wait_s = next->kept_count > 0 ? next->wait_s : gossip_wait_s;
+    next->resumed_wait_s = waits->counts[RF_WAIT_S_MIN] > 0 ? RF_WAIT_S_MIN : 0;
+    next->has_kept = next->kept_count > 0;
+    next->has_leases = block->leases_count > 0;
     next->is_panic = block->in_panic_count > 0;
     next->omitted_count = group->totals.members_count - next->members_count;
     next->fencing_token = next->omitted_count == 0 ? group->origin.fencing_token : 0;

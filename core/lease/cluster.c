@@ -171,6 +171,9 @@ static void count_registries(struct rf_leases *leases)
         const bool is_responsive = is_heard && (int64_t)leases->time.now_ns - table->heartbeat_ns <
                                                    (int64_t)RF_LEASES_SILENCE_NS / 2;
         is_changed |= is_heard != table->is_heard || is_responsive != table->is_responsive;
+        if (is_heard != table->is_heard) { /* the leases of an unheard registry count as late */
+            rf_lease_table_mark(leases, table);
+        }
         table->is_responsive = is_responsive;
         table->is_heard = is_heard;
         table->is_connected = is_heard && is_direct(leases, table);
@@ -185,15 +188,10 @@ static void count_registries(struct rf_leases *leases)
 
 /* ---- current, alone, stale ---- */
 
-static bool holds_renewed_lease(const struct rf_leases *leases)
-{
-    return leases->own_leases_count > 0 && leases->has_renewal;
-}
-
 static bool holds_failures(const struct rf_leases *leases)
 {
-    const bool is_alone_by_leases =
-        !leases->has_majority && leases->alone_ns >= WAIT_MIN_NS && holds_renewed_lease(leases);
+    const bool is_alone_by_leases = !leases->has_majority && leases->alone_ns >= WAIT_MIN_NS &&
+                                    rf_lease_holds_renewed_lease(leases);
     return (rf_lease_cluster_size(leases) > 1 || leases->gossip.has_go_registry) &&
            leases->gossip.services_count > 0 && !is_alone_by_leases;
 }
@@ -203,7 +201,8 @@ static bool holds_failures(const struct rf_leases *leases)
 static bool hears_members(const struct rf_leases *leases)
 {
     const struct rf_leases_gossip *gossip = &leases->gossip;
-    if (holds_renewed_lease(leases) || (gossip->services_count > 0 && !gossip->is_isolated)) {
+    if (rf_lease_holds_renewed_lease(leases) ||
+        (gossip->services_count > 0 && !gossip->is_isolated)) {
         return true;
     }
     return (gossip->has_exchanged || rf_lease_cluster_size(leases) == 1) &&
@@ -214,6 +213,8 @@ static void reset_waits(struct rf_leases *leases)
 {
     leases->majority_ns = leases->alone_ns = 0;
     leases->has_majority = leases->has_renewal = false;
+    leases->visitors = (struct rf_lease_visitors){.since_ns = leases->time.now_ns};
+    leases->holds.was_away = true;
 }
 
 static void update_majority(struct rf_leases *leases)
@@ -247,6 +248,7 @@ static void update_majority(struct rf_leases *leases)
     if (!hears_members(leases)) {
         leases->alone_ns = 0;
     }
+    rf_lease_update_visitors(leases);
 }
 
 /* Decides which groups need not wait again after a gap. A majority of runs that this registry knew
@@ -294,15 +296,13 @@ static void update_trust(struct rf_leases *leases)
 {
     const bool is_alone = leases->alone_ns >= WAIT_MIN_NS;
     const bool is_cut_off = !leases->has_majority && !is_alone;
-    const uint32_t trusted_s =
-        MAX((uint32_t)(leases->majority_ns / RF_S), (uint32_t)(leases->alone_ns / RF_S));
+    const uint64_t trusted_ns = MAX(leases->majority_ns, rf_lease_leases_alone_ns(leases));
+    const uint32_t trusted_s = leases->holds.awaits_peer ? 0 : (uint32_t)(trusted_ns / RF_S);
     if (is_cut_off != leases->is_cut_off) {
         mark_checked(leases);
     }
     if (has_wait(leases, leases->trusted_s, trusted_s) || is_cut_off != leases->is_cut_off) {
-        RF_LIST_EACH(member, &leases->kept, struct rf_lease_member, kept) {
-            rf_list_set(&leases->dirty, &member->dirty, true);
-        }
+        rf_lease_mark_kept(leases);
     }
     leases->trusted_s = trusted_s;
     leases->is_cut_off = is_cut_off;
@@ -324,8 +324,12 @@ void rf_lease_update(struct rf_leases *leases)
     }
     update_majority(leases);
     update_resumption(leases);
+    rf_lease_update_holds(leases);
     update_trust(leases);
     rf_lease_merge(leases);
+    const uint32_t alone_s = (uint32_t)(rf_lease_leases_alone_ns(leases) / RF_S);
+    leases->visitors.is_decided |=
+        alone_s >= RF_WAIT_S_MIN && !has_wait(leases, alone_s, RF_WAIT_S_MAX);
 }
 
 void rf_leases_tick(struct rf_leases *leases, struct rf_lease_time time)
@@ -338,6 +342,8 @@ void rf_leases_tick(struct rf_leases *leases, struct rf_lease_time time)
         reset_waits(leases);
     } else {
         leases->alone_ns = rf_earlier(leases->alone_ns + elapsed_ns, WAIT_MAX_NS);
+        leases->visitors.renewing_ns =
+            rf_earlier(leases->visitors.renewing_ns + elapsed_ns, WAIT_MAX_NS);
         leases->majority_ns =
             leases->has_majority ? rf_earlier(leases->majority_ns + elapsed_ns, WAIT_MAX_NS) : 0;
     }
@@ -391,7 +397,9 @@ static uint32_t count_differing(const struct rf_leases *leases)
 struct rf_leases_status rf_leases_status(const struct rf_leases *leases)
 {
     const uint8_t current_s = round_wait(leases, leases->majority_ns);
-    const uint8_t alone_s = round_wait(leases, leases->alone_ns);
+    const uint8_t leases_alone_s = round_wait(leases, rf_lease_leases_alone_ns(leases));
+    const uint8_t alone_s =
+        leases_alone_s == 0 && leases->alone_ns >= WAIT_MIN_NS ? RF_WAIT_S_MIN : leases_alone_s;
     return (struct rf_leases_status){
         .freshness =
             {
@@ -403,6 +411,7 @@ struct rf_leases_status rf_leases_status(const struct rf_leases *leases)
                                   !leases->was_alone && leases->connected_count == 1,
                 .may_lack_groups = leases->allows_leases && leases->incomplete_ns > 0,
                 .is_warming_up = leases->incomplete_ns > 0,
+                .awaits_hold = leases->holds.awaits_peer,
             },
         .has_majority = leases->has_majority,
         .holds_failures = holds_failures(leases),
@@ -411,6 +420,7 @@ struct rf_leases_status rf_leases_status(const struct rf_leases *leases)
         .connected_count = leases->connected_count,
         .differing_count = count_differing(leases),
         .own_count = leases->own_leases_count,
+        .holds_count = leases->holds.count,
         .tables_count = leases->tables_count,
         .drains_version = leases->drains.version,
         .settings = leases->settings,
@@ -479,6 +489,7 @@ struct rf_leases *rf_leases_new(const struct rf_leases_config *config, struct rf
     leases->secret = config->secret;
     leases->allows_leases = config->allows_leases;
     leases->incomplete_ns = config->is_first_start ? 0 : RF_LEASES_INCOMPLETE_S * RF_S;
+    reset_waits(leases);
     rf_lease_update(leases);
     return leases;
 }

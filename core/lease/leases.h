@@ -312,6 +312,7 @@ struct rf_leases_status {
     uint32_t connected_count; /* registries that are connected, including this one */
     uint32_t differing_count; /* peers whose digest has differed for RF_LEASES_DIFFERING_S */
     size_t own_count;         /* leases in the local table that have not ended */
+    size_t holds_count;       /* silent groups whose expired members stay listed (rules.h) */
     size_t tables_count;
     uint64_t drains_version; /* increases with every change of a drain mark */
     struct rf_lease_settings settings;

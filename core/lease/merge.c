@@ -8,6 +8,7 @@
  * the "listed" lease, which clients see. private.h has the data structures.
  */
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/text.h"
 #include "core/lease/private.h"
@@ -22,11 +23,6 @@ struct verdict {
     uint64_t since_ms;
     bool is_kept;
 };
-
-static bool is_running(const struct rf_lease_member *member)
-{
-    return member->listed != NULL && member->state == RF_MEMBER_ALIVE;
-}
 
 static uint64_t instance_of(const struct rf_lease_record *record)
 {
@@ -148,14 +144,28 @@ static uint64_t rank_of(const struct rf_lease_record *lease)
     return lease != NULL ? rf_lease_rank(&lease->value.fields.member, lease->is_waiting) : 0;
 }
 
+uint64_t rf_lease_latest_instance(const struct rf_lease_member *member,
+                                  const struct rf_lease *lease)
+{
+    uint64_t latest = lease->member.instance;
+    RF_LEASE_RECORD_EACH(at, member) {
+        if (at->value.kind == RF_RECORD_LEASE && rf_lease_supersedes(&at->value.fields, lease)) {
+            latest = MAX(latest, instance_of(at));
+        }
+    }
+    return latest;
+}
+
 static bool is_displaced(const struct rf_lease_record *lease)
 {
+    const struct rf_lease_value *value = &lease->value;
     RF_LEASE_RECORD_EACH(at, lease->member) {
-        if (at->is_newest && rf_lease_displaces(&at->value.fields, &lease->value.fields)) {
+        if (at->is_newest && rf_lease_displaces(&at->value.fields, &value->fields)) {
             return true;
         }
     }
-    return false;
+    return value->known_instance != 0 &&
+           rf_lease_latest_instance(lease->member, &value->fields) > value->known_instance;
 }
 
 /* Returns the verdict for a member that has no live lease. It shows the instance that was listed
@@ -187,7 +197,7 @@ static struct verdict departure(const struct rf_leases *leases,
         verdict.since_ms = end->fields.member.since_ms;
     } else { /* the registry that wrote the lease is silent */
         verdict.reason = RF_REASON_EXPIRED;
-        verdict.since_ms = member->listed == verdict.record && !is_running(member)
+        verdict.since_ms = member->listed == verdict.record && !rf_lease_member_is_running(member)
                                ? member->since_ms
                                : leases->time.wall_us / 1000;
     }
@@ -195,23 +205,12 @@ static struct verdict departure(const struct rf_leases *leases,
     return verdict;
 }
 
-/* Whether the listed instance stays listed although it has no live lease. It may be renewing its
- * lease at a registry that this one cannot hear. So an expiry counts only after this registry has
- * been in contact with a majority, or reachable by members, for the member's TTL (clamped to
- * 3..60 s). `live` is the lease that would be listed otherwise, or NULL. */
-static bool must_keep(const struct rf_leases *leases, const struct rf_lease_member *member,
-                      const struct rf_lease_record *live)
+/* Whether the listed instance would leave the view only because its leases have expired. `live` is
+ * the lease that would be listed in its place, or NULL. */
+static bool has_only_expired(const struct rf_lease_member *member,
+                             const struct rf_lease_record *live)
 {
     const struct rf_lease_record *listed = member->listed;
-    if (!is_running(member) ||
-        rf_freshness_wait_s(listed->value.fields.member.ttl_s) <= leases->trusted_s) {
-        return false;
-    }
-    /* A TTL of 0 marks a gossip member that was restored from disk. Tombstones do not apply to
-     * it. */
-    if (listed->value.fields.member.ttl_s == 0) {
-        return live == NULL && leases->is_cut_off;
-    }
     RF_LEASE_RECORD_EACH(at, member) {
         const bool is_same =
             instance_of(at) == instance_of(listed) ||
@@ -226,7 +225,25 @@ static bool must_keep(const struct rf_leases *leases, const struct rf_lease_memb
     return rank_of(listed) > rank_of(live) && find_tombstone(listed) == NULL;
 }
 
-static struct verdict decide(const struct rf_leases *leases, const struct rf_lease_member *member)
+/* Whether the listed instance stays listed although it has no live lease. It may be renewing its
+ * lease at a registry that this one cannot hear. So an expiry counts only after this registry has
+ * been in contact with a majority, or reachable by members, for the member's TTL (clamped to
+ * 3..60 s). Even then it does not count during a hold, which this function may start. */
+static bool must_keep(struct rf_leases *leases, const struct rf_lease_member *member,
+                      const struct rf_lease_record *live)
+{
+    if (!rf_lease_member_is_running(member)) {
+        return false;
+    }
+    const uint32_t ttl_s = member->listed->value.fields.member.ttl_s;
+    if (ttl_s == 0) { /* a gossip member that was restored from disk; tombstones do not apply */
+        return live == NULL && leases->is_cut_off;
+    }
+    return has_only_expired(member, live) &&
+           (rf_freshness_wait_s(ttl_s) > leases->trusted_s || rf_lease_hold(leases, member->group));
+}
+
+static struct verdict decide(struct rf_leases *leases, const struct rf_lease_member *member)
 {
     struct rf_lease_record *live = NULL;
     RF_LEASE_RECORD_EACH(at, member) {
@@ -263,7 +280,7 @@ static bool has_passed(const struct rf_lease_member *member, const struct rf_lea
         }
     }
     /* The records that showed the pass to the previous merge may have been replaced since. */
-    return is_running(member) && !member->is_waiting &&
+    return rf_lease_member_is_running(member) && !member->is_waiting &&
            member->listed->value.fields.check != NULL &&
            rf_lease_is_same_target(&member->listed->value.fields, lease);
 }
@@ -402,8 +419,8 @@ static struct rf_lease_record *judge_health(struct rf_leases *leases,
         return NULL;
     }
     const struct rf_lease *lease = &verdict->record->value.fields;
-    const bool is_same =
-        is_running(member) && rf_lease_is_same_target(&member->listed->value.fields, lease);
+    const bool is_same = rf_lease_member_is_running(member) &&
+                         rf_lease_is_same_target(&member->listed->value.fields, lease);
     struct rf_lease_record *resumed = resume_own_check(leases, member, lease);
     struct rf_lease_record *before = resumed == NULL && is_same ? member->failed : resumed;
     struct rf_lease_record *failed = NULL;
@@ -451,13 +468,18 @@ static void replace(struct rf_lease_record **slot, struct rf_lease_record *recor
     *slot = record;
 }
 
-static void count_running(struct rf_leases *leases, const struct rf_lease_member *member, int step)
+static void update_lateness(struct rf_leases *leases, struct rf_lease_member *member)
 {
-    if (is_running(member)) {
-        leases->running_count += (size_t)step;
-        leases->waits[rf_freshness_wait_s(member->listed->value.fields.member.ttl_s)] +=
-            (size_t)step;
+    bool is_late = true;
+    bool is_expired = true;
+    RF_LEASE_RECORD_EACH(at, member) {
+        is_expired &= !at->is_newest;
+        is_late &= at->value.is_late || !at->table->is_heard || !is_live(at);
     }
+    rf_lease_count_member(leases, member, -1);
+    member->is_late = is_late;
+    member->is_expired = is_expired;
+    rf_lease_count_member(leases, member, +1);
 }
 
 static void list(struct rf_leases *leases, struct rf_lease_member *member,
@@ -471,7 +493,7 @@ static void list(struct rf_leases *leases, struct rf_lease_member *member,
           verdict->since_ms != member->since_ms))) {
         rf_list_set(&leases->changed, &member->changed, true);
     }
-    count_running(leases, member, -1);
+    rf_lease_count_member(leases, member, -1);
     replace(&member->listed, verdict->record);
     replace(&member->failed, failed);
     member->is_waiting = is_waiting;
@@ -479,7 +501,7 @@ static void list(struct rf_leases *leases, struct rf_lease_member *member,
     member->state = verdict->state;
     member->reason = verdict->reason;
     member->since_ms = verdict->since_ms;
-    count_running(leases, member, +1);
+    rf_lease_count_member(leases, member, +1);
     rf_list_set(&leases->kept, &member->kept, verdict->is_kept);
 }
 
@@ -491,12 +513,20 @@ void rf_lease_merge(struct rf_leases *leases)
         mark_newest(member);
         note_passes(leases, member);
         update_checks(leases, member);
+        update_lateness(leases, member);
         struct verdict verdict = decide(leases, member);
         struct rf_lease_record *failed = judge_health(leases, member, &verdict);
         list(leases, member, &verdict, failed);
         charge(leases, member);
         rf_list_set(&leases->dirty, &member->dirty, false);
         rf_lease_member_free_if_unused(leases, member);
+    }
+}
+
+void rf_lease_mark_kept(struct rf_leases *leases)
+{
+    RF_LIST_EACH(member, &leases->kept, struct rf_lease_member, kept) {
+        rf_list_set(&leases->dirty, &member->dirty, true);
     }
 }
 
@@ -520,7 +550,7 @@ static struct rf_lease_view view_of(const struct rf_lease_member *member)
     shown.reason = member->reason;
     shown.since_ms = member->since_ms;
     shown.is_kept = member->is_kept;
-    if (is_running(member)) {
+    if (rf_lease_member_is_running(member)) {
         rf_lease_add_check(&shown,
                            member->failed != NULL ? &member->failed->value.fields.member : NULL,
                            member->is_waiting);

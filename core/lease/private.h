@@ -13,7 +13,8 @@
  * reach it for that long. leases.h has the details.
  *
  * A lease "lapses" when the registry that wrote it has been silent for the lease's TTL plus 3 s. A
- * member is "kept" if it stays listed without a live lease, because this registry is stale.
+ * member is "kept" if it stays listed without a live lease, because this registry is stale or its
+ * group has a hold (rules.h).
  */
 #ifndef RF_CORE_LEASE_PRIVATE_H
 #define RF_CORE_LEASE_PRIVATE_H
@@ -23,6 +24,7 @@
 #include "core/base/map.h"
 #include "core/lease/leases.h"
 #include "core/lease/quota.h"
+#include "core/lease/rules.h"
 
 #define RF_LEASES_SILENCE_NS (RF_LEASES_SILENCE_MS * RF_MS)
 
@@ -49,9 +51,13 @@ struct rf_lease_value {
     enum rf_lease_kind kind;
     struct rf_lease fields;
     uint64_t stamp;
+    /* In a lease: the greatest numbered instance at its address that was known at its last PUT,
+     * including its own. It is 0 in a lease that release 0.1.0 has written or relayed. */
+    uint64_t known_instance;
     /* The lease or check result no longer applies. The record remains for a while, so that peers
      * learn of its end, and so that a lease's member can be listed as left or failed. */
     bool is_ended;
+    bool is_late; /* the lease has not been renewed for half of its TTL */
     /* Used in check results. The check has passed, so registries may clear `awaits_check` in their
      * leases of this instance. */
     bool has_passed;
@@ -161,6 +167,7 @@ struct rf_lease_table {
      * reset to the current time when the first stream to the peer opens. */
     uint64_t agreed_ns;
     uint64_t drains_version; /* the latest version of the peer's drain marks received here */
+    uint64_t hold_ns;        /* the peer's `left_ns` of struct rf_lease_holds */
 
     struct rf_lease_cursor cursors[RF_LEASES_STREAMS_MAX];
 };
@@ -168,7 +175,13 @@ struct rf_lease_table {
 struct rf_lease_group {
     struct rf_map_key key;
     size_t members_count;
-    uint32_t ttl_s; /* the longest TTL seen in the group; 0: none */
+    uint32_t ttl_s;                    /* the longest TTL seen in the group; 0: none */
+    struct rf_lease_lateness lateness; /* of its running members */
+    /* These three describe a hold. `hold_left_ns` counts down only while the group is not silent.
+     */
+    struct rf_list_link held;
+    uint64_t hold_left_ns;
+    uint64_t hold_limit_ns;
     char name[];
 };
 
@@ -182,15 +195,24 @@ struct rf_lease_member {
     struct rf_lease_record *failed; /* the check result that made the member unhealthy, or NULL */
     bool is_waiting;                /* as in `listed` */
     bool is_kept;
+    bool is_late;    /* all its leases are late, or are in the tables of unheard registries */
+    bool is_expired; /* it has no live lease, not even as a standby */
+    bool has_stayed; /* it has sent another PUT some time after `visited_ns` */
     enum rf_member_state state;
     enum rf_member_reason reason;
     uint64_t since_ms;
 
+    uint64_t visited_ns; /* see struct rf_lease_visitors */
     struct rf_lease_charge *charges;
 
-    struct rf_list_link dirty, changed, kept, checked; /* in the lists of struct rf_leases */
+    struct rf_list_link dirty, changed, kept, checked, late; /* in the lists of struct rf_leases */
     char id[];
 };
+
+static inline bool rf_lease_member_is_running(const struct rf_lease_member *member)
+{
+    return member->listed != NULL && member->state == RF_MEMBER_ALIVE;
+}
 
 #define RF_LEASE_RECORD_EACH(at, member) \
     for (struct rf_lease_record *at = (member)->records; (at) != NULL; (at) = (at)->next)
@@ -214,6 +236,31 @@ struct rf_drain_map {
     size_t marks_count;
 };
 
+/* The running members that have sent a PUT to this registry since it last started, paused or lost
+ * its majority. A member that finds a majority elsewhere does not come back. */
+struct rf_lease_visitors {
+    uint64_t since_ns; /* a visitor's first PUT, at its `visited_ns`, is later than this */
+    size_t count;
+    size_t expired_count;
+    size_t stayed_count;
+    /* How long at least half of them have had a live lease, up to RF_WAIT_S_MAX. */
+    uint64_t renewing_ns;
+    /* All leased groups have become alone, so the counts no longer matter. */
+    bool is_decided;
+};
+
+struct rf_lease_holds {
+    struct rf_list groups; /* by `held` */
+    size_t count;
+    uint64_t left_ns; /* the greatest `hold_left_ns` of `groups`; 0: there is none */
+    uint64_t updated_ns;
+    bool is_cluster_silent;
+    bool is_ending; /* the next merge releases kept members, which must not start another hold */
+    bool was_away;  /* this registry has started, paused or lost its majority, and not caught up */
+    bool awaits_peer;   /* it was away, and a peer has a hold */
+    bool is_peer_heard; /* such a peer is heard */
+};
+
 struct rf_leases {
     struct rf_lease_time time;
     uint64_t stamp; /* hybrid logical clock */
@@ -233,8 +280,12 @@ struct rf_leases {
     struct rf_list changed; /* members whose view has changed */
     struct rf_list kept;    /* members that are listed as running without a live lease */
     struct rf_list checked; /* members that have a live lease with a health check */
+    struct rf_list late;    /* running leased members that are late */
     uint64_t checks_version;
     size_t running_count;
+    struct rf_lease_lateness lateness; /* of all running leased members */
+    struct rf_lease_visitors visitors;
+    struct rf_lease_holds holds;
     /* waits[n] is the number of running members whose wait (clamped TTL) is n seconds. */
     size_t waits[RF_WAIT_S_MAX + 1];
 
@@ -260,9 +311,9 @@ struct rf_leases {
     /* This registry hears no majority, and `alone_ns` is below 3 s. The registry's own network may
      * be at fault, so check results do not change the health of members. */
     bool is_cut_off;
-    /* The greater of `majority_ns` and `alone_ns`, in seconds. If this is less than a member's TTL
-     * (clamped to 3..60 s), the registry may have missed a renewal. The member then stays listed
-     * when its leases expire. */
+    /* The greater of `majority_ns` and rf_lease_leases_alone_ns, in seconds, or 0 during a peer's
+     * hold. If this is less than a member's TTL (clamped to 3..60 s), the registry may have missed
+     * a renewal. The member then stays listed when its leases expire. */
     uint32_t trusted_s;
     uint64_t majority_ns; /* how long a majority has been heard, up to RF_WAIT_S_MAX */
     /* How long members have been able to reach this registry, up to RF_WAIT_S_MAX. It is reset to 0
@@ -315,7 +366,11 @@ void rf_lease_record_set_deadline(struct rf_leases *leases, struct rf_lease_reco
 /* Gives a new version to a local record that was changed in place, so that peers copy it again. */
 void rf_lease_record_republish(struct rf_leases *leases, struct rf_lease_record *record);
 
-/* Sets `is_ended` in a lease or check result of the local table. The record is purged
+/* Publishes a live local lease as late, or as on time again. */
+void rf_lease_record_set_late(struct rf_leases *leases, struct rf_lease_record *record,
+                              bool is_late);
+
+/* Sets `is_ended` in a lease or check result of the local table. The record is purged at least
  * RF_LEASES_DEPARTED_S seconds later. */
 void rf_lease_record_end(struct rf_leases *leases, struct rf_lease_record *record,
                          enum rf_member_reason reason, uint64_t since_ms);
@@ -325,7 +380,10 @@ void rf_lease_record_end(struct rf_leases *leases, struct rf_lease_record *recor
 bool rf_lease_put_tombstone(struct rf_leases *leases, const struct rf_lease_member *member,
                             struct rf_lease_value tombstone);
 
-/* Ends or purges the records whose deadline has passed. */
+/* Queues the members that have a record in `table` for merging. */
+void rf_lease_table_mark(struct rf_leases *leases, const struct rf_lease_table *table);
+
+/* Ends or purges the records whose deadline has passed, and publishes local leases as late. */
 void rf_lease_timers_run(struct rf_leases *leases);
 
 struct rf_lease_table *rf_lease_table_find(const struct rf_leases *leases, uint64_t run);
@@ -348,6 +406,11 @@ struct rf_lease_record *rf_lease_put_check(struct rf_leases *leases, const struc
 const struct rf_lease_record *rf_lease_find_checked(const struct rf_lease_member *member,
                                                     const struct rf_lease *about);
 
+/* Returns the greatest instance that supersedes `lease` (rules.h), even if it has ended, or else
+ * the instance of `lease`. */
+uint64_t rf_lease_latest_instance(const struct rf_lease_member *member,
+                                  const struct rf_lease *lease);
+
 /* Updates the view of all dirty members. Cannot fail. */
 void rf_lease_merge(struct rf_leases *leases);
 
@@ -355,7 +418,39 @@ void rf_lease_merge(struct rf_leases *leases);
  * decides when to remove it. Takes over the caller's reference to `record`. */
 void rf_lease_keep(struct rf_leases *leases, struct rf_lease_record *record);
 
+/* Queues all kept members for merging. */
+void rf_lease_mark_kept(struct rf_leases *leases);
+
+/* ---- outage.c: late members, visitors and holds ---- */
+
+/* Adds a running member to all counts (`step` is 1), or subtracts it (-1). Subtract it before
+ * changing `listed`, `state`, `is_late` or `is_expired`, and add it afterwards. */
+void rf_lease_count_member(struct rf_leases *leases, struct rf_lease_member *member, int step);
+
+/* Notes a PUT of a member that was already listed. */
+void rf_lease_note_visit(struct rf_leases *leases, struct rf_lease_member *member);
+
+/* Restarts `renewing_ns` unless leased members keep reaching this registry. */
+void rf_lease_update_visitors(struct rf_leases *leases);
+
+/* As `alone_ns`, but for leased groups. It is 0 unless at least half of the visitors have stayed.
+ */
+uint64_t rf_lease_leases_alone_ns(const struct rf_leases *leases);
+
+/* Call it when a member of `group` has expired. Starts a hold if the group is silent. Returns
+ * whether the group has a hold. */
+bool rf_lease_hold(struct rf_leases *leases, struct rf_lease_group *group);
+void rf_lease_end_hold(struct rf_leases *leases, struct rf_lease_group *group); /* if it has one */
+
+/* Ends the holds that are over, and follows those of the peers. A merge must follow. */
+void rf_lease_update_holds(struct rf_leases *leases);
+
 /* ---- cluster.c: majority, size and freshness ---- */
+
+static inline bool rf_lease_holds_renewed_lease(const struct rf_leases *leases)
+{
+    return leases->own_leases_count > 0 && leases->has_renewal;
+}
 
 uint32_t rf_lease_cluster_size(const struct rf_leases *leases);
 

@@ -8,6 +8,7 @@
  */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/text.h"
 #include "core/lease/private.h"
@@ -68,6 +69,7 @@ void rf_lease_member_free_if_unused(struct rf_leases *leases, struct rf_lease_me
         return;
     }
     if (--member->group->members_count == 0) {
+        rf_lease_end_hold(leases, member->group);
         rf_map_delete(&leases->groups, member->group);
     }
     rf_map_delete(&leases->members, member);
@@ -179,6 +181,17 @@ static bool is_own_tombstone(const struct rf_leases *leases, const struct rf_lea
     return record->table == leases->own && rf_lease_is_tombstone(&record->value);
 }
 
+/* Returns when the record's timer is due: at its deadline, or earlier for a lease that turns late.
+ */
+static uint64_t due_ns(const struct rf_leases *leases, const struct rf_lease_record *record)
+{
+    if (!is_own_lease(leases, record) || record->value.is_late) {
+        return record->deadline_ns;
+    }
+    const uint64_t half_ttl_ns = record->value.fields.member.ttl_s * RF_S / 2;
+    return record->deadline_ns - rf_earlier(record->deadline_ns, half_ttl_ns);
+}
+
 void rf_lease_record_set_deadline(struct rf_leases *leases, struct rf_lease_record *record,
                                   uint64_t deadline_ns)
 {
@@ -189,7 +202,8 @@ void rf_lease_record_set_deadline(struct rf_leases *leases, struct rf_lease_reco
     record->deadline_ns = deadline_ns;
     if (deadline_ns != 0) {
         RF_ASSERT(deadline_ns >= leases->time.now_ns);
-        const uint64_t step = deadline_ns / (RF_LEASES_TICK_MS * RF_MS) + 1;
+        const uint64_t timer_ns = MAX(due_ns(leases, record), leases->time.now_ns);
+        const uint64_t step = timer_ns / (RF_LEASES_TICK_MS * RF_MS) + 1;
         record->timer_slot = &leases->timers[step % RF_LEASE_TIMER_SLOTS];
         rf_list_append(record->timer_slot, &record->timer);
     }
@@ -249,6 +263,32 @@ void rf_lease_record_republish(struct rf_leases *leases, struct rf_lease_record 
     append_to_log(record, leases->own->version + 1);
 }
 
+void rf_lease_record_set_late(struct rf_leases *leases, struct rf_lease_record *record,
+                              bool is_late)
+{
+    if (record->value.is_late == is_late) {
+        return;
+    }
+    record->value.is_late = is_late;
+    rf_lease_record_republish(leases, record);
+    rf_lease_record_set_deadline(leases, record, record->deadline_ns);
+    rf_list_set(&leases->dirty, &record->member->dirty, true);
+}
+
+/* An ended lease is retained to list its member as departed, and to keep a predecessor displaced
+ * for as long as the predecessor's lease can last without a renewal. */
+static uint32_t retention_s(const struct rf_lease_record *record)
+{
+    uint32_t seconds = RF_LEASES_DEPARTED_S;
+    RF_LEASE_RECORD_EACH(at, record->member) {
+        if (at->is_newest && rf_lease_supersedes(&record->value.fields, &at->value.fields)) {
+            const uint32_t lease_s = at->value.fields.member.ttl_s + RF_LEASES_SILENCE_MS / 1000;
+            seconds = MAX(seconds, lease_s);
+        }
+    }
+    return seconds;
+}
+
 void rf_lease_record_end(struct rf_leases *leases, struct rf_lease_record *record,
                          enum rf_member_reason reason, uint64_t since_ms)
 {
@@ -259,7 +299,7 @@ void rf_lease_record_end(struct rf_leases *leases, struct rf_lease_record *recor
     record->value.fields.member.reason = reason;
     record->value.fields.member.since_ms = since_ms;
     rf_lease_record_republish(leases, record);
-    rf_lease_record_set_deadline(leases, record, leases->time.now_ns + RF_LEASES_DEPARTED_S * RF_S);
+    rf_lease_record_set_deadline(leases, record, leases->time.now_ns + retention_s(record) * RF_S);
     rf_list_set(&leases->dirty, &record->member->dirty, true);
 }
 
@@ -303,6 +343,8 @@ void rf_lease_timers_run(struct rf_leases *leases)
             /* A record with a later deadline stays in the slot for a later turn of the wheel. */
             if (record->deadline_ns <= leases->time.now_ns) {
                 expire(leases, record);
+            } else if (due_ns(leases, record) <= leases->time.now_ns) {
+                rf_lease_record_set_late(leases, record, true);
             }
         }
     }
@@ -331,6 +373,15 @@ void rf_lease_table_drop(struct rf_leases *leases, size_t index)
     leases->tables[index] = leases->tables[--leases->tables_count];
     free(table->log);
     free(table);
+}
+
+void rf_lease_table_mark(struct rf_leases *leases, const struct rf_lease_table *table)
+{
+    for (size_t i = 0; i < table->log_count; i++) {
+        if (table->log[i].record != NULL) {
+            rf_list_set(&leases->dirty, &table->log[i].record->member->dirty, true);
+        }
+    }
 }
 
 static bool is_in_use(const struct rf_leases *leases, const struct rf_lease_table *table)

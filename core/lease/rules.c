@@ -14,6 +14,9 @@
  * PUT that was still in transit during the DELETE. */
 enum { TOMBSTONE_MARGIN_S = 60 };
 
+/* A smaller instance number is a counter, and not a Unix time in milliseconds. */
+#define START_MS_MIN UINT64_C(1000000000000)
+
 /* ---- which instance is listed, and its health ---- */
 
 static bool is_ready(const struct rf_member *instance, bool awaits_check)
@@ -25,6 +28,12 @@ static bool is_ready(const struct rf_member *instance, bool awaits_check)
 bool rf_lease_displaces(const struct rf_lease *a, const struct rf_lease *b)
 {
     return a->member.instance > b->member.instance && strcmp(a->member.addr, b->member.addr) == 0;
+}
+
+bool rf_lease_supersedes(const struct rf_lease *a, const struct rf_lease *b)
+{
+    return a->is_numbered && b->is_numbered && rf_text_is_equal(a->token, b->token) &&
+           rf_lease_displaces(a, b);
 }
 
 uint64_t rf_lease_rank(const struct rf_member *instance, bool awaits_check)
@@ -112,12 +121,23 @@ bool rf_lease_has_same_fields(const struct rf_lease *a, const struct rf_lease *b
     return rf_fields_are_equal(rf_lease_fields, RF_FIELD_STORED, a, &other);
 }
 
-/* Sets `reason` and `since_ms`, which change only with the instance's state or health. */
-static void set_reason(struct rf_member *member, const struct rf_lease_facts *facts)
+/* A member concludes from a later `since_ms` that it has lost its keys. So a registry that may have
+ * missed an instance's earlier writes shows the instance's start, if its number is such a time. */
+static uint64_t first_since_ms(const struct rf_lease *lease, const struct rf_lease_facts *facts)
 {
+    const uint64_t start_ms = lease->member.instance;
+    return facts->may_be_listed && lease->sequence > 1 && start_ms >= START_MS_MIN
+               ? MIN(start_ms, facts->now_ms)
+               : facts->now_ms;
+}
+
+/* Sets `reason` and `since_ms`, which change only with the instance's state or health. */
+static void set_reason(struct rf_lease *lease, const struct rf_lease_facts *facts)
+{
+    struct rf_member *member = &lease->member;
     const struct rf_member *before = facts->known != NULL ? &facts->known->member : NULL;
     const bool is_draining = member->weight == 0;
-    member->since_ms = facts->now_ms;
+    member->since_ms = before == NULL ? first_since_ms(lease, facts) : facts->now_ms;
     if (before != NULL && (before->weight == 0) == is_draining &&
         before->is_unhealthy == member->is_unhealthy) {
         member->reason = before->reason;
@@ -174,7 +194,7 @@ int rf_lease_decide_put(const struct rf_lease *request, const struct rf_lease_fa
         lease.check != NULL && (known == NULL || known->awaits_check ||
                                 (known->check == NULL && !is_ready(&known->member, false)) ||
                                 strcmp(known->member.addr, lease.member.addr) != 0);
-    set_reason(&lease.member, facts);
+    set_reason(&lease, facts);
     *ret_decision = (struct rf_lease_decision){
         .lease = lease,
         .is_changed = known == NULL || !rf_lease_has_same_fields(known, &lease),

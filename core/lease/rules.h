@@ -32,6 +32,7 @@ struct rf_lease_facts {
     uint64_t received_sequence;    /* of the last write of `known` that this registry has taken */
     uint64_t crashed_sequence;     /* of the instance's last write before a detected crash */
     bool is_deleted;               /* a DELETE has named the instance */
+    bool may_be_listed;            /* other registries or an earlier run may list it unnoticed */
     uint64_t assigned_instance;    /* a new unnumbered instance must exceed this number */
     uint64_t now_ms;               /* Unix time */
 };
@@ -55,6 +56,11 @@ bool rf_lease_has_crashed(const struct rf_lease *request, const struct rf_lease_
 
 /* Whether `a` has taken over the address of `b`, so that `b` cannot be listed. */
 bool rf_lease_displaces(const struct rf_lease *a, const struct rf_lease *b);
+
+/* Whether `b` stays displaced after `a` has ended, unless it has sent a PUT since `a` appeared. A
+ * process that takes over an address suggests that its predecessor is dead. Both must have
+ * chosen their numbers, and use the same token, so that a revocation undoes a takeover at once. */
+bool rf_lease_supersedes(const struct rf_lease *a, const struct rf_lease *b);
 
 /* Of the instances that are not displaced, the one with the greatest rank is listed. One that has
  * passed its checks at least once ranks first, and then the greatest number. */

@@ -130,6 +130,8 @@ static RfPeer__Record encode_record(const struct rf_leases *leases,
     message.version = record->version;
     message.stamp = value->stamp;
     message.is_ended = value->is_ended;
+    message.known_instance = value->known_instance;
+    message.is_late = value->is_late;
     message.failures = value->failures;
     message.has_passed = value->has_passed;
     if (value->is_ended || rf_lease_is_tombstone(value)) {
@@ -243,7 +245,9 @@ static size_t send_status(struct rf_leases *leases, struct rf_lease_stream *stre
     }
     status.heartbeat = stream->table->direct_heartbeat;
     status.is_caught_up = is_caught_up;
-    status.majority_ms = (uint32_t)(leases->majority_ns / RF_MS);
+    /* A peer that adopted this time would be current although it lacks the members of a hold. */
+    status.majority_ms = leases->holds.awaits_peer ? 0 : (uint32_t)(leases->majority_ns / RF_MS);
+    status.hold_ms = (uint32_t)((leases->holds.left_ns + RF_MS - 1) / RF_MS);
     status.incomplete_ms = (uint32_t)(leases->incomplete_ns / RF_MS);
     status.allows_leases = leases->allows_leases;
     status.secret = (ProtobufCBinaryData){sizeof(leases->secret.bytes), leases->secret.bytes};
@@ -360,6 +364,7 @@ static int receive_status(struct rf_leases *leases, int stream, const RfPeer__St
     adopt_panic_threshold(leases, rf_lease_panic_threshold_decode(status->panic_threshold));
     peer->size = rf_lease_size_decode(status->size);
     peer->size_estimate = (uint32_t)rf_earlier(status->size_estimate, RF_LEASES_SIZE_MAX);
+    peer->hold_ns = rf_earlier(status->hold_ms * RF_MS, RF_WAIT_S_MAX * RF_S);
     peer->digest = status->digest;
     peer->agreed_ns = peer->digest == leases->digest ? leases->time.now_ns : peer->agreed_ns;
     leases->stamp = peer->size.stamp > leases->stamp ? peer->size.stamp : leases->stamp;
@@ -391,7 +396,9 @@ static bool decode_record(const RfPeer__Record *record, struct rf_lease_value *r
         .kind = (enum rf_lease_kind)record->kind,
         .fields = rf_lease_fields_decode(record),
         .stamp = record->stamp,
+        .known_instance = record->known_instance,
         .is_ended = record->is_ended,
+        .is_late = record->is_late,
     };
     const struct rf_member all = value.fields.member;
     if (value.kind != RF_RECORD_LEASE) {

@@ -48,9 +48,7 @@ static int check_limits(const struct rf_leases *leases, const struct rf_lease_me
 
 static const struct rf_lease *running_lease(const struct rf_lease_member *member)
 {
-    return member->listed != NULL && member->state == RF_MEMBER_ALIVE
-               ? &member->listed->value.fields
-               : NULL;
+    return rf_lease_member_is_running(member) ? &member->listed->value.fields : NULL;
 }
 
 /* Returns the live lease of the greatest instance that `request` names, or NULL. */
@@ -86,6 +84,9 @@ static struct rf_lease_facts facts_of(const struct rf_leases *leases,
                                    .listed = running_lease(member),
                                    .received_sequence = own != NULL ? own->received_sequence : 0,
                                    .now_ms = leases->time.wall_us / 1000};
+    facts.may_be_listed = leases->holds.awaits_peer ||
+                          (member->listed == NULL && leases->incomplete_ns > 0 &&
+                           rf_freshness_wait_s(request->member.ttl_s) > leases->trusted_s);
     RF_LEASE_RECORD_EACH(at, member) {
         const struct rf_lease *fields = &at->value.fields;
         const uint64_t instance = fields->member.instance;
@@ -139,10 +140,13 @@ static int put(struct rf_leases *leases, const struct rf_lease_member *member,
         return code;
     }
     struct rf_lease_record *own = find_own(leases, member, decision.lease.member.instance);
+    const uint64_t known_instance = rf_lease_latest_instance(member, &decision.lease);
     if (own == NULL || decision.is_changed || decision.skips_sequence ||
+        known_instance > own->value.known_instance ||
         !rf_lease_has_same_fields(&own->value.fields, &decision.lease)) {
         const struct rf_lease_value value = {.fields = decision.lease,
-                                             .stamp = rf_lease_stamp(leases)};
+                                             .stamp = rf_lease_stamp(leases),
+                                             .known_instance = known_instance};
         own = rf_lease_record_put(leases, leases->own, &value, leases->own->version + 1, 0);
         if (own == NULL) {
             return out_of_memory(err);
@@ -152,6 +156,9 @@ static int put(struct rf_leases *leases, const struct rf_lease_member *member,
     own->is_refused = false;
     rf_lease_record_set_deadline(leases, own, leases->time.now_ns + request->member.ttl_s * RF_S);
     leases->has_renewal = true;
+    if (facts.listed != NULL) {
+        rf_lease_note_visit(leases, own->member);
+    }
     *ret_own = own;
     return 0;
 }
@@ -205,11 +212,15 @@ int rf_leases_write(struct rf_leases *leases, const struct rf_lease_request *req
     const int code = request->op == RF_LEASE_DELETE
                          ? deregister(leases, member, request, err)
                          : put(leases, member, &request->lease, admit, context, &own, err);
+    const bool is_changed = leases->own->version != version;
+    if (own != NULL) {
+        rf_lease_record_set_late(leases, own, false);
+    }
     rf_lease_update(leases);
     if (code < 0) {
         return code;
     }
-    ret_result->is_changed = leases->own->version != version;
+    ret_result->is_changed = is_changed;
     if (own == NULL) {
         *ret_version = leases->own->version;
         return 0;

@@ -75,6 +75,9 @@
       "one no longer hears a majority.")                                                           \
     X(GAUGE, regfast_leases_held, "",                                                              \
       "Leases that were last renewed at this registry. With -etcd, those of all registries.")      \
+    X(GAUGE, regfast_lease_holds, "",                                                              \
+      "Groups whose expired members stay listed, because nearly all members of the cluster have "  \
+      "stopped renewing their leases.")                                                            \
     X(COUNTER, regfast_peer_streams_total, "event",                                                \
       "Streams to other registries that were opened, lost, or rejected because of a key, a label " \
       "or invalid data.")                                                                          \

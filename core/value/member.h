@@ -104,7 +104,7 @@ struct rf_member {
 
     /* What its source and the reconciler add. */
     bool in_panic;       /* unhealthy and active, but kept in the ring by its group's panic mode */
-    bool is_kept;        /* its lease has lapsed, but this registry may have missed a renewal */
+    bool is_kept;        /* its lease has lapsed, but that is no evidence of its death yet */
     bool is_go_registry; /* only registries know it */
     enum rf_member_state state;
     enum rf_member_source source; /* also ranks the member's vote */

@@ -22,8 +22,8 @@
 
 /* X(field, metric family, label values). Only one thread writes each counter. net/store/log_file.c
  * sets a `_failing` counter to 1 while it cannot write the corresponding file in the data
- * directory. If leases are stored in etcd, the etcd backend sets `leases_held`. The peer thread
- * sets all other counters. */
+ * directory. If leases are stored in etcd, the etcd backend sets `leases_held` and `lease_holds`.
+ * The peer thread sets all other counters. */
 #define RF_LEASE_COUNTERS(X)                                                      \
     X(cluster_size, regfast_registries, "size")                                   \
     X(registries_heard, regfast_registries, "heard")                              \
@@ -32,6 +32,7 @@
     X(failure_tolerance, regfast_registries, "failure_tolerance")                 \
     X(plaintext_peer_frames, regfast_gossip_events_total, "plaintext_peer_frame") \
     X(leases_held, regfast_leases_held, "")                                       \
+    X(lease_holds, regfast_lease_holds, "")                                       \
     X(peer_streams_opened, regfast_peer_streams_total, "opened")                  \
     X(peer_streams_lost, regfast_peer_streams_total, "lost")                      \
     X(peer_streams_rejected, regfast_peer_streams_total, "rejected")              \
@@ -76,6 +77,10 @@ void rf_lease_unlock(struct rf_lease_shared *shared);
  * The catalog can expire if the process is paused. Lookups then wait up to a second for another
  * call of this function, so that they do not report old members as current. Threads: any. */
 void rf_lease_renew_catalog(const struct rf_lease_shared *shared, uint64_t now_ns);
+
+/* Sets the number of groups that have a hold (core/lease/rules.h). Logs the start of the first hold
+ * and the end of the last. Threads: the one that writes `lease_holds`. */
+void rf_lease_report_holds(struct rf_lease_shared *shared, size_t count);
 
 /* Threads: any. */
 void rf_lease_wake(const struct rf_lease_shared *shared, enum rf_lease_thread thread);

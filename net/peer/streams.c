@@ -628,6 +628,7 @@ static void report_status(struct rf_peer_streams *streams)
     rf_counter_set(&shared->counters.registries_differing, status.differing_count);
     if (shared->backend == NULL) {
         rf_counter_set(&shared->counters.leases_held, status.own_count);
+        rf_lease_report_holds(shared, status.holds_count);
     }
     streams->status = status;
     streams->checks_version = checks_version;

@@ -9,12 +9,14 @@ enum { SILENCE_MS = RF_LEASES_SILENCE_MS };
 int worst_ms[BOUNDS_COUNT];
 
 const char *const bound_names[BOUNDS_COUNT] = {
-    "missing",  "partial", "revived",     "locked out",       "dead listed",       "kept",
-    "disagree", "stale",   "not current", "hung but healthy", "falsely unhealthy", "old fields"};
+    "missing",   "partial",  "revived", "locked out",  "dead listed",      "kept",
+    "holding",   "disagree", "stale",   "not current", "hung but healthy", "falsely unhealthy",
+    "old fields"};
 
 static const int limits_ms[BOUNDS_COUNT] = {
     [DEAD_LISTED] = 2 * TTL_MS + SILENCE_MS,
     [KEPT] = TTL_MS + STEP_MS,
+    [HOLDING] = TTL_MS + SILENCE_MS + 1000,
     [DISAGREE] = 1000,
     [STALE] = 2 * TTL_MS,
     [NOT_CURRENT] = TTL_MS + 1000,
@@ -130,12 +132,30 @@ static void judge_health(const struct world *world, const struct registry *regis
         entry->is_running && entry->is_unhealthy && has_ready && 2 * reaching_count > count;
 }
 
+static bool has_hold(const struct registry *registry)
+{
+    return registry->status.holds_count > 0 || registry->status.freshness.awaits_hold;
+}
+
+static bool has_member_on_time(const struct world *world)
+{
+    for (int i = 0; i < world->processes_count; i++) {
+        const struct process *process = &world->processes[i];
+        if (process->is_alive &&
+            was_confirmed(process, world->now_ms - TTL_MS / 2, world->now_ms)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void judge_ring(struct world *world, int slot, bool is_true[BOUNDS_COUNT])
 {
     const struct registry *registry = &world->registries[slot];
     for (int member = 0; member < MEMBERS_MAX; member++) {
         const struct entry *entry = &registry->ring[member];
-        is_true[KEPT] |= entry->is_running && entry->is_kept && registry->status.has_majority;
+        is_true[KEPT] |= entry->is_running && entry->is_kept && registry->status.has_majority &&
+                         !has_hold(registry);
         int last_put_ms = NEVER_MS;
         for (int i = 0; i < world->processes_count; i++) {
             const struct process *process = &world->processes[i];
@@ -172,9 +192,9 @@ static bool have_same_view(const struct registry *a, const struct registry *b)
 
 static bool has_reason_to_serve(const struct world *world, const struct registry *registry)
 {
-    bool has_ring = registry->others_count > 0;
-    for (int member = 0; member <= MEMBERS_MAX; member++) {
-        has_ring |= registry->ring[member].is_running;
+    bool has_leases = registry->others_count > 0;
+    for (int member = 0; member < MEMBERS_MAX; member++) {
+        has_leases |= registry->ring[member].is_running;
     }
     for (int i = 0; i < world->processes_count; i++) {
         const struct process *process = &world->processes[i];
@@ -183,7 +203,10 @@ static bool has_reason_to_serve(const struct world *world, const struct registry
             return true;
         }
     }
-    return world->setup->has_gossiper || (!has_ring && registry->has_exchanged);
+    if (world->setup->has_gossiper) {
+        return !has_leases;
+    }
+    return !has_leases && !registry->ring[MEMBERS_MAX].is_running && registry->has_exchanged;
 }
 
 /* What holds for the entire cluster in this step. */
@@ -229,11 +252,13 @@ void oracle_check(struct oracle *oracle, struct world *world)
             judge_ring(world, slot, is_true);
             is_true[DISAGREE] = overview.are_linked && world->now_ms != world->last_fault_ms &&
                                 !have_same_view(registry, &world->registries[overview.first_awake]);
-            is_true[STALE] = registry->state >= RF_CLUSTER_STALE && !overview.has_cuts &&
-                             world->now_ms != world->last_fault_ms &&
+            is_true[HOLDING] = has_hold(registry) && overview.are_linked &&
+                               world->now_ms != world->last_fault_ms && has_member_on_time(world);
+            is_true[STALE] = registry->state >= RF_CLUSTER_STALE && !has_hold(registry) &&
+                             !overview.has_cuts && world->now_ms != world->last_fault_ms &&
                              has_reason_to_serve(world, registry);
-            is_true[NOT_CURRENT] = registry->state != RF_CLUSTER_CURRENT && overview.are_linked &&
-                                   world->now_ms != world->last_fault_ms &&
+            is_true[NOT_CURRENT] = registry->state != RF_CLUSTER_CURRENT && !has_hold(registry) &&
+                                   overview.are_linked && world->now_ms != world->last_fault_ms &&
                                    overview.awake_count == world->setup->slots_count;
         }
         if (world_is_awake(world, slot) && registry->state == RF_CLUSTER_CURRENT) {

@@ -1,6 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
  * bounds.h - the oracle: how long each wrong thing may be true.
+ *
+ * There are two exceptions. If nearly all members stop renewing, the registries keep them listed,
+ * and mark the group as stale. KEPT, STALE and NOT_CURRENT do not apply during such a hold, which
+ * HOLDING limits instead. And a registry without a majority stays stale for a leased group unless
+ * at least half of the members that have written to it keep renewing there.
  */
 #ifndef RF_TESTS_SIM_LEASES_BOUNDS_H
 #define RF_TESTS_SIM_LEASES_BOUNDS_H
@@ -14,6 +19,7 @@ enum bound {
     LOCKED_OUT,   /* a live instance that sent no DELETE got 410 */
     DEAD_LISTED,  /* since the member's last PUT, on a registry that is not stale */
     KEPT,         /* a member without a lease, while a majority is heard */
+    HOLDING,      /* a hold goes on, although a member of the group renews in time */
     DISAGREE,     /* views or sizes differ, although all registries can talk */
     STALE,        /* although it reaches everything, and has a live member or no ring */
     NOT_CURRENT,  /* although all registries run and can talk */

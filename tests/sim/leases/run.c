@@ -255,8 +255,10 @@ static void follow_view(struct run *run, int slot)
     }
     uint32_t ttl_s = 0;
     bool has_kept = false;
+    bool has_leases = false;
     for (int member = 0; member < MEMBERS_MAX; member++) {
         has_kept |= registry->ring[member].is_kept;
+        has_leases |= rf_leases_find(registry->leases, "web", ids[member], &view);
         ttl_s = registry->ring[member].is_running ? TTL_MS / 1000 : ttl_s;
     }
     registry->status = rf_leases_status(registry->leases);
@@ -264,8 +266,9 @@ static void follow_view(struct run *run, int slot)
     const uint8_t wait_s = rf_freshness_wait_s(ttl_s);
     registry->state = rf_catalog_state(
         &(struct rf_catalog){.freshness = registry->status.freshness},
-        &(struct rf_group){.wait_s = wait_s, .resumed_wait_s = has_kept ? wait_s : 0});
-    registry->is_group_unknown = ttl_s == 0 && registry->status.freshness.may_lack_groups;
+        &(struct rf_group){.wait_s = wait_s, .has_kept = has_kept, .has_leases = has_leases});
+    registry->is_group_unknown =
+        ttl_s == 0 && rf_freshness_may_lack(&registry->status.freshness, rf_slice_text("web"));
 }
 
 static void save(struct world *world, int slot)
@@ -498,7 +501,8 @@ static void examine(struct world *world, int slot, const char *verb, const char 
     } else if (strcmp(verb, "size") == 0) {
         (void)snprintf(text, sizeof(text), "%u", registry->status.size);
     } else if (strcmp(verb, "lacks") == 0) {
-        (void)snprintf(text, sizeof(text), "%d", registry->status.freshness.may_lack_groups);
+        (void)snprintf(text, sizeof(text), "%d",
+                       rf_freshness_may_lack(&registry->status.freshness, rf_slice_text("web")));
     } else if (strcmp(verb, "weight") == 0) {
         (void)snprintf(text, sizeof(text), "%u", registry->ring[0].weight);
     } else if (strcmp(verb, "port") == 0) {

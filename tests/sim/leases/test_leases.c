@@ -125,6 +125,37 @@ static struct history histories[] = {
             "25 size 0 1; 40 status a 200; 41 start 12; 42 size 012 3"),
     HISTORY("a registry that left does not return with a lower size", 2, 1,
             "20 leave 1; 21 cut 0 1; 21 start 1; 40 size 1 2; 40 state 1 stale; 40 state 0 current"),
+    HISTORY("members that are all cut off stay listed until they are back", 3, 6,
+            "20 cut 012 abcdef; 30 state 012 stale; 200 lists 012 abcdef; 200 heal; "
+            "206 state 012 current; 206 lists 012 abcdef; 230 lists 012 abcdef"),
+    HISTORY("a member that dies during a hold leaves one wait after the silence", 3, 6,
+            "20 cut 012 abcdef; 40 die b; 60 heal; 68 state 012 stale; 68 lists 012 abcdef; "
+            "73 state 012 current; 73 lists 012 acdef"),
+    HISTORY("a hold ends after 15 minutes, also at a registry that has restarted", 3, 4,
+            "20 die bcd; 20 freeze a 2000; 500 start 0; 920 lists 012 abcd; 931 lists 012 -; "
+            "931 state 012 current"),
+    HISTORY("a deletion counts during a hold", 3, 4,
+            "20 freeze bcd 100; 20 cut a 012; 40 delete a; 40 heal; 44 lists 012 bcd; 44 state 012 stale"),
+    HISTORY("members on two hosts expire on time", 3, 2,
+            "20 cut 012 ab; 29.2 lists 012 -; 29.2 state 012 current"),
+    HISTORY("one member in six that is on time prevents a hold", 3, 6,
+            "20 die bcdef; 29.2 lists 012 a; 29.2 state 012 current"),
+    HISTORY("a registry that starts without its data is stale during a hold", 3, 6,
+            "20 cut 012 abcdef; 40 wipe 0; 60 state 0 stale; 200 lacks 0 1; 200 lists 12 abcdef; "
+            "200 heal; 214 state 012 current; 214 lists 012 abcdef"),
+    HISTORY("a hold survives a restart of each registry", 3, 6,
+            "20 cut 012 abcdef; 40 start 0; 42 start 1; 44 start 2; 100 lists 012 abcdef; "
+            "100 start 012; 200 lists 012 abcdef; 200 state 012 stale"),
+    HISTORY("a registry that is alone keeps members that are all cut off", 3, 6,
+            "20 kill 12; 40 state 0 alone; 40 cut 0 abcdef; 100 state 0 stale; 100 lists 0 abcdef; "
+            "100 heal; 101 lists 0 abcdef; 120 state 0 alone; 120 lists 0 abcdef"),
+    HISTORY("a registry whose members move to the majority keeps its ring", 3, 6,
+            "20 cut 0 12; 34 lists 0 abcdef; 37 lists 0 abcdef; 80 state 0 stale; 80 lists 0 abcdef",
+            .has_gossiper = true),
+    HISTORY("one member that ignores 202 does not make a registry alone", 3, 6,
+            "5 cut bc 12; 15 heal; 20 cut 0 12; 80 state 0 stale; 80 lists 0 abcdef", .kinds = {DEAF}),
+    HISTORY("a standby that stays makes a registry alone", 3, 1,
+            "20 new a; 25 kill 12; 25 die a; 45 state 0 alone; 45 port 0 80"),
     HISTORY("a table is relayed", 3, 1,
             "20 cut 0 2; 20 cut a 12; 60 state 012 current; 60 lists 2 A; 60 status a 200"),
     HISTORY("a copy that has missed the end of leases gets a snapshot", 3, 0,

@@ -276,6 +276,19 @@ static struct instance *gather_facts(struct rf_etcd_plan *plan, struct instances
     return own;
 }
 
+/* Removes the instances whose address `successor` takes over. Each becomes the standby with its
+ * next PUT, so a dead one never returns. Returns the successor's new place. */
+static struct instance *drop_superseded(struct instances *all, struct instance *successor)
+{
+    for (size_t i = all->count; i-- > 0;) {
+        if (rf_lease_supersedes(&successor->fields, &all->at[i].fields)) {
+            all->at[i] = all->at[--all->count];
+            successor = successor == &all->at[all->count] ? &all->at[i] : successor;
+        }
+    }
+    return successor;
+}
+
 int rf_etcd_plan_put(struct rf_etcd_plan *plan, const struct rf_lease_request *request,
                      uint64_t received_sequence, struct rf_error *err)
 {
@@ -312,6 +325,10 @@ int rf_etcd_plan_put(struct rf_etcd_plan *plan, const struct rf_lease_request *r
         own->fields.sequence = decision.lease.sequence;
     }
     all.count += own->stored == NULL;
+    if (own->stored == NULL ||
+        !rf_lease_is_same_target(&own->stored->value->fields, &own->fields)) {
+        own = drop_superseded(&all, own);
+    }
     write_instances(plan, &all);
     if (plan->renewal == 0 && (plan->steps[RF_ETCD_MEMBER].lease == own->lease ||
                                plan->steps[RF_ETCD_STANDBY].lease == own->lease)) {

@@ -28,6 +28,7 @@ static struct process {
     int at, old_at;
     int ready_s, wakes_s, expires_s;
     bool is_running, is_ready;
+    bool is_superseded; /* a successor has taken its address since its last write */
 } processes[PROCESSES_COUNT];
 
 static const struct store *store;
@@ -44,6 +45,11 @@ static bool has_lease(const struct process *process)
     return process->is_running && process->expires_s > now_s;
 }
 
+static bool counts(const struct process *process)
+{
+    return has_lease(process) && !process->is_superseded;
+}
+
 static const struct process *expected_owner(void)
 {
     const bool is_first_newer =
@@ -51,7 +57,7 @@ static const struct process *expected_owner(void)
     const struct process *newer = &processes[!is_first_newer];
     const struct process *older = &processes[is_first_newer];
     if (!has_lease(newer)) {
-        return has_lease(older) ? older : NULL;
+        return counts(older) ? older : NULL;
     }
     return has_lease(older) && older->is_ready && !newer->is_ready &&
                    strcmp(older->lease.member.addr, newer->lease.member.addr) != 0
@@ -67,6 +73,21 @@ static int write_at(int at, enum rf_lease_op op, const struct rf_lease *lease)
     return code;
 }
 
+/* etcd forgets the predecessor, and does so whenever the successor gets a new lease. */
+static void supersede(const struct process *successor)
+{
+    struct process *other = &processes[successor == &processes[0]];
+    if (!has_lease(other) || other->lease.member.instance > successor->lease.member.instance ||
+        other->lease.member.addr != successor->lease.member.addr ||
+        other->lease.token != successor->lease.token) {
+        return;
+    }
+    if (store == &etcd_store && !has_lease(successor)) {
+        other->expires_s = 0;
+    }
+    other->is_superseded |= successor->lease.sequence == 0;
+}
+
 /* A process without `check` checks itself. */
 static void renew(struct process *process)
 {
@@ -75,6 +96,8 @@ static void renew(struct process *process)
         lease->check != NULL ? process->is_ready && has_lease(process) : now_s >= process->ready_s;
     lease->member.is_unhealthy = lease->check == NULL && !process->is_ready;
     lease->member.failure = lease->member.is_unhealthy ? RF_FAILURE_NEVER_PASSED : RF_FAILURE_ERROR;
+    supersede(process);
+    process->is_superseded = false;
     lease->sequence++;
     process->expires_s = now_s + TTL_S;
     assert_int_equal(write_at(process->at, RF_LEASE_PUT, lease),

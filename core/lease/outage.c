@@ -1,0 +1,190 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * outage.c - decides whether missing renewals are evidence that members have died.
+ *
+ * They are not if nearly all members are silent, because their path to the registries has then
+ * probably failed. Nor are they if this registry has lost its majority, and its members have moved
+ * to other registries. rules.h defines the terms "late", "silent" and "hold".
+ */
+#include <sys/param.h>
+
+#include "core/lease/private.h"
+
+/* A client that finds no majority elsewhere comes back with its next renewal. A second PUT within
+ * this time may still belong to its first search. */
+#define STAY_NS (2 * RF_S)
+
+/* ---- counting ---- */
+
+static bool is_visitor(const struct rf_leases *leases, const struct rf_lease_member *member)
+{
+    return member->visited_ns > leases->visitors.since_ns;
+}
+
+void rf_lease_count_member(struct rf_leases *leases, struct rf_lease_member *member, int step)
+{
+    if (!rf_lease_member_is_running(member)) {
+        return;
+    }
+    const size_t one = (size_t)step;
+    const uint32_t ttl_s = member->listed->value.fields.member.ttl_s;
+    leases->running_count += one;
+    leases->waits[rf_freshness_wait_s(ttl_s)] += one;
+    if (ttl_s == 0) { /* a gossiping member that was restored from disk */
+        return;
+    }
+    const size_t late = member->is_late ? one : 0;
+    leases->lateness.count += one;
+    leases->lateness.late_count += late;
+    member->group->lateness.count += one;
+    member->group->lateness.late_count += late;
+    rf_list_set(&leases->late, &member->late, step > 0 && member->is_late);
+    if (is_visitor(leases, member)) {
+        leases->visitors.count += one;
+        leases->visitors.expired_count += member->is_expired ? one : 0;
+        leases->visitors.stayed_count += member->has_stayed ? one : 0;
+    }
+}
+
+/* ---- members that stay ---- */
+
+void rf_lease_note_visit(struct rf_leases *leases, struct rf_lease_member *member)
+{
+    rf_lease_count_member(leases, member, -1);
+    if (is_visitor(leases, member)) {
+        member->has_stayed |= leases->time.now_ns - member->visited_ns >= STAY_NS;
+    } else {
+        member->visited_ns = leases->time.now_ns;
+        member->has_stayed = false;
+    }
+    rf_lease_count_member(leases, member, +1);
+}
+
+void rf_lease_update_visitors(struct rf_leases *leases)
+{
+    struct rf_lease_visitors *visitors = &leases->visitors;
+    const bool are_renewing =
+        rf_lease_holds_renewed_lease(leases) &&
+        (visitors->is_decided || 2 * visitors->expired_count <= visitors->count);
+    if (leases->alone_ns == 0 || (leases->lateness.count > 0 && !are_renewing)) {
+        visitors->renewing_ns = 0;
+        visitors->is_decided = false;
+    }
+}
+
+uint64_t rf_lease_leases_alone_ns(const struct rf_leases *leases)
+{
+    const struct rf_lease_visitors *visitors = &leases->visitors;
+    const bool have_stayed =
+        visitors->stayed_count > 0 && 2 * visitors->stayed_count >= visitors->count;
+    return have_stayed || visitors->is_decided || leases->lateness.count == 0
+               ? visitors->renewing_ns
+               : 0;
+}
+
+/* ---- holds ---- */
+
+static bool is_cluster_silent(const struct rf_leases *leases)
+{
+    /* Without a majority, the members of other registries are late even if they are well. They are
+     * no longer listed once this registry is alone. */
+    if ((!leases->has_majority && !leases->visitors.is_decided) ||
+        2 * leases->lateness.late_count <= leases->lateness.count) {
+        return false;
+    }
+    struct rf_lease_hosts hosts = {0};
+    RF_LIST_EACH(member, &leases->late, struct rf_lease_member, late) {
+        if (rf_lease_hosts_add(&hosts, member->listed->value.fields.member.addr)) {
+            break;
+        }
+    }
+    return rf_lease_is_silent_cluster(leases->lateness, &hosts);
+}
+
+static bool is_silent(const struct rf_leases *leases, const struct rf_lease_group *group)
+{
+    return leases->holds.is_cluster_silent && rf_lease_is_silent_group(group->lateness);
+}
+
+bool rf_lease_hold(struct rf_leases *leases, struct rf_lease_group *group)
+{
+    struct rf_lease_holds *holds = &leases->holds;
+    if (rf_list_has(&holds->groups, &group->held)) {
+        return true;
+    }
+    if (holds->is_ending || !is_silent(leases, group)) {
+        return false;
+    }
+    group->hold_limit_ns = leases->time.now_ns + RF_LEASE_HOLD_S_MAX * RF_S;
+    group->hold_left_ns = rf_freshness_wait_s(group->ttl_s) * RF_S;
+    rf_list_append(&holds->groups, &group->held);
+    holds->count++;
+    holds->left_ns = MAX(holds->left_ns, group->hold_left_ns);
+    return true;
+}
+
+void rf_lease_end_hold(struct rf_leases *leases, struct rf_lease_group *group)
+{
+    leases->holds.count -= rf_list_has(&leases->holds.groups, &group->held);
+    rf_list_set(&leases->holds.groups, &group->held, false);
+}
+
+/* Returns whether a hold has ended. */
+static bool count_down(struct rf_leases *leases, uint64_t elapsed_ns)
+{
+    struct rf_lease_holds *holds = &leases->holds;
+    const size_t count = holds->count;
+    holds->left_ns = 0;
+    struct rf_lease_group *next = RF_LIST_FIRST(&holds->groups, struct rf_lease_group, held);
+    while (next != NULL) {
+        struct rf_lease_group *group = next;
+        next = RF_LIST_NEXT(group, struct rf_lease_group, held);
+        if (!is_silent(leases, group)) {
+            group->hold_left_ns -= MIN(group->hold_left_ns, elapsed_ns);
+        }
+        if (group->hold_left_ns == 0 || leases->time.now_ns >= group->hold_limit_ns) {
+            rf_lease_end_hold(leases, group);
+        } else {
+            holds->left_ns = MAX(holds->left_ns, group->hold_left_ns);
+        }
+    }
+    return holds->count < count;
+}
+
+/* A registry that was away cannot know which members its peers keep, so it waits until their holds
+ * have ended. The hold of a peer that fails lasts for the rest of its time. Returns whether the
+ * last such peer has reported the end of its hold. */
+static bool follow_peers(struct rf_leases *leases)
+{
+    struct rf_lease_holds *holds = &leases->holds;
+    const bool was_peer_heard = holds->is_peer_heard;
+    holds->awaits_peer = holds->is_peer_heard = false;
+    for (size_t i = 0; holds->was_away && i < leases->tables_count; i++) {
+        const struct rf_lease_table *table = leases->tables[i];
+        const int64_t end_ns =
+            table->heartbeat_ns + (int64_t)(RF_LEASES_SILENCE_NS + table->hold_ns);
+        if (table->hold_ns > 0 && (int64_t)leases->time.now_ns < end_ns) {
+            holds->awaits_peer = true;
+            holds->is_peer_heard |= table->is_heard;
+        }
+    }
+    holds->was_away &= holds->awaits_peer || leases->majority_ns < RF_WAIT_S_MIN * RF_S;
+    return was_peer_heard && !holds->awaits_peer;
+}
+
+void rf_lease_update_holds(struct rf_leases *leases)
+{
+    struct rf_lease_holds *holds = &leases->holds;
+    holds->is_ending = follow_peers(leases);
+    /* The rest can visit every late member, which is too slow to do for each write. */
+    const uint64_t elapsed_ns = leases->time.now_ns - holds->updated_ns;
+    if (elapsed_ns < RF_LEASES_TICK_MS * RF_MS) {
+        return;
+    }
+    holds->updated_ns = leases->time.now_ns;
+    holds->is_cluster_silent = is_cluster_silent(leases);
+    if (count_down(leases, elapsed_ns)) {
+        holds->is_ending = true;
+        rf_lease_mark_kept(leases);
+    }
+}
