@@ -41,6 +41,13 @@ groups:
           summary: '{{ $labels.instance }} has had no contact with {{ $labels.source }} for {{ $value | humanizeDuration }}.'
           runbook: docs/operations/runbook.md#regfastsourceaway
 
+      - alert: RegfastMembersSilent
+        expr: max by (job) (regfast_lease_holds) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: 'Nearly all members have stopped renewing their leases. They keep their keys for up to 15 minutes.'
+          runbook: docs/operations/runbook.md#regfastmemberssilent
+
       # The registries compare their digests twice a second. Scraped digests would differ after every change.
       # The second line finds registries that have formed separate clusters.
       - alert: RegfastRegistriesDisagree

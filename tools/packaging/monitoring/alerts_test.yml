@@ -87,6 +87,18 @@ tests:
         exp_samples:
           - {labels: '{alertname="RegfastRegistriesDisagree"}', value: 1}
 
+  - name: a hold
+    interval: 1m
+    input_series:
+      - *up
+      - {series: 'regfast_lease_holds{job="regfast",instance="a"}', values: 0 2}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 0m, exp_samples: []}
+      - expr: *firing
+        eval_time: 1m
+        exp_samples:
+          - {labels: '{alertname="RegfastMembersSilent"}', value: 1}
+
   - name: a relayed peer
     interval: 1m
     input_series:

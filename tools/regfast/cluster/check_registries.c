@@ -375,6 +375,21 @@ static void check_sources(const struct round *round, const struct cli_registry *
     }
 }
 
+static void check_holds(const struct round *round, const struct cli_registry *registry)
+{
+    const uint64_t count = rf_cli_info_number(registry, "lease_holds");
+    if (count == 0) {
+        return;
+    }
+    report(round, registry, CLI_CRITICAL, CLI_CHECK_HOLDS,
+           CLI_TEXT("keeps the expired members of %" PRIu64 " group%s, because nearly all members "
+                    "have stopped renewing their leases",
+                    count, count == 1 ? "" : "s"),
+           "Check that the members can reach the registries. They keep their keys for up to 15 "
+           "minutes. If they are really gone, start their replacements.",
+           FIREWALL);
+}
+
 /* ---- the host of a registry ---- */
 
 static void check_descriptors(const struct round *round, const struct cli_registry *registry)
@@ -587,6 +602,7 @@ void rf_cli_check_registries(const struct cli_cluster *cluster, const char *stop
         }
         check_network(&round, registry);
         check_sources(&round, registry);
+        check_holds(&round, registry);
         check_descriptors(&round, registry);
         check_certificate(&round, registry);
         check_files(&round, registry);

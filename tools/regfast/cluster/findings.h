@@ -20,6 +20,7 @@ enum cli_severity { CLI_CRITICAL, CLI_WARNING, CLI_NOTICE };
     X(CERTIFICATE, "certificate", "RegfastCertificateExpires", false)   \
     X(MAJORITY, "majority", "RegfastNoMajority", false)                 \
     X(SOURCE, "source", "RegfastSourceAway", false)                     \
+    X(HOLDS, "lease_holds", "RegfastMembersSilent", false)              \
     X(SOURCES, "sources", "RegfastRegistriesDisagree", false)           \
     X(PLACEMENT, "placement", "RegfastRegistriesDisagree", false)       \
     X(AGREEMENT, "agreement", "RegfastRegistriesDisagree", true)        \
