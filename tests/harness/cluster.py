@@ -362,6 +362,12 @@ class Cluster:
         """
         return self._network.add_host(configured)
 
+    def sites(self, *sizes, round_trip):
+        """For each size, a list of that many new hosts. A round trip between two lists takes `round_trip` seconds."""
+        sites = [[self.host() for _ in range(size)] for size in sizes]
+        self._network.separate(sites, round_trip)
+        return sites
+
     def partition(self, *side, verdict="drop"):
         """As `cut`, between these hosts and all others, in both directions."""
         return self.cut(lambda source, target: (source in side) != (target in side), verdict)

@@ -1,7 +1,12 @@
 # SPDX-License-Identifier: MIT
 """Hosts in network namespaces, on one bridge. All are in a user namespace, so they need no root."""
+import collections
+import contextlib
+import select
 import socket
 import sys
+import threading
+import time
 
 import pytest
 
@@ -16,6 +21,9 @@ while request := channel.recv(2):
     with socket.socket(*request) as new:
         socket.send_fds(channel, [b"ok"], [new.fileno()])
 """
+
+
+ETH_P_ALL, SOL_PACKET, PACKET_VNET_HDR = 3, 263, 15
 
 
 class Host:
@@ -71,3 +79,39 @@ class Network:
             host.ip = f"10.77.{number // 256}.{number % 256}"
             host.run("ip", "-batch", "-", input=f"addr add {host.ip}/16 dev eth0\nlink set eth0 up\n")
         return host
+
+    def separate(self, sites, round_trip):
+        """Moves each site, a list of hosts, to a bridge of its own. A thread passes frames between the bridges.
+
+        Not every kernel has netem, and a user namespace cannot load it.
+        """
+        uplinks = []
+        for number, hosts in enumerate(sites):
+            commands = [f"link add name site{number} up type bridge",
+                        f"link add name down{number} up master site{number} type veth peer name uplink{number}",
+                        f"link set uplink{number} up",
+                        *(f"link set port{self.hosts.index(host) + 1} master site{number}" for host in hosts)]
+            self._switch.run("ip", "-batch", "-", input="\n".join(commands) + "\n")
+            uplink = self._cluster.enter(self._switch.socket(socket.AF_PACKET, socket.SOCK_RAW))
+            uplink.setsockopt(SOL_PACKET, PACKET_VNET_HDR, 1)  # the frames have no checksums yet, and may exceed the MTU
+            uplink.bind((f"uplink{number}", ETH_P_ALL))
+            uplinks.append(uplink)
+        has_ended = threading.Event()
+        thread = threading.Thread(target=relay, args=(uplinks, round_trip / 2, has_ended))
+        thread.start()
+        self._cluster.defer(thread.join)
+        self._cluster.defer(has_ended.set)
+
+
+def relay(uplinks, delay, has_ended):
+    frames = collections.deque()  # of (due time, source, frame)
+    while not has_ended.is_set():
+        timeout = max(0, frames[0][0] - time.monotonic()) if frames else 0.1
+        for source in select.select(uplinks, [], [], timeout)[0]:
+            frames.append((time.monotonic() + delay, source, source.recv(1 << 17)))
+        while frames and frames[0][0] <= time.monotonic():
+            _, source, frame = frames.popleft()
+            for target in uplinks:
+                if target is not source:
+                    with contextlib.suppress(OSError):  # as a full queue would, this loses the frame
+                        target.send(frame)

@@ -14,16 +14,23 @@ KEY = "/v1/match/web/alice"
 each_verdict = pytest.mark.parametrize("verdict", ["drop", "reject"])
 
 
-def start(cluster, count=3, has_data=False, seed_port=7370):
-    """Registries that all name one another. Returns when each confirms writes."""
-    hosts = [cluster.host() for _ in range(count)]
-    registries = [cluster.registry("-allow-leases", "-workers", 1, "-gossip-option", "leave-propagate=1ms",
+def start(cluster, count=3, has_data=False, seed_port=7370, hosts=None, options=()):
+    """Registries that all name one another, on new hosts or on `hosts`. Returns when each confirms writes."""
+    hosts = hosts or [cluster.host() for _ in range(count)]
+    registries = [cluster.registry("-allow-leases", "-workers", 1, *options,
                                    "-addr", f"{host.ip}:9800", "-bind", f"{host.ip}:7370",
                                    "-registries", ",".join(f"{other.ip}:{seed_port}" for other in hosts),
                                    *(("-data-dir", cluster.dir / host.ip) if has_data else ()), host=host) for host in hosts]
-    until(lambda: all(registry.info()["registries_connected"] == count for registry in registries), "all have their streams")
+    until(lambda: all(registry.info()["registries_connected"] == len(hosts) for registry in registries), "all have their streams")
     until(lambda: all(state(registry, "registry-group") == "current" for registry in registries), "all are current")
     return registries
+
+
+def register(cluster, host, registries, name, *options, port=80, ttl=TTL):
+    """Starts `regfast register` on a host, with a held lease. Nothing listens at the member's address."""
+    return cluster.start(cluster.build.regfast, "register", "-lease", "-ttl", f"{ttl}s", "-group", "web", "-id", name,
+                         "-addr", f"{host.ip}:{port}", "-registries", ",".join(registry.addr for registry in registries),
+                         *options, name=name, host=host)
 
 
 def put(registry, name, **fields):
