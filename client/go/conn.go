@@ -25,6 +25,7 @@ type conn struct {
 	ctx      context.Context // ends with the connection, and has the reason as its cause
 	fail     context.CancelCauseFunc
 	requests chan frame
+	isPlain  bool // its requests lack the flags that release 0.1.0 refuses
 
 	mu       sync.Mutex
 	lastID   uint32

@@ -3,6 +3,7 @@
 package regfast
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -82,6 +83,15 @@ func (r *registries) isListed(addr string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.ContainsFunc(r.learned, func(t target) bool { return t.addr == addr })
+}
+
+// count returns the number of different addresses.
+func (r *registries) count() int {
+	addrs := map[string]bool{}
+	for _, t := range r.candidates(nil) {
+		addrs[t.addr] = true
+	}
+	return len(addrs)
 }
 
 // candidates returns the given registries before the learned ones, which may be unreachable. The
@@ -168,6 +178,7 @@ type search[T any] struct {
 	previous *conn         // is tried first if it is open, and never closed; may be nil
 	stagger  time.Duration // between the starts of two attempts
 	timeout  time.Duration // of one attempt
+	settle   time.Duration // instead of settleDelay; may be 0
 	try      func(context.Context, *conn) (T, ClusterState, error)
 
 	refusals int // counted by run: the given registries that have refused a new connection's request
@@ -186,6 +197,15 @@ func (s *search[T]) attempt(ctx context.Context, to target, cn *conn) outcome[T]
 	}
 	if o.conn != nil {
 		o.value, o.state, o.err = s.try(ctx, o.conn)
+	}
+	// An older registry refuses a flag that it does not know, and closes the connection. Only the next
+	// connection omits the flag, because the registry may be upgraded before any later one.
+	if cn == nil && errors.Is(o.err, errNotUnderstood) {
+		o.conn.close()
+		if o.conn, o.err = s.client.dial(ctx, to); o.err == nil {
+			o.conn.isPlain = true
+			o.value, o.state, o.err = s.try(ctx, o.conn)
+		}
 	}
 	return o
 }
@@ -242,7 +262,7 @@ func (s *search[T]) run(ctx context.Context) outcome[T] {
 		queue = slices.DeleteFunc(queue, func(t target) bool { return tried[t.addr] })
 		isSettling = len(queue) == 0 && best != nil && best.rank() >= rankAnswer
 		if isSettling {
-			timer.Reset(min(settleDelay, 3*s.stagger))
+			timer.Reset(min(cmp.Or(s.settle, settleDelay), 3*s.stagger))
 		} else if len(queue) > 0 && ctx.Err() == nil {
 			startNext()
 		}

@@ -23,6 +23,9 @@ const (
 	maxStandbyInterval = time.Second
 	maxRetryInterval   = 2 * time.Second
 	releaseTimeout     = 100 * time.Millisecond
+
+	// writeSettleDelay covers connecting to a distant registry, and its 500 ms of waiting for a majority.
+	writeSettleDelay = 1500 * time.Millisecond
 )
 
 const (
@@ -85,7 +88,7 @@ func (w write) send(ctx context.Context, cn *conn, op uint8, request []byte) (wr
 
 // put sends the latest fields with the next sequence number.
 func (r *Registration) put(ctx context.Context, cn *conn, hold bool) (write, ClusterState, error) {
-	const holdFlag, weightFlag, unhealthyFlag = 1, 2, 4
+	const holdFlag, weightFlag, unhealthyFlag, holdUnconfirmedFlag = 1, 2, 4, 8
 	s := &r.service
 	r.mu.Lock()
 	r.fillHost(cn.socket.LocalAddr().(*net.TCPAddr).IP)
@@ -96,6 +99,9 @@ func (r *Registration) put(ctx context.Context, cn *conn, hold bool) (write, Clu
 	var flags uint8
 	if hold {
 		flags |= holdFlag
+	}
+	if !cn.isPlain { // also without hold, so that a connection's first request finds an older registry
+		flags |= holdUnconfirmedFlag
 	}
 	if w.fields.weight != unset {
 		flags |= weightFlag
@@ -146,7 +152,8 @@ func (r *Registration) newSearch(period time.Duration) *search[write] {
 	return &search[write]{
 		client:   r.client,
 		previous: r.holder,
-		stagger:  min(period/time.Duration(len(r.client.registries.candidates(nil))+1), time.Second),
+		stagger:  min(period/time.Duration(r.client.registries.count()+1), time.Second),
+		settle:   writeSettleDelay,
 		timeout:  min(max(period, time.Second), maxRenewalInterval),
 	}
 }
@@ -224,7 +231,8 @@ func (r *Registration) followToken() {
 //
 // A registry takes the end of a held connection for a crash, unless a write with a greater sequence
 // number has followed. So new connections compete without holding the lease, and can be closed
-// freely. The winner then repeats the write, to hold the lease with the greatest number.
+// freely. The winner then repeats the write, to hold the lease with the greatest number, even if it has
+// no majority. The previous holder may never learn that number, so its lease is released first.
 func (r *Registration) round() (o outcome[write], isRefusedByAll bool) {
 	s := r.newSearch(r.service.TTL / 2)
 	s.try = func(ctx context.Context, cn *conn) (write, ClusterState, error) {
@@ -238,7 +246,7 @@ func (r *Registration) round() (o outcome[write], isRefusedByAll bool) {
 		return o, false
 	}
 	if isNew {
-		if r.holder.isOpen() && (o.err != nil || o.value.result != resultConfirmed) {
+		if r.holder.isOpen() {
 			ctx, cancel := context.WithTimeout(r.ctx, releaseTimeout)
 			_, _, _ = r.put(ctx, r.holder, false) // it only has to precede the close
 			cancel()
@@ -247,7 +255,7 @@ func (r *Registration) round() (o outcome[write], isRefusedByAll bool) {
 		r.holder = o.conn
 	}
 	// Only this goroutine's attempts write the sequence number, and they have ended.
-	if o.state == Current && (isNew || o.value.sequence != r.sequence) {
+	if o.err == nil && (isNew || o.value.sequence != r.sequence) {
 		o = s.attempt(r.ctx, o.target, o.conn)
 	}
 	return o, s.refusals >= len(r.client.registries.given)

@@ -9,5 +9,6 @@ import (
 	"time"
 )
 
-// limitRetransmission does nothing here, because only Linux has TCP_USER_TIMEOUT.
-func limitRetransmission(*net.TCPConn, time.Duration) {}
+// limitRetransmission makes a close, or the end of the process, reset the connection and discard its
+// unacknowledged data. Only Linux has TCP_USER_TIMEOUT. The connection also works after an error.
+func limitRetransmission(socket *net.TCPConn, _ time.Duration) { _ = socket.SetLinger(0) }

@@ -18,6 +18,7 @@ int rf_lease_attempt_open(struct rf_lease_attempt *attempt, uint64_t timeout_ns,
         code = rf_link_start(&attempt->link, attempt->registry, err);
     }
     attempt->is_pending = attempt->has_reply = attempt->is_up = false;
+    attempt->is_plain = attempt->may_hold = attempt->is_unconfirmed = false;
     attempt->is_due = true;
     attempt->deadline_ns = now_ns + timeout_ns;
     attempt->is_open = attempt->registry->is_in_use = true;
@@ -101,9 +102,42 @@ int rf_lease_attempt_send(struct rf_lease_attempt *attempt, const struct rf_leas
     attempt->is_due = false;
     attempt->is_pending = true;
     attempt->sequence = request->lease.sequence;
-    int code = rf_session_lease(&attempt->session, request, err);
-    code = code < 0 ? code : rf_link_flush(&attempt->link, &attempt->session, err);
+    attempt->may_hold = request->is_held;
+    struct rf_lease_request sent = *request;
+    sent.holds_unconfirmed = request->is_held && !attempt->is_plain;
+    int code = rf_session_lease(&attempt->session, &sent, err);
+    if (code == 0) {
+        code = rf_link_flush(&attempt->link, &attempt->session, err);
+    }
     return code < 0 ? code : 0;
+}
+
+/* It repeats the connection's last sequence number, because a greater one would make the registries
+ * ignore a crash on the connection that holds the lease now. */
+void rf_lease_attempt_release(struct rf_lease_attempt *attempt,
+                              const struct rf_lease_request *request)
+{
+    if (!attempt->is_open || !attempt->may_hold || attempt->link.is_waiting_to_send) {
+        return;
+    }
+    struct rf_lease_request release = *request;
+    release.is_held = false;
+    release.lease.sequence = attempt->sequence;
+    struct rf_error err;
+    if (rf_lease_attempt_send(attempt, &release, &err) < 0) {
+        attempt->may_hold = false; /* the connection has ended already */
+    }
+}
+
+/* Release 0.1.0 refuses `holds_unconfirmed`, and closes the connection. Only the next connection
+ * omits the flag, because the registry may be upgraded before any later one. */
+static int reopen_plain(struct rf_lease_attempt *attempt, struct rf_error *err)
+{
+    const uint64_t timeout_ns = attempt->link.connect_timeout_ns;
+    rf_lease_attempt_close(attempt, false);
+    const int code = rf_lease_attempt_open(attempt, timeout_ns, rf_clock_ns(), err);
+    attempt->is_plain = true;
+    return code;
 }
 
 int rf_lease_attempt_follow_token(struct rf_lease_attempt *attempt, struct rf_error *err)
@@ -142,6 +176,9 @@ int rf_lease_attempt_receive(struct rf_lease_attempt *attempt,
     } while (event.type != RF_SESSION_UPDATE);
     attempt->is_pending = false;
     attempt->deadline_ns = UINT64_MAX;
+    if (event.header.status == RF_WIRE_MALFORMED && !attempt->is_plain) {
+        return reopen_plain(attempt, err);
+    }
     if (!rf_wire_is_answer(event.header.status)) {
         return rf_session_read_error(&event.header, event.payload, err);
     }
@@ -152,6 +189,7 @@ int rf_lease_attempt_receive(struct rf_lease_attempt *attempt,
     *(char *)mempcpy(err->text, reply.message.data, reply.message.size) = '\0';
     rf_text_clean(err->text);
     attempt->has_reply = true;
+    attempt->is_unconfirmed = reply.result == RF_WIRE_LEASE_UNCONFIRMED;
     *ret_result = reply.result;
     return 1;
 }

@@ -16,6 +16,9 @@ struct rf_lease_attempt {
     bool is_due;          /* a request is to be sent, once none is pending */
     bool is_pending;      /* a request awaits its reply */
     bool has_reply;       /* on this connection */
+    bool is_unconfirmed;  /* by the last reply on this connection */
+    bool is_plain;        /* this connection's requests lack `holds_unconfirmed` */
+    bool may_hold;        /* the last request had `is_held` */
     uint64_t sequence;    /* of the last request */
     uint64_t sent_ns;     /* of the last request */
     uint64_t deadline_ns; /* for connecting, or for the pending reply */
@@ -48,6 +51,10 @@ RF_NODISCARD int rf_lease_attempt_send(struct rf_lease_attempt *attempt,
                                        const struct rf_lease_request *request,
                                        struct rf_error *err);
 
+/* Tells the registry that the close which follows is not a crash. It does not wait for a reply. */
+void rf_lease_attempt_release(struct rf_lease_attempt *attempt,
+                              const struct rf_lease_request *request);
+
 /*
  * Reads the token file. A new token is tried on this connection; if the registry knows it,
  * `is_due` becomes true. Revoking the old token then does not end the held lease.
@@ -57,7 +64,8 @@ RF_NODISCARD int rf_lease_attempt_follow_token(struct rf_lease_attempt *attempt,
                                                struct rf_error *err);
 
 /* Returns 1 and the next reply, whose message is in `err`; or 0 if there is none yet. Call it
- * after each step, until it returns 0.
+ * after each step, until it returns 0. If the registry does not know `holds_unconfirmed`, the
+ * attempt connects again, and the request is due once more.
  * Errors: an error reply, or a protocol violation. */
 RF_NODISCARD int rf_lease_attempt_receive(struct rf_lease_attempt *attempt,
                                           enum rf_wire_lease_result *ret_result,

@@ -23,7 +23,7 @@
 enum {
     RENEWALS_PER_TTL = 3,
     RENEWAL_MS_MAX = 5000,    /* so that a silent registry is noticed soon, whatever the TTL */
-    STAGGER_MS_MAX = 1000,    /* between the attempts of a round; a reply takes at most 500 ms */
+    STAGGER_MS_MAX = 1000,    /* between attempts; a reply takes up to 500 ms and a round trip */
     STAGGER_MS_UNLIKELY = 50, /* after an attempt at a registry that is unproven or gone */
     ATTEMPT_TIMEOUT_MS = 5000,
     RETRY_MS_MIN = 100, /* between rounds without a confirmation */
@@ -117,6 +117,7 @@ static void close_others(struct rf_lease_renewer *renewer, const struct rf_lease
 {
     for (size_t i = 0; i < RF_REGISTRIES_MAX; i++) {
         if (&renewer->attempts[i] != kept) {
+            rf_lease_attempt_release(&renewer->attempts[i], &renewer->request);
             rf_lease_attempt_close(&renewer->attempts[i], false);
         }
     }
@@ -152,16 +153,25 @@ static void request_changed(struct rf_lease_renewer *renewer)
     (void)eventfd_write(renewer->wake_fd, 1); /* fails only if it is already signalled */
 }
 
-/* Closes an attempt that has not led to a held lease, and lets the round continue at once. */
-static void end_attempt(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
-                        uint64_t now_ns)
+/* Lets the round continue at once with the registry after this one. */
+static void move_on(struct rf_lease_renewer *renewer, const struct rf_lease_attempt *attempt,
+                    uint64_t now_ns)
 {
-    rf_lease_attempt_close(attempt, true);
+    if (renewer->last_holder == attempt) {
+        renewer->last_holder = NULL;
+    }
     if (renewer->holder == attempt) {
         begin_round(renewer, now_ns);
     } else if (renewer->round_left > 0) {
         renewer->next_ns = now_ns;
     }
+}
+
+static void end_attempt(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
+                        uint64_t now_ns)
+{
+    rf_lease_attempt_close(attempt, true);
+    move_on(renewer, attempt, now_ns);
 }
 
 static void report(struct rf_lease_renewer *renewer, const struct rf_lease_attempt *attempt,
@@ -219,27 +229,33 @@ static void on_failure(struct rf_lease_renewer *renewer, struct rf_lease_attempt
 /*
  * Ends the round, and schedules the next one. Closing a held connection can end the lease up to
  * that connection's sequence number. So if a later attempt has begun, the holder first repeats the
- * request with a greater number.
+ * request with a greater number. The next round leaves that request time for its reply.
  */
 static void set_holder(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
                        uint64_t interval_ms_max)
 {
+    uint64_t sent_ns = attempt->sent_ns;
     if (attempt->sequence == renewer->request.lease.sequence) {
         close_others(renewer, attempt);
     } else {
         attempt->is_due = true;
+        sent_ns = rf_clock_ns();
     }
     renewer->holder = renewer->last_holder = attempt;
     renewer->round_left = 0;
     renewer->retries_count = 0;
     renewer->is_stored = false;
-    renewer->next_ns = attempt->sent_ns + ttl_share_ns(renewer, RENEWALS_PER_TTL, interval_ms_max);
+    renewer->next_ns = sent_ns + ttl_share_ns(renewer, RENEWALS_PER_TTL, interval_ms_max);
 }
 
+/* The connection stays open until a registry confirms, so that this one notices a crash. */
 static void on_unconfirmed(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
                            uint64_t now_ns)
 {
-    end_attempt(renewer, attempt, now_ns);
+    if (is_leaving(renewer)) {
+        rf_lease_attempt_close(attempt, true);
+    }
+    move_on(renewer, attempt, now_ns);
     renewer->is_stored = true;
     if (!is_registered(renewer)) {
         renewer->state = REGFAST_REGISTRATION_JOINED;
@@ -363,14 +379,8 @@ static void step_attempt(struct rf_lease_renewer *renewer, struct rf_lease_attem
         code = rf_lease_attempt_follow_token(attempt, &err);
     }
     if (code == 0 && now_ns >= attempt->deadline_ns) {
-        if (attempt->has_reply && !attempt->link.is_waiting_to_send) {
-            /* A last write without `is_held` tells the registry that the close is not a crash. */
-            renewer->request.lease.sequence++;
-            struct rf_lease_request release = renewer->request;
-            release.is_held = false;
-            code = rf_lease_attempt_send(attempt, &release, &err);
-        }
-        code = code < 0 ? code : rf_error_set(&err, -ETIMEDOUT, "no reply in time");
+        rf_lease_attempt_release(attempt, &renewer->request);
+        code = rf_error_set(&err, -ETIMEDOUT, "no reply in time");
     }
     if (code < 0) {
         err.code = code;
@@ -402,6 +412,11 @@ static void start_next(struct rf_lease_renewer *renewer, uint64_t now_ns)
     attempt->registry = registry;
     attempt->registries = &renewer->registries;
     attempt->credentials = &renewer->credentials;
+    if (attempt->is_unconfirmed && !attempt->is_pending && !registry->is_discovered) {
+        /* This may be a load balancer, behind which another registry has a majority. */
+        rf_lease_attempt_release(attempt, &renewer->request);
+        rf_lease_attempt_close(attempt, true);
+    }
     attempt->is_due |= !attempt->is_pending;
     const bool is_unlikely = registry->is_gone || rf_registry_is_unproven(registry);
     renewer->next_ns = now_ns + (is_unlikely ? STAGGER_MS_UNLIKELY * RF_MS : stagger_ns(renewer));
@@ -624,7 +639,9 @@ void rf_lease_renewer_free(struct rf_lease_renewer *renewer)
         await(renewer, &renewer->is_answered, FLUSH_TIMEOUT_MS);
     }
     renewer->is_stopping = true;
-    close_others(renewer, NULL);
+    for (size_t i = 0; i < RF_REGISTRIES_MAX; i++) {
+        rf_lease_attempt_close(&renewer->attempts[i], false); /* as in a crash */
+    }
     rf_list_remove(&renewers, &renewer->link);
     (void)pthread_mutex_unlock(&lock);
     (void)eventfd_write(renewer->wake_fd, 1); /* fails only if it is already signalled */

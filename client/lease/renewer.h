@@ -5,7 +5,8 @@
  * Each renewal or change is a round. A round sends the request to each registry in turn, within
  * half a TTL, and ends at the first confirmation. It does not wait for a slow registry before it
  * tries the next. The connection that has confirmed is the holder: it stays open, so that the
- * registry notices a crash, and the next round starts with it.
+ * registry notices a crash, and the next round starts with it. Until there is a holder, each
+ * registry that has stored the lease keeps its connection, and gets every round's request.
  *
  * Each renewer has its own random order of the registries, so that leases are spread over them, and
  * those of a failed registry over all the others.
