@@ -46,8 +46,9 @@
  * The child may close all inherited descriptors, as a daemon does. Watches, readers, trackers,
  * registrations and `background` clients stay with the parent: in the child their functions fail
  * with REGFAST_EFORKED, so no lookup answers from a copy that is no longer updated. The child may
- * free them, which does not affect the parent, and create its own. A fork waits until the
- * library's threads hold no lock of OpenSSL; your own threads should not be in a call with TLS.
+ * free them, which does not affect the parent, and create its own; see regfast_watch_after_fork.
+ * A fork waits until the library's threads hold no lock of OpenSSL; your own threads should not be
+ * in a call with TLS.
  * Environment: REGFAST_CA, REGFAST_SERVER_NAME and REGFAST_TOKEN_FILE are the defaults for TLS and
  * the token; see regfast_open. A set-user-ID program ignores them.
  * Linking: Use `pkg-config --cflags --libs regfast`, or CMake's `find_package(Regfast)` with the

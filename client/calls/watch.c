@@ -8,18 +8,37 @@
 #include "core/base/clock.h"
 #include "core/base/text.h"
 
-int regfast_watch(struct regfast_client *client, const char *group,
-                  struct regfast_watch **ret_watch, char *errbuf, size_t errbuf_size)
+static int start_watch(struct regfast_client *client, const char *group,
+                       const struct regfast_watch *inherited, struct regfast_watch **ret_watch,
+                       char *errbuf, size_t errbuf_size)
 {
     struct rf_error err = {0};
     struct rf_request request = {
         .op = RF_WIRE_WATCH, .client = client, .ret = ret_watch, .group = group};
     int code = rf_request_begin(&request, &err);
     if (code == 0) {
-        code = rf_client_watch_new(client, group, ret_watch, &err);
+        code = rf_client_watch_new(client, group, inherited, ret_watch, &err);
         rf_client_leave(client);
     }
     return rf_client_report(code, &err, errbuf, errbuf_size);
+}
+
+int regfast_watch(struct regfast_client *client, const char *group,
+                  struct regfast_watch **ret_watch, char *errbuf, size_t errbuf_size)
+{
+    return start_watch(client, group, NULL, ret_watch, errbuf, errbuf_size);
+}
+
+int regfast_watch_after_fork(struct regfast_client *client, const struct regfast_watch *inherited,
+                             struct regfast_watch **ret_watch, char *errbuf, size_t errbuf_size)
+{
+    if (inherited == NULL || !rf_replica_is_inherited(inherited->replica)) {
+        struct rf_error err;
+        const int code = rf_error_set(
+            &err, -EINVAL, "the watch is NULL or not from a parent process: use regfast_watch");
+        return rf_client_report(code, &err, errbuf, errbuf_size);
+    }
+    return start_watch(client, inherited->group, inherited, ret_watch, errbuf, errbuf_size);
 }
 
 void regfast_watch_close(struct regfast_watch *watch)

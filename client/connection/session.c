@@ -14,7 +14,6 @@ enum {
     OUT_CAPACITY_FIRST = 4096,
     OUT_CAPACITY_KEPT = 256 * 1024, /* a larger buffer is freed once it is empty */
     EXPECTED_CAPACITY_FIRST = 16,
-    SILENCE_HEARTBEATS = 2, /* intervals without a reply before the registry is considered down */
 };
 
 void rf_session_init(struct rf_session *session, uint64_t heartbeat_ns)
@@ -401,19 +400,18 @@ static int take_frame(struct rf_session *session, struct rf_wire_header *ret_hea
     return 1;
 }
 
-static void note_answer(struct rf_session *session, uint64_t now_ns)
+static void note_answer(struct rf_session *session)
 {
     RF_ASSERT(session->is_heartbeat_pending);
     session->is_heartbeat_pending = false;
     session->confirmed_ns = session->heartbeat_sent_ns;
-    session->heartbeat_sent_ns = now_ns;
 }
 
 /* Handles the reply to a heartbeat. */
-static int take_heartbeat(struct rf_session *session, uint64_t now_ns,
-                          struct rf_session_event *event, struct rf_error *err)
+static int take_heartbeat(struct rf_session *session, struct rf_session_event *event,
+                          struct rf_error *err)
 {
-    note_answer(session, now_ns);
+    note_answer(session);
     event->token = NULL;
     event->type = RF_SESSION_HEARTBEAT;
     return rf_wire_is_answer(event->header.status)
@@ -422,11 +420,11 @@ static int take_heartbeat(struct rf_session *session, uint64_t now_ns,
 }
 
 /* Handles a watch page. Returns false if the watch has been closed. */
-static bool take_update(struct rf_session *session, uint64_t now_ns, struct rf_session_event *event)
+static bool take_update(struct rf_session *session, struct rf_session_event *event)
 {
     if (!session->has_update) {
         session->has_update = true;
-        note_answer(session, now_ns);
+        note_answer(session);
     }
     event->type = RF_SESSION_UPDATE;
     event->token = session->watches[event->header.request_id];
@@ -479,7 +477,7 @@ int rf_session_next(struct rf_session *session, uint64_t now_ns, struct rf_sessi
             return 1;
         }
         if (event.header.op == RF_WIRE_WATCH && session->watches_begun > 0) {
-            if (!take_update(session, now_ns, &event)) {
+            if (!take_update(session, &event)) {
                 continue;
             }
             *ret_event = event;
@@ -501,7 +499,7 @@ int rf_session_next(struct rf_session *session, uint64_t now_ns, struct rf_sessi
             continue;
         }
         if (event.token == session) {
-            code = take_heartbeat(session, now_ns, &event, err);
+            code = take_heartbeat(session, &event, err);
             if (code < 0) {
                 ret_event->type = event.type;
                 return code;
@@ -514,18 +512,20 @@ int rf_session_next(struct rf_session *session, uint64_t now_ns, struct rf_sessi
 
 /* ---- heartbeats ---- */
 
+/* A copy expires two intervals after the last answered heartbeat was sent. The next heartbeat
+ * follows after half an interval and has one for its reply, which leaves half for a failover. */
 uint64_t rf_session_deadline_ns(const struct rf_session *session)
 {
     if (session->watches_count == 0) {
         return UINT64_MAX;
     }
     if (!session->is_heartbeat_pending) {
-        return session->heartbeat_sent_ns + session->heartbeat_ns;
+        return session->heartbeat_sent_ns + session->heartbeat_ns / 2;
     }
     uint64_t last_ns = session->received_ns > session->heartbeat_sent_ns
                            ? session->received_ns
                            : session->heartbeat_sent_ns;
-    return last_ns + SILENCE_HEARTBEATS * session->heartbeat_ns;
+    return last_ns + session->heartbeat_ns;
 }
 
 int rf_session_tick(struct rf_session *session, uint64_t now_ns, struct rf_error *err)

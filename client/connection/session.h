@@ -54,7 +54,7 @@ struct rf_session {
     bool is_discovering;                   /* REGISTRIES was sent */
     bool has_update;                       /* a watch has received a reply */
     bool is_heartbeat_pending;             /* a heartbeat or the first WATCH is in flight */
-    uint64_t heartbeat_sent_ns;            /* when it was sent, or when the last one was answered */
+    uint64_t heartbeat_sent_ns;            /* when the last one was sent */
     uint64_t confirmed_ns;                 /* when the last answered one was sent */
     uint64_t received_ns;                  /* when the last frame arrived */
     bool has_received;                     /* at least one frame has arrived */

@@ -211,14 +211,13 @@ static int apply_page(struct regfast_watch *watch, const struct rf_wire_watch_re
         return rf_replica_stale_page(watch->replica, page, now_ns, err);
     }
     int code;
-    if (rf_replica_can_defer(watch->replica, page) &&
+    if (watch->state == RF_CLUSTER_CURRENT && rf_replica_can_defer(watch->replica, page) &&
         !rf_trackers_would_miss(watch->replica, page)) {
         code = defer(watch, page, now_ns, err);
     } else {
         code = flush(watch, now_ns, err);
         code = code < 0 ? code : rf_replica_page(watch->replica, page, now_ns, err);
     }
-    rf_replica_set_alone(watch->replica, watch->state == RF_CLUSTER_ALONE);
     return code;
 }
 
@@ -235,19 +234,21 @@ static int on_page(struct regfast_watch *watch, const struct rf_session_event *e
     if (watch->refusal.code != 0) {
         on_accepted(watch);
     }
-    int code = 0;
-    watch->state = rf_session_state_of(event->header.status);
+    /* The copy stays current while the others are tried, as it does if a registry is silent. */
+    const enum rf_cluster_state state = rf_session_state_of(event->header.status);
+    int code = on_state(client, state, now_ns, err);
+    if (code < 0) {
+        return code;
+    }
+    watch->state = state;
     if (watch->state != RF_CLUSTER_CURRENT) {
         renew(watch); /* before readers can see the page */
     }
-    if (watch->state == RF_CLUSTER_STALE) {
-        code = flush(watch, now_ns, err);
-        rf_replica_mark_stale(watch->replica);
+    if (watch->state != RF_CLUSTER_CURRENT && (code = flush(watch, now_ns, err)) < 0) {
+        return code;
     }
-    code = code < 0 ? code : on_state(client, watch->state, now_ns, err);
-    code = code < 0
-               ? code
-               : rf_wire_watch_reply_decode(event->payload, event->header.payload_size, &page, err);
+    rf_replica_set_state(watch->replica, watch->state);
+    code = rf_wire_watch_reply_decode(event->payload, event->header.payload_size, &page, err);
     if (code < 0) {
         return code;
     }
@@ -263,6 +264,9 @@ static int on_page(struct regfast_watch *watch, const struct rf_session_event *e
         return 0;
     }
     client->is_changed = true;
+    if (code == RF_EUNAVAILABLE && watch->state != RF_CLUSTER_CURRENT) {
+        return 0; /* on_state has tried the other registries */
+    }
     if (code == RF_EUNAVAILABLE) {
         /* This registry is missing members. Try the others before accepting its view. */
         return rf_registries_mark_incomplete(&client->registries, client->registry, now_ns) ? code
@@ -275,14 +279,19 @@ static int on_page(struct regfast_watch *watch, const struct rf_session_event *e
 static int on_heartbeat(struct regfast_client *client, uint64_t now_ns, struct rf_error *err)
 {
     enum rf_cluster_state worst = RF_CLUSTER_CURRENT;
+    bool has_waited = false;
     for (struct regfast_watch *watch = first(client); watch != NULL; watch = next(watch)) {
         worst = watch->state > worst ? watch->state : worst;
         rf_replica_heartbeat(watch->replica, now_ns);
+        has_waited |= rf_replica_wait_for_members(watch->replica, client->session.heartbeat_ns / 2);
         renew(watch);
         const int code = watch->is_denied ? begin(watch, now_ns, err) : 0;
         if (code < 0) {
             return code;
         }
+    }
+    if (has_waited) { /* the others are tried once more before its list is accepted */
+        return rf_error_set(err, RF_EUNAVAILABLE, "this registry is alone, and lacks members");
     }
     return on_state(client, worst, now_ns, err);
 }
@@ -319,7 +328,8 @@ int rf_client_watches_event(struct regfast_client *client, const struct rf_sessi
 /* ---- opening and closing ---- */
 
 int rf_client_watch_new(struct regfast_client *client, const char *group,
-                        struct regfast_watch **ret_watch, struct rf_error *err)
+                        const struct regfast_watch *inherited, struct regfast_watch **ret_watch,
+                        struct rf_error *err)
 {
     if (client->watches.count == REGFAST_WATCHES_MAX) {
         return rf_error_set(err, RF_ELIMIT, "a client can watch at most %d groups",
@@ -330,8 +340,11 @@ int rf_client_watch_new(struct regfast_client *client, const char *group,
         return rf_error_set(err, -ENOMEM, "no memory for a watch");
     }
     int code = rf_replica_new(group, &watch->replica, err);
+    if (code == 0 && inherited != NULL) {
+        code = rf_replica_copy_inherited(watch->replica, inherited->replica, err);
+    }
     if (code < 0) {
-        free(watch);
+        rf_client_watch_free(watch);
         return code;
     }
     watch->client = client;

@@ -70,10 +70,11 @@ RF_NODISCARD int rf_client_watches_publish(struct regfast_client *client, struct
 void rf_client_watches_tidy(struct regfast_client *client, uint64_t now_ns);
 
 /*
- * Creates and starts a watch.
+ * Creates and starts a watch. It starts with the copy of `inherited`, which may be NULL.
  * Errors: RF_ELIMIT, -ENOMEM.
  */
 RF_NODISCARD int rf_client_watch_new(struct regfast_client *client, const char *group,
+                                     const struct regfast_watch *inherited,
                                      struct regfast_watch **ret_watch, struct rf_error *err);
 
 /* Detaches a watch from its client. Free it with rf_client_watch_free. */

@@ -34,7 +34,8 @@ var (
 	ErrTLS = errors.New("regfast: no secure connection")
 	// ErrStandby means that another process has the member's id. The registration waits for it.
 	ErrStandby = errors.New("regfast: waiting for the id")
-	// ErrLeaseLost means that no registry has renewed the lease for a whole TTL.
+	// ErrLeaseLost means that no registry has renewed the lease for a whole TTL. The member may still
+	// have its keys, as when all registries are down. Only a [Tracker] says which it has lost.
 	ErrLeaseLost = errors.New("regfast: the lease is lost")
 	// ErrDeleted means that someone has deleted the member, which ends its registration.
 	ErrDeleted = errors.New("regfast: the member was deleted at a registry")

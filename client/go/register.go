@@ -371,7 +371,7 @@ func (r *Registration) Track() (*Tracker, error) {
 	if err != nil {
 		return nil, err
 	}
-	return w.track(r.isSelf), nil
+	return w.track(r.service.ID, r.isSelf), nil
 }
 
 func (r *Registration) isSelf(m *Member) bool {

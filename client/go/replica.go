@@ -16,6 +16,9 @@ const (
 	heartbeatsUntilStale = 4
 	// snapshotTimeout limits a whole first update. The client's timeout applies to each of its pages.
 	snapshotTimeout = 5 * time.Minute
+
+	// The limits of a registry's own wait for members.
+	minMembersWait, maxMembersWait = 3 * time.Second, time.Minute
 )
 
 // A subscription is a WATCH on a connection of its own, since it ends only with its connection.
@@ -89,6 +92,7 @@ type view struct {
 	state    ClusterState
 	expiry   time.Time // of the state
 	err      error     // why there is no registry to follow
+	source   *conn     // that last made the copy current; nil if its registry has not stayed current
 }
 
 // stateNow does not rely on the timer of the replica, which may be late after a pause.
@@ -108,6 +112,8 @@ type replica struct {
 	cancel context.CancelFunc
 	done   chan struct{}
 	expiry *time.Timer
+
+	membersWaited time.Duration // see waitForMembers; belongs to run
 
 	mu       monitor
 	view     atomic.Pointer[view] // is written with mu held
@@ -187,7 +193,7 @@ func (r *replica) run(ctx context.Context) {
 func (r *replica) report(err error) {
 	old := r.change(func(v *view) {
 		if v.err = err; isRefusal(err) {
-			v.state = min(v.state, Stale)
+			v.state, v.source = min(v.state, Stale), nil
 		}
 	})
 	if old.err == nil || isRefusal(err) != isRefusal(old.err) {
@@ -251,9 +257,12 @@ func (r *replica) handle(s *subscription, f frame) error {
 	switch {
 	case s.base != nil: // in the middle of an update
 		return nil
-	case s.state < before: // its members are used only if no other registry is better
-		r.change(func(v *view) { v.state = min(v.state, Stale) })
+	case s.state < before:
+		// Its members are used only if no other registry is better. The copy stays current during that
+		// search, as it does if a registry is silent.
 		return fmt.Errorf("the registry has become %v", s.state)
+	case f.op == opPing && r.waitForMembers(s):
+		return errors.New("the registry is alone, and lacks members")
 	}
 	return r.publish(s)
 }
@@ -270,19 +279,57 @@ func (r *replica) probe(ctx context.Context, states chan<- ClusterState) {
 	}
 }
 
+// missingTTL returns the longest TTL of the members in the published ring that a registry which is not
+// current lacks, or lists as expired. They may be renewing elsewhere, or have yet to reach it.
+func (r *replica) missingTTL(s *subscription) (ttl time.Duration) {
+	published := r.published()
+	if s.state == Current || published == s.received {
+		return 0
+	}
+	for _, m := range published.Members {
+		if !m.InRing || m.TTL <= ttl {
+			continue
+		}
+		if received := s.received.Member(m.ID); received == nil || received.Reason == "expired" {
+			ttl = max(m.TTL, minMembersWait)
+		}
+	}
+	return min(ttl, maxMembersWait)
+}
+
+// waitForMembers counts a heartbeat of a registry that is alone and lacks members. Its list is accepted
+// after their TTL. The result is true once, at that time, so that the others are tried first.
+func (r *replica) waitForMembers(s *subscription) bool {
+	ttl := r.missingTTL(s)
+	if s.state != Alone || r.membersWaited >= ttl {
+		return false
+	}
+	r.membersWaited += r.client.options.StaleAfter / heartbeatsUntilStale
+	return r.membersWaited >= ttl
+}
+
 func (r *replica) publish(s *subscription) error {
-	old := r.published()
-	if s.state == Unavailable {
-		r.change(func(v *view) { v.state, v.err = min(v.state, Stale), s.notSynchronized() })
+	old, ttl := r.published(), r.missingTTL(s)
+	if s.state == Unavailable || s.state == Stale && ttl > 0 || ttl > r.membersWaited {
+		r.change(func(v *view) { v.state, v.err, v.source = min(v.state, Stale), s.notSynchronized(), nil })
 		return nil
 	}
 	if s.received.owners == nil {
+		s.received.isCurrent = s.state == Current
 		if err := s.received.prepare(old.owners); err != nil {
 			return err
 		}
 	}
 	expiry := s.confirmed.Add(r.client.options.StaleAfter)
-	r.change(func(v *view) { *v = view{snapshot: s.received, state: s.state, expiry: expiry} })
+	r.membersWaited = 0
+	r.change(func(v *view) {
+		*v = view{snapshot: s.received, state: s.state, expiry: expiry, source: v.source}
+		if s.state != Current {
+			v.source = nil
+		} else if time.Until(expiry) > 0 {
+			v.source = s.conn
+		}
+	})
 	r.expiry.Reset(time.Until(expiry))
 	if old.owners != nil && old.owners != s.received.owners && old.owners.ring != nil {
 		old.owners.ring.DropCache() // trackers may keep the ring for a long time

@@ -9,6 +9,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"regfast/internal/ring"
 )
@@ -22,6 +23,7 @@ const (
 // A Tracker collects the keys that one member loses and gains, so that it can drop their state.
 type Tracker struct {
 	watch  *Watch
+	id     string
 	isSelf func(*Member) bool
 
 	// These are guarded by the replica's mu.
@@ -29,6 +31,7 @@ type Tracker struct {
 	hasSkipped bool      // history has overflowed
 	state      ClusterState
 	wasStale   bool
+	since      time.Time // of the member
 }
 
 // A Move describes the keys that have moved to or from one other member.
@@ -40,7 +43,8 @@ type Move struct {
 }
 
 // Moves says what has happened since the previous result of a [Tracker]. A key that went away and
-// came back is both lost and gained.
+// came back is both lost and gained. So are all keys if the member's Since shows that it was out of the
+// ring meanwhile. Delete the state of lost keys, and keep the rest whatever State and WasStale say.
 //
 // All keys count as moved if the placement is neither v2 nor crc32, or if the tracker was not read
 // for 64 changes, or fewer in a very large group.
@@ -49,8 +53,9 @@ type Moves struct {
 	State        ClusterState // of the copy
 	FencingToken uint64       // of the copy after these moves
 
-	// WasStale is set if the copy has become current again. Keys may have gone and come back unseen
-	// in between, so drop all state that another owner may have made obsolete.
+	// WasStale is set if the copy has become current again after a gap, in which some keys may have gone
+	// and come back unseen. That is no loss: every outage of the registries causes it. It stays false
+	// after a failover in time, and after a pause of this process during which the updates have waited.
 	WasStale bool
 
 	lost, gained []keySet // one for each change of the ring
@@ -65,11 +70,11 @@ func (m *Moves) IsGained(key string) bool { return containsKey(m.gained, key) }
 // Track starts to collect the moves of the member id. The keys that it already has count as gained.
 // A registry sends changes in batches, and a member that joins and leaves within one is not seen.
 func (w *Watch) Track(id string) *Tracker {
-	return w.track(func(m *Member) bool { return m.ID == id })
+	return w.track(id, func(m *Member) bool { return m.ID == id })
 }
 
-func (w *Watch) track(isSelf func(*Member) bool) *Tracker {
-	t := &Tracker{watch: w, isSelf: isSelf, history: []*owners{{}}}
+func (w *Watch) track(id string, isSelf func(*Member) bool) *Tracker {
+	t := &Tracker{watch: w, id: id, isSelf: isSelf, history: []*owners{{}}}
 	w.replica.mu.Lock()
 	defer w.replica.mu.Unlock()
 	if v := w.view(); v.err != ErrClosed {
@@ -88,10 +93,39 @@ func (t *Tracker) Close() error {
 
 // record only remembers the ring. The reader compares the rings, so that no update is delayed.
 func (t *Tracker) record(old, v *view) {
-	if old.snapshot != nil && old.stateNow() != Current && v.state == Current {
+	// During a pause of this process, the updates have waited in the connection.
+	if old.snapshot != nil && old.stateNow() != Current && v.state == Current && v.source != old.source {
 		t.wasStale = true
 	}
-	if v.snapshot == nil || v.snapshot.owners == t.history[len(t.history)-1] {
+	if v.snapshot == nil {
+		return
+	}
+	if t.noteSince(cmp.Or(old.snapshot, &Snapshot{}), v.snapshot) {
+		t.remember(&owners{}) // an empty ring stands for the version that was missed
+	}
+	t.remember(v.snapshot.owners)
+}
+
+// noteSince reports whether the member's Since shows that it was out of the ring between two snapshots.
+func (t *Tracker) noteSince(old, next *Snapshot) (wasAbsent bool) {
+	before, after, known := old.Member(t.id), next.Member(t.id), t.since
+	if after == nil {
+		return false
+	}
+	t.since = after.Since
+	if before == nil || before.State != after.State || before.Healthy != after.Healthy {
+		return false
+	}
+	// Each registry has its own times, except for those that come with a lease.
+	isShared := after.Instance != 0 && (after.Reason == "registered" || after.Reason == "replaced")
+	if isShared && after.Since.Before(known) {
+		t.since = known // a restarted registry has guessed, and the true time may return
+	}
+	return after.Since.After(known) && (old.instance == next.instance || next.isCurrent && isShared)
+}
+
+func (t *Tracker) remember(next *owners) {
+	if next == t.history[len(t.history)-1] {
 		return
 	}
 	size := 0
@@ -103,7 +137,7 @@ func (t *Tracker) record(old, v *view) {
 	if t.hasSkipped || len(t.history) > maxTrackedRings || size > maxTrackedBytes {
 		t.history, t.hasSkipped = nil, true
 	}
-	t.history = append(t.history, v.snapshot.owners)
+	t.history = append(t.history, next)
 }
 
 // Next waits until keys have moved or the state of the copy has changed. It fails if ctx ends, and

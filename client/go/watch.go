@@ -193,7 +193,9 @@ func (w *Watch) owners(ctx context.Context, op uint8, key string, n int) ([]Owne
 	return owners, nil
 }
 
-// Ownership says whether a member owns a key. Unless State is [Current], others may have taken over.
+// Ownership says whether a member owns a key. Serve the key if Mine is set, so that the service
+// outlives its registries. Unless State is [Current], others may have taken over the key; to rule that
+// out at the price of availability, refuse the request then, but keep the key's state.
 //
 // Members learn of a change at different times, so two may briefly both believe that they own a key.
 // To have a single writer, let a store check the FencingToken.

@@ -15,7 +15,9 @@ struct regfast_options {
     uint32_t in_order;     /* 1: try the registries in the given order; 0: in random order, which
                               spreads the load */
     uint32_t no_discovery; /* 1: use only the given registries; 0: learn the others from them */
-    uint32_t heartbeat_ms; /* heartbeat interval while a group is watched; 0: 2000 */
+    /* While a group is watched, the client sends two heartbeats in this time, and leaves a registry
+     * that takes longer to answer one. A copy stays current for twice this time. 0: 2000 */
+    uint32_t heartbeat_ms;
     /* File with the CA certificates to trust, in PEM format, or "system" for the system's CAs. It
      * turns on TLS 1.3. NULL: the variable REGFAST_CA; without that, plaintext */
     const char *ca_file;

@@ -13,7 +13,9 @@
  *
  * Lookups keep working while no registry is reachable; regfast_watch_status reports the age of the
  * copy. A current registry is believed at once. The one exception is a group of gossiping members
- * that another registry does not know at all, as after a restart without -data-dir.
+ * that another registry does not know at all, as after a restart without -data-dir. If a registry
+ * that is not current lacks a leased member, or lists it as expired, the copy stays as it is and is
+ * stale. From a registry that is alone, such a list is accepted after the member's TTL.
  */
 
 /*
@@ -67,7 +69,9 @@ REGFAST_API int regfast_local_owners(struct regfast_reader *reader, const void *
  * ---- regfast_local_ownership: know which keys a member owns, loses and gains ----
  *
  * A member watches its own group. It checks each request with regfast_local_ownership, and uses a
- * tracker to learn when to drop state or close connections.
+ * tracker to learn when to drop state or close connections. It serves a key if `is_mine` is set,
+ * and drops its state if regfast_moves_lost finds it. So it keeps working while the registries are
+ * away.
  *
  * Members learn of a change at different times, so two may briefly both believe that they own a
  * key. To have a single writer, let a store check the `fencing_token`.
@@ -87,10 +91,10 @@ struct regfast_ownership {
 
 /*
  * Finds whether the member `id` owns a key, in the local copy. It reads the clock, and uses no
- * lock. A registry that is alone may be on the smaller side of a partition; to keep working with
- * one, also accept REGFAST_WATCH_ALONE from regfast_watch_status. A pause during which the
- * monotonic clock stands still, such as a suspend of the host, goes unnoticed until the next
- * heartbeat.
+ * lock. In a partition, another member may serve the key too. To limit that at the price of
+ * availability, refuse requests unless `is_current` is set, but keep the state. A pause during
+ * which the monotonic clock stands still, such as a suspend of the host, goes unnoticed until the
+ * next heartbeat.
  * Errors: -EINVAL an argument is NULL, or the key is longer than REGFAST_KEY_SIZE_MAX.
  */
 REGFAST_API int regfast_local_ownership(struct regfast_reader *reader, const char *id,
@@ -113,11 +117,13 @@ struct regfast_move {
 };
 
 /* What has happened since the previous result. A key that went away and came back, or the other way
- * round, is both lost and gained; regfast_local_ownership says where it is now. */
+ * round, is both lost and gained; regfast_local_ownership says where it is now. So are all keys if
+ * the member's `since_ms` shows that it was out of the ring meanwhile. */
 struct regfast_moves {
     int is_current; /* as in struct regfast_ownership */
-    /* 1: the copy has become current again. Keys may have gone and come back unseen in between, so
-     * drop all state that another owner may have made obsolete */
+    /* 1: the copy has become current again after a gap, in which some keys may have gone and come
+     * back unseen. That is no loss: every outage of the registries causes it. It stays 0 after a
+     * failover in time, and after a pause of this process during which the updates have waited */
     int was_stale;
     uint64_t fencing_token; /* of the copy after these moves, as in struct regfast_owner */
     size_t lost_count;

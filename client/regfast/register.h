@@ -16,8 +16,8 @@ enum regfast_registration_state {
     REGFAST_REGISTRATION_WAITING, /* another member has this id: the library joins as soon as the id
                                      is free */
     REGFAST_REGISTRATION_LEFT,    /* it has left, or was rejected or deleted */
-    REGFAST_REGISTRATION_LOST, /* no registry has renewed its lease for a whole TTL, so its keys may
-                                  have moved; the library keeps trying */
+    REGFAST_REGISTRATION_LOST,    /* no registry has renewed its lease for a whole TTL; the library
+                                     keeps trying. Only a tracker says whether keys have moved */
 };
 
 /* The options of a member that gossips. */

@@ -27,6 +27,19 @@ enum {
 REGFAST_API int regfast_watch(struct regfast_client *client, const char *group,
                               struct regfast_watch **ret_watch, char *errbuf, size_t errbuf_size);
 
+/*
+ * Like regfast_watch, in a forked child: watches the group of the parent's watch `inherited`, and
+ * starts with its copy. That copy is stale until a registry has answered. So a new worker can look
+ * up keys even while all registries are down. Close `inherited` only after this call.
+ * Ownership: Close *ret_watch with regfast_watch_close; regfast_close also closes it.
+ * Errors: -EINVAL an argument is invalid, or this process has created `inherited`; REGFAST_ELIMIT
+ * the client has too many watches; -ENOMEM.
+ */
+REGFAST_API int regfast_watch_after_fork(struct regfast_client *client,
+                                         const struct regfast_watch *inherited,
+                                         struct regfast_watch **ret_watch, char *errbuf,
+                                         size_t errbuf_size);
+
 /* Closes the watch. Free its readers and trackers first. NULL is allowed. */
 REGFAST_API void regfast_watch_close(struct regfast_watch *watch);
 

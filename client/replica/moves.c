@@ -161,22 +161,46 @@ static void add(struct rf_moved *moved, const char *id, const struct rf_view *wi
     }
 }
 
-/* Whether the member was out of the ring in a version that the registry has skipped. */
-static bool was_absent(const char *id, const struct rf_view *before, const struct rf_view *after)
+/* Whether all registries have the same `since` for the member, because it comes with its lease. */
+static bool has_shared_since(const struct rf_member *member)
 {
-    const struct rf_member *old = rf_group_member(before->group, rf_slice_text(id));
-    const struct rf_member *new = rf_group_member(after->group, rf_slice_text(id));
-    return old != NULL && new != NULL && old->state == new->state &&
-           old->is_unhealthy == new->is_unhealthy && old->since_ms < new->since_ms &&
-           before->instance == after->instance; /* each registry has its own times */
+    return member->instance != 0 &&
+           (member->reason == RF_REASON_REGISTERED || member->reason == RF_REASON_REPLACED);
+}
+
+static const struct rf_member *member_of(const struct rf_view *view, const char *id)
+{
+    return view == NULL || view->group == NULL ? NULL
+                                               : rf_group_member(view->group, rf_slice_text(id));
+}
+
+/* Notes the member's `since`. Returns whether it shows that the member was out of the ring in a
+ * version that this copy has missed. */
+static bool note_since(struct rf_moves *moves, const char *id, const struct rf_view *before,
+                       const struct rf_view *after)
+{
+    const struct rf_member *old = member_of(before, id);
+    const struct rf_member *new = member_of(after, id);
+    const uint64_t known_ms = moves->since_ms;
+    moves->since_ms = new == NULL ? 0 : new->since_ms;
+    if (old == NULL || new == NULL || old->state != new->state ||
+        old->is_unhealthy != new->is_unhealthy) {
+        return false;
+    }
+    const bool is_shared = has_shared_since(new);
+    if (is_shared && new->since_ms < known_ms) {
+        moves->since_ms = known_ms; /* a restarted registry has guessed; the true time may return */
+    }
+    return new->since_ms > known_ms &&
+           (before->instance == after->instance || (after->is_current && is_shared));
 }
 
 void rf_moves_add(struct rf_moves *moves, const char *id, const struct rf_view *before,
                   const struct rf_view *after)
 {
+    const bool was_absent = note_since(moves, id, before, after);
     if (before == NULL || before->ring == NULL || after->ring == NULL ||
-        rf_placement_spec_compare(before->spec, after->spec) != 0 ||
-        was_absent(id, before, after)) {
+        rf_placement_spec_compare(before->spec, after->spec) != 0 || was_absent) {
         add(&moves->lost, id, before, NULL);
         add(&moves->gained, id, after, NULL);
     } else if (before->group->digest != after->group->digest) {
@@ -218,7 +242,7 @@ struct regfast_moves *rf_moves_take(struct rf_moves *moves)
         return NULL;
     }
     *result = (struct result){.moves = *moves};
-    *moves = (struct rf_moves){0};
+    *moves = (struct rf_moves){.since_ms = moves->since_ms};
     struct regfast_moves *public = &result->public;
     const struct regfast_move **pointers = (void *)(result->entries + entries_max);
     for (size_t i = 0; i < entries_max; i++) {

@@ -31,6 +31,7 @@ struct rf_moved {
 struct rf_moves {
     struct rf_moved lost;
     struct rf_moved gained;
+    uint64_t since_ms; /* the member's; a later one shows that it was out of the ring */
 };
 
 /*

@@ -10,6 +10,7 @@
 #include "client/regfast.h"
 #include "client/replica/view.h"
 #include "core/base/list.h"
+#include "core/catalog/freshness.h"
 #include "core/catalog/member_table.h"
 #include "core/sync/hazard.h"
 
@@ -37,6 +38,9 @@ struct rf_replica {
     bool is_deferred;     /* complete deltas are waiting for rf_replica_flush */
     uint64_t updating_instance;
     bool is_current;              /* an update was accepted on this connection */
+    enum rf_cluster_state state;  /* of the registry, for the pages that follow */
+    uint64_t members_wait_ns;     /* that the last update needs before it is accepted, or 0 */
+    uint64_t members_waited_ns;   /* at registries that are alone, since an update was accepted */
     struct rf_catalog *committed; /* not published yet because memory ran out; usually NULL */
 
     /* Guards the fields below, and publishing to `hazard`, for status and member queries. */
@@ -46,7 +50,8 @@ struct rf_replica {
     uint64_t confirmed_ns;              /* when a registry last confirmed the copy */
     char refusal[RF_ERROR_TEXT_SIZE];   /* why the last update was refused, or "" */
     struct rf_list trackers;
-    uint64_t period; /* how often the copy has become current */
+    uint64_t period;  /* how often the copy has become current, at first or after a gap */
+    bool is_unbroken; /* the connection that last made it current is open, and stayed current */
 };
 
 /* The published view. */

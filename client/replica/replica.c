@@ -119,6 +119,10 @@ static void abandon_update(struct rf_replica *replica)
     replica->is_updating = false;
     replica->is_current = false;
     replica->is_deferred = false;
+    replica->members_wait_ns = 0;
+    (void)pthread_mutex_lock(&replica->mutex);
+    replica->is_unbroken = false;
+    (void)pthread_mutex_unlock(&replica->mutex);
 }
 
 void rf_replica_connected(struct rf_replica *replica, const char *server)
@@ -225,6 +229,8 @@ static int apply_change(struct rf_replica *replica, const struct rf_wire_member 
 static void note_confirmed(struct rf_replica *replica, uint64_t now_ns)
 {
     replica->refusal[0] = '\0';
+    replica->is_alone = replica->state == RF_CLUSTER_ALONE;
+    replica->members_waited_ns = 0;
     replica->confirmed_ns = now_ns;
     (void)snprintf(replica->status.registry, sizeof(replica->status.registry), "%s",
                    replica->server);
@@ -265,6 +271,7 @@ static int swap_view(struct rf_replica *replica, uint64_t instance, uint64_t ver
         return code;
     }
     replica->committed = NULL;
+    view->is_current = replica->state == RF_CLUSTER_CURRENT;
     (void)pthread_mutex_lock(&replica->mutex);
     rf_trackers_record(replica, view);
     view->hazard.needs_slow_path |= replica->is_inherited;
@@ -336,13 +343,12 @@ static int publish(struct rf_replica *replica, uint64_t now_ns, struct rf_error 
     return 0;
 }
 
-static int refuse(struct rf_replica *replica, struct rf_error *err)
+static int refuse(struct rf_replica *replica, const char *reason, struct rf_error *err)
 {
     char quoted[RF_QUOTE_SIZE];
     (void)pthread_mutex_lock(&replica->mutex);
-    (void)snprintf(replica->refusal, sizeof(replica->refusal),
-                   "%s: group %s is unknown there; the registry may have just started",
-                   replica->server, rf_text_quote(replica->group, quoted));
+    (void)snprintf(replica->refusal, sizeof(replica->refusal), "%s: group %s %s", replica->server,
+                   rf_text_quote(replica->group, quoted), reason);
     replica->status.refused++;
     (void)pthread_mutex_unlock(&replica->mutex);
     return rf_error_set(err, RF_EUNAVAILABLE, "%s", replica->refusal);
@@ -366,6 +372,51 @@ static bool has_lost_group(const struct rf_replica *replica)
         }
     }
     return false;
+}
+
+/* The longest TTL, as a registry limits it for its own waits, of the members in the published ring
+ * that the received state lacks or lists as expired. 0: there is no such member. */
+static uint32_t missing_ttl_s(const struct rf_replica *replica)
+{
+    const struct rf_view *view = rf_replica_view(replica);
+    uint32_t ttl_s = 0;
+    if (view->ring == NULL) {
+        return 0;
+    }
+    RF_GROUP_EACH(member, view->group) {
+        struct rf_member received;
+        if (member->ttl_s > ttl_s && rf_member_is_in_ring(member) &&
+            (!rf_member_table_find(replica->table, replica->group, member->id, &received) ||
+             received.reason == RF_REASON_EXPIRED)) {
+            ttl_s = member->ttl_s;
+        }
+    }
+    return ttl_s == 0 ? 0 : rf_freshness_wait_s(ttl_s);
+}
+
+static int publish_unless_worse(struct rf_replica *replica, uint64_t now_ns, struct rf_error *err)
+{
+    if (has_lost_group(replica)) {
+        return refuse(replica, "is unknown there; the registry may have just started", err);
+    }
+    const uint64_t wait_ns =
+        replica->state == RF_CLUSTER_CURRENT ? 0 : missing_ttl_s(replica) * RF_S;
+    const bool is_alone = replica->state == RF_CLUSTER_ALONE;
+    if (wait_ns > (is_alone ? replica->members_waited_ns : 0)) {
+        replica->members_wait_ns = wait_ns;
+        return refuse(replica, "lacks members there; they may be using another registry", err);
+    }
+    return publish(replica, now_ns, err);
+}
+
+bool rf_replica_wait_for_members(struct rf_replica *replica, uint64_t interval_ns)
+{
+    if (replica->state != RF_CLUSTER_ALONE ||
+        replica->members_waited_ns >= replica->members_wait_ns) {
+        return false;
+    }
+    replica->members_waited_ns += interval_ns;
+    return replica->members_waited_ns >= replica->members_wait_ns;
 }
 
 void rf_replica_heartbeat(struct rf_replica *replica, uint64_t now_ns)
@@ -408,7 +459,8 @@ static int end_update(struct rf_replica *replica, const struct rf_wire_watch_hea
     if (replica->is_deferred) {
         return 0;
     }
-    const int code = has_lost_group(replica) ? refuse(replica, err) : publish(replica, now_ns, err);
+    replica->members_wait_ns = 0;
+    const int code = publish_unless_worse(replica, now_ns, err);
     replica->is_current = code == 0;
     return code < 0 ? code : 1;
 }
@@ -481,13 +533,6 @@ int rf_replica_flush(struct rf_replica *replica, uint64_t now_ns, struct rf_erro
     return code < 0 ? code : 1;
 }
 
-void rf_replica_set_alone(struct rf_replica *replica, bool is_alone)
-{
-    (void)pthread_mutex_lock(&replica->mutex);
-    replica->is_alone = is_alone;
-    (void)pthread_mutex_unlock(&replica->mutex);
-}
-
 void rf_replica_set_error(struct rf_replica *replica, int code)
 {
     (void)pthread_mutex_lock(&replica->mutex);
@@ -495,13 +540,21 @@ void rf_replica_set_error(struct rf_replica *replica, int code)
     (void)pthread_mutex_unlock(&replica->mutex);
 }
 
-void rf_replica_mark_stale(struct rf_replica *replica)
+static void mark_stale(struct rf_replica *replica)
 {
     replica->is_current = false;
     (void)pthread_mutex_lock(&replica->mutex);
     (void)snprintf(replica->refusal, sizeof(replica->refusal),
                    "%s: this registry is not synchronized with the cluster", replica->server);
     (void)pthread_mutex_unlock(&replica->mutex);
+}
+
+void rf_replica_set_state(struct rf_replica *replica, enum rf_cluster_state state)
+{
+    replica->state = state;
+    if (state == RF_CLUSTER_STALE) {
+        mark_stale(replica);
+    }
 }
 
 int rf_replica_stale_page(struct rf_replica *replica, const struct rf_wire_watch_reply *page,
@@ -517,8 +570,36 @@ int rf_replica_stale_page(struct rf_replica *replica, const struct rf_wire_watch
         replica->has_skipped = true;
     }
     if (code >= 0) {
-        rf_replica_mark_stale(replica);
+        mark_stale(replica);
     }
+    return code;
+}
+
+/* The parent's mutex may be locked for ever, but its published view is always complete. */
+int rf_replica_copy_inherited(struct rf_replica *replica, const struct rf_replica *inherited,
+                              struct rf_error *err)
+{
+    RF_ASSERT(inherited->is_inherited && replica->table == NULL);
+    const struct rf_view *view = rf_replica_view(inherited);
+    if (view->kind == RF_VIEW_UNKNOWN) {
+        return 0;
+    }
+    replica->spec = view->spec;
+    int code = rf_member_table_new(replica->spec, &replica->table, err);
+    RF_TREE_EACH(struct rf_member, member, view->group == NULL ? NULL : view->group->members) {
+        if (code >= 0) {
+            code = rf_member_table_put(replica->table, member, err);
+        }
+    }
+    if (code < 0) {
+        return code;
+    }
+    replica->instance = view->instance;
+    replica->version = rf_view_wire_version(view);
+    memcpy(replica->server, inherited->status.registry, sizeof(replica->server));
+    code = publish(replica, inherited->confirmed_ns, err);
+    (void)snprintf(replica->refusal, sizeof(replica->refusal),
+                   "no registry has confirmed the copy from the parent process");
     return code;
 }
 

@@ -4,8 +4,9 @@
  *
  * WATCH pages (docs/reference/binary-protocol.md) are applied in order to the *received* state.
  * When an update is complete and matches the registry's digest, it becomes the *published* state
- * that readers see. An update is refused, leaving the published state in place, only if it comes
- * from another registry that has never met a group of gossiping members.
+ * that readers see. An update is refused, leaving the published state in place, if it comes from
+ * another registry that has never met a group of gossiping members. It is also refused if a
+ * registry that is not current has lost leased members: see rf_replica_wait_for_members.
  *
  * Threads: one writer at a time handles connections and pages. Status, members and readers are
  * thread-safe. Memory is bounded by the limits in core/catalog/catalog.h, twice over during a
@@ -19,6 +20,7 @@
 
 #include "client/regfast.h"
 #include "core/base/error.h"
+#include "core/catalog/freshness.h"
 #include "core/wire/wire.h"
 
 struct rf_replica;
@@ -32,6 +34,14 @@ void rf_replica_free(struct rf_replica *replica);
 
 /* Whether the replica was created before this process was forked. Threads: any. */
 bool rf_replica_is_inherited(const struct rf_replica *replica);
+
+/*
+ * Gives a new replica the published state of an inherited one, as a stale copy.
+ * Errors: -ENOMEM.
+ */
+RF_NODISCARD int rf_replica_copy_inherited(struct rf_replica *replica,
+                                           const struct rf_replica *inherited,
+                                           struct rf_error *err);
 
 /* Call for each new connection, with the registry's address. Abandons any partial update. */
 void rf_replica_connected(struct rf_replica *replica, const char *server);
@@ -86,14 +96,20 @@ RF_NODISCARD int rf_replica_stale_page(struct rf_replica *replica,
 /* False if `page` continues one that rf_replica_stale_page has skipped. Watch again then. */
 bool rf_replica_can_apply(const struct rf_replica *replica, const struct rf_wire_watch_reply *page);
 
-/* Records whether the registry is alone, for the status. */
-void rf_replica_set_alone(struct rf_replica *replica, bool is_alone);
+/* Records the registry's state, before the pages that have it. If it is stale, so is the copy. */
+void rf_replica_set_state(struct rf_replica *replica, enum rf_cluster_state state);
+
+/*
+ * A registry that is not current may lack a leased member, or list it as expired, while the member
+ * renews elsewhere or has yet to reach it. Such an update is refused: from a stale registry always,
+ * and from one that is alone until it has answered heartbeats for the member's TTL.
+ * Call this for each heartbeat, with the time between two. Returns true once, when that wait has
+ * ended. The next update is then accepted.
+ */
+bool rf_replica_wait_for_members(struct rf_replica *replica, uint64_t interval_ns);
 
 /* Sets `error` in the status: a code while the registries refuse the watch, otherwise 0. */
 void rf_replica_set_error(struct rf_replica *replica, int code);
-
-/* The registry has become stale: the copy is stale until the next page. */
-void rf_replica_mark_stale(struct rf_replica *replica);
 
 /*
  * Once readers have left the old views, frees them, and replaces the ring by a faster one: with a

@@ -91,8 +91,13 @@ void rf_replica_renew(struct rf_replica *replica, uint64_t until_ns)
     const uint64_t now_ns = rf_clock_ns();
     if (until_ns == 0 || replica->refusal[0] != '\0' || replica->status.error != 0) {
         atomic_store(&replica->current_until_ns, 0);
+        replica->is_unbroken = false;
     } else if (replica->is_current && !replica->is_updating && !replica->is_deferred) {
-        replica->period += !is_current(replica, now_ns) && now_ns < until_ns;
+        if (now_ns < until_ns) {
+            /* During a pause of this process, the updates have waited in the socket. */
+            replica->period += !is_current(replica, now_ns) && !replica->is_unbroken;
+            replica->is_unbroken = true;
+        }
         atomic_store(&replica->current_until_ns, until_ns);
     }
     RF_LIST_EACH(tracker, &replica->trackers, struct regfast_tracker, link) {

@@ -34,7 +34,7 @@ class Client:
     in_order         try the registries in the given order instead of a random one
     discover         learn the other registries from the given ones, and use them too
     background       False: start no thread, and update watches only during calls
-    heartbeat        heartbeat interval while a group is watched
+    heartbeat        a watch leaves a registry that takes longer to answer a heartbeat
 
     For a registry with TLS and tokens; None selects the environment variable:
 

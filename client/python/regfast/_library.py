@@ -294,6 +294,7 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "regfast_info_list_free": (None, [POINTER(CInfoList)]),
     "regfast_ping": (c_int, [c_void_p, POINTER(c_uint64), *ERRBUF]),
     "regfast_watch": (c_int, [c_void_p, c_char_p, POINTER(c_void_p), *ERRBUF]),
+    "regfast_watch_after_fork": (c_int, [c_void_p, c_void_p, POINTER(c_void_p), *ERRBUF]),
     "regfast_watch_close": (None, [c_void_p]),
     "regfast_watch_wait": (c_int, [c_void_p, c_uint64, c_uint32, *ERRBUF]),
     "regfast_watch_status": (c_int, [c_void_p, POINTER(CWatchStatus)]),

@@ -39,8 +39,12 @@ class Moves:
 
     lost, gained   a Move for each other member. A key that went away and came back is in both
     is_current     as in Ownership
-    was_stale      the copy has become current again, and moves in between may be missing
+    was_stale      the copy has become current again after a gap, whose moves may be missing. It stays
+                   false after a failover in time, and after a pause during which the updates have waited
     fencing_token  of the copy after these moves, as in Owner
+
+    Delete the state of the keys that `lost_to` finds, and keep the rest whatever `is_current` and
+    `was_stale` say. All keys are lost if the member's `since` shows that it was out of the ring.
     """
 
     def __init__(self) -> None:

@@ -25,6 +25,8 @@ from ._values import Choice, MemberList, Owner, Owners, Ownership, WatchState
 from ._values import c_keys_of, choice_of, match_options_of, member_list_of, owner_of, owners_of_count
 
 SLICE_S = 0.1  # maximum time in one blocking call, which delays signal handlers and `close`
+FORK_WAIT_S = 0.25  # a child prefers its own copy, because that of its parent may be hours old
+FORK_POLL_MS = 2
 # Member lists are built for at most one part in PACE_PERIOD of the time, as rings are in the library.
 PACE_PERIOD = 5
 PACE_BURST_S = 0.025
@@ -85,16 +87,17 @@ class Watch:
     `for` and `async for` give one consumer each Change, until the watch is closed. Changes are not
     queued, and a canceled wait loses none. Lookups may be ahead of the last Change.
 
-    In a forked child the watch starts again on its first use, which blocks until a new copy has
-    arrived. After the client's `call_timeout` it raises UnavailableError or a RefusedError, and so
-    do later uses, at once, until there is a copy. The parent's copy is never used.
+    In a forked child the watch starts again on its first use, and answers from the parent's copy,
+    which is STALE until a registry has answered. Lookups wait for that only in the first 0.25 s. If
+    the parent had no copy, they wait for the client's `call_timeout`, and then raise
+    UnavailableError or a RefusedError until there is one.
     """
 
     def __init__(self, client: WatchOwner, group: str, timeout: float | None) -> None:
         self._client = client
         self._timeout = math.inf if timeout is None else timeout
         self._process = os.getpid()  # to which the handles belong
-        self._restart_deadline: float | None = None  # while a forked child has no copy
+        self._restarted: float | None = None  # while a forked child waits for a copy of its own
         self._updates = 0  # in the last status
         self._parent_updates = 0  # a child counts on from these
         self._iteration = Iteration()
@@ -127,10 +130,13 @@ class Watch:
         with self._lock:
             if self._process != os.getpid():
                 self._free_reader()
-                self._free_handle()
-                self._start(client_handle)
+                self._restarted = time.monotonic()
+                own = ctypes.c_void_p()
+                call("regfast_watch_after_fork", client_handle, self._handle, ctypes.byref(own))
+                call("regfast_reader_new", own, ctypes.byref(self._reader))
+                inherited, self._handle.value = self._handle.value, own.value
+                lib.regfast_watch_close(inherited)
                 self._parent_updates = self._updates
-                self._restart_deadline = time.monotonic() + self._client._call_timeout
                 self._process = os.getpid()
 
     def _follow_fork(self) -> None:
@@ -138,10 +144,20 @@ class Watch:
             self._guard.run(self._client._run, self._restart)
 
     def _await_restart(self) -> None:
-        """In a forked child, waits for the first copy since the fork."""
+        """In a forked child, waits for a copy."""
         self._follow_fork()
-        if (deadline := self._restart_deadline) is not None:
-            self.wait(0, deadline - time.monotonic())
+        if (restarted := self._restarted) is not None:
+            self.wait(0, restarted + self._client._call_timeout - time.monotonic())
+
+    def _await_confirmation(self, deadline: float) -> None:
+        """In a forked child, gives the registries a moment to confirm or replace the parent's copy."""
+        if (restarted := self._restarted) is None:
+            return
+        deadline = min(deadline, restarted + FORK_WAIT_S)
+        while (status := self.status).state is WatchState.STALE and time.monotonic() < deadline:
+            with suppress(_library.UnavailableError, _library.RefusedError):
+                self._call("regfast_watch_wait", status.updates - self._parent_updates, FORK_POLL_MS)
+        self._restarted = None
 
     def _renew(self) -> None:
         self._lock = threading.RLock()
@@ -211,7 +227,7 @@ class Watch:
 
     @property
     def status(self) -> WatchStatus:
-        """The freshness of the copy. It never waits, so it is EMPTY at first, also in a forked child."""
+        """The freshness of the copy. It never waits, so it is EMPTY at first, or STALE in a forked child."""
         self._follow_fork()
         read = _library.CWatchStatus(size=ctypes.sizeof(_library.CWatchStatus))
         code = self._run(lib.regfast_watch_status, read)
@@ -245,7 +261,7 @@ class Watch:
             left = max(0.0, deadline - time.monotonic())
             try:
                 self._call("regfast_watch_wait", updates_seen, int(min(left, SLICE_S) * 1000))
-                self._restart_deadline = None
+                self._await_confirmation(deadline)
                 return self.status
             except _library.Error as error:
                 if error.code != -errno.ETIMEDOUT or left <= SLICE_S:
@@ -296,8 +312,10 @@ class Watch:
         owner, address = result
         # The call keeps the GIL, which guards the reader. If it fails, as it does after a fork,
         # _lookup repeats it.
-        if not HAS_GIL or (size := len(data)) > 255 or unchecked_local_match(self._reader, data, SIZES[size], address):
-            self._lookup("regfast_local_match", data, len(data), owner)
+        size = len(data)
+        is_simple = HAS_GIL and size <= 255 and not self._restarted
+        if not is_simple or unchecked_local_match(self._reader, data, SIZES[size], address):
+            self._lookup("regfast_local_match", data, size, owner)
         found = self._owners[owner.id, owner.addr, owner.version, owner.fencing_token]
         self._results.append(result)
         return found
@@ -311,7 +329,7 @@ class Watch:
         data = key_of(key)
         size = len(data)
         options = match_options_of(zone, spread, cost)
-        is_simple = HAS_GIL and size <= 255  # as in `match`
+        is_simple = HAS_GIL and size <= 255 and not self._restarted  # as in `match`
         if not is_simple or unchecked_local_match_with(self._reader, data, SIZES[size], options, ctypes.byref(found)):
             self._lookup("regfast_local_match_with", data, size, options, found)
         member = found.member
@@ -341,7 +359,8 @@ class Watch:
         return owner_of(owner)
 
     def ownership(self, id: str, key: bytes | str) -> Ownership:
-        """Finds whether the member `id` owns a key, and whether the copy is current."""
+        """Finds whether the member `id` owns a key, and whether the copy is current. Serve the key if
+        `is_mine` is true, so that the service outlives its registries."""
         found = _library.COwnership()
         data = key_of(key)
         self._lookup("regfast_local_ownership", bytes_of(id, "id"), data, len(data), found)

@@ -852,8 +852,9 @@ def test_a_client_works_in_a_child_and_afterwards_in_the_parent(client):
 
 @quick
 @pytest.mark.parametrize("kind", ["background", "foreground", "own client"])
-def test_a_watch_starts_again_in_a_child(regfast, cluster, kind):
+def test_a_watch_starts_again_in_a_child(regfast, cluster, monkeypatch, kind):
     """Each use is the first one of a child, after a member has left that the inherited copy still has."""
+    monkeypatch.setattr(regfast._watch, "FORK_WAIT_S", TIMEOUT_S)
     registry = cluster.registry("-allow-leases")
     client = cluster.enter(regfast.Client(registry.addr, call_timeout=TIMEOUT_S, background=kind != "foreground"))
     own = functools.partial(regfast.watch, registries=registry.addr, call_timeout=TIMEOUT_S)
@@ -888,20 +889,42 @@ def test_a_watch_starts_again_in_a_child(regfast, cluster, kind):
         assert in_child(lambda: check(use)) == 0
 
 
-def test_a_child_without_a_registry_raises_until_it_has_a_copy(regfast, registry):
+@pytest.mark.parametrize("background", [True, False])
+def test_a_child_without_a_registry_answers_from_the_copy_of_its_parent(regfast, cluster, background):
+    def use(generations=2):
+        assert watch.match_many(KEYS) == owners and watch.members() == members
+        assert watch.ownership(owners[0].id, KEYS[0]) == regfast.Ownership(True, False, owners[0])
+        assert watch.status.state is regfast.WatchState.STALE
+        if generations > 1:
+            assert in_child(lambda: use(1)) == 0
+            os.kill(registry.pid, signal.SIGCONT)
+            until(lambda: client.ping() and watch.status.state is regfast.WatchState.LIVE)
+
+    registry = cluster.registry("-allow-leases")
+    for name, weight in ("a", 1000), ("b", 3000), ("c", 0):
+        registry.write("PUT", f"/v1/groups/web/members/{name}", {"addr": "a:1", "ttl": 600, "weight": weight, "meta": {"zone": name}})
+    registry.await_state("web", "c", "draining")
+    with regfast.Client(registry.addr, background=background, call_timeout=TIMEOUT_S) as client, client.watch("web") as watch:
+        owners, members = watch.match_many(KEYS), watch.members()
+        with registry.paused():
+            assert in_child(use) == 0
+
+
+def test_a_child_of_a_parent_without_a_copy_raises_until_it_has_one(regfast, registry):
     def use():
         for lookup in watch.match, watch.next_owner, functools.partial(watch.ownership, "a"):
             with pytest.raises(regfast.UnavailableError):
                 lookup("k")
         assert watch.status.state is regfast.WatchState.EMPTY
         os.kill(registry.pid, signal.SIGCONT)
+        watch.wait(timeout=TIMEOUT_S)
         assert ids(next(watch).joined) == {watch.match("k").id} == {registry.id}
         with pytest.raises(regfast.ForkedError):
             next(tracker)
         assert watch.track(registry.id).wait(0).gained
 
-    with regfast.watch("registry-group", registries=registry.addr, call_timeout=1) as watch, watch.track("a") as tracker:
-        with registry.paused():
+    with registry.paused(), regfast.watch("registry-group", registries=registry.addr, call_timeout=1, timeout=0) as watch:
+        with watch.track("a") as tracker:
             assert in_child(use) == 0
 
 
@@ -909,7 +932,7 @@ def test_a_child_keeps_the_credentials_of_its_parent(regfast, cluster, monkeypat
     def use():
         os.chdir("/")
         os.environ.clear()
-        assert watch.match("k").id == registry.id
+        until(lambda: watch.status.state is regfast.WatchState.LIVE, "it has connected")
 
     secure = cluster.secure()
     registry = cluster.registry(*secure.options)
@@ -934,7 +957,8 @@ def test_a_fork_during_a_handshake_leaves_tls_usable(regfast, cluster):
             for watch in watches[:4]:
                 if os.fork() == 0:
                     signal.alarm({TIMEOUT_S})
-                    watch.match("k")
+                    while watch.wait(timeout={TIMEOUT_S}).state is not regfast.WatchState.LIVE:
+                        os.sched_yield()
                     os._exit(0)
             assert [os.wait()[1] for _ in range(4)] == [0] * 4
             for client in clients:

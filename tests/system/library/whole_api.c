@@ -6,6 +6,7 @@
  * cannot be accessed, so a library that reads or writes beyond one crashes.
  */
 #include <err.h>
+#include <errno.h>
 #include <regfast.h>
 #include <stdatomic.h>
 #include <stdlib.h>
@@ -228,11 +229,25 @@ static void await_child(pid_t child)
     CHECK(waitpid(child, &status, 0) == child && status == 0);
 }
 
+static void check_inherited_copy(void)
+{
+    struct regfast_client *own_client;
+    struct regfast_watch *own_watch;
+    struct regfast_watch_status status = {.size = sizeof(status)};
+    CHECK(regfast_open("127.0.0.1:1", NULL, &own_client, ERRBUF) == 0);
+    CHECK(regfast_watch_after_fork(own_client, watch, &own_watch, ERRBUF) == 0);
+    CHECK(regfast_watch_status(own_watch, &status) == 0 && status.state == REGFAST_WATCH_STALE &&
+          status.in_ring_count > 0);
+    CHECK(regfast_watch_after_fork(own_client, own_watch, &own_watch, ERRBUF) == -EINVAL);
+    regfast_close(own_client);
+}
+
 static void check_fork(struct regfast_registration *registration)
 {
     const pid_t child = fork();
     if (child == 0) {
         check_refusals(registration);
+        check_inherited_copy();
         regfast_registration_free(registration);
         close_watch();
         _exit(0);

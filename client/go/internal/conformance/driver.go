@@ -5,6 +5,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -25,6 +26,7 @@ var (
 	watch        *regfast.Watch
 	tracker      *regfast.Tracker
 	registration *regfast.Registration
+	gaps         int
 
 	refusals = map[error]string{regfast.ErrUnauthenticated: "unauthenticated", regfast.ErrDenied: "denied", regfast.ErrTLS: "tls"}
 	failures = map[error]string{regfast.ErrNotFound: "not_found", regfast.ErrUnavailable: "unavailable", regfast.ErrInvalid: "invalid"}
@@ -142,7 +144,12 @@ func run(name string, args []string) (reply string, err error) {
 	case "moves":
 		if moves := must(tracker.Poll()); moves != nil {
 			reply = sample("-", moves.IsLost) + sample("+", moves.IsGained)
+			if moves.WasStale {
+				gaps++
+			}
 		}
+	case "gaps":
+		reply = strconv.Itoa(gaps)
 	case "register":
 		service := regfast.Service{Group: group, ID: args[0], Addr: args[1], TTL: seconds(args[2]),
 			HandoverTimeout: seconds(args[3]), SlowStart: seconds(args[4]), DrainDelay: 100 * time.Millisecond}
@@ -168,7 +175,8 @@ func run(name string, args []string) (reply string, err error) {
 }
 
 func main() {
-	client = must(regfast.NewClient(os.Args[1], &regfast.Options{InOrder: true, StaleAfter: time.Second}))
+	heartbeat := time.Duration(number(cmp.Or(os.Getenv("RF_HEARTBEAT_MS"), "500"))) * time.Millisecond
+	client = must(regfast.NewClient(os.Args[1], &regfast.Options{InOrder: true, StaleAfter: 2 * heartbeat}))
 	defer client.Close()
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		words := strings.Split(lines.Text(), " ")

@@ -18,6 +18,7 @@ static struct regfast_watch *watch;
 static struct regfast_reader *reader;
 static struct regfast_tracker *tracker;
 static struct regfast_registration *registration;
+static unsigned gaps_count;
 static char *rest; /* of the command */
 
 static char *word(void)
@@ -155,8 +156,14 @@ static int run_moves(void)
             printf(" +%02x", key);
         }
     }
+    gaps_count += code == 1 && moves->was_stale;
     regfast_moves_free(moves);
     return code;
+}
+
+static int run_gaps(void)
+{
+    return printf("%u", gaps_count);
 }
 
 static int send_transfer(void *context, const struct regfast_transfer *transfer)
@@ -230,6 +237,7 @@ static int run(const char *name)
         {"moves", run_moves},   {"register", run_register}, {"state", run_state},
         {"weight", run_weight}, {"healthy", run_healthy},   {"received", run_received},
         {"leave", run_leave},   {"choose", run_choose},     {"across", run_across},
+        {"gaps", run_gaps},
     };
     for (size_t i = 0; i < sizeof(commands) / sizeof(commands[0]); i++) {
         if (strcmp(commands[i].name, name) == 0) {
@@ -262,8 +270,12 @@ static const char *error_name(int code)
 
 int main(int argc, char **argv)
 {
+    const char *heartbeat = getenv("RF_HEARTBEAT_MS");
     const struct regfast_options options = {
-        .size = sizeof(options), .background = 1, .in_order = 1, .heartbeat_ms = 500};
+        .size = sizeof(options),
+        .background = 1,
+        .in_order = 1,
+        .heartbeat_ms = heartbeat != NULL ? (uint32_t)strtoul(heartbeat, NULL, 10) : 500};
     if (argc != 3 || regfast_open(argv[1], &options, &client, NULL, 0) < 0) {
         return 2;
     }

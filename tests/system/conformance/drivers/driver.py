@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 """The Python package in the conformance suite: see docs/internals/conformance.md."""
 import errno
+import os
 import sys
 
 import regfast
@@ -23,7 +24,8 @@ class Driver:
 
     def __init__(self, registries, group):
         self.registries, self.group = registries, group
-        self.client = regfast.Client(registries, in_order=True, heartbeat=0.5)
+        self.client = regfast.Client(registries, in_order=True, heartbeat=int(os.environ.get("RF_HEARTBEAT_MS", 500)) / 1000)
+        self.gaps_count = 0
 
     def remote(self, count, key):
         key = bytes.fromhex(key)
@@ -65,8 +67,12 @@ class Driver:
 
     def moves(self):
         moves = self.tracker.wait(0)
+        self.gaps_count += bool(moves and moves.was_stale)
         return moves and [sign + key.hex() for sign, find in (("-", moves.lost_to), ("+", moves.gained_from))
                           for key in SAMPLE if find(key)]
+
+    def gaps(self):
+        return [self.gaps_count]
 
     def register(self, member, addr, ttl, limit, slow_start):
         handover = {"handover": send, "handover_timeout": int(limit)} if limit != "0" else {}

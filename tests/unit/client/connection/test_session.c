@@ -458,8 +458,8 @@ static void session_heartbeats_only_while_it_watches(void **state)
     comes(RF_SESSION_UPDATE, &tokens[0]);
     sent_preface();
     (void)sent();
-    assert_true(rf_session_deadline_ns(&session) == now_ns + HEARTBEAT_NS);
-    now_ns += HEARTBEAT_NS - 1;
+    assert_true(rf_session_deadline_ns(&session) == now_ns + HEARTBEAT_NS / 2);
+    now_ns += HEARTBEAT_NS / 2 - 1;
     assert_int_equal(rf_session_tick(&session, now_ns, &err), 0);
     nothing_is_sent();
     now_ns += 1;
@@ -468,7 +468,7 @@ static void session_heartbeats_only_while_it_watches(void **state)
     put_frame(RF_WIRE_PING, 0, NULL, 0);
     receive_all();
     comes(RF_SESSION_HEARTBEAT, NULL);
-    assert_true(rf_session_deadline_ns(&session) == now_ns + HEARTBEAT_NS);
+    assert_true(rf_session_deadline_ns(&session) == now_ns + HEARTBEAT_NS / 2);
     rf_session_unwatch(&session, &tokens[0]);
     assert_true(rf_session_deadline_ns(&session) == UINT64_MAX);
 }
@@ -477,21 +477,21 @@ static void session_gives_up_a_registry_that_is_silent(void **state)
 {
     (void)state;
     assert_int_equal(watch(&tokens[0]), 0); /* its reply is the first heartbeat */
-    now_ns += 2 * HEARTBEAT_NS - 1;
+    now_ns += HEARTBEAT_NS - 1;
     assert_int_equal(rf_session_tick(&session, now_ns, &err), 0);
     put_update(0);
     receive_all();
     comes(RF_SESSION_UPDATE, &tokens[0]);
     now_ns += HEARTBEAT_NS;
     assert_int_equal(rf_session_tick(&session, now_ns, &err), 0);
-    now_ns += 2 * HEARTBEAT_NS - 1;
+    now_ns += HEARTBEAT_NS - 1;
     assert_int_equal(rf_session_tick(&session, now_ns, &err), 0);
     put_update(0); /* a complete frame is a sign of life, a part of one is not */
     receive_all();
     comes(RF_SESSION_UPDATE, &tokens[0]);
     put_update(0);
     receive(stream, stream_size - 1);
-    now_ns += 2 * HEARTBEAT_NS - 1;
+    now_ns += HEARTBEAT_NS - 1;
     nothing_comes();
     assert_int_equal(rf_session_tick(&session, now_ns, &err), 0);
     now_ns += 1;

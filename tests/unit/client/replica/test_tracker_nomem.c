@@ -435,10 +435,18 @@ static void the_copy_expires_without_the_writer_and_a_gap_is_never_hidden(void *
     start_with_two();
     rf_replica_renew(replica, rf_clock_ns() + 20 * RF_MS);
     assert_currency(false, false);
-    renew();
-    assert_currency(true, true);
+    renew(); /* on the same connection, as after a pause */
+    assert_currency(true, false);
     renew();
     assert_no_news();
+
+    rf_replica_renew(replica, rf_clock_ns() + 20 * RF_MS);
+    assert_currency(false, false);
+    rf_replica_connected(replica, "another");
+    put(1, 100);
+    transmit();
+    renew();
+    assert_currency(true, true);
     rf_replica_renew(replica, 0);
     renew();
     assert_currency(true, true);
@@ -449,7 +457,7 @@ static void the_copy_expires_without_the_writer_and_a_gap_is_never_hidden(void *
     rf_replica_set_error(replica, 0);
     renew();
     assert_currency(true, true);
-    rf_replica_mark_stale(replica);
+    rf_replica_set_state(replica, RF_CLUSTER_STALE);
     renew();
     assert_currency(false, false);
 }

@@ -1,0 +1,314 @@
+# SPDX-License-Identifier: MIT
+"""What every client library must do while registries fail: see docs/internals/conformance.md."""
+import contextlib
+import socket
+import socketserver
+import struct
+import threading
+import time
+
+import pytest
+from harness import until
+from test_conformance import CLOSED, KEY, OPTIONS, SAMPLE, await_mark, await_member, connected, joined, put, watching
+
+DEFAULT_HEARTBEAT = {"RF_HEARTBEAT_MS": 2000}  # leaves a second for a failover
+HEADER = struct.Struct("<IBBxxI")  # the size of the payload, the operation, the status and the request id
+WATCH, REGISTER, REGISTRIES = 8, 9, 13
+OK, MALFORMED, STALE, ALONE = 0, 2, 7, 8
+HOLD, HOLD_UNCONFIRMED = 1, 8
+
+
+class Relay(socketserver.ThreadingTCPServer):
+    """Forwards the binary protocol to `registry`, and hides the other registries. A test may change its attributes."""
+
+    daemon_threads = True
+    is_old = False  # it refuses the flags that release 0.1.0 does not know
+    is_down = False  # it closes new connections
+    delay = 0  # of each reply to REGISTER, in seconds
+    status = OK  # of the pages of a watch
+
+    def __init__(self, cluster, registry):
+        super().__init__((cluster.ip, 0), RelayedConnection)
+        self.registry, self.addr = registry, "%s:%d" % self.server_address
+        self.clients, self.flags = [], []  # all connections, and the flags of each forwarded REGISTER
+        threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
+        cluster.enter(self)
+        cluster.defer(self.shutdown)
+
+    def disconnect(self):
+        for client in list(self.clients):
+            with contextlib.suppress(OSError):
+                client.shutdown(socket.SHUT_RDWR)
+
+
+def frames(stream):
+    while len(header := stream.read(HEADER.size)) == HEADER.size:
+        size, op, status, request_id = HEADER.unpack(header)
+        yield op, status, request_id, stream.read(size)
+
+
+def frame(op, status, request_id, payload):
+    return HEADER.pack(len(payload), op, status, request_id) + payload
+
+
+def flags_of(payload):
+    at = 0
+    for size_after in 0, 8, 8:  # the group, the id and the instance, the address and the sequence
+        at += 1 + payload[at] + size_after
+    return payload[at]
+
+
+class RelayedConnection(socketserver.StreamRequestHandler):
+    def handle(self):
+        relay = self.server
+        relay.clients.append(self.request)
+        if relay.is_down:
+            return
+        with contextlib.suppress(OSError), relay.registry.connect() as upstream:
+            upstream.settimeout(None)
+            threading.Thread(target=self.forward_replies, args=(upstream,), daemon=True).start()
+            try:
+                upstream.sendall(self.rfile.read(8))  # the preface
+                self.forward_requests(upstream)
+            finally:
+                upstream.shutdown(socket.SHUT_RDWR)
+
+    def forward_requests(self, upstream):
+        for op, status, request_id, payload in frames(self.rfile):
+            if op == REGISTER and self.server.is_old and flags_of(payload) & HOLD_UNCONFIRMED:
+                self.request.sendall(frame(op, MALFORMED, request_id, b"an unknown flag"))
+                return
+            if op == REGISTER:
+                self.server.flags.append(flags_of(payload))
+            if op != REGISTRIES:
+                upstream.sendall(frame(op, status, request_id, payload))
+
+    def forward_replies(self, upstream):
+        with contextlib.suppress(OSError, ValueError), upstream.makefile("rb") as stream:
+            for op, status, request_id, payload in frames(stream):
+                time.sleep(self.server.delay if op == REGISTER else 0)
+                self.request.sendall(frame(op, status or self.server.status * (op == WATCH), request_id, payload))
+            self.request.shutdown(socket.SHUT_RDWR)
+
+
+@pytest.fixture
+def registry(cluster):
+    return cluster.registry(*OPTIONS)
+
+
+def tracking(driver):
+    """The driver has a current copy, and has collected the first moves of the member "a"."""
+    watching(driver).reaches("current", "status")
+    driver.do("track", "a")
+    assert "+" in driver.ask("moves")
+    return driver
+
+
+def lost_keys(driver):
+    return {word[1:] for word in driver.ask("moves").split() if word[0] == "-"}
+
+
+def ring(driver):
+    return sorted(word.split("=")[0] for word in driver.ask("local", 16, KEY).split()[1:])
+
+
+def assert_stays_current(driver, seconds):
+    end = time.monotonic() + seconds
+    while time.monotonic() < end:
+        assert driver.ask("owns", "a", KEY).endswith(" current")
+        time.sleep(0.002)
+    assert (driver.ask("moves"), driver.ask("gaps")) == ("", "0")
+
+
+# ---- watches ----
+
+@pytest.mark.realtime  # the failover has a second
+def test_a_copy_stays_current_if_its_registry_freezes(start, cluster):
+    first, second, third = connected(cluster, 3)
+    put(second, "a", ttl=3600)
+    for each in first, second, third:
+        await_member(each, "a", state="alive")
+        await_mark(each, None)
+    driver = tracking(start(first, second, third, env=DEFAULT_HEARTBEAT))
+    with first.paused():
+        assert_stays_current(driver, 4.5)
+
+
+@pytest.mark.realtime  # the failover must end before the copy expires
+@pytest.mark.parametrize("status", [STALE, ALONE], ids=["stale", "alone"])
+def test_a_copy_stays_current_if_its_registry_loses_the_others(start, cluster, registry, status):
+    put(registry, "a")
+    first, second = Relay(cluster, registry), Relay(cluster, registry)
+    driver = tracking(start(first, second, env=DEFAULT_HEARTBEAT))
+    first.status = status
+    put(registry, "idle", weight=0)  # causes a page
+    assert_stays_current(driver, 1)
+    assert second.clients
+
+
+@pytest.mark.realtime  # the registry must answer each heartbeat in time
+def test_a_pause_is_no_gap_and_hides_no_move(start, registry):
+    put(registry, "a")
+    driver = tracking(start(registry, env={"RF_HEARTBEAT_MS": 1000}))
+    with driver.paused():
+        put(registry, "b")
+        time.sleep(2.2)
+    driver.reaches("current", "status")
+    until(lambda: driver.ask("owns", "a", KEY).endswith(" current"))
+    assert 0 < len(lost_keys(driver)) < len(SAMPLE) and driver.ask("gaps") == "0"
+
+
+def test_an_outage_is_a_gap_but_no_loss(start, registry):
+    put(registry, "a")
+    driver = tracking(start(registry))
+    with registry.paused():
+        driver.reaches("mine unsure", "owns", "a", KEY)
+        time.sleep(0.5)
+    driver.reaches("mine current", "owns", "a", KEY)
+    assert (driver.ask("moves"), driver.ask("gaps")) == ("", "1")
+
+
+@pytest.mark.both_backends
+@pytest.mark.parametrize("returns_to", ["same", "other"])
+def test_a_member_that_was_out_unseen_has_lost_all_its_keys(start, cluster, returns_to):
+    first, second = cluster.registries(2, *OPTIONS)
+    for name in "a", "b":
+        assert first.write("PUT", f"/v1/groups/web/members/{name}", {"addr": "h:80", "ttl": 600, "instance": 1}).status == 200
+        await_member(second, name, state="alive")
+    relay = Relay(cluster, first)
+    driver = tracking(start(relay))
+    keys = {key.hex() for key in SAMPLE if driver.ask("owns", "a", key).startswith("mine")}
+
+    def reconnect(meanwhile):
+        relay.is_down = True
+        relay.disconnect()
+        driver.reaches("stale", "status")
+        meanwhile()
+        relay.registry = second if returns_to == "other" and relay.registry is first else first
+        relay.is_down = False
+        driver.reaches("current", "status")
+
+    def expire_and_return():
+        for ttl, state in (1, "failed"), (600, "alive"):
+            put(first, "a", ttl=ttl, instance=1)
+            for each in first, second:
+                await_member(each, "a", state=state)
+
+    reconnect(lambda: None)
+    assert not lost_keys(driver)
+    reconnect(expire_and_return)
+    assert lost_keys(driver) == keys
+
+
+def test_a_since_that_goes_back_and_returns_is_no_loss(start, cluster, registry):
+    earlier = cluster.registry(*OPTIONS)
+    for each in earlier, registry:
+        put(each, "a", instance=1, addr=f"h:{each.port}")
+    relay = Relay(cluster, registry)
+    driver = tracking(start(relay))
+    for relay.registry in earlier, registry:
+        relay.disconnect()
+        driver.reaches(f"0 a=h:{relay.registry.port}", "local", 1, KEY)
+    assert not lost_keys(driver)
+
+
+def test_a_stale_registry_expires_no_member_of_a_copy(start, cluster, registry):
+    put(registry, "a")
+    put(registry, "b")
+    relay = Relay(cluster, registry)
+    driver = tracking(start(relay))
+    relay.status = STALE
+    put(registry, "a", ttl=1)
+    await_member(registry, "a", reason="expired")
+    time.sleep(1)
+    assert (ring(driver), driver.ask("status"), lost_keys(driver)) == (["a", "b"], "stale", set())
+
+
+@pytest.mark.realtime  # the list must be refused for one TTL
+def test_a_registry_that_is_alone_takes_keys_away_only_after_another_ttl(start, cluster, registry):
+    """The second registry is like one that has restarted without its data, and that only one member has reached."""
+    restarted = cluster.registry(*OPTIONS)
+    put(registry, "a", instance=1)
+    put(restarted, "a", instance=1)
+    joined(start(registry), "b", ttl=3)
+    await_member(registry, "b", state="alive")
+    relay = Relay(cluster, registry)
+    driver = tracking(start(relay))
+    relay.registry, relay.status = restarted, ALONE
+    relay.disconnect()
+    time.sleep(2)
+    assert (ring(driver), driver.ask("status")) == (["a", "b"], "stale")
+    driver.reaches("alone", "status")
+    assert ring(driver) == ["a"] and not lost_keys(driver)  # although "a" has a later `since` there
+
+
+# ---- leases ----
+
+@pytest.fixture
+def minority(cluster):
+    return cluster.registry(*OPTIONS, "-cluster-size", 3)
+
+
+def test_a_crash_is_noticed_without_a_majority(start, cluster, minority):
+    relay = Relay(cluster, minority)
+    direct, relayed = joined(start(minority), "a", ttl=3600), joined(start(relay), "b", ttl=3600)
+    direct.kill()
+    await_member(minority, "a", state="failed", reason="crashed")
+    until(lambda: len(relay.flags) > 8, "it keeps renewing")
+    assert not [change for change in minority.get("/v1/groups/web/history")["changes"]
+                if change["id"] == "b" and not change["after"]["in_ring"]]
+    relayed.do("leave")
+
+
+@pytest.mark.realtime  # no reply of the majority may be late
+@pytest.mark.parametrize("is_balanced", [False, True], ids=["given", "behind-a-load-balancer"])
+def test_a_lease_moves_to_a_majority_without_a_crash_and_stays_there(start, cluster, minority, registry, is_balanced):
+    """The member's port refuses connections, so a connection that is closed without a release is a crash."""
+    first, second = Relay(cluster, minority), Relay(cluster, registry)
+    second.is_down = True
+    driver = joined(start(first) if is_balanced else start(first, second), ttl=3)
+    await_member(minority, "a", state="alive")
+    second.is_down = False
+    if is_balanced:
+        first.registry = registry
+    await_member(registry, "a", state="alive")
+    time.sleep(0.7)
+    writes, connections = len(first.flags), len(first.clients)
+    assert minority.members("web")["a"]["reason"] != "crashed"
+    time.sleep(1.5)
+    assert len(first.clients) == connections and (is_balanced or len(first.flags) == writes)
+    driver.kill()
+    await_member(registry, "a", state="failed", reason="crashed")
+
+
+def test_a_lease_is_renewed_at_every_registry_while_none_has_a_majority(start, cluster, minority):
+    relays = [Relay(cluster, each) for each in (minority, cluster.registry(*OPTIONS, "-cluster-size", 3))]
+    joined(start(*relays), ttl=3)
+    until(lambda: all(len(relay.flags) > 8 for relay in relays), "both get renewals")
+
+
+def test_a_lease_follows_an_upgrade_and_a_downgrade_of_its_registry(start, cluster, registry):
+    relay = Relay(cluster, registry)
+    relay.is_old = True
+    driver = joined(start(relay), addr="h:80", ttl=3)
+    for is_old in True, False, True:
+        relay.is_old = is_old
+        relay.disconnect()
+        relay.flags.clear()
+        expected = HOLD if is_old else HOLD | HOLD_UNCONFIRMED
+        until(lambda: relay.flags[-2:] == [expected] * 2, "it holds and renews its lease")
+    driver.reaches("joined", "state")
+
+
+@pytest.mark.realtime  # the replies take nearly as long as a library may wait
+def test_a_lease_settles_at_one_of_several_distant_registries(start, cluster, registry):
+    relays = [Relay(cluster, registry) for _ in range(3)]
+    for relay in relays:
+        relay.delay = 0.8
+    driver = joined(start(*relays), ttl=8)
+    time.sleep(1.5)
+    before = [len(relay.clients) for relay in relays]
+    time.sleep(4)
+    assert [len(relay.clients) for relay in relays] == before and driver.ask("state") == "joined"
+    driver.kill()
+    await_member(registry, "a", addr=CLOSED, state="failed", reason="crashed")
