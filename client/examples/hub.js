@@ -12,7 +12,6 @@ const { WebSocketServer } = require("ws");
 
 const POLL_MS = 2000;
 const TIMEOUT_MS = 1000; // of a request to a registry, in addition to its wait
-const CUT_OFF_MS = 10000; // without an answer for this long, the rooms may have another owner
 const HEARTBEAT_MS = 5000;
 const ROOM_LENGTH_MAX = 64;
 const BATCH_SIZE = 256; // so many rooms always fit into one request
@@ -28,7 +27,6 @@ const groupPath = encodeURIComponent(group);
 const rooms = new Map(); // name: Set of sockets
 const newcomers = []; // sockets that wait for their check
 let registry = registries[0];
-let confirmedAt = performance.now();
 
 // Status 404 is an answer too: the group is unknown, or nobody owns its keys.
 async function ask(url, { wait = 0, body } = {}) {
@@ -43,7 +41,7 @@ async function ask(url, { wait = 0, body } = {}) {
   if (mark === "1" && !(await fetch(new URL("/readyz", url), { method: "HEAD", signal })).ok) {
     throw new Error(`${url}: the registry is stale`);
   }
-  return { json, version: reply.headers.get("etag"), isCurrent: mark === null };
+  return { json, version: reply.headers.get("etag"), isCurrent: mark === null, isStale: mark === "1" };
 }
 
 // The first registry that is current, or else the first that answers.
@@ -71,17 +69,17 @@ async function closeForeign(sockets) {
 }
 
 // Each registry has its own versions, so all sockets are also checked after a move to another registry.
+// A stale list, or none at all, does not show that a room has moved. So the rooms stay open then.
 async function followGroup() {
-  for (let since = "", mustChoose = true; ; ) {
+  for (let since = "", mustChoose = true, wasStale = false; ; ) {
     try {
       if (mustChoose) registry = (await chooseRegistry()).url;
       const query = new URLSearchParams({ since, wait: `${POLL_MS}ms`, delta: true });
-      const { version, isCurrent } = await ask(`${registry}/v1/groups/${groupPath}?${query}`, { wait: POLL_MS });
-      if (version !== since) await closeForeign([...server.clients]);
-      [since, mustChoose, confirmedAt] = [version, !isCurrent, performance.now()];
+      const { version, isCurrent, isStale } = await ask(`${registry}/v1/groups/${groupPath}?${query}`, { wait: POLL_MS });
+      if (!isStale && (version !== since || wasStale)) await closeForeign([...server.clients]);
+      [since, mustChoose, wasStale] = [version, !isCurrent, isStale];
     } catch (error) {
       for (const each of error.errors ?? [error]) console.error(`no answer: ${each.cause ?? each.message}`);
-      if (performance.now() - confirmedAt > CUT_OFF_MS) server.clients.forEach((socket) => close(socket, TRY_LATER));
       if (mustChoose) await sleep(500);
       mustChoose = true;
     }
@@ -106,7 +104,8 @@ function enter(socket) {
 async function admitNewcomers() {
   while (newcomers.length > 0) {
     const sockets = newcomers.slice(0, BATCH_SIZE);
-    await closeForeign(sockets).catch(() => sockets.forEach((socket) => close(socket, TRY_LATER)));
+    // Without an answer, only the rooms that are open already are known to be ours.
+    await closeForeign(sockets).catch(() => sockets.forEach((each) => rooms.has(each.room) || close(each, TRY_LATER)));
     newcomers.splice(0, sockets.length);
     for (const socket of sockets) if (socket.readyState === socket.OPEN) enter(socket);
   }

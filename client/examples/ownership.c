@@ -23,16 +23,14 @@ static void print_key(struct regfast_reader *reader, const char *id,
                       const struct regfast_moves *moves, const char *key)
 {
     struct regfast_ownership ownership;
-    if (regfast_moves_lost(moves, key, strlen(key)) != NULL || moves->was_stale) {
+    if (regfast_moves_lost(moves, key, strlen(key)) != NULL) {
         printf("%s: drop its state\n", key);
     }
     if (regfast_local_ownership(reader, id, key, strlen(key), &ownership) < 0) {
         errx(1, "a key is too long");
     }
-    if (!ownership.is_current) {
-        printf("%s: refuse, the copy is not current\n", key);
-    } else if (ownership.is_mine) {
-        printf("%s: serve\n", key);
+    if (ownership.is_mine) { /* also while the registries are away */
+        printf("%s: serve%s\n", key, ownership.is_current ? "" : ", by the last copy");
     } else {
         printf("%s: redirect to '%s'\n", key, ownership.owner.addr);
     }

@@ -266,9 +266,6 @@ static bool load(struct thread *self, struct copy *copy, const char *key)
     struct regfast_ownership ownership = {0};
     regfast_local_ownership(self->reader, worker.id, key, strlen(key), &ownership);
     const uint64_t token = ownership.owner.fencing_token;
-    if (!ownership.is_current) {
-        return refuse(self, "no current registry is reachable");
-    }
     /* The address tells this process from another one with the same id. */
     if (!ownership.is_mine || strcmp(ownership.owner.addr, worker.addr) != 0) {
         return refuse(self, "not the owner");
@@ -276,8 +273,9 @@ static bool load(struct thread *self, struct copy *copy, const char *key)
     if (token == 0) {
         return refuse(self, "the group has no fencing token; its members must be in etcd");
     }
-    /* Under another token the key may have been away, even if this worker never saw that. */
-    if (copy->token == token && strcmp(copy->key, key) == 0) {
+    /* Under another token the key may have been away, even if this worker never saw that. Without a
+     * current registry, only the store can tell whether another worker has claimed it. */
+    if (ownership.is_current && copy->token == token && strcmp(copy->key, key) == 0) {
         return true;
     }
     const bool is_claimed = call_store(self, &copy->claim, &copy->value,

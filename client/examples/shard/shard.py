@@ -123,15 +123,14 @@ class Worker:
     def load(self, copy, key):
         """Makes sure that this worker owns the key, and has claimed it under the present token."""
         ownership = self.watch.ownership(self.id, key)
-        if not ownership.is_current:
-            raise Refused("no current registry is reachable")
         # The address tells this process from another one with the same id.
         if not ownership.is_mine or ownership.owner.addr != self.addr:
             raise Refused("not the owner")
         if (token := ownership.owner.fencing_token) is None:
             raise Refused("the group has no fencing token; its members must be in etcd")
         # Under another token the key may have been away, even if this worker never saw that.
-        if (copy.key, copy.token) != (key, token):
+        # Without a current registry, only the store can tell whether another worker has claimed it.
+        if not ownership.is_current or (copy.key, copy.token) != (key, token):
             copy.token = None
             copy.claim, copy.value = self.call_store("claim", [b"counter:" + key], token)
             copy.key, copy.token = key, token

@@ -168,7 +168,7 @@ def test_a_registry_that_is_alone_does_not_make_a_copy_current(cluster):
     example = follow(cluster, c, host=c.host)
     with cluster.partition(c.host):
         until(lambda: c.request("GET", "/v1/groups/web").getheader("Regfast-Stale") == "alone")
-        example.wait_for("k: refuse, the copy is not current\n$")
+        example.wait_for("k: serve, by the last copy\n$")
         late = cluster.start(cluster.build.dir / "examples/ownership", c.addr, "web", "a", "k", host=c.host)
-        late.wait_for("gained from.*\nk: refuse")
-    example.wait_for("k: drop its state\nk: serve\n")
+        late.wait_for("gained from.*\nk: serve, by the last copy")
+    example.wait_for("(?s)by the last copy.*k: serve\n")

@@ -106,7 +106,7 @@ def test_messages_stay_in_their_room_and_a_silent_client_is_dropped(cluster):
 
 @pytest.mark.full
 @pytest.mark.realtime
-def test_a_hub_outlasts_one_frozen_registry_and_closes_its_sockets_without_any(cluster):
+def test_a_hub_outlasts_one_frozen_registry_and_keeps_its_rooms_without_any(cluster):
     registries = cluster.registries(3, "-workers", "1", "-allow-leases")
     hubs = Hubs(cluster, *registries)
     hubs.start("a")
@@ -122,10 +122,13 @@ def test_a_hub_outlasts_one_frozen_registry_and_closes_its_sockets_without_any(c
     with contextlib.ExitStack() as pauses:
         for registry in registries:
             pauses.enter_context(registry.paused())
-        until(lambda: not visitors.hubs, "the hubs close their sockets")
-        assert visitors.codes.count(TRY_LATER) == len(ROOMS)
-        assert hubs.open("a", "/?room=a").recv_data()[1] == TRY_LATER.to_bytes(2, "big")
-    until(lambda: len(visitors.hubs) == len(ROOMS) and visitors.hubs == hubs.owners(), "the sockets are back")
+        room, hub = next(iter(visitors.hubs.items()))
+        heartbeats = len(visitors.inbox[room])
+        until(lambda: len(visitors.inbox[room]) >= heartbeats + 4, "15 s have passed")
+        assert len(visitors.hubs) == len(ROOMS) and TRY_LATER not in visitors.codes
+        assert json.loads(hubs.open(hub, path_of(room)).recv_data()[1]) == {"hub": hub}
+        assert hubs.open("a", "/?room=unknown").recv_data()[1] == TRY_LATER.to_bytes(2, "big")
+    until(lambda: len(visitors.hubs) == len(ROOMS) and visitors.hubs == hubs.owners(), "the sockets are at their owners")
 
 
 def test_the_example_is_short():

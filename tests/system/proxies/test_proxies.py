@@ -460,11 +460,11 @@ def test_no_websocket_stays_at_a_non_owner(cluster, kind):
 
 def test_control_websockets_stay_at_a_hub_that_ignores_changes(cluster):
     hub = cluster.dir / "hub.js"
-    hub.write_text(HUB.read_text().replace("if (version !== since)", "if (false)"))
+    hub.write_text(HUB.read_text().replace("(version !== since || wasStale)", "false"))
     assert restart_hubs(cluster, "nginx", hub)[2] >= 20
 
 
-def test_a_hub_that_reaches_only_a_stale_registry_closes_its_sockets(cluster):
+def test_a_hub_that_reaches_only_a_stale_registry_keeps_its_rooms_and_opens_no_others(cluster):
     site = Site(cluster)
     site.start_member("m1", 8081, hub=HUB)
     visitors = Visitors(cluster, lambda room: site.connect(8081), ["a"])
@@ -473,8 +473,10 @@ def test_a_hub_that_reaches_only_a_stale_registry_closes_its_sockets(cluster):
     stale.host.filter(f"ip saddr {site.host.ip} tcp dport {stale.port} accept", "iifname eth0 drop")
     for other in others:
         other.host.filter(f"ip saddr {site.host.ip} drop")
-    until(lambda: visitors.codes.count(1013) >= 3, "the socket is closed, and new ones are refused")
-    assert not visitors.hubs and "the registry is stale" in site.members["m1"].log()
+    site.members["m1"].wait_for("the registry is stale")
+    late = Visitors(cluster, lambda room: site.connect(8081), ["a", "b"])
+    until(lambda: "a" in late.hubs and late.codes.count(1013) >= 3, "only the open room admits sockets")
+    assert visitors.hubs and not visitors.codes and "b" not in late.hubs
     for registry in site.registries:
         registry.host.filter()
-    until(lambda: visitors.hubs, "the socket is back")
+    until(lambda: "b" in late.hubs, "a new room is opened")

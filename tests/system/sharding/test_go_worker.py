@@ -2,6 +2,8 @@
 """client/go/examples/worker, with real registries."""
 import contextlib
 import http.client
+import itertools
+import time
 
 import pytest
 from harness import TIMEOUT_S, refuses, until
@@ -45,6 +47,18 @@ def count(worker, key):
     return until(lambda: (reply := get(worker, key))[0] == 200 and reply[1], f"{key} is counted")
 
 
+def keeps_counting(worker, is_noticed):
+    """Checks that no request fails and no count is lost, until a second after an outage is noticed. Returns the count."""
+    counts = itertools.count(int(count(worker, "alice").split()[1]) + 1)
+
+    def add():
+        assert get(worker, "alice") == (200, f"w1 {(number := next(counts))}")
+        return number
+    until(lambda: add() and is_noticed(), "the outage is noticed")
+    time.sleep(1)
+    return add()
+
+
 def owner(registry, key):
     return registry.get(f"/v1/match/workers/{key}")["id"]
 
@@ -54,7 +68,7 @@ def test_it_is_short_and_explains_its_usage(program):
     refuses(1, "usage: ", program)
 
 
-@pytest.mark.realtime  # a worker that gets no CPU for some seconds drops its counts
+@pytest.mark.realtime  # a worker that gets no CPU for its TTL loses its keys
 def test_keys_are_counted_at_their_owner_and_dropped_when_they_move(cluster, start):
     registry = cluster.registry("-allow-leases")
     w1 = start("w1", registry)
@@ -86,7 +100,8 @@ def test_workers_that_disagree_forward_once(cluster, start):
     until(lambda: get(workers[0], "alice") == (503, "the key is moving; retry"), "the second worker refuses")
 
 
-def test_it_fails_over_and_stops_while_it_is_cut_off(cluster, start, shared_etcd):
+@pytest.mark.realtime  # the pause must end before the lease in etcd does
+def test_it_fails_over_and_keeps_counting_while_it_is_cut_off(cluster, start, shared_etcd):
     first, second = (cluster.registry("-allow-leases", "-etcd", shared_etcd.urls, "-etcd-prefix", cluster.ip) for _ in range(2))
     worker = start("w1", first, second)
     count(worker, "alice")
@@ -99,16 +114,18 @@ def test_it_fails_over_and_stops_while_it_is_cut_off(cluster, start, shared_etcd
     other.stop()
     until(lambda: count(worker, "alice").startswith("w1 "), "it has all keys again")
     with second.paused():
-        until(lambda: get(worker, "alice") == (503, "no current registry is reachable"), "it stops")
-    assert count(worker, "alice") == "w1 1"
+        last = keeps_counting(worker, lambda: "cannot watch the group" in worker.log())
+    second.await_state("workers", "w1", "alive")
+    assert count(worker, "alice") == f"w1 {last + 1}"
 
 
-def test_it_stops_while_its_registry_is_stale(cluster, start):
+def test_it_keeps_counting_while_its_registry_is_stale(cluster, start):
     etcd = cluster.etcd()
-    worker = start("w1", cluster.registry("-allow-leases", "-etcd", etcd.urls))
+    registry = cluster.registry("-allow-leases", "-etcd", etcd.urls)
+    worker = start("w1", registry)
     count(worker, "alice")
     etcd.kill()
-    until(lambda: get(worker, "alice") == (503, "no current registry is reachable"), "it stops")
+    keeps_counting(worker, lambda: registry.request("GET", "/v1/groups/workers").getheader("regfast-stale"))
 
 
 def test_many_long_keys(cluster, start):

@@ -255,11 +255,12 @@ def test_only_one_side_of_a_partition_confirms(cluster, language):
     side = hosts[owner["id"]], inside.host
     with cluster.cut(lambda *ends: store.host not in ends and (ends[0] in side) != (ends[1] in side)):
         await_ring(registry, other["id"])
-        for request in "GET alice", f"ADD alice 10 {request_id()}":
-            assert ask(owner["addr"], request, inside.host) == "RETRY no current registry is reachable"
+        assert ask(owner["addr"], f"ADD alice 1000 {request_id()}", inside.host) == "OK 1001"  # nobody else has claimed it
+        assert outside.ask("alice 100") == f"alice 1101 {other['id']}"
+        until(lambda: "FENCED" in ask(owner["addr"], "GET alice", inside.host), "it does not answer from its copy")
+        assert "FENCED" in ask(owner["addr"], f"ADD alice 10 {request_id()}", inside.host)
         inside.send("alice 10")
-        assert outside.ask("alice 100") == f"alice 101 {other['id']}"
-    assert inside.receive().startswith("alice 111 ")
+    assert inside.receive().startswith("alice 1111 ")
 
 
 def test_wrong_usage(cluster, language):

@@ -38,13 +38,11 @@ type worker struct {
 func (w *worker) count(ctx context.Context, key string) (regfast.Ownership, int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	// While the registries are away, the last copy of the group decides, whatever owner.State is.
 	owner, err := w.member.Ownership(ctx, key)
-	if err == nil && owner.State != regfast.Current {
-		err = errors.New("no current registry is reachable")
-	}
 	// This follows the lookup, so a key that has been away never continues its old count.
 	if moves, _ := w.tracker.Poll(); moves != nil {
-		maps.DeleteFunc(w.counts, func(key string, _ int) bool { return moves.WasStale || moves.IsLost(key) })
+		maps.DeleteFunc(w.counts, func(key string, _ int) bool { return moves.IsLost(key) })
 	}
 	if err != nil || !owner.Mine {
 		return owner, 0, err
