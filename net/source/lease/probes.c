@@ -12,7 +12,12 @@
 #include "core/os/connect.h"
 #include "core/os/file.h"
 
-enum { TIMEOUT_MS = 1000 }; /* for a whole probe, including its name lookup */
+enum {
+    TIMEOUT_MS = 1000, /* for a whole probe, including its name lookup */
+    REPETITIONS_COUNT = 5,
+    REPETITION_PAUSE_MS = 400,
+    REPEATING_MAX = RF_PROBES_MAX / 4,
+};
 
 static const unsigned attempts_ms[] = {0, 2, 10, 30, 80};
 
@@ -28,12 +33,35 @@ void rf_probes_add(struct rf_probes *probes, struct rf_pending_write *write)
     probes->waiting_count++;
 }
 
-static void end(struct rf_probe *probe)
+/* Frees the slot. With `is_open`, the member's fate is still open, and the probe may be repeated.
+ */
+static void end(struct rf_probes *probes, struct rf_probe *probe, bool is_open)
 {
+    struct rf_pending_write *write = probe->write;
     rf_close(&probe->fd);
     rf_lookup_free(probe->lookup);
-    rf_pending_write_complete(probe->write);
     probe->write = NULL;
+    probes->repeating_count -= write->version > 0;
+    if (!is_open || write->version == REPETITIONS_COUNT ||
+        probes->repeated_count == RF_PROBES_WAITING_MAX) {
+        rf_pending_write_complete(write);
+        return;
+    }
+    write->version++;
+    write->executed_ns = rf_clock_ns();
+    rf_list_append(&probes->repeated, &write->link);
+    probes->repeated_count++;
+}
+
+/* When the next repetition may begin; UINT64_MAX: none waits, or their slots are taken. */
+static uint64_t repetition_ns(const struct rf_probes *probes)
+{
+    const struct rf_pending_write *write =
+        RF_LIST_FIRST(&probes->repeated, struct rf_pending_write, link);
+    if (write == NULL || probes->repeating_count == REPEATING_MAX) {
+        return UINT64_MAX;
+    }
+    return write->executed_ns + REPETITION_PAUSE_MS * RF_MS;
 }
 
 static struct rf_pending_write *take_waiting(struct rf_probes *probes)
@@ -43,13 +71,21 @@ static struct rf_pending_write *take_waiting(struct rf_probes *probes)
     return write;
 }
 
-/* Starts the oldest queued probe in the free slot `probe`. Returns false if the queue is empty. */
+/* Starts the oldest queued probe in the free slot `probe`. Returns false if none is due. */
 static bool begin(struct rf_probes *probes, struct rf_probe *probe)
 {
     (void)rf_lease_lock(probes->shared);
-    *probe =
-        (struct rf_probe){.write = take_waiting(probes), .fd = -1, .started_ns = rf_clock_ns()};
+    *probe = (struct rf_probe){.write = take_waiting(probes),
+                               .attempts_count = ATTEMPTS_COUNT,
+                               .fd = -1,
+                               .started_ns = rf_clock_ns()};
     rf_lease_unlock(probes->shared);
+    if (probe->write == NULL && repetition_ns(probes) <= probe->started_ns) {
+        probe->write = rf_pending_write_pop(&probes->repeated);
+        probe->attempts_count = 1;
+        probes->repeated_count--;
+        probes->repeating_count++;
+    }
     if (probe->write == NULL) {
         return false;
     }
@@ -57,7 +93,7 @@ static bool begin(struct rf_probes *probes, struct rf_probe *probe)
     if (rf_host_port_parse(probe->write->request.lease.member.addr, 0, &target, NULL) < 0 ||
         rf_lookup_start(&target, probes->shared->loops[RF_THREAD_CHECKS].wake_fd, &probe->lookup,
                         NULL) < 0) {
-        end(probe);
+        end(probes, probe, false);
     }
     return true;
 }
@@ -92,28 +128,30 @@ static void report_refusal(struct rf_lease_shared *shared, const struct rf_pendi
     rf_lease_wake(shared, RF_THREAD_STREAMS);
 }
 
-/* Advances the probe without blocking. Returns false when the probe is over. */
-static bool step(struct rf_lease_shared *shared, struct rf_probe *probe, uint64_t now_ns)
+enum progress { RUNNING, NOT_REFUSED, FINISHED };
+
+/* Advances the probe without blocking. */
+static enum progress step(struct rf_lease_shared *shared, struct rf_probe *probe, uint64_t now_ns)
 {
     if (probe->addresses_count == 0) {
         const int count = rf_lookup_take(probe->lookup, probe->addresses, NULL);
         if (count < 0) {
-            return count == -EINPROGRESS;
+            return count == -EINPROGRESS ? RUNNING : FINISHED;
         }
         for (int i = 0; i < count; i++) {
             if (!probe->write->request.lease.allows_local &&
                 rf_address_is_local(&probe->addresses[i])) {
                 /* This lease does not allow connections to loopback or link-local addresses. Skip
                  * the probe, and let the lease expire by its TTL. */
-                return false;
+                return FINISHED;
             }
         }
         probe->addresses_count = (size_t)count;
     }
-    while (probe->attempt < ATTEMPTS_COUNT && attempt_ns(probe) <= now_ns) {
+    while (probe->attempt < probe->attempts_count && attempt_ns(probe) <= now_ns) {
         const int code = try_connect(probe);
         if (code == -EINPROGRESS) {
-            return true;
+            return RUNNING;
         }
         rf_close(&probe->fd);
         if (code != -ECONNREFUSED) {
@@ -121,10 +159,10 @@ static bool step(struct rf_lease_shared *shared, struct rf_probe *probe, uint64_
             probe->attempt++;
         } else if (++probe->refusals_count == probe->addresses_count) {
             report_refusal(shared, probe->write);
-            return false;
+            return FINISHED;
         }
     }
-    return probe->attempt < ATTEMPTS_COUNT;
+    return probe->attempt < probe->attempts_count ? RUNNING : NOT_REFUSED;
 }
 
 size_t rf_probes_run(struct rf_probes *probes, struct pollfd fds[RF_PROBES_MAX],
@@ -134,7 +172,7 @@ size_t rf_probes_run(struct rf_probes *probes, struct pollfd fds[RF_PROBES_MAX],
     bool has_waiting = true;
     for (size_t i = 0; i < RF_PROBES_MAX; i++) {
         struct rf_probe *probe = &probes->probes[i];
-        if (probe->write == NULL && has_waiting) {
+        while (probe->write == NULL && has_waiting) {
             has_waiting = begin(probes, probe);
         }
         if (probe->write == NULL) {
@@ -142,8 +180,11 @@ size_t rf_probes_run(struct rf_probes *probes, struct pollfd fds[RF_PROBES_MAX],
         }
         const uint64_t now_ns = rf_clock_ns();
         uint64_t next_ns = probe->started_ns + TIMEOUT_MS * RF_MS;
-        if (!step(probes->shared, probe, now_ns) || now_ns >= next_ns) {
-            end(probe);
+        const enum progress progress = step(probes->shared, probe, now_ns);
+        if (progress != RUNNING || now_ns >= next_ns) {
+            /* A timeout is repeated too: a listener that nobody serves drops SYNs once it is full.
+             */
+            end(probes, probe, progress != FINISHED);
             /* Make the caller call rf_probes_run again at once, because a queued probe may be
              * waiting for this slot. */
             next_ns = now_ns;
@@ -154,6 +195,9 @@ size_t rf_probes_run(struct rf_probes *probes, struct pollfd fds[RF_PROBES_MAX],
         }
         *deadline_ns = rf_earlier(*deadline_ns, next_ns);
     }
+    if (!has_waiting) { /* otherwise all slots are taken, and the end of a probe comes first */
+        *deadline_ns = rf_earlier(*deadline_ns, repetition_ns(probes));
+    }
     return count;
 }
 
@@ -161,10 +205,14 @@ void rf_probes_fini(struct rf_probes *probes)
 {
     for (size_t i = 0; i < RF_PROBES_MAX; i++) {
         if (probes->probes[i].write != NULL) {
-            end(&probes->probes[i]);
+            end(probes, &probes->probes[i], false);
         }
     }
     for (struct rf_pending_write *write; (write = take_waiting(probes)) != NULL;) {
+        rf_pending_write_complete(write);
+    }
+    for (struct rf_pending_write *write;
+         (write = rf_pending_write_pop(&probes->repeated)) != NULL;) {
         rf_pending_write_complete(write);
     }
 }

@@ -5,8 +5,12 @@
  * A client may hold its lease through an open connection. When the client closes that connection,
  * the registry probes the member by connecting to the member's address. If all of the member's IP
  * addresses refuse the connection, the lease ends early. After any other result, the lease lasts
- * until its TTL expires. The registry tries a few times within 100 ms, because a dying process may
- * close its listening socket slightly later than its connection to the registry.
+ * until its TTL expires.
+ *
+ * A dying process may close its listening socket later than its connection to the registry: much
+ * later if the kernel has thousands of its sockets to close. So the registry tries five times
+ * within 100 ms, and then repeats the probe with one attempt, five times in the next 2 s. A
+ * repetition has no slot while it waits, and never delays the first probe of another member.
  *
  * Threads: the check thread, except for rf_probes_add.
  */
@@ -21,8 +25,8 @@
 
 enum {
     RF_PROBES_MAX = 64, /* the limit on concurrent probes; each has a socket or a name lookup */
-    /* The maximum number of queued probes. While the queue is full, further members are not probed,
-     * so their leases last until the TTL expires. */
+    /* The maximum number of queued probes, and of queued repetitions. While a queue is full,
+     * further members are not probed, so their leases last until the TTL expires. */
     RF_PROBES_WAITING_MAX = 4096,
 };
 
@@ -35,6 +39,7 @@ struct rf_probe {
      * refused in the current attempt, so it is also the index of the next address to connect to. */
     size_t refusals_count;
     size_t attempt;
+    size_t attempts_count;
     uint64_t started_ns;
     int fd; /* the connecting socket; negative between attempts */
 };
@@ -44,6 +49,11 @@ struct rf_probes {
     struct rf_lease_shared *shared;
     struct rf_list waiting; /* the writes that wait for a probe; guarded by `shared->mutex` */
     size_t waiting_count;
+    /* The writes whose probe will be repeated, in order. In each, `executed_ns` is the end of its
+     * last probe, and `version` counts the repetitions. */
+    struct rf_list repeated;
+    size_t repeated_count;
+    size_t repeating_count; /* of the slots that run a repetition */
     struct rf_probe probes[RF_PROBES_MAX];
 };
 

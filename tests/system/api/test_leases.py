@@ -260,6 +260,38 @@ def test_a_closed_connection_ends_the_lease_only_if_the_address_refuses(cluster,
 
 
 @pytest.mark.realtime
+def test_a_crash_is_found_although_the_port_closes_late(cluster, registry):
+    listening = cluster.enter(socket.create_server(("127.0.0.1", 0)))
+    listening.settimeout(TIMEOUT_S)
+    registry.hold("web", "slow", addr=f"127.0.0.1:{listening.getsockname()[1]}").close()
+    for _ in range(6):  # the five attempts of the first probe, and a repetition
+        listening.accept()[0].close()
+    listening.close()
+    await_member([registry], "slow", state="failed", reason="crashed")
+
+
+@pytest.mark.realtime
+def test_probes_end_and_spare_a_member_that_has_renewed_since(cluster, registry):
+    def probed(name):
+        listening = cluster.enter(socket.create_server(("127.0.0.1", 0)))
+        listening.settimeout(TIMEOUT_S)
+        addr = f"127.0.0.1:{listening.getsockname()[1]}"
+        registry.hold("web", name, addr=addr).close()
+        return listening, addr
+
+    moved, addr = probed("moved")
+    registry.hold("web", "moved", addr=addr, sequence=2)
+    moved.close()
+    living, _ = probed("living")
+    for _ in range(10):
+        living.accept()[0].close()
+    living.settimeout(1)
+    with pytest.raises(TimeoutError):
+        living.accept()
+    assert registry.states("web")["moved"] == registry.states("web")["living"] == "alive"
+
+
+@pytest.mark.realtime
 def test_a_connection_to_a_silent_host_stops_renewing(cluster):
     registry, host = cluster.registry(*WRITE, host=cluster.host()), cluster.host()
     connection = cluster.enter(host.socket())
