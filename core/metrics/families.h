@@ -108,6 +108,12 @@
     X(COUNTER, regfast_connections_closed_total, "reason",                                         \
       "Client connections closed, by reason. A slow client did not read its replies within "       \
       "-stall-timeout. An evicted connection made room for a new one at the connection limit.")    \
+    X(COUNTER, regfast_memory_shortages_total, "",                                                 \
+      "Seconds in which a worker was short of memory for its clients, summed over the workers. "   \
+      "It "                                                                                        \
+      "then refuses requests or closes connections, those of readers first.")                      \
+    X(COUNTER, regfast_writes_refused_total, "",                                                   \
+      "Writes refused because pending writes and held leases had reached their memory limit.")     \
     X(COUNTER, regfast_tls_handshakes_total, "outcome",                                            \
       "TLS handshakes on the client port: completed, failed with an alert, abandoned before the "  \
       "end, timed_out, or dropped to make room for others.")                                       \

@@ -426,10 +426,11 @@ static bool build_rings(struct rf_rpc *call, const struct rf_service_context *co
 
 void rf_monitor_metrics(const struct rf_request *request)
 {
-    static const struct rf_body_format format = {.encode = encode_groups,
-                                                 .variant = variant_of_groups};
+    static const struct rf_body_format format = {
+        .encode = encode_groups, .variant = variant_of_groups, .is_essential = true};
     struct rf_rpc *call = request->call;
     const struct rf_service_context *context = request->context;
+    call->reply.body.critical_kib = UINT16_MAX;
     bool wants_shares;
     if (!rf_api_get_flag(request, "shares", "true", &wants_shares) ||
         (wants_shares && !build_rings(call, context))) {

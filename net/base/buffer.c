@@ -10,11 +10,6 @@
 static const size_t class_sizes[RF_BUFFER_CLASSES_COUNT] = {
     RF_BUFFER_SMALL_SIZE, RF_BUFFER_MEDIUM_SIZE, RF_BUFFER_LARGE_SIZE};
 
-static size_t size_all(const struct rf_buffer *buffer)
-{
-    return sizeof(*buffer) + buffer->size_max;
-}
-
 /* The size class for `size` bytes including the header, or RF_BUFFER_CLASSES_COUNT if none fits. */
 static unsigned class_for(size_t size)
 {
@@ -59,7 +54,7 @@ void rf_buffer_put(struct rf_buffer_pool *pool, struct rf_buffer *buffer)
     if (buffer == NULL) {
         return;
     }
-    size_t size = size_all(buffer);
+    size_t size = rf_buffer_size(buffer);
     RF_ASSERT(pool->size >= size);
     pool->size -= size;
     unsigned class = class_for(size);
@@ -73,11 +68,16 @@ void rf_buffer_put(struct rf_buffer_pool *pool, struct rf_buffer *buffer)
     }
 }
 
+void rf_buffer_disown(struct rf_buffer_pool *pool, const struct rf_buffer *buffer)
+{
+    pool->size -= rf_buffer_size(buffer);
+}
+
 struct rf_buffer *rf_buffer_detach(struct rf_buffer_pool *pool, struct rf_buffer *buffer)
 {
-    pool->size -= size_all(buffer);
+    rf_buffer_disown(pool, buffer);
     buffer->size_max = buffer->end;
-    struct rf_buffer *trimmed = realloc(buffer, size_all(buffer));
+    struct rf_buffer *trimmed = realloc(buffer, rf_buffer_size(buffer));
     return trimmed != NULL ? trimmed : buffer;
 }
 

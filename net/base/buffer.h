@@ -47,6 +47,9 @@ struct rf_buffer *rf_buffer_get(struct rf_buffer_pool *pool, size_t size);
 /* Returns a buffer to the pool. Accepts NULL. */
 void rf_buffer_put(struct rf_buffer_pool *pool, struct rf_buffer *buffer);
 
+/* Takes a buffer out of the pool's accounting. The caller frees it. Accepts NULL. */
+void rf_buffer_disown(struct rf_buffer_pool *pool, const struct rf_buffer *buffer);
+
 /* Takes a buffer out of the pool's accounting, and trims it. The caller frees the result. */
 struct rf_buffer *rf_buffer_detach(struct rf_buffer_pool *pool, struct rf_buffer *buffer);
 
@@ -73,16 +76,15 @@ static inline bool rf_buffer_pool_is_critical(const struct rf_buffer_pool *pool)
     return pool->size > pool->size_max / 4 * 3;
 }
 
-/* Bytes in use above seven eighths: connections that hold many buffers should be closed. */
-static inline uint64_t rf_buffer_pool_excess(const struct rf_buffer_pool *pool)
-{
-    const uint64_t size_max = pool->size_max / 8 * 7;
-    return pool->size > size_max ? pool->size - size_max : 0;
-}
-
 static inline size_t rf_size_min(uint64_t a, size_t b)
 {
     return a < b ? (size_t)a : b;
+}
+
+/* What a buffer counts in its pool; 0 for NULL. */
+static inline size_t rf_buffer_size(const struct rf_buffer *buffer)
+{
+    return buffer == NULL ? 0 : sizeof(*buffer) + buffer->size_max;
 }
 
 static inline size_t rf_buffer_used(const struct rf_buffer *buffer)

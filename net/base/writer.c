@@ -15,8 +15,9 @@ enum {
 
 bool rf_writer_grow(struct rf_writer *writer, size_t size)
 {
-    size_t size_max =
-        rf_buffer_pool_is_critical(writer->pool) ? RF_WRITER_CRITICAL_SIZE_MAX : WRITER_SIZE_MAX;
+    const size_t critical_size = writer->critical_kib != 0 ? (size_t)writer->critical_kib * 1024
+                                                           : RF_WRITER_CRITICAL_SIZE_MAX;
+    size_t size_max = rf_buffer_pool_is_critical(writer->pool) ? critical_size : WRITER_SIZE_MAX;
     if (writer->size_max != 0 && writer->size_max < size_max) {
         size_max = writer->size_max;
     }

@@ -26,6 +26,8 @@ struct rf_writer {
     struct rf_buffer *buffer;
     uint32_t size_max; /* it does not grow once it needs more bytes; 0: 256 MiB */
     bool has_failed;
+    /* Its capacity while the pool is critical, in KiB; 0: RF_WRITER_CRITICAL_SIZE_MAX. */
+    uint16_t critical_kib;
 };
 
 /* The slow path of rf_writer_extend. */

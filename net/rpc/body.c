@@ -30,7 +30,7 @@ const struct rf_body *rf_rpc_attach_body(struct rf_rpc *call,
     struct rf_body *body = call->wait.body;
     /* Sending it takes buffers too. */
     if (body == NULL || body->phase != RF_BODY_COMPLETE ||
-        (rf_buffer_used(body->buffer) > RF_WRITER_CRITICAL_SIZE_MAX &&
+        (!format->is_essential && rf_buffer_used(body->buffer) > RF_WRITER_CRITICAL_SIZE_MAX &&
          rf_buffer_pool_is_critical(context->pool))) {
         rf_rpc_fail_memory(call);
         return NULL;

@@ -96,6 +96,7 @@ void rf_rpc_init(struct rf_rpc *call, struct rf_watcher *watcher,
         .watches = context->watches,
         .counters = context->counters,
     };
+    call->request.body.critical_kib = RF_RPC_CRITICAL_BODY_KIB;
 }
 
 void rf_rpc_fini(struct rf_rpc *call)

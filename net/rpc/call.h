@@ -25,7 +25,8 @@ enum {
     RF_RPC_BODY_SIZE_MAX = 128 * 1024, /* 1024 keys of 120 bytes; parsed within milliseconds */
     RF_GRPC_MESSAGE_SIZE_MAX = 4 * 1024 * 1024, /* as in the Go registry */
     RF_RPC_PUBLIC_BODY_SIZE_MAX = 16 * 1024, /* with TLS or tokens, of a request that needs none */
-    RF_GRPC_PREFIX_SIZE = 5,                 /* before each message: a flag and its size */
+    RF_RPC_CRITICAL_BODY_KIB = 16, /* while the pool is critical; enough for a registration */
+    RF_GRPC_PREFIX_SIZE = 5,       /* before each message: a flag and its size */
     /* The work that a connection may cause in one turn, about 50 lookups. Then the worker serves
      * its other connections. Work is counted in bytes of formatted output, about 5 ns each. */
     RF_RPC_TURN_SIZE = 8 * 1024,

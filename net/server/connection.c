@@ -9,6 +9,7 @@
 #include "net/server/input.h"
 #include "net/server/lifecycle.h"
 #include "net/server/output.h"
+#include "net/server/shed.h"
 #include "net/server/tls.h"
 #include "net/transport/tcp.h"
 
@@ -181,6 +182,7 @@ void rf_connections_wake(struct rf_worker *worker)
             rf_connection_resume(worker, connection);
         }
         rf_connection_mark_dirty(worker, connection);
+        rf_worker_make_room(worker);
     }
     worker->has_backlog =
         rf_worker_is_busy(worker) && rf_alarms_deadline_ns(&worker->alarms) <= worker->now_ns + 1;
@@ -231,21 +233,6 @@ static void close_partial_requests(struct rf_worker *worker)
     }
 }
 
-/* Keeps an eighth of the pool free for clients that read. Closes the connections with the oldest
- * blocked sends, except those that began in this round. */
-static void end_stalled_sends(struct rf_worker *worker)
-{
-    const uint64_t newest_ns = worker->now_ns + worker->timers[RF_TIMER_STALL].timeout_ns;
-    uint64_t closing_size = 0; /* freed when the engine reports the close */
-    struct rf_connection *connection;
-    while (rf_buffer_pool_excess(&worker->pool) > closing_size &&
-           (connection = first_of_timer(worker, RF_TIMER_STALL)) != NULL &&
-           connection->deadline_ns < newest_ns) {
-        closing_size += connection->sending->size_max;
-        rf_connection_abort(worker, connection, &worker->counters.connections_closed_memory);
-    }
-}
-
 /* An idle client may be waiting for a reply or for its next renewal. And after this process was
  * paused, its data may still be unread. */
 static bool may_stay_idle(const struct rf_connection *connection)
@@ -277,7 +264,6 @@ void rf_connections_expire(struct rf_worker *worker)
             rf_connection_abort(worker, connection, counted[i]);
         }
     }
-    end_stalled_sends(worker);
     if (rf_buffer_pool_is_critical(&worker->pool) && worker->now_ns >= worker->partial_scan_ns) {
         close_partial_requests(worker);
     }
@@ -285,13 +271,14 @@ void rf_connections_expire(struct rf_worker *worker)
 
 /* ---- eviction ---- */
 
-/* The lowest is evicted: one without a watch, lease or request in progress, and silent longest. */
+/* The lowest is evicted: one without a lease, then without a watch or request in progress, and
+ * silent longest. */
 static uint64_t value_of(const struct rf_connection *connection)
 {
-    const bool is_in_use = connection->peer.watcher.count > 0 ||
-                           connection->peer.watcher.held != NULL ||
-                           rf_alarm_is_set(&connection->alarm);
-    return (uint64_t)is_in_use << 63 | connection->active_ns;
+    const struct rf_watcher *watcher = &connection->peer.watcher;
+    const bool is_in_use = watcher->count > 0 || rf_alarm_is_set(&connection->alarm);
+    return (uint64_t)(watcher->held != NULL) << 63 | (uint64_t)is_in_use << 62 |
+           connection->active_ns;
 }
 
 void rf_connections_evict(struct rf_worker *worker)

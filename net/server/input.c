@@ -12,14 +12,9 @@
 #include "net/service/work.h"
 #include "net/transport/unix.h"
 
-/* Defers the connection to `next_ns`, or closes it if there are no buffers for its input. */
-static void end_turn(struct rf_worker *worker, struct rf_connection *connection, size_t left_size,
-                     uint64_t next_ns)
+/* Defers the connection to `next_ns`. */
+static void end_turn(struct rf_worker *worker, struct rf_connection *connection, uint64_t next_ns)
 {
-    if (left_size > 0 && rf_buffer_pool_excess(&worker->pool) > 0) {
-        rf_connection_abort(worker, connection, &worker->counters.connections_closed_memory);
-        return;
-    }
     connection->phase = RF_CONNECTION_BLOCKED;
     rf_alarm_set(&worker->alarms, &connection->alarm, next_ns);
 }
@@ -48,9 +43,11 @@ static size_t feed(struct rf_worker *worker, struct rf_connection *connection,
         if (out == NULL) {
             return consumed;
         }
+        const uint64_t pool_size = worker->pool.size;
         status =
             connection->protocol->feed(&connection->peer, context, data + consumed, size - consumed,
                                        out->data + out->end, rf_buffer_space(out), &result);
+        connection->peer.watcher.buffered_size += (uint32_t)(worker->pool.size - pool_size);
         consumed += result.consumed;
         rf_connection_take_output(worker, connection, status, &result);
         adapt_receiving(connection, &result);
@@ -60,8 +57,7 @@ static size_t feed(struct rf_worker *worker, struct rf_connection *connection,
             status == RF_PROTOCOL_NEED_OUTPUT && result.written > 0 && rf_worker_is_busy(worker);
         if (result.is_turn_over || has_done_enough) {
             const bool waits = result.is_turn_over && result.deadline_ns != 0;
-            end_turn(worker, connection, size - consumed,
-                     waits ? result.deadline_ns : worker->now_ns + 1);
+            end_turn(worker, connection, waits ? result.deadline_ns : worker->now_ns + 1);
             return consumed;
         }
     } while (status == RF_PROTOCOL_NEED_OUTPUT);
@@ -101,7 +97,8 @@ static void hold(struct rf_worker *worker, struct rf_connection *connection, con
     const bool is_blocked = connection->phase == RF_CONNECTION_BLOCKED;
     const size_t critical_max =
         RF_INPUT_HELD_CRITICAL_MAX + (connection->tls != NULL ? RF_TLS_RECORD_SIZE_MAX : 0);
-    bool is_too_much = is_blocked && rf_buffer_pool_is_critical(&worker->pool) &&
+    bool is_too_much = is_blocked && !connection->peer.watcher.is_writer &&
+                       rf_buffer_pool_is_critical(&worker->pool) &&
                        rf_buffer_used(connection->input) + size > critical_max;
     if (is_too_much || !rf_buffer_append(&worker->pool, &connection->input, data, size)) {
         rf_connection_abort(worker, connection, &worker->counters.connections_closed_memory);
@@ -123,7 +120,7 @@ static void take(struct rf_worker *worker, struct rf_connection *connection,
     /* To answer only the start of a pipeline would cost an extra send. */
     if (context->is_busy && size > RF_LIGHT_SIZE_MAX && !connection->protocol->wants_bulk &&
         !rf_buffer_pool_is_low(&worker->pool)) {
-        end_turn(worker, connection, size, worker->now_ns + 1);
+        end_turn(worker, connection, worker->now_ns + 1);
     }
     while (size > 0 && connection->input != NULL && connection->phase == RF_CONNECTION_SERVING) {
         size_t held = rf_buffer_used(connection->input);

@@ -61,6 +61,15 @@ void rf_connection_wake(void *context, struct rf_watcher *watcher)
     rf_alarm_set(&worker->alarms, &connection->alarm, worker->now_ns);
 }
 
+void rf_connection_wake_first(void *context, struct rf_watcher *watcher)
+{
+    struct rf_worker *worker = context;
+    struct rf_connection *connection = RF_CONTAINER(watcher, struct rf_connection, peer.watcher);
+    /* One that has used up its turn gets no extra turns by writing. */
+    const bool is_blocked = connection->phase == RF_CONNECTION_BLOCKED;
+    rf_alarm_set(&worker->alarms, &connection->alarm, is_blocked ? worker->now_ns : 1);
+}
+
 void rf_connection_set_ring_wait(struct rf_worker *worker, struct rf_connection *connection,
                                  bool is_waiting)
 {
@@ -139,6 +148,7 @@ static void end_requests(struct rf_worker *worker, struct rf_connection *connect
     if (connection->protocol != NULL && connection->protocol->end != NULL) {
         connection->protocol->end(&connection->peer);
     }
+    connection->peer.watcher.buffered_size = 0;
     rf_alarm_set(&worker->alarms, &connection->alarm, 0);
     rf_connection_set_ring_wait(worker, connection, false);
     rf_writes_end_held(&connection->peer.watcher, worker->is_stopping);
@@ -161,6 +171,9 @@ void rf_connection_abort(struct rf_worker *worker, struct rf_connection *connect
     if (counter != NULL) {
         rf_counter_add(counter, 1);
     }
+    if (counter == &worker->counters.connections_closed_memory) {
+        worker->shed_address = connection->address;
+    }
     if (connection->phase < RF_CONNECTION_DRAINING) {
         end_requests(worker, connection);
     }
@@ -170,13 +183,15 @@ void rf_connection_abort(struct rf_worker *worker, struct rf_connection *connect
     rf_list_set(&worker->dirty, &connection->in_dirty, false);
     rf_buffer_put(&worker->pool, connection->filling);
     connection->filling = NULL;
+    /* The kernel may read it until the next round, but others need the room in this one. */
+    rf_buffer_disown(&worker->pool, connection->sending);
     rf_engine_close(worker->engine, &connection->socket);
 }
 
 void rf_connection_closed(struct rf_worker *worker, struct rf_connection *connection)
 {
     RF_ASSERT(connection->phase == RF_CONNECTION_CLOSED);
-    rf_buffer_put(&worker->pool, connection->sending);
+    free(connection->sending);
     if (connection->tls != NULL) {
         rf_tls_fini(&connection->tls->session);
         free(connection->tls);

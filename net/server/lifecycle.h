@@ -41,6 +41,9 @@ void rf_connection_mark_dirty(struct rf_worker *worker, struct rf_connection *co
 /* Has the protocol of the watcher's connection run in this round. `context` is the worker. */
 void rf_connection_wake(void *context, struct rf_watcher *watcher);
 
+/* The same, but ahead of the connections that wait for their turn. */
+void rf_connection_wake_first(void *context, struct rf_watcher *watcher);
+
 /* Adds the connection to those that wait for a ring, or removes it. */
 void rf_connection_set_ring_wait(struct rf_worker *worker, struct rf_connection *connection,
                                  bool is_waiting);

@@ -93,8 +93,11 @@ static enum space make_space(struct rf_worker *worker, struct rf_connection *con
         rf_buffer_put(&worker->pool, connection->filling);
         connection->filling = NULL;
     }
-    const bool is_minimal =
-        !connection->protocol->wants_bulk && rf_buffer_pool_is_low(&worker->pool);
+    const bool is_short = connection->protocol->wants_bulk
+                              ? rf_buffer_pool_is_critical(&worker->pool)
+                              : rf_buffer_pool_is_low(&worker->pool);
+    /* In small buffers, the metrics would need hundreds of turns. */
+    const bool is_minimal = is_short && !connection->peer.watcher.is_monitor;
     size_t size = is_minimal ? need : RF_BUFFER_LARGE_SIZE - sizeof(struct rf_buffer);
     connection->filling = rf_buffer_get(&worker->pool, need > size ? need : size);
     return connection->filling == NULL ? SPACE_NO_MEMORY : SPACE_READY;

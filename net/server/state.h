@@ -117,7 +117,7 @@ struct rf_connection {
     struct rf_peer peer;                /* the protocol's */
 };
 
-static_assert(sizeof(struct rf_connection) <= 320, "an idle connection costs next to nothing");
+static_assert(sizeof(struct rf_connection) <= 352, "an idle connection costs next to nothing");
 
 static inline bool rf_connection_is_in_handshake(const struct rf_connection *connection)
 {
@@ -195,6 +195,10 @@ struct rf_worker {
     struct rf_log_limit gossip_log;   /* about a join on this port */
     struct rf_log_limit tls_log;      /* about a failed handshake */
     struct rf_log_limit eviction_log; /* and about an eviction */
+    struct rf_log_limit shortage_log; /* and about a shortage of memory */
+    struct rf_address shed_address;   /* of the client that was last closed for lack of memory */
+    uint64_t shed_size;               /* of the pool; above it, rf_worker_shed must run */
+    uint64_t refusals_count;          /* for lack of memory, when a shortage was last counted */
     uint64_t partial_scan_ns;         /* earliest next scan for partial requests */
     uint64_t drain_end_ns;            /* while stopping: new requests are served until then */
     bool is_stopping;

@@ -167,9 +167,6 @@ static void take_hello(struct rf_worker *worker, struct rf_connection *connectio
         report(worker, connection, &worker->counters.handshakes_failed,
                "the ClientHello is too large");
         rf_connection_abort(worker, connection, NULL);
-    } else if (rf_buffer_pool_excess(&worker->pool) > 0) { /* established connections go first */
-        report(worker, connection, &worker->counters.handshakes_dropped, RF_LOW_BUFFERS_TEXT);
-        run_out_of_memory(worker, connection);
     } else if (hold(worker, connection, data) &&
                rf_tls_records_size(rf_slice(tls->input->data + tls->input->begin,
                                             rf_buffer_used(tls->input))) > 0) {

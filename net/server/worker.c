@@ -18,6 +18,7 @@
 #include "net/server/input.h"
 #include "net/server/lifecycle.h"
 #include "net/server/output.h"
+#include "net/server/shed.h"
 #include "net/server/tls.h"
 #include "net/server/writes.h"
 #include "net/service/status.h"
@@ -176,7 +177,7 @@ static void on_woken(struct rf_worker *worker)
     }
     atomic_store_explicit(&worker->woken_ns, worker->now_ns, memory_order_relaxed);
     rf_watches_published(&worker->watches);
-    rf_writes_collect(&worker->writes, rf_connection_wake, worker);
+    rf_writes_collect(&worker->writes, rf_connection_wake_first, worker);
     rf_encoder_collect(&worker->encoder, rf_connection_wake, worker);
     rf_connections_wake_ring_waiters(worker);
 }
@@ -283,13 +284,17 @@ static int run_round(struct rf_worker *worker, uint64_t deadline_ns)
             on_woken(worker);
             break;
         }
+        rf_worker_make_room(worker);
     }
     rf_connections_run_handshakes(worker, has_events);
     rf_connections_notify(worker);
+    rf_worker_make_room(worker);
     rf_connections_wake(worker);
     rf_worker_submit_writes(worker);
     rf_connections_flush(worker);
     rf_connections_expire(worker);
+    rf_worker_make_room(worker);
+    rf_worker_review_memory(worker);
     count_round(worker);
     return 0;
 }

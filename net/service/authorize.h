@@ -75,6 +75,16 @@ RF_NODISCARD int rf_authorize(const struct rf_service_context *context,
                               const struct rf_token *token, enum rf_access access,
                               struct rf_slice group, struct rf_error *err);
 
+/* Records what an authorized request shows about its connection, for a shortage of memory. */
+static inline void rf_note_access(struct rf_watcher *watcher, const struct rf_token *token,
+                                  enum rf_access access)
+{
+    const bool is_monitor = access == RF_ACCESS_MONITOR;
+    watcher->is_granted |= access > RF_ACCESS_PUBLIC && (token != NULL || !is_monitor);
+    watcher->is_writer |= access == RF_ACCESS_REGISTER;
+    watcher->is_monitor |= is_monitor;
+}
+
 /*
  * Keeps other sites' web pages out, in addition to rf_authorize. A browser sends Origin with every
  * write, and only the web UI may write: it drains. After DNS rebinding a page reaches this port

@@ -28,6 +28,8 @@
     X(accept_errors, regfast_io_errors_total, "accept")                                 \
     X(io_errors, regfast_io_errors_total, "transfer")                                   \
     X(buffers_exhausted, regfast_worker_events_total, "buffer_shortage")                \
+    X(memory_shortages, regfast_memory_shortages_total, "")                             \
+    X(writes_refused, regfast_writes_refused_total, "")                                 \
     X(bytes_received, regfast_client_bytes_total, "received")                           \
     X(bytes_sent, regfast_client_bytes_total, "sent")                                   \
     X(requests_plaintext, regfast_insecure_requests_total, "plaintext")                 \
@@ -49,6 +51,7 @@
 struct rf_server_counters {
     _Alignas(64) RF_SERVER_COUNTERS(RF_COUNTER_FIELD) /* first: read as an array */
         struct rf_request_counters requests;
+    struct rf_counter shortage_ns; /* when `memory_shortages` last grew; 0: never */
 };
 
 enum { RF_SERVER_COUNTERS_COUNT = RF_COUNTERS_COUNT(RF_SERVER_COUNTERS) };

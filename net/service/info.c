@@ -119,6 +119,18 @@ static void add_counters(struct rows *rows, const struct rf_info_source *source)
     }
 }
 
+static void add_shortage(struct rows *rows, const struct rf_info_source *source, uint64_t now_ns)
+{
+    uint64_t last_ns = 0;
+    for (unsigned i = 0; i < source->workers_count; i++) {
+        const uint64_t shortage_ns = rf_counter_get(&source->counters[i]->shortage_ns);
+        last_ns = shortage_ns > last_ns ? shortage_ns : last_ns;
+    }
+    if (last_ns != 0) {
+        add_u64(rows, "memory_shortage_age_s", now_ns > last_ns ? (now_ns - last_ns) / RF_S : 0);
+    }
+}
+
 /* 30 KiB of stack; a worker's thread has megabytes. */
 static void add_latency(struct rows *rows, const struct rf_info_source *source)
 {
@@ -231,6 +243,7 @@ size_t rf_info_reply_encode(uint8_t *out, size_t out_size, uint32_t request_id,
     add_externals(&rows, source, catalog);
     add_requests(&rows, source);
     add_counters(&rows, source);
+    add_shortage(&rows, source, now_ns);
     add_latency(&rows, source);
     return rows.code == 0 ? rf_wire_list_end(&rows.list, false) : 0;
 }

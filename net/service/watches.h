@@ -64,6 +64,12 @@ struct rf_watcher {
     uint8_t phase;
     bool awaits_ring;
     uint16_t ring_since_s; /* modulo 2^16 */
+
+    /* These decide which connections are closed when buffers are short. */
+    uint32_t buffered_size; /* of the buffers that its protocol holds */
+    bool is_granted;        /* a request had a token, or an anonymous grant other than monitor */
+    bool is_writer;         /* it has written a lease */
+    bool is_monitor;        /* it has read metrics or status */
 };
 
 /* The changed groups of similar cost. They share a pause, and never wait for another lane. */

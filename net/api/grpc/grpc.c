@@ -155,6 +155,8 @@ static void answer_next_message(struct rf_rpc *call, const struct rf_service_con
     }
 }
 
+enum { PUBLIC_STREAMS_SIZE_MAX = 256 * 1024 }; /* per connection: about 30 streams */
+
 /* Anyone can start the streams that need no token, so they must leave room for the others. */
 static bool has_room_for_stream(const struct rf_rpc *call, const struct rf_service_context *context,
                                 const struct rf_grpc_route *method)
@@ -162,8 +164,11 @@ static bool has_room_for_stream(const struct rf_rpc *call, const struct rf_servi
     const struct rf_buffer_pool *pool = context->pool;
     const bool lacks_token = context->authorizer != NULL && context->authorizer->tokens != NULL &&
                              !rf_token_is_valid(call->token);
-    return lacks_token && method->access <= RF_ACCESS_PUBLIC ? pool->size <= pool->size_max / 4
-                                                             : !rf_buffer_pool_is_low(pool);
+    if (lacks_token && method->access <= RF_ACCESS_PUBLIC) {
+        return pool->size <= pool->size_max / 4 &&
+               call->watcher->buffered_size <= PUBLIC_STREAMS_SIZE_MAX;
+    }
+    return !rf_buffer_pool_is_low(pool);
 }
 
 /* Whether a stream may start or continue. If not, the call has failed. */

@@ -73,7 +73,9 @@ const void *rf_protobuf_decode(struct rf_rpc *call, const ProtobufCMessageDescri
     struct arena arena = {.left = bytes.size + (fields_size < DECODED_FIELDS_SIZE_MAX
                                                     ? fields_size
                                                     : DECODED_FIELDS_SIZE_MAX)};
-    const bool is_critical = rf_buffer_pool_is_critical(memory->pool);
+    const bool is_renewal = call->method == RF_METHOD_REGISTER;
+    const bool is_critical = !is_renewal && rf_buffer_pool_is_critical(memory->pool);
+    memory->critical_kib = is_renewal ? UINT16_MAX : 0;
     if (is_critical) { /* enough for a lookup, which has few fields */
         arena.left = RF_WRITER_CRITICAL_SIZE_MAX;
     }

@@ -118,6 +118,7 @@ static inline bool admit(struct run *run, const struct request *request, enum rf
     }
     struct rf_error err; /* not cleared, which would cost more than a lookup */
     if (rf_authorize(run->context, run->peer->token, access, head.group, &err) == 0) {
+        rf_note_access(&run->peer->watcher, run->peer->token, access);
         return true;
     }
     *ret_answer = reply_error(run, &request->header, rf_code_of_error(err.code), err.text);

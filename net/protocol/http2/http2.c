@@ -57,8 +57,9 @@ static void limit(struct rf_http2_session *session, struct rf_http2_stream *stre
 {
     const struct rf_rpc_request *request = &stream->call.request;
     const size_t size = rf_writer_size(&request->head) + rf_writer_size(&request->body);
-    /* Watches and writes are exempt: none starts while buffers are low. */
-    const bool is_over_limit = stream->call.watch == NULL && stream->call.resume == NULL &&
+    /* No watch starts while buffers are low. A write holds none once it has begun, and cannot be
+     * recognized before. */
+    const bool is_over_limit = stream->call.watch == NULL && !session->watcher->is_writer &&
                                ++pass->count > STREAMS_CRITICAL_MAX &&
                                rf_buffer_pool_is_critical(session->context->pool);
     if (is_over_limit || pass->requests_size + size > REQUESTS_SIZE_MAX) {

@@ -142,7 +142,9 @@ static int resume_reply(struct rf_http2_session *session, struct rf_http2_stream
 
 static bool may_answer(const struct rf_http2_session *session)
 {
-    const bool is_low = rf_buffer_pool_is_low(session->context->pool);
+    /* A renewal must not wait for a reply that its client is slow to read. */
+    const bool is_low =
+        !session->watcher->is_writer && rf_buffer_pool_is_low(session->context->pool);
     return !rf_http2_is_turn_over(session) &&
            session->unsent_size < (is_low ? 1 : RF_HTTP2_UNSENT_SIZE_MAX);
 }

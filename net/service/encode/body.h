@@ -33,7 +33,8 @@ struct rf_body_format {
     /* Identifies what shows in the body but can change without a new version, such as the presence
      * of a ring. NULL: nothing does. */
     uint64_t (*variant)(const struct rf_body_view *view);
-    bool is_slow; /* too slow for a worker, even if the body is small */
+    bool is_slow;      /* too slow for a worker, even if the body is small */
+    bool is_essential; /* it is served even when other lists are refused for lack of memory */
 };
 
 enum rf_body_phase {

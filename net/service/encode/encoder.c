@@ -17,6 +17,7 @@ enum {
     LARGE_SIZE = 1024 * 1024,
     /* A body of this size is allowed beyond the limit, so that watches get their small deltas. */
     TINY_SIZE = RF_WRITER_CRITICAL_SIZE_MAX,
+    RESERVE_SIZE = 8 * 1024 * 1024, /* beyond the limit, for essential formats */
 };
 
 struct rf_encoder {
@@ -132,11 +133,17 @@ static void complete(struct rf_encoder *encoder, struct rf_body *body, uint64_t 
     }
 }
 
+/* The limit on all bodies that applies to a new one. */
+static uint64_t size_max_for(const struct rf_encoder *encoder, const struct rf_body *body)
+{
+    return encoder->size_max + (body->format->is_essential ? RESERVE_SIZE : 0);
+}
+
 /* Adds a new body to the table. False: out of memory. */
 static bool insert(struct rf_encoder *encoder, struct rf_body *body)
 {
     const size_t size = rf_body_memory_size(body);
-    if (encoder->size + size > encoder->size_max + LARGE_SIZE ||
+    if (encoder->size + size > size_max_for(encoder, body) + LARGE_SIZE ||
         !rf_hash_table_reserve(&encoder->table)) {
         return false;
     }
@@ -214,7 +221,7 @@ static bool admit(struct rf_encoder *encoder, struct rf_body *body)
         free_garbage(encoder);
         evict_used_before(encoder, rf_clock_ns());
     }
-    if (encoder->size + size <= encoder->size_max) {
+    if (encoder->size + size <= size_max_for(encoder, body)) {
         encoder->size += size;
         return true;
     }

@@ -25,7 +25,7 @@ enum {
 
 /*
  * Starts the thread. All bodies together, cached or still being sent, take at most `size_max`
- * bytes, not counting those of a few KiB.
+ * bytes, not counting those of a few KiB. Essential formats may take 8 MiB more.
  * Errors: -ENOMEM, -EAGAIN.
  */
 RF_NODISCARD int rf_encoder_start(struct rf_publisher *publisher, uint64_t instance,

@@ -157,13 +157,10 @@ static struct rf_pending_write *start(const struct rf_service_context *context,
                                       const struct rf_write_caller *caller,
                                       const struct rf_lease_request *request, struct rf_error *err)
 {
-    if (rf_buffer_pool_is_low(context->pool)) {
-        (void)rf_error_set(err, -ENOMEM, RF_LOW_BUFFERS_TEXT);
-        return NULL;
-    }
     struct rf_pending_write *pending = rf_pending_write_new(
         request == NULL ? context->info->admin : context->info->writes, request);
     if (pending == NULL) {
+        rf_counter_add(&context->counters->writes_refused, 1);
         (void)rf_error_set(err, -ENOMEM,
                            "pending writes and held connections have reached their limit of %d "
                            "MiB, or memory is exhausted; retry on another registry",

@@ -74,7 +74,7 @@ RF_NODISCARD int rf_lease_draft_set(struct rf_lease_draft *draft, const struct r
 /*
  * Authorizes, validates, copies and stages a PUT, DELETE, DRAIN or UNDRAIN.
  * Ownership: the caller ends *ret_pending with rf_service_end_write.
- * Errors:    those of rf_authorize; -EINVAL; -ENOMEM memory or buffers are low, or too many writes
+ * Errors:    those of rf_authorize; -EINVAL; -ENOMEM memory is exhausted, or too many writes
  *            are pending; RF_ELIMIT the connection holds too many leases.
  */
 RF_NODISCARD int rf_service_start_lease(const struct rf_service_context *context,

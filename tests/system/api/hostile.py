@@ -80,10 +80,8 @@ class Hostile:
             self.ask()
 
     def metric(self, name):
-        """None while buffers are short."""
         self.monitor.send(request(target=b"/metrics"))
-        if self.monitor.next() == "503":
-            return None
+        assert self.monitor.next() == "200"
         return int(re.search(rf"\nregfast_{re.escape(name)} (\d+)", self.monitor.body.decode())[1])
 
     def connect(self, kind, *arguments):

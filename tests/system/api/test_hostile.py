@@ -227,7 +227,7 @@ class TestFewBuffers(Hostile):
     def test_grpc_lookup_while_buffers_are_short(self):
         self.crowd(100, inputs.post_body(bytes(60000))[:-1])
         self.crowd(100, b"GET /")
-        assert self.metric("connections_open") is None
+        self.expect(self.http1(request(target=LARGE)), "503")
         client = self.http2(headers(raw.grpc_block(), flags=0))
         client.upload(1, raw.message(inputs.WEB + b"\x12\x7f" + b"k" * 127))
         self.expect(client, "grpc 0")

@@ -61,6 +61,8 @@ def test_clients_that_do_not_read_hold_limited_memory(registry, connect):
     assert 4 < len(stalled) < 10
     assert "raise -max-buffer-memory" in registry.get(BIG.decode())["message"]
     assert registry.get("/v1/match/web/alice")["id"] == "web-1"
+    write_all(registry, [put(f"group-{i}", "only") for i in range(1000)])  # their metrics are larger than any gap
+    assert registry.request("GET", "/metrics").status == 200
     for client in stalled:
         client.close()
     until(lambda: len(registry.members("big")) == COUNT + len(stalled), "the memory is free again")

@@ -150,6 +150,13 @@ groups:
           summary: '{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its connections or file descriptors.'
           runbook: docs/operations/runbook.md#regfastconnectionsnearlimit
 
+      - alert: RegfastMemoryShortage
+        expr: increase(regfast_memory_shortages_total[5m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} is short of buffer memory, and sheds clients.'
+          runbook: docs/operations/runbook.md#regfastmemoryshortage
+
       - alert: RegfastCertificateExpires
         expr: min by (job, instance) (regfast_tls_certificate_timestamp_seconds{event="overdue"}) < time()
         labels: {severity: warning}

@@ -258,6 +258,19 @@ tests:
           - {labels: '{alertname="RegfastConnectionsNearLimit",instance="a"}', value: 1}
           - {labels: '{alertname="RegfastConnectionsNearLimit",instance="b"}', value: 1}
 
+  - name: a shortage of buffer memory
+    interval: 1m
+    input_series:
+      - *up
+      - {series: 'regfast_memory_shortages_total{job="regfast",instance="a"}', values: 0 0 0 7x9}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 2m, exp_samples: []}
+      - expr: *firing
+        eval_time: 4m
+        exp_samples:
+          - {labels: '{alertname="RegfastMemoryShortage",instance="a"}', value: 1}
+      - {expr: *firing, eval_time: 10m, exp_samples: []}
+
   - name: a certificate with a day left, whose renewal is overdue in two minutes
     interval: 1m
     input_series:

@@ -418,6 +418,20 @@ static void check_descriptors(const struct round *round, const struct cli_regist
     }
 }
 
+static void check_memory(const struct round *round, const struct cli_registry *registry)
+{
+    enum { RECENT_S = 3600 };
+    const uint64_t age_s = rf_cli_info_number(registry, "memory_shortage_age_s");
+    if (rf_cli_info_number(registry, "memory_shortages") > 0 && age_s < RECENT_S) {
+        report(round, registry, CLI_WARNING, CLI_CHECK_MEMORY,
+               CLI_TEXT("had a shortage of buffer memory %" PRIu64 " s ago. Since its start it has "
+                        "closed %" PRIu64 " connections and refused %" PRIu64 " writes for that",
+                        age_s, rf_cli_info_number(registry, "connections_closed_memory"),
+                        rf_cli_info_number(registry, "writes_refused")),
+               "Stop the clients that its log names, or raise -max-buffer-memory.", WARNINGS);
+    }
+}
+
 static void check_certificate(const struct round *round, const struct cli_registry *registry)
 {
     const uint64_t end_s = rf_cli_info_number(registry, "certificate_expiry_s");
@@ -604,6 +618,7 @@ void rf_cli_check_registries(const struct cli_cluster *cluster, const char *stop
         check_sources(&round, registry);
         check_holds(&round, registry);
         check_descriptors(&round, registry);
+        check_memory(&round, registry);
         check_certificate(&round, registry);
         check_files(&round, registry);
     }

@@ -34,6 +34,7 @@ enum cli_severity { CLI_CRITICAL, CLI_WARNING, CLI_NOTICE };
     X(TOKENS, "tokens", "RegfastTokensDiffer", false)                   \
     X(DATA_DIR, "data_dir", "RegfastDataDirFailing", false)             \
     X(DESCRIPTORS, "descriptors", "RegfastConnectionsNearLimit", false) \
+    X(MEMORY, "memory", "RegfastMemoryShortage", false)                 \
     X(CLOCK, "clock", "RegfastClockSkew", false)                        \
     X(DISPLACED, "displaced_members", "RegfastMembersRefused", false)   \
     X(MALFORMED, "malformed_objects", "RegfastMembersRefused", false)   \

@@ -1,0 +1,109 @@
+# SPDX-License-Identifier: MIT
+"""While other clients take a registry's buffers, it renews leases, and answers probes and scrapes."""
+import contextlib
+import itertools
+import json
+import os
+import re
+import sys
+import time
+from pathlib import Path
+
+import lists
+import pytest
+from harness import until
+from protocols import Client, proto
+
+META = {"note": "x" * 4000}  # with it, a registration no longer fits the smallest buffer
+
+
+def start(cluster, is_secured, *options):
+    secure = cluster.secure() if is_secured else None
+    registry = cluster.registry("-gossip-option", "leave-propagate=1ms", *options, *(secure.options if secure else ["-allow-leases"]))
+    if not secure:
+        lists.write_all(registry, [lists.put("big", f"m{i}", meta={"pad": "x" * 3000}) for i in range(300)])
+    return registry
+
+
+def start_load(cluster, registry, kind, count):
+    return cluster.start(sys.executable, Path(__file__).with_name("loads.py"), kind, registry.port, count,
+                         env={"PYTHONPATH": os.pathsep.join(sys.path)})
+
+
+def metric(registry, series):
+    reply = registry.request("GET", "/metrics")
+    assert reply.status == 200, reply.body
+    return int(re.search(rf"\nregfast_{re.escape(series)} (\d+)", reply.body.decode())[1])
+
+
+def renew_on_new_connections(registry, ttl):
+    """Renews the members "http1", "http2" and "grpc", looks one up, and probes the registry."""
+    client = Client(registry.connect, registry.secure and registry.secure.token())
+    body = {"addr": "10.0.0.1:80", "ttl": ttl, "meta": META}
+    assert registry.request("PUT", "/v1/groups/web/members/http1", body).status == 200
+    with contextlib.closing(client.start_http2("PUT", "/v1/groups/web/members/http2", json.dumps(body).encode())) as connection:
+        assert connection.next() == "200"
+    assert client.grpc("/regfast.v1.Registry/Register", proto("web", "grpc", "10.0.0.1:80")).code == "ok"
+    registry.regfast("match", "web", "alice")
+    assert registry.request("GET", "/readyz").status == 200
+    assert client.grpc("/grpc.health.v1.Health/Check", b"").code == "ok"
+
+
+def start_member(cluster, registry, name, ttl):
+    member = cluster.start(cluster.build.regfast, "register", "-lease", "-registries", registry.addr, "-group", "web", "-id", name,
+                           "-addr", "10.0.0.1:80", "-ttl", f"{ttl}s", env=registry.secure.variables() if registry.secure else {})
+    member.wait_for("joined group")
+    return member
+
+
+@pytest.mark.parametrize("kind, count, is_secured", [
+    ("unfinished_streams", 4, True), ("unfinished_streams", 60, False), ("pipelined_lookups", 100, False),
+    ("unread_lists", 150, False), ("slow_watchers", 200, False)])
+def test_readers_are_shed_before_renewals(cluster, kind, count, is_secured):
+    registry = start(cluster, is_secured, "-workers", "1", "-max-buffer-memory", "8MiB")
+    load = start_load(cluster, registry, kind, count)
+    until(lambda: metric(registry, "memory_shortages_total"), "the shortage is counted")
+    for _ in range(3):
+        renew_on_new_connections(registry, 600)
+        metric(registry, "ready")
+    start_member(cluster, registry, "binary", 600).stop()
+    assert load.running()
+    load.kill()
+    registry.wait_for("memory_shortage worker=0")
+
+
+def test_clients_without_a_token_leave_most_buffers_to_the_others_and_doctor_tells(cluster):
+    registry = start(cluster, True, "-workers", "1", "-max-buffer-memory", "8MiB")
+    load = start_load(cluster, registry, "unfinished_streams", 10)
+    client = Client(registry.connect, registry.secure.token())
+    while metric(registry, 'connections_closed_total{reason="buffer_limit"}') < 30:
+        # A watch is the first request that a registry refuses as its buffers fill.
+        assert client.http1("GET", "/v1/groups/web", b"", (b"accept", b"text/event-stream")).code == "ok"
+        assert load.running()
+    load.kill()
+    findings = json.loads(registry.regfast("doctor", "-json", code=None).stdout)["findings"]
+    assert ("memory", "RegfastMemoryShortage") in {(finding["check"], finding.get("runbook")) for finding in findings}
+
+
+@pytest.mark.full
+@pytest.mark.unsanitized
+@pytest.mark.realtime
+@pytest.mark.parametrize("kind, count, is_secured", [
+    ("unfinished_streams", 100, True), ("unfinished_streams", 100, False), ("pipelined_lookups", 500, False),
+    ("unread_lists", 6000, False), ("slow_watchers", 9000, False)])
+def test_no_lease_expires_with_default_options(cluster, kind, count, is_secured):
+    registry = start(cluster, is_secured)
+    members = [start_member(cluster, registry, f"held-{i}", 9) for i in range(4)]
+    load = start_load(cluster, registry, kind, count)
+    begin, slowest = time.monotonic(), 0
+    for turn in itertools.takewhile(lambda _: time.monotonic() - begin < 100, itertools.count(1)):
+        before = time.monotonic()
+        renew_on_new_connections(registry, 9)
+        slowest = max(slowest, time.monotonic() - before)
+        time.sleep(max(0, begin + 3 * turn - time.monotonic()))
+    assert load.running() and all(member.running() for member in members)
+    assert metric(registry, 'member_exits_total{group="web",reason="expired"}') == 0
+    shortages = metric(registry, "memory_shortages_total")
+    print(f"\n{kind}: {shortages} shortages; the slowest round of renewals and probes took {slowest:.1f} s")
+    assert shortages > 0
+    load.kill()
