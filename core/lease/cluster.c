@@ -21,6 +21,9 @@
 #define WAIT_MIN_NS (RF_WAIT_S_MIN * RF_S)
 #define WAIT_MAX_NS (RF_WAIT_S_MAX * RF_S)
 
+/* Workers rely on a confirmation for at most this long, so they stop soon if the table does. */
+enum { CONFIRMATION_MS = 500 };
+
 static void mark_checked(struct rf_leases *leases)
 {
     RF_LIST_EACH(member, &leases->checked, struct rf_lease_member, checked) {
@@ -309,6 +312,45 @@ static void update_trust(struct rf_leases *leases)
     leases->was_alone |= is_alone;
 }
 
+/* What rf_leases_confirmation will return at `time_ns`, if no more messages arrive. */
+static struct rf_lease_confirmation confirmation_at(const struct rf_leases *leases,
+                                                    uint64_t version, uint64_t time_ns)
+{
+    bool is_complete = true;
+    uint32_t count = 1;
+    for (size_t i = 0; i < leases->tables_count; i++) {
+        const struct rf_lease_table *table = leases->tables[i];
+        const bool has_it = table->acked_version >= version;
+        is_complete &= has_it || !table->is_connected;
+        count += has_it && table->is_heard &&
+                 table->acked_heartbeat + RF_LEASES_SILENCE_MS > time_ns / RF_MS;
+    }
+    return (struct rf_lease_confirmation){is_complete, 2 * count > rf_lease_cluster_size(leases)};
+}
+
+/* Tells the workers which of their leases a majority confirms. */
+static void publish_confirmation(struct rf_leases *leases)
+{
+    if (leases->renewals == NULL) {
+        return;
+    }
+    const uint64_t now_ns = leases->time.now_ns;
+    const uint64_t until_ns =
+        now_ns - now_ns % (RF_LEASES_TICK_MS * RF_MS) + CONFIRMATION_MS * RF_MS;
+    /* After a pause or the loss of the majority, the table must see a PUT itself. */
+    const bool is_allowed = leases->has_majority && leases->has_renewal && !leases->own->has_left;
+    uint64_t greatest = 0;
+    for (size_t i = 0; is_allowed && i < leases->tables_count; i++) {
+        const struct rf_lease_table *table = leases->tables[i];
+        const uint64_t version = table == leases->own ? table->version : table->acked_version;
+        if (table->is_heard && version > greatest &&
+            confirmation_at(leases, version, until_ns).is_confirmed) {
+            greatest = version;
+        }
+    }
+    rf_renewals_confirm(leases->renewals, greatest, until_ns);
+}
+
 void rf_lease_update(struct rf_leases *leases)
 {
     rf_lease_tables_age(leases);
@@ -323,6 +365,7 @@ void rf_lease_update(struct rf_leases *leases)
         raise_size(leases);
     }
     update_majority(leases);
+    publish_confirmation(leases);
     update_resumption(leases);
     rf_lease_update_holds(leases);
     update_trust(leases);
@@ -430,16 +473,7 @@ struct rf_leases_status rf_leases_status(const struct rf_leases *leases)
 struct rf_lease_confirmation rf_leases_confirmation(const struct rf_leases *leases,
                                                     uint64_t version)
 {
-    bool is_complete = true;
-    uint32_t count = 1;
-    for (size_t i = 0; i < leases->tables_count; i++) {
-        const struct rf_lease_table *table = leases->tables[i];
-        const bool has_it = table->acked_version >= version;
-        is_complete &= has_it || !table->is_connected;
-        count += has_it && table->is_heard &&
-                 table->acked_heartbeat + RF_LEASES_SILENCE_MS > leases->time.now_ns / RF_MS;
-    }
-    return (struct rf_lease_confirmation){is_complete, 2 * count > rf_lease_cluster_size(leases)};
+    return confirmation_at(leases, version, leases->time.now_ns);
 }
 
 void rf_leases_set_digest(struct rf_leases *leases, uint64_t digest)

@@ -36,6 +36,7 @@
 #include "core/catalog/freshness.h"
 #include "core/value/drain.h"
 #include "core/value/lease.h"
+#include "core/value/renewals.h"
 
 enum {
     RF_LEASES_TICK_MS = 100,
@@ -180,6 +181,17 @@ RF_NODISCARD int rf_leases_write(struct rf_leases *leases, const struct rf_lease
                                  rf_leases_admit *admit, void *context,
                                  struct rf_lease_result *ret_result, uint64_t *ret_version,
                                  struct rf_error *err);
+
+/* From now on the table publishes its confirmed version in `renewals`, and postpones the expiry of
+ * a lease whose renewal was refused. `renewals` must outlive `leases`. */
+void rf_leases_share_renewals(struct rf_leases *leases, struct rf_renewals *renewals);
+
+/* Call it directly after a successful PUT of a numbered instance. Returns the worker's reference to
+ * a new delegation of that lease, or NULL. */
+struct rf_delegation *rf_leases_delegate(struct rf_leases *leases, const struct rf_lease *request);
+
+/* Recalls all delegations. Cost: O(local records). */
+void rf_leases_recall_all(struct rf_leases *leases);
 
 /* How much of its quota the access token of a request uses in the whole cluster. Points are
  * positions in a hash ring. */

@@ -509,6 +509,7 @@ void rf_lease_merge(struct rf_leases *leases)
 {
     struct rf_lease_member *member;
     while ((member = RF_LIST_FIRST(&leases->dirty, struct rf_lease_member, dirty)) != NULL) {
+        rf_lease_member_recall(leases, member);
         apply_tombstones(leases, member);
         mark_newest(member);
         note_passes(leases, member);

@@ -84,6 +84,10 @@ struct rf_lease_record {
      * the time at which the record is purged. 0 means never. */
     uint64_t deadline_ns;
     uint64_t received_sequence; /* of the last write of a local lease, which may be a renewal */
+    /* While a local lease has one, the two fields above may lack a worker's latest renewals. */
+    struct rf_delegation *delegation;
+    uint16_t
+        deferred_s; /* by how much refused renewals have moved the deadline since the last PUT */
     /* The member's address refused a connection, so this local lease expires as crashed. The merge
      * then writes a tombstone. */
     bool is_refused;
@@ -292,6 +296,7 @@ struct rf_leases {
     struct rf_list timers[RF_LEASE_TIMER_SLOTS];
     uint64_t timers_step; /* the last step of the wheel that was processed */
 
+    struct rf_renewals *renewals; /* may be NULL */
     struct rf_drain_map drains;
     struct rf_leases_gossip gossip;
     struct rf_lease_settings settings;
@@ -363,6 +368,9 @@ void rf_lease_record_remove(struct rf_leases *leases, struct rf_lease_record *re
 void rf_lease_record_set_deadline(struct rf_leases *leases, struct rf_lease_record *record,
                                   uint64_t deadline_ns);
 
+/* Applies the renewals that a worker has answered, and prevents further ones. */
+void rf_lease_record_recall(struct rf_leases *leases, struct rf_lease_record *record);
+
 /* Gives a new version to a local record that was changed in place, so that peers copy it again. */
 void rf_lease_record_republish(struct rf_leases *leases, struct rf_lease_record *record);
 
@@ -395,6 +403,11 @@ void rf_lease_table_drop(struct rf_leases *leases, size_t index);
 
 /* Lets the leases of silent registries lapse, and drops the tables that are no longer needed. */
 void rf_lease_tables_age(struct rf_leases *leases);
+
+/* ---- delegate.c: renewals that do not reach the table ---- */
+
+/* Recalls the member's delegations. That must precede every decision about it. */
+void rf_lease_member_recall(struct rf_leases *leases, const struct rf_lease_member *member);
 
 /* ---- merge.c: the view ---- */
 

@@ -19,6 +19,9 @@
  * empty table is retained for this time after its registry's last heartbeat has timed out. */
 enum { TABLE_KEEP_S = 10 };
 
+/* Instances share the slots of refusals, so a dead one can profit from those of another. */
+enum { DEFERRED_S_MAX = 15 * 60 };
+
 uint64_t rf_lease_stamp(struct rf_leases *leases)
 {
     leases->stamp = leases->time.wall_us > leases->stamp ? leases->time.wall_us : leases->stamp + 1;
@@ -209,8 +212,36 @@ void rf_lease_record_set_deadline(struct rf_leases *leases, struct rf_lease_reco
     }
 }
 
+static void apply_renewal(struct rf_leases *leases, struct rf_lease_record *record,
+                          struct rf_renewal last)
+{
+    const uint64_t deadline_ns = last.time_ns + record->value.fields.member.ttl_s * RF_S;
+    record->received_sequence = last.sequence;
+    if (deadline_ns > MAX(record->deadline_ns, leases->time.now_ns)) {
+        rf_lease_record_set_deadline(leases, record, deadline_ns);
+    }
+}
+
+/* Applies the renewals that a worker has answered. */
+static void collect(struct rf_leases *leases, struct rf_lease_record *record)
+{
+    if (record->delegation != NULL) {
+        apply_renewal(leases, record, rf_delegation_last(record->delegation));
+    }
+}
+
+void rf_lease_record_recall(struct rf_leases *leases, struct rf_lease_record *record)
+{
+    if (record->delegation != NULL) {
+        apply_renewal(leases, record, rf_delegation_recall(record->delegation));
+        rf_delegation_release(record->delegation);
+        record->delegation = NULL;
+    }
+}
+
 void rf_lease_record_remove(struct rf_leases *leases, struct rf_lease_record *record)
 {
+    rf_lease_record_recall(leases, record);
     struct rf_lease_record **link = &record->member->records;
     while (*link != record) {
         link = &(*link)->next;
@@ -293,6 +324,7 @@ void rf_lease_record_end(struct rf_leases *leases, struct rf_lease_record *recor
                          enum rf_member_reason reason, uint64_t since_ms)
 {
     RF_ASSERT(record->table == leases->own && !record->value.is_ended);
+    rf_lease_record_recall(leases, record);
     leases->own_leases_count -= is_own_lease(leases, record);
     record->value.is_ended = true;
     record->value.failures = 0;
@@ -315,12 +347,32 @@ bool rf_lease_put_tombstone(struct rf_leases *leases, const struct rf_lease_memb
                                deadline_ns) != NULL;
 }
 
+/* For a local lease whose deadline has passed. Returns true if a refused renewal has moved it. */
+static bool defer_expiry(struct rf_leases *leases, struct rf_lease_record *record)
+{
+    if (leases->renewals == NULL || record->is_refused || record->deferred_s >= DEFERRED_S_MAX) {
+        return false;
+    }
+    struct rf_member named = record->value.fields.member;
+    named.instance = record->value.fields.is_numbered ? named.instance : 0;
+    const uint64_t refused_ns = rf_renewals_refused_ns(leases->renewals, &named);
+    const uint64_t deadline_ns = refused_ns + named.ttl_s * RF_S;
+    if (refused_ns == 0 || deadline_ns <= leases->time.now_ns) {
+        return false;
+    }
+    record->deferred_s += (uint16_t)((deadline_ns - record->deadline_ns + RF_S / 2) / RF_S);
+    rf_lease_record_set_deadline(leases, record, deadline_ns);
+    return true;
+}
+
 static void expire(struct rf_leases *leases, struct rf_lease_record *record)
 {
     if (is_own_lease(leases, record)) {
-        rf_lease_record_end(leases, record,
-                            record->is_refused ? RF_REASON_CRASHED : RF_REASON_EXPIRED,
-                            leases->time.wall_us / 1000);
+        if (!defer_expiry(leases, record)) {
+            rf_lease_record_end(leases, record,
+                                record->is_refused ? RF_REASON_CRASHED : RF_REASON_EXPIRED,
+                                leases->time.wall_us / 1000);
+        }
         return;
     }
     struct rf_lease_table *table = record->table;
@@ -340,6 +392,10 @@ void rf_lease_timers_run(struct rf_leases *leases)
         while (next != NULL) {
             struct rf_lease_record *record = next;
             next = RF_LIST_NEXT(record, struct rf_lease_record, timer);
+            collect(leases, record);
+            if (due_ns(leases, record) <= leases->time.now_ns) {
+                rf_lease_record_recall(leases, record); /* which may find one more renewal */
+            }
             /* A record with a later deadline stays in the slot for a later turn of the wheel. */
             if (record->deadline_ns <= leases->time.now_ns) {
                 expire(leases, record);

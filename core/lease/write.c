@@ -154,6 +154,7 @@ static int put(struct rf_leases *leases, const struct rf_lease_member *member,
     }
     own->received_sequence = request->sequence;
     own->is_refused = false;
+    own->deferred_s = 0;
     rf_lease_record_set_deadline(leases, own, leases->time.now_ns + request->member.ttl_s * RF_S);
     leases->has_renewal = true;
     if (facts.listed != NULL) {
@@ -207,6 +208,7 @@ int rf_leases_write(struct rf_leases *leases, const struct rf_lease_request *req
     if (member == NULL) {
         return out_of_memory(err);
     }
+    rf_lease_member_recall(leases, member);
     struct rf_lease_record *own = NULL;
     const uint64_t version = leases->own->version;
     const int code = request->op == RF_LEASE_DELETE
@@ -243,6 +245,7 @@ void rf_leases_refused(struct rf_leases *leases, const struct rf_lease_request *
     if (own == NULL) {
         return;
     }
+    rf_lease_record_recall(leases, own);
     const struct rf_lease_facts facts = facts_of(leases, member, lease);
     if (!rf_lease_has_crashed(lease, &facts)) {
         return;

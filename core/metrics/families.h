@@ -107,7 +107,8 @@
       "Client connections refused because the connection limit was reached.")                      \
     X(COUNTER, regfast_connections_closed_total, "reason",                                         \
       "Client connections closed, by reason. A slow client did not read its replies within "       \
-      "-stall-timeout. An evicted connection made room for a new one at the connection limit.")    \
+      "-stall-timeout. An evicted connection made room for a new one at the connection limit. "    \
+      "A silent one had not renewed its leases for their TTL.")                                    \
     X(COUNTER, regfast_memory_shortages_total, "",                                                 \
       "Seconds in which a worker was short of memory for its clients, summed over the workers. "   \
       "It "                                                                                        \
@@ -128,7 +129,7 @@
       "Batches of requests processed by the workers, their waits for I/O by blocking or by busy "  \
       "polling, and receives retried because no shared io_uring buffer was free. Also lookups "    \
       "that sent a hot key away from its owner (key_spread), or whose zone had no member "         \
-      "(zone_fallback).")                                                                          \
+      "(zone_fallback), and renewals of held leases that a worker answered by itself (renewal).")  \
     X(COUNTER, regfast_dns_replies_truncated_total, "",                                            \
       "DNS replies that were too small to list all members.")                                      \
     X(GAUGE, regfast_dns_connections_open, "", "DNS TCP connections currently open.")              \

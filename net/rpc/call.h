@@ -91,6 +91,7 @@ struct rf_rpc_reply {
     const char *type;  /* Content-Type, static; NULL: no body */
     struct rf_rpc_field extra[RF_RPC_EXTRA_FIELDS_MAX];
     struct rf_version version;   /* ETag */
+    uint32_t keep_alive_s;       /* how long the connection may then be idle; 0: not announced */
     bool is_cached;              /* If-None-Match has this version: a 200 becomes a 304 */
     enum rf_cluster_state state; /* for the header regfast-stale */
     bool is_complete;            /* nothing more will be added */

@@ -16,6 +16,19 @@ static void fini(void *state)
     rf_service_end_write(lease->writes, lease->pending);
 }
 
+static void reply(struct rf_rpc *call, const struct rf_lease_request *request,
+                  const struct rf_write_step *step, rf_lease_encoder *encode)
+{
+    call->reply.keep_alive_s = step->is_held ? request->lease.member.ttl_s : 0;
+    if (!rf_write_is_stored(step)) {
+        rf_rpc_fail(call, step->code, "%s", step->message);
+        return;
+    }
+    encode(call, request, step);
+    call->reply.code = step->code;
+    call->reply.is_complete = true;
+}
+
 static void resume(struct rf_rpc *call, const struct rf_service_context *context)
 {
     struct lease_call *lease = call->state;
@@ -29,13 +42,7 @@ static void resume(struct rf_rpc *call, const struct rf_service_context *context
         rf_rpc_sleep(call, context, step.wake_ns);
         return;
     }
-    if (rf_write_is_stored(&step)) {
-        lease->encode(call, &lease->pending->request, &step);
-        call->reply.code = step.code;
-        call->reply.is_complete = true;
-    } else {
-        rf_rpc_fail(call, step.code, "%s", step.message);
-    }
+    reply(call, &lease->pending->request, &step, lease->encode);
     fini(lease); /* a write that has timed out must not be executed while the reply is sent */
     lease->pending = NULL;
 }
@@ -65,15 +72,20 @@ static uint32_t timeout_ms_of(const struct rf_rpc *call)
 void rf_rpc_run_lease(struct rf_rpc *call, const struct rf_service_context *context,
                       const struct rf_lease_request *request, rf_lease_encoder *encode)
 {
+    const struct rf_write_caller caller = {.watcher = call->watcher,
+                                           .is_woken = &call->is_woken,
+                                           .token = call->token,
+                                           .timeout_ms = timeout_ms_of(call)};
+    struct rf_write_step step;
+    if (rf_service_renew_lease(context, &caller, request, &step)) {
+        reply(call, request, &step, encode);
+        return;
+    }
     struct lease_call *lease = rf_rpc_state(call, sizeof(*lease), fini);
     if (lease == NULL) {
         return;
     }
     *lease = (struct lease_call){.writes = context->writes, .encode = encode};
-    const struct rf_write_caller caller = {.watcher = call->watcher,
-                                           .is_woken = &call->is_woken,
-                                           .token = call->token,
-                                           .timeout_ms = timeout_ms_of(call)};
     struct rf_error err = {0};
     if (rf_service_start_lease(context, &caller, request, &lease->pending, &err) < 0) {
         rf_rpc_fail_error(call, &err);

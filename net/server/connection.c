@@ -13,7 +13,10 @@
 #include "net/server/tls.h"
 #include "net/transport/tcp.h"
 
-enum { EVICTION_SAMPLE_COUNT = 32 };
+enum {
+    EVICTION_SAMPLE_COUNT = 32,
+    IN_USE_MS = 1000, /* a connection counts as in use for this long after its last input */
+};
 
 /* A reset is not counted as an error: HAProxy, for example, ends every health check with one. */
 static void fail(struct rf_worker *worker, struct rf_connection *connection, int code)
@@ -152,6 +155,7 @@ uint64_t rf_connections_deadline_ns(const struct rf_worker *worker)
 {
     uint64_t deadline_ns = rf_earlier(rf_alarms_deadline_ns(&worker->alarms),
                                       rf_handshakes_deadline_ns(&worker->handshakes));
+    deadline_ns = rf_earlier(deadline_ns, rf_alarms_deadline_ns(&worker->leases_ends));
     for (int i = 0; i < RF_TIMER_KINDS_COUNT; i++) {
         const struct rf_connection *next = first_of_timer(worker, i);
         if (next != NULL && next->deadline_ns < deadline_ns) {
@@ -266,6 +270,38 @@ void rf_connections_expire(struct rf_worker *worker)
     }
     if (rf_buffer_pool_is_critical(&worker->pool) && worker->now_ns >= worker->partial_scan_ns) {
         close_partial_requests(worker);
+    }
+}
+
+/* Whether a connection must stay open although its leases have ended. One that holds none may
+ * belong to a pool or a proxy, and carry other requests. */
+static bool is_needed(const struct rf_worker *worker, const struct rf_connection *connection)
+{
+    const struct rf_watcher *watcher = &connection->peer.watcher;
+    const bool is_in_use = watcher->count > 0 || rf_alarm_is_set(&connection->alarm) ||
+                           connection->sending != NULL ||
+                           worker->now_ns - connection->active_ns < IN_USE_MS * RF_MS;
+    /* If this process was paused or is overloaded, a renewal may have arrived in time. */
+    return (watcher->held == NULL && is_in_use) || watcher->writes_count > 0 ||
+           connection->phase == RF_CONNECTION_BLOCKED || unread_size(connection) > 0;
+}
+
+void rf_connections_close_silent(struct rf_worker *worker)
+{
+    struct rf_alarms *ends = &worker->leases_ends;
+    for (int i = 0; i < RF_WAKE_ROUND_MAX && rf_alarms_deadline_ns(ends) <= worker->now_ns; i++) {
+        struct rf_connection *connection =
+            RF_CONTAINER(rf_alarms_take(ends), struct rf_connection, leases_end);
+        const uint64_t end_ns = rf_writes_leases_end_ns(&connection->peer.watcher);
+        if (end_ns == 0 || end_ns > worker->now_ns) {
+            rf_alarm_set(ends, &connection->leases_end, end_ns);
+        } else if (is_needed(worker, connection)) {
+            rf_alarm_set(ends, &connection->leases_end, worker->now_ns + IN_USE_MS * RF_MS);
+        } else {
+            rf_counter_add(&worker->counters.connections_closed_silent, 1);
+            rf_connection_say_goodbye(worker, connection);
+            rf_connection_begin_draining(worker, connection);
+        }
     }
 }
 

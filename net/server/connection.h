@@ -17,6 +17,11 @@ void rf_connections_flush(struct rf_worker *worker);
 /* Runs the protocols whose deadlines have passed. Call it once per round, before the flush. */
 void rf_connections_wake(struct rf_worker *worker);
 
+/* Closes the connections whose leases have all gone their TTL without a PUT there. A renewal that
+ * the network has delayed then meets a reset, instead of reviving its member. Call it before the
+ * flush. */
+void rf_connections_close_silent(struct rf_worker *worker);
+
 /* Closes connections that have timed out and, if buffers are critical, those of slow clients. */
 void rf_connections_expire(struct rf_worker *worker);
 

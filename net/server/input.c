@@ -207,6 +207,12 @@ static void answer(struct rf_worker *worker, struct rf_connection *connection, c
         worker->ring_waits.is_requested = false;
         rf_connection_set_ring_wait(worker, connection, true);
     }
+    struct rf_watcher *watcher = &connection->peer.watcher;
+    if (RF_UNLIKELY(watcher->has_new_lease) && connection->phase < RF_CONNECTION_DRAINING) {
+        watcher->has_new_lease = false;
+        rf_alarm_set(&worker->leases_ends, &connection->leases_end,
+                     rf_writes_leases_end_ns(watcher));
+    }
     rf_connection_track_partial(worker, connection);
     count_batch(worker);
     rf_connection_drop_unfilled(worker, connection);

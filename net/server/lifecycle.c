@@ -92,7 +92,8 @@ void rf_connection_open(struct rf_worker *worker, int fd, const struct rf_addres
 {
     const size_t count = rf_counter_get(&worker->counters.connections_open);
     const bool has_alarm = rf_alarms_reserve(&worker->alarms, count) &&
-                           rf_alarms_reserve(&worker->ring_waiters, count);
+                           rf_alarms_reserve(&worker->ring_waiters, count) &&
+                           rf_alarms_reserve(&worker->leases_ends, count);
     struct rf_connection *connection = has_alarm ? calloc(1, sizeof(*connection)) : NULL;
     if (connection == NULL || !rf_sites_add(&worker->sites, address, &connection->in_site)) {
         free(connection);
@@ -150,6 +151,7 @@ static void end_requests(struct rf_worker *worker, struct rf_connection *connect
     }
     connection->peer.watcher.buffered_size = 0;
     rf_alarm_set(&worker->alarms, &connection->alarm, 0);
+    rf_alarm_set(&worker->leases_ends, &connection->leases_end, 0);
     rf_connection_set_ring_wait(worker, connection, false);
     rf_writes_end_held(&connection->peer.watcher, worker->is_stopping);
     rf_watches_end(&worker->watches, &connection->peer.watcher);
@@ -173,6 +175,7 @@ void rf_connection_abort(struct rf_worker *worker, struct rf_connection *connect
     }
     if (counter == &worker->counters.connections_closed_memory) {
         worker->shed_address = connection->address;
+        rf_writes_refuse_held(&connection->peer.watcher);
     }
     if (connection->phase < RF_CONNECTION_DRAINING) {
         end_requests(worker, connection);

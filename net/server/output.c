@@ -145,6 +145,18 @@ void rf_connection_take_output(struct rf_worker *worker, struct rf_connection *c
     }
 }
 
+void rf_connection_say_goodbye(struct rf_worker *worker, struct rf_connection *connection)
+{
+    if (connection->protocol->write_goodbye == NULL) {
+        return;
+    }
+    struct rf_buffer *out = rf_connection_reserve_output(worker, connection, RF_GOODBYE_SIZE_MAX);
+    if (out != NULL) {
+        out->end +=
+            (uint32_t)connection->protocol->write_goodbye(&connection->peer, out->data + out->end);
+    }
+}
+
 /* Returns a buffer with `need` free bytes for a watch update. NULL: a send is pending, or the
  * connection has been closed. */
 static struct rf_buffer *reserve_for_notify(struct rf_worker *worker,

@@ -48,4 +48,7 @@ void rf_connection_send_filled(struct rf_worker *worker, struct rf_connection *c
 void rf_connection_send_more(struct rf_worker *worker, struct rf_connection *connection,
                              bool is_awaited);
 
+/* Announces a close, if the protocol can and there is space. */
+void rf_connection_say_goodbye(struct rf_worker *worker, struct rf_connection *connection);
+
 #endif

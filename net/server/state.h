@@ -101,6 +101,7 @@ struct rf_connection {
     uint32_t drain_left;            /* while stopping: unread bytes that must still be answered */
     struct rf_alarm alarm;          /* the protocol's deadline */
     struct rf_alarm ring_wait;      /* set while it waits for a ring */
+    struct rf_alarm leases_end;     /* at or before rf_writes_leases_end_ns */
     uint64_t active_ns;             /* when data last arrived */
     uint64_t partial_ns;       /* since when `input` has held a partial request; 0: it does not */
     uint64_t deadline_ns;      /* of the timer */
@@ -187,6 +188,7 @@ struct rf_worker {
     struct rf_balancers balancers;
     struct rf_ring_waits ring_waits;
     struct rf_alarms ring_waiters; /* used as a set: a list link would not fit a connection */
+    struct rf_alarms leases_ends;
     uint64_t ring_wakes_count;
     size_t batch_answered;            /* requests answered in the current batch */
     size_t round_answered;            /* and in the current round */

@@ -291,6 +291,7 @@ static int run_round(struct rf_worker *worker, uint64_t deadline_ns)
     rf_worker_make_room(worker);
     rf_connections_wake(worker);
     rf_worker_submit_writes(worker);
+    rf_connections_close_silent(worker);
     rf_connections_flush(worker);
     rf_connections_expire(worker);
     rf_worker_make_room(worker);
@@ -470,6 +471,7 @@ static void *run(void *context)
     rf_buffer_pool_fini(&worker->pool);
     rf_alarms_fini(&worker->alarms);
     rf_alarms_fini(&worker->ring_waiters);
+    rf_alarms_fini(&worker->leases_ends);
     rf_sites_fini(&worker->sites);
     rf_balancers_fini(&worker->balancers);
     rf_watches_fini(&worker->watches);

@@ -20,6 +20,7 @@
     X(connections_closed_unknown, regfast_connections_closed_total, "unknown_protocol") \
     X(connections_closed_memory, regfast_connections_closed_total, "buffer_limit")      \
     X(connections_closed_evicted, regfast_connections_closed_total, "evicted")          \
+    X(connections_closed_silent, regfast_connections_closed_total, "silent")            \
     X(handshakes_completed, regfast_tls_handshakes_total, "completed")                  \
     X(handshakes_failed, regfast_tls_handshakes_total, "failed")                        \
     X(handshakes_abandoned, regfast_tls_handshakes_total, "abandoned")                  \
@@ -44,6 +45,7 @@
     X(watch_bytes, regfast_watch_bytes_total, "")                                       \
     X(keys_spread, regfast_worker_events_total, "key_spread")                           \
     X(zone_fallbacks, regfast_worker_events_total, "zone_fallback")                     \
+    X(renewals_delegated, regfast_worker_events_total, "renewal")                       \
     X(batches, regfast_worker_events_total, "batch")                                    \
     X(waits_blocked, regfast_worker_events_total, "blocking_wait")                      \
     X(waits_spun, regfast_worker_events_total, "busy_wait")

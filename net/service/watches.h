@@ -70,6 +70,11 @@ struct rf_watcher {
     bool is_granted;        /* a request had a token, or an anonymous grant other than monitor */
     bool is_writer;         /* it has written a lease */
     bool is_monitor;        /* it has read metrics or status */
+
+    /* These decide when a connection that no longer renews is closed (write/write.h). */
+    bool has_new_lease;     /* rf_writes_leases_end_ns may have become earlier */
+    uint16_t writes_count;  /* that have started and not ended */
+    uint64_t unheld_end_ns; /* the last end of a TTL among its PUTs that hold nothing; 0: none */
 };
 
 /* The changed groups of similar cost. They share a pause, and never wait for another lane. */

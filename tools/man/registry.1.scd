@@ -143,8 +143,8 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 	a binary one while buffers are short. Default: 10s.
 
 *-max-buffer-memory* SIZE
-	Total memory for the buffers of slow clients. A connection that exceeds it is closed. Each worker gets at least 8 MiB.
-	Default: 1GiB.
+	Total memory for the buffers of slow clients. As it fills, readers are refused or closed. Each worker gets at least 8
+	MiB. Default: 1GiB.
 
 *-hot-key-text*
 	Keep the text of frequent keys in memory, and show it in regfast hot, but only on the admin socket. Keys may be secrets,

@@ -248,7 +248,7 @@ static const struct rf_option table[] = {
      .number32 = &values.server.stall_timeout_ms},
     {.name = "max-buffer-memory",
      .value_name = "SIZE",
-     .help = "Total memory for the buffers of slow clients. A connection that exceeds it is "
+     .help = "Total memory for the buffers of slow clients. As it fills, readers are refused or "
              "closed. Each worker gets at least 8 MiB.",
      .type = RF_OPTION_SIZE,
      .scope = HELP_CLIENTS,

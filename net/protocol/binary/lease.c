@@ -94,13 +94,17 @@ size_t rf_binary_lease_start(struct rf_peer *peer, const struct rf_service_conte
                              const struct rf_lease_request *request, uint32_t request_id,
                              uint8_t out[RF_WIRE_LEASE_REPLY_SIZE_MAX])
 {
+    const struct rf_write_caller caller = {.watcher = &peer->watcher, .token = peer->token};
+    struct rf_write_step step;
     struct rf_error err = {0};
-    const int code = start(peer, context, request, request_id, &err);
-    if (code == 0) {
-        return 0;
+    if (!rf_service_renew_lease(context, &caller, request, &step)) {
+        const int code = start(peer, context, request, request_id, &err);
+        if (code == 0) {
+            return 0;
+        }
+        step = (struct rf_write_step){
+            .is_ended = true, .code = rf_code_of_error(code), .message = err.text};
     }
-    const struct rf_write_step step = {
-        .is_ended = true, .code = rf_code_of_error(code), .message = err.text};
     rf_requests_count(&context->counters->requests, RF_VIA_BINARY, method_of(request), step.code,
                       1);
     return encode(out, rf_wire_lease_op(request), request_id, &step);

@@ -26,7 +26,8 @@ struct rf_binary_state *rf_binary_state_of(struct rf_peer *peer,
 
 enum { RF_BINARY_LEASES_MAX = 256 }; /* pending writes of a connection */
 
-/* Starts a write. If that fails, it writes the reply to `out` and returns its size; otherwise 0. */
+/* Starts a write. If it ends at once, it writes the reply to `out` and returns its size; otherwise
+ * 0. */
 size_t rf_binary_lease_start(struct rf_peer *peer, const struct rf_service_context *context,
                              const struct rf_lease_request *request, uint32_t request_id,
                              uint8_t out[RF_WIRE_LEASE_REPLY_SIZE_MAX]);

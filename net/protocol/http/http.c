@@ -80,6 +80,10 @@ static void put_head(struct run *run, struct exchange *exchange)
     if (exchange->is_last || is_http10) {
         put(run, exchange->is_last ? "\r\nConnection: close" : "\r\nConnection: keep-alive");
     }
+    if (call->reply.keep_alive_s != 0 && !exchange->is_last) {
+        put(run, "\r\nKeep-Alive: timeout=");
+        run->out = rf_decimal(run->out, call->reply.keep_alive_s);
+    }
     put(run, "\r\n\r\n");
 }
 

@@ -66,23 +66,30 @@ static void set_failed(struct rf_http2_session *session, uint32_t code)
                    1);
 }
 
-/* libnghttp2 sends nothing after a fatal error, so this one frame is encoded here. */
+size_t rf_http2_write_goaway(const struct rf_http2_session *session, uint32_t code,
+                             const char *text, uint8_t *out, size_t out_size)
+{
+    const size_t size = 8 + strlen(text);
+    if (RF_HTTP2_HEAD_SIZE + size > out_size) {
+        return 0;
+    }
+    memset(out, 0, RF_HTTP2_HEAD_SIZE);
+    rf_store_be32(out, (uint32_t)size << 8 | NGHTTP2_GOAWAY);
+    uint8_t *payload = out + RF_HTTP2_HEAD_SIZE;
+    rf_store_be32(payload, (uint32_t)nghttp2_session_get_last_proc_stream_id(session->nghttp2));
+    rf_store_be32(payload + 4, code);
+    memcpy(payload + 8, text, size - 8);
+    return RF_HTTP2_HEAD_SIZE + size;
+}
+
 void rf_http2_fail(struct rf_http2_session *session, uint32_t code, const char *text)
 {
     if (session->has_failed) {
         return;
     }
     set_failed(session, code);
-    const size_t size = 8 + strlen(text);
-    uint8_t *frame = session->out;
-    if (RF_HTTP2_HEAD_SIZE + size <= (size_t)(session->out_end - frame)) {
-        memset(frame, 0, RF_HTTP2_HEAD_SIZE);
-        rf_store_be32(frame, (uint32_t)size << 8 | NGHTTP2_GOAWAY);
-        uint8_t *payload = frame + RF_HTTP2_HEAD_SIZE;
-        rf_store_be32(payload, (uint32_t)nghttp2_session_get_last_proc_stream_id(session->nghttp2));
-        rf_store_be32(payload + 4, code);
-        session->out = mempcpy(payload + 8, text, strlen(text));
-    }
+    session->out += rf_http2_write_goaway(session, code, text, session->out,
+                                          (size_t)(session->out_end - session->out));
 }
 
 int rf_http2_count_reset(struct rf_http2_session *session)

@@ -118,6 +118,11 @@ int rf_http2_count_reset(struct rf_http2_session *session);
 void rf_http2_reset(struct rf_http2_session *session, struct rf_http2_stream *stream,
                     uint32_t code);
 
+/* Encodes a last GOAWAY without libnghttp2, which sends nothing after a fatal error. Returns its
+ * size, or 0 if it does not fit. */
+size_t rf_http2_write_goaway(const struct rf_http2_session *session, uint32_t code,
+                             const char *text, uint8_t *out, size_t out_size);
+
 /* A connection error: sends GOAWAY with a short text, and sets `has_failed`. Only the first counts.
  * A callback then returns NGHTTP2_ERR_CALLBACK_FAILURE. */
 void rf_http2_fail(struct rf_http2_session *session, uint32_t code, const char *text);

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
@@ -129,12 +130,43 @@ void rf_writes_end_held(struct rf_watcher *watcher, bool is_stopping)
     }
 }
 
+static void note_refusal(struct rf_write_queue *queue, const struct rf_lease_request *request)
+{
+    if (request->op == RF_LEASE_PUT) {
+        rf_renewals_refuse(&queue->renewals, &request->lease.member, rf_clock_boot_ns());
+    }
+}
+
+void rf_writes_refuse_held(const struct rf_watcher *watcher)
+{
+    for (const struct rf_pending_write *held = watcher->held; held != NULL;
+         held = held->origin.next_held) {
+        note_refusal(held->queue, &held->request);
+    }
+}
+
+static uint64_t end_of_ttl_ns(const struct rf_pending_write *put)
+{
+    return put->origin.answered_ns + put->request.lease.member.ttl_s * RF_S;
+}
+
+uint64_t rf_writes_leases_end_ns(const struct rf_watcher *watcher)
+{
+    uint64_t end_ns = watcher->unheld_end_ns;
+    for (const struct rf_pending_write *held = watcher->held; held != NULL;
+         held = held->origin.next_held) {
+        end_ns = MAX(end_ns, end_of_ttl_ns(held));
+    }
+    return end_ns;
+}
+
 void rf_service_end_write(struct rf_writes *writes, struct rf_pending_write *pending)
 {
     if (pending == NULL) {
         return;
     }
     struct rf_write_origin *origin = &pending->origin;
+    origin->watcher->writes_count--;
     if (origin->phase == RF_WRITE_HELD) {
         origin->next_held = origin->watcher->held;
         origin->watcher->held = pending;
@@ -155,10 +187,11 @@ void rf_service_end_write(struct rf_writes *writes, struct rf_pending_write *pen
 /* `request` is NULL for an admin request. NULL: -ENOMEM. */
 static struct rf_pending_write *start(const struct rf_service_context *context,
                                       const struct rf_write_caller *caller,
-                                      const struct rf_lease_request *request, struct rf_error *err)
+                                      const struct rf_lease_request *request, bool is_renewal,
+                                      struct rf_error *err)
 {
     struct rf_pending_write *pending = rf_pending_write_new(
-        request == NULL ? context->info->admin : context->info->writes, request);
+        request == NULL ? context->info->admin : context->info->writes, request, is_renewal);
     if (pending == NULL) {
         rf_counter_add(&context->counters->writes_refused, 1);
         (void)rf_error_set(err, -ENOMEM,
@@ -178,6 +211,7 @@ static struct rf_pending_write *start(const struct rf_service_context *context,
     if (pending->has_token) {
         memcpy(pending->token_hash, caller->token->hash, sizeof(pending->token_hash));
     }
+    caller->watcher->writes_count++;
     stage(context->writes, pending);
     return pending;
 }
@@ -256,6 +290,58 @@ static void update_held(struct rf_pending_write *pending, enum rf_code code)
     }
 }
 
+static bool is_unchanged(const struct rf_pending_write *held, const struct rf_token *token,
+                         const struct rf_lease_request *request)
+{
+    const struct rf_lease_request *before = &held->request;
+    struct rf_lease lease = request->lease;
+    lease.sequence = before->lease.sequence;
+    lease.allows_local = before->lease.allows_local;
+    return request->is_held && request->holds_unconfirmed == before->holds_unconfirmed &&
+           rf_fields_are_equal(rf_lease_fields, 0, &lease, &before->lease) &&
+           held->has_token == (token != NULL) &&
+           (token == NULL || memcmp(token->hash, held->token_hash, sizeof(token->hash)) == 0);
+}
+
+/* The lease table does not learn when another source takes a member's name or group. */
+static bool is_listed(const struct rf_catalog *catalog, const struct rf_member *named)
+{
+    const struct rf_group *group = rf_catalog_group(catalog, named->group, strlen(named->group));
+    const struct rf_member *member =
+        group != NULL ? rf_group_member(group, rf_slice_text(named->id)) : NULL;
+    return member != NULL && member->source == RF_MEMBER_LEASE &&
+           rf_member_state_is_running(member->state);
+}
+
+bool rf_service_renew_lease(const struct rf_service_context *context,
+                            const struct rf_write_caller *caller,
+                            const struct rf_lease_request *request, struct rf_write_step *ret_step)
+{
+    const struct rf_member *member = &request->lease.member;
+    if (request->op != RF_LEASE_PUT || member->group == NULL || member->id == NULL ||
+        context->is_stopping) {
+        return false;
+    }
+    size_t index;
+    struct rf_pending_write *held = *find_held(caller->watcher, member, &index);
+    /* A request that equals a valid one needs no validation. */
+    if (held == NULL || held->delegation == NULL || !is_unchanged(held, caller->token, request) ||
+        rf_service_reauthorize_lease(context, caller->token, held, NULL) < 0 ||
+        !is_listed(context->catalog, member)) {
+        return false;
+    }
+    const struct rf_renewal renewal = {request->lease.sequence, rf_clock_boot_ns()};
+    if (!rf_delegation_renew(held->delegation, &held->queue->renewals, renewal)) {
+        return false;
+    }
+    held->request.lease.sequence = renewal.sequence; /* for RF_LEASE_CLOSED */
+    held->origin.answered_ns = context->now_ns;
+    rf_counter_add(&context->counters->renewals_delegated, 1);
+    *ret_step = (struct rf_write_step){
+        .is_ended = true, .is_held = true, .instance = member->instance, .ttl_s = member->ttl_s};
+    return true;
+}
+
 int rf_service_start_lease(const struct rf_service_context *context,
                            const struct rf_write_caller *caller,
                            const struct rf_lease_request *request,
@@ -274,17 +360,25 @@ int rf_service_start_lease(const struct rf_service_context *context,
         return -EINVAL;
     }
     size_t count;
-    if (lease.is_held && *find_held(caller->watcher, &lease.lease.member, &count) == NULL &&
-        count >= RF_HELD_LEASES_MAX) {
+    struct rf_pending_write *held = *find_held(caller->watcher, &lease.lease.member, &count);
+    if (lease.is_held && held == NULL && count >= RF_HELD_LEASES_MAX) {
         return rf_error_set(err, RF_ELIMIT,
                             "this connection holds %zu leases, the limit; use another connection",
                             count);
     }
-    *ret_pending = start(context, caller, &lease, err);
-    if (*ret_pending != NULL && lease.op == RF_LEASE_PUT && !lease.is_held) {
+    *ret_pending = start(context, caller, &lease, held != NULL, err);
+    if (*ret_pending == NULL) {
+        note_refusal(context->info->writes, &lease);
+        return -ENOMEM;
+    }
+    if (held != NULL) { /* no later renewal may overtake this write */
+        rf_delegation_release(held->delegation);
+        held->delegation = NULL;
+    }
+    if (lease.op == RF_LEASE_PUT && !lease.is_held) {
         update_held(*ret_pending, RF_CODE_CANCELLED); /* the client may close without waiting */
     }
-    return *ret_pending == NULL ? -ENOMEM : 0;
+    return 0;
 }
 
 int rf_service_reauthorize_lease(const struct rf_service_context *context,
@@ -326,12 +420,22 @@ struct rf_write_step rf_service_step_lease(const struct rf_service_context *cont
             ended(RF_CODE_UNAVAILABLE, "this registry is shutting down; retry on another registry");
     } else if (context->now_ns >= deadline_ns) {
         step = ended(RF_CODE_UNAVAILABLE, "this registry is overloaded; retry on another registry");
+        note_refusal(pending->queue, &pending->request);
     } else {
         return waiting(deadline_ns);
     }
     /* A renewal is cancelled when its client crashes, which the held PUT must still report. */
     if (step.code != RF_CODE_CANCELLED && !rf_lease_op_is_drain(pending->request.op)) {
         update_held(pending, step.code);
+    }
+    step.is_held = pending->origin.phase == RF_WRITE_HELD;
+    if (pending->request.op == RF_LEASE_PUT) {
+        struct rf_watcher *watcher = pending->origin.watcher;
+        pending->origin.answered_ns = context->now_ns;
+        watcher->has_new_lease = true;
+        if (!step.is_held) {
+            watcher->unheld_end_ns = MAX(watcher->unheld_end_ns, end_of_ttl_ns(pending));
+        }
     }
     return step;
 }
@@ -343,7 +447,7 @@ int rf_service_start_admin(const struct rf_service_context *context,
                            const struct rf_admin_request *request,
                            struct rf_pending_write **ret_pending, struct rf_error *err)
 {
-    struct rf_pending_write *pending = start(context, caller, NULL, err);
+    struct rf_pending_write *pending = start(context, caller, NULL, false, err);
     if (pending == NULL) {
         return -ENOMEM;
     }

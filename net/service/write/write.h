@@ -36,6 +36,7 @@ struct rf_write_caller {
 
 struct rf_write_step {
     bool is_ended;    /* with `code`; no further step is allowed */
+    bool is_held;     /* the connection holds the lease, and stays open for at least `ttl_s` */
     uint64_t wake_ns; /* unless ended: the latest time for the next step */
     enum rf_code code;
     const char *message; /* unless the code is RF_CODE_OK; valid until rf_service_end_write */
@@ -70,6 +71,12 @@ RF_NODISCARD int rf_lease_draft_copy(struct rf_lease_draft *draft, const char *n
 /* Sets a string or an enumeration of rf_lease_fields. Errors: -EINVAL. */
 RF_NODISCARD int rf_lease_draft_set(struct rf_lease_draft *draft, const struct rf_field *field,
                                     struct rf_slice value, struct rf_error *err);
+
+/* Answers an unchanged renewal of a lease that the connection holds, if the lease table has
+ * delegated it (core/value/renewals.h). False: nothing has happened, so start a write. */
+bool rf_service_renew_lease(const struct rf_service_context *context,
+                            const struct rf_write_caller *caller,
+                            const struct rf_lease_request *request, struct rf_write_step *ret_step);
 
 /*
  * Authorizes, validates, copies and stages a PUT, DELETE, DRAIN or UNDRAIN.
@@ -117,6 +124,14 @@ void rf_writes_drop(struct rf_writes *writes, struct rf_pending_write *pending);
 /* Releases the held leases of a connection that ends. If the client has closed it, RF_LEASE_CLOSED
  * is submitted for each, unless the registry `is_stopping` and has asked the client to go. */
 void rf_writes_end_held(struct rf_watcher *watcher, bool is_stopping);
+
+/* Call it before a connection is closed for lack of memory. Its held leases then last for another
+ * TTL, because a renewal may be lost with it. */
+void rf_writes_refuse_held(const struct rf_watcher *watcher);
+
+/* When all leases that were written on a connection will have gone their TTL without a PUT there.
+ * 0: there are none. Cost: O(held leases). */
+uint64_t rf_writes_leases_end_ns(const struct rf_watcher *watcher);
 
 /* Takes the writes that have returned, and calls `wake` for the connection of each that is done. */
 void rf_writes_collect(struct rf_writes *writes,

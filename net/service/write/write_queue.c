@@ -94,13 +94,15 @@ void rf_write_inbox_close(struct rf_write_inbox *inbox)
 /* ---- writes ---- */
 
 struct rf_pending_write *rf_pending_write_new(struct rf_write_queue *queue,
-                                              const struct rf_lease_request *request)
+                                              const struct rf_lease_request *request,
+                                              bool is_renewal)
 {
     struct rf_lease_request copy = request == NULL ? (struct rf_lease_request){0} : *request;
     const size_t size =
         sizeof(struct rf_pending_write) + rf_fields_size(rf_lease_fields, &copy.lease);
-    const bool is_allowed =
-        atomic_fetch_add(&queue->pending_size, size) + size <= RF_PENDING_WRITES_SIZE_MAX;
+    const size_t size_max =
+        RF_PENDING_WRITES_SIZE_MAX + (is_renewal ? RF_RENEWALS_RESERVE_SIZE : 0);
+    const bool is_allowed = atomic_fetch_add(&queue->pending_size, size) + size <= size_max;
     struct rf_pending_write *pending = is_allowed ? calloc(1, size) : NULL;
     if (pending == NULL) {
         atomic_fetch_sub(&queue->pending_size, size);
@@ -118,6 +120,7 @@ struct rf_pending_write *rf_pending_write_new(struct rf_write_queue *queue,
 void rf_pending_write_free(struct rf_pending_write *pending)
 {
     atomic_fetch_sub(&pending->queue->pending_size, pending->size);
+    rf_delegation_release(pending->delegation);
     free(pending->response);
     free(pending);
 }

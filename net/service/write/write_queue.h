@@ -15,10 +15,12 @@
 #include "core/security/tokens.h"
 #include "core/value/address.h"
 #include "core/value/lease.h"
+#include "core/value/renewals.h"
 
 enum {
     /* Memory of all writes of a queue. Each held connection keeps one, of usually 0.8 KiB. */
     RF_PENDING_WRITES_SIZE_MAX = 256 << 20,
+    RF_RENEWALS_RESERVE_SIZE = 32 << 20, /* beyond that, for writes that replace a held one */
     /* A lease write that has waited longer, as in a paused process, is not executed before its
      * worker has checked again that the client is still connected. */
     RF_WRITE_RECHECK_MS = 500,
@@ -67,6 +69,7 @@ struct rf_write_origin {
     uint32_t input_end;  /* bytes that the kernel had received when the write was staged */
     uint32_t timeout_ms; /* the client's deadline, from the arrival of its request; 0: none */
     uint64_t staged_ns;
+    uint64_t answered_ns;               /* of a held PUT, or of its last renewal */
     struct rf_pending_write *next_held; /* in rf_watcher.held */
 };
 
@@ -84,6 +87,7 @@ struct rf_pending_write {
     /* Zeroed on submission. The consumer sets them. */
     struct rf_error result; /* code 0: success */
     struct rf_lease_result lease_result;
+    struct rf_delegation *delegation; /* of a held PUT; may be NULL; released with the write */
     char *response; /* of an admin request: JSON from malloc, freed with the write */
 
     /* For the consumer's own use, until it completes the write. */
@@ -113,6 +117,7 @@ struct rf_write_queue {
     bool is_admin_only; /* leases are not allowed, and drains only on the admin socket */
     _Atomic(struct rf_pending_write *) newest;
     atomic_size_t pending_size;
+    struct rf_renewals renewals;
 };
 
 /* ---- for the consumer ---- */
@@ -140,9 +145,11 @@ void rf_write_inbox_take(struct rf_write_inbox *inbox, struct rf_list *writes);
 void rf_write_inbox_close(struct rf_write_inbox *inbox);
 
 /* Returns a write with a copy of `lease`, or a zeroed admin request if that is NULL. Returns NULL
- * at RF_PENDING_WRITES_SIZE_MAX or when out of memory. */
+ * at the limit on their memory, which is higher if the write `is_renewal`, or when out of memory.
+ */
 struct rf_pending_write *rf_pending_write_new(struct rf_write_queue *queue,
-                                              const struct rf_lease_request *request);
+                                              const struct rf_lease_request *request,
+                                              bool is_renewal);
 void rf_pending_write_free(struct rf_pending_write *pending);
 
 /* Passes the write to the consumer. It returns through `inbox`; if that is NULL, it is freed on

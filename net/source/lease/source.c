@@ -459,6 +459,7 @@ static int init(struct rf_lease_source *self, struct rf_error *err)
         .drains = &self->drains,
         .source = &self->interface,
     };
+    rf_leases_share_renewals(self->shared.leases, &self->writes.queue.renewals);
     self->freshness = rf_freshness_of(RF_CLUSTER_UNAVAILABLE);
     self->drains.shared = &self->shared;
     code = config->cluster_size != 0

@@ -261,6 +261,7 @@ void rf_lease_writes_set_tokens(struct rf_lease_writes *writes, const struct rf_
     struct reload reload = {.before = writes->tokens != NULL ? writes->tokens : tokens,
                             .after = tokens};
     writes->tokens = tokens;
+    rf_leases_recall_all(writes->shared->leases);
     if (tokens == NULL) {
         /* This registry no longer requires tokens. Do not treat that as the removal of every token:
          * other registries may still use the tokens, so their leases must stay. */
@@ -376,6 +377,9 @@ static int execute_lease(struct rf_lease_writes *writes, struct rf_lease_order *
                                      &write->lease_result, &write->version, &write->result);
     if (write->lease_result.is_changed) {
         warn_of_new_address(writes, request);
+    }
+    if (code == 0 && request->op == RF_LEASE_PUT && request->is_held) {
+        write->delegation = rf_leases_delegate(writes->shared->leases, &request->lease);
     }
     return code;
 }

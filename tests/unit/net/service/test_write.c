@@ -17,6 +17,7 @@
 static struct rf_write_queue queue = {.wake_fd = -1};
 static const struct rf_info_source info = {.writes = &queue};
 static struct rf_buffer_pool pool = {.size_max = 8 << 20};
+static struct rf_server_counters counters;
 static struct rf_writes writes;
 static struct rf_watcher watcher;
 static struct rf_service_context context;
@@ -38,7 +39,7 @@ static int set_up(void **state)
     watcher = (struct rf_watcher){0};
     wakes_count = 0;
     context = (struct rf_service_context){
-        .info = &info, .writes = &writes, .pool = &pool, .now_ns = RF_S};
+        .info = &info, .counters = &counters, .writes = &writes, .pool = &pool, .now_ns = RF_S};
     return 0;
 }
 
@@ -166,6 +167,33 @@ static void an_unconfirmed_renewal_ends_the_hold(void **state)
     assert_null(watcher.held);
 }
 
+static void at_the_memory_limit_held_leases_are_renewed_and_refusals_noted(void **state)
+{
+    (void)state;
+    struct rf_pending_write *first = submit_held(1);
+    sample_run_writes(&context, count_wake, NULL);
+    answer(first, RF_CODE_OK);
+    atomic_fetch_add(&queue.pending_size, RF_PENDING_WRITES_SIZE_MAX);
+    struct rf_pending_write *second = submit_held(2);
+    sample_run_writes(&context, count_wake, NULL);
+    answer(second, RF_CODE_OK);
+
+    const struct rf_lease_request other = {
+        .lease.member = {.group = "web", .id = "b", .addr = "h:1", .ttl_s = 3}};
+    const struct rf_write_caller caller = {.watcher = &watcher};
+    assert_int_equal(rf_renewals_refused_ns(&queue.renewals, &other.lease.member), 0);
+    assert_int_equal(rf_service_start_lease(&context, &caller, &other, &second, NULL), -ENOMEM);
+    assert_int_not_equal(rf_renewals_refused_ns(&queue.renewals, &other.lease.member), 0);
+    assert_int_equal(rf_counter_get(&counters.writes_refused), 1);
+    atomic_fetch_sub(&queue.pending_size, RF_PENDING_WRITES_SIZE_MAX);
+
+    const struct rf_member *held = &watcher.held->request.lease.member;
+    assert_int_equal(rf_renewals_refused_ns(&queue.renewals, held), 0);
+    rf_writes_refuse_held(&watcher);
+    assert_int_not_equal(rf_renewals_refused_ns(&queue.renewals, held), 0);
+    rf_writes_end_held(&watcher, false);
+}
+
 static void an_old_write_returns_once_for_a_recheck(void **state)
 {
     (void)state;
@@ -193,6 +221,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_close_carries_the_greatest_number_that_was_executed,
                                         set_up, tear_down),
         cmocka_unit_test_setup_teardown(an_unconfirmed_renewal_ends_the_hold, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(
+            at_the_memory_limit_held_leases_are_renewed_and_refusals_noted, set_up, tear_down),
         cmocka_unit_test_setup_teardown(an_old_write_returns_once_for_a_recheck, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * delegate.c - lets workers renew leases by themselves (core/value/renewals.h).
+ */
+#include "core/lease/private.h"
+
+void rf_leases_share_renewals(struct rf_leases *leases, struct rf_renewals *renewals)
+{
+    leases->renewals = renewals;
+}
+
+struct rf_delegation *rf_leases_delegate(struct rf_leases *leases, const struct rf_lease *request)
+{
+    const struct rf_lease_member *member =
+        rf_lease_member_find(leases, request->member.group, request->member.id);
+    struct rf_lease_record *own =
+        rf_lease_record_find(member, leases->own, &(struct rf_lease_value){.fields = *request});
+    if (own == NULL || own->value.is_ended) {
+        return NULL;
+    }
+    RF_ASSERT(own->delegation == NULL);
+    own->delegation = rf_delegation_new(
+        own->version, (struct rf_renewal){own->received_sequence, leases->time.now_ns});
+    return own->delegation;
+}
+
+void rf_lease_member_recall(struct rf_leases *leases, const struct rf_lease_member *member)
+{
+    RF_LEASE_RECORD_EACH(at, member) {
+        rf_lease_record_recall(leases, at);
+    }
+}
+
+void rf_leases_recall_all(struct rf_leases *leases)
+{
+    for (size_t i = 0; i < leases->own->log_count; i++) {
+        if (leases->own->log[i].record != NULL) {
+            rf_lease_record_recall(leases, leases->own->log[i].record);
+        }
+    }
+}
