@@ -186,8 +186,11 @@ static inline enum rf_cluster_state rf_catalog_state(const struct rf_catalog *ca
         rf_freshness_is_away(freshness, group->source, rf_slice(group->name, group->name_size))) {
         return RF_CLUSTER_STALE;
     }
+    if (RF_UNLIKELY(group->kept_count > 0)) {
+        return RF_CLUSTER_STALE;
+    }
     if (rf_source_kinds[group->source].has_fencing_tokens) {
-        return group->kept_count > 0 ? RF_CLUSTER_STALE : RF_CLUSTER_CURRENT;
+        return RF_CLUSTER_CURRENT;
     }
     /* The group's drain marks come from the other registries. */
     const enum rf_cluster_state own = rf_freshness_state(*freshness, RF_WAIT_S_MIN);

@@ -53,3 +53,34 @@ bool rf_group_change_find(const struct rf_source_group *before, const struct rf_
     }
     return true;
 }
+
+/* Returns the first running member from `*index` on, and moves past it. Returns false at the end.
+ */
+static bool next_running(const struct rf_source_group *group, size_t *index,
+                         struct rf_member *ret_member)
+{
+    while (*index < group->count) {
+        *ret_member = group->members[(*index)++];
+        ret_member->group = NULL;
+        ret_member->source = 0;
+        ret_member->is_kept = false;
+        if (rf_member_state_is_running(ret_member->state)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool rf_group_has_same_owners(const struct rf_source_group *a, const struct rf_source_group *b)
+{
+    size_t a_index = 0;
+    size_t b_index = 0;
+    struct rf_member a_member;
+    struct rf_member b_member;
+    while (next_running(a, &a_index, &a_member)) {
+        if (!next_running(b, &b_index, &b_member) || !rf_member_is_equal(&a_member, &b_member)) {
+            return false;
+        }
+    }
+    return !next_running(b, &b_index, &b_member) && has_same_drains(a, b);
+}

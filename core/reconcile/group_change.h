@@ -26,4 +26,8 @@ struct rf_group_change {
 bool rf_group_change_find(const struct rf_source_group *before, const struct rf_source_group *after,
                           struct rf_group_change *ret_change);
 
+/* Whether two reports have the same running members, in the same order, and the same drain marks.
+ * The fields `group`, `source` and `is_kept` are ignored. */
+bool rf_group_has_same_owners(const struct rf_source_group *a, const struct rf_source_group *b);
+
 #endif

@@ -46,6 +46,7 @@ struct rf_source_group {
     const struct rf_drain *drains;
     size_t drains_count;
     uint64_t fencing_token; /* 0: none; at most RF_FENCING_TOKEN_MAX */
+    bool can_expire;        /* imported keys with etcd leases; only the source reads this again */
 };
 
 enum rf_source_event_kind {

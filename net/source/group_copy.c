@@ -108,6 +108,7 @@ void rf_group_encode(const struct rf_source_group *group, uint64_t highest_token
     head.name = rf_to_field(group->name);
     head.is_claimed = group->is_claimed;
     head.fencing_token = group->fencing_token;
+    head.can_expire = group->can_expire;
     head.highest_token = highest_token;
     RfGroups__Entry entry = RF_GROUPS__ENTRY__INIT;
     entry.group = &head;
@@ -199,6 +200,7 @@ int rf_group_decode(struct rf_group_decoder *decoder, const RfGroups__Entry *ent
     group->name = entry->group->name;
     group->is_claimed = entry->group->is_claimed;
     group->fencing_token = decoder->is_partial ? 0 : entry->group->fencing_token;
+    group->can_expire = entry->group->can_expire;
     group->members = decoder->members;
     group->drains = decoder->drains;
     return 1;

@@ -64,7 +64,8 @@ struct entry {
 struct confirmation {
     bool is_set;
     bool is_restored;
-    int64_t at_ns; /* rf_clock_ns; negative for a restored time from before the machine booted */
+    bool is_partial; /* see rf_mirror_set_partial */
+    int64_t at_ns;   /* rf_clock_ns; negative for a restored time from before the machine booted */
     uint64_t version;
     /* When each namespace becomes stale; 0 until it is first confirmed. */
     uint64_t namespace_stale_ns[RF_MIRROR_NAMESPACES_MAX];
@@ -294,6 +295,17 @@ void rf_mirror_confirm(struct rf_mirror *mirror, uint64_t at_ns, uint64_t versio
     wake(mirror->source.fd);
 }
 
+void rf_mirror_set_partial(struct rf_mirror *mirror, bool is_partial)
+{
+    (void)pthread_mutex_lock(&mirror->lock);
+    const bool is_changed = mirror->confirmed.is_partial != is_partial;
+    mirror->confirmed.is_partial = is_partial;
+    (void)pthread_mutex_unlock(&mirror->lock);
+    if (is_changed) {
+        wake(mirror->source.fd);
+    }
+}
+
 void rf_mirror_fail(struct rf_mirror *mirror, const char *text)
 {
     char clean[RF_EXTERNAL_TEXT_SIZE];
@@ -369,6 +381,18 @@ const struct rf_source_group *rf_mirror_find(struct rf_mirror *mirror, const cha
         entry != NULL && entry->group->is_claimed ? entry->group : NULL;
     (void)pthread_mutex_unlock(&mirror->lock);
     return found;
+}
+
+void rf_mirror_visit(struct rf_mirror *mirror, void (*visit)(void *context, const char *group),
+                     void *context)
+{
+    (void)pthread_mutex_lock(&mirror->lock);
+    RF_MAP_EACH(entry, &mirror->entries, struct entry) {
+        if (entry->group->is_claimed) {
+            visit(context, entry->group->name);
+        }
+    }
+    (void)pthread_mutex_unlock(&mirror->lock);
 }
 
 uint64_t rf_mirror_token(struct rf_mirror *mirror, const char *group)
@@ -459,6 +483,7 @@ static struct rf_freshness freshness(const struct rf_source *source)
     for (size_t i = 0; i < mirror->config.namespaces_count; i++) {
         stale |= (uint64_t)(now_ns >= mirror->reported.namespace_stale_ns[i]) << i;
     }
+    result.may_lack_groups = mirror->reported.is_partial;
     result.namespaces[source->external] = mirror->config.namespaces;
     result.stale_namespaces[source->external] = stale;
     if (stale != 0 || now_ns >= stale_at_ns(mirror)) {

@@ -80,8 +80,13 @@ void rf_mirror_end_list(struct rf_mirror *mirror);
  */
 void rf_mirror_confirm(struct rf_mirror *mirror, uint64_t at_ns, uint64_t version);
 
-/* Declares the same for the groups of one namespace (rf_is_in_namespace), whose state depends on
- * this call alone. The first call also acts as rf_mirror_end_list for these groups. */
+/* Declares whether the server has groups that the source cannot put yet. While it has, lookups of
+ * unknown groups fail as unavailable. The groups that were put are not affected. */
+void rf_mirror_set_partial(struct rf_mirror *mirror, bool is_partial);
+
+/* Declares the same as rf_mirror_confirm for the groups of one namespace (rf_is_in_namespace),
+ * whose state depends on this call alone. The first call also acts as rf_mirror_end_list for these
+ * groups. */
 void rf_mirror_confirm_namespace(struct rf_mirror *mirror, size_t index, uint64_t at_ns);
 
 /*
@@ -102,6 +107,10 @@ void rf_mirror_sweep_skipped(struct rf_mirror *mirror, const char *list, uint64_
 /* Returns a claimed group as it was last put or restored, or NULL. It is valid until this thread
  * replaces or removes the group. */
 const struct rf_source_group *rf_mirror_find(struct rf_mirror *mirror, const char *group);
+
+/* Calls `visit` with the name of each claimed group. `visit` must not use the mirror. */
+void rf_mirror_visit(struct rf_mirror *mirror, void (*visit)(void *context, const char *group),
+                     void *context);
 
 /* Returns a number that is at least as high as every fencing token that was put or restored for
  * `group`. To bound memory, the mirror forgets removed groups, and keeps only the highest of their

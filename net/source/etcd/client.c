@@ -53,6 +53,8 @@ static const struct method {
     [RF_ETCD_TXN] = {"KV/Txn", &etcd__txn_response__descriptor, false},
     [RF_ETCD_GRANT] = {"Lease/LeaseGrant", &etcd__grant_response__descriptor, false},
     [RF_ETCD_REVOKE] = {"Lease/LeaseRevoke", &etcd__revoke_response__descriptor, false},
+    [RF_ETCD_TIME_TO_LIVE] = {"Lease/LeaseTimeToLive", &etcd__time_to_live_response__descriptor,
+                              false},
     [RF_ETCD_STATUS] = {"Maintenance/Status", &etcd__status_response__descriptor, false},
     [RF_ETCD_AUTHENTICATE] = {"Auth/Authenticate", &etcd__authenticate_response__descriptor, false},
     [RF_ETCD_WATCH] = {"Watch/Watch", &etcd__watch_response__descriptor, true},

@@ -36,6 +36,7 @@ enum rf_etcd_method {
     RF_ETCD_TXN,          /* Etcd__TxnRequest, Etcd__TxnResponse */
     RF_ETCD_GRANT,        /* Etcd__GrantRequest, Etcd__GrantResponse */
     RF_ETCD_REVOKE,       /* Etcd__RevokeRequest, Etcd__RevokeResponse */
+    RF_ETCD_TIME_TO_LIVE, /* Etcd__TimeToLiveRequest, Etcd__TimeToLiveResponse */
     RF_ETCD_STATUS,       /* Etcd__StatusRequest, Etcd__StatusResponse */
     RF_ETCD_AUTHENTICATE, /* used only by the client itself */
     RF_ETCD_WATCH,        /* a stream: Etcd__WatchRequest, Etcd__WatchResponse */

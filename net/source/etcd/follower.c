@@ -52,8 +52,16 @@ static void cancel_calls(struct rf_etcd_follower *follower)
     follower->progress_ns = UINT64_MAX;
 }
 
+uint64_t rf_etcd_follower_outage_ns(const struct rf_etcd_follower *follower, uint64_t now_ns)
+{
+    return now_ns >= follower->contact_ns + RF_ETCD_STALE_MS * RF_MS ? now_ns : follower->outage_ns;
+}
+
 static void restart(struct rf_etcd_follower *follower, const struct rf_error *failure)
 {
+    if (rf_etcd_store_revision(follower->config.store) == 0) {
+        follower->outage_ns = rf_clock_ns();
+    }
     cancel_calls(follower);
     follower->next_ns =
         rf_clock_ns() + rf_backoff_ns(follower->failures_count++, BACKOFF_MS_MIN * RF_MS,
@@ -175,7 +183,8 @@ static void on_watch(void *context, const void *message, const struct rf_error *
     } else if (follower->awaited_put == 0 && follower->answered.sent_ns != 0 &&
                response->header != NULL &&
                response->header->revision >= follower->answered.revision) {
-        follower->proven_ns = follower->answered.sent_ns;
+        follower->outage_ns = rf_etcd_follower_outage_ns(follower, rf_clock_ns());
+        follower->proven_ns = follower->contact_ns = follower->answered.sent_ns;
         follower->progress_ns = UINT64_MAX;
         follower->deadline_ns = rf_clock_ns() + RF_ETCD_STALE_MS * RF_MS;
         follower->failures_count = 0;
@@ -333,6 +342,7 @@ void rf_etcd_follower_init(struct rf_etcd_follower *follower,
 {
     *follower = (struct rf_etcd_follower){
         .config = *config,
+        .contact_ns = rf_clock_ns(),
         .page_size = PAGE_SIZE_MAX,
         .progress_ns = UINT64_MAX,
         .random = {rf_random_seed()},

@@ -41,6 +41,8 @@ struct rf_etcd_follower {
     unsigned failures_count; /* the failures since the last proof */
 
     /* Private. */
+    uint64_t contact_ns; /* the last proof, even before a failure; at first, the start */
+    uint64_t outage_ns;  /* see rf_etcd_follower_outage_ns */
     char prefix[RF_ETCD_PREFIX_SIZE_MAX + 2]; /* it is empty, or ends in '/' */
     uint64_t listed_ns;                       /* when the last list began */
     struct rf_etcd_call *read;                /* the call for a page of the list, or for a proof */
@@ -73,6 +75,10 @@ void rf_etcd_follower_init(struct rf_etcd_follower *follower,
 /* Starts the requests to etcd that are due. Returns the time by which this function must be called
  * again. */
 uint64_t rf_etcd_follower_run(struct rf_etcd_follower *follower, uint64_t now_ns);
+
+/* Returns when etcd was last away, which may be `now_ns`, or 0 if never. It is away while the store
+ * is stale, and after a failure that precedes the first list. */
+uint64_t rf_etcd_follower_outage_ns(const struct rf_etcd_follower *follower, uint64_t now_ns);
 
 /* For the store's callback `skipped`. */
 void rf_etcd_follower_skip(const struct rf_etcd_follower *follower, struct rf_slice key,

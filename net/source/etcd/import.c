@@ -3,6 +3,9 @@
  * import.c - the driver for -etcd-import. It follows each prefix, and never writes to etcd.
  *
  * It shares no thread or connection with source.c, so an imported prefix cannot disturb leases.
+ *
+ * After an outage of etcd, the leases of live services expire until their clients have reconnected.
+ * So a group that shrinks then is "held": it keeps its last list, marked stale.
  */
 #include <errno.h>
 #include <stdatomic.h>
@@ -14,11 +17,18 @@
 #include "core/os/loop.h"
 #include "net/source/driver.h"
 #include "net/source/etcd/follower.h"
+#include "net/source/etcd/hold.h"
 
 enum { STORE_SIZE_MAX = 64 << 20, FDS_OF_SOURCE = 16, FDS_OF_PREFIX = 4 };
 
 struct changed_group {
     struct rf_map_key key;
+};
+
+struct held_group {
+    struct rf_map_key key;
+    size_t count;    /* the members that it had in etcd at its last change */
+    uint64_t end_ns; /* when the missing ones are given up */
 };
 
 struct source {
@@ -31,7 +41,8 @@ struct source {
         struct rf_etcd_follower follower;
     } prefixes[RF_ETCD_IMPORTS_MAX];
     struct rf_map changed; /* the groups that must be put into the mirror again */
-    uint64_t confirmed_ns;
+    struct rf_map held;
+    uint64_t confirmed_ns; /* 0 until all prefixes have been listed */
     struct rf_loop loop;
     _Atomic(bool) is_settled; /* each prefix has been current, or has failed */
 };
@@ -80,8 +91,64 @@ static const struct rf_tree *find_keys(const struct source *source, const char *
     return first;
 }
 
+/* As rf_etcd_follower_outage_ns. A single prefix that fails is no outage. */
+static uint64_t outage_ns(const struct source *source, uint64_t now_ns)
+{
+    uint64_t least_ns = UINT64_MAX;
+    for (size_t i = 0; i < source->options->imports_count; i++) {
+        least_ns =
+            rf_earlier(least_ns, rf_etcd_follower_outage_ns(&source->prefixes[i].follower, now_ns));
+    }
+    return least_ns;
+}
+
+/* Puts `last` again, marked stale. Returns false if out of memory. */
+static bool put_kept(const struct source *source, const struct rf_source_group *last)
+{
+    struct rf_member *members = calloc(last->count, sizeof(*members));
+    if (members == NULL) {
+        return false;
+    }
+    for (size_t i = 0; i < last->count; i++) {
+        members[i] = last->members[i];
+        members[i].is_kept = true;
+    }
+    struct rf_source_group kept = *last;
+    kept.members = members;
+    const bool is_put = rf_mirror_put(source->mirror, &kept) != 0;
+    free(members);
+    return is_put;
+}
+
+/* Puts `group`, unless it is held. Returns false if out of memory. */
+static bool put_or_hold(struct source *source, const struct rf_source_group *group)
+{
+    const uint64_t now_ns = rf_clock_ns();
+    const struct rf_source_group *last = rf_mirror_find(source->mirror, group->name);
+    struct held_group *held = rf_map_find(&source->held, group->name, NULL);
+    const bool is_short = last != NULL && last->can_expire && group->count < last->count;
+    /* The first list counts too, because an outage may have ended just before the start. */
+    const uint64_t away_ns = atomic_load(&source->is_settled) ? outage_ns(source, now_ns) : now_ns;
+    if (is_short && rf_etcd_may_return(away_ns, now_ns) &&
+        (held == NULL || group->count < held->count)) {
+        held = rf_map_get(&source->held, sizeof(*held), group->name, NULL);
+        if (held == NULL) {
+            return false;
+        }
+        held->end_ns = now_ns + RF_ETCD_RETURN_S * RF_S;
+    }
+    if (is_short && held != NULL && now_ns < held->end_ns) {
+        held->count = group->count;
+        return last->members[0].is_kept || put_kept(source, last);
+    }
+    if (held != NULL) {
+        rf_map_delete(&source->held, held);
+    }
+    return rf_mirror_put(source->mirror, group) != 0;
+}
+
 /* Returns false if out of memory. */
-static bool put_group(const struct source *source, const char *name)
+static bool put_group(struct source *source, const char *name)
 {
     const struct rf_tree *keys = find_keys(source, name);
     const size_t count = rf_tree_count(keys);
@@ -97,15 +164,22 @@ static bool put_group(const struct source *source, const char *name)
         struct rf_source_group group = {.name = name, .is_claimed = count > 0, .members = members};
         for (size_t i = 0; i < count; i++) {
             const struct rf_member *member = &entries[i].value->fields.member;
+            group.can_expire |= entries[i].lease != 0;
             if (group.count == 0 || strcmp(members[group.count - 1].id, member->id) != 0) {
                 members[group.count++] = *member;
             }
         }
-        is_put = rf_mirror_put(source->mirror, &group) != 0;
+        is_put = put_or_hold(source, &group);
     }
     free(entries);
     free(members);
     return is_put;
+}
+
+static void add_changed(void *context, const char *group)
+{
+    struct source *source = context;
+    (void)RF_MUST(rf_map_get(&source->changed, sizeof(struct changed_group), group, NULL));
 }
 
 /* The source is as fresh as its least fresh prefix. */
@@ -123,6 +197,17 @@ static void report(struct source *source)
         proven_ns = rf_earlier(proven_ns, prefix->follower.proven_ns);
         highest = revision > highest ? revision : highest;
     }
+    if (source->confirmed_ns == 0 && proven_ns != 0) {
+        rf_mirror_visit(source->mirror, add_changed, source); /* etcd may no longer have them */
+    }
+    const uint64_t now_ns = rf_clock_ns();
+    RF_MAP_EACH(held, &source->held, struct held_group) {
+        if (outage_ns(source, now_ns) == now_ns) {
+            held->end_ns = now_ns + RF_ETCD_RETURN_S * RF_S;
+        } else if (now_ns >= held->end_ns) {
+            add_changed(source, held->key.name);
+        }
+    }
     RF_MAP_EACH(group, &source->changed, struct changed_group) {
         if (!put_group(source, group->key.name)) {
             return; /* the next turn of the loop tries again */
@@ -130,9 +215,6 @@ static void report(struct source *source)
         rf_map_delete(&source->changed, group);
     }
     if (proven_ns > source->confirmed_ns) {
-        if (source->confirmed_ns == 0) {
-            rf_mirror_end_list(source->mirror); /* removes saved groups that etcd no longer has */
-        }
         source->confirmed_ns = proven_ns;
         rf_mirror_confirm(source->mirror, proven_ns, (uint64_t)highest);
     }
@@ -143,7 +225,6 @@ static void *run(void *context)
 {
     struct source *source = context;
     struct pollfd stop = {.fd = source->loop.wake_fd, .events = POLLIN};
-    rf_mirror_begin_list(source->mirror);
     while (rf_loop_continues(&source->loop)) {
         uint64_t next_ns = UINT64_MAX;
         for (size_t i = 0; i < source->options->imports_count; i++) {
@@ -196,6 +277,7 @@ static void free_source(void *state)
         rf_etcd_store_free(source->prefixes[i].store);
     }
     rf_map_fini(&source->changed);
+    rf_map_fini(&source->held);
     rf_mirror_free(source->mirror);
     free(source);
 }

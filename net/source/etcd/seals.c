@@ -16,13 +16,15 @@
 #include "core/base/grow.h"
 #include "core/base/list.h"
 #include "core/base/text.h"
-#include "core/lease/rules.h"
+#include "core/reconcile/group_change.h"
 
 enum {
     CANDIDATES_MAX = 64,
     /* At most this many departed members are listed, in all groups together. */
     DEPARTED_MAX = 100 * 1000,
     SWEEP_MS = 1000,
+    /* A held group is published at most this often, because no seal paces its changes. */
+    HELD_INTERVAL_MS = 100,
 };
 
 struct version {
@@ -59,8 +61,16 @@ struct group {
     /* The group was present when all keys were last read from etcd, and is still waiting to be
      * published with the keys from that read. */
     bool is_listed;
-    bool is_held; /* nothing is sealed or chosen, because members may still return: see must_hold */
-    bool is_stale; /* `chosen` was held, and has not been replaced yet */
+    bool was_published; /* since this registry has started */
+
+    struct rf_etcd_seals *seals;
+    struct rf_etcd_hold hold;
+    enum rf_etcd_hold_state hold_state; /* nothing is sealed or chosen unless it is released */
+    bool is_hold_behind;                /* `hold` has not seen `latest` yet */
+    /* The group has been held since `chosen` was set. So `latest` and the kept members are
+     * published instead, or nothing if the registry has no earlier version of the group. */
+    bool is_stale;
+    uint64_t held_publication_ns;
 
     uint64_t highest_token;
     /* The digest in the seal that had `highest_token`. It is valid only if `is_highest_known`. */
@@ -88,9 +98,9 @@ struct rf_etcd_seals {
     size_t departed_count;
     uint64_t sweep_ns;
     int64_t highest_revision;
-    /* The time and the `highest_revision` of the last rf_etcd_seals_resume. */
-    uint64_t resumed_ns;
-    int64_t resumed_revision;
+    struct rf_etcd_time now; /* of the last rf_etcd_seals_run */
+    struct rf_etcd_gaps gaps;
+    struct rf_etcd_seals_status status;
 };
 
 /* ---- versions ---- */
@@ -217,6 +227,8 @@ static struct group *find_group(const struct rf_etcd_seals *seals, const char *n
     return (struct group *)rf_tree_find(seals->groups, rf_slice_text(name), NULL);
 }
 
+static void on_kept(struct rf_etcd_hold *hold, const struct rf_etcd_kept *kept, bool is_kept);
+
 static struct group *add_group(struct rf_etcd_seals *seals, const char *name)
 {
     struct group *group = calloc(1, sizeof(*group) + rf_text_size(name));
@@ -224,6 +236,9 @@ static struct group *add_group(struct rf_etcd_seals *seals, const char *name)
         return NULL;
     }
     group->name = strcpy(group->text, name);
+    group->seals = seals;
+    group->hold =
+        (struct rf_etcd_hold){.group = group->name, .changed = on_kept, .gaps = &seals->gaps};
     group->highest_token = seals->config.highest_token(seals->config.context, name);
     if (rf_tree_put(&seals->groups, NULL, group, 1) < 0) {
         free(group);
@@ -240,6 +255,7 @@ static void free_departed(struct departed *departed)
 
 static void free_group(struct group *group)
 {
+    rf_etcd_hold_reset(&group->hold, &(struct rf_etcd_keys){0});
     RF_TREE_EACH(struct departed, departed, group->departed) {
         free_departed((struct departed *)departed);
     }
@@ -271,6 +287,7 @@ struct rf_etcd_seals *rf_etcd_seals_new(const struct rf_etcd_seals_config *confi
 void rf_etcd_seals_free(struct rf_etcd_seals *seals)
 {
     if (seals != NULL) {
+        seals->config.kept = NULL;
         RF_TREE_EACH(struct group, group, seals->groups) {
             free_group((struct group *)group);
         }
@@ -350,6 +367,7 @@ int rf_etcd_seals_update(struct rf_etcd_seals *seals, const struct rf_etcd_group
         add_candidate(group, false);
     }
     group->is_listed |= seals->is_listing;
+    group->is_hold_behind = true;
     rf_list_set(&seals->active, &group->link, true);
     return 0;
 }
@@ -390,11 +408,29 @@ static bool is_valid(const struct rf_etcd_entry *entry)
     return entry != NULL && entry->value != NULL;
 }
 
-static void follow_departures(struct rf_etcd_seals *seals, struct group *group,
-                              struct rf_etcd_time now)
+/* A kept member departs when it is given up, not when its key has expired. */
+static void on_kept(struct rf_etcd_hold *hold, const struct rf_etcd_kept *kept, bool is_kept)
 {
-    struct rf_tree_diff diff = rf_tree_compare(group->published.trees[RF_ETCD_MEMBER],
-                                               group->chosen.keys.trees[RF_ETCD_MEMBER]);
+    struct group *group = RF_CONTAINER(hold, struct group, hold);
+    struct rf_etcd_seals *seals = group->seals;
+    if (kept->entry == NULL) {
+        return;
+    }
+    if (seals->config.kept != NULL) {
+        seals->config.kept(seals->config.context, kept->entry, is_kept);
+    }
+    if (!is_kept &&
+        !is_valid(rf_etcd_keys_find(&group->latest.keys, RF_ETCD_MEMBER, kept->entry->id))) {
+        forget_departed(seals, group, kept->entry->id);
+        add_departed(seals, group, kept->entry, seals->now);
+    }
+}
+
+static void follow_departures(struct rf_etcd_seals *seals, struct group *group,
+                              const struct rf_etcd_keys *keys, struct rf_etcd_time now)
+{
+    struct rf_tree_diff diff =
+        rf_tree_compare(group->published.trees[RF_ETCD_MEMBER], keys->trees[RF_ETCD_MEMBER]);
     while (rf_tree_diff_next(&diff)) {
         const struct rf_etcd_entry *member = diff.before != NULL ? diff.before : diff.after;
         if (is_valid(diff.before) || is_valid(diff.after)) {
@@ -405,7 +441,7 @@ static void follow_departures(struct rf_etcd_seals *seals, struct group *group,
         }
     }
     rf_etcd_keys_release(&group->published);
-    group->published = rf_etcd_keys_retain(&group->chosen.keys);
+    group->published = rf_etcd_keys_retain(keys);
 }
 
 static void sweep_departed(struct rf_etcd_seals *seals, uint64_t now_ns)
@@ -433,31 +469,12 @@ struct report {
 
 /* Appends a member to the report. A member that requests no placement gets the one from the group's
  * seal, because the registries' own defaults may differ. */
-static struct rf_member *add_member(struct report *report, const struct rf_etcd_value *value)
+static struct rf_member *add_member(struct report *report, struct rf_member added)
 {
     struct rf_member *member = &report->members[report->count++];
-    *member = value->fields.member;
+    *member = added;
     member->placement = member->placement != NULL ? member->placement : report->placement;
     return member;
-}
-
-/* Adds the registries' result in the "checks" key to the member's health. */
-static void describe_health(const struct rf_etcd_keys *keys, const struct rf_etcd_value *value,
-                            struct rf_member *member)
-{
-    if (value->fields.check == NULL) {
-        return;
-    }
-    const struct rf_etcd_value *check =
-        rf_etcd_value_for(rf_etcd_keys_find(keys, RF_ETCD_CHECK, member->id), member->instance);
-    const struct rf_member *result = check != NULL ? &check->fields.member : NULL;
-    if (result != NULL && !member->is_unhealthy &&
-        (result->is_unhealthy || result->since_ms > member->since_ms)) {
-        member->since_ms = result->since_ms;
-        member->reason = result->reason;
-    }
-    rf_lease_add_check(member, result != NULL && result->is_unhealthy ? result : NULL,
-                       result == NULL || result->failure == RF_FAILURE_NEVER_PASSED);
 }
 
 static void describe_departed(const struct departed *departed, struct rf_member *member)
@@ -470,89 +487,33 @@ static void describe_departed(const struct departed *departed, struct rf_member 
     member->since_ms = departed->since.unix_ms;
 }
 
-/* Whether the key is a lease that has no check, or has ever passed its check. */
-static bool is_ready_lease(const struct rf_etcd_keys *keys, const struct rf_etcd_entry *entry)
+static int compare_ids(const void *a, const void *b)
 {
-    if (!is_valid(entry) || entry->value->fields.member.ttl_s == 0) {
-        return false;
-    }
-    struct rf_member member = entry->value->fields.member;
-    describe_health(keys, entry->value, &member);
-    return !member.is_unhealthy || member.failure != RF_FAILURE_NEVER_PASSED;
-}
-
-/* Returns a seal that has only the number of ready leases and their longest TTL. */
-static struct rf_etcd_value count_leases(const struct rf_etcd_keys *keys)
-{
-    struct rf_etcd_value seal = {0};
-    RF_TREE_EACH(struct rf_etcd_entry, entry, keys->trees[RF_ETCD_MEMBER]) {
-        if (is_ready_lease(keys, entry)) {
-            seal.leases_count++;
-            seal.fields.member.ttl_s =
-                MAX(seal.fields.member.ttl_s, entry->value->fields.member.ttl_s);
-        }
-    }
-    return seal;
-}
-
-/* Whether the latest keys lack a lease that may have expired only because no registry could renew
- * it. A lease that is back counts as missing until it has passed its check again. */
-static bool must_hold(const struct rf_etcd_seals *seals, const struct group *group, uint64_t now_ns)
-{
-    const uint64_t elapsed_s = (now_ns - seals->resumed_ns) / RF_S;
-    if (elapsed_s >= RF_WAIT_S_MAX || !is_behind(group)) {
-        return false;
-    }
-    const struct rf_etcd_keys *latest = &group->latest.keys;
-    if (!group->is_chosen) {
-        /* After a start, only the seal tells what the group had. */
-        const struct rf_etcd_value *seal = seal_of(group);
-        return group->is_listed && seal != NULL && elapsed_s < seal->fields.member.ttl_s &&
-               count_leases(latest).leases_count < seal->leases_count;
-    }
-    struct rf_tree_diff diff =
-        rf_tree_compare(group->chosen.keys.trees[RF_ETCD_MEMBER], latest->trees[RF_ETCD_MEMBER]);
-    while (rf_tree_diff_next(&diff)) {
-        const struct rf_etcd_entry *before = diff.before;
-        const struct rf_etcd_entry *after = diff.after;
-        if (!is_ready_lease(&group->chosen.keys, before) || is_ready_lease(latest, after) ||
-            (after != NULL && after->create_revision == before->create_revision)) {
-            continue;
-        }
-        const struct rf_etcd_entry *ended = rf_etcd_keys_find(latest, RF_ETCD_ENDED, before->id);
-        const bool has_expired =
-            ended == NULL ||
-            rf_etcd_tombstone_find(ended->value, before->value->fields.member.instance) == NULL;
-        if (has_expired && before->mod_revision <= seals->resumed_revision &&
-            elapsed_s < before->value->fields.member.ttl_s) {
-            return true;
-        }
-    }
-    return false;
-}
-
-void rf_etcd_seals_resume(struct rf_etcd_seals *seals, uint64_t now_ns)
-{
-    seals->resumed_ns = now_ns;
-    seals->resumed_revision = seals->highest_revision;
+    return strcmp(((const struct rf_member *)a)->id, ((const struct rf_member *)b)->id);
 }
 
 /* Lists the members in order of id, so that the reconciler finds a change quickly. */
-static void describe_members(const struct group *group, struct report *report)
+static void describe_members(const struct group *group, const struct rf_etcd_keys *keys,
+                             struct report *report)
 {
-    const struct rf_etcd_keys *keys = &group->chosen.keys;
-    (void)rf_placement_spec_format(group->placement, report->placement);
     struct rf_tree_diff both = rf_tree_compare(keys->trees[RF_ETCD_MEMBER], group->departed);
     while (rf_tree_diff_next(&both)) {
         const struct rf_etcd_entry *entry = both.before;
         const struct departed *departed = both.after;
-        if (is_valid(entry)) {
-            struct rf_member *member = add_member(report, entry->value);
-            describe_health(keys, entry->value, member);
-            member->is_kept = group->is_stale;
-        } else if (departed != NULL) {
-            describe_departed(departed, add_member(report, departed->entry->value));
+        if (rf_etcd_hold_find(&group->hold, entry != NULL ? entry->id : departed->id) != NULL) {
+            continue;
         }
+        if (is_valid(entry)) {
+            add_member(report, rf_etcd_member_of(keys, entry))->is_kept = group->is_stale;
+        } else if (departed != NULL) {
+            describe_departed(departed, add_member(report, departed->entry->value->fields.member));
+        }
+    }
+    RF_TREE_EACH(struct rf_etcd_kept, kept, group->hold.kept) {
+        add_member(report, kept->lease.member)->is_kept = true;
+    }
+    if (group->is_stale) {
+        qsort(report->members, report->count, sizeof(report->members[0]), compare_ids);
     }
 }
 
@@ -570,42 +531,96 @@ static size_t describe_drains(const struct rf_tree *marks, struct rf_drain *drai
     return count;
 }
 
+static const struct rf_source_group *find_published(const struct group *group)
+{
+    const struct rf_etcd_seals_config *config = &group->seals->config;
+    return config->find_published != NULL ? config->find_published(config->context, group->name)
+                                          : NULL;
+}
+
 /* Returns false if out of memory. */
 static bool publish(struct rf_etcd_seals *seals, struct group *group, struct rf_etcd_time now)
 {
-    follow_departures(seals, group, now);
-    struct rf_tree *const *trees = group->chosen.keys.trees;
-    const size_t count = rf_tree_count(trees[RF_ETCD_MEMBER]) + rf_tree_count(group->departed);
+    const struct rf_etcd_keys *keys = group->is_stale ? &group->latest.keys : &group->chosen.keys;
+    if (!group->is_stale) {
+        rf_etcd_hold_reset(&group->hold, keys);
+        group->is_hold_behind = true;
+    }
+    follow_departures(seals, group, keys, now);
+    const size_t count = rf_tree_count(keys->trees[RF_ETCD_MEMBER]) +
+                         rf_tree_count(group->departed) + rf_tree_count(group->hold.kept);
     struct report report = {.members = calloc(count + 1, sizeof(report.members[0]))};
-    struct rf_drain *drains = calloc(rf_tree_count(trees[RF_ETCD_DRAIN]) + 1, sizeof(drains[0]));
+    struct rf_drain *drains =
+        calloc(rf_tree_count(keys->trees[RF_ETCD_DRAIN]) + 1, sizeof(drains[0]));
     bool is_published = report.members != NULL && drains != NULL;
     if (is_published) {
-        describe_members(group, &report);
-        const struct rf_source_group whole = {
+        (void)rf_placement_spec_format(
+            group->is_stale ? next_placement(seals, group) : group->placement, report.placement);
+        describe_members(group, keys, &report);
+        struct rf_source_group whole = {
             .name = group->name,
             .is_claimed = report.count > 0,
             .members = report.members,
             .count = report.count,
             .drains = drains,
-            .drains_count = describe_drains(trees[RF_ETCD_DRAIN], drains),
+            .drains_count = describe_drains(keys->trees[RF_ETCD_DRAIN], drains),
             .fencing_token = report.count > 0 ? group->token : 0,
         };
+        if (group->is_stale) {
+            /* No seal covers this list. It has a token only while it equals the previous one. */
+            const struct rf_source_group *last = find_published(group);
+            whole.fencing_token =
+                last != NULL && rf_group_has_same_owners(last, &whole) ? last->fencing_token : 0;
+        }
         is_published = seals->config.publish(seals->config.context, &whole);
     }
     free(report.members);
     free(drains);
+    group->is_due = !is_published;
+    group->was_published |= is_published;
     return is_published;
+}
+
+/* Whether the group is held, and this registry does not know its earlier members. A list of the
+ * remaining ones would move keys, so the group is unavailable instead. */
+static bool is_withheld(const struct group *group)
+{
+    return group->is_stale && !group->was_published && find_published(group) == NULL;
+}
+
+/* Brings `hold_state` and `is_stale` up to date. Returns false if out of memory. */
+static bool run_hold(struct group *group, uint64_t now_ns)
+{
+    const struct rf_etcd_keys *keys = &group->latest.keys;
+    const bool is_changed = group->is_hold_behind;
+    if (is_changed && !group->is_chosen && !group->was_published &&
+        !rf_etcd_hold_restore(&group->hold, keys, find_published(group), seal_of(group), now_ns)) {
+        return false;
+    }
+    if (is_changed && !rf_etcd_hold_update(&group->hold, keys, now_ns)) {
+        return false;
+    }
+    group->is_hold_behind = false;
+    group->hold_state = rf_etcd_hold_advance(&group->hold, now_ns);
+    if (group->is_stale ? is_changed : group->hold_state == RF_ETCD_HELD) {
+        group->is_stale = true;
+        group->is_due = !is_withheld(group);
+    }
+    if (group->hold_state != RF_ETCD_RELEASED) {
+        group->deadline_ns = 0;
+    }
+    return true;
 }
 
 /* Publishes the group if a publication is due. Frees the group once it is blank (is_blank) and
  * lists no departed members. Returns the time by which this function must be called again. */
 static uint64_t run_group(struct rf_etcd_seals *seals, struct group *group, struct rf_etcd_time now)
 {
-    group->is_held = must_hold(seals, group, now.ns);
-    if (group->is_held) {
-        group->deadline_ns = 0;
-        group->is_due |= group->is_chosen && !group->is_stale;
-        group->is_stale = group->is_chosen;
+    /* A newly chosen version is published first, because a hold starts from it. */
+    if ((group->is_due && !group->is_stale && !publish(seals, group, now)) ||
+        !run_hold(group, now.ns)) {
+        group->retry_ns = now.ns + RF_ETCD_SEAL_RETRY_MS * RF_MS;
+        return group->retry_ns;
     }
     if (is_behind(group) && group->deadline_ns != 0 && now.ns >= group->deadline_ns) {
         choose(group, &group->latest, 0, next_placement(seals, group));
@@ -617,10 +632,15 @@ static uint64_t run_group(struct rf_etcd_seals *seals, struct group *group, stru
     } else if (group->deadline_ns == 0) {
         group->deadline_ns = now.ns + RF_ETCD_SEAL_WAIT_MS * RF_MS;
     }
+    if (group->is_due && group->is_stale) {
+        if (now.ns < group->held_publication_ns) {
+            return group->held_publication_ns;
+        }
+        group->held_publication_ns = now.ns + HELD_INTERVAL_MS * RF_MS;
+    }
     if (group->is_due && !publish(seals, group, now)) {
         return now.ns + RF_ETCD_SEAL_RETRY_MS * RF_MS;
     }
-    group->is_due = false;
     group->is_listed &= group->chosen.revision == 0 && is_behind(group) && !group->is_stale;
     if (!is_behind(group) && is_blank(&group->latest.keys) && rf_tree_count(group->departed) == 0 &&
         rf_tree_remove(&seals->groups, NULL, group->name) == 0) {
@@ -639,6 +659,7 @@ static uint64_t run_group(struct rf_etcd_seals *seals, struct group *group, stru
 
 uint64_t rf_etcd_seals_run(struct rf_etcd_seals *seals, struct rf_etcd_time now)
 {
+    seals->now = now;
     if (now.ns >= seals->sweep_ns) {
         seals->sweep_ns = now.ns + SWEEP_MS * RF_MS;
         sweep_departed(seals, now.ns);
@@ -652,8 +673,12 @@ uint64_t rf_etcd_seals_run(struct rf_etcd_seals *seals, struct rf_etcd_time now)
     }
     seals->is_listing = false;
     seals->is_settled = true;
+    seals->status = (struct rf_etcd_seals_status){0};
     RF_LIST_EACH(group, &seals->active, struct group, link) {
         seals->is_settled &= !group->is_listed;
+        seals->status.held_count += group->hold_state == RF_ETCD_HELD;
+        seals->status.unjudged_count += group->hold_state == RF_ETCD_UNJUDGED;
+        seals->status.lacks_groups |= is_withheld(group);
     }
     return seals->departed_count > 0 ? rf_earlier(next_ns, seals->sweep_ns) : next_ns;
 }
@@ -662,7 +687,7 @@ bool rf_etcd_seals_propose(struct rf_etcd_seals *seals, struct rf_etcd_time now,
                            struct rf_etcd_proposal *ret_proposal)
 {
     RF_LIST_EACH(group, &seals->active, struct group, link) {
-        if (now.ns < group->retry_ns || group->is_held || is_sealed(group)) {
+        if (now.ns < group->retry_ns || group->hold_state != RF_ETCD_RELEASED || is_sealed(group)) {
             continue;
         }
         const struct rf_etcd_value *seal = seal_of(group);
@@ -674,7 +699,7 @@ bool rf_etcd_seals_propose(struct rf_etcd_seals *seals, struct rf_etcd_time now,
         *ret_proposal = (struct rf_etcd_proposal){
             .group = group->name,
             .mod_revision = group->seal_revision,
-            .seal = count_leases(&group->latest.keys),
+            .seal = rf_etcd_count_leases(&group->latest.keys),
         };
         ret_proposal->seal.token = token;
         ret_proposal->seal.digest = group->latest.keys.digest;
@@ -698,6 +723,39 @@ void rf_etcd_seals_visit(const struct rf_etcd_seals *seals,
     }
 }
 
+void rf_etcd_seals_resume(struct rf_etcd_seals *seals, uint64_t now_ns)
+{
+    seals->gaps.resumed_ns = now_ns;
+    seals->gaps.resumed_revision = seals->highest_revision;
+}
+
+void rf_etcd_seals_set_outage(struct rf_etcd_seals *seals, uint64_t outage_ns)
+{
+    seals->gaps.outage_ns = outage_ns;
+}
+
+struct rf_etcd_seals_status rf_etcd_seals_status(const struct rf_etcd_seals *seals)
+{
+    return seals->status;
+}
+
+struct rf_etcd_hold *rf_etcd_seals_hold(const struct rf_etcd_seals *seals, const char *name)
+{
+    struct group *group = find_group(seals, name);
+    return group != NULL ? &group->hold : NULL;
+}
+
+struct rf_etcd_hold *rf_etcd_seals_next_hold(const struct rf_etcd_seals *seals, const char *after)
+{
+    struct rf_tree_cursor cursor = rf_tree_select(seals->groups, rf_slice_text(after), 0);
+    for (struct group *group; (group = (struct group *)rf_tree_next(&cursor)) != NULL;) {
+        if (group->hold_state != RF_ETCD_RELEASED) {
+            return &group->hold;
+        }
+    }
+    return NULL;
+}
+
 bool rf_etcd_seals_is_settled(const struct rf_etcd_seals *seals)
 {
     return seals->is_settled;
@@ -707,6 +765,6 @@ bool rf_etcd_seals_is_published(const struct rf_etcd_seals *seals, const char *n
                                 int64_t revision)
 {
     const struct group *group = find_group(seals, name);
-    return group == NULL || group->is_held ||
-           (!group->is_due && (!is_behind(group) || group->chosen.revision >= revision));
+    return group == NULL || (!group->is_due && (group->is_stale || !is_behind(group) ||
+                                                group->chosen.revision >= revision));
 }

@@ -13,8 +13,7 @@
 #ifndef RF_NET_SOURCE_ETCD_SEALS_H
 #define RF_NET_SOURCE_ETCD_SEALS_H
 
-#include "core/reconcile/source.h"
-#include "net/source/etcd/store.h"
+#include "net/source/etcd/hold.h"
 
 enum {
     /* If no seal for a changed group arrives within this time, the group is published without a
@@ -38,6 +37,10 @@ struct rf_etcd_seals_config {
     /* Returns a number that is at least as high as every fencing token that this registry has ever
      * published for the group. */
     uint64_t (*highest_token)(void *context, const char *group);
+    /* Optional. Returns the group as it was last published, perhaps before a restart, or NULL. */
+    const struct rf_source_group *(*find_published)(void *context, const char *group);
+    /* Optional. Called when the member of an expired key becomes kept (hold.h), or ceases to be. */
+    void (*kept)(void *context, const struct rf_etcd_entry *entry, bool is_kept);
 };
 
 /* A seal to write to etcd. Make the write conditional on the seal's key still having
@@ -64,9 +67,11 @@ RF_NODISCARD int rf_etcd_seals_update(struct rf_etcd_seals *seals,
                                       const struct rf_etcd_group *group, int64_t revision);
 
 /* Notes that this registry could not renew leases until now. If an older lease expires, or has
- * expired, its group is "held" until the member is back, for at most its TTL from now: the last
- * published version stays, marked stale, unless another registry seals a newer one. */
+ * expired, its group is held (hold.h) until the member is back, or for its TTL from now. */
 void rf_etcd_seals_resume(struct rf_etcd_seals *seals, uint64_t now_ns);
+
+/* Notes when etcd was last away, for members that renew their etcd leases themselves. */
+void rf_etcd_seals_set_outage(struct rf_etcd_seals *seals, uint64_t outage_ns);
 
 /* Publishes each changed group once its seal has arrived or RF_ETCD_SEAL_WAIT_MS has passed.
  * Returns the deadline for the next call. The caller must not call this function while the watch on
@@ -83,11 +88,26 @@ bool rf_etcd_seals_propose(struct rf_etcd_seals *seals, struct rf_etcd_time now,
 void rf_etcd_seals_visit(const struct rf_etcd_seals *seals,
                          void (*visit)(void *context, const char *group), void *context);
 
-/* Whether every group that was found in the last full read of etcd's keys has been published. */
+/* As of the last rf_etcd_seals_run. */
+struct rf_etcd_seals_status {
+    size_t held_count, unjudged_count; /* the groups in these states of enum rf_etcd_hold_state */
+    /* A held group is not published, because this registry does not know the missing members. */
+    bool lacks_groups;
+};
+
+struct rf_etcd_seals_status rf_etcd_seals_status(const struct rf_etcd_seals *seals);
+
+/* The first function returns the hold of a group, or NULL if the group is unknown. The second
+ * returns the first hold that is not released and whose group sorts after `after`, or NULL. */
+struct rf_etcd_hold *rf_etcd_seals_hold(const struct rf_etcd_seals *seals, const char *group);
+struct rf_etcd_hold *rf_etcd_seals_next_hold(const struct rf_etcd_seals *seals, const char *after);
+
+/* Whether every group that was found in the last full read of etcd's keys has been published, or
+ * is held. */
 bool rf_etcd_seals_is_settled(const struct rf_etcd_seals *seals);
 
-/* Whether the group is published as of `revision` or later, or is held. rf_etcd_seals_update must
- * already have been called for that revision. */
+/* Whether the group is published as of `revision` or later, or cannot be published.
+ * rf_etcd_seals_update must already have been called for that revision. */
 bool rf_etcd_seals_is_published(const struct rf_etcd_seals *seals, const char *group,
                                 int64_t revision);
 

@@ -16,6 +16,7 @@
 #include "core/base/text.h"
 #include "core/os/loop.h"
 #include "net/source/driver.h"
+#include "net/source/etcd/census.h"
 #include "net/source/etcd/follower.h"
 #include "net/source/etcd/lease/leases.h"
 #include "net/source/etcd/options.h"
@@ -28,6 +29,9 @@ enum {
     SEAL_CALLS_MAX = 8,
     SEAL_TIMEOUT_MS = 5000,
     SEAL_WARNING_INTERVAL_S = 60,
+    /* The loop runs at least once per TURN_MS. If a turn takes PAUSE_MS, the process was paused. */
+    TURN_MS = 500,
+    PAUSE_MS = 1500,
 };
 
 static_assert(FDS_MAX >= 2 * RF_ETCD_CALLS_MAX + 16, "calls, streams and files");
@@ -40,11 +44,13 @@ struct rf_etcd_source {
     struct rf_etcd_store *store;
     struct rf_etcd_seals *seals;
     struct rf_etcd_follower follower;
+    struct rf_etcd_census census;
     struct rf_etcd_leases *leases;
 
     uint64_t sequence;     /* the sequence number of the last rf_mirror_put */
     uint64_t confirmed_ns; /* the time last passed to rf_mirror_confirm */
     uint64_t stale_at_ns;  /* when the last proof that the store is current runs out */
+    uint64_t turn_ns;      /* when run_seals was last called */
     size_t seal_calls_count;
     uint64_t seal_pause_ns; /* after a failed seal write, no seal is sent before this time */
     /* Rate-limits warnings about failed seal writes. The limit is reset when the error code differs
@@ -114,6 +120,26 @@ static uint64_t highest_token(void *context, const char *group)
     return rf_mirror_token(source->mirror, group);
 }
 
+static const struct rf_source_group *find_published(void *context, const char *group)
+{
+    const struct rf_etcd_source *source = context;
+    return rf_mirror_find(source->mirror, group);
+}
+
+static void on_kept(void *context, const struct rf_etcd_entry *entry, bool is_kept)
+{
+    const struct rf_etcd_source *source = context;
+    rf_etcd_leases_keep(source->leases, entry, is_kept);
+}
+
+static const struct rf_lease *find_kept(struct rf_etcd_source *source, const char *group,
+                                        const char *id)
+{
+    const struct rf_etcd_hold *hold = rf_etcd_seals_hold(source->seals, group);
+    const struct rf_etcd_kept *kept = hold != NULL ? rf_etcd_hold_find(hold, id) : NULL;
+    return kept != NULL && kept->lease.member.instance != 0 ? &kept->lease : NULL;
+}
+
 /* Handles the result of a seal write. It does not matter whether this registry or another one wrote
  * the seal first, so the response is ignored. The watch on etcd delivers the seal in either
  * case. */
@@ -170,10 +196,15 @@ static void send_seal(struct rf_etcd_source *source, const struct rf_etcd_propos
 static uint64_t run_seals(struct rf_etcd_source *source)
 {
     const struct rf_etcd_time now = {rf_clock_ns(), rf_clock_wall_ns() / RF_MS};
-    if (now.ns >= source->stale_at_ns) {
+    if (now.ns >= source->stale_at_ns || now.ns - source->turn_ns >= PAUSE_MS * RF_MS) {
         rf_etcd_seals_resume(source->seals, now.ns);
     }
-    const uint64_t next_ns = rf_etcd_seals_run(source->seals, now);
+    source->turn_ns = now.ns;
+    rf_etcd_seals_set_outage(source->seals, rf_etcd_follower_outage_ns(&source->follower, now.ns));
+    uint64_t next_ns = rf_earlier(rf_etcd_seals_run(source->seals, now), now.ns + TURN_MS * RF_MS);
+    next_ns = rf_earlier(next_ns, rf_etcd_census_run(&source->census, now.ns));
+    const struct rf_etcd_seals_status status = rf_etcd_seals_status(source->seals);
+    rf_mirror_set_partial(source->mirror, status.lacks_groups);
     struct rf_etcd_proposal proposal;
     while (now.ns >= source->seal_pause_ns && source->seal_calls_count < SEAL_CALLS_MAX &&
            rf_etcd_seals_propose(source->seals, now, &proposal)) {
@@ -181,8 +212,8 @@ static uint64_t run_seals(struct rf_etcd_source *source)
     }
     /* `proven_ns` is the last time when the copy of etcd's keys was known to be current.
      * rf_mirror_confirm declares the mirror current as of that time, so call it only after all
-     * groups in etcd have been published. Otherwise a group that still waits for its seal would be
-     * missing from a current catalog, and lookups would report it as not found. */
+     * groups in etcd are published or held. Otherwise a group that still waits for its seal would
+     * be missing from a current catalog, and lookups would report it as not found. */
     const uint64_t proven_ns = source->follower.proven_ns;
     source->stale_at_ns = proven_ns + RF_ETCD_STALE_MS * RF_MS;
     if (proven_ns > source->confirmed_ns && rf_etcd_seals_is_settled(source->seals)) {
@@ -217,6 +248,7 @@ static void *run(void *context)
         .store = source->store,
         .prefix = source->options->prefix,
         .shows = shows,
+        .find_kept = find_kept,
     };
     struct pollfd fds[] = {
         {.fd = source->loop.wake_fd, .events = POLLIN},
@@ -257,8 +289,10 @@ static int open_parts(struct rf_etcd_source *source, struct rf_error *err)
     }
     source->store = RF_MUST(rf_etcd_store_new(&(struct rf_etcd_store_config){
         options->prefix, STORE_SIZE_MAX, source, on_changed, on_committed, .skipped = on_skipped}));
-    source->seals = RF_MUST(rf_etcd_seals_new(
-        &(struct rf_etcd_seals_config){source->config.placement, source, publish, highest_token}));
+    source->seals = RF_MUST(rf_etcd_seals_new(&(struct rf_etcd_seals_config){
+        source->config.placement, source, publish, highest_token, find_published, on_kept}));
+    source->census = (struct rf_etcd_census){
+        .client = source->client, .store = source->store, .seals = source->seals};
     source->leases =
         rf_etcd_leases_new(source->config.leases, source->config.registry, &source->loop);
     rf_etcd_follower_init(&source->follower, &(struct rf_etcd_follower_config){

@@ -29,6 +29,11 @@ struct rf_etcd_view {
     /* Returns whether this registry's lookups of `group` reflect `wait->revision`. If they do not,
      * call it again in each iteration of the etcd thread's loop. */
     bool (*shows)(struct rf_etcd_source *source, const char *group, struct rf_etcd_wait *wait);
+
+    /* Returns the member if its key has expired and its group keeps it (hold.h), or else NULL. The
+     * result is valid during this iteration of the loop. */
+    const struct rf_lease *(*find_kept)(struct rf_etcd_source *source, const char *group,
+                                        const char *id);
 };
 
 #endif

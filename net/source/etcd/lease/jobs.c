@@ -337,6 +337,7 @@ static bool make_plan(struct rf_etcd_job *job, struct rf_etcd_plan *plan)
                                   .id = job->order.request.lease.member.id,
                                   .now_ms = rf_clock_wall_ns() / RF_MS,
                                   .dead_lease = job->dead_lease};
+    plan->kept = jobs->view->find_kept(jobs->view->source, plan->group, plan->id);
     job->outcome.code = jobs->plan(jobs, job, plan);
     job->result.instance = plan->result.instance;
     job->result.ttl_s = plan->result.ttl_s;

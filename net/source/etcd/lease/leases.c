@@ -383,6 +383,14 @@ void rf_etcd_leases_note(struct rf_etcd_leases *self, const struct rf_etcd_entry
     unlock(self);
 }
 
+void rf_etcd_leases_keep(struct rf_etcd_leases *self, const struct rf_etcd_entry *entry,
+                         bool is_kept)
+{
+    lock(self);
+    rf_etcd_table_keep(&self->table, entry, is_kept);
+    unlock(self);
+}
+
 void rf_etcd_leases_stop(struct rf_etcd_leases *self)
 {
     lock(self);

@@ -31,6 +31,10 @@ uint64_t rf_etcd_leases_run(struct rf_etcd_leases *self, const struct rf_etcd_vi
 void rf_etcd_leases_note(struct rf_etcd_leases *self, const struct rf_etcd_entry *before,
                          const struct rf_etcd_entry *after);
 
+/* As rf_etcd_table_keep. */
+void rf_etcd_leases_keep(struct rf_etcd_leases *self, const struct rf_etcd_entry *entry,
+                         bool is_kept);
+
 /* Fails all pending writes, and refuses new ones. The etcd thread calls it just before it exits.
  * The lease source and the etcd client must still exist. */
 void rf_etcd_leases_stop(struct rf_etcd_leases *self);

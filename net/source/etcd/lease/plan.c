@@ -248,6 +248,32 @@ static void end_instance(struct rf_etcd_plan *plan, struct instances *all, struc
     *ending = all->at[--all->count];
 }
 
+/* ---- the kept instance ---- */
+
+/* A kept instance has no key to delete. Its tombstone makes the registries drop it. */
+static void end_kept(struct rf_etcd_plan *plan, struct rf_etcd_tombstone tombstone)
+{
+    tombstone.instance = plan->kept->member.instance;
+    if (find_tombstone(plan, tombstone.instance) == NULL) {
+        set_tombstone(plan, tombstone.instance, &tombstone, plan->kept->member.ttl_s);
+    }
+}
+
+/* Clients have never seen a kept instance leave, so it returns with its number and `since_ms`. */
+static void continue_kept(const struct rf_lease *kept, const struct rf_lease *request,
+                          struct rf_member *member)
+{
+    if (kept == NULL || !rf_lease_is_named(request, kept)) {
+        return;
+    }
+    member->instance = kept->member.instance;
+    if ((kept->member.weight == 0) == (member->weight == 0) &&
+        kept->member.is_unhealthy == member->is_unhealthy) {
+        member->reason = kept->member.reason;
+        member->since_ms = kept->member.since_ms;
+    }
+}
+
 /* ---- requests ---- */
 
 /* Fills in `facts`, and returns the request's instance. For a new one it returns a free place. */
@@ -306,6 +332,9 @@ int rf_etcd_plan_put(struct rf_etcd_plan *plan, const struct rf_lease_request *r
     if (code < 0) {
         return code;
     }
+    if (facts.known == NULL) {
+        continue_kept(plan->kept, &request->lease, &decision.lease.member);
+    }
     const struct rf_member *member = &decision.lease.member;
     /* The instance returns after a crash or a revocation, perhaps within its close grace. */
     const bool had_ended = find_tombstone(plan, member->instance) != NULL;
@@ -354,6 +383,9 @@ void rf_etcd_plan_delete(struct rf_etcd_plan *plan, const struct rf_lease_reques
             end_instance(plan, &all, &all.at[i], tombstone);
         }
     }
+    if (plan->kept != NULL && rf_lease_is_deleted_by(&request->lease.member, plan->kept)) {
+        end_kept(plan, tombstone);
+    }
     if (tombstone.instance != 0 && !is_deletion(find_tombstone(plan, tombstone.instance))) {
         set_tombstone(plan, tombstone.instance, &tombstone, 0);
     }
@@ -369,12 +401,17 @@ void rf_etcd_plan_refused(struct rf_etcd_plan *plan, const struct rf_lease_reque
     struct instances all = read_instances(plan);
     struct rf_lease_facts facts = {.received_sequence = received_sequence};
     struct instance *own = gather_facts(plan, &all, closed, &facts);
+    const bool is_kept =
+        facts.known == NULL && plan->kept != NULL && rf_lease_is_named(closed, plan->kept);
+    facts.known = is_kept ? plan->kept : facts.known;
     if (!rf_lease_has_crashed(closed, &facts)) {
         return;
     }
     const struct rf_etcd_tombstone tombstone = {closed->member.instance, closed->sequence,
-                                                own->fields.token, RF_REASON_CRASHED};
-    if (closed->close_grace_s == 0) {
+                                                facts.known->token, RF_REASON_CRASHED};
+    if (is_kept) {
+        end_kept(plan, tombstone);
+    } else if (closed->close_grace_s == 0) {
         end_instance(plan, &all, own, tombstone);
     } else {
         set_tombstone(plan, tombstone.instance, &tombstone, own->fields.member.ttl_s);
@@ -398,6 +435,9 @@ void rf_etcd_plan_tidy(struct rf_etcd_plan *plan, const struct rf_map *revoked,
         if (is_revoked(revoked, ended->tombstones[i].token)) {
             set_tombstone(plan, ended->tombstones[i].instance, NULL, 0);
         }
+    }
+    if (plan->kept != NULL && is_revoked(revoked, plan->kept->token)) {
+        end_kept(plan, (struct rf_etcd_tombstone){.reason = RF_REASON_EXPIRED});
     }
     struct instances all = read_instances(plan);
     for (size_t i = all.count; i-- > 0;) {

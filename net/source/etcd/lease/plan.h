@@ -46,12 +46,14 @@ struct rf_etcd_step {
     int64_t lease;                      /* the key's etcd lease after the plan; 0: none */
 };
 
-/* To initialize a plan, set the first five fields and zero the rest. */
+/* To initialize a plan, set the first six fields and zero the rest. */
 struct rf_etcd_plan {
     const struct rf_etcd_store *store;
     const char *group, *id;
     uint64_t now_ms;    /* Unix time */
     int64_t dead_lease; /* an etcd lease that etcd has reported as ended; or 0 */
+    /* The instance that is still listed although its key has expired (hold.h); or NULL. */
+    const struct rf_lease *kept;
 
     struct rf_etcd_step steps[RF_ETCD_KINDS_COUNT];
     int64_t renewal;                         /* an etcd lease to renew before any write; or 0 */

@@ -93,6 +93,7 @@ static void free_record(struct rf_etcd_table *table, struct rf_etcd_record *reco
     }
     rf_lease_charge_clear(&table->accounts, &record->charges);
     release_keys(record);
+    rf_etcd_entry_release(record->kept);
     rf_map_fini(&record->revoked);
     rf_map_delete(&table->records, record);
 }
@@ -146,22 +147,34 @@ void rf_etcd_table_note(struct rf_etcd_table *table, const struct rf_etcd_entry 
     mark_dirty(table, entry);
 }
 
-/* ---- following the store ---- */
-
-/* Returns the access token at `index`, or NULL. Those of the two instances come first, and those of
- * the tombstones follow. */
-static const char *token_at(const struct rf_etcd_record *record, size_t index)
+void rf_etcd_table_keep(struct rf_etcd_table *table, const struct rf_etcd_entry *entry,
+                        bool is_kept)
 {
-    if (index < 2) {
-        const struct rf_lease *lease = lease_of(&record->instances[index]);
-        return lease != NULL ? lease->token : NULL;
+    mark_dirty(table, entry);
+    struct rf_etcd_record *record = rf_etcd_table_find(table, entry->group, entry->id);
+    if (record != NULL) {
+        rf_etcd_entry_release(record->kept);
+        record->kept = is_kept ? rf_etcd_entry_retain(entry) : NULL;
     }
-    const struct rf_etcd_value *ended = record->ended != NULL ? record->ended->value : NULL;
-    return ended != NULL && index - 2 < ended->tombstones_count ? ended->tombstones[index - 2].token
-                                                                : NULL;
 }
 
-enum { TOKENS_MAX = 2 + RF_ETCD_NUMBERS_MAX };
+/* ---- following the store ---- */
+
+enum { INSTANCE_TOKENS_COUNT = 3, TOKENS_MAX = INSTANCE_TOKENS_COUNT + RF_ETCD_NUMBERS_MAX };
+
+/* Returns the access token at `index`, or NULL. Those of the two instances and of the kept one come
+ * first, and those of the tombstones follow. */
+static const char *token_at(const struct rf_etcd_record *record, size_t index)
+{
+    if (index < INSTANCE_TOKENS_COUNT) {
+        const struct rf_etcd_entry *entry =
+            index < 2 ? record->instances[index].entry : record->kept;
+        return entry != NULL ? entry->value->fields.token : NULL;
+    }
+    index -= INSTANCE_TOKENS_COUNT;
+    const struct rf_etcd_value *ended = record->ended != NULL ? record->ended->value : NULL;
+    return ended != NULL && index < ended->tombstones_count ? ended->tombstones[index].token : NULL;
+}
 
 /* A revocation is forgotten once it is done, because the name may return with a new secret. */
 static void forget_revocations(struct rf_etcd_record *record)
@@ -249,7 +262,7 @@ static void update_record(struct rf_etcd_table *table, struct rf_etcd_record *re
     rf_etcd_table_queue(table, record, RF_ETCD_DIRTY, false);
     rf_etcd_table_queue(table, record, RF_ETCD_DUE,
                         is_checked || after[1].entry != NULL || record->revoked.table.count > 0);
-    if (after[0].entry == NULL && after[1].entry == NULL && ended == NULL &&
+    if (after[0].entry == NULL && after[1].entry == NULL && ended == NULL && record->kept == NULL &&
         record->charges == NULL) {
         free_record(table, record);
     }
@@ -332,7 +345,7 @@ static bool revoke_record(struct rf_etcd_table *table, struct rf_etcd_record *re
         if (lease.token != NULL && is_revoked(context, &lease)) {
             (void)RF_MUST(
                 rf_map_get(&record->revoked, sizeof(struct revoked_token), lease.token, NULL));
-            is_affected |= i < 2;
+            is_affected |= i < INSTANCE_TOKENS_COUNT;
             rf_etcd_table_queue(table, record, RF_ETCD_DUE, true);
         }
     }

@@ -39,6 +39,7 @@ struct rf_etcd_record {
         struct rf_etcd_check *check;   /* NULL if the instance is not checked */
     } instances[2];                    /* [0] is the listed instance, and [1] is the standby */
     const struct rf_etcd_entry *ended; /* retained; NULL if the member has no tombstone */
+    const struct rf_etcd_entry *kept;  /* retained; see rf_etcd_table_keep */
     struct rf_map revoked; /* the names of revoked tokens that these keys still contain */
     const char *group;
     char id[];
@@ -80,6 +81,11 @@ void rf_etcd_table_queue(struct rf_etcd_table *table, struct rf_etcd_record *rec
  * deleted key. */
 void rf_etcd_table_note(struct rf_etcd_table *table, const struct rf_etcd_entry *before,
                         const struct rf_etcd_entry *after);
+
+/* Notes whether the member of an expired key is still listed (hold.h), so that a revocation of its
+ * access token reaches it. */
+void rf_etcd_table_keep(struct rf_etcd_table *table, const struct rf_etcd_entry *entry,
+                        bool is_kept);
 
 /* Updates a limited number of records from the changes passed to rf_etcd_table_note. Returns true
  * if more work may be left. */
