@@ -178,11 +178,19 @@ struct rf_member_table_sums rf_member_table_sums(const struct rf_member_table *t
                                                  const char *group)
 {
     const struct rf_member_table_group *found = rf_member_table_find_group(table, group);
-    return found == NULL ? (struct rf_member_table_sums){0}
-                         : (struct rf_member_table_sums){
-                               rf_totals_digest(&found->totals), found->totals.members_count,
-                               found->totals.in_ring_count,
-                               found->running.first == NULL && found->departed.first != NULL};
+    if (found == NULL) {
+        return (struct rf_member_table_sums){0};
+    }
+    const struct rf_totals *totals = &found->totals;
+    return (struct rf_member_table_sums){
+        .digest = rf_totals_digest(totals),
+        .members_count = totals->members_count,
+        .in_ring_count = totals->in_ring_count,
+        .healthy_count = totals->healthy_count,
+        .failing_count = totals->unhealthy_counts[RF_FAILURE_ERROR] +
+                         totals->unhealthy_counts[RF_FAILURE_TIMEOUT],
+        .is_departed = found->running.first == NULL && found->departed.first != NULL,
+    };
 }
 
 /* If it gets no member, the next commit frees it. Returns NULL if out of memory. */
@@ -493,6 +501,12 @@ bool rf_member_table_put_fenced_drains(struct rf_member_table *table, const char
 {
     table->has_built |= count > 0 || table->catalog->drains != NULL;
     return rf_drains_put_fenced(&table->catalog->drains, group, drains, count);
+}
+
+bool rf_member_table_is_drained(const struct rf_member_table *table, const struct rf_member *member)
+{
+    struct rf_member drained = *member;
+    return rf_drains_apply(table->catalog->drains, &drained);
 }
 
 int rf_member_table_remove(struct rf_member_table *table, const char *group, const char *id)

@@ -86,6 +86,10 @@ RF_NODISCARD bool rf_member_table_put_fenced_drains(struct rf_member_table *tabl
                                                     const char *group,
                                                     const struct rf_drain *drains, size_t count);
 
+/* Whether a drain mark would apply to `member` if it were put. */
+bool rf_member_table_is_drained(const struct rf_member_table *table,
+                                const struct rf_member *member);
+
 /* Removes a member. Returns 1 if it existed, otherwise 0. */
 int rf_member_table_remove(struct rf_member_table *table, const char *group, const char *id);
 
@@ -107,7 +111,9 @@ struct rf_member_table_sums {
     uint64_t digest;
     size_t members_count;
     size_t in_ring_count;
-    bool is_departed; /* it has members, and all have left or failed */
+    size_t healthy_count; /* active members that are healthy */
+    size_t failing_count; /* active members that are unhealthy, but have once passed their check */
+    bool is_departed;     /* it has members, and all have left or failed */
 };
 
 struct rf_member_table_sums rf_member_table_sums(const struct rf_member_table *table,

@@ -8,79 +8,117 @@
 
 #include "core/base/text.h"
 
-/* An entry is either a claim or a displaced member. A claim says that an external source wants to
- * own a group, and has an empty member id in its key. A displaced member is a member that was left
- * out of the catalog because another source owns its group. */
-struct entry {
+struct owner {
     struct rf_map_key key;
-    /* In a claim, this is the enum rf_member_source of the claiming source. In a displaced member,
-     * it is the reconciler's index of the member's source. */
-    uint8_t origin;
     enum rf_member_source source;
 };
 
-static struct entry *find(const struct rf_map *map, uint8_t origin, const char *group,
-                          const char *id)
-{
-    struct entry *entry = rf_map_find(map, id, group);
-    while (entry != NULL && entry->origin != origin) {
-        entry = rf_map_find_next(entry);
-    }
-    return entry;
-}
+/* A source with displaced members in a group. The group's name is the name in its key. */
+struct rival {
+    struct rf_map_key key;
+    enum rf_member_source source;      /* external, or RF_CLAIM_NONE */
+    size_t counts[RF_STANDINGS_COUNT]; /* of those members */
+};
 
-/* Returns false if out of memory. */
-static bool add(struct rf_map *map, uint8_t origin, const struct rf_member *member)
-{
-    if (find(map, origin, member->group, member->id) != NULL) {
-        return true;
-    }
-    struct entry *entry = rf_map_add(map, sizeof(*entry), member->id, member->group);
-    if (entry != NULL) {
-        entry->origin = origin;
-        entry->source = member->source;
-    }
-    return entry != NULL;
-}
-
-static bool remove_named(struct rf_map *map, uint8_t origin, const char *group, const char *id)
-{
-    struct entry *entry = find(map, origin, group, id);
-    if (entry != NULL) {
-        rf_map_delete(map, entry);
-    }
-    return entry != NULL;
-}
+/* A displaced member. */
+struct entry {
+    struct rf_map_key key;
+    struct rival *rival;
+    uint8_t index; /* the reconciler's index of the member's source */
+    enum rf_member_source source;
+    enum rf_standing undrained; /* its standing without a drain mark */
+    enum rf_standing standing;
+};
 
 void rf_claims_fini(struct rf_claims *claims)
 {
-    rf_map_fini(&claims->groups);
+    rf_map_fini(&claims->owners);
     rf_map_fini(&claims->displaced);
+    rf_map_fini(&claims->rivals);
 }
 
 /* ---- groups ---- */
 
-bool rf_claims_set(struct rf_claims *claims, const char *group, enum rf_member_source source,
-                   bool is_claimed)
-{
-    if (!is_claimed) {
-        (void)remove_named(&claims->groups, (uint8_t)source, group, "");
-        return true;
-    }
-    return add(&claims->groups, (uint8_t)source,
-               &(struct rf_member){.group = group, .id = "", .source = source});
-}
-
 enum rf_member_source rf_claims_owner(const struct rf_claims *claims, const char *group)
 {
-    enum rf_member_source owner = RF_CLAIM_NONE;
-    for (enum rf_member_source source = 0; source < RF_MEMBER_SOURCES_COUNT; source++) {
-        if (rf_source_kinds[source].precedence > rf_source_kinds[owner].precedence &&
-            find(&claims->groups, (uint8_t)source, group, "") != NULL) {
-            owner = source;
+    const struct owner *owner = rf_map_find(&claims->owners, group, NULL);
+    return owner != NULL ? owner->source : RF_CLAIM_NONE;
+}
+
+bool rf_claims_set_owner(struct rf_claims *claims, const char *group, enum rf_member_source owner)
+{
+    struct owner *item = rf_map_get(&claims->owners, sizeof(*item), group, NULL);
+    if (item == NULL) {
+        return false;
+    }
+    item->source = owner;
+    if (owner == RF_CLAIM_NONE) {
+        rf_map_delete(&claims->owners, item);
+    }
+    return true;
+}
+
+enum rf_standing rf_standing_of(const struct rf_member *member, bool is_drained)
+{
+    if (!rf_member_state_is_running(member->state)) {
+        return RF_STANDING_DEPARTED;
+    }
+    if (is_drained || !rf_member_state_is_active(member->state) ||
+        (member->is_unhealthy && member->failure == RF_FAILURE_NEVER_PASSED)) {
+        return RF_STANDING_NO_KEYS;
+    }
+    return member->is_unhealthy ? RF_STANDING_UNHEALTHY : RF_STANDING_HEALTHY;
+}
+
+static enum rf_standing standing_of_owner(struct rf_member_table_sums sums,
+                                          enum rf_member_source owner)
+{
+    if (sums.members_count == 0) {
+        return owner == RF_CLAIM_NONE ? RF_STANDING_ABSENT : RF_STANDING_HEALTHY;
+    }
+    if (sums.healthy_count > 0) {
+        return RF_STANDING_HEALTHY;
+    }
+    if (sums.failing_count > 0) {
+        return RF_STANDING_UNHEALTHY;
+    }
+    return sums.is_departed ? RF_STANDING_DEPARTED : RF_STANDING_NO_KEYS;
+}
+
+static unsigned precedence_of(enum rf_member_source source)
+{
+    return rf_source_yields(source) ? 0 : 1 + rf_source_kinds[source].precedence;
+}
+
+bool rf_claims_outranks(const struct rf_claims *claims, const struct rf_member_table *table,
+                        const char *group, enum rf_member_source rival, enum rf_standing standing)
+{
+    const enum rf_member_source owner = rf_claims_owner(claims, group);
+    const enum rf_standing to_beat = standing_of_owner(rf_member_table_sums(table, group), owner);
+    if (standing != to_beat) {
+        return standing > to_beat;
+    }
+    return standing > RF_STANDING_DEPARTED && precedence_of(rival) > precedence_of(owner);
+}
+
+static enum rf_standing best_of(const struct rival *rival)
+{
+    enum rf_standing best = RF_STANDING_HEALTHY;
+    while (best > RF_STANDING_ABSENT && rival->counts[best] == 0) {
+        best--;
+    }
+    return best;
+}
+
+void rf_claims_visit_winners(struct rf_claims *claims, const struct rf_member_table *table,
+                             void (*visit)(void *context, enum rf_member_source winner),
+                             void *context)
+{
+    RF_MAP_EACH(rival, &claims->rivals, struct rival) {
+        if (rf_claims_outranks(claims, table, rival->key.name, rival->source, best_of(rival))) {
+            visit(context, rival->source);
         }
     }
-    return owner;
 }
 
 int rf_claims_admit(const struct rf_claims *claims, const char *group, enum rf_member_source source,
@@ -98,28 +136,77 @@ int rf_claims_admit(const struct rf_claims *claims, const char *group, enum rf_m
 
 /* ---- displaced members ---- */
 
-bool rf_claims_displace(struct rf_claims *claims, uint8_t index, const struct rf_member *member)
+static struct entry *find(const struct rf_claims *claims, uint8_t index, const char *group,
+                          const char *id)
 {
-    return add(&claims->displaced, index, member);
+    struct entry *entry = rf_map_find(&claims->displaced, id, group);
+    while (entry != NULL && entry->index != index) {
+        entry = rf_map_find_next(entry);
+    }
+    return entry;
 }
 
-bool rf_claims_displaces(struct rf_claims *claims, const char *group)
+/* Finds or adds the member's source. Returns NULL if out of memory. */
+static struct rival *get_rival(struct rf_claims *claims, const struct rf_member *member)
 {
-    RF_MAP_EACH(entry, &claims->displaced, struct entry) {
-        if (strcmp(entry->key.group, group) == 0) {
-            return true;
+    const enum rf_member_source source =
+        rf_source_is_external(member->source) ? member->source : RF_CLAIM_NONE;
+    struct rival *rival = rf_map_find(&claims->rivals, member->group, NULL);
+    while (rival != NULL && rival->source != source) {
+        rival = rf_map_find_next(rival);
+    }
+    if (rival == NULL &&
+        (rival = rf_map_add(&claims->rivals, sizeof(*rival), member->group, NULL)) != NULL) {
+        rival->source = source;
+    }
+    return rival;
+}
+
+/* An entry that is not counted, because it is new or will be removed, has RF_STANDING_ABSENT. */
+static void set_standing(struct entry *entry, enum rf_standing standing)
+{
+    entry->rival->counts[entry->standing] -= entry->standing != RF_STANDING_ABSENT;
+    entry->rival->counts[standing] += standing != RF_STANDING_ABSENT;
+    entry->standing = standing;
+}
+
+static void remove_entry(struct rf_claims *claims, struct entry *entry)
+{
+    set_standing(entry, RF_STANDING_ABSENT);
+    if (best_of(entry->rival) == RF_STANDING_ABSENT) {
+        rf_map_delete(&claims->rivals, entry->rival);
+    }
+    rf_map_delete(&claims->displaced, entry);
+}
+
+bool rf_claims_displace(struct rf_claims *claims, uint8_t index, const struct rf_member *member,
+                        bool is_drained)
+{
+    struct entry *entry = find(claims, index, member->group, member->id);
+    if (entry == NULL) {
+        entry = rf_map_add(&claims->displaced, sizeof(*entry), member->id, member->group);
+        if (entry == NULL) {
+            return false;
+        }
+        entry->rival = get_rival(claims, member);
+        if (entry->rival == NULL) {
+            rf_map_delete(&claims->displaced, entry);
+            return false;
         }
     }
-    return false;
+    entry->index = index;
+    entry->source = member->source;
+    entry->undrained = rf_standing_of(member, false);
+    set_standing(entry, rf_standing_of(member, is_drained));
+    return true;
 }
 
-void rf_claims_visit_yielded(struct rf_claims *claims,
-                             void (*visit)(void *context, uint8_t index, const char *group),
-                             void *context)
+void rf_claims_note_drain(struct rf_claims *claims, const struct rf_drain *drain)
 {
-    RF_MAP_EACH(entry, &claims->displaced, struct entry) {
-        if (rf_source_yields(entry->source)) {
-            visit(context, entry->origin, entry->key.group);
+    for (struct entry *entry = rf_map_find(&claims->displaced, drain->id, drain->group);
+         entry != NULL; entry = rf_map_find_next(entry)) {
+        if (!rf_source_kinds[entry->source].has_fencing_tokens) {
+            set_standing(entry, drain->is_lifted ? entry->undrained : RF_STANDING_NO_KEYS);
         }
     }
 }
@@ -127,13 +214,17 @@ void rf_claims_visit_yielded(struct rf_claims *claims,
 bool rf_claims_forget(struct rf_claims *claims, uint8_t index, const char *group, const char *id)
 {
     struct rf_map *map = &claims->displaced;
-    if (id != NULL) {
-        return remove_named(map, index, group, id);
-    }
     const size_t count = map->table.count;
+    struct entry *named = id != NULL ? find(claims, index, group, id) : NULL;
+    if (named != NULL) {
+        remove_entry(claims, named);
+    }
+    if (id != NULL) {
+        return named != NULL;
+    }
     RF_MAP_EACH(entry, map, struct entry) {
-        if (entry->origin == index && (group == NULL || strcmp(entry->key.group, group) == 0)) {
-            rf_map_delete(map, entry);
+        if (entry->index == index && (group == NULL || strcmp(entry->key.group, group) == 0)) {
+            remove_entry(claims, entry);
         }
     }
     return map->table.count < count;
@@ -146,7 +237,8 @@ void rf_claims_describe(struct rf_claims *claims, enum rf_member_source source,
     status->displaced_count = 0;
     RF_MAP_EACH(entry, &claims->displaced, struct entry) {
         const enum rf_member_source owner = rf_claims_owner(claims, entry->key.group);
-        if ((owner != RF_CLAIM_NONE ? owner : entry->source) != source) {
+        if ((owner != RF_CLAIM_NONE ? owner : entry->source) != source ||
+            entry->key.name[0] == '\0') {
             continue;
         }
         status->displaced_count++;

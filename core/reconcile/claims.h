@@ -1,64 +1,87 @@
 /* SPDX-License-Identifier: MIT
  *
- * claims.h - tracks which external source (etcd or Kubernetes) owns each group.
+ * claims.h - tracks which source owns each group, and which other sources have members for it.
  *
- * An external source "claims" a group to be the only source of its members. If several sources
- * claim a group, the source with the highest precedence (core/value/source.h) owns it. Members that
- * other sources report for that group are "displaced": they are left out of the catalog. Only their
- * names are stored, because their sources report them again when the owner releases the group.
+ * An external source (etcd or Kubernetes) is the only source of a group that it owns. Gossip and
+ * leases count as one source, RF_CLAIM_NONE, which owns all other groups. If several sources report
+ * a group, the one with the best "standing" owns it, and among those the one with the highest
+ * precedence (core/value/source.h). The members of the others are "displaced": they are left out of
+ * the catalog. Only their names are stored, because their sources can report them again.
  */
 #ifndef RF_CORE_RECONCILE_CLAIMS_H
 #define RF_CORE_RECONCILE_CLAIMS_H
 
 #include "core/base/error.h"
 #include "core/base/map.h"
-#include "core/value/member.h"
+#include "core/catalog/member_table.h"
 #include "core/value/source.h"
 
-/* The owner of a group that no external source claims. Although the value is RF_MEMBER_GOSSIP, the
+/* The owner of a group that no external source owns. Although the value is RF_MEMBER_GOSSIP, the
  * group can have both gossip members and leased members. */
 #define RF_CLAIM_NONE RF_MEMBER_GOSSIP
 
+/* How well a member can serve its group. A source has the standing of its best member. */
+enum rf_standing {
+    RF_STANDING_ABSENT,
+    RF_STANDING_DEPARTED,  /* it has left or failed */
+    RF_STANDING_NO_KEYS,   /* it is draining or drained, or has never passed its check */
+    RF_STANDING_UNHEALTHY, /* it has keys only in panic mode */
+    /* It has keys. A source that reserves a group without any members has this standing too. */
+    RF_STANDING_HEALTHY,
+};
+
+enum { RF_STANDINGS_COUNT = RF_STANDING_HEALTHY + 1 };
+
+/* `is_drained` says that the member has a drain mark, which has not been applied to `member`. */
+enum rf_standing rf_standing_of(const struct rf_member *member, bool is_drained);
+
 /* All zero: no claims. */
 struct rf_claims {
-    struct rf_map groups;
+    struct rf_map owners;
     struct rf_map displaced;
+    struct rf_map rivals; /* for each group, the sources that have displaced members */
 };
 
 void rf_claims_fini(struct rf_claims *claims);
 
-/* Makes or withdraws a source's claim. If out of memory, it returns false and changes nothing. */
-RF_NODISCARD bool rf_claims_set(struct rf_claims *claims, const char *group,
-                                enum rf_member_source source, bool is_claimed);
-
-/* The claiming source with the highest precedence, or RF_CLAIM_NONE. */
 enum rf_member_source rf_claims_owner(const struct rf_claims *claims, const char *group);
+
+/* If out of memory, it returns false and changes nothing. */
+RF_NODISCARD bool rf_claims_set_owner(struct rf_claims *claims, const char *group,
+                                      enum rf_member_source owner);
+
+/* Whether `rival`, with this standing, takes the group from its owner, whose members are in
+ * `table`. */
+bool rf_claims_outranks(const struct rf_claims *claims, const struct rf_member_table *table,
+                        const char *group, enum rf_member_source rival, enum rf_standing standing);
+
+/* Calls `visit` for each source whose displaced members outrank the owner of their group.
+ * Cost: O(groups with displaced members). */
+void rf_claims_visit_winners(struct rf_claims *claims, const struct rf_member_table *table,
+                             void (*visit)(void *context, enum rf_member_source winner),
+                             void *context);
 
 /* Checks whether `source` may add members to the group.
  * Errors: -EEXIST if the group belongs to a source with a higher precedence that does not yield. */
 RF_NODISCARD int rf_claims_admit(const struct rf_claims *claims, const char *group,
                                  enum rf_member_source source, struct rf_error *err);
 
-/* Records a displaced member. `index` is the position of its source in the reconciler's array of
- * sources. Returns false if out of memory. */
+/* Records or updates a displaced member. `index` is the position of its source in the reconciler's
+ * array of sources. A healthy member with an empty id stands for the reservation of an empty group.
+ * Returns false if out of memory. */
 RF_NODISCARD bool rf_claims_displace(struct rf_claims *claims, uint8_t index,
-                                     const struct rf_member *member);
+                                     const struct rf_member *member, bool is_drained);
 
-/* Whether a group has displaced members. Cost: O(displaced members). */
-bool rf_claims_displaces(struct rf_claims *claims, const char *group);
-
-/* Calls `visit` for each displaced member of a source that yields. */
-void rf_claims_visit_yielded(struct rf_claims *claims,
-                             void (*visit)(void *context, uint8_t index, const char *group),
-                             void *context);
+/* Applies one of the registries' own drain marks to the displaced members with its name. */
+void rf_claims_note_drain(struct rf_claims *claims, const struct rf_drain *drain);
 
 /* Forgets the displaced member `id` in `group`, of the source with this `index`. If `id` is NULL,
  * forgets all of that source's displaced members in `group`, or in all groups if `group` is NULL
  * too. Returns whether any member was forgotten. */
 bool rf_claims_forget(struct rf_claims *claims, uint8_t index, const char *group, const char *id);
 
-/* Counts the displaced members in the groups that `source` owns, or has yielded to gossip and
- * leases. Writes the count, and one of the members as an example, to `status`. Cost: O(displaced
+/* Counts the displaced members in the groups that `source` owns, or has lost to gossip and leases.
+ * Writes the count, and one of the members as an example, to `status`. Cost: O(displaced
  * members). */
 void rf_claims_describe(struct rf_claims *claims, enum rf_member_source source,
                         struct rf_external_status *status);

@@ -2,15 +2,15 @@
  *
  * reconciler.c - validates the members that sources report, and stores them in the member table.
  *
- * An external source (etcd or Kubernetes) can "claim" a group. The claiming source with the highest
- * precedence owns the group, and the members of other sources are "displaced", that is, left out
- * (claims.h). To get such members back later, the reconciler asks their source for a "snapshot" of
- * all its members (source.h).
+ * Each group has one owning source, and the members of other sources are "displaced", that is, left
+ * out (claims.h). A source takes a group over while it reports members that outrank the owner's. If
+ * its displaced members come to do so, the reconciler asks it for a "snapshot" (source.h).
  */
 #include "core/reconcile/reconciler.h"
 
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 #include <xxhash.h>
 
 #include "core/base/assert.h"
@@ -415,8 +415,9 @@ static enum rf_member_source external_of(const struct rf_reconciler *reconciler,
     return interface != NULL ? interface->external : RF_CLAIM_NONE;
 }
 
-static void request_snapshot(struct rf_reconciler *reconciler, enum rf_member_source external)
+static void request_snapshot(void *context, enum rf_member_source external)
 {
+    struct rf_reconciler *reconciler = context;
     for (uint8_t i = 0; i < (uint8_t)RF_MEMBER_SOURCES_COUNT; i++) {
         reconciler->sources[i].needs_snapshot |= external_of(reconciler, i) == external;
     }
@@ -432,13 +433,6 @@ static bool displace(struct rf_reconciler *reconciler, uint8_t source,
         return true;
     }
     const enum rf_member_source owner = rf_claims_owner(&reconciler->claims, member->group);
-    const struct rf_member_table_sums sums = rf_member_table_sums(reconciler->table, member->group);
-    /* If all of the owning source's members in this group have left or failed, that source should
-     * give up the group so that `member` can be listed. Ask it for a snapshot: is_claimed() then
-     * sees the displaced member, and ends the claim. */
-    if (sums.is_departed) {
-        request_snapshot(reconciler, owner);
-    }
     rf_counter_add(&reconciler->counters.members_displaced, 1);
     if (should_log(reconciler, member->id, member->group)) {
         rf_log(&reconciler->log, RF_LOG_WARN,
@@ -448,7 +442,8 @@ static bool displace(struct rf_reconciler *reconciler, uint8_t source,
                rf_member_source_name(member->source),
                owner != RF_CLAIM_NONE ? rf_member_source_name(owner) : "gossip,lease");
     }
-    return rf_claims_displace(&reconciler->claims, source, member);
+    return rf_claims_displace(&reconciler->claims, source, member,
+                              rf_member_table_is_drained(reconciler->table, member));
 }
 
 /* ---- events ---- */
@@ -515,85 +510,97 @@ static void on_takeover(void *context, const char *group, const char *id)
     const uint8_t source = (uint8_t)rf_member_table_source(reconciler->table, group, id);
     struct rf_member member;
     if (rf_member_table_find(reconciler->table, group, id, &member) &&
-        rf_claims_admit(&reconciler->claims, group, member.source, NULL) < 0 &&
         !displace(reconciler, source, &member)) {
         reconciler->sources[source].needs_snapshot = true;
     }
 }
 
-/* Empties a group whose owning source has changed. Members that were displaced from the group may
- * now be allowed in it. The reconciler has kept only the names of those members, so it asks their
- * sources for a snapshot. */
-static void change_owner(struct rf_reconciler *reconciler, const char *group)
+/* Empties a group for its new owner. The present members are displaced, unless their source has
+ * withdrawn them. Of the new owner's displaced members only the names were kept, so their sources
+ * are asked for a snapshot. Returns false if out of memory. */
+static bool change_owner(struct rf_reconciler *reconciler, const char *group,
+                         enum rf_member_source owner, bool is_withdrawn)
 {
+    const enum rf_member_source before = rf_claims_owner(&reconciler->claims, group);
+    if (!rf_claims_set_owner(&reconciler->claims, group, owner)) {
+        return false;
+    }
+    if (before != RF_CLAIM_NONE && !is_withdrawn &&
+        rf_member_table_sums(reconciler->table, group).members_count == 0) {
+        request_snapshot(reconciler, before); /* to record its reservation as displaced */
+    }
     for (uint8_t i = 0; i < (uint8_t)RF_MEMBER_SOURCES_COUNT; i++) {
-        const enum rf_member_source external = external_of(reconciler, i);
-        if (rf_claims_admit(&reconciler->claims, group, external, NULL) == 0) {
+        if (external_of(reconciler, i) == owner) {
             reconciler->sources[i].needs_snapshot |=
                 rf_claims_forget(&reconciler->claims, i, group, NULL);
         }
     }
     rf_member_table_mark(reconciler->table);
-    rf_member_table_sweep_group(reconciler->table, group, on_takeover, reconciler);
+    rf_member_table_sweep_group(reconciler->table, group, is_withdrawn ? NULL : on_takeover,
+                                reconciler);
     rf_member_table_set_origin(reconciler->table, group, (struct rf_group_origin){0});
+    return true;
 }
 
-/* Whether a source that yields may take the group. */
-static bool is_free(const struct rf_reconciler *reconciler, const char *group)
+void rf_reconciler_review_owners(struct rf_reconciler *reconciler)
 {
-    const struct rf_member_table_sums sums = rf_member_table_sums(reconciler->table, group);
-    const enum rf_member_source owner = rf_claims_owner(&reconciler->claims, group);
-    return owner == RF_CLAIM_NONE ? sums.members_count == 0 || sums.is_departed
-                                  : rf_source_yields(owner);
+    rf_claims_visit_winners(&reconciler->claims, reconciler->table, request_snapshot, reconciler);
 }
 
-static void offer_group(void *context, uint8_t source, const char *group)
+static enum rf_standing standing_of(struct rf_reconciler *reconciler,
+                                    const struct rf_member *reported,
+                                    const struct rf_tag_notes *notes)
 {
-    struct rf_reconciler *reconciler = context;
-    reconciler->sources[source].needs_snapshot |= is_free(reconciler, group);
+    struct candidate candidate;
+    if (convert(reconciler, reported, notes, &candidate, NULL) < 0) {
+        return RF_STANDING_ABSENT;
+    }
+    return rf_standing_of(&candidate.member,
+                          rf_member_table_is_drained(reconciler->table, &candidate.member));
 }
 
-void rf_reconciler_offer_free_groups(struct rf_reconciler *reconciler)
+/* Takes the groups in which the event's members outrank an external source. This must precede the
+ * event, because both change_owner and a snapshot mark the table. Returns false if out of memory.
+ */
+static bool take_groups(struct rf_reconciler *reconciler, const struct rf_source_event *event)
 {
-    rf_claims_visit_yielded(&reconciler->claims, offer_group, reconciler);
-}
-
-/* Takes the groups of the event's running members away from a source that yields. This must precede
- * the event, because both change_owner and a snapshot mark the table. */
-static void take_yielded_groups(struct rf_reconciler *reconciler,
-                                const struct rf_source_event *event)
-{
+    bool complete = true;
     for (size_t i = 0; event->kind != RF_SOURCE_REMOVE && i < event->count; i++) {
         const struct rf_member *member = &event->members[i];
-        if (member->group == NULL || !rf_member_state_is_running(member->state)) {
-            continue;
-        }
-        const enum rf_member_source owner = rf_claims_owner(&reconciler->claims, member->group);
         const struct rf_tag_notes *notes = event->notes != NULL ? &event->notes[i] : NULL;
-        struct candidate candidate;
-        if (rf_source_yields(owner) && convert(reconciler, member, notes, &candidate, NULL) == 0 &&
-            rf_claims_set(&reconciler->claims, member->group, owner, false)) {
-            change_owner(reconciler, member->group);
-            request_snapshot(reconciler, owner); /* to record its members as displaced */
+        if (member->group != NULL &&
+            rf_claims_owner(&reconciler->claims, member->group) != RF_CLAIM_NONE &&
+            rf_claims_outranks(&reconciler->claims, reconciler->table, member->group, RF_CLAIM_NONE,
+                               standing_of(reconciler, member, notes))) {
+            complete &= change_owner(reconciler, member->group, RF_CLAIM_NONE, false);
         }
     }
+    return complete;
 }
 
-/* Whether the source `external` claims the group. If all members in its report have left or failed,
- * it claims the group only as long as no other source has members there. */
-static bool is_claimed(struct rf_reconciler *reconciler, enum rf_member_source external,
-                       const struct rf_source_group *group)
+/* Lets an external source take or give up the group that it reports. Returns false if out of
+ * memory. */
+static bool claim_group(struct rf_reconciler *reconciler, uint8_t source,
+                        const struct rf_source_group *group)
 {
-    bool has_only_departed = group->count > 0;
-    for (size_t i = 0; has_only_departed && i < group->count; i++) {
-        has_only_departed = !rf_member_state_is_running(group->members[i].state);
+    const enum rf_member_source external = external_of(reconciler, source);
+    const bool is_reserved = group->is_claimed && group->count == 0;
+    enum rf_standing standing = is_reserved ? RF_STANDING_HEALTHY : RF_STANDING_ABSENT;
+    for (size_t i = 0; i < group->count && standing != RF_STANDING_HEALTHY; i++) {
+        const enum rf_standing own = standing_of(reconciler, &group->members[i], NULL);
+        standing = MAX(standing, own);
     }
-    if (!has_only_departed) {
-        return group->is_claimed;
+    rf_claims_forget(&reconciler->claims, source, group->name, NULL);
+    if (rf_claims_owner(&reconciler->claims, group->name) == external) {
+        return standing != RF_STANDING_ABSENT ||
+               change_owner(reconciler, group->name, RF_CLAIM_NONE, true);
     }
-    return rf_claims_owner(&reconciler->claims, group->name) == external
-               ? !rf_claims_displaces(&reconciler->claims, group->name)
-               : rf_member_table_sums(reconciler->table, group->name).members_count == 0;
+    if (rf_claims_outranks(&reconciler->claims, reconciler->table, group->name, external,
+                           standing)) {
+        return change_owner(reconciler, group->name, external, false);
+    }
+    const struct rf_member reservation = {.group = group->name, .id = "", .source = external};
+    return !is_reserved || rf_claims_displace(&reconciler->claims, source, &reservation, false);
 }
 
 /* Applies an external source's report of one group. `previous` is that source's previous report, or
@@ -602,28 +609,19 @@ static bool is_claimed(struct rf_reconciler *reconciler, enum rf_member_source e
 static bool put_group(struct rf_reconciler *reconciler, uint8_t source,
                       const struct rf_source_group *previous, const struct rf_source_group *group)
 {
-    struct rf_claims *claims = &reconciler->claims;
     const enum rf_member_source external = external_of(reconciler, source);
-    const enum rf_member_source before = rf_claims_owner(claims, group->name);
-    rf_claims_forget(claims, source, group->name, NULL);
-    const bool claims_group = is_claimed(reconciler, external, group);
-    const bool yields = rf_source_yields(external) && !is_free(reconciler, group->name);
-    if (!rf_claims_set(claims, group->name, external, claims_group && !yields)) {
-        return false;
-    }
-    const enum rf_member_source owner = rf_claims_owner(claims, group->name);
-    if (owner != before) {
-        change_owner(reconciler, group->name);
-    }
-    struct rf_group_change change = {
-        .put = {.members = group->members, .count = claims_group ? group->count : 0}};
+    struct rf_group_change change = {.put = {.members = group->members, .count = group->count}};
     const bool is_small =
-        previous != NULL && before == external && owner == external &&
+        previous != NULL && rf_claims_owner(&reconciler->claims, group->name) == external &&
         rf_member_table_sums(reconciler->table, group->name).members_count == previous->count &&
         rf_group_change_find(previous, group, &change);
     bool complete = is_small || !rf_source_kinds[external].has_fencing_tokens ||
                     rf_member_table_put_fenced_drains(reconciler->table, group->name, group->drains,
                                                       group->drains_count);
+    if (!claim_group(reconciler, source, group)) {
+        return false;
+    }
+    const enum rf_member_source owner = rf_claims_owner(&reconciler->claims, group->name);
     rf_member_table_mark(reconciler->table);
     complete = put_all(reconciler, source, &change.put) && complete;
     for (size_t i = 0; i < change.removed_count; i++) {
@@ -673,13 +671,16 @@ bool rf_reconciler_apply(struct rf_reconciler *reconciler, uint8_t source,
     for (size_t i = 0; i < RF_MEMBER_SOURCES_COUNT; i++) {
         reconciler->sources[i].wants_snapshot |= reconciler->sources[i].has_omissions;
     }
-    take_yielded_groups(reconciler, event);
+    if (!take_groups(reconciler, event)) {
+        return false;
+    }
     switch (event->kind) {
     case RF_SOURCE_UPSERT:
         return put_all(reconciler, source, event);
     case RF_SOURCE_SNAPSHOT:
         return apply_snapshot(reconciler, source, event);
     case RF_SOURCE_DRAIN:
+        rf_claims_note_drain(&reconciler->claims, &event->drain);
         return rf_member_table_put_drain(reconciler->table, &event->drain);
     case RF_SOURCE_GROUP:
         return put_group(reconciler, source, event->before, event->group);

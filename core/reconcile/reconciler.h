@@ -59,8 +59,8 @@ struct rf_reconciler_source {
     /* An event was applied after `has_omissions` was set. The omitted member might now be accepted,
      * so the caller should fetch a snapshot of this source. */
     bool wants_snapshot;
-    /* The caller must fetch a snapshot of this source. Either a group has a new owning source, or
-     * this source may have to give up its claim on a group. */
+    /* The caller must fetch a snapshot of this source. The source has taken over a group, or
+     * should take one over. */
     bool needs_snapshot;
 };
 
@@ -110,8 +110,8 @@ bool rf_reconciler_update_panic(struct rf_reconciler *reconciler);
 void rf_reconciler_log_groups(struct rf_reconciler *reconciler, const struct rf_catalog *before,
                               const struct rf_catalog *after);
 
-/* Sets `needs_snapshot` for a source that has yielded a group, if that group is free again. Call it
- * periodically. Cost: O(displaced members). */
-void rf_reconciler_offer_free_groups(struct rf_reconciler *reconciler);
+/* Sets `needs_snapshot` for each source whose displaced members now outrank the owner of their
+ * group. Call it after applying events. Cost: O(groups with displaced members). */
+void rf_reconciler_review_owners(struct rf_reconciler *reconciler);
 
 #endif

@@ -33,10 +33,8 @@ struct rf_tag_notes {
 /* Everything that an external source, Kubernetes or etcd, reports for one group. */
 struct rf_source_group {
     const char *name;
-    /* If true, this source claims the group for itself, even if `members` is empty. Members that
-     * sources with a lower precedence (core/value/source.h) report for the group are then left out.
-     * If false, `members` is empty. If all of `members` have left or failed, the claim is dropped
-     * as soon as another source has members in the group. */
+    /* If true, this source claims the group for itself, even if `members` is empty. claims.h says
+     * which of several sources gets a group. If false, `members` is empty. */
     bool is_claimed;
     const struct rf_member *members; /* ids are unique; mirror.c sets `group` and `source` */
     size_t count;

@@ -25,8 +25,7 @@ enum rf_member_source {
 enum {
     RF_FIRST_EXTERNAL_SOURCE = RF_MEMBER_LEASE + 1,
     RF_EXTERNAL_SOURCES_COUNT = RF_MEMBER_SOURCES_COUNT - RF_FIRST_EXTERNAL_SOURCE,
-    /* A source with this precedence has a group only while no other source has running members in
-     * it, including gossip and leases. */
+    /* A source with this precedence ranks even below gossip and leases, and refuses no writes. */
     RF_PRECEDENCE_YIELDS = 1,
 };
 
@@ -40,7 +39,7 @@ enum {
 struct rf_source_kind {
     const char *server;  /* that an external source follows, for messages */
     const char *file;    /* in the data directory, for the groups of an external source */
-    unsigned precedence; /* the highest gets a group that several report; 0: not external */
+    unsigned precedence; /* decides between equal claims to a group (claims.h); 0: not external */
     /* Its groups have fencing tokens. Their owners must then depend on nothing but the source, so
      * the registries' panic threshold, drain marks and memory limits do not change them. */
     bool has_fencing_tokens;

@@ -31,6 +31,8 @@ enum {
      * try adding the member again, this thread fetches a snapshot of the member's source. This is
      * the minimum time between two of those snapshots. */
     OMISSIONS_INTERVAL_MS = 10000,
+    /* The minimum time between the snapshots with which a source takes over groups. */
+    TAKEOVER_INTERVAL_MS = 100,
     TICK_INTERVAL_MS = 1000,
     TRIM_AFTER_MS = 1000,
     /* An improvement of the cluster state, such as from stale to current, waits at most this long
@@ -140,12 +142,14 @@ static void take_snapshot_if_due(struct rf_reconciler_thread *thread, uint8_t in
     if (now_ns < (input->is_incomplete ? input->retry_at_ns : input->omissions_at_ns)) {
         return;
     }
-    input->retry_at_ns = now_ns + RETRY_INTERVAL_MS * RF_MS;
     input->omissions_at_ns = now_ns + OMISSIONS_INTERVAL_MS * RF_MS;
     struct rf_source_event event;
     if (input->source->snapshot(input->source, &event) == 0) {
         apply_event(thread, index, &event);
+        take_events(thread, index); /* the groups of an external source follow its snapshot */
     }
+    input->retry_at_ns =
+        now_ns + (input->is_incomplete ? RETRY_INTERVAL_MS : TAKEOVER_INTERVAL_MS) * RF_MS;
 }
 
 static void describe_externals(struct rf_reconciler_thread *thread)
@@ -184,7 +188,6 @@ static void tick_sources(struct rf_reconciler_thread *thread)
             source->tick(source);
         }
     }
-    rf_reconciler_offer_free_groups(&thread->reconciler);
     describe_externals(thread);
 }
 
@@ -221,7 +224,7 @@ static void add_history(struct rf_reconciler_thread *thread, const struct rf_cat
 }
 
 /* Passes the published catalog to the sources. Returns the earliest time at which a source wants to
- * be called again, or UINT64_MAX. */
+ * be called again or is due for a snapshot, or UINT64_MAX. */
 static uint64_t report_catalog(struct rf_reconciler_thread *thread)
 {
     const struct rf_catalog *catalog = rf_catalog_of(rf_publisher_current(&thread->publisher));
@@ -234,6 +237,9 @@ static uint64_t report_catalog(struct rf_reconciler_thread *thread)
         if (source->published != NULL) {
             const bool is_complete = !thread->is_commit_wanted && !thread->inputs[i].is_incomplete;
             next_ns = rf_earlier(next_ns, source->published(source, catalog, is_complete));
+        }
+        if (thread->inputs[i].is_incomplete || thread->reconciler.sources[i].needs_snapshot) {
+            next_ns = rf_earlier(next_ns, thread->inputs[i].retry_at_ns);
         }
     }
     return next_ns;
@@ -444,6 +450,7 @@ static void *run(void *context)
         for (uint8_t i = 0; i < thread->inputs_count; i++) {
             take_events(thread, i);
         }
+        rf_reconciler_review_owners(&thread->reconciler);
         for (uint8_t i = 0; i < thread->inputs_count; i++) {
             take_snapshot_if_due(thread, i);
         }

@@ -134,6 +134,23 @@ def test_it_neither_joins_nor_displaces_another_source(cluster, etcd):
         until(lambda registry=registry: set(registry.members("web")) == {B} and not finding(registry, "displaced_members"))
 
 
+def test_a_member_without_keys_does_not_displace_it(cluster, etcd):
+    etcd.put_all({"web/1": A, "web/2": B})
+    registry = importing(cluster, etcd, "go-zero:web", "-allow-leases")
+    registry.await_alive(A, B, group="web")
+
+    def put(**fields):
+        body = {"addr": f"127.0.0.1:{port}", "ttl": 600, "instance": 1, **fields}
+        until(lambda: registry.request("PUT", "/v1/groups/web/members/leased", body).status == 200)
+    port = cluster.reserve_port()
+    for fields in {"check": "tcp"}, {"weight": 0}, {"healthy": False}:
+        put(**fields)
+        until(lambda: "'leased' in 'web', from etcd" in finding(registry, "displaced_members"))
+        registry.await_alive(A, B, group="web")
+        put()
+        await_token(registry, "leased")
+
+
 def test_a_drain_is_not_written_to_etcd(cluster, etcd):
     etcd.put_all({"web/1": A, "web/2": B})
     registry = importing(cluster, etcd, "go-zero:web", "-allow-leases", "-data-dir", cluster.dir / "data")

@@ -334,11 +334,14 @@ static void check_ignored(const struct round *round, const struct cli_registry *
         .severity = CLI_WARNING, .subject = source, .command = WARNINGS, .host = registry->addr};
     char problem[CLI_TEXT_SIZE];
     if (displaced != NULL) {
+        /* The example ends with the member's source. A source does not displace its own members. */
+        const char *from = strrchr(displaced, ' ');
+        const bool has_lost = from != NULL && strcmp(from + 1, source) == 0;
         finding.check = CLI_CHECK_DISPLACED;
         finding.problem = rf_cli_text(
             problem,
             "Members get no keys because their group belongs to %s: %" PRIu64 ", such as %s.",
-            strcmp(source, "etcd_import") == 0 ? "gossip or leases" : source,
+            has_lost ? "gossip or leases" : source,
             rf_cli_info_number(registry, CLI_TEXT("%s_displaced", source)), displaced);
         finding.advice = "A group has one source. Register them there, or in another group.";
         rf_cli_findings_add(round->findings, finding);

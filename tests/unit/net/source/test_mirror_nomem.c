@@ -28,7 +28,8 @@ static const char *const ids[MEMBERS_COUNT] = {"a", "b", "c", "d"};
 static struct rf_reconciler *reconciler;
 static struct rf_mirror *mirrors[SOURCES_COUNT];
 static struct rf_catalog *catalog;
-static unsigned gossiping; /* a bit for each id */
+static unsigned gossiping;             /* a bit for each id */
+static struct rf_member gossip_member; /* if set, it replaces the first gossiping member */
 static bool is_incomplete[SOURCES_COUNT];
 static char directory[32];
 static int dir_fd;
@@ -60,6 +61,7 @@ static int setup(void **state)
     static struct rf_reconciler storage;
     reconciler = memset(&storage, 0, sizeof(storage));
     gossiping = 0;
+    gossip_member.id = NULL;
     clear_table();
     open_mirror(ETCD, "", -1);
     open_mirror(KUBERNETES, "", -1);
@@ -104,6 +106,9 @@ static void gossip(enum rf_source_event_kind kind, unsigned mask)
     struct rf_member members[MEMBERS_COUNT];
     const struct rf_source_event event = {
         .kind = kind, .members = members, .count = fill(members, mask)};
+    if (gossip_member.id != NULL) {
+        members[0] = gossip_member;
+    }
     gossiping = kind == RF_SOURCE_REMOVE ? gossiping & ~mask : gossiping | mask;
     is_incomplete[GOSSIP] |= !rf_reconciler_apply(reconciler, GOSSIP, &event);
 }
@@ -155,7 +160,7 @@ static const struct rf_group *commit(void)
 static const struct rf_group *publish(void)
 {
     take_events();
-    rf_reconciler_offer_free_groups(reconciler);
+    rf_reconciler_review_owners(reconciler);
     for (uint8_t i = 0; i < SOURCES_COUNT; i++) {
         struct rf_source *source = reconciler->sources[i].source;
         struct rf_source_event event;
@@ -233,6 +238,63 @@ static void a_group_has_the_members_of_its_best_source_after_any_history(void **
                          best == GOSSIP ? 0 : -EEXIST);
         assert_int_equal(rf_claims_admit(&reconciler->claims, "web", RF_MEMBER_ETCD, NULL),
                          best == KUBERNETES ? -EEXIST : 0);
+    }
+}
+
+enum condition { GONE, DRAINING, DRAINED, UNCHECKED, UNHEALTHY, HEALTHY, CONDITIONS_COUNT };
+
+/* Each source has one member, with an id of its own. */
+static void report(int source, enum condition condition)
+{
+    struct rf_member members[MEMBERS_COUNT];
+    (void)fill(members, 1U << source);
+    struct rf_member member = members[0];
+    member.weight = condition == DRAINING ? 0 : member.weight;
+    member.is_unhealthy = condition == UNCHECKED || condition == UNHEALTHY;
+    member.failure = condition == UNCHECKED ? RF_FAILURE_NEVER_PASSED : RF_FAILURE_ERROR;
+    const struct rf_source_event mark = {
+        .kind = RF_SOURCE_DRAIN,
+        .drain = {.group = "web", .id = member.id, .is_lifted = condition != DRAINED}};
+    const struct rf_source_group group = {.name = "web",
+                                          .is_claimed = condition != GONE,
+                                          .members = &member,
+                                          .count = condition != GONE,
+                                          .drains = &mark.drain,
+                                          .drains_count = source == ETCD && condition == DRAINED};
+    if (source == GOSSIP) {
+        gossip_member = member;
+        gossip(condition == GONE ? RF_SOURCE_REMOVE : RF_SOURCE_UPSERT, 1);
+    } else {
+        assert_true(rf_mirror_put(mirrors[source], &group) > 0);
+    }
+    assert_true(rf_reconciler_apply(reconciler, GOSSIP, &mark));
+}
+
+static void a_member_without_keys_displaces_no_other_source_after_any_history(void **state)
+{
+    (void)state;
+    static const int by_precedence[SOURCES_COUNT] = {IMPORT, GOSSIP, ETCD, KUBERNETES};
+    static const int ranks[CONDITIONS_COUNT] = {0, 1, 1, 1, 2, 3};
+    enum condition conditions[SOURCES_COUNT] = {GONE};
+    unsigned seed = 1;
+    for (int step = 0; step < 20000; step++) {
+        const int source = rand_r(&seed) % SOURCES_COUNT;
+        conditions[source] = (enum condition)(rand_r(&seed) % CONDITIONS_COUNT);
+        report(source, conditions[source]);
+        if (rand_r(&seed) % 3 == 0) {
+            continue;
+        }
+        int best = IMPORT;
+        size_t count = 0;
+        for (int i = 0; i < SOURCES_COUNT; i++) {
+            const int next = by_precedence[i];
+            best = ranks[conditions[next]] >= ranks[conditions[best]] ? next : best;
+            count += conditions[next] != GONE;
+        }
+        const struct rf_group *group = publish();
+        assert_group(group, best == GOSSIP ? RF_MEMBER_GOSSIP : RF_MEMBER_ETCD + best - ETCD,
+                     count > 0 ? 1U << best : 0, 0);
+        assert_int_equal(reconciler->claims.displaced.table.count, count - (count > 0));
     }
 }
 
@@ -464,6 +526,7 @@ int main(void)
 #define TEST(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
     const struct CMUnitTest tests[] = {
         TEST(a_group_has_the_members_of_its_best_source_after_any_history),
+        TEST(a_member_without_keys_displaces_no_other_source_after_any_history),
         TEST(departed_members_keep_nobody_out),
         TEST(a_token_never_comes_with_part_of_its_members),
         TEST(a_new_token_alone_is_a_new_version),
