@@ -186,7 +186,7 @@ static inline enum rf_cluster_state rf_catalog_state(const struct rf_catalog *ca
         rf_freshness_is_away(freshness, group->source, rf_slice(group->name, group->name_size))) {
         return RF_CLUSTER_STALE;
     }
-    if (RF_UNLIKELY(group->kept_count > 0)) {
+    if (RF_UNLIKELY(group->has_kept)) {
         return RF_CLUSTER_STALE;
     }
     if (rf_source_kinds[group->source].has_fencing_tokens) {

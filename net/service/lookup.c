@@ -7,6 +7,9 @@
 #define STARTED_RECENTLY                                                                           \
     "this registry does not know the group, but it started less than 30 s ago and leases may not " \
     "have been renewed yet; retry"
+#define AWAITS_HOLD                                                                           \
+    "this registry does not know the group, but it is waiting for members whose leases have " \
+    "expired; retry on another registry"
 
 const char rf_ring_unbuilt[] = "the group's ring is not built yet; retry, and if this persists use "
                                "smaller weights or raise -max-ring-memory";
@@ -111,7 +114,8 @@ struct rf_result rf_service_resolve(const struct rf_catalog *catalog, struct rf_
     }
     if (group == NULL && rf_freshness_may_lack(&catalog->freshness, name)) {
         const char *away = external_message(catalog, RF_CLUSTER_STALE);
-        return unavailable(state, away != NULL ? away : STARTED_RECENTLY);
+        const char *own = catalog->freshness.awaits_hold ? AWAITS_HOLD : STARTED_RECENTLY;
+        return unavailable(state, away != NULL ? away : own);
     }
     if (catalog->groups_count == 0) { /* the first real catalog lists the registry itself */
         return unavailable(state, STARTING);

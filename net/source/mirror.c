@@ -483,7 +483,7 @@ static struct rf_freshness freshness(const struct rf_source *source)
     for (size_t i = 0; i < mirror->config.namespaces_count; i++) {
         stale |= (uint64_t)(now_ns >= mirror->reported.namespace_stale_ns[i]) << i;
     }
-    result.may_lack_groups = mirror->reported.is_partial;
+    result.awaits_hold = mirror->reported.is_partial;
     result.namespaces[source->external] = mirror->config.namespaces;
     result.stale_namespaces[source->external] = stale;
     if (stale != 0 || now_ns >= stale_at_ns(mirror)) {

@@ -84,7 +84,7 @@ static void start(struct rf_etcd_hold *hold, uint64_t now_ns)
         hold->started_ns = hold->advanced_ns = now_ns;
         hold->end_ns = hold->unjudged_ns = 0;
         hold->wait_s = 0;
-        hold->is_silent = false;
+        hold->is_silent = hold->was_silent = false;
     }
 }
 
@@ -131,6 +131,7 @@ void rf_etcd_hold_judge(struct rf_etcd_hold *hold, enum rf_etcd_silence silence,
     }
     hold->unjudged_ns = 0;
     hold->is_silent = silence == RF_ETCD_SILENT;
+    hold->was_silent |= hold->is_silent;
 }
 
 /* ---- kept members ---- */

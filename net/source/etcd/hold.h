@@ -52,6 +52,7 @@ struct rf_etcd_hold {
     size_t leases_count;      /* the kept members whose leases a registry has written */
     /* Missing leases that are known only from the count in the seal: see rf_etcd_hold_restore. */
     size_t unknown_count;
+    bool was_silent; /* at any time during this hold */
 
     /* Private. */
     size_t expected_count;

@@ -678,6 +678,7 @@ uint64_t rf_etcd_seals_run(struct rf_etcd_seals *seals, struct rf_etcd_time now)
         seals->is_settled &= !group->is_listed;
         seals->status.held_count += group->hold_state == RF_ETCD_HELD;
         seals->status.unjudged_count += group->hold_state == RF_ETCD_UNJUDGED;
+        seals->status.silent_count += group->hold_state == RF_ETCD_HELD && group->hold.was_silent;
         seals->status.lacks_groups |= is_withheld(group);
     }
     return seals->departed_count > 0 ? rf_earlier(next_ns, seals->sweep_ns) : next_ns;

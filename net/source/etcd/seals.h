@@ -91,6 +91,7 @@ void rf_etcd_seals_visit(const struct rf_etcd_seals *seals,
 /* As of the last rf_etcd_seals_run. */
 struct rf_etcd_seals_status {
     size_t held_count, unjudged_count; /* the groups in these states of enum rf_etcd_hold_state */
+    size_t silent_count;               /* the held groups that have been silent */
     /* A held group is not published, because this registry does not know the missing members. */
     bool lacks_groups;
 };

@@ -203,8 +203,7 @@ static uint64_t run_seals(struct rf_etcd_source *source)
     rf_etcd_seals_set_outage(source->seals, rf_etcd_follower_outage_ns(&source->follower, now.ns));
     uint64_t next_ns = rf_earlier(rf_etcd_seals_run(source->seals, now), now.ns + TURN_MS * RF_MS);
     next_ns = rf_earlier(next_ns, rf_etcd_census_run(&source->census, now.ns));
-    const struct rf_etcd_seals_status status = rf_etcd_seals_status(source->seals);
-    rf_mirror_set_partial(source->mirror, status.lacks_groups);
+    rf_mirror_set_partial(source->mirror, rf_etcd_seals_status(source->seals).lacks_groups);
     struct rf_etcd_proposal proposal;
     while (now.ns >= source->seal_pause_ns && source->seal_calls_count < SEAL_CALLS_MAX &&
            rf_etcd_seals_propose(source->seals, now, &proposal)) {
@@ -259,6 +258,7 @@ static void *run(void *context)
         view.is_current = rf_etcd_follower_is_watching(&source->follower);
         if (view.is_current) {
             next_ns = rf_earlier(next_ns, run_seals(source));
+            view.holds_count = rf_etcd_seals_status(source->seals).silent_count;
         } else if (source->follower.failures_count > 0) {
             atomic_store(&source->is_settled, true);
         }

@@ -24,7 +24,8 @@ struct rf_etcd_view {
     struct rf_etcd_client *client;
     const struct rf_etcd_store *store;
     const char *prefix;
-    bool is_current; /* `store` has all keys, and the watch on etcd is delivering changes */
+    bool is_current;    /* `store` has all keys, and the watch on etcd is delivering changes */
+    size_t holds_count; /* the groups that keep expired members because of silence (hold.h) */
 
     /* Returns whether this registry's lookups of `group` reflect `wait->revision`. If they do not,
      * call it again in each iteration of the etcd thread's loop. */

@@ -61,6 +61,7 @@ def test_kept_members_return_with_their_since_at_any_registry(cluster):
     assert await_sealed(second, "abcd") == ("current", ring, token)
     expire(etcd)
     assert await_view(second, "stale", "abcd") == ("stale", ring, token)
+    until(lambda: second.info()["lease_holds"] == 1)
     second.stop()
     second, blank = second.again(), start(cluster, etcd)
     for registry in first, second, blank:
@@ -72,6 +73,7 @@ def test_kept_members_return_with_their_since_at_any_registry(cluster):
     for registry in first, second, blank:
         _, returned, new_token = await_sealed(registry, "abcd")
         assert returned == ring and int(new_token) > int(token)
+        until(lambda registry=registry: registry.info()["lease_holds"] == 0)
 
 
 def test_known_changes_count_during_a_hold_and_have_no_token(cluster):

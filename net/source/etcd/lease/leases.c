@@ -365,6 +365,7 @@ uint64_t rf_etcd_leases_run(struct rf_etcd_leases *self, const struct rf_etcd_vi
     take_submitted(self);
     const uint64_t next_ns = view->is_current ? add_own_jobs(self, now_ns) : UINT64_MAX;
     unlock(self);
+    rf_lease_report_holds(self->backend.shared, view->holds_count);
     if (has_new_checks) {
         rf_lease_wake(self->backend.shared, RF_THREAD_CHECKS);
     }
