@@ -71,6 +71,7 @@ if(NOT RF_SANITIZE STREQUAL thread) # these have no threads
         add_subdirectory(${area})
     endforeach()
 endif()
-foreach(area system/server system/library system/conformance system/regfast interop system/programs soak)
+foreach(area system/server system/library system/conformance system/failures system/regfast interop
+             system/programs soak)
     add_subdirectory(${area})
 endforeach()

@@ -2,7 +2,8 @@
 """Three registries and 100 members under random faults. An oracle checks the bounds of docs/internals/leases.md.
 
 The registries have tokens and skewed clocks. Further members go through scenarios with checks, drains and successors.
-Gossiping and leased members share a group, unless the leases are in etcd.
+Gossiping and leased members share a group, unless the leases are in etcd. test_random_outages.py has the mode in which
+only the registries fail.
 
 Each observation has a time before and a time after it, and a verdict uses the one that favors the registry. It also
 discounts the time for which the test itself was stalled. The seed fixes the faults, but not their exact timing.
@@ -13,32 +14,26 @@ import bisect
 import collections
 import concurrent.futures
 import contextlib
-import http.client
 import itertools
-import json
 import math
 import random
 import re
 import signal
-import socket
-import struct
 import threading
 from pathlib import Path
 from time import monotonic as now
 from time import sleep, time
 
 import pytest
-from harness import shifted_clock, until
+from faults import GOSSIP_PORT, PORT, TTL, Faults, Span, View, request, view_of
+from harness import until
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.realtime, pytest.mark.both_backends]
 
-TTL = 9
 MEMBERS = {"gossiping": 30, "holding": 10, "renewing": 60}  # `regfast register`, the same with -lease, and plain PUTs
-PORT, GOSSIP_PORT = 9800, 7370
 OPEN_PORT, CLOSED_PORT = 80, 81  # of a member's address: the crash of a holding member shows only at a closed one
 SHARED_FAULTS = ("drop", "reject", "one_way", "crash", "pause", "restart", "restart_all", "restart_all_apart", "revoke")
 SCENARIOS = ("check", "handover", "move", "drain")
-CLOCKS = ("+0", "+30", "-20")  # of the registries, in seconds
 INTRUDER = "10.66.0.1:80"  # the address that a token writes before it is revoked
 MEMBER_FAULTS = [*itertools.product(MEMBERS, ("crash", "pause", "delete")), ("holding", "replace"), ("renewing", "replace")]
 BOUNDS = {
@@ -64,41 +59,9 @@ BOUNDS = {
 ETCD_BOUNDS = BOUNDS | dict.fromkeys(("missing", "spreading", "disagreeing", "draining", "revoking"), 6) | {
     name: BOUNDS[name] + 7 for name in ("failing over", "failing", "passing", "handing over", "moving", "returning")}
 
-View = collections.namedtuple("View", "state members addrs token")  # of those in the ring: {id: instance}, {id: addr}
 Sample = collections.namedtuple("Sample", "before after views")  # views: {registry: View}
 Write = collections.namedtuple("Write", "before after status registry")  # status None: no answer
-Span = collections.namedtuple("Span", "kind begin end")
 Step = collections.namedtuple("Step", "bound name addrs begin end")  # the member must have one of `addrs`; None: no keys
-
-
-def request(host, registry, method, path, body=None, timeout=1.4):
-    """The response with its JSON, or None. A request that times out is aborted, so that it cannot arrive later."""
-    with contextlib.closing(http.client.HTTPConnection(registry.addr)) as connection:
-        connection.sock = host.socket()
-        connection.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-        connection.sock.settimeout(timeout)
-        try:
-            connection.sock.connect((registry.ip, registry.port))
-            connection.request(method, path, body and json.dumps(body).encode())
-            response = connection.getresponse()
-            response.json = json.loads(response.read())
-            return response
-        except (OSError, http.client.HTTPException):
-            return None
-
-
-def view_of(registry, group, is_gossiping=False):
-    """Either the gossiping members of a group or the leased ones."""
-    response = request(registry.host, registry, "GET", f"/v1/groups/{group}")
-    if response is None:
-        return None
-    assert response.status in (200, 404, 503), response.json
-    state = {None: "current", "alone": "alone", "1": "stale"}[response.getheader("regfast-stale")]
-    members = [member for member in response.json.get("members", [])
-               if member.get("in_ring") and member["id"].startswith("gossiping") == is_gossiping]
-    return View("unavailable" if response.status == 503 else state,
-                {member["id"]: int(member.get("instance", 0)) for member in members},
-                {member["id"]: member["addr"] for member in members}, response.json.get("fencing_token"))
 
 
 def listen(host, port):
@@ -297,54 +260,33 @@ class Scenarios:
         world.counts["revoke"] += 1
 
 
-class World:
-    """Causes the faults, and records what happens."""
+class World(Faults):
+    """Causes the faults, and records what happens. A long run has stateful services, and also cuts off all members."""
 
-    def __init__(self, cluster, stalls, seed):
-        self.cluster, self.stalls, self.began = cluster, stalls, now()
-        self.random, self.member_random = random.Random(seed), random.Random(seed + 1)
-        self.registry_hosts = [cluster.host() for _ in range(3)]
-        self.member_hosts = [cluster.host() for _ in range(6)]
+    def __init__(self, cluster, stalls, seed, is_long):
+        super().__init__(cluster, seed, member_hosts_count=6)
+        self.stalls, self.member_random = stalls, random.Random(seed + 1)
         for host in self.member_hosts:
             cluster.enter(listen(host, OPEN_PORT))
-        self.etcd = cluster.lease_store and cluster.lease_store_of_hosts
         self.bounds = ETCD_BOUNDS if self.etcd else BOUNDS
-        self.faults = (*SHARED_FAULTS, "etcd_away") if self.etcd else SHARED_FAULTS
+        self.faults = SHARED_FAULTS + (("etcd_away",) if self.etcd else ()) + (("cut_members",) if is_long else ())
         self.gossip_group = "gossiping" if self.etcd else "leased"
-        self.secure = cluster.secure()
-        self.secure.add("anonymous", "read:*", "register:*", "operate:*")
-        self.scenarios, self.full_restarts, self.memory = Scenarios(self, seed + 2), 0, []
-        self.counts = collections.Counter()
-        self.spans, self.samples, self.settled, self.tasks, self.history = [], [], [], [], []
-        self.paused = set()  # of registries
+        self.scenarios, self.memory = Scenarios(self, seed + 2), []
+        self.samples, self.settled, self.tasks, self.history = [], [], [], []
         self.is_calm, self.has_ended = threading.Event(), threading.Event()
         self.names = itertools.count()
         self.member_faults = itertools.cycle(self.member_random.sample(MEMBER_FAULTS, len(MEMBER_FAULTS)))
         self.pool = cluster.enter(concurrent.futures.ThreadPoolExecutor(200))
         cluster.defer(self.end)
-        with self.span("start"):
-            self.registries = [self.start_registry(index, has_data=True) for index in range(3)]
         self.idle = {kind: [self.start_member(kind) for _ in range(count)] for kind, count in MEMBERS.items()}
         self.tasks.append(self.pool.submit(self.sample))
+        self.services = is_long and self.start_services()
 
     def end(self):
         self.is_calm.set()
         self.has_ended.set()
         for member in self.history:
             member.stop.set()
-
-    def note(self, text):
-        print(f"{now() - self.began:7.2f} {time() % 3600 // 60:02.0f}:{time() % 60:06.3f} {text}", flush=True)
-
-    @contextlib.contextmanager
-    def span(self, kind, detail=""):
-        """A time in which the registries may not all reach one another."""
-        begin = now()
-        self.counts[kind] += 1
-        self.note(f"{kind} {detail}")
-        yield
-        self.spans.append(Span(kind, begin, now()))
-        self.note(f"{kind} ends")
 
     def sample(self):
         last = {}
@@ -395,70 +337,37 @@ class World:
 
     # ---- registries and the network ----
 
-    def start_registry(self, index, has_data):
-        host = self.registry_hosts[index]
-        self.counts["start with data" if has_data else "start without data"] += 1
-        self.note(f"r{index + 1} starts {'with' if has_data else 'without'} data")
-        return self.cluster.registry(
-            *self.secure.options, "-plaintext", "allow", *(("-etcd-prefix", "regfast") if self.etcd else ()),
-            "-workers", 1, "-addr", f"{host.ip}:{PORT}", "-bind", f"{host.ip}:{GOSSIP_PORT}",
-            "-registries", ",".join(f"{other.ip}:{GOSSIP_PORT}" for other in self.registry_hosts),
-            *(("-data-dir", self.cluster.dir / f"data-{index}") if has_data else ()), name=f"r{index + 1}", host=host,
-            env=shifted_clock(CLOCKS[index]), awaits_etcd=False)
-
-    def restart(self, kind, indexes, seconds):
-        with self.span(kind, [f"r{index + 1}" for index in indexes]):
-            for registry in (self.registries[index] for index in indexes):
-                assert registry.running(), registry.log()
-                registry.stop() if kind == "restart" else registry.kill()
-            sleep(seconds)
-            for index in indexes:
-                self.registries[index] = self.start_registry(index, has_data=self.random.random() < 0.5)
-            self.full_restarts += len(indexes) == 3 and not self.etcd
-
-    def pause(self, index, seconds):
-        registry = self.registries[index]
-        self.paused.add(registry)
-        with self.span("pause", registry.id), registry.paused():
-            sleep(seconds)
-        self.paused.remove(registry)
-
-    @contextlib.contextmanager
-    def cut(self, kind, sides, has_bridges=True):
-        """The registries are on these sides. Each other host is on one of them, or is a bridge that reaches all."""
-        side = dict(zip(self.registry_hosts, sides))
-        others = [*self.member_hosts, *(node.host for node in (self.etcd.nodes if self.etcd else ()))]
-        side |= {host: self.random.choice((*sides, None) if has_bridges else sides) for host in others}
-        directions = set(itertools.permutations(set(sides), 2))
-        if kind == "one_way":
-            directions = {self.random.choice((pair, pair[::-1])) for pair in sorted(directions) if pair[0] < pair[1]}
-        with self.span(kind, f"{list(side.values())} {directions}"), self.cluster.cut(
-                lambda source, target: (side[source], side[target]) in directions, "reject" if kind == "reject" else "drop"):
-            yield
+    def use_services(self):
+        while not self.is_calm.wait(0.2):
+            self.services.count_all()
 
     def disturb(self, fault, scale):
         choose = self.random
         sleep(choose.uniform(2, 12))
         index, seconds = choose.randrange(3), choose.uniform(1, 14) * scale
         if fault == "pause":
-            self.pause(index, seconds)
+            self.pause([index], seconds)
         elif fault == "revoke":
             self.scenarios.revoke()
         elif fault == "etcd_away":
             with self.span(fault), self.cluster.partition(self.etcd.nodes[0].host):
                 sleep(seconds)
+        elif fault == "cut_members":
+            with self.cut_members():
+                sleep(2 * seconds)
         elif fault in ("crash", "restart"):
             self.restart(fault, [index], seconds / 2)
         elif fault == "restart_all":
             self.restart(fault, choose.sample(range(3), 3), seconds / 4)
         elif fault == "restart_all_apart":
-            with self.cut("drop", (0, 1, 2), has_bridges=False):
+            with self.cut("drop", (0, 1, 2), (0, 1, 2)):
                 self.restart(fault, range(3), 0)
                 sleep(seconds)
         else:
-            with self.cut(fault, choose.sample(choose.choice(((0, 0, 1), (0, 0, 1), (0, 1, 2))), 3)):
+            sides = choose.sample(choose.choice(((0, 0, 1), (0, 0, 1), (0, 1, 2))), 3)
+            with self.cut(fault, sides, (*sides, None)):
                 sleep(seconds / 2)
-                choose.choice((lambda: self.pause(index, seconds / 2), lambda: self.restart("crash", [index], seconds / 2),
+                choose.choice((lambda: self.pause([index], seconds / 2), lambda: self.restart("crash", [index], seconds / 2),
                                lambda: sleep(seconds / 2), lambda: sleep(seconds / 2)))()
 
     def settle(self):
@@ -488,6 +397,8 @@ class World:
             self.is_calm.clear()
             self.note_memory()
             tasks = [self.pool.submit(self.scenarios.repeat, getattr(self.scenarios, name)) for name in 2 * SCENARIOS]
+            if self.services:
+                tasks.append(self.pool.submit(self.use_services))
             tasks.append(self.pool.submit(self.disturb_members))
             for fault in self.random.sample(self.faults, len(self.faults)):
                 if number == 0 or now() < self.began + seconds:
@@ -498,6 +409,8 @@ class World:
             for task in tasks:
                 task.result()
             self.settled.append(gossip_seconds)
+            if self.services:  # a partition may move their keys, but they must recover from it
+                self.services.await_agreement(self.registries[0])
             if now() >= self.began + seconds - 30:
                 break
         sleep(2)
@@ -632,13 +545,15 @@ class Oracle:
                 self.observe("failing" if is_checked else "disagreeing", max(since, healed), sample, difference)
 
 
-def check(cluster, stalls, settings):
-    world = World(cluster, stalls, settings.seed)
+def check(cluster, stalls, settings, is_long=False):
+    world = World(cluster, stalls, settings.seed, is_long)
     world.run(settings.seconds)
     seconds = now() - world.began
     oracle = Oracle(world)
     print(f"seed {settings.seed}: {seconds:.0f} s, of which {stalls.between(world.began, world.began + seconds):.1f} s stalled")
     print(", ".join(f"{name}: {count}" for name, count in sorted(oracle.counts.items())))
+    if world.services:
+        print("services:", dict(world.services.outcomes))
     print(*world.memory, sep="\n")
     for bound, (worst, what) in oracle.worst.items():
         print(f"{bound:12} {worst:5.2f} s <= {world.bounds[bound]:2} s  {what}")
@@ -658,5 +573,5 @@ def test_short(cluster, stalls, settings):
 
 
 @pytest.mark.long
-def test_long(cluster, stalls, settings):
-    check(cluster, stalls, settings(seconds=1800))
+def test_long(cluster, stalls, settings, regfast):
+    check(cluster, stalls, settings(seconds=1800), is_long=True)
