@@ -304,8 +304,11 @@ static void update_trust(struct rf_leases *leases)
     if (is_cut_off != leases->is_cut_off) {
         mark_checked(leases);
     }
-    if (has_wait(leases, leases->trusted_s, trusted_s) || is_cut_off != leases->is_cut_off) {
-        rf_lease_mark_kept(leases);
+    if (has_wait(leases, leases->trusted_s, trusted_s) || is_cut_off != leases->is_cut_off ||
+        leases->holds.is_ending) {
+        RF_LIST_EACH(member, &leases->kept, struct rf_lease_member, kept) {
+            rf_list_set(&leases->dirty, &member->dirty, true);
+        }
     }
     leases->trusted_s = trusted_s;
     leases->is_cut_off = is_cut_off;

@@ -524,13 +524,6 @@ void rf_lease_merge(struct rf_leases *leases)
     }
 }
 
-void rf_lease_mark_kept(struct rf_leases *leases)
-{
-    RF_LIST_EACH(member, &leases->kept, struct rf_lease_member, kept) {
-        rf_list_set(&leases->dirty, &member->dirty, true);
-    }
-}
-
 void rf_lease_keep(struct rf_leases *leases, struct rf_lease_record *record)
 {
     const struct verdict verdict = {record, RF_MEMBER_ALIVE, record->value.fields.member.reason,

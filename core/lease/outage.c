@@ -183,8 +183,5 @@ void rf_lease_update_holds(struct rf_leases *leases)
     }
     holds->updated_ns = leases->time.now_ns;
     holds->is_cluster_silent = is_cluster_silent(leases);
-    if (count_down(leases, elapsed_ns)) {
-        holds->is_ending = true;
-        rf_lease_mark_kept(leases);
-    }
+    holds->is_ending |= count_down(leases, elapsed_ns);
 }

@@ -431,9 +431,6 @@ void rf_lease_merge(struct rf_leases *leases);
  * decides when to remove it. Takes over the caller's reference to `record`. */
 void rf_lease_keep(struct rf_leases *leases, struct rf_lease_record *record);
 
-/* Queues all kept members for merging. */
-void rf_lease_mark_kept(struct rf_leases *leases);
-
 /* ---- outage.c: late members, visitors and holds ---- */
 
 /* Adds a running member to all counts (`step` is 1), or subtracts it (-1). Subtract it before
@@ -455,7 +452,8 @@ uint64_t rf_lease_leases_alone_ns(const struct rf_leases *leases);
 bool rf_lease_hold(struct rf_leases *leases, struct rf_lease_group *group);
 void rf_lease_end_hold(struct rf_leases *leases, struct rf_lease_group *group); /* if it has one */
 
-/* Ends the holds that are over, and follows those of the peers. A merge must follow. */
+/* Ends the holds that are over, and follows those of the peers. If it sets `is_ending`, the kept
+ * members must be merged. */
 void rf_lease_update_holds(struct rf_leases *leases);
 
 /* ---- cluster.c: majority, size and freshness ---- */
