@@ -188,8 +188,9 @@ static bool note_since(struct rf_moves *moves, const char *id, const struct rf_v
         return false;
     }
     const bool is_shared = has_shared_since(new);
-    if (is_shared && new->since_ms < known_ms) {
+    if (is_shared && (new->since_ms < known_ms || new->since_ms == new->instance)) {
         moves->since_ms = known_ms; /* a restarted registry has guessed; the true time may return */
+        return false;
     }
     return new->since_ms > known_ms &&
            (before->instance == after->instance || (after->is_current && is_shared));
