@@ -151,9 +151,20 @@ static bool count_down(struct rf_leases *leases, uint64_t elapsed_ns)
     return holds->count < count;
 }
 
+static bool must_await(const struct rf_leases *leases, const struct rf_lease_table *peer)
+{
+    /* After a restart of all registries, a peer with saved members starts its hold only after its
+     * wait. */
+    if (peer->keeps_restored && peer->is_heard && !leases->has_snapshot) {
+        return true;
+    }
+    /* The hold of a peer that fails lasts for the rest of its time. */
+    const int64_t end_ns = peer->heartbeat_ns + (int64_t)(RF_LEASES_SILENCE_NS + peer->hold_ns);
+    return peer->hold_ns > 0 && (int64_t)leases->time.now_ns < end_ns;
+}
+
 /* A registry that was away cannot know which members its peers keep, so it waits until their holds
- * have ended. The hold of a peer that fails lasts for the rest of its time. Returns whether the
- * last such peer has reported the end of its hold. */
+ * have ended. Returns whether the last such peer has reported the end of its hold. */
 static bool follow_peers(struct rf_leases *leases)
 {
     struct rf_lease_holds *holds = &leases->holds;
@@ -161,9 +172,7 @@ static bool follow_peers(struct rf_leases *leases)
     holds->awaits_peer = holds->is_peer_heard = false;
     for (size_t i = 0; holds->was_away && i < leases->tables_count; i++) {
         const struct rf_lease_table *table = leases->tables[i];
-        const int64_t end_ns =
-            table->heartbeat_ns + (int64_t)(RF_LEASES_SILENCE_NS + table->hold_ns);
-        if (table->hold_ns > 0 && (int64_t)leases->time.now_ns < end_ns) {
+        if (must_await(leases, table)) {
             holds->awaits_peer = true;
             holds->is_peer_heard |= table->is_heard;
         }

@@ -172,6 +172,7 @@ struct rf_lease_table {
     uint64_t agreed_ns;
     uint64_t drains_version; /* the latest version of the peer's drain marks received here */
     uint64_t hold_ns;        /* the peer's `left_ns` of struct rf_lease_holds */
+    bool keeps_restored;     /* as in the peer's status message */
 
     struct rf_lease_cursor cursors[RF_LEASES_STREAMS_MAX];
 };

@@ -248,6 +248,8 @@ static size_t send_status(struct rf_leases *leases, struct rf_lease_stream *stre
     /* A peer that adopted this time would be current although it lacks the members of a hold. */
     status.majority_ms = leases->holds.awaits_peer ? 0 : (uint32_t)(leases->majority_ns / RF_MS);
     status.hold_ms = (uint32_t)((leases->holds.left_ns + RF_MS - 1) / RF_MS);
+    status.keeps_restored =
+        leases->has_snapshot && leases->holds.is_cluster_silent && leases->kept.first != NULL;
     status.incomplete_ms = (uint32_t)(leases->incomplete_ns / RF_MS);
     status.allows_leases = leases->allows_leases;
     status.secret = (ProtobufCBinaryData){sizeof(leases->secret.bytes), leases->secret.bytes};
@@ -365,6 +367,7 @@ static int receive_status(struct rf_leases *leases, int stream, const RfPeer__St
     peer->size = rf_lease_size_decode(status->size);
     peer->size_estimate = (uint32_t)rf_earlier(status->size_estimate, RF_LEASES_SIZE_MAX);
     peer->hold_ns = rf_earlier(status->hold_ms * RF_MS, RF_WAIT_S_MAX * RF_S);
+    peer->keeps_restored = status->keeps_restored;
     peer->digest = status->digest;
     peer->agreed_ns = peer->digest == leases->digest ? leases->time.now_ns : peer->agreed_ns;
     leases->stamp = peer->size.stamp > leases->stamp ? peer->size.stamp : leases->stamp;
