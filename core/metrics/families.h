@@ -72,12 +72,10 @@
       "The cluster size, the registries that are heard, and those with a direct peer stream. "     \
       "Each includes this registry. Differing are the connected ones whose catalog has not "       \
       "equalled this one for 5 s. The failure tolerance is how many more can fail before this "    \
-      "one no longer hears a majority.")                                                           \
+      "one no longer hears a majority. Holding is 1 while this registry keeps expired members "    \
+      "listed, because nearly all members have stopped renewing.")                                 \
     X(GAUGE, regfast_leases_held, "",                                                              \
       "Leases that were last renewed at this registry. With -etcd, those of all registries.")      \
-    X(GAUGE, regfast_lease_holds, "",                                                              \
-      "Groups whose expired members stay listed, because nearly all members of the cluster have "  \
-      "stopped renewing their leases.")                                                            \
     X(COUNTER, regfast_peer_streams_total, "event",                                                \
       "Streams to other registries that were opened, lost, or rejected because of a key, a label " \
       "or invalid data.")                                                                          \

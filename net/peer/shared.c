@@ -42,7 +42,7 @@ void rf_lease_wake(const struct rf_lease_shared *shared, enum rf_lease_thread th
 void rf_lease_report_holds(struct rf_lease_shared *shared, size_t count)
 {
     const bool had_holds = rf_counter_get(&shared->counters.lease_holds) > 0;
-    rf_counter_set(&shared->counters.lease_holds, count);
+    rf_counter_set(&shared->counters.lease_holds, count > 0);
     if (count > 0 && !had_holds) {
         rf_log(&shared->log, RF_LOG_WARN,
                "lease_hold_started text=\"nearly all members have stopped renewing, so they stay "

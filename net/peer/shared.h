@@ -30,9 +30,9 @@
     X(registries_connected, regfast_registries, "connected")                      \
     X(registries_differing, regfast_registries, "differing")                      \
     X(failure_tolerance, regfast_registries, "failure_tolerance")                 \
+    X(lease_holds, regfast_registries, "holding")                                 \
     X(plaintext_peer_frames, regfast_gossip_events_total, "plaintext_peer_frame") \
     X(leases_held, regfast_leases_held, "")                                       \
-    X(lease_holds, regfast_lease_holds, "")                                       \
     X(peer_streams_opened, regfast_peer_streams_total, "opened")                  \
     X(peer_streams_lost, regfast_peer_streams_total, "lost")                      \
     X(peer_streams_rejected, regfast_peer_streams_total, "rejected")              \
@@ -78,8 +78,9 @@ void rf_lease_unlock(struct rf_lease_shared *shared);
  * call of this function, so that they do not report old members as current. Threads: any. */
 void rf_lease_renew_catalog(const struct rf_lease_shared *shared, uint64_t now_ns);
 
-/* Sets the number of groups that have a hold (core/lease/rules.h). Logs the start of the first hold
- * and the end of the last. Threads: the one that writes `lease_holds`. */
+/* Reports how many groups have a hold (core/lease/rules.h), so that the start of the first hold and
+ * the end of the last are logged, and shown in the metrics. Threads: the one that writes
+ * `lease_holds`. */
 void rf_lease_report_holds(struct rf_lease_shared *shared, size_t count);
 
 /* Threads: any. */

@@ -42,7 +42,7 @@ groups:
           runbook: docs/operations/runbook.md#regfastsourceaway
 
       - alert: RegfastMembersSilent
-        expr: max by (job) (regfast_lease_holds) > 0
+        expr: max by (job) (regfast_registries{count="holding"}) > 0
         labels: {severity: critical}
         annotations:
           summary: 'Nearly all members have stopped renewing their leases. They keep their keys for up to 15 minutes.'

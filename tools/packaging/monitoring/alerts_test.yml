@@ -91,7 +91,7 @@ tests:
     interval: 1m
     input_series:
       - *up
-      - {series: 'regfast_lease_holds{job="regfast",instance="a"}', values: 0 2}
+      - {series: 'regfast_registries{job="regfast",instance="a",count="holding"}', values: 0 1}
     promql_expr_test:
       - {expr: *firing, eval_time: 0m, exp_samples: []}
       - expr: *firing

@@ -380,14 +380,11 @@ static void check_sources(const struct round *round, const struct cli_registry *
 
 static void check_holds(const struct round *round, const struct cli_registry *registry)
 {
-    const uint64_t count = rf_cli_info_number(registry, "lease_holds");
-    if (count == 0) {
+    if (rf_cli_info_number(registry, "lease_holds") == 0) {
         return;
     }
     report(round, registry, CLI_CRITICAL, CLI_CHECK_HOLDS,
-           CLI_TEXT("keeps the expired members of %" PRIu64 " group%s, because nearly all members "
-                    "have stopped renewing their leases",
-                    count, count == 1 ? "" : "s"),
+           "keeps expired members listed, because nearly all members have stopped renewing",
            "Check that the members can reach the registries. They keep their keys for up to 15 "
            "minutes. If they are really gone, start their replacements.",
            FIREWALL);
