@@ -124,8 +124,9 @@ void rf_etcd_hold_judge(struct rf_etcd_hold *hold, enum rf_etcd_silence silence,
 {
     (void)rf_etcd_hold_advance(hold, now_ns);
     /* Each member that expires in a silent group gets a whole wait, even during a hold. */
+    const bool has_waited = hold->end_ns > hold->started_ns;
     const bool starts_wait =
-        silence == RF_ETCD_SILENT || (silence == RF_ETCD_SILENCE_UNKNOWN && hold->end_ns == 0);
+        silence == RF_ETCD_SILENT || (silence == RF_ETCD_SILENCE_UNKNOWN && !has_waited);
     if (hold->unjudged_ns != 0 && starts_wait) {
         extend(hold, now_ns, hold->wait_s);
     }

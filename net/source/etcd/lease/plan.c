@@ -407,8 +407,9 @@ void rf_etcd_plan_refused(struct rf_etcd_plan *plan, const struct rf_lease_reque
     if (!rf_lease_has_crashed(closed, &facts)) {
         return;
     }
-    const struct rf_etcd_tombstone tombstone = {closed->member.instance, closed->sequence,
-                                                facts.known->token, RF_REASON_CRASHED};
+    const char *token = is_kept ? plan->kept->token : own->fields.token;
+    const struct rf_etcd_tombstone tombstone = {closed->member.instance, closed->sequence, token,
+                                                RF_REASON_CRASHED};
     if (is_kept) {
         end_kept(plan, tombstone);
     } else if (closed->close_grace_s == 0) {
