@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """Missing renewals move no keys if the members have only lost their way to a registry."""
+import itertools
 import json
 import time
 
@@ -11,8 +12,10 @@ from leasing import TTL, await_current, during, put, register, ring, start, stat
 def start_members(cluster, registries, hosts_count=3):
     """Returns the hosts, and {id: process} of two members on each."""
     hosts = [cluster.host() for _ in range(hosts_count)]
-    members = {f"{host.ip}-{port}": register(cluster, host, registries, f"{host.ip}-{port}", port=port)
-               for host in hosts for port in (80, 81)}
+    members = {}
+    for host, port in itertools.product(hosts, (80, 81)):
+        members[f"{host.ip}-{port}"] = register(cluster, host, registries, f"{host.ip}-{port}", port=port)
+        time.sleep(0.3)  # so that the leases expire one after the other
     return hosts, members
 
 
@@ -28,6 +31,8 @@ def test_members_that_are_all_cut_off_stay_listed(cluster, restart):
     await_current(registries, members)
     since = times_since(registries[0])
     with cluster.partition(*hosts):
+        until(lambda: state(registries[0]) == "stale" or ring(registries[0]) != set(members), "a lease expires")
+        assert ring(registries[0]) == set(members)
         until(lambda: all(registry.info()["lease_holds"] == 1 for registry in registries), "all have a hold")
         findings = json.loads(registries[0].regfast("doctor", "-json", "-wait", "0", code=1).stdout)["findings"]
         assert findings[0]["check"] == "lease_holds"
