@@ -132,12 +132,9 @@ static void on_kept(void *context, const struct rf_etcd_entry *entry, bool is_ke
     rf_etcd_leases_keep(source->leases, entry, is_kept);
 }
 
-static const struct rf_lease *find_kept(struct rf_etcd_source *source, const char *group,
-                                        const char *id)
+static const struct rf_etcd_hold *find_hold(struct rf_etcd_source *source, const char *group)
 {
-    const struct rf_etcd_hold *hold = rf_etcd_seals_hold(source->seals, group);
-    const struct rf_etcd_kept *kept = hold != NULL ? rf_etcd_hold_find(hold, id) : NULL;
-    return kept != NULL && kept->lease.member.instance != 0 ? &kept->lease : NULL;
+    return rf_etcd_seals_hold(source->seals, group);
 }
 
 /* Handles the result of a seal write. It does not matter whether this registry or another one wrote
@@ -247,7 +244,7 @@ static void *run(void *context)
         .store = source->store,
         .prefix = source->options->prefix,
         .shows = shows,
-        .find_kept = find_kept,
+        .find_hold = find_hold,
     };
     struct pollfd fds[] = {
         {.fd = source->loop.wake_fd, .events = POLLIN},

@@ -6,6 +6,7 @@
 #ifndef RF_NET_SOURCE_ETCD_VIEW_H
 #define RF_NET_SOURCE_ETCD_VIEW_H
 
+#include "net/source/etcd/hold.h"
 #include "net/source/etcd/store.h"
 
 struct rf_etcd_client;
@@ -31,10 +32,8 @@ struct rf_etcd_view {
      * call it again in each iteration of the etcd thread's loop. */
     bool (*shows)(struct rf_etcd_source *source, const char *group, struct rf_etcd_wait *wait);
 
-    /* Returns the member if its key has expired and its group keeps it (hold.h), or else NULL. The
-     * result is valid during this iteration of the loop. */
-    const struct rf_lease *(*find_kept)(struct rf_etcd_source *source, const char *group,
-                                        const char *id);
+    /* Returns NULL if the group is unknown. */
+    const struct rf_etcd_hold *(*find_hold)(struct rf_etcd_source *source, const char *group);
 };
 
 #endif

@@ -76,6 +76,18 @@ def test_kept_members_return_with_their_since_at_any_registry(cluster):
         until(lambda registry=registry: registry.info()["lease_holds"] == 0)
 
 
+def test_a_member_that_returns_at_a_registry_without_saved_members_gets_no_later_since(cluster):
+    etcd, instance = cluster.etcd(), int(time.time() * 1000)
+    first = start(cluster, etcd)
+    put(first, "a", 1, instance=instance, sequence=1)
+    _, ring, _ = await_sealed(first, "a")
+    first.kill()
+    expire(etcd)
+    blank = start(cluster, etcd)
+    put(blank, "a", 1, instance=instance, sequence=2)
+    assert await_sealed(blank, "a")[1]["a"] <= ring["a"]
+
+
 def test_known_changes_count_during_a_hold_and_have_no_token(cluster):
     etcd, secure = cluster.etcd(), cluster.secure()
     secure.add("other", "register:web")

@@ -337,7 +337,10 @@ static bool make_plan(struct rf_etcd_job *job, struct rf_etcd_plan *plan)
                                   .id = job->order.request.lease.member.id,
                                   .now_ms = rf_clock_wall_ns() / RF_MS,
                                   .dead_lease = job->dead_lease};
-    plan->kept = jobs->view->find_kept(jobs->view->source, plan->group, plan->id);
+    const struct rf_etcd_hold *hold = jobs->view->find_hold(jobs->view->source, plan->group);
+    const struct rf_etcd_kept *kept = hold != NULL ? rf_etcd_hold_find(hold, plan->id) : NULL;
+    plan->kept = kept != NULL && kept->lease.member.instance != 0 ? &kept->lease : NULL;
+    plan->has_unknown_members = hold != NULL && hold->unknown_count > 0;
     job->outcome.code = jobs->plan(jobs, job, plan);
     job->result.instance = plan->result.instance;
     job->result.ttl_s = plan->result.ttl_s;

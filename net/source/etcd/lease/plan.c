@@ -298,6 +298,7 @@ static struct instance *gather_facts(struct rf_etcd_plan *plan, struct instances
     }
     const struct rf_etcd_tombstone *tombstone = find_tombstone(plan, request->member.instance);
     facts->is_deleted = is_deletion(tombstone);
+    facts->may_be_listed = plan->has_unknown_members && tombstone == NULL;
     facts->crashed_sequence = tombstone != NULL ? tombstone->sequence : 0;
     return own;
 }

@@ -46,7 +46,7 @@ struct rf_etcd_step {
     int64_t lease;                      /* the key's etcd lease after the plan; 0: none */
 };
 
-/* To initialize a plan, set the first six fields and zero the rest. */
+/* To initialize a plan, set the first seven fields and zero the rest. */
 struct rf_etcd_plan {
     const struct rf_etcd_store *store;
     const char *group, *id;
@@ -54,6 +54,7 @@ struct rf_etcd_plan {
     int64_t dead_lease; /* an etcd lease that etcd has reported as ended; or 0 */
     /* The instance that is still listed although its key has expired (hold.h); or NULL. */
     const struct rf_lease *kept;
+    bool has_unknown_members; /* the group has expired members that this registry has never seen */
 
     struct rf_etcd_step steps[RF_ETCD_KINDS_COUNT];
     int64_t renewal;                         /* an etcd lease to renew before any write; or 0 */
