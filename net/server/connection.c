@@ -67,6 +67,7 @@ static void resume_after_send(struct rf_worker *worker, struct rf_connection *co
     const bool was_blocked = connection->phase == RF_CONNECTION_BLOCKED;
     if (was_blocked) {
         connection->phase = RF_CONNECTION_SERVING;
+        connection->turn_ms = (uint32_t)(worker->now_ns / RF_MS);
     }
     rf_connection_notify_overdue(worker, connection);
     if (was_blocked) {

@@ -13,10 +13,22 @@
 #include "net/transport/unix.h"
 
 /* Defers the connection to `next_ns`. */
-static void end_turn(struct rf_worker *worker, struct rf_connection *connection, uint64_t next_ns)
+static void hold_until(struct rf_worker *worker, struct rf_connection *connection, uint64_t next_ns)
 {
     connection->phase = RF_CONNECTION_BLOCKED;
     rf_alarm_set(&worker->alarms, &connection->alarm, next_ns);
+}
+
+/* Queues the connection for a turn. One that seldom needs a turn, such as that of a large renewal
+ * or a scrape, gets a head start over those that always do. */
+static void end_turn(struct rf_worker *worker, struct rf_connection *connection)
+{
+    const uint32_t now_ms = (uint32_t)(worker->now_ns / RF_MS);
+    const bool is_sparse = now_ms - connection->turn_ms > RF_SPARSE_TURN_MS;
+    const uint64_t head_start_ns =
+        is_sparse ? rf_earlier(RF_HEAD_START_MS * RF_MS, worker->now_ns) : 0;
+    connection->turn_ms = now_ms;
+    hold_until(worker, connection, worker->now_ns - head_start_ns + 1);
 }
 
 /* Input that is expensive to answer is received one buffer per round. Otherwise it would take all
@@ -55,9 +67,12 @@ static size_t feed(struct rf_worker *worker, struct rf_connection *connection,
         /* A socket may take one output buffer after another. */
         const bool has_done_enough =
             status == RF_PROTOCOL_NEED_OUTPUT && result.written > 0 && rf_worker_is_busy(worker);
+        if (result.is_turn_over && result.deadline_ns != 0) {
+            hold_until(worker, connection, result.deadline_ns);
+            return consumed;
+        }
         if (result.is_turn_over || has_done_enough) {
-            const bool waits = result.is_turn_over && result.deadline_ns != 0;
-            end_turn(worker, connection, waits ? result.deadline_ns : worker->now_ns + 1);
+            end_turn(worker, connection);
             return consumed;
         }
     } while (status == RF_PROTOCOL_NEED_OUTPUT);
@@ -120,7 +135,7 @@ static void take(struct rf_worker *worker, struct rf_connection *connection,
     /* To answer only the start of a pipeline would cost an extra send. */
     if (context->is_busy && size > RF_LIGHT_SIZE_MAX && !connection->protocol->wants_bulk &&
         !rf_buffer_pool_is_low(&worker->pool)) {
-        end_turn(worker, connection, worker->now_ns + 1);
+        end_turn(worker, connection);
     }
     while (size > 0 && connection->input != NULL && connection->phase == RF_CONNECTION_SERVING) {
         size_t held = rf_buffer_used(connection->input);

@@ -49,6 +49,9 @@ enum {
     RF_WAKE_ROUND_MAX = 64,
     RF_ROUND_WORK_SIZE = 160 * 1024, /* see work.h; then the worker is busy. About 1 ms. */
     RF_SEND_WORK_SIZE = 1024,        /* the fixed cost of a send */
+    /* A connection that has had no turn for this long queues as if it had waited that long. */
+    RF_SPARSE_TURN_MS = 500,
+    RF_HEAD_START_MS = 5000,
     /* A stopping server waits this long for the first bytes of a new connection. */
     RF_FIRST_BYTES_AT_STOP_MS = 250,
     RF_HANDSHAKE_AT_STOP_MS = 1000, /* and this long for the client's next step of a handshake */
@@ -102,6 +105,7 @@ struct rf_connection {
     struct rf_alarm alarm;          /* the protocol's deadline */
     struct rf_alarm ring_wait;      /* set while it waits for a ring */
     struct rf_alarm leases_end;     /* at or before rf_writes_leases_end_ns */
+    uint32_t turn_ms;               /* when it last queued for a turn, or got one; modulo 2^32 */
     uint64_t active_ns;             /* when data last arrived */
     uint64_t partial_ns;       /* since when `input` has held a partial request; 0: it does not */
     uint64_t deadline_ns;      /* of the timer */

@@ -99,6 +99,7 @@ def test_no_lease_expires_with_default_options(cluster, kind, count, is_secured)
     for turn in itertools.takewhile(lambda _: time.monotonic() - begin < 100, itertools.count(1)):
         before = time.monotonic()
         renew_on_new_connections(registry, 9)
+        metric(registry, "ready")
         slowest = max(slowest, time.monotonic() - before)
         time.sleep(max(0, begin + 3 * turn - time.monotonic()))
     assert load.running() and all(member.running() for member in members)
