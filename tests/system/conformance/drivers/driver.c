@@ -170,7 +170,7 @@ static int send_transfer(void *context, const struct regfast_transfer *transfer)
 {
     (void)context;
     char keys[LINE_SIZE] = "";
-    for (uint8_t key = 0; key < KEYS_COUNT; key++) {
+    for (uint8_t key = 0; key < (uint8_t)KEYS_COUNT; key++) {
         if (regfast_transfer_includes(transfer, &key, 1) == 1) {
             snprintf(strchr(keys, '\0'), sizeof(" 00"), " %02x", key);
         }
