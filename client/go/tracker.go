@@ -118,7 +118,8 @@ func (t *Tracker) noteSince(old, next *Snapshot) (wasAbsent bool) {
 	}
 	// Each registry has its own times, except for those that come with a lease.
 	isShared := after.Instance != 0 && (after.Reason == "registered" || after.Reason == "replaced")
-	if isShared && (after.Since.Before(known) || uint64(after.Since.UnixMilli()) == after.Instance) {
+	isGuess := after.Since.Before(known) || uint64(after.Since.UnixMilli()) == after.Instance
+	if isShared && isGuess && before.Instance == after.Instance {
 		t.since = known // a restarted registry has guessed, and the true time may return
 		return false
 	}

@@ -188,7 +188,8 @@ static bool note_since(struct rf_moves *moves, const char *id, const struct rf_v
         return false;
     }
     const bool is_shared = has_shared_since(new);
-    if (is_shared && (new->since_ms < known_ms || new->since_ms == new->instance)) {
+    const bool is_guess = new->since_ms < known_ms || new->since_ms == new->instance;
+    if (is_shared && is_guess && old->instance == new->instance) {
         moves->since_ms = known_ms; /* a restarted registry has guessed; the true time may return */
         return false;
     }

@@ -212,6 +212,16 @@ def test_a_since_that_goes_back_and_returns_is_no_loss(start, cluster, registry)
     assert not lost_keys(driver)
 
 
+def test_a_member_that_is_replaced_has_lost_all_its_keys(start, registry):
+    """The registry numbers the second instance by its clock, so its `since` equals its number, as a guessed one does."""
+    put(registry, "a", instance=1)
+    driver = tracking(start(registry))
+    time.sleep(0.01)
+    put(registry, "a", addr="other:80")
+    driver.reaches("0 a=other:80", "local", 1, KEY)
+    assert len(lost_keys(driver)) == len(SAMPLE)
+
+
 def test_a_stale_registry_expires_no_member_of_a_copy(start, cluster, registry):
     put(registry, "a")
     put(registry, "b")
