@@ -158,6 +158,7 @@ def test_a_pause_is_no_gap_and_hides_no_move(start, registry):
     assert 0 < len(lost_keys(driver)) < len(SAMPLE) and driver.ask("gaps") == "0"
 
 
+@pytest.mark.realtime  # the library must give the registry up during the pause
 def test_an_outage_is_a_gap_but_no_loss(start, registry):
     put(registry, "a")
     driver = tracking(start(registry))
@@ -260,6 +261,7 @@ def minority(cluster):
 
 
 def test_a_crash_is_noticed_without_a_majority(start, cluster, minority):
+    put(minority, "first")  # from now on it answers reads, so that a library learns that it is no load balancer
     relay = Relay(cluster, minority)
     direct, relayed = joined(start(minority), "a", ttl=3600), joined(start(relay), "b", ttl=3600)
     direct.kill()
