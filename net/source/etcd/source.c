@@ -16,11 +16,11 @@
 #include "core/base/text.h"
 #include "core/os/loop.h"
 #include "net/source/driver.h"
-#include "net/source/etcd/census.h"
 #include "net/source/etcd/follower.h"
 #include "net/source/etcd/lease/leases.h"
 #include "net/source/etcd/options.h"
 #include "net/source/etcd/seals.h"
+#include "net/source/etcd/silence.h"
 #include "net/source/mirror.h"
 
 enum {
@@ -44,7 +44,7 @@ struct rf_etcd_source {
     struct rf_etcd_store *store;
     struct rf_etcd_seals *seals;
     struct rf_etcd_follower follower;
-    struct rf_etcd_census census;
+    struct rf_etcd_silence_detector detector;
     struct rf_etcd_leases *leases;
 
     uint64_t sequence;     /* the sequence number of the last rf_mirror_put */
@@ -199,7 +199,7 @@ static uint64_t run_seals(struct rf_etcd_source *source)
     source->turn_ns = now.ns;
     rf_etcd_seals_set_outage(source->seals, rf_etcd_follower_outage_ns(&source->follower, now.ns));
     uint64_t next_ns = rf_earlier(rf_etcd_seals_run(source->seals, now), now.ns + TURN_MS * RF_MS);
-    next_ns = rf_earlier(next_ns, rf_etcd_census_run(&source->census, now.ns));
+    next_ns = rf_earlier(next_ns, rf_etcd_silence_detector_run(&source->detector, now.ns));
     rf_mirror_set_partial(source->mirror, rf_etcd_seals_status(source->seals).lacks_groups);
     struct rf_etcd_proposal proposal;
     while (now.ns >= source->seal_pause_ns && source->seal_calls_count < SEAL_CALLS_MAX &&
@@ -288,7 +288,7 @@ static int open_parts(struct rf_etcd_source *source, struct rf_error *err)
         options->prefix, STORE_SIZE_MAX, source, on_changed, on_committed, .skipped = on_skipped}));
     source->seals = RF_MUST(rf_etcd_seals_new(&(struct rf_etcd_seals_config){
         source->config.placement, source, publish, highest_token, find_published, on_kept}));
-    source->census = (struct rf_etcd_census){
+    source->detector = (struct rf_etcd_silence_detector){
         .client = source->client, .store = source->store, .seals = source->seals};
     source->leases =
         rf_etcd_leases_new(source->config.leases, source->config.registry, &source->loop);

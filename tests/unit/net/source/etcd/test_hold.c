@@ -92,7 +92,7 @@ static void test_a_pause_or_another_silent_expiry_restarts_the_wait(void **state
     assert_int_equal(pass(RF_ETCD_NOT_SILENT, 1), RF_ETCD_RELEASED);
 }
 
-static void test_a_failing_census_holds_for_one_wait(void **state)
+static void test_a_failing_sample_holds_for_one_wait(void **state)
 {
     (void)state;
     assert_int_equal(pass(RF_ETCD_SILENCE_UNKNOWN, TTL_S - 1), RF_ETCD_HELD);
@@ -108,7 +108,7 @@ int main(void)
         TEST(test_a_hold_ends_after_one_wait_without_silence_in_total),
         TEST(test_a_hold_has_a_limit),
         TEST(test_a_pause_or_another_silent_expiry_restarts_the_wait),
-        TEST(test_a_failing_census_holds_for_one_wait),
+        TEST(test_a_failing_sample_holds_for_one_wait),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
