@@ -107,12 +107,6 @@
       "Client connections closed, by reason. A slow client did not read its replies within "       \
       "-stall-timeout. An evicted connection made room for a new one at the connection limit. "    \
       "A silent one had not renewed its leases for their TTL.")                                    \
-    X(COUNTER, regfast_memory_shortages_total, "",                                                 \
-      "Seconds in which a worker was short of memory for its clients, summed over the workers. "   \
-      "It "                                                                                        \
-      "then refuses requests or closes connections, those of readers first.")                      \
-    X(COUNTER, regfast_writes_refused_total, "",                                                   \
-      "Writes refused because pending writes and held leases had reached their memory limit.")     \
     X(COUNTER, regfast_tls_handshakes_total, "outcome",                                            \
       "TLS handshakes on the client port: completed, failed with an alert, abandoned before the "  \
       "end, timed_out, or dropped to make room for others.")                                       \
@@ -127,7 +121,9 @@
       "Batches of requests processed by the workers, their waits for I/O by blocking or by busy "  \
       "polling, and receives retried because no shared io_uring buffer was free. Also lookups "    \
       "that sent a hot key away from its owner (key_spread), or whose zone had no member "         \
-      "(zone_fallback), and renewals of held leases that a worker answered by itself (renewal).")  \
+      "(zone_fallback), and renewals of held leases that a worker answered by itself (renewal). "  \
+      "Also seconds in which a worker was short of memory for its clients (memory_shortage), and " \
+      "writes that it refused for lack of memory (write_refused).")                                \
     X(COUNTER, regfast_dns_replies_truncated_total, "",                                            \
       "DNS replies that were too small to list all members.")                                      \
     X(GAUGE, regfast_dns_connections_open, "", "DNS TCP connections currently open.")              \

@@ -29,8 +29,8 @@
     X(accept_errors, regfast_io_errors_total, "accept")                                 \
     X(io_errors, regfast_io_errors_total, "transfer")                                   \
     X(buffers_exhausted, regfast_worker_events_total, "buffer_shortage")                \
-    X(memory_shortages, regfast_memory_shortages_total, "")                             \
-    X(writes_refused, regfast_writes_refused_total, "")                                 \
+    X(memory_shortages, regfast_worker_events_total, "memory_shortage")                 \
+    X(writes_refused, regfast_worker_events_total, "write_refused")                     \
     X(bytes_received, regfast_client_bytes_total, "received")                           \
     X(bytes_sent, regfast_client_bytes_total, "sent")                                   \
     X(requests_plaintext, regfast_insecure_requests_total, "plaintext")                 \

@@ -62,7 +62,7 @@ def start_member(cluster, registry, name, ttl):
 def test_readers_are_shed_before_renewals(cluster, kind, count, is_secured):
     registry = start(cluster, is_secured, "-workers", "1", "-max-buffer-memory", "8MiB")
     load = start_load(cluster, registry, kind, count)
-    until(lambda: metric(registry, "memory_shortages_total"), "the shortage is counted")
+    until(lambda: metric(registry, 'worker_events_total{event="memory_shortage"}'), "the shortage is counted")
     for _ in range(3):
         renew_on_new_connections(registry, 600)
         metric(registry, "ready")
@@ -104,7 +104,7 @@ def test_no_lease_expires_with_default_options(cluster, kind, count, is_secured)
         time.sleep(max(0, begin + 3 * turn - time.monotonic()))
     assert load.running() and all(member.running() for member in members)
     assert metric(registry, 'member_exits_total{group="web",reason="expired"}') == 0
-    shortages = metric(registry, "memory_shortages_total")
+    shortages = metric(registry, 'worker_events_total{event="memory_shortage"}')
     print(f"\n{kind}: {shortages} shortages; the slowest round of renewals and probes took {slowest:.1f} s")
     assert shortages > 0
     load.kill()

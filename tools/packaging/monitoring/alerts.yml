@@ -151,7 +151,7 @@ groups:
           runbook: docs/operations/runbook.md#regfastconnectionsnearlimit
 
       - alert: RegfastMemoryShortage
-        expr: increase(regfast_memory_shortages_total[5m]) > 0
+        expr: increase(regfast_worker_events_total{event="memory_shortage"}[5m]) > 0
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.instance }} is short of buffer memory, and sheds clients.'

@@ -262,7 +262,7 @@ tests:
     interval: 1m
     input_series:
       - *up
-      - {series: 'regfast_memory_shortages_total{job="regfast",instance="a"}', values: 0 0 0 7x9}
+      - {series: 'regfast_worker_events_total{job="regfast",instance="a",event="memory_shortage"}', values: 0 0 0 7x9}
     promql_expr_test:
       - {expr: *firing, eval_time: 2m, exp_samples: []}
       - expr: *firing
