@@ -7,7 +7,7 @@ import pytest
 from harness import run, until
 from harness.certificates import Certificate, Volume
 
-FAST = "-workers", 1, "-gossip-option", "leave-propagate=1ms"
+FAST = "-workers", 1
 
 
 def has_failed(registry):

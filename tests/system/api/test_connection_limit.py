@@ -27,8 +27,7 @@ HOLDS = {
 
 
 def start(cluster, workers, *options):
-    return cluster.registry("-max-connections", LIMIT, "-workers", workers, "-stall-timeout", "10m",
-                            "-gossip-option", "leave-propagate=1ms", *options)
+    return cluster.registry("-max-connections", LIMIT, "-workers", workers, "-stall-timeout", "10m", *options)
 
 
 def connect(stack, registry, source, data):

@@ -460,7 +460,7 @@ class TestLife:
 
     def test_a_registry_that_is_cut_off_marks_its_answers(self, clients, cluster):
         own = cluster.registry("-gossip-option", "probe-interval=200ms", "-gossip-option", "probe-timeout=100ms",
-                               "-profile", "local", "-gossip-option", "leave-propagate=1ms")
+                               "-profile", "local")
         peer = cluster.registry(join=own)
         until(lambda: own.info()["registries_connected"] == 2, "the registries meet")
         with contextlib.ExitStack() as pauses:

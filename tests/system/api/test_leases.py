@@ -22,7 +22,7 @@ pytestmark = pytest.mark.both_backends
 
 CURL = ["curl", "-qsSgN", "--noproxy", "*"]
 VERSIONS = ["--http1.1", "--http2-prior-knowledge"]
-QUICK = ["-workers", "1", "-gossip-option", "leave-propagate=1ms"]
+QUICK = ["-workers", "1"]
 WRITE = ["-allow-leases", *QUICK]
 NOBODY = "127.0.0.1:1"
 HOLD = {"instance": 1, "sequence": 1, "hold": True}

@@ -22,8 +22,7 @@ BIG = b"/v1/groups/big"
 
 @pytest.fixture
 def registry(cluster):
-    registry = cluster.registry("-allow-leases", "-workers", "1", "-max-buffer-memory", "16MiB", "-stall-timeout", "300s",
-                                "-gossip-option", "leave-propagate=1ms")
+    registry = cluster.registry("-allow-leases", "-workers", "1", "-max-buffer-memory", "16MiB", "-stall-timeout", "300s")
     write_all(registry, [put("web", "web-1")] + [put("big", f"m{i}", meta=PAD) for i in range(COUNT)])
     until(lambda: len(registry.get("/v1/groups/big")["members"]) == COUNT, "all are listed")
     return registry

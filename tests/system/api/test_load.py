@@ -12,7 +12,7 @@ from channels import V1
 from harness import refuses, until
 from protocols import MATCH, Client, name
 
-OPTIONS = "-allow-leases", "-workers", "1", "-gossip-option", "leave-propagate=1ms"
+OPTIONS = "-allow-leases", "-workers", "1"
 NAMES = ["a1", "a2", "b1", "b2", "c1", "c2"]  # the letter is the zone
 KEYS = [f"key-{number}" for number in range(20)]
 

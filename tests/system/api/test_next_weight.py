@@ -14,7 +14,7 @@ KEYS = [f"key-{number}" for number in range(300)]
 
 @pytest.fixture
 def registry(cluster):
-    return cluster.registry("-allow-leases", "-workers", "1", "-gossip-option", "leave-propagate=1ms")
+    return cluster.registry("-allow-leases", "-workers", "1")
 
 
 def send(registry, method, path, body):

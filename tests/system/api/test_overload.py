@@ -19,7 +19,7 @@ META = {"note": "x" * 4000}  # with it, a registration no longer fits the smalle
 
 def start(cluster, is_secured, *options):
     secure = cluster.secure() if is_secured else None
-    registry = cluster.registry("-gossip-option", "leave-propagate=1ms", *options, *(secure.options if secure else ["-allow-leases"]))
+    registry = cluster.registry(*options, *(secure.options if secure else ["-allow-leases"]))
     if not secure:
         lists.write_all(registry, [lists.put("big", f"m{i}", meta={"pad": "x" * 3000}) for i in range(300)])
     return registry

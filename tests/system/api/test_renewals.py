@@ -11,7 +11,7 @@ import raw
 from harness import until
 from protocols import Client
 
-OPTIONS = ["-workers", "1", "-gossip-option", "leave-propagate=1ms"]
+OPTIONS = ["-workers", "1"]
 
 
 class Member:

@@ -21,7 +21,7 @@ LARGE = 5  # members of weight 65535 whose ring is built by a job
 
 def start(cluster, *options, placement="crc32", **arguments):
     return cluster.registry("-allow-leases", "-placement", placement,
-                            "-workers", "1", "-gossip-option", "leave-propagate=1ms", *options, **arguments)
+                            "-workers", "1", *options, **arguments)
 
 
 def metric(registry, series):

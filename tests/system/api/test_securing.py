@@ -68,7 +68,7 @@ def test_a_running_cluster_is_secured_and_its_certificate_renewed(cluster, clien
     secure = cluster.secure()
     config = cluster.dir / "registry.conf"
     config.write_text("allow-leases = true\n")
-    registries = cluster.registries(3, "-config", config, "-workers", 1, "-gossip-option", "leave-propagate=1ms")
+    registries = cluster.registries(3, "-config", config, "-workers", 1)
     addrs = [registry.addr for registry in registries]
     seeds = ",".join(registry.gossip for registry in registries)
 

@@ -10,7 +10,7 @@ from harness import until
 pytestmark = pytest.mark.realtime  # a member that gets no list within 5 s takes its full weight
 each_method = pytest.mark.parametrize("method", ["gossip", "lease"])
 
-OPTIONS = "-allow-leases", "-workers", "1", "-gossip-option", "leave-propagate=1ms"
+OPTIONS = "-allow-leases", "-workers", "1"
 KEYS = [f"key-{number}" for number in range(1000)]
 
 

@@ -34,7 +34,7 @@ class Server:
         self.cluster, self.secure = cluster, cluster.secure()
         self.cert, self.key = self.secure.registry_dir / "cert.pem", self.secure.registry_dir / "key.pem"
         self.registry = cluster.registry("-tls-cert", self.cert, "-tls-key", self.key, "-plaintext", "allow", "-allow-leases",
-                                         "-workers", "1", "-gossip-option", "leave-propagate=1ms", *options)
+                                         "-workers", "1", *options)
         self.context = context_of(self.secure.ca)
         self.context.set_ecdh_curve("prime256v1")  # whatever the system prefers, the first ClientHello is enough
 

@@ -10,7 +10,7 @@ from harness import need, run, until
 from harness.certificates import Certificate, Volume
 from harness.secure import SERVER_NAME
 
-OPTIONS = "-workers", 1, "-allow-leases", "-plaintext", "allow", "-gossip-option", "leave-propagate=1ms"
+OPTIONS = "-workers", 1, "-allow-leases", "-plaintext", "allow"
 KEY = b"alice"
 
 

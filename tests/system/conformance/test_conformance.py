@@ -14,7 +14,7 @@ import pytest
 from harness import until
 from harness.placements import vectors
 
-OPTIONS = "-allow-leases", "-workers", "1", "-gossip-option", "leave-propagate=1ms"
+OPTIONS = "-allow-leases", "-workers", "1"
 SAMPLE = [bytes([number]) for number in range(100)]  # the keys that drivers report in moves and transfers
 KEY = b"alice"
 CLOSED, OTHER_CLOSED = "127.0.0.1:1", "127.0.0.1:2"  # addresses that refuse connections

@@ -10,7 +10,7 @@ from fencing import Gate, await_agreement, await_token, enable_auth, endpoint, i
 from harness import lease_holder, until
 
 NOBODY = "127.0.0.1:1"
-WRITE = ("-allow-leases", "-workers", "1", "-gossip-option", "leave-propagate=1ms")
+WRITE = ("-allow-leases", "-workers", "1")
 
 
 def write(registry, method, path, body=None):

@@ -13,7 +13,7 @@ import leasing
 import pytest
 from harness import TIMEOUT_S, lease_holder, need, run, shifted_clock, until
 
-OPTIONS = ["-workers", "1", "-gossip-option", "leave-propagate=1ms"]
+OPTIONS = ["-workers", "1"]
 NOBODY = "127.0.0.1:1"
 KEYS = [f"user-{number}" for number in range(100)]
 REGISTER, REGISTRIES = 9, 13

@@ -122,7 +122,7 @@ def test_a_failed_reload_shows_until_one_succeeds(cluster):
 
 
 def test_a_rolling_restart_counts_as_no_failure(cluster):
-    options = ("-allow-leases", "-workers", 1, "-gossip-option", "leave-propagate=1ms")
+    options = ("-allow-leases", "-workers", 1)
     registries = []
     for name in "abc":
         registries.append(cluster.registry(*options, "-data-dir", cluster.dir / name, join=registries[0] if registries else None))
