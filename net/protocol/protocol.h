@@ -31,7 +31,7 @@ struct rf_peer {
  * up to 1 s. */
 enum { RF_DRAIN_MS = 3000 };
 
-enum { RF_GOODBYE_SIZE_MAX = 64 };
+enum { RF_CLOSE_NOTICE_SIZE_MAX = 64 };
 
 enum rf_protocol_status {
     RF_PROTOCOL_NEED_INPUT,  /* needs `need` bytes of unconsumed input; 0: an unknown amount */
@@ -81,8 +81,8 @@ struct rf_protocol {
     bool (*reauthorize)(struct rf_peer *peer, const struct rf_service_context *context);
 
     /* Writes what tells the client that the server closes the connection, and returns its size, at
-     * most RF_GOODBYE_SIZE_MAX. May be NULL. */
-    size_t (*write_goodbye)(struct rf_peer *peer, uint8_t *out);
+     * most RF_CLOSE_NOTICE_SIZE_MAX. May be NULL. */
+    size_t (*write_close_notice)(struct rf_peer *peer, uint8_t *out);
 
     /* Frees the state and ends its watches. Called once, last. May be NULL. */
     void (*end)(struct rf_peer *peer);

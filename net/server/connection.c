@@ -300,7 +300,7 @@ void rf_connections_close_silent(struct rf_worker *worker)
             rf_alarm_set(ends, &connection->leases_end, worker->now_ns + IN_USE_MS * RF_MS);
         } else {
             rf_counter_add(&worker->counters.connections_closed_silent, 1);
-            rf_connection_say_goodbye(worker, connection);
+            rf_connection_announce_close(worker, connection);
             rf_connection_begin_draining(worker, connection);
         }
     }

@@ -145,15 +145,16 @@ void rf_connection_take_output(struct rf_worker *worker, struct rf_connection *c
     }
 }
 
-void rf_connection_say_goodbye(struct rf_worker *worker, struct rf_connection *connection)
+void rf_connection_announce_close(struct rf_worker *worker, struct rf_connection *connection)
 {
-    if (connection->protocol->write_goodbye == NULL) {
+    if (connection->protocol->write_close_notice == NULL) {
         return;
     }
-    struct rf_buffer *out = rf_connection_reserve_output(worker, connection, RF_GOODBYE_SIZE_MAX);
+    struct rf_buffer *out =
+        rf_connection_reserve_output(worker, connection, RF_CLOSE_NOTICE_SIZE_MAX);
     if (out != NULL) {
-        out->end +=
-            (uint32_t)connection->protocol->write_goodbye(&connection->peer, out->data + out->end);
+        out->end += (uint32_t)connection->protocol->write_close_notice(&connection->peer,
+                                                                       out->data + out->end);
     }
 }
 

@@ -49,6 +49,6 @@ void rf_connection_send_more(struct rf_worker *worker, struct rf_connection *con
                              bool is_awaited);
 
 /* Announces a close, if the protocol can and there is space. */
-void rf_connection_say_goodbye(struct rf_worker *worker, struct rf_connection *connection);
+void rf_connection_announce_close(struct rf_worker *worker, struct rf_connection *connection);
 
 #endif

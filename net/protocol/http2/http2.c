@@ -265,10 +265,10 @@ static bool reauthorize(struct rf_peer *peer, const struct rf_service_context *c
     return is_due;
 }
 
-static size_t write_goodbye(struct rf_peer *peer, uint8_t *out)
+static size_t write_close_notice(struct rf_peer *peer, uint8_t *out)
 {
     return rf_http2_write_goaway(peer->state, NGHTTP2_NO_ERROR, "no lease was renewed", out,
-                                 RF_GOODBYE_SIZE_MAX);
+                                 RF_CLOSE_NOTICE_SIZE_MAX);
 }
 
 static void end(struct rf_peer *peer)
@@ -280,6 +280,6 @@ static void end(struct rf_peer *peer)
 const struct rf_protocol rf_http2_protocol = {.feed = feed,
                                               .notify = rf_http_notify,
                                               .reauthorize = reauthorize,
-                                              .write_goodbye = write_goodbye,
+                                              .write_close_notice = write_close_notice,
                                               .end = end,
                                               .has_no_idle_timeout = true};

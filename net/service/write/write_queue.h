@@ -91,7 +91,10 @@ struct rf_pending_write {
     char *response; /* of an admin request: JSON from malloc, freed with the write */
 
     /* For the consumer's own use, until it completes the write. */
-    uint64_t version;
+    union {
+        uint64_t version;           /* of the lease table, which the peers must acknowledge */
+        uint64_t repetitions_count; /* of the probe that follows RF_LEASE_CLOSED */
+    };
     uint64_t executed_ns;
     struct rf_ring_wait ring_wait;
     struct rf_list_link link;

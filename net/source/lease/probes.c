@@ -33,21 +33,20 @@ void rf_probes_add(struct rf_probes *probes, struct rf_pending_write *write)
     probes->waiting_count++;
 }
 
-/* Frees the slot. With `is_open`, the member's fate is still open, and the probe may be repeated.
- */
-static void end(struct rf_probes *probes, struct rf_probe *probe, bool is_open)
+/* Frees the slot. `may_repeat` means that the probe has shown nothing so far. */
+static void end(struct rf_probes *probes, struct rf_probe *probe, bool may_repeat)
 {
     struct rf_pending_write *write = probe->write;
     rf_close(&probe->fd);
     rf_lookup_free(probe->lookup);
     probe->write = NULL;
-    probes->repeating_count -= write->version > 0;
-    if (!is_open || write->version == REPETITIONS_COUNT ||
+    probes->repeating_count -= write->repetitions_count > 0;
+    if (!may_repeat || write->repetitions_count == REPETITIONS_COUNT ||
         probes->repeated_count == RF_PROBES_WAITING_MAX) {
         rf_pending_write_complete(write);
         return;
     }
-    write->version++;
+    write->repetitions_count++;
     write->executed_ns = rf_clock_ns();
     rf_list_append(&probes->repeated, &write->link);
     probes->repeated_count++;

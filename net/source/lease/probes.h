@@ -50,7 +50,7 @@ struct rf_probes {
     struct rf_list waiting; /* the writes that wait for a probe; guarded by `shared->mutex` */
     size_t waiting_count;
     /* The writes whose probe will be repeated, in order. In each, `executed_ns` is the end of its
-     * last probe, and `version` counts the repetitions. */
+     * last probe. */
     struct rf_list repeated;
     size_t repeated_count;
     size_t repeating_count; /* of the slots that run a repetition */
