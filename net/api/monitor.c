@@ -62,8 +62,9 @@ static void write_label(struct rf_writer *out, const char *before, const char *t
 static void write_family(struct rf_writer *out, enum rf_metric metric)
 {
     const struct rf_metric_family *family = &rf_metric_families[metric];
-    rf_write_format(out, "# HELP %s %s\n# TYPE %s %s\n", family->name, family->help, family->name,
-                    family->type);
+    rf_write_format(out, "# HELP %s ", family->name);
+    rf_write(out, family->help); /* it can be too long for a format */
+    rf_write_format(out, "\n# TYPE %s %s\n", family->name, family->type);
 }
 
 /* Writes a family that has one series and no labels. */
