@@ -315,7 +315,6 @@ func (r *replica) publish(s *subscription) error {
 		return nil
 	}
 	if s.received.owners == nil {
-		s.received.isCurrent = s.state == Current
 		if err := s.received.prepare(old.owners); err != nil {
 			return err
 		}

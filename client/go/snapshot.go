@@ -21,7 +21,6 @@ type Snapshot struct {
 	FencingToken uint64    // as in Owner
 
 	instance, version uint64 // of the registry that has sent it
-	isCurrent         bool   // that registry was; one that is not may have forgotten a member's Since
 	owners            *owners
 	nextOwners        func() (*owners, error) // those of the next ring, computed on first use
 }

@@ -123,7 +123,7 @@ func (t *Tracker) noteSince(old, next *Snapshot) (wasAbsent bool) {
 		t.since = known // a restarted registry has guessed, and the true time may return
 		return false
 	}
-	return after.Since.After(known) && (old.instance == next.instance || next.isCurrent && isShared)
+	return after.Since.After(known) && (old.instance == next.instance || isShared)
 }
 
 func (t *Tracker) remember(next *owners) {

@@ -193,8 +193,7 @@ static bool note_since(struct rf_moves *moves, const char *id, const struct rf_v
         moves->since_ms = known_ms; /* a restarted registry has guessed; the true time may return */
         return false;
     }
-    return new->since_ms > known_ms &&
-           (before->instance == after->instance || (after->is_current && is_shared));
+    return new->since_ms > known_ms && (before->instance == after->instance || is_shared);
 }
 
 void rf_moves_add(struct rf_moves *moves, const char *id, const struct rf_view *before,

@@ -271,7 +271,6 @@ static int swap_view(struct rf_replica *replica, uint64_t instance, uint64_t ver
         return code;
     }
     replica->committed = NULL;
-    view->is_current = replica->state == RF_CLUSTER_CURRENT;
     (void)pthread_mutex_lock(&replica->mutex);
     rf_trackers_record(replica, view);
     view->hazard.needs_slow_path |= replica->is_inherited;

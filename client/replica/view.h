@@ -44,7 +44,6 @@ struct rf_view {
     struct rf_placement_spec spec;
 
     bool has_table;
-    bool is_current; /* its registry was; one that is not may have forgotten a member's `since` */
     const struct rf_group *group; /* NULL: no members */
     uint64_t instance;
     struct rf_shared_catalog *shared;

@@ -213,6 +213,19 @@ def test_a_since_that_goes_back_and_returns_is_no_loss(start, cluster, registry)
     assert not lost_keys(driver)
 
 
+def test_a_later_since_is_a_loss_even_if_a_registry_that_is_alone_shows_it_first(start, cluster, registry):
+    later = cluster.registry(*OPTIONS)
+    for each in registry, later:
+        time.sleep(0.01)
+        put(each, "a", instance=1, addr=f"h:{each.port}")
+    relay = Relay(cluster, registry)
+    driver = tracking(start(relay))
+    relay.registry, relay.status = later, ALONE
+    relay.disconnect()
+    driver.reaches(f"0 a=h:{later.port}", "local", 1, KEY)
+    assert len(lost_keys(driver)) == len(SAMPLE)
+
+
 def test_a_member_that_is_replaced_has_lost_all_its_keys(start, registry):
     """The registry numbers the second instance by its clock, so its `since` equals its number, as a guessed one does."""
     put(registry, "a", instance=1)
@@ -239,8 +252,8 @@ def test_a_stale_registry_expires_no_member_of_a_copy(start, cluster, registry):
 def test_a_registry_that_is_alone_takes_keys_away_only_after_another_ttl(start, cluster, registry):
     """The second registry is like one that has restarted without its data, and that only one member has reached."""
     restarted = cluster.registry(*OPTIONS)
-    put(registry, "a", instance=1)
     put(restarted, "a", instance=1)
+    put(registry, "a", instance=1)
     joined(start(registry), "b", ttl=3)
     await_member(registry, "b", state="alive")
     relay = Relay(cluster, registry)
@@ -250,7 +263,7 @@ def test_a_registry_that_is_alone_takes_keys_away_only_after_another_ttl(start, 
     time.sleep(2)
     assert (ring(driver), driver.ask("status")) == (["a", "b"], "stale")
     driver.reaches("alone", "status")
-    assert ring(driver) == ["a"] and not lost_keys(driver)  # although "a" has a later `since` there
+    assert ring(driver) == ["a"] and not lost_keys(driver)
 
 
 # ---- leases ----
