@@ -300,7 +300,11 @@ static void update_trust(struct rf_leases *leases)
     const bool is_alone = leases->alone_ns >= WAIT_MIN_NS;
     const bool is_cut_off = !leases->has_majority && !is_alone;
     const uint64_t trusted_ns = MAX(leases->majority_ns, rf_lease_leases_alone_ns(leases));
-    const uint32_t trusted_s = leases->holds.awaits_peer ? 0 : (uint32_t)(trusted_ns / RF_S);
+    /* The members of a peer's hold may be on their way back, so they get a whole wait. */
+    const uint64_t awaited_ns = leases->holds.awaits_peer
+                                    ? leases->time.now_ns - leases->holds.awaited_since_ns
+                                    : UINT64_MAX;
+    const uint32_t trusted_s = (uint32_t)(MIN(trusted_ns, awaited_ns) / RF_S);
     if (is_cut_off != leases->is_cut_off) {
         mark_checked(leases);
     }
@@ -523,6 +527,7 @@ struct rf_leases *rf_leases_new(const struct rf_leases_config *config, struct rf
                         : config->settings.panic_threshold.stamp;
     /* Assume the largest cluster until gossip reports, so that no majority is assumed too early. */
     leases->size_estimate = RF_LEASES_SIZE_MAX;
+    leases->saved_ms = config->saved_ms;
     leases->secret = config->secret;
     leases->allows_leases = config->allows_leases;
     leases->incomplete_ns = config->is_first_start ? 0 : RF_LEASES_INCOMPLETE_S * RF_S;

@@ -84,12 +84,16 @@ uint64_t rf_lease_leases_alone_ns(const struct rf_leases *leases)
 
 /* ---- holds ---- */
 
+/* Without a majority, the members of other registries are late even if they are well. They are no
+ * longer listed once this registry is alone. */
+static bool can_judge_silence(const struct rf_leases *leases)
+{
+    return leases->has_majority || leases->visitors.is_decided;
+}
+
 static bool is_cluster_silent(const struct rf_leases *leases)
 {
-    /* Without a majority, the members of other registries are late even if they are well. They are
-     * no longer listed once this registry is alone. */
-    if ((!leases->has_majority && !leases->visitors.is_decided) ||
-        2 * leases->lateness.late_count <= leases->lateness.count) {
+    if (!can_judge_silence(leases) || 2 * leases->lateness.late_count <= leases->lateness.count) {
         return false;
     }
     struct rf_lease_hosts hosts = {0};
@@ -139,7 +143,7 @@ static bool count_down(struct rf_leases *leases, uint64_t elapsed_ns)
     while (next != NULL) {
         struct rf_lease_group *group = next;
         next = RF_LIST_NEXT(group, struct rf_lease_group, held);
-        if (!is_silent(leases, group)) {
+        if (can_judge_silence(leases) && !is_silent(leases, group)) {
             group->hold_left_ns -= MIN(group->hold_left_ns, elapsed_ns);
         }
         if (group->hold_left_ns == 0 || leases->time.now_ns >= group->hold_limit_ns) {
@@ -163,12 +167,16 @@ static bool must_await(const struct rf_leases *leases, const struct rf_lease_tab
     return peer->hold_ns > 0 && (int64_t)leases->time.now_ns < end_ns;
 }
 
-/* A registry that was away cannot know which members its peers keep, so it waits until their holds
- * have ended. Returns whether the last such peer has reported the end of its hold. */
+/* A registry that was away cannot know which members its peers keep, so its leased groups are stale
+ * until their holds have ended. Returns whether the last such peer has reported the end of its
+ * hold. */
 static bool follow_peers(struct rf_leases *leases)
 {
     struct rf_lease_holds *holds = &leases->holds;
     const bool was_peer_heard = holds->is_peer_heard;
+    if (!holds->awaits_peer) {
+        holds->awaited_since_ns = leases->time.now_ns;
+    }
     holds->awaits_peer = holds->is_peer_heard = false;
     for (size_t i = 0; holds->was_away && i < leases->tables_count; i++) {
         const struct rf_lease_table *table = leases->tables[i];
@@ -185,6 +193,9 @@ void rf_lease_update_holds(struct rf_leases *leases)
 {
     struct rf_lease_holds *holds = &leases->holds;
     holds->is_ending = follow_peers(leases);
+    while (holds->is_ending && holds->count > 0) { /* they began later than those of the peers */
+        rf_lease_end_hold(leases, RF_LIST_FIRST(&holds->groups, struct rf_lease_group, held));
+    }
     /* The rest can visit every late member, which is too slow to do for each write. */
     const uint64_t elapsed_ns = leases->time.now_ns - holds->updated_ns;
     if (elapsed_ns < RF_LEASES_TICK_MS * RF_MS) {

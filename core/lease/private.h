@@ -259,6 +259,7 @@ struct rf_lease_holds {
     size_t count;
     uint64_t left_ns; /* the greatest `hold_left_ns` of `groups`; 0: there is none */
     uint64_t updated_ns;
+    uint64_t awaited_since_ns; /* when `awaits_peer` became true */
     bool is_cluster_silent;
     bool is_ending; /* the next merge releases kept members, which must not start another hold */
     bool was_away;  /* this registry has started, paused or lost its majority, and not caught up */
@@ -310,6 +311,7 @@ struct rf_leases {
      * that this registry does not assume a majority too early. */
     bool has_gossip;
     bool has_snapshot; /* members were restored from the file registry.snapshot at the start */
+    uint64_t saved_ms; /* as in struct rf_leases_config */
     bool has_majority;
     bool had_majority; /* `has_majority` was true at some time in this run */
     bool was_alone;    /* `alone_ns` has reached 3 s at some time in this run */
@@ -317,9 +319,10 @@ struct rf_leases {
     /* This registry hears no majority, and `alone_ns` is below 3 s. The registry's own network may
      * be at fault, so check results do not change the health of members. */
     bool is_cut_off;
-    /* The greater of `majority_ns` and rf_lease_leases_alone_ns, in seconds, or 0 during a peer's
-     * hold. If this is less than a member's TTL (clamped to 3..60 s), the registry may have missed
-     * a renewal. The member then stays listed when its leases expire. */
+    /* The greater of `majority_ns` and rf_lease_leases_alone_ns, in seconds. It restarts when
+     * this registry begins to await a peer's hold. If this is less than a member's TTL (clamped
+     * to 3..60 s), the registry may have missed a renewal. The member then stays listed when its
+     * leases expire. */
     uint32_t trusted_s;
     uint64_t majority_ns; /* how long a majority has been heard, up to RF_WAIT_S_MAX */
     /* How long members have been able to reach this registry, up to RF_WAIT_S_MAX. It is reset to 0

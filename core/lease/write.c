@@ -75,6 +75,17 @@ static struct rf_lease_record *find_own(const struct rf_leases *leases,
     return own != NULL && !own->value.is_ended ? own : NULL;
 }
 
+/* Whether a peer or the previous run may list an instance of which this registry knows nothing. One
+ * that had started when the members were saved, and is not among them, has been out of its ring. */
+static bool may_be_listed(const struct rf_leases *leases, const struct rf_lease_member *member,
+                          const struct rf_member *named)
+{
+    const bool has_started_recently = leases->incomplete_ns > 0 || !leases->had_majority;
+    return leases->holds.awaits_peer ||
+           (member->listed == NULL && has_started_recently && named->instance > leases->saved_ms &&
+            rf_freshness_wait_s(named->ttl_s) > leases->trusted_s);
+}
+
 static struct rf_lease_facts facts_of(const struct rf_leases *leases,
                                       const struct rf_lease_member *member,
                                       const struct rf_lease *request)
@@ -84,9 +95,7 @@ static struct rf_lease_facts facts_of(const struct rf_leases *leases,
                                    .listed = running_lease(member),
                                    .received_sequence = own != NULL ? own->received_sequence : 0,
                                    .now_ms = leases->time.wall_us / 1000};
-    facts.may_be_listed = leases->holds.awaits_peer ||
-                          (member->listed == NULL && leases->incomplete_ns > 0 &&
-                           rf_freshness_wait_s(request->member.ttl_s) > leases->trusted_s);
+    facts.may_be_listed = may_be_listed(leases, member, &request->member);
     RF_LEASE_RECORD_EACH(at, member) {
         const struct rf_lease *fields = &at->value.fields;
         const uint64_t instance = fields->member.instance;

@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "core/base/clock.h"
@@ -217,8 +218,11 @@ int rf_ring_snapshot_open(struct rf_ring_snapshot *snapshot, struct rf_lease_sha
                                             .context = snapshot};
     snapshot->shared = shared;
     snapshot->config = *config;
+    struct stat status = {0};
     snapshot->config.is_first_start =
-        dir_fd >= 0 && faccessat(dir_fd, FILE_NAME, F_OK, 0) < 0 && errno == ENOENT;
+        dir_fd >= 0 && fstatat(dir_fd, FILE_NAME, &status, 0) < 0 && errno == ENOENT;
+    snapshot->config.saved_ms =
+        (uint64_t)status.st_mtim.tv_sec * 1000 + (uint64_t)status.st_mtim.tv_nsec / RF_MS;
     const int code = dir_fd >= 0 ? rf_log_file_open(&file, &snapshot->file, err) : 0;
     shared->leases = snapshot->restored;
     if (code < 0 || snapshot->is_complete) {
@@ -232,6 +236,7 @@ int rf_ring_snapshot_open(struct rf_ring_snapshot *snapshot, struct rf_lease_sha
                "the last ring and the cluster size\"");
     }
     rf_leases_free(snapshot->restored);
+    snapshot->config.saved_ms = 0;
     shared->leases = rf_leases_new(&snapshot->config, rf_lease_time_now());
     return shared->leases != NULL ? 0 : rf_error_set(err, -ENOMEM, "leases: out of memory");
 }

@@ -146,6 +146,8 @@ static struct history histories[] = {
     HISTORY("a hold survives a restart of each registry", 3, 6,
             "20 cut 012 abcdef; 40 start 0; 42 start 1; 44 start 2; 100 lists 012 abcdef; "
             "100 start 012; 200 lists 012 abcdef; 200 state 012 stale"),
+    HISTORY("a peer that loses its majority does not end the hold of a restarted registry", 3, 6,
+            "20 cut 012 abcdef; 40 start 0; 45 kill 2; 45 drop 0 1; 100 lists 01 abcdef"),
     HISTORY("after a restart of all, those without data wait for the one that has it", 3, 6,
             "20 cut 012 abcdef; 20 start 0; 20 wipe 12; 100 lacks 12 1; 100 lists 0 abcdef; "
             "100 heal; 115 state 012 current; 115 lists 012 abcdef"),

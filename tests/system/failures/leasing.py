@@ -26,10 +26,10 @@ def start(cluster, count=3, has_data=False, seed_port=7370, hosts=None, options=
     return registries
 
 
-def register(cluster, host, registries, name, *options, port=80, ttl=TTL):
+def register(cluster, host, registries, name, *options, group="web", port=80, ttl=TTL):
     """Starts `regfast register` on a host, with a held lease. Nothing listens at the member's address."""
-    return cluster.start(cluster.build.regfast, "register", "-lease", "-ttl", f"{ttl}s", "-group", "web", "-id", name,
-                         "-addr", f"{host.ip}:{port}", "-registries", ",".join(registry.addr for registry in registries),
+    return cluster.start(cluster.build.regfast, "register", "-lease", "-ttl", f"{ttl}s", "-group", group, "-id", name,
+                         "-addr", f"{(host or cluster).ip}:{port}", "-registries", ",".join(registry.addr for registry in registries),
                          *options, name=name, host=host)
 
 

@@ -52,6 +52,24 @@ def test_members_that_are_all_cut_off_stay_listed(cluster, restart):
     registries[0].wait_for("lease_hold_ended")
 
 
+@pytest.mark.full
+@pytest.mark.realtime  # the member of the other group must keep its lease
+def test_a_registry_that_starts_during_a_hold_expires_members_of_other_groups(cluster):
+    registries = start(cluster, has_data=True)
+    hosts, members = start_members(cluster, registries)
+    host = cluster.host()
+    others = {name: register(cluster, host, registries, name, group="other") for name in "ab"}
+    await_current(registries, members)
+    with cluster.partition(*hosts):
+        until(lambda: all(registry.info()["lease_holds"] == 1 for registry in registries), "all have a hold")
+        registries[0].kill()
+        restarted = registries[0].again()
+        restarted.await_alive("a", "b", group="other")
+        with others["a"].paused():
+            restarted.await_alive("b", group="other")
+        assert ring(restarted) == set(members)
+
+
 def test_members_on_two_hosts_expire(cluster):
     registries = start(cluster, 1)
     hosts, members = start_members(cluster, registries, 2)
@@ -91,6 +109,19 @@ def test_a_dead_predecessor_does_not_return_when_its_successor_stops(cluster):
     new.stop()
     registry.await_state("web", "a", "left")
     assert ring(registry) == {"other"}
+
+
+def test_a_member_that_had_expired_before_a_restart_gets_a_later_since(cluster):
+    registry = cluster.registry("-allow-leases", "-cluster-size", 3, "-data-dir", cluster.dir / "data")
+    instance = int(time.time() * 1000)
+    register(cluster, None, [registry], "stays", ttl=3)
+    put(registry, "a", instance=instance, sequence=1, ttl=1)
+    since = until(lambda: times_since(registry).get("a"))
+    registry.await_state("web", "a", "failed")
+    registry.stop()
+    registry = registry.again()
+    put(registry, "a", instance=instance, sequence=2, ttl=600)
+    assert until(lambda: times_since(registry).get("a")) > since
 
 
 @pytest.mark.realtime  # the member must renew before the registry has waited for a TTL
