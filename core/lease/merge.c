@@ -240,7 +240,7 @@ static bool must_keep(struct rf_leases *leases, const struct rf_lease_member *me
         return live == NULL && leases->is_cut_off;
     }
     return has_only_expired(member, live) &&
-           (rf_freshness_wait_s(ttl_s) > leases->trusted_s || rf_lease_hold(leases, member->group));
+           (rf_freshness_wait_s(ttl_s) > leases->trusted_s || rf_lease_hold(leases, member));
 }
 
 static struct verdict decide(struct rf_leases *leases, const struct rf_lease_member *member)

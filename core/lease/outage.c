@@ -110,19 +110,21 @@ static bool is_silent(const struct rf_leases *leases, const struct rf_lease_grou
     return leases->holds.is_cluster_silent && rf_lease_is_silent_group(group->lateness);
 }
 
-bool rf_lease_hold(struct rf_leases *leases, struct rf_lease_group *group)
+bool rf_lease_hold(struct rf_leases *leases, const struct rf_lease_member *member)
 {
     struct rf_lease_holds *holds = &leases->holds;
-    if (rf_list_has(&holds->groups, &group->held)) {
-        return true;
+    struct rf_lease_group *group = member->group;
+    const bool has_hold = rf_list_has(&holds->groups, &group->held);
+    if (holds->is_ending || !is_silent(leases, group) || (has_hold && member->is_kept)) {
+        return has_hold;
     }
-    if (holds->is_ending || !is_silent(leases, group)) {
-        return false;
+    if (!has_hold) {
+        group->hold_limit_ns = leases->time.now_ns + RF_LEASE_HOLD_S_MAX * RF_S;
+        rf_list_append(&holds->groups, &group->held);
+        holds->count++;
     }
-    group->hold_limit_ns = leases->time.now_ns + RF_LEASE_HOLD_S_MAX * RF_S;
+    /* Each new expiry restarts the wait, or a network that comes and goes would use it up. */
     group->hold_left_ns = rf_freshness_wait_s(group->ttl_s) * RF_S;
-    rf_list_append(&holds->groups, &group->held);
-    holds->count++;
     holds->left_ns = MAX(holds->left_ns, group->hold_left_ns);
     return true;
 }

@@ -451,9 +451,9 @@ void rf_lease_update_visitors(struct rf_leases *leases);
  */
 uint64_t rf_lease_leases_alone_ns(const struct rf_leases *leases);
 
-/* Call it when a member of `group` has expired. Starts a hold if the group is silent. Returns
+/* Call it for a member that has expired. Starts a hold if its group is silent. Returns
  * whether the group has a hold. */
-bool rf_lease_hold(struct rf_leases *leases, struct rf_lease_group *group);
+bool rf_lease_hold(struct rf_leases *leases, const struct rf_lease_member *member);
 void rf_lease_end_hold(struct rf_leases *leases, struct rf_lease_group *group); /* if it has one */
 
 /* Ends the holds that are over, and follows those of the peers. If it sets `is_ending`, the kept

@@ -134,6 +134,9 @@ static struct history histories[] = {
     HISTORY("a hold ends after 15 minutes, also at a registry that has restarted", 3, 4,
             "20 die bcd; 20 freeze a 2000; 500 start 0; 920 lists 012 abcd; 931 lists 012 -; "
             "931 state 012 current"),
+    HISTORY("a network that comes back twice for a moment does not use up a hold", 3, 6,
+            "20 cut 012 abcdef; 20 freeze f 70; 40 heal; 43 cut 012 abcdef; 65 heal; "
+            "68 cut 012 abcdef; 89 lists 012 abcdef; 90 heal; 100 lists 012 abcdef"),
     HISTORY("a deletion counts during a hold", 3, 4,
             "20 freeze bcd 100; 20 cut a 012; 40 delete a; 40 heal; 44 lists 012 bcd; 44 state 012 stale"),
     HISTORY("members on two hosts expire on time", 3, 2,
