@@ -195,8 +195,11 @@ void rf_lease_update_holds(struct rf_leases *leases)
 {
     struct rf_lease_holds *holds = &leases->holds;
     holds->is_ending = follow_peers(leases);
-    while (holds->is_ending && holds->count > 0) { /* they began later than those of the peers */
-        rf_lease_end_hold(leases, RF_LIST_FIRST(&holds->groups, struct rf_lease_group, held));
+    /* The holds of this registry end with those of its peers, which began earlier. */
+    struct rf_lease_group *group;
+    while (holds->is_ending &&
+           (group = RF_LIST_FIRST(&holds->groups, struct rf_lease_group, held)) != NULL) {
+        rf_lease_end_hold(leases, group);
     }
     /* The rest can visit every late member, which is too slow to do for each write. */
     const uint64_t elapsed_ns = leases->time.now_ns - holds->updated_ns;
