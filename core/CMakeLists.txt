@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: MIT
 # Only the registry needs the lease rules and the reconciler, so libregfast does not link protobuf-c.
 file(GLOB rules_sources CONFIGURE_DEPENDS lease/*.c reconcile/*.c)
+list(FILTER rules_sources EXCLUDE REGEX "/request\\.c$") # clients validate their requests too
 rf_protobuf(rf_rules_generated lease/peer.proto)
 add_library(rf_rules STATIC ${rules_sources})
 target_link_libraries(rf_rules PUBLIC rf_core rf_rules_generated)

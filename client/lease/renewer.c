@@ -16,7 +16,7 @@
 #include "core/base/list.h"
 #include "core/base/text.h"
 #include "core/base/thread.h"
-#include "core/catalog/lease_request.h"
+#include "core/lease/request.h"
 #include "core/os/file.h"
 #include "core/value/meta.h"
 

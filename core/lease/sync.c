@@ -13,10 +13,10 @@
 
 #include "core/base/search.h"
 #include "core/base/text.h"
-#include "core/catalog/lease_request.h"
 #include "core/lease/codec.h"
 #include "core/lease/drains.h"
 #include "core/lease/private.h"
+#include "core/lease/request.h"
 
 enum {
     BATCH_RECORDS_MAX = 256,

@@ -11,8 +11,8 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
-#include "core/catalog/lease_request.h"
 #include "core/lease/drains.h"
+#include "core/lease/request.h"
 #include "net/peer/frame.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

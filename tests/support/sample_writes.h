@@ -8,7 +8,7 @@
 #include <errno.h>
 
 #include "core/base/assert.h"
-#include "core/catalog/lease_request.h"
+#include "core/lease/request.h"
 #include "net/service/write/write.h"
 
 /* The first letter of the id decides: x is deleted, s superseded, u unconfirmed, and r is deleted

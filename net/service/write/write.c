@@ -8,7 +8,7 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
-#include "core/catalog/lease_request.h"
+#include "core/lease/request.h"
 #include "net/base/scan.h"
 #include "net/service/authorize.h"
 

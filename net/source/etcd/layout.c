@@ -9,7 +9,7 @@
 #include <strings.h>
 
 #include "core/base/text.h"
-#include "core/catalog/lease_request.h"
+#include "core/lease/request.h"
 #include "core/value/meta.h"
 
 /* The JSON value of a member has an object "Metadata". regfast keeps its own fields in a nested

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "core/catalog/lease_request.h"
+#include "core/lease/request.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * lease_request.h - validates a lease request, whether it comes from a client or from a peer.
+ * request.h - validates a lease request, whether it comes from a client or from a peer.
  */
-#ifndef RF_CORE_CATALOG_LEASE_REQUEST_H
-#define RF_CORE_CATALOG_LEASE_REQUEST_H
+#ifndef RF_CORE_LEASE_REQUEST_H
+#define RF_CORE_LEASE_REQUEST_H
 
 #include "core/base/error.h"
 #include "core/value/lease.h"
