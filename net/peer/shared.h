@@ -59,7 +59,7 @@ struct rf_lease_shared {
     struct rf_publisher *catalogs; /* borrowed */
     struct rf_log log;
     /* One event loop for each enum rf_lease_thread. The reconciler thread has its own loop
-     * (net/source/thread.c), and uses only the `wake_fd` of the entry RF_THREAD_RECONCILER. */
+     * (net/reconcile/thread.c), and uses only the `wake_fd` of the entry RF_THREAD_RECONCILER. */
     struct rf_loop loops[RF_LEASE_THREADS_COUNT];
     /* Set while a client's write waits to be completed. The peer thread then wakes the reconciler
      * after each message from a peer, because the message may acknowledge that write. */

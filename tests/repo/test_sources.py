@@ -78,4 +78,5 @@ def test_the_library_has_no_allocation_that_aborts():
 def test_only_the_service_layer_interprets_the_cluster_state():
     """The sources report the state, and no API or protocol reads it."""
     for path in (TOP / "net").rglob("*.[ch]"):
-        assert path.parent.name == "service" or path.is_relative_to(TOP / "net/source") or "RF_CLUSTER_" not in path.read_text(encoding="utf-8"), path
+        may_read = path.parent.name in ("service", "reconcile") or path.is_relative_to(TOP / "net/source")
+        assert may_read or "RF_CLUSTER_" not in path.read_text(encoding="utf-8"), path

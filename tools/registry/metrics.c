@@ -4,9 +4,9 @@
 #include "core/reconcile/reconciler.h"
 #include "net/api/dns/counters.h"
 #include "net/peer/shared.h"
+#include "net/reconcile/thread.h"
 #include "net/service/counters.h"
 #include "net/source/gossip_metrics.h"
-#include "net/source/thread.h"
 #include "tools/registry/process_metrics.h"
 
 static void print_series(FILE *stream, enum rf_metric family, const struct rf_counter_info *rows,

@@ -7,12 +7,12 @@
 
 #include "core/security/tls_files.h"
 #include "gossip/gossip.h"
+#include "net/reconcile/thread.h"
 #include "net/server/dns/server.h"
 #include "net/server/server.h"
 #include "net/source/driver.h"
 #include "net/source/gossip.h"
 #include "net/source/lease/source.h"
-#include "net/source/thread.h"
 #include "tools/common/async_log.h"
 #include "tools/registry/admin/admin.h"
 #include "tools/registry/certificate.h"

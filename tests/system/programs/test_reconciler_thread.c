@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "net/source/thread.h"
+#include "net/reconcile/thread.h"
 
 #include <pthread.h>
 #include <setjmp.h>

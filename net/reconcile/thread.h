@@ -8,8 +8,8 @@
  * it is first requested. Large rings are built one at a time on a separate thread, so that they do
  * not delay other groups.
  */
-#ifndef RF_NET_SOURCE_THREAD_H
-#define RF_NET_SOURCE_THREAD_H
+#ifndef RF_NET_RECONCILE_THREAD_H
+#define RF_NET_RECONCILE_THREAD_H
 
 #include "core/base/error.h"
 #include "core/base/log.h"

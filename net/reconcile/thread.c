@@ -5,7 +5,7 @@
  * from the table, with a "cluster state" or "freshness" such as current or stale
  * (core/catalog/freshness.h). Finally rings are built, each large one by a "job" on another thread.
  */
-#include "net/source/thread.h"
+#include "net/reconcile/thread.h"
 
 #include <errno.h>
 #include <pthread.h>
