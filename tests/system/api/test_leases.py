@@ -653,7 +653,7 @@ def test_register_returns_to_the_only_registry_after_its_restart(cluster):
 def test_run_tells_a_crash_from_a_stop(cluster, registry, ending, reason):
     port = cluster.reserve_port()
     process = cluster.start(cluster.build.regfast, "run", "-lease", "-ttl", "600s", "-registries", registry.addr, "-group", "web",
-                            "-id", ending, "-port", port, "-drain", "0", "--", sys.executable, Path(__file__).with_name("service.py"), port)
+                            "-id", ending, "-port", port, "-drain", "0", "--", sys.executable, Path(__file__).parents[1] / "regfast/service.py", port)
     await_member([registry], ending, state="alive")
     if ending == "crash":
         os.kill(int(process.wait_for(r"pid (\d+)")[1]), signal.SIGKILL)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * test_spec.c - texts of rules, and numbers of points. tests/system/api/test_import.py compares
+ * test_spec.c - texts of rules, and numbers of points. tests/system/regfast/test_import.py compares
  * owners with those of the real programs.
  */
 #include <errno.h>
