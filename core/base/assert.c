@@ -4,9 +4,10 @@
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
-enum { TIMEOUT_MS = 200 };
+enum { TIMEOUT_MS = 200, POISON = 0xdb };
 
 _Noreturn void rf_assert_failed(const char *condition, const char *file, int line)
 {
@@ -16,4 +17,16 @@ _Noreturn void rf_assert_failed(const char *condition, const char *file, int lin
         (void)fprintf(stderr, "%s:%d: assertion failed: %s\n", file, line, condition);
     }
     abort();
+}
+
+void rf_poison(void *memory, size_t size)
+{
+#ifdef RF_DEBUG
+    memset(memory, POISON, size);
+    /* Keeps the compiler from removing the stores as dead before free(). */
+    __asm__ volatile("" : : "r"(memory) : "memory");
+#else
+    (void)memory;
+    (void)size;
+#endif
 }

@@ -10,6 +10,7 @@
 #define RF_CORE_BASE_ASSERT_H
 
 #include <assert.h> /* static_assert */
+#include <stddef.h>
 
 #define RF_LIKELY(condition) __builtin_expect(!!(condition), 1)
 #define RF_UNLIKELY(condition) __builtin_expect(!!(condition), 0)
@@ -28,5 +29,8 @@
 #endif
 
 _Noreturn void rf_assert_failed(const char *condition, const char *file, int line);
+
+/* In debug builds, overwrites memory that is about to be freed, to expose late readers. */
+void rf_poison(void *memory, size_t size);
 
 #endif

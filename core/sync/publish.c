@@ -28,7 +28,6 @@
 #endif
 
 enum {
-    POISON = 0xdb,
     /* An object retired in epoch e is safe once all readers are in e + 1: one poll advances the
      * epoch, and the next one frees. */
     POLLS_MAX = 2,
@@ -186,16 +185,4 @@ void rf_reader_wait(struct rf_reader *reader, uint64_t expires_ns)
         rf_clock_sleep(RF_MS);
     }
     reader->awaited_ns = expires_ns;
-}
-
-void rf_poison(void *memory, size_t size)
-{
-#ifdef RF_DEBUG
-    memset(memory, POISON, size);
-    /* Keeps the compiler from removing the stores as dead before free(). */
-    __asm__ volatile("" : : "r"(memory) : "memory");
-#else
-    (void)memory;
-    (void)size;
-#endif
 }

@@ -110,7 +110,4 @@ static inline void rf_reader_await_renewal(struct rf_reader *reader, uint64_t no
     }
 }
 
-/* In debug builds, overwrites memory that is about to be freed, to expose late readers. */
-void rf_poison(void *memory, size_t size);
-
 #endif

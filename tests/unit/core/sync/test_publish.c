@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: MIT */
+#include "core/base/assert.h"
 #include "core/sync/publish.h"
 
 #include <setjmp.h>
