@@ -21,7 +21,7 @@ enum { TABLE_RETRY_MS = 250 }; /* between requests for a table that the budget m
 
 /* ---- records ---- */
 
-struct rf_record *rf_record_new(const struct rf_member *member, struct rf_placement_spec spec)
+struct rf_record *rf_record_resolve(const struct rf_member *member, struct rf_placement_spec spec)
 {
     const size_t size = sizeof(struct rf_record) + rf_fields_size(rf_member_fields, member);
     struct rf_record *record = malloc(size);

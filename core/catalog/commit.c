@@ -107,7 +107,7 @@ static bool resolve(struct rf_member_table_entry *entry, struct rf_placement_spe
         return true;
     }
     const struct rf_member member = rf_record_unresolved(entry->record);
-    struct rf_record *record = rf_record_new(&member, spec);
+    struct rf_record *record = rf_record_resolve(&member, spec);
     if (record != NULL) {
         rf_record_owner.release(entry->record);
         entry->record = record;

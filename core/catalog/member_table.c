@@ -391,7 +391,7 @@ static int set_record(struct rf_member_table *table, struct rf_member_table_entr
             return 0;
         }
     }
-    struct rf_record *record = rf_record_new(member, entry->group->totals.spec);
+    struct rf_record *record = rf_record_resolve(member, entry->group->totals.spec);
     if (record == NULL || !count_change(table, entry, member)) {
         rf_record_owner.release(record);
         return rf_error_set(err, -ENOMEM, "out of memory for a member");
@@ -417,7 +417,7 @@ static int set_member(struct rf_member_table *table, struct rf_member_table_entr
     struct rf_member listed = *member;
     struct rf_record *undrained = NULL;
     if (rf_drains_apply(table->catalog->drains, &listed) &&
-        (undrained = rf_record_new(member, entry->group->totals.spec)) == NULL) {
+        (undrained = rf_record_resolve(member, entry->group->totals.spec)) == NULL) {
         return rf_error_set(err, -ENOMEM, "out of memory for a drained member");
     }
     const int code = set_record(table, entry, &listed, err);

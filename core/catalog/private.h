@@ -25,7 +25,7 @@ struct rf_record {
 extern const struct rf_tree_owner rf_record_owner;
 
 /* Copies a member, and resolves it for `spec`. Returns NULL if out of memory. */
-struct rf_record *rf_record_new(const struct rf_member *member, struct rf_placement_spec spec);
+struct rf_record *rf_record_resolve(const struct rf_member *member, struct rf_placement_spec spec);
 
 /* The member's id, or "" for NULL. */
 static inline const char *rf_record_id(const struct rf_record *record)
