@@ -22,16 +22,15 @@ static uint64_t size_of_parts(const struct rf_worker *worker, unsigned count)
     return worker->pool.size_max / PARTS_COUNT * count;
 }
 
-/* Output that leaves at the end of this round does not count. */
+/* The bytes of the pool that closing the connection would free. */
 static uint64_t held_size(const struct rf_connection *connection)
 {
     if (connection->phase == RF_CONNECTION_CLOSED) {
         return 0;
     }
-    uint64_t size = connection->peer.watcher.buffered_size + rf_buffer_size(connection->input);
-    if (connection->sending != NULL) {
-        size += rf_buffer_size(connection->sending) + rf_buffer_size(connection->filling);
-    }
+    const uint64_t size = connection->peer.watcher.buffered_size +
+                          rf_buffer_size(connection->input) + rf_buffer_size(connection->sending) +
+                          rf_buffer_size(connection->filling);
     return size + (connection->tls != NULL ? rf_buffer_size(connection->tls->input) : 0);
 }
 
@@ -44,6 +43,10 @@ static unsigned rank_of(const struct rf_worker *worker, const struct rf_connecti
     const bool is_stalled =
         connection->timer == RF_TIMER_STALL &&
         connection->deadline_ns < worker->now_ns + worker->timers[RF_TIMER_STALL].timeout_ns;
+    /* A short reply in a large buffer leaves at the end of this round, so only its bytes count. */
+    if (connection->sending == NULL && connection->filling != NULL) {
+        size -= rf_buffer_space(connection->filling);
+    }
     const unsigned rank = 63 - (unsigned)__builtin_clzll(size) + (is_stalled ? STALLED_RANKS : 0);
     return watcher->is_writer || watcher->is_monitor ? rank : rank + ESSENTIAL_RANKS;
 }

@@ -72,6 +72,17 @@ def test_readers_are_shed_before_renewals(cluster, kind, count, is_secured):
     registry.wait_for("memory_shortage worker=0")
 
 
+def test_scrapes_are_not_shed_for_the_replies_of_one_round(cluster):
+    """These replies fill the buffers although their clients read them at once."""
+    registry = start(cluster, False, "-workers", "1", "-max-buffer-memory", "8MiB")
+    load = start_load(cluster, registry, "pipelined_lookups", 100)
+    load.wait_for("connected")
+    for _ in range(60):
+        metric(registry, "ready")
+    assert load.running()
+    load.kill()
+
+
 def test_clients_without_a_token_leave_most_buffers_to_the_others_and_doctor_tells(cluster):
     registry = start(cluster, True, "-workers", "1", "-max-buffer-memory", "8MiB")
     load = start_load(cluster, registry, "unfinished_streams", 10)
