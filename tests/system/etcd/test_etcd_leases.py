@@ -177,7 +177,9 @@ def test_concurrent_writes_at_two_registries(store):
     registries = [store.registry(), store.registry()]
     names = [f"m{number}" for number in range(8)]
     with concurrent.futures.ThreadPoolExecutor(8) as pool:
-        assert set(pool.map(lambda number: put(registries[number % 2], "it", "db", instance=number), range(1, 9))) <= {200, 409}
+        # At one address, the standby would depend on the order: a successor drops the instances that wrote before it.
+        statuses = pool.map(lambda number: put(registries[number % 2], "it", "db", instance=number, addr=f"127.0.0.{number}:1"), range(1, 9))
+        assert set(statuses) <= {200, 409}
         assert set(pool.map(lambda name: put(registries[0], name), names)) == {200}
         await_agreement(registries, *names)
         drains = pool.map(lambda number: write(registries[number % 2], "PUT", f"web/members/m{number}/drain")[0], range(8))
