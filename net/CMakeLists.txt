@@ -56,7 +56,7 @@ if(RF_STATIC) # for this file only, so that static and dynamic programs share al
 endif()
 
 # Where members come from: the sources, replication between registries, and the data directory.
-file(GLOB_RECURSE source_sources CONFIGURE_DEPENDS reconcile/*.c source/*.c peer/*.c store/*.c)
+file(GLOB_RECURSE source_sources CONFIGURE_DEPENDS lease/*.c reconcile/*.c source/*.c peer/*.c store/*.c)
 rf_protobuf(rf_sources_generated source/etcd/etcd.proto store/groups.proto store/history.proto)
 target_link_libraries(rf_sources_generated PUBLIC rf_rules_generated)
 add_library(rf_sources STATIC ${source_sources})

@@ -12,7 +12,7 @@
 #define RF_NET_PEER_STREAMS_H
 
 #include "gossip/gossip.h"
-#include "net/peer/shared.h"
+#include "net/lease/shared.h"
 
 enum {
     /* The maximum number of unfinished handshakes. It applies separately to incoming and to

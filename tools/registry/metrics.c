@@ -3,7 +3,7 @@
 
 #include "core/reconcile/reconciler.h"
 #include "net/api/dns/counters.h"
-#include "net/peer/shared.h"
+#include "net/lease/shared.h"
 #include "net/reconcile/thread.h"
 #include "net/service/counters.h"
 #include "net/source/gossip_metrics.h"

@@ -16,7 +16,7 @@
 #define RF_NET_SOURCE_LEASE_SNAPSHOT_H
 
 #include "core/lease/leases.h"
-#include "net/peer/shared.h"
+#include "net/lease/shared.h"
 #include "net/store/log_file.h"
 
 /* The caller zeroes this struct. All fields are private. */

@@ -20,8 +20,8 @@
 #include "core/base/random.h"
 #include "core/base/text.h"
 #include "core/lease/drains.h"
+#include "net/reconcile/writes.h"
 #include "net/source/lease/snapshot.h"
-#include "net/source/lease/writes.h"
 
 enum {
     /* The maximum number of members in one event. The reconciler takes up to 4096 events for one

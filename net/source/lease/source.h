@@ -13,10 +13,10 @@
 #define RF_NET_SOURCE_LEASE_SOURCE_H
 
 #include "core/sync/publish.h"
+#include "net/lease/checks.h"
 #include "net/peer/streams.h"
 #include "net/service/status.h"
 #include "net/source/gossip.h"
-#include "net/source/lease/checks.h"
 
 enum { RF_LEASE_SOURCE_FDS_MAX = RF_PEER_FDS_MAX + RF_CHECKS_FDS_MAX };
 

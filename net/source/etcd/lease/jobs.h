@@ -15,10 +15,10 @@
 #include "core/base/hash_table.h"
 #include "core/base/log.h"
 #include "core/base/random.h"
+#include "net/lease/backend.h"
 #include "net/source/etcd/lease/plan.h"
 #include "net/source/etcd/lease/renewals.h"
 #include "net/source/etcd/view.h"
-#include "net/source/lease/backend.h"
 
 /* The limit on active jobs. It leaves half of the etcd client's concurrent calls for other
  * requests, such as the writes of fencing tokens (seals.h). */

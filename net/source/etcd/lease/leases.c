@@ -15,9 +15,9 @@
 #include "core/base/clock.h"
 #include "core/base/text.h"
 #include "core/lease/rules.h"
+#include "net/reconcile/writes.h"
 #include "net/source/etcd/lease/jobs.h"
 #include "net/source/etcd/lease/table.h"
-#include "net/source/lease/writes.h"
 
 enum {
     /* Limits the concurrent jobs of type RF_ETCD_TASK_RECORD, which make writes that no client asks

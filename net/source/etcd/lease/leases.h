@@ -2,7 +2,7 @@
  *
  * leases.h - keeps members' leases, drain marks and health check results in etcd.
  *
- * The lease source passes its writes to this backend (net/source/lease/backend.h), which runs on
+ * The lease source passes its writes to this backend (net/lease/backend.h), which runs on
  * the etcd thread. docs/internals/etcd.md has the design.
  */
 #ifndef RF_NET_SOURCE_ETCD_LEASE_LEASES_H

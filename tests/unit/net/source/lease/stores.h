@@ -100,7 +100,7 @@ static void embedded_settle(void)
     }
 }
 
-/* Follows execute_lease in net/source/lease/writes.c. */
+/* Follows execute_lease in net/reconcile/writes.c. */
 static int embedded_write(int at, const struct rf_lease_request *request, bool *ret_is_changed)
 {
     if (request->op == RF_LEASE_CLOSED) {

@@ -14,14 +14,14 @@
  *
  * Threads: the check thread, except for rf_probes_add.
  */
-#ifndef RF_NET_SOURCE_LEASE_PROBES_H
-#define RF_NET_SOURCE_LEASE_PROBES_H
+#ifndef RF_NET_LEASE_PROBES_H
+#define RF_NET_LEASE_PROBES_H
 
 #include <poll.h>
 
 #include "core/os/resolver.h"
-#include "net/peer/shared.h"
-#include "net/source/lease/backend.h"
+#include "net/lease/backend.h"
+#include "net/lease/shared.h"
 
 enum {
     RF_PROBES_MAX = 64, /* the limit on concurrent probes; each has a socket or a name lookup */

@@ -4,7 +4,7 @@
  * whether the member has crashed (probes.h). Each probe belongs to the "write" that reported the
  * closed connection.
  */
-#include "net/source/lease/probes.h"
+#include "net/lease/probes.h"
 
 #include <errno.h>
 

@@ -6,7 +6,7 @@
  * A PUT registers, updates or renews an "instance", which is one process of a member. A drain
  * sets a "mark" that takes a member out of its ring, and an undrain "lifts" the mark.
  */
-#include "net/source/lease/writes.h"
+#include "net/reconcile/writes.h"
 
 #include <errno.h>
 #include <stdio.h>

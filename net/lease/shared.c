@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "net/peer/shared.h"
+#include "net/lease/shared.h"
 
 #include "core/base/clock.h"
 

@@ -10,14 +10,14 @@
  * Threads: the reconciler thread, with the lock of struct rf_lease_shared held, unless noted
  * otherwise.
  */
-#ifndef RF_NET_SOURCE_LEASE_WRITES_H
-#define RF_NET_SOURCE_LEASE_WRITES_H
+#ifndef RF_NET_RECONCILE_WRITES_H
+#define RF_NET_RECONCILE_WRITES_H
 
 #include "core/catalog/catalog.h"
 #include "core/reconcile/source.h"
-#include "net/source/lease/backend.h"
-#include "net/source/lease/drains.h"
-#include "net/source/lease/probes.h"
+#include "net/lease/backend.h"
+#include "net/lease/drains.h"
+#include "net/lease/probes.h"
 
 /* To initialize this struct, the caller must set `queue`, `shared`, `probes`, `drains`, `source`
  * and `tokens`, and zero the rest. */

@@ -8,8 +8,8 @@
  * It guards the state machine, the queue of probes and the etcd backend's table. No thread holds it
  * during I/O.
  */
-#ifndef RF_NET_PEER_SHARED_H
-#define RF_NET_PEER_SHARED_H
+#ifndef RF_NET_LEASE_SHARED_H
+#define RF_NET_LEASE_SHARED_H
 
 #include <pthread.h>
 #include <stdatomic.h>

@@ -10,8 +10,8 @@
  *
  * Threads: any thread that holds the lock of struct rf_lease_shared. No function blocks.
  */
-#ifndef RF_NET_SOURCE_LEASE_BACKEND_H
-#define RF_NET_SOURCE_LEASE_BACKEND_H
+#ifndef RF_NET_LEASE_BACKEND_H
+#define RF_NET_LEASE_BACKEND_H
 
 #include "core/lease/leases.h"
 #include "net/service/write/write_queue.h"

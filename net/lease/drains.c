@@ -4,7 +4,7 @@
  * mark is kept for some time as a "tombstone", so that it overrides older copies of the mark at
  * other registries. core/lease/drains.h has the details.
  */
-#include "net/source/lease/drains.h"
+#include "net/lease/drains.h"
 
 #include <errno.h>
 #include <string.h>

@@ -8,11 +8,11 @@
  * Threads: the reconciler thread, with the lock of struct rf_lease_shared held, unless noted
  * otherwise.
  */
-#ifndef RF_NET_SOURCE_LEASE_DRAINS_H
-#define RF_NET_SOURCE_LEASE_DRAINS_H
+#ifndef RF_NET_LEASE_DRAINS_H
+#define RF_NET_LEASE_DRAINS_H
 
 #include "core/catalog/catalog.h"
-#include "net/peer/shared.h"
+#include "net/lease/shared.h"
 #include "net/store/log_file.h"
 
 /* The caller zeroes this struct and sets `shared`. */

@@ -5,7 +5,7 @@
  * two places that store leases: the lease state machine (core/lease/leases.h) and the optional
  * "backend", which uses etcd (backend.h).
  */
-#include "net/source/lease/checks.h"
+#include "net/lease/checks.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -5,12 +5,12 @@
  * The lease state machine, or the etcd backend (backend.h), provides the list of members that this
  * registry must check. The thread also runs the probes that detect crashed members (probes.h).
  */
-#ifndef RF_NET_SOURCE_LEASE_CHECKS_H
-#define RF_NET_SOURCE_LEASE_CHECKS_H
+#ifndef RF_NET_LEASE_CHECKS_H
+#define RF_NET_LEASE_CHECKS_H
 
 #include "core/base/map.h"
+#include "net/lease/probes.h"
 #include "net/outbound/check/check.h"
-#include "net/source/lease/probes.h"
 
 enum {
     RF_CHECKS_OPEN_MAX = 256, /* the limit on checks that run at once; further checks must wait */
