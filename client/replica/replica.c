@@ -383,10 +383,10 @@ static uint32_t missing_ttl_s(const struct rf_replica *replica)
         return 0;
     }
     RF_GROUP_EACH(member, view->group) {
-        struct rf_member received;
+        const struct rf_member *received =
+            rf_member_table_find(replica->table, replica->group, member->id);
         if (member->ttl_s > ttl_s && rf_member_is_in_ring(member) &&
-            (!rf_member_table_find(replica->table, replica->group, member->id, &received) ||
-             received.reason == RF_REASON_EXPIRED)) {
+            (received == NULL || received->reason == RF_REASON_EXPIRED)) {
             ttl_s = member->ttl_s;
         }
     }

@@ -63,11 +63,11 @@ static bool has_deferred_change(const struct rf_replica *replica, const char *id
     const struct rf_group *group = rf_replica_view(replica)->group;
     const struct rf_member *published =
         group == NULL ? NULL : rf_group_member(group, rf_slice_text(id));
-    struct rf_member received;
-    if (!rf_member_table_find(replica->table, replica->group, id, &received)) {
+    const struct rf_member *received = rf_member_table_find(replica->table, replica->group, id);
+    if (received == NULL) {
         return published != NULL;
     }
-    return published == NULL || rf_digest_member(published) != rf_digest_member(&received);
+    return published == NULL || rf_digest_member(published) != rf_digest_member(received);
 }
 
 bool rf_trackers_would_miss(struct rf_replica *replica, const struct rf_wire_watch_reply *page)

@@ -21,52 +21,14 @@ enum { TABLE_RETRY_MS = 250 }; /* between requests for a table that the budget m
 
 /* ---- records ---- */
 
-struct rf_record *rf_record_resolve(const struct rf_member *member, struct rf_placement_spec spec)
-{
-    const size_t size = sizeof(struct rf_record) + rf_fields_size(rf_member_fields, member);
-    struct rf_record *record = malloc(size);
-    if (record == NULL) {
-        return NULL;
-    }
-    struct rf_member copy = *member;
-    char *at = (char *)(record + 1);
-    rf_fields_put(rf_member_fields, &copy, &at);
-    *record = (struct rf_record){.member = rf_member_resolve(spec, copy),
-                                 .hash_key = copy.hash_key,
-                                 .placement = copy.placement,
-                                 .weight = (uint16_t)copy.weight,
-                                 .replicas_tag = (uint16_t)copy.replicas_tag,
-                                 .has_weight = copy.has_weight,
-                                 .refs = 1,
-                                 .size = (uint32_t)size};
-    return record;
-}
-
-struct rf_member rf_record_unresolved(const struct rf_record *record)
-{
-    struct rf_member member = record->member;
-    member.hash_key = record->hash_key;
-    member.placement = record->placement;
-    member.weight = record->weight;
-    member.replicas_tag = record->replicas_tag;
-    member.has_weight = record->has_weight;
-    return member;
-}
-
 static void retain_record(const void *item)
 {
-    if (item != NULL) {
-        ((struct rf_record *)item)->refs++;
-    }
+    rf_record_retain(item);
 }
 
 static void release_record(const void *item)
 {
-    struct rf_record *record = (struct rf_record *)item;
-    if (record != NULL && --record->refs == 0) {
-        rf_poison(record, record->size);
-        free(record);
-    }
+    rf_record_release(item);
 }
 
 const struct rf_tree_owner rf_record_owner = {retain_record, release_record};
@@ -357,7 +319,7 @@ void rf_catalog_match_ahead(const struct rf_catalog *catalog, struct rf_catalog_
     }
     for (size_t i = 0; i < scanned_count; i++) {
         known[i]->owner = *places[i];
-        rf_prefetch(*places[i], sizeof(struct rf_record) + RF_RING_LINE_SIZE); /* with strings */
+        rf_prefetch(*places[i], sizeof(struct rf_member) + RF_RING_LINE_SIZE); /* with strings */
     }
 }
 

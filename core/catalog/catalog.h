@@ -78,9 +78,9 @@ struct rf_group {
     /* Stands for these members on every registry, and is greater for later ones. 0: none. */
     uint64_t fencing_token;
     /* Items are struct rf_member, including left and failed ones, and their values are the versions
-     * in which they last changed. Tags are resolved for the placement: `replicas` and `weight` both
-     * hold the effective weight, `hash_key` is the hashed string or NULL for the id, and
-     * `placement` is NULL. */
+     * in which they last changed. They are records (core/value/record.h), resolved for the
+     * placement: `weight` is the effective weight, `hash_key` is the hashed string or NULL for the
+     * id, and `placement` is NULL. `has_weight` has no meaning here. */
     struct rf_tree *members;
     size_t members_count;
     size_t in_ring_count; /* includes members with 0 points, which have no slot */
@@ -293,11 +293,6 @@ static inline const struct rf_member *rf_group_owner(const struct rf_group *grou
 
 /* Finds a member's slot. Returns false if it has none. Cost: O(log members). */
 bool rf_group_find_slot(const struct rf_group *group, const char *id, uint16_t *ret_slot);
-
-/* Iterates over the members that have a slot, in the order of ids. There are none without a ring.
- */
-struct rf_tree_cursor rf_group_slots(const struct rf_group *group);
-const struct rf_member *rf_group_next_slot(struct rf_tree_cursor *cursor, uint16_t *ret_slot);
 
 /* The fraction of all keys that a member owns, 0..1; 0 without shares. Cost: O(log members). */
 float rf_group_share(const struct rf_group *group, const struct rf_member *member);

@@ -35,8 +35,8 @@ static int compare_candidates(const void *left, const void *right)
 {
     const struct candidate *a = left;
     const struct candidate *b = right;
-    const struct rf_member *x = &a->entry->record->member;
-    const struct rf_member *y = &b->entry->record->member;
+    const struct rf_member *x = a->entry->record;
+    const struct rf_member *y = b->entry->record;
     if (x->source != y->source) {
         return x->source < y->source ? -1 : 1;
     }
@@ -58,10 +58,9 @@ static bool apply_limits(const struct rf_member_table *table, struct rf_member_t
     }
     size_t count = 0;
     RF_LIST_EACH(entry, &group->running, struct rf_member_table_entry, in_group) {
-        const struct rf_member member = rf_record_unresolved(entry->record);
-        if (rf_member_is_in_ring(&member)) {
-            const uint32_t points = rf_member_points(placement, &member);
-            const uint32_t weight = rf_member_resolve(totals->spec, member).weight;
+        if (rf_member_is_in_ring(entry->record)) {
+            const uint32_t points = rf_member_points(placement, entry->record);
+            const uint32_t weight = rf_member_resolve(totals->spec, *entry->record).weight;
             candidates[count++] =
                 (struct candidate){entry, points, placement == RF_PLACEMENT_V2 ? weight : points};
         }
@@ -87,10 +86,9 @@ static bool apply_limits(const struct rf_member_table *table, struct rf_member_t
 
 /* ---- the member list ---- */
 
-/* The record that the next block lists for an entry, or NULL. */
-static const struct rf_record *next_record(const struct rf_member_table_entry *entry)
+static bool is_listed_next(const struct rf_member_table_entry *entry)
 {
-    return entry->is_removed || entry->is_omitted ? NULL : entry->record;
+    return !entry->is_removed && !entry->is_omitted;
 }
 
 static void touch_all(const struct rf_list *entries)
@@ -98,21 +96,6 @@ static void touch_all(const struct rf_list *entries)
     RF_LIST_EACH(entry, entries, struct rf_member_table_entry, in_group) {
         rf_member_table_entry_touch(entry);
     }
-}
-
-/* Replaces a record that was resolved for another kind of placement. False: out of memory. */
-static bool resolve(struct rf_member_table_entry *entry, struct rf_placement_spec spec)
-{
-    if ((entry->record->member.hash_key == NULL) == rf_placement_is_by_id(spec.placement)) {
-        return true;
-    }
-    const struct rf_member member = rf_record_unresolved(entry->record);
-    struct rf_record *record = rf_record_resolve(&member, spec);
-    if (record != NULL) {
-        rf_record_owner.release(entry->record);
-        entry->record = record;
-    }
-    return record != NULL;
 }
 
 /* `sign` is 1 or -1. All sums are unsigned and wrap around. */
@@ -139,25 +122,37 @@ static void count_member(struct rf_group_block *block, struct rf_wait_counts *wa
     }
 }
 
+/* Puts a member into the next block, resolved for its placement. False: out of memory. */
+static bool list_member(struct rf_group_block *block, struct rf_wait_counts *waits,
+                        const struct rf_member *record)
+{
+    const struct rf_member resolved = rf_member_resolve(block->group.spec, *record);
+    const struct rf_member *listed = rf_record_derive(record, &resolved);
+    if (listed == NULL) {
+        return false;
+    }
+    count_member(block, waits, listed, 1);
+    const int code =
+        rf_tree_put(&block->group.members, &rf_record_owner, listed, block->group.version);
+    rf_record_release(listed);
+    return code == 0;
+}
+
 /* Applies the dirty entries to the next block. Returns false if out of memory. */
 static bool list_members(const struct rf_member_table_group *group, struct rf_group_block *block,
                          struct rf_wait_counts *waits)
 {
-    struct rf_tree **members = &block->group.members;
     RF_LIST_EACH(entry, &group->dirty, struct rf_member_table_entry, dirty) {
-        if (!resolve(entry, block->group.spec)) {
-            return false;
+        const char *id = entry->record->id;
+        if (entry->is_listed) {
+            count_member(block, waits, rf_group_member(&group->current->group, rf_slice_text(id)),
+                         (size_t)-1);
         }
-        const struct rf_record *record = next_record(entry);
-        if (entry->listed != NULL) {
-            count_member(block, waits, &entry->listed->member, (size_t)-1);
-        }
-        if (record != NULL) {
-            count_member(block, waits, &record->member, 1);
-        }
-        if ((record != NULL
-                 ? rf_tree_put(members, &rf_record_owner, record, block->group.version)
-                 : rf_tree_remove(members, &rf_record_owner, entry->record->member.id)) < 0) {
+        if (is_listed_next(entry)) {
+            if (!list_member(block, waits, entry->record)) {
+                return false;
+            }
+        } else if (rf_tree_remove(&block->group.members, &rf_record_owner, id) < 0) {
             return false;
         }
     }
@@ -212,13 +207,13 @@ static bool list_tombstones(const struct rf_member_table_group *group, struct rf
     struct rf_group *next = &block->group;
     struct tombstones all = {.added_count = 0};
     RF_LIST_EACH(entry, &group->dirty, struct rf_member_table_entry, dirty) {
-        if (entry->listed == NULL || next_record(entry) != NULL) {
+        if (!entry->is_listed || is_listed_next(entry)) {
             continue;
         }
         while (all.added_count < next->tombstones_count) { /* the old ones come first */
             add_tombstone(&all, next, next->tombstones[all.added_count]);
         }
-        add_tombstone(&all, next, (struct rf_tombstone){entry->listed->member.id, next->version});
+        add_tombstone(&all, next, (struct rf_tombstone){entry->record->id, next->version});
     }
     return all.added_count == 0 || store_tombstones(&all, block);
 }
@@ -287,7 +282,7 @@ static int commit_group(struct rf_member_table *table, struct rf_member_table_gr
     }
     struct rf_member_table_entry *entry;
     while ((entry = RF_LIST_FIRST(&group->dirty, struct rf_member_table_entry, dirty)) != NULL) {
-        entry->listed = next_record(entry);
+        entry->is_listed = is_listed_next(entry);
         rf_member_table_entry_clean(entry);
     }
     if (block != NULL) {

@@ -440,22 +440,6 @@ bool rf_group_find_slot(const struct rf_group *group, const char *id, uint16_t *
     return value != NO_SLOT;
 }
 
-struct rf_tree_cursor rf_group_slots(const struct rf_group *group)
-{
-    return rf_tree_select(group->ring != NULL ? rf_group_block_of(group)->ring->in_ring : NULL,
-                          rf_slice("", 0), 0);
-}
-
-const struct rf_member *rf_group_next_slot(struct rf_tree_cursor *cursor, uint16_t *ret_slot)
-{
-    const struct rf_member *member = rf_tree_next(cursor);
-    while (member != NULL && cursor->value == NO_SLOT) {
-        member = rf_tree_next(cursor);
-    }
-    *ret_slot = (uint16_t)(cursor->value - 1);
-    return member;
-}
-
 static float share_of(const struct rf_ring *ring, uint16_t slot)
 {
     return rf_ring_has_shares(ring) ? (float)rf_ring_share(ring, slot) / (float)RF_RING_POSITIONS

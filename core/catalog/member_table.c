@@ -86,7 +86,7 @@ static struct rf_member_table_entry *find_entry(const struct rf_member_table *ta
     for (; link != NULL; link = rf_hash_table_next(link)) {
         struct rf_member_table_entry *entry =
             RF_CONTAINER(link, struct rf_member_table_entry, by_name);
-        const struct rf_member *member = &entry->record->member;
+        const struct rf_member *member = entry->record;
         if (strcmp(member->id, id) == 0 && strcmp(member->group, group) == 0) {
             return entry;
         }
@@ -94,20 +94,11 @@ static struct rf_member_table_entry *find_entry(const struct rf_member_table *ta
     return NULL;
 }
 
-static struct rf_member member_as_put(const struct rf_member_table_entry *entry)
-{
-    return rf_record_unresolved(entry->undrained != NULL ? entry->undrained : entry->record);
-}
-
-bool rf_member_table_find(const struct rf_member_table *table, const char *group, const char *id,
-                          struct rf_member *ret_member)
+const struct rf_member *rf_member_table_find(const struct rf_member_table *table, const char *group,
+                                             const char *id)
 {
     const struct rf_member_table_entry *entry = find_entry(table, group, id);
-    if (entry == NULL) {
-        return false;
-    }
-    *ret_member = member_as_put(entry);
-    return true;
+    return entry != NULL ? entry->put : NULL;
 }
 
 int rf_member_table_source(const struct rf_member_table *table, const char *group, const char *id)
@@ -118,8 +109,8 @@ int rf_member_table_source(const struct rf_member_table *table, const char *grou
 
 static struct rf_list *list_of(const struct rf_member_table_entry *entry)
 {
-    return rf_member_state_is_running(entry->record->member.state) ? &entry->group->running
-                                                                   : &entry->group->departed;
+    return rf_member_state_is_running(entry->record->state) ? &entry->group->running
+                                                            : &entry->group->departed;
 }
 
 void rf_member_table_entry_touch(struct rf_member_table_entry *entry)
@@ -131,8 +122,8 @@ void rf_member_table_entry_clean(struct rf_member_table_entry *entry)
 {
     rf_list_set(&entry->group->dirty, &entry->dirty, false);
     if (entry->is_removed) {
-        rf_record_owner.release(entry->record);
-        rf_record_owner.release(entry->undrained);
+        rf_record_release(entry->record);
+        rf_record_release(entry->put);
         free(entry);
     }
 }
@@ -301,14 +292,13 @@ static int check_ring(const struct rf_member_table *table, const struct rf_total
                       const struct rf_member_table_entry *entry, const struct rf_member *member,
                       struct rf_error *err)
 {
-    const struct rf_member before = entry != NULL ? rf_record_unresolved(entry->record) : *member;
-    const enum rf_placement placement =
-        rf_totals_winner(totals, entry != NULL ? &before : NULL, member).placement;
+    const struct rf_member *before = entry != NULL ? entry->record : NULL;
+    const enum rf_placement placement = rf_totals_winner(totals, before, member).placement;
     const uint64_t old_points_count = totals->points[totals->spec.placement];
     uint64_t points_count = totals->points[placement];
     size_t count = totals->in_ring_count;
-    if (entry != NULL && rf_member_is_in_ring(&before)) {
-        points_count -= rf_member_points(placement, &before);
+    if (before != NULL && rf_member_is_in_ring(before)) {
+        points_count -= rf_member_points(placement, before);
         count--;
     }
     if (rf_member_is_in_ring(member)) {
@@ -366,12 +356,8 @@ static bool count_change(struct rf_member_table *table, struct rf_member_table_e
                          const struct rf_member *member)
 {
     struct rf_member_table_group *group = entry->group;
-    struct rf_member before = {0};
-    if (entry->record != NULL) {
-        before = rf_record_unresolved(entry->record);
-    }
     const bool was_used = group->totals.members_count > 0;
-    if (!rf_totals_replace(&group->totals, entry->record != NULL ? &before : NULL, member)) {
+    if (!rf_totals_replace(&group->totals, entry->record, member)) {
         return false;
     }
     table->groups_used = table->groups_used + (group->totals.members_count > 0) - was_used;
@@ -381,48 +367,46 @@ static bool count_change(struct rf_member_table *table, struct rf_member_table_e
     return true;
 }
 
-/* `member` may borrow from the entry. Returns 1 if it differs, 0 if not, or -ENOMEM. */
+/* Retains `record`. Returns 1 if it differs from the entry's, 0 if not, or -ENOMEM. */
 static int set_record(struct rf_member_table *table, struct rf_member_table_entry *entry,
-                      const struct rf_member *member, struct rf_error *err)
+                      const struct rf_member *record)
 {
-    if (entry->record != NULL) {
-        const struct rf_member before = rf_record_unresolved(entry->record);
-        if (rf_member_is_equal(&before, member)) {
-            return 0;
-        }
+    const struct rf_member *old = entry->record;
+    if (old != NULL && rf_member_is_equal(old, record)) {
+        return 0;
     }
-    struct rf_record *record = rf_record_resolve(member, entry->group->totals.spec);
-    if (record == NULL || !count_change(table, entry, member)) {
-        rf_record_owner.release(record);
-        return rf_error_set(err, -ENOMEM, "out of memory for a member");
+    if (!count_change(table, entry, record)) {
+        return -ENOMEM;
     }
-    struct rf_record *old = entry->record;
     struct rf_list *old_list = old != NULL ? list_of(entry) : NULL;
-    entry->record = record;
+    entry->record = rf_record_retain(record);
     if (old_list != list_of(entry)) {
         if (old_list != NULL) {
             rf_list_remove(old_list, &entry->in_group);
         }
         rf_list_append(list_of(entry), &entry->in_group);
     }
-    entry->is_omitted &= rf_member_is_in_ring(&record->member);
-    rf_record_owner.release(old);
+    entry->is_omitted &= rf_member_is_in_ring(record);
+    rf_record_release(old);
     return 1;
 }
 
 /* As set_record, but applies the member's drain mark. */
 static int set_member(struct rf_member_table *table, struct rf_member_table_entry *entry,
-                      const struct rf_member *member, struct rf_error *err)
+                      const struct rf_member *put)
 {
-    struct rf_member listed = *member;
-    struct rf_record *undrained = NULL;
-    if (rf_drains_apply(table->catalog->drains, &listed) &&
-        (undrained = rf_record_resolve(member, entry->group->totals.spec)) == NULL) {
-        return rf_error_set(err, -ENOMEM, "out of memory for a drained member");
+    struct rf_member drained = *put;
+    const bool is_drained = rf_drains_apply(table->catalog->drains, &drained);
+    const struct rf_member *record =
+        is_drained ? rf_record_derive(put, &drained) : rf_record_retain(put);
+    const int code = record != NULL ? set_record(table, entry, record) : -ENOMEM;
+    if (code >= 0) {
+        /* If the entry has kept an equal record, it does not need a second one. */
+        const struct rf_member *old = entry->put;
+        entry->put = rf_record_retain(is_drained ? put : entry->record);
+        rf_record_release(old);
     }
-    const int code = set_record(table, entry, &listed, err);
-    rf_record_owner.release(code < 0 ? undrained : entry->undrained);
-    entry->undrained = code < 0 ? entry->undrained : undrained;
+    rf_record_release(record);
     return code;
 }
 
@@ -432,7 +416,7 @@ static void remove_entry(struct rf_member_table *table, struct rf_member_table_e
     const bool is_counted = count_change(table, entry, NULL);
     RF_ASSERT(is_counted);
     unlink_entry(table, entry);
-    if (entry->listed == NULL) {
+    if (!entry->is_listed) {
         rf_member_table_entry_clean(entry);
     }
 }
@@ -449,39 +433,44 @@ static int insert_entry(struct rf_member_table *table, uint8_t source,
     }
     *entry = (struct rf_member_table_entry){
         .group = group, .generation = table->generation, .source = source};
-    const int code = set_member(table, entry, member, err);
-    if (code < 0) {
+    if (set_member(table, entry, member) < 0) {
         free(entry);
-        return code;
+        return rf_error_set(err, -ENOMEM, "out of memory for a new member");
     }
     rf_hash_table_insert(&table->entries, &entry->by_name,
                          hash_of(table, member->group, member->id));
     return 1;
 }
 
-int rf_member_table_put_from(struct rf_member_table *table, uint8_t source,
-                             const struct rf_member *member, struct rf_error *err)
+int rf_member_table_put_record(struct rf_member_table *table, uint8_t source,
+                               const struct rf_member *record, struct rf_error *err)
 {
-    int code = validate(member, err);
+    int code = validate(record, err);
     if (code != 0) {
         return code;
     }
-    struct rf_member_table_entry *entry = find_entry(table, member->group, member->id);
+    struct rf_member_table_entry *entry = find_entry(table, record->group, record->id);
     if (entry == NULL) {
-        return insert_entry(table, source, member, err);
+        return insert_entry(table, source, record, err);
     }
-    code = set_member(table, entry, member, err);
+    code = set_member(table, entry, record);
     if (code >= 0 || entry->source == source) {
         entry->generation = table->generation;
         entry->source = source;
     }
-    return code;
+    return code < 0 ? rf_error_set(err, code, "out of memory for a member") : code;
 }
 
 int rf_member_table_put(struct rf_member_table *table, const struct rf_member *member,
                         struct rf_error *err)
 {
-    return rf_member_table_put_from(table, 0, member, err);
+    const struct rf_member *record = rf_record_new(member);
+    if (record == NULL) {
+        return rf_error_set(err, -ENOMEM, "out of memory for a member");
+    }
+    const int code = rf_member_table_put_record(table, 0, record, err);
+    rf_record_release(record);
+    return code;
 }
 
 bool rf_member_table_put_drain(struct rf_member_table *table, const struct rf_drain *drain)
@@ -492,8 +481,7 @@ bool rf_member_table_put_drain(struct rf_member_table *table, const struct rf_dr
     if (!is_put || entry == NULL) {
         return is_put;
     }
-    const struct rf_member member = member_as_put(entry);
-    return set_member(table, entry, &member, NULL) >= 0;
+    return set_member(table, entry, entry->put) >= 0;
 }
 
 bool rf_member_table_put_fenced_drains(struct rf_member_table *table, const char *group,
@@ -554,11 +542,14 @@ static bool apply_panic(struct rf_member_table *table, const struct rf_member_ta
                         struct panic panic)
 {
     RF_LIST_EACH(entry, &group->running, struct rf_member_table_entry, in_group) {
-        struct rf_member member = rf_record_unresolved(entry->record);
+        struct rf_member member = *entry->record;
         if (member.is_unhealthy && rf_member_state_is_active(member.state) &&
             member.in_panic != panic.keeps[member.failure]) {
             member.in_panic = !member.in_panic;
-            if (set_member(table, entry, &member, NULL) < 0) {
+            const struct rf_member *record = rf_record_derive(entry->record, &member);
+            const bool is_set = record != NULL && set_member(table, entry, record) >= 0;
+            rf_record_release(record);
+            if (!is_set) {
                 return false;
             }
         }
@@ -623,7 +614,7 @@ static bool sweep_entry(struct rf_member_table *table, struct rf_member_table_en
                         rf_member_table_on_sweep *on_sweep, void *context)
 {
     if (entry->generation != table->generation && on_sweep != NULL) {
-        on_sweep(context, entry->group->name, entry->record->member.id);
+        on_sweep(context, entry->group->name, entry->record->id);
     }
     const bool is_unmarked = entry->generation != table->generation; /* on_sweep may put it again */
     if (is_unmarked) {

@@ -21,7 +21,9 @@ RF_NODISCARD int rf_member_table_new(struct rf_placement_spec default_spec,
 void rf_member_table_free(struct rf_member_table *table);
 
 /*
- * Inserts a member, or replaces the member with the same group and id. Strings are copied.
+ * Inserts a record (core/value/record.h), or replaces the member with the same group and id. The
+ * table retains the record. Catalogs list that same record, unless a drain mark, panic mode or the
+ * group's placement changes a field. For `source`, see rf_member_table_sweep_from.
  * Returns 1 if anything changed, otherwise 0.
  *
  * No limit applies here. If a group's ring would be too large, catalogs leave out members until it
@@ -29,6 +31,10 @@ void rf_member_table_free(struct rf_member_table *table);
  * Errors: -EINVAL rf_member_check fails, or the placement is unknown; -ENOMEM. On failure the table
  * is unchanged.
  */
+RF_NODISCARD int rf_member_table_put_record(struct rf_member_table *table, uint8_t source,
+                                            const struct rf_member *record, struct rf_error *err);
+
+/* Puts a copy of a member that is not a record, from source 0. */
 RF_NODISCARD int rf_member_table_put(struct rf_member_table *table, const struct rf_member *member,
                                      struct rf_error *err);
 
@@ -100,11 +106,11 @@ bool rf_member_table_has_changes(const struct rf_member_table *table);
 size_t rf_member_table_members_count(const struct rf_member_table *table);
 
 /*
- * Finds a member in any state, as it was put: without the effect of a drain mark.
- * Lifetime: its strings are valid until the table changes.
+ * Finds a member's record in any state, as it was put: without the effect of a drain mark. Returns
+ * NULL if there is none. Lifetime: until the table changes.
  */
-bool rf_member_table_find(const struct rf_member_table *table, const char *group, const char *id,
-                          struct rf_member *ret_member);
+const struct rf_member *rf_member_table_find(const struct rf_member_table *table, const char *group,
+                                             const char *id);
 
 /* The totals that the next commit will give a group if none is left out; zeros without members. */
 struct rf_member_table_sums {
@@ -121,7 +127,7 @@ struct rf_member_table_sums rf_member_table_sums(const struct rf_member_table *t
 
 /*
  * Mark and sweep, for a resync. The sweep removes every member that has not been put since the
- * mark, and returns their number. A put that failed with -ENOMEM also keeps the member.
+ * mark, and returns their number. Do not sweep after a put that failed with -ENOMEM.
  */
 void rf_member_table_mark(struct rf_member_table *table);
 size_t rf_member_table_sweep(struct rf_member_table *table);
@@ -134,8 +140,6 @@ size_t rf_member_table_sweep(struct rf_member_table *table);
  * `on_sweep` may be NULL. It is called before a member is removed, and may save it by a put from
  * another source. It must not change the table in any other way.
  */
-RF_NODISCARD int rf_member_table_put_from(struct rf_member_table *table, uint8_t source,
-                                          const struct rf_member *member, struct rf_error *err);
 typedef void rf_member_table_on_sweep(void *context, const char *group, const char *id);
 size_t rf_member_table_sweep_from(struct rf_member_table *table, uint8_t source,
                                   rf_member_table_on_sweep *on_sweep, void *context);

@@ -22,13 +22,13 @@ struct rf_member_table_entry {
     struct rf_list_link in_group;      /* in `running` or `departed`, unless it is removed */
     struct rf_list_link dirty;
     struct rf_member_table_group *group;
-    struct rf_record *record;
-    struct rf_record *undrained;    /* the member as it was put, if a drain mark applies */
-    const struct rf_record *listed; /* its record in the group's current block; NULL: none */
+    const struct rf_member *put;    /* as it was put, or with another `in_panic` */
+    const struct rf_member *record; /* the same record, unless a drain mark applies */
     uint32_t generation;            /* the mark generation of its last put */
-    uint8_t source;                 /* see rf_member_table_put_from */
-    bool is_removed;                /* it is freed when the commit has taken it out of the list */
-    bool is_omitted;                /* left out, because the ring would be too large */
+    uint8_t source;                 /* see rf_member_table_put_record */
+    bool is_listed;  /* in the current block of its group, resolved for the placement */
+    bool is_removed; /* it is freed when the commit has taken it out of the list */
+    bool is_omitted; /* left out, because the ring would be too large */
 };
 
 /* The table's lists of groups. A group can be in all of them. */
@@ -170,7 +170,7 @@ void rf_ring_cache_mark_built(struct rf_member_table *table, struct rf_ring_use 
  */
 bool rf_ring_cache_needs_without(const struct rf_member_table *table,
                                  const struct rf_member_table_group *group, uint64_t hash,
-                                 const struct rf_record **ret_excluded);
+                                 const struct rf_member **ret_excluded);
 
 /* ---- v2_cache.c ---- */
 

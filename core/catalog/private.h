@@ -1,40 +1,23 @@
 /* SPDX-License-Identifier: MIT
  *
- * private.h - the parts that catalogs share. Only the writer thread changes reference counts, so
- * they are not atomic. All functions that retain or release accept NULL.
+ * private.h - the parts that catalogs share. Only the writer thread changes their reference
+ * counts, so these are not atomic. All functions that retain or release accept NULL.
  */
 #ifndef RF_CORE_CATALOG_PRIVATE_H
 #define RF_CORE_CATALOG_PRIVATE_H
 
 #include "core/catalog/catalog.h"
+#include "core/value/record.h"
 
 /* ---- catalog.c ---- */
 
-/* An immutable version of a member, followed by its strings. */
-struct rf_record {
-    struct rf_member member; /* resolved; first, as the item of a tree */
-    const char *hash_key;    /* these five are as they were put */
-    const char *placement;
-    uint16_t weight;
-    uint16_t replicas_tag;
-    bool has_weight;
-    uint32_t refs;
-    uint32_t size; /* bytes */
-};
-
-extern const struct rf_tree_owner rf_record_owner;
-
-/* Copies a member, and resolves it for `spec`. Returns NULL if out of memory. */
-struct rf_record *rf_record_resolve(const struct rf_member *member, struct rf_placement_spec spec);
+extern const struct rf_tree_owner rf_record_owner; /* for trees of members */
 
 /* The member's id, or "" for NULL. */
-static inline const char *rf_record_id(const struct rf_record *record)
+static inline const char *rf_record_id(const struct rf_member *record)
 {
-    return record != NULL ? record->member.id : "";
+    return record != NULL ? record->id : "";
 }
-
-/* The member as it was put. Borrows the strings. */
-struct rf_member rf_record_unresolved(const struct rf_record *record);
 
 /* A group's tombstones, followed by their ids. */
 struct rf_tombstones {
@@ -82,7 +65,7 @@ struct rf_group_block {
     struct rf_group_ring *ring;
     struct rf_ring_use *use;
     struct rf_group_block *without[RF_GROUP_WITHOUT_MAX]; /* NULL: free */
-    const struct rf_record *excluded; /* in such a block: the missing member, if any */
+    const struct rf_member *excluded; /* in such a block: the missing member, if any */
     size_t without_size;              /* in such a block: its bytes */
     uint64_t members_sum;             /* of the digests of those in the ring */
     size_t in_panic_count;

@@ -15,9 +15,9 @@ struct rf_member rf_member_resolve(struct rf_placement_spec spec, struct rf_memb
     } else {
         member.hash_key = member.hash_key != NULL ? member.hash_key : member.addr;
         weight = member.has_weight ? member.weight : 1;
+        member.has_weight = true;
     }
     member.weight = member.weight > 0 ? weight : 0; /* 0 means draining in every placement */
-    member.has_weight = true;
     member.replicas_tag = 0;
     member.placement = NULL;
     return member;

@@ -16,10 +16,10 @@ static bool has_same_drains(const struct rf_source_group *a, const struct rf_sou
     return is_same;
 }
 
-static bool has_id(const struct rf_source_event *event, const char *id)
+static bool has_id(const struct rf_source_group *group, const char *id)
 {
-    for (size_t i = 0; i < event->count; i++) {
-        if (strcmp(event->members[i].id, id) == 0) {
+    for (size_t i = 0; i < group->count; i++) {
+        if (strcmp(group->members[i].id, id) == 0) {
             return true;
         }
     }

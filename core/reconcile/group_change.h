@@ -15,7 +15,7 @@ enum { RF_GROUP_CHANGE_SPAN_MAX = 16 };
 struct rf_group_change {
     /* The members to store. This is the range of the newer report from the first change to the
      * last, so it can include unchanged members. */
-    struct rf_source_event put;
+    struct rf_source_group put;
     const char *removed[RF_GROUP_CHANGE_SPAN_MAX];
     size_t removed_count;
 };

@@ -18,6 +18,7 @@
 #include "core/base/text.h"
 #include "core/reconcile/group_change.h"
 #include "core/ring/arcs.h"
+#include "core/value/record.h"
 
 RF_COUNTERS_INFO(rf_reconciler_counters_info, RF_RECONCILER_COUNTERS);
 
@@ -145,17 +146,13 @@ static void log_excess_weight(struct rf_reconciler *reconciler, const struct rf_
 
 /* A reported member, after convert() has validated it and prepared it for the member table. */
 struct candidate {
-    struct rf_member member;
-    /* The version of this member that is now in the member table, as it was before any drain mark
-     * was applied. It is set only if `is_listed`, and is valid until the table changes. */
-    struct rf_member before;
-    bool is_listed;
-    uint32_t capped_weight; /* the reported weight if it exceeds the maximum; otherwise 0 */
+    const struct rf_member *reported;
+    struct rf_member member; /* without its `output`, which store() adds */
+    uint32_t capped_weight;  /* the reported weight if it exceeds the maximum; otherwise 0 */
     const char *default_placement;
     struct rf_placement_spec spec; /* the placement that the member requests */
     struct rf_error ignored[3];    /* why tags were ignored */
     size_t ignored_count;
-    char output[RF_OUTPUT_SIZE_MAX + 1];
 };
 
 /* Reads the gossip tags that affect placement. If a tag has an invalid value, the tag is ignored
@@ -192,23 +189,19 @@ static void cap_weight(struct candidate *candidate, uint32_t *weight)
     }
 }
 
-/* Sets the candidate's `failure`, `output` and `in_panic`. `in_panic` keeps an unhealthy member in
- * the ring. It is copied from the member's previous version, and rf_reconciler_update_panic
- * recomputes it before the member table is committed. */
-static void read_health(const struct rf_member *reported, struct candidate *candidate)
+/* Returns the reported output of a failed check or an expiry, sanitized in `buffer`, or NULL. */
+static const char *clean_output(const struct rf_member *reported,
+                                char buffer[RF_OUTPUT_SIZE_MAX + 1])
 {
-    struct rf_member *member = &candidate->member;
-    member->failure = reported->is_unhealthy ? reported->failure : RF_FAILURE_ERROR;
-    member->in_panic = member->is_unhealthy && rf_member_state_is_active(member->state) &&
-                       candidate->is_listed && candidate->before.in_panic;
-    if ((member->is_unhealthy || reported->reason == RF_REASON_EXPIRED) &&
-        reported->output != NULL && reported->output[0] != '\0') {
-        const size_t size = strnlen(reported->output, RF_OUTPUT_SIZE_MAX);
-        memcpy(candidate->output, reported->output, size);
-        candidate->output[size] = '\0';
-        rf_text_clean(candidate->output);
-        member->output = candidate->output;
+    if ((!reported->is_unhealthy && reported->reason != RF_REASON_EXPIRED) ||
+        reported->output == NULL || reported->output[0] == '\0') {
+        return NULL;
     }
+    const size_t size = strnlen(reported->output, RF_OUTPUT_SIZE_MAX);
+    memcpy(buffer, reported->output, size);
+    buffer[size] = '\0';
+    rf_text_clean(buffer);
+    return buffer;
 }
 
 static enum rf_member_reason reason_of(const struct rf_member *member, bool is_replacement,
@@ -265,8 +258,9 @@ static int convert(struct rf_reconciler *reconciler, const struct rf_member *rep
     }
     struct rf_member *member = &ret_candidate->member;
     *member = *reported;
+    ret_candidate->reported = reported;
     /* Clear these fields, so that an invalid value in one of them does not make rf_member_check
-     * refuse the whole member. read_placement_tags and read_health fill them in afterwards. */
+     * refuse the whole member. read_placement_tags and store fill them in afterwards. */
     member->placement = member->hash_key = member->output = NULL;
     ret_candidate->default_placement = notes->default_placement;
     ret_candidate->capped_weight = 0;
@@ -283,13 +277,16 @@ static int convert(struct rf_reconciler *reconciler, const struct rf_member *rep
                             RF_QUOTED(member->id), RF_QUOTED(notes->invalid_replicas),
                             RF_REPLICAS_MAX);
     }
-    ret_candidate->is_listed =
-        rf_member_table_find(reconciler->table, member->group, member->id, &ret_candidate->before);
     ret_candidate->spec = reconciler->default_spec;
     read_placement_tags(reported, notes, ret_candidate);
-    read_health(reported, ret_candidate);
+    const struct rf_member *before =
+        rf_member_table_find(reconciler->table, member->group, member->id);
+    member->failure = member->is_unhealthy ? member->failure : RF_FAILURE_ERROR;
+    /* rf_reconciler_update_panic recomputes this before the member table is committed. */
+    member->in_panic = member->is_unhealthy && rf_member_state_is_active(member->state) &&
+                       before != NULL && before->in_panic;
     if (member->since_ms == 0) {
-        derive_reason(ret_candidate->is_listed ? &ret_candidate->before : NULL, member);
+        derive_reason(before, member);
     }
     return 0;
 }
@@ -317,7 +314,15 @@ static int store(struct rf_reconciler *reconciler, uint8_t source,
         log_ignored(reconciler, member->id, &candidate->ignored[i]);
     }
     log_excess_weight(reconciler, member, candidate->spec);
-    const int code = rf_member_table_put_from(reconciler->table, source, member, err);
+    char output[RF_OUTPUT_SIZE_MAX + 1];
+    struct rf_member wanted = *member;
+    wanted.output = clean_output(candidate->reported, output);
+    const struct rf_member *record = rf_record_derive(candidate->reported, &wanted);
+    if (record == NULL) {
+        return rf_error_set(err, -ENOMEM, "out of memory for a member");
+    }
+    const int code = rf_member_table_put_record(reconciler->table, source, record, err);
+    rf_record_release(record);
     if (code < 0) {
         return code;
     }
@@ -357,18 +362,19 @@ static bool hand_over(struct rf_reconciler *reconciler, uint8_t source, int rank
     bool is_replaced = false;
     for (uint8_t other = 0; other < (uint8_t)RF_MEMBER_SOURCES_COUNT; other++) {
         struct rf_reconciler_source *state = &reconciler->sources[other];
-        struct rf_member reported;
+        if (other == source || !can_find(state)) {
+            continue;
+        }
+        const struct rf_member *reported = state->source->find(state->source, group, id);
         struct candidate candidate;
-        if (other == source || !can_find(state) ||
-            !state->source->find(state->source, group, id, &reported) ||
-            rank_of(other, reported.state) >= rank ||
-            convert(reconciler, &reported, NULL, &candidate, NULL) < 0) {
+        if (reported == NULL || rank_of(other, reported->state) >= rank ||
+            convert(reconciler, reported, NULL, &candidate, NULL) < 0) {
             continue;
         }
         if (store(reconciler, other, &candidate, NULL) < 0) {
             state->has_omissions = true;
         } else {
-            rank = rank_of(other, reported.state);
+            rank = rank_of(other, reported->state);
             is_replaced = true;
         }
     }
@@ -394,16 +400,15 @@ static void remove_member(struct rf_reconciler *reconciler, uint8_t source,
  * winner is gone. If the loser's source has no `find` callback, only a snapshot can bring the loser
  * back, so this function sets that source's `has_omissions`. */
 static bool takes_precedence(struct rf_reconciler *reconciler, uint8_t source,
-                             const struct candidate *candidate)
+                             const struct rf_member *member)
 {
-    const struct rf_member *member = &candidate->member;
-    const int other = candidate->is_listed
-                          ? rf_member_table_source(reconciler->table, member->group, member->id)
-                          : source;
-    if (other == source) {
+    const int other = rf_member_table_source(reconciler->table, member->group, member->id);
+    if (other < 0 || other == source) {
         return true;
     }
-    const bool wins = rank_of(source, member->state) < rank_of(other, candidate->before.state);
+    const struct rf_member *listed =
+        rf_member_table_find(reconciler->table, member->group, member->id);
+    const bool wins = rank_of(source, member->state) < rank_of(other, listed->state);
     struct rf_reconciler_source *loser = &reconciler->sources[wins ? other : source];
     loser->has_omissions |= !can_find(loser);
     return wins;
@@ -459,7 +464,8 @@ static bool put(struct rf_reconciler *reconciler, uint8_t source, const struct r
         rf_claims_owner(&reconciler->claims, reported->group) != external_of(reconciler, source)) {
         return displace(reconciler, source, &candidate.member);
     }
-    if (code == -ENOENT || (code == 0 && !takes_precedence(reconciler, source, &candidate))) {
+    if (code == -ENOENT ||
+        (code == 0 && !takes_precedence(reconciler, source, &candidate.member))) {
         return true;
     }
     code = code < 0 ? code : store(reconciler, source, &candidate, &err);
@@ -488,7 +494,7 @@ static bool put_all(struct rf_reconciler *reconciler, uint8_t source,
     bool complete = true;
     for (size_t i = 0; i < event->count; i++) {
         const struct rf_tag_notes *notes = event->notes != NULL ? &event->notes[i] : NULL;
-        complete = put(reconciler, source, &event->members[i], notes) && complete;
+        complete = put(reconciler, source, event->members[i], notes) && complete;
     }
     return complete;
 }
@@ -508,9 +514,7 @@ static void on_takeover(void *context, const char *group, const char *id)
 {
     struct rf_reconciler *reconciler = context;
     const uint8_t source = (uint8_t)rf_member_table_source(reconciler->table, group, id);
-    struct rf_member member;
-    if (rf_member_table_find(reconciler->table, group, id, &member) &&
-        !displace(reconciler, source, &member)) {
+    if (!displace(reconciler, source, rf_member_table_find(reconciler->table, group, id))) {
         reconciler->sources[source].needs_snapshot = true;
     }
 }
@@ -566,7 +570,7 @@ static bool take_groups(struct rf_reconciler *reconciler, const struct rf_source
 {
     bool complete = true;
     for (size_t i = 0; event->kind != RF_SOURCE_REMOVE && i < event->count; i++) {
-        const struct rf_member *member = &event->members[i];
+        const struct rf_member *member = event->members[i];
         const struct rf_tag_notes *notes = event->notes != NULL ? &event->notes[i] : NULL;
         if (member->group != NULL &&
             rf_claims_owner(&reconciler->claims, member->group) != RF_CLAIM_NONE &&
@@ -623,12 +627,16 @@ static bool put_group(struct rf_reconciler *reconciler, uint8_t source,
     }
     const enum rf_member_source owner = rf_claims_owner(&reconciler->claims, group->name);
     rf_member_table_mark(reconciler->table);
-    complete = put_all(reconciler, source, &change.put) && complete;
+    for (size_t i = 0; i < change.put.count; i++) {
+        const struct rf_member *record = rf_record_new(&change.put.members[i]);
+        complete = record != NULL && put(reconciler, source, record, NULL) && complete;
+        rf_record_release(record);
+    }
     for (size_t i = 0; i < change.removed_count; i++) {
         (void)rf_member_table_remove(reconciler->table, group->name, change.removed[i]);
     }
     if (owner == external) {
-        if (!is_small) {
+        if (!is_small && complete) {
             rf_member_table_sweep_group(reconciler->table, group->name, NULL, NULL);
         }
         rf_member_table_set_origin(
@@ -686,7 +694,7 @@ bool rf_reconciler_apply(struct rf_reconciler *reconciler, uint8_t source,
         return put_group(reconciler, source, event->before, event->group);
     case RF_SOURCE_REMOVE:
         for (size_t i = 0; i < event->count; i++) {
-            remove_member(reconciler, source, &event->members[i]);
+            remove_member(reconciler, source, event->members[i]);
         }
         break;
     }

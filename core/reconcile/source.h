@@ -60,7 +60,8 @@ enum rf_source_event_kind {
 };
 
 /*
- * An event borrows from the source until the next call of `next` or `snapshot`.
+ * An event borrows from the source until the next call of `next` or `snapshot`. Its members are
+ * records (core/value/record.h). The catalog shares each one that the reconciler need not change.
  *
  * The source need not validate the members, and all their strings but `id` may be NULL. A member
  * without a group offers no service, and stays out of the catalog. The reconciler caps each
@@ -74,8 +75,8 @@ enum rf_source_event_kind {
  */
 struct rf_source_event {
     enum rf_source_event_kind kind;
-    const struct rf_member *members;
-    const struct rf_tag_notes *notes; /* gossip only: one for each member */
+    const struct rf_member *const *members; /* records; in RF_SOURCE_REMOVE, any members */
+    const struct rf_tag_notes *notes;       /* gossip only: one for each member */
     size_t count;
     struct rf_drain drain;               /* set for RF_SOURCE_DRAIN, which has no members */
     const struct rf_source_group *group; /* set for RF_SOURCE_GROUP */
@@ -105,10 +106,9 @@ struct rf_source {
 
     /* Optional. Finds a member of this source, in any state. If two sources report the same group
      * and id, the catalog has the member of only one of them. When that member goes away, the
-     * reconciler calls `find` on the other source to get the replacement at once. *ret_member is
-     * valid until the next call of any function of this source. */
-    bool (*find)(struct rf_source *source, const char *group, const char *id,
-                 struct rf_member *ret_member);
+     * reconciler calls `find` on the other source to get the replacement at once. Returns a record,
+     * or NULL. It is borrowed until the next call of any function of this source. */
+    const struct rf_member *(*find)(struct rf_source *source, const char *group, const char *id);
 
     /* Optional. How current the members are, as of the last event that `next` returned. */
     struct rf_freshness (*freshness)(const struct rf_source *source);

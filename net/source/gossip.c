@@ -9,6 +9,7 @@
 
 #include "core/base/container.h"
 #include "core/base/text.h"
+#include "core/value/record.h"
 
 /* Events lack a node's previous values, so they are kept here. */
 struct known_node {
@@ -18,9 +19,7 @@ struct known_node {
     struct rf_address address;
     enum rf_node_kind kind;
     enum rf_member_state state;
-    const char *group;
-    const char *meta;
-    char texts[]; /* the two strings above */
+    char group[];
 };
 
 static struct rf_gossip_source *self_of(const struct rf_source *source)
@@ -154,16 +153,13 @@ void rf_gossip_source_registries(const struct rf_gossip_source *source,
     list_registries(source, false, ret_registries);
 }
 
-/* Records a node that has a group, and completes its member. Returns 0 or -ENOMEM. */
+/* Records a node that has a group, and notes a replacement in its member. Returns 0 or -ENOMEM. */
 static int remember(struct rf_gossip_source *self, const struct rf_gossip_member *node,
                     struct rf_member *member)
 {
-    char buffer[RF_META_TEXT_SIZE];
-    const char *meta = rf_gossip_source_meta(node, buffer);
     struct known_node *before = rf_map_find(&self->nodes, node->name, NULL);
     struct known_node *known =
-        rf_map_add(&self->nodes, sizeof(*known) + rf_text_size(member->group) + rf_text_size(meta),
-                   node->name, NULL);
+        rf_map_add(&self->nodes, sizeof(*known) + rf_text_size(member->group), node->name, NULL);
     if (known == NULL) {
         return -ENOMEM;
     }
@@ -173,11 +169,8 @@ static int remember(struct rf_gossip_source *self, const struct rf_gossip_member
     forget(self, before);
     known->generation = self->generation;
     known->address = node->address;
-    char *at = known->texts;
-    known->group = rf_text_put(&at, member->group);
-    known->meta = rf_text_put(&at, meta);
+    memcpy(known->group, member->group, rf_text_size(member->group));
     classify(self, node, known);
-    member->meta = known->meta;
     return 0;
 }
 
@@ -185,7 +178,10 @@ static int remember(struct rf_gossip_source *self, const struct rf_gossip_member
 
 static void release_event(struct rf_gossip_source *self)
 {
-    free(self->members);
+    while (self->members_count > 0) {
+        rf_record_release(self->members[--self->members_count]);
+    }
+    free((void *)self->members);
     rf_gossip_event_free(self->event);
     rf_gossip_members_free(self->list);
     self->members = NULL;
@@ -198,8 +194,7 @@ static void release_event(struct rf_gossip_source *self)
 static int convert(struct rf_gossip_source *self, enum rf_source_event_kind kind,
                    const struct rf_gossip_members *nodes, struct rf_source_event *ret_event)
 {
-    self->members =
-        calloc(nodes->count + 1, sizeof(struct rf_member) + sizeof(struct rf_tag_notes));
+    self->members = calloc(nodes->count + 1, sizeof(const void *) + sizeof(struct rf_tag_notes));
     if (self->members == NULL) {
         return -ENOMEM;
     }
@@ -207,10 +202,16 @@ static int convert(struct rf_gossip_source *self, enum rf_source_event_kind kind
     self->summary.version++;
     self->generation += kind == RF_SOURCE_SNAPSHOT;
     for (size_t i = 0; i < nodes->count; i++) {
-        self->members[i] = rf_gossip_source_member(&nodes->items[i], &notes[i]);
-        if (kind == RF_SOURCE_REMOVE || self->members[i].group == NULL) {
+        char meta[RF_META_TEXT_SIZE];
+        struct rf_member member = rf_gossip_source_member(&nodes->items[i], &notes[i]);
+        member.meta = rf_gossip_source_meta(&nodes->items[i], meta);
+        if (kind == RF_SOURCE_REMOVE || member.group == NULL) {
             forget(self, rf_map_find(&self->nodes, nodes->items[i].name, NULL));
-        } else if (remember(self, &nodes->items[i], &self->members[i]) < 0) {
+        } else if (remember(self, &nodes->items[i], &member) < 0) {
+            return -ENOMEM;
+        }
+        self->members[self->members_count++] = rf_record_new(&member);
+        if (self->members[i] == NULL) {
             return -ENOMEM;
         }
     }
@@ -239,8 +240,9 @@ static bool leaves_group(struct rf_gossip_source *self, struct rf_source_event *
         return false;
     }
     self->removed = (struct rf_member){.id = known->key.name, .group = known->group};
-    *ret_event =
-        (struct rf_source_event){.kind = RF_SOURCE_REMOVE, .members = &self->removed, .count = 1};
+    self->removed_pointer = &self->removed;
+    *ret_event = (struct rf_source_event){
+        .kind = RF_SOURCE_REMOVE, .members = &self->removed_pointer, .count = 1};
     return true;
 }
 

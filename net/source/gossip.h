@@ -51,8 +51,10 @@ struct rf_gossip_source {
     bool is_event_pending; /* `event` is still to be returned, after the removal that it causes */
     struct rf_gossip_event *event; /* the last event borrows from one of these two */
     struct rf_gossip_members *list;
-    struct rf_member *members; /* of the last event: followed by their notes */
-    struct rf_member removed;  /* of the last event, if that removes a node from its old group */
+    const struct rf_member **members; /* the records of the last event, followed by their notes */
+    size_t members_count;
+    struct rf_member removed; /* of the last event, if that removes a node from its old group */
+    const struct rf_member *removed_pointer; /* the `members` of that event */
 };
 
 /* After this `metrics` may be read. The struct must not move. */

@@ -273,18 +273,18 @@ void rf_ring_cache_mark_built(struct rf_member_table *table, struct rf_ring_use 
 
 bool rf_ring_cache_needs_without(const struct rf_member_table *table,
                                  const struct rf_member_table_group *group, uint64_t hash,
-                                 const struct rf_record **ret_excluded)
+                                 const struct rf_member **ret_excluded)
 {
     if (hash == 0 || group->current == NULL) {
         return false;
     }
-    const struct rf_record *excluded = NULL;
+    const struct rf_member *excluded = NULL;
     if (hash != rf_member_hash(table->catalog->hash_seed, group->name, rf_slice_text(""))) {
         const struct rf_hash_table_link *link = rf_hash_table_find(&table->entries, hash);
         const struct rf_member_table_entry *entry =
             link == NULL ? NULL : RF_CONTAINER(link, struct rf_member_table_entry, by_name);
         if (entry == NULL || entry->group != group ||
-            !rf_member_state_is_running(entry->record->member.state)) {
+            !rf_member_state_is_running(entry->record->state)) {
             return false;
         }
         excluded = entry->record;
@@ -312,7 +312,7 @@ static bool take_request(struct rf_member_table *table, struct rf_member_table_g
         need_build(table, group); /* rf_ring_job_take decides what to build, if anything */
     }
     const uint64_t hash = atomic_load(&group->use->wanted_without);
-    const struct rf_record *excluded;
+    const struct rf_member *excluded;
     if (hash != 0 && !rf_ring_cache_needs_without(table, group, hash, &excluded)) {
         atomic_store(&group->use->wanted_without, 0);
         is_answered = true;

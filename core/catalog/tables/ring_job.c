@@ -20,18 +20,18 @@ struct rf_ring_job {
 
     /* For rf_group_without. The result shares nothing with the table until the job has ended. */
     bool is_without;                  /* false: a build */
-    const struct rf_record *excluded; /* NULL: with the next weights */
+    const struct rf_member *excluded; /* NULL: with the next weights */
     struct rf_placement_spec default_spec;
     size_t size_max;
     uint8_t panic_threshold;
     struct rf_group_block *without;
     size_t records_count;
-    const struct rf_record *records[]; /* the other running members */
+    const struct rf_member *records[]; /* the other running members */
 };
 
 static struct rf_ring_job *job_new(const struct rf_member_table *table,
                                    const struct rf_member_table_group *group, bool is_without,
-                                   const struct rf_record *excluded)
+                                   const struct rf_member *excluded)
 {
     const size_t count = excluded != NULL ? group->totals.members_count : 0;
     struct rf_ring_job *job = malloc(sizeof(*job) + count * sizeof(job->records[0]));
@@ -55,7 +55,7 @@ static struct rf_ring_job *job_new(const struct rf_member_table *table,
         return job;
     }
     RF_LIST_EACH(entry, &group->running, struct rf_member_table_entry, in_group) {
-        rf_record_owner.retain(entry->record);
+        rf_record_retain(entry->record);
         if (entry->record != excluded) {
             job->records[job->records_count++] = entry->record;
         }
@@ -73,7 +73,7 @@ struct rf_ring_job *rf_ring_job_take(struct rf_member_table *table, uint64_t now
          table->second_job == NULL && (group = next) != NULL;) {
         next = rf_groups_next(table, RF_GROUPS_JOB_DUE, group);
         const uint64_t hash = atomic_load(&group->use->wanted_without);
-        const struct rf_record *excluded = NULL;
+        const struct rf_member *excluded = NULL;
         bool is_without = rf_ring_cache_needs_without(table, group, hash, &excluded);
         const bool is_v2 = rf_block_is_v2(group->current);
         if (running != NULL && (!is_v2 || !is_without ||
@@ -108,9 +108,8 @@ static int put_remaining(const struct rf_ring_job *job, struct rf_member_table *
 {
     int code = 0;
     for (size_t i = 0; code >= 0 && i < job->records_count; i++) {
-        const struct rf_member member = rf_record_unresolved(job->records[i]);
-        *size += job->records[i]->size;
-        code = rf_member_table_put(table, &member, NULL);
+        *size += rf_record_size(job->records[i]);
+        code = rf_member_table_put_record(table, 0, job->records[i], NULL);
     }
     return code;
 }
@@ -129,7 +128,7 @@ static int put_next(const struct rf_ring_job *job, struct rf_member_table *table
                                          .hash_key = listed->hash_key,
                                          .weight = next[i].weight,
                                          .has_weight = true};
-        *size += ((const struct rf_record *)listed)->size;
+        *size += rf_record_size(listed);
         code = rf_member_table_put(table, &member, NULL);
     }
     free(next);
@@ -207,7 +206,7 @@ static void use_without(struct rf_member_table *table, struct rf_ring_job *job,
     const size_t index = place_without(next, rf_record_id(job->excluded));
     rf_group_block_release(next->without[index]);
     next->without[index] = rf_group_block_retain(job->without);
-    rf_record_owner.retain(job->excluded);
+    rf_record_retain(job->excluded);
     job->without->excluded = job->excluded;
     rf_ring_cache_mark_built(table, job->without->use, now_ns);
     uint64_t hash = rf_member_hash(table->catalog->hash_seed, next->group.name,
@@ -271,9 +270,9 @@ int rf_ring_job_end(struct rf_member_table *table, struct rf_ring_job *job, uint
         }
     }
     for (size_t i = 0; i < job->records_count; i++) {
-        rf_record_owner.release(job->records[i]);
+        rf_record_release(job->records[i]);
     }
-    rf_record_owner.release(job->excluded);
+    rf_record_release(job->excluded);
     rf_group_block_release(job->without);
     rf_group_block_release(job->source);
     rf_group_ring_release(job->ring);

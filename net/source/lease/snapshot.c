@@ -69,6 +69,7 @@ static RfPeer__Record encode_member(const struct rf_catalog *catalog, const stru
      * because the file drains.log has them. */
     const bool is_drained = member->reason == RF_REASON_DRAINED;
     struct rf_lease lease = {.member = *member};
+    lease.member.has_weight = true; /* the weight is resolved */
     lease.member.placement = is_default ? NULL : group->spec_text;
     lease.member.output = is_drained ? NULL : member->output;
     /* A running member is either alive or draining, and both are saved as alive. After a restart,

@@ -20,6 +20,7 @@
 #include "core/base/random.h"
 #include "core/base/text.h"
 #include "core/lease/drains.h"
+#include "core/value/record.h"
 #include "net/reconcile/writes.h"
 #include "net/source/lease/snapshot.h"
 
@@ -34,11 +35,9 @@ enum {
 /* Members copied out of the lease state machine, so that the reconciler can read them without
  * holding the lock. */
 struct copies {
-    struct rf_member *members;
+    const struct rf_member **members; /* records */
     size_t count;
     size_t capacity;
-    char **blocks; /* for each member, one allocation that holds all its strings */
-    size_t blocks_capacity;
     bool is_failed;
 };
 
@@ -81,13 +80,12 @@ static struct rf_lease_source *self_of(const struct rf_source *interface)
 static void clear(struct copies *copies)
 {
     while (copies->count > 0) {
-        free(copies->blocks[--copies->count]);
+        rf_record_release(copies->members[--copies->count]);
     }
     /* Free large arrays instead of reusing them. They grow this large only for an
      * RF_SOURCE_SNAPSHOT event, which lists all members. */
     if (copies->capacity > 2 * (size_t)EVENT_MEMBERS_MAX) {
-        free(copies->members);
-        free(copies->blocks);
+        free((void *)copies->members);
         *copies = (struct copies){0};
     }
     copies->is_failed = false;
@@ -96,18 +94,14 @@ static void clear(struct copies *copies)
 static void copy_member(void *context, const struct rf_lease_view *view)
 {
     struct copies *copies = context;
-    struct rf_member member = view->member;
-    char *at = RF_GROW(copies->members, copies->count, copies->capacity) &&
-                       RF_GROW(copies->blocks, copies->count, copies->blocks_capacity)
-                   ? malloc(rf_fields_size(rf_member_fields, &member))
-                   : NULL;
-    if (at == NULL) {
+    const struct rf_member *record = RF_GROW(copies->members, copies->count, copies->capacity)
+                                         ? rf_record_new(&view->member)
+                                         : NULL;
+    if (record == NULL) {
         copies->is_failed = true;
         return;
     }
-    copies->blocks[copies->count] = at;
-    rf_fields_put(rf_member_fields, &member, &at);
-    copies->members[copies->count++] = member;
+    copies->members[copies->count++] = record;
 }
 
 /* Passes the gossip source's summary of the cluster, such as its node counts, to the lease state
@@ -236,8 +230,7 @@ static int snapshot(struct rf_source *interface, struct rf_source_event *ret_eve
     return self->event.is_failed ? -ENOMEM : 0;
 }
 
-static bool find(struct rf_source *interface, const char *group, const char *id,
-                 struct rf_member *ret_member)
+static const struct rf_member *find(struct rf_source *interface, const char *group, const char *id)
 {
     struct rf_lease_source *self = self_of(interface);
     struct rf_lease_view view;
@@ -246,10 +239,7 @@ static bool find(struct rf_source *interface, const char *group, const char *id,
         copy_member(&self->found, &view);
     }
     rf_lease_unlock(&self->shared);
-    if (self->found.count > 0) {
-        *ret_member = self->found.members[0];
-    }
-    return self->found.count > 0;
+    return self->found.count > 0 ? self->found.members[0] : NULL;
 }
 
 static struct rf_freshness freshness(const struct rf_source *interface)
@@ -545,8 +535,7 @@ void rf_lease_source_free(struct rf_lease_source *source)
     struct copies *const copies[] = {&source->event, &source->found};
     for (size_t i = 0; i < 2; i++) {
         clear(copies[i]);
-        free(copies[i]->members);
-        free(copies[i]->blocks);
+        free((void *)copies[i]->members);
     }
     for (size_t i = 0; i < RF_LEASE_THREADS_COUNT; i++) {
         rf_loop_close(&source->shared.loops[i]);

@@ -215,8 +215,7 @@ static void copy_follows_a_registry_that_is_alone_if_none_is_current(void **stat
     assert_int_equal(regfast_watch(client, "db", &watch, error, sizeof(error)), 0);
     eventually(watch, REGFAST_WATCH_ALONE, second.addr);
     assert_int_equal(regfast_watch_status(watch, &status), 0);
-    struct rf_member member;
-    assert_true(rf_member_table_find(second.table, "db", "db-1", &member));
+    struct rf_member member = *rf_member_table_find(second.table, "db", "db-1");
     member.meta = "rack=b\n";
     assert_int_equal(rf_member_table_put(second.table, &member, NULL), 1);
     served_publish(&second);

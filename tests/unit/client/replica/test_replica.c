@@ -297,9 +297,9 @@ static void change_something(struct rf_random *random, struct server *server)
                                          : all_states < 4                  ? RF_MEMBER_FAILED
                                          : rf_random_below(random, 2) == 0 ? RF_MEMBER_LEFT
                                                                            : RF_MEMBER_FAILED;
-            struct rf_member member;
-            if (rf_member_table_find(server->table, "web", id, &member)) {
-                put(server, i, member.weight, state);
+            const struct rf_member *member = rf_member_table_find(server->table, "web", id);
+            if (member != NULL) {
+                put(server, i, member->weight, state);
             }
         }
         break;

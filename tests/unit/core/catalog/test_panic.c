@@ -39,9 +39,9 @@ static bool commit(struct rf_member_table *table, const char *word, char ring[ME
             .is_unhealthy = failure != NULL,
             .failure = failure != NULL ? (enum rf_failure)(failure - failures) : RF_FAILURE_ERROR,
         };
-        struct rf_member before; /* as the reconciler does */
-        member.in_panic = member.is_unhealthy &&
-                          rf_member_table_find(table, "web", member.id, &before) && before.in_panic;
+        /* As the reconciler does. */
+        const struct rf_member *before = rf_member_table_find(table, "web", member.id);
+        member.in_panic = member.is_unhealthy && before != NULL && before->in_panic;
         assert_true(rf_member_table_put(table, &member, NULL) >= 0);
     }
     (void)rf_member_table_sweep(table);

@@ -243,8 +243,7 @@ static void most_living_members_decide_and_then_the_smaller_name(void **state)
                           .placement = "ketama",
                           .state = RF_MEMBER_DRAINING};
     assert_int_equal(rf_member_table_put(table, &b, NULL), 1);
-    struct rf_member unhealthy;
-    assert_true(rf_member_table_find(table, "web", "d", &unhealthy));
+    struct rf_member unhealthy = *rf_member_table_find(table, "web", "d");
     unhealthy.is_unhealthy = true;
     assert_int_equal(rf_member_table_put(table, &unhealthy, NULL), 1);
     assert_vote("ketama", 2);

@@ -11,6 +11,7 @@
 
 #include <cmocka.h>
 
+#include "core/value/record.h"
 #include "net/source/gossip.h"
 
 enum { TRACE_SIZE = 4096, TAGS_MAX = 3 };
@@ -74,17 +75,21 @@ static int teardown(void **state)
 static bool apply_nodes(struct fixture *fixture, uint8_t source, enum rf_source_event_kind kind,
                         const struct rf_gossip_members *nodes)
 {
-    struct rf_member *members = calloc(nodes->count + 1, sizeof(*members));
+    const struct rf_member **members = calloc(nodes->count + 1, sizeof(const void *));
     struct rf_tag_notes *notes = calloc(nodes->count + 1, sizeof(*notes));
     assert_non_null(members);
     assert_non_null(notes);
     for (size_t i = 0; i < nodes->count; i++) {
-        members[i] = rf_gossip_source_member(&nodes->items[i], &notes[i]);
+        const struct rf_member member = rf_gossip_source_member(&nodes->items[i], &notes[i]);
+        members[i] = rf_record_new(&member);
     }
     const struct rf_source_event event = {
         .kind = kind, .members = members, .notes = notes, .count = nodes->count};
     const bool is_complete = rf_reconciler_apply(&fixture->reconciler, source, &event);
-    free(members);
+    for (size_t i = 0; i < nodes->count; i++) {
+        rf_record_release(members[i]);
+    }
+    free((void *)members);
     free(notes);
     return is_complete;
 }
@@ -577,12 +582,66 @@ static struct rf_member report(struct fixture *fixture, uint8_t source,
     if (reported.weight == 0 && reported.state != RF_MEMBER_DRAINING) {
         reported.weight = RF_REPLICAS_DEFAULT;
     }
+    const struct rf_member *record = rf_record_new(&reported);
     const struct rf_source_event event = {
-        .kind = kind, .members = &reported, .count = kind == RF_SOURCE_SNAPSHOT ? 0 : 1};
+        .kind = kind, .members = &record, .count = kind == RF_SOURCE_SNAPSHOT ? 0 : 1};
     assert_true(rf_reconciler_apply(&fixture->reconciler, source, &event));
-    struct rf_member listed = {.addr = "none"};
-    (void)rf_member_table_find(fixture->reconciler.table, "web", "a", &listed);
-    return listed;
+    rf_record_release(record);
+    const struct rf_member *listed = rf_member_table_find(fixture->reconciler.table, "web", "a");
+    return listed != NULL ? *listed : (struct rf_member){.addr = "none"};
+}
+
+/* Applies an upsert, and returns how many of its records the catalog does not share. */
+static size_t count_derived(struct fixture *fixture, const struct rf_member *const *records,
+                            size_t count)
+{
+    const struct rf_source_event event = {
+        .kind = RF_SOURCE_UPSERT, .members = records, .count = count};
+    assert_true(rf_reconciler_apply(&fixture->reconciler, 0, &event));
+    assert_true(rf_reconciler_update_panic(&fixture->reconciler));
+    struct rf_catalog *catalog = NULL;
+    assert_int_equal(rf_member_table_commit(fixture->reconciler.table, &catalog, NULL), 0);
+    const struct rf_group *group = rf_catalog_group(catalog, "web", 3);
+    assert_int_equal(group->spec.placement, RF_PLACEMENT_V2);
+    size_t derived_count = 0;
+    for (size_t i = 0; i < count; i++) {
+        const struct rf_member *listed = rf_group_member(group, rf_slice_text(records[i]->id));
+        assert_ptr_equal(listed->addr, records[i]->addr); /* even a derived one shares strings */
+        derived_count += listed != records[i];
+    }
+    rf_catalog_free(catalog);
+    return derived_count;
+}
+
+static void the_catalog_shares_the_records_that_nothing_changes(void **state)
+{
+    struct fixture *fixture = *state;
+    rf_member_table_free(fixture->reconciler.table);
+    fixture->reconciler.default_spec = RF_PLACEMENT_SPEC(RF_PLACEMENT_V2);
+    assert_int_equal(
+        rf_member_table_new(fixture->reconciler.default_spec, &fixture->reconciler.table, NULL), 0);
+    struct rf_member members[] = {{.id = "a"},
+                                  {.id = "b", .has_weight = true, .meta = "zone=a\n"},
+                                  {.id = "c", .is_unhealthy = true, .output = "refused"}};
+    const struct rf_member *records[3];
+    for (size_t i = 0; i < 3; i++) {
+        members[i].group = "web";
+        members[i].addr = "10.0.0.1:80";
+        members[i].weight = RF_REPLICAS_DEFAULT;
+        members[i].source = RF_MEMBER_LEASE;
+        members[i].since_ms = 7;
+        records[i] = rf_record_new(&members[i]);
+    }
+    assert_int_equal(count_derived(fixture, records, 3), 0);
+    struct rf_drain drain = {.group = "web", .id = "a", .reason = "repair", .since_ms = 9};
+    assert_true(rf_member_table_put_drain(fixture->reconciler.table, &drain));
+    assert_int_equal(count_derived(fixture, records, 3), 1);
+    drain.is_lifted = true;
+    assert_true(rf_member_table_put_drain(fixture->reconciler.table, &drain));
+    assert_int_equal(count_derived(fixture, records, 3), 0);
+    for (size_t i = 0; i < 3; i++) {
+        rf_record_release(records[i]);
+    }
 }
 
 static void reasons_are_derived_from_changes_unless_the_source_has_them(void **state)
@@ -613,12 +672,15 @@ static void reasons_are_derived_from_changes_unless_the_source_has_them(void **s
     }
 }
 
-static bool find_lease(struct rf_source *source, const char *group, const char *id,
-                       struct rf_member *ret_member)
+static const struct rf_member *hidden_lease;
+
+static const struct rf_member *find_lease(struct rf_source *source, const char *group,
+                                          const char *id)
 {
     (void)source;
-    *ret_member = (struct rf_member){.id = id, .group = group, .addr = "lease:1", .weight = 1};
-    return true;
+    assert_string_equal(group, hidden_lease->group);
+    assert_string_equal(id, hidden_lease->id);
+    return hidden_lease;
 }
 
 static void a_hidden_member_appears_as_soon_as_the_winner_stops_running(void **state)
@@ -626,6 +688,8 @@ static void a_hidden_member_appears_as_soon_as_the_winner_stops_running(void **s
     struct fixture *fixture = *state;
     static struct rf_source leases = {.find = find_lease};
     fixture->reconciler.sources[1].source = &leases;
+    hidden_lease = rf_record_new(
+        &(struct rf_member){.id = "a", .group = "web", .addr = "lease:1", .weight = 1});
     const struct rf_member running = {.addr = "gossip:1"};
     const struct rf_member failed = {.addr = "gossip:1", .state = RF_MEMBER_FAILED};
     for (enum rf_source_event_kind kind = RF_SOURCE_UPSERT; kind <= RF_SOURCE_SNAPSHOT; kind++) {
@@ -637,6 +701,7 @@ static void a_hidden_member_appears_as_soon_as_the_winner_stops_running(void **s
         assert_string_equal(report(fixture, 0, RF_SOURCE_UPSERT, failed).addr, "lease:1");
         assert_false(fixture->reconciler.sources[1].wants_snapshot);
     }
+    rf_record_release(hidden_lease);
 }
 
 static void admission_changes_nothing(void **state)
@@ -655,6 +720,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(reasons_are_derived_from_changes_unless_the_source_has_them,
                                         setup, teardown),
+        cmocka_unit_test_setup_teardown(the_catalog_shares_the_records_that_nothing_changes, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(a_hidden_member_appears_as_soon_as_the_winner_stops_running,
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(admission_changes_nothing, setup, teardown),

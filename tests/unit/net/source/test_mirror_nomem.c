@@ -17,6 +17,7 @@
 
 #include "core/base/clock.h"
 #include "core/reconcile/reconciler.h"
+#include "core/value/record.h"
 #include "net/service/lookup.h"
 #include "net/source/mirror.h"
 #include "tests/support/failing_alloc.h"
@@ -104,13 +105,22 @@ static size_t fill(struct rf_member members[MEMBERS_COUNT], unsigned mask)
 static void gossip(enum rf_source_event_kind kind, unsigned mask)
 {
     struct rf_member members[MEMBERS_COUNT];
+    const struct rf_member *records[MEMBERS_COUNT];
     const struct rf_source_event event = {
-        .kind = kind, .members = members, .count = fill(members, mask)};
+        .kind = kind, .members = records, .count = fill(members, mask)};
     if (gossip_member.id != NULL) {
         members[0] = gossip_member;
     }
     gossiping = kind == RF_SOURCE_REMOVE ? gossiping & ~mask : gossiping | mask;
-    is_incomplete[GOSSIP] |= !rf_reconciler_apply(reconciler, GOSSIP, &event);
+    bool has_records = true;
+    for (size_t i = 0; i < event.count; i++) {
+        records[i] = rf_record_new(&members[i]);
+        has_records &= records[i] != NULL;
+    }
+    is_incomplete[GOSSIP] |= !has_records || !rf_reconciler_apply(reconciler, GOSSIP, &event);
+    for (size_t i = 0; i < event.count; i++) {
+        rf_record_release(records[i]);
+    }
 }
 
 static uint64_t put(int source, bool is_claimed, unsigned mask, uint64_t token)

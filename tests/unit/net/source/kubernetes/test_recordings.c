@@ -31,8 +31,7 @@ static void record_ring(const struct rf_source_group *group)
     json_t *ring = json_array();
     json_object_clear(last);
     for (size_t i = 0; i < group->count; i++) {
-        struct rf_member member;
-        assert_true(rf_member_table_find(table, group->name, group->members[i].id, &member));
+        struct rf_member member = *rf_member_table_find(table, group->name, group->members[i].id);
         if (rf_member_is_in_ring(&member)) {
             json_array_append_new(ring, json_string(member.id));
             json_object_set_new(last, member.id, json_string(member.addr));
