@@ -817,24 +817,23 @@ static void log_omitted(struct rf_reconciler *reconciler, const struct rf_group 
     }
 }
 
-void rf_reconciler_log_groups(struct rf_reconciler *reconciler, const struct rf_catalog *before,
-                              const struct rf_catalog *after)
+void rf_reconciler_log_groups(struct rf_reconciler *reconciler, const struct rf_catalog_diff *diff)
 {
-    const char *go_id = find_go_registry(after);
-    const bool is_go_new = go_id != NULL && find_go_registry(before) == NULL;
-    for (struct rf_tree_diff diff = rf_tree_compare(before->groups, after->groups);
-         rf_tree_diff_next(&diff);) {
-        if (diff.after == NULL) {
+    const char *go_id = find_go_registry(diff->after);
+    const bool is_go_new = go_id != NULL && find_go_registry(diff->before) == NULL;
+    for (size_t i = 0; i < diff->groups_count; i++) {
+        const struct rf_group_diff *group = &diff->groups[i];
+        if (group->after == NULL) {
             continue;
         }
-        log_placement_change(reconciler, diff.before, diff.after);
-        log_low_weight(reconciler, diff.before, diff.after);
-        log_omitted(reconciler, diff.before, diff.after);
+        log_placement_change(reconciler, group->before, group->after);
+        log_low_weight(reconciler, group->before, group->after);
+        log_omitted(reconciler, group->before, group->after);
         if (go_id != NULL) {
-            log_go_mismatch(reconciler, diff.after, go_id);
+            log_go_mismatch(reconciler, group->after, go_id);
         }
     }
-    RF_TREE_EACH(struct rf_group, group, is_go_new ? after->groups : NULL) {
+    RF_TREE_EACH(struct rf_group, group, is_go_new ? diff->after->groups : NULL) {
         log_go_mismatch(reconciler, group, go_id);
     }
 }

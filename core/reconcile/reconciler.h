@@ -19,6 +19,7 @@
 #include <stdint.h>
 
 #include "core/base/log.h"
+#include "core/catalog/diff.h"
 #include "core/catalog/member_table.h"
 #include "core/metrics/counters.h"
 #include "core/reconcile/claims.h"
@@ -103,12 +104,11 @@ RF_NODISCARD int rf_reconciler_admit(struct rf_reconciler *reconciler,
  * the ring. Call it before each commit of the table. Returns false if out of memory. */
 bool rf_reconciler_update_panic(struct rf_reconciler *reconciler);
 
-/* Logs the placement changes and conflicts in the new catalog `after`. If a registry of the legacy
+/* Logs the placement changes and conflicts in the new catalog. If a registry of the legacy
  * Go implementation is in the cluster, warns about the groups whose placement that registry would
  * ignore. Also warns about members that get almost no keys, and about members that are left out
  * because their ring is too large. */
-void rf_reconciler_log_groups(struct rf_reconciler *reconciler, const struct rf_catalog *before,
-                              const struct rf_catalog *after);
+void rf_reconciler_log_groups(struct rf_reconciler *reconciler, const struct rf_catalog_diff *diff);
 
 /* Sets `needs_snapshot` for each source whose displaced members now outrank the owner of their
  * group. Call it after applying events. Cost: O(groups with displaced members). */

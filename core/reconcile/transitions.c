@@ -16,7 +16,7 @@ struct rf_transitions {
     struct rf_exits *exits;           /* counts the members that went out of service, by group */
     struct rf_exits *copy;            /* the copy of `exits` that catalogs share; NULL at first */
     bool is_changed;                  /* `exits` has changed since `copy` was made */
-    const struct rf_catalog *catalog; /* the `after` argument of rf_transitions_record */
+    const struct rf_catalog *catalog; /* the new one, during rf_transitions_record */
     uint64_t now_ns;
 };
 
@@ -139,9 +139,10 @@ static void record_removal(struct rf_transitions *self, const struct rf_group *g
     }
 }
 
-static void record_group(struct rf_transitions *self, const struct rf_group *before,
-                         const struct rf_group *after)
+static void record_group(struct rf_transitions *self, const struct rf_group_diff *group)
 {
+    const struct rf_group *before = group->before;
+    const struct rf_group *after = group->after;
     if (after == NULL) {
         RF_ASSERT(before != NULL);
         record_removal(self, before);
@@ -150,23 +151,20 @@ static void record_group(struct rf_transitions *self, const struct rf_group *bef
     if (before == NULL && rf_exits_find(self->exits, after->name) != NULL) {
         edit(self, after->name)->is_lost = false;
     }
-    struct rf_tree_diff members =
-        rf_tree_compare(before != NULL ? before->members : NULL, after->members);
-    while (rf_tree_diff_next(&members)) {
-        if (members.after != NULL) {
-            record_member(self, members.before, members.after);
+    for (size_t i = 0; i < group->members_count; i++) {
+        if (group->members[i].after != NULL) {
+            record_member(self, group->members[i].before, group->members[i].after);
         }
     }
 }
 
-void rf_transitions_record(struct rf_transitions *transitions, const struct rf_catalog *before,
-                           struct rf_catalog *after, uint64_t now_ns)
+struct rf_exits *rf_transitions_record(struct rf_transitions *transitions,
+                                       const struct rf_catalog_diff *diff, uint64_t now_ns)
 {
-    transitions->catalog = after;
+    transitions->catalog = diff->after;
     transitions->now_ns = now_ns;
-    struct rf_tree_diff groups = rf_tree_compare(before->groups, after->groups);
-    while (rf_tree_diff_next(&groups)) {
-        record_group(transitions, groups.before, groups.after);
+    for (size_t i = 0; i < diff->groups_count; i++) {
+        record_group(transitions, &diff->groups[i]);
     }
     struct rf_exits *copy = transitions->is_changed ? rf_exits_copy(transitions->exits) : NULL;
     if (copy != NULL) {
@@ -174,7 +172,7 @@ void rf_transitions_record(struct rf_transitions *transitions, const struct rf_c
         transitions->copy = copy;
         transitions->is_changed = false;
     }
-    after->exits = rf_exits_retain(transitions->copy);
+    return rf_exits_retain(transitions->copy);
 }
 
 struct rf_transitions *rf_transitions_new(const struct rf_log *log)

@@ -9,7 +9,7 @@
 #define RF_CORE_RECONCILE_TRANSITIONS_H
 
 #include "core/base/log.h"
-#include "core/catalog/catalog.h"
+#include "core/catalog/diff.h"
 
 /* The maximum number of log lines per minute. Warnings and other lines each have this limit, so
  * that the many lines of a deployment cannot suppress the warning about a crash. */
@@ -22,12 +22,12 @@ struct rf_transitions *rf_transitions_new(const struct rf_log *log);
 void rf_transitions_free(struct rf_transitions *transitions); /* accepts NULL */
 
 /*
- * Records the differences between two catalogs, and sets `after->exits` to the exit counters. Call
- * it once for each catalog, before publishing it. If an allocation fails, the new counts appear in
- * a later catalog.
- * Cost: O(log members) for each changed member, plus a copy of the counts if a member has exited.
+ * Counts and logs the exits in a diff. Call it once for each catalog, before publishing it. Returns
+ * a reference to the counters, for the catalog's `exits`. If they cannot be copied for lack of
+ * memory, the new counts appear in a later catalog.
+ * Cost: O(changed members), plus a copy of the counts if a member has exited.
  */
-void rf_transitions_record(struct rf_transitions *transitions, const struct rf_catalog *before,
-                           struct rf_catalog *after, uint64_t now_ns);
+struct rf_exits *rf_transitions_record(struct rf_transitions *transitions,
+                                       const struct rf_catalog_diff *diff, uint64_t now_ns);
 
 #endif

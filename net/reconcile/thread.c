@@ -214,10 +214,9 @@ static int admit_group(void *context, const char *group, enum rf_member_source s
     return rf_claims_admit(&reconciler->claims, group, source, err);
 }
 
-static void add_history(struct rf_reconciler_thread *thread, const struct rf_catalog *before,
-                        const struct rf_catalog *after)
+static void add_history(struct rf_reconciler_thread *thread, const struct rf_catalog_diff *diff)
 {
-    if (rf_history_add(rf_status_snapshot_history(thread->status), before, after,
+    if (rf_history_add(rf_status_snapshot_history(thread->status), diff,
                        rf_clock_wall_ns() / RF_MS)) {
         rf_log_file_wake(thread->history_file);
     }
@@ -228,9 +227,8 @@ static void add_history(struct rf_reconciler_thread *thread, const struct rf_cat
 static uint64_t report_catalog(struct rf_reconciler_thread *thread)
 {
     const struct rf_catalog *catalog = rf_catalog_of(rf_publisher_current(&thread->publisher));
-    /* With the same catalog as `before` and `after`, this call records no member change. It only
-     * extends the time span that the history covers. */
-    add_history(thread, catalog, catalog);
+    /* An empty diff only extends the time span that the history covers. */
+    add_history(thread, &(struct rf_catalog_diff){.before = catalog, .after = catalog});
     uint64_t next_ns = UINT64_MAX;
     for (uint8_t i = 0; i < thread->inputs_count; i++) {
         struct rf_source *source = thread->inputs[i].source;
@@ -313,6 +311,22 @@ static void notify_readers(struct rf_reconciler_thread *thread)
     (void)pthread_mutex_unlock(&thread->notify_lock);
 }
 
+/* Publishes a catalog, and passes its differences from the last one to all who follow them. */
+static void announce(struct rf_reconciler_thread *thread, struct rf_catalog *catalog)
+{
+    struct rf_catalog_diff diff =
+        rf_catalog_compare(rf_catalog_of(rf_publisher_current(&thread->publisher)), catalog);
+    /* Whoever sees a change must find it in the metrics, the log and the history. */
+    catalog->exits = rf_transitions_record(thread->transitions, &diff, rf_clock_ns());
+    rf_reconciler_log_groups(&thread->reconciler, &diff);
+    add_history(thread, &diff);
+    rf_publish(&thread->publisher, &catalog->published);
+    thread->is_retired = true;
+    thread->trim_at_ns = rf_clock_ns() + TRIM_AFTER_MS * RF_MS;
+    notify_readers(thread);
+    rf_catalog_diff_fini(&diff);
+}
+
 static void publish_catalog(struct rf_reconciler_thread *thread)
 {
     if (!thread->is_commit_wanted || rf_clock_ns() < thread->commit_at_ns) {
@@ -336,14 +350,7 @@ static void publish_catalog(struct rf_reconciler_thread *thread)
            "catalog version=%llu digest=%016llx groups=%zu members=%zu alive=%zu",
            (unsigned long long)catalog->version, (unsigned long long)catalog->digest,
            catalog->groups_count, catalog->members_count, catalog->in_ring_count);
-    const struct rf_catalog *before = rf_catalog_of(rf_publisher_current(&thread->publisher));
-    rf_transitions_record(thread->transitions, before, catalog, rf_clock_ns());
-    rf_reconciler_log_groups(&thread->reconciler, before, catalog);
-    add_history(thread, before, catalog);
-    rf_publish(&thread->publisher, &catalog->published);
-    thread->is_retired = true;
-    thread->trim_at_ns = rf_clock_ns() + TRIM_AFTER_MS * RF_MS;
-    notify_readers(thread);
+    announce(thread, catalog);
 }
 
 static void reclaim(struct rf_reconciler_thread *thread)

@@ -266,9 +266,10 @@ static const char *reason_of(const struct rf_member *before, const struct rf_mem
     return rf_digest_member(before) != rf_digest_member(after) ? "updated" : NULL;
 }
 
-static void add_group(struct rf_history *history, const struct rf_group *before,
-                      const struct rf_group *after, uint64_t now_ms)
+static void add_group(struct rf_history *history, const struct rf_group_diff *diff, uint64_t now_ms)
 {
+    const struct rf_group *before = diff->before;
+    const struct rf_group *after = diff->after;
     const struct rf_group *group = after != NULL ? after : before;
     RF_ASSERT(group != NULL);
     struct rf_change change = {.at_ms = now_ms,
@@ -279,11 +280,9 @@ static void add_group(struct rf_history *history, const struct rf_group *before,
     if (before != NULL && strcmp(before->spec_text, group->spec_text) != 0) {
         (void)append(history, &change);
     }
-    struct rf_tree_diff members = rf_tree_compare(before != NULL ? before->members : NULL,
-                                                  after != NULL ? after->members : NULL);
-    while (rf_tree_diff_next(&members)) {
-        const struct rf_member *old = members.before;
-        const struct rf_member *new = members.after;
+    for (size_t i = 0; i < diff->members_count; i++) {
+        const struct rf_member *old = diff->members[i].before;
+        const struct rf_member *new = diff->members[i].after;
         const struct rf_member *member = new != NULL ? new : old;
         change.reason = reason_of(old, new);
         if (change.reason != NULL && member != NULL) {
@@ -327,15 +326,14 @@ static void extend_span(struct rf_history_span *span, uint64_t now_ms)
     span->until_ms = now_ms;
 }
 
-bool rf_history_add(struct rf_history *history, const struct rf_catalog *before,
-                    const struct rf_catalog *after, uint64_t now_ms)
+bool rf_history_add(struct rf_history *history, const struct rf_catalog_diff *diff, uint64_t now_ms)
 {
+    const struct rf_catalog *after = diff->after;
     const enum rf_cluster_state state = rf_catalog_state(after, NULL);
     const uint64_t version = history->version;
     if (history->is_resumed) {
-        for (struct rf_tree_diff groups = rf_tree_compare(before->groups, after->groups);
-             rf_tree_diff_next(&groups);) {
-            add_group(history, groups.before, groups.after, now_ms);
+        for (size_t i = 0; i < diff->groups_count; i++) {
+            add_group(history, &diff->groups[i], now_ms);
         }
     } else if (state >= (history->span.until_ms != 0 ? RF_CLUSTER_UNAVAILABLE : RF_CLUSTER_STALE)) {
         return false; /* members that are only being loaded have not changed */
@@ -346,6 +344,7 @@ bool rf_history_add(struct rf_history *history, const struct rf_catalog *before,
     }
     (void)pthread_mutex_lock(&history->lock);
     history->is_resumed = true;
+    raise_since(&history->span, diff->is_lost ? now_ms : 0);
     if (state < RF_CLUSTER_STALE) {
         extend_span(&history->span, now_ms);
     }

@@ -11,7 +11,7 @@
 #ifndef RF_NET_SERVICE_HISTORY_H
 #define RF_NET_SERVICE_HISTORY_H
 
-#include "core/catalog/catalog.h"
+#include "core/catalog/diff.h"
 
 enum {
     RF_HISTORY_CHANGES_MAX = 1000,    /* of one group, and of one reply */
@@ -82,12 +82,11 @@ void rf_history_free(struct rf_history *history); /* accepts NULL */
 /*
  * Adds the differences between two catalogs, and returns whether there are any. A new history
  * begins with the first catalog that is not stale, and a restored one resumes with the first that
- * is not unavailable. Changes that find no
- * memory are lost. Call it at least once a second, if need be with the same catalog twice.
- * Cost: O(log members) for each member that has changed.
+ * is not unavailable. Changes that find no memory are lost. Call it at least once a second, if need
+ * be with an empty diff.
  */
-bool rf_history_add(struct rf_history *history, const struct rf_catalog *before,
-                    const struct rf_catalog *after, uint64_t now_ms);
+bool rf_history_add(struct rf_history *history, const struct rf_catalog_diff *diff,
+                    uint64_t now_ms);
 
 /* These restore a saved history, before the first rf_history_add, which applies
  * RF_HISTORY_SIZE_MAX. False: out of memory. */

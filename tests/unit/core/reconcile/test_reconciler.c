@@ -72,6 +72,14 @@ static int teardown(void **state)
     return 0;
 }
 
+static void log_groups(struct fixture *fixture, const struct rf_catalog *before,
+                       const struct rf_catalog *after)
+{
+    struct rf_catalog_diff diff = rf_catalog_compare(before, after);
+    rf_reconciler_log_groups(&fixture->reconciler, &diff);
+    rf_catalog_diff_fini(&diff);
+}
+
 static bool apply_nodes(struct fixture *fixture, uint8_t source, enum rf_source_event_kind kind,
                         const struct rf_gossip_members *nodes)
 {
@@ -206,7 +214,7 @@ static char *notes_after(struct fixture *fixture, struct node node, const char *
     assert_true(apply_nodes(fixture, 0, RF_SOURCE_UPSERT, &members));
     assert_int_equal(rf_member_table_commit(fixture->reconciler.table, &fixture->catalog, NULL), 0);
     fixture->log[0] = '\0';
-    rf_reconciler_log_groups(&fixture->reconciler, before, fixture->catalog);
+    log_groups(fixture, before, fixture->catalog);
     rf_catalog_free(before);
     return fixture->log;
 }
@@ -503,7 +511,7 @@ static const struct rf_group *commit_web(struct fixture *fixture)
     struct rf_catalog *next = NULL;
     assert_int_equal(rf_member_table_commit(fixture->reconciler.table, &next, NULL), 0);
     if (fixture->catalog != NULL) {
-        rf_reconciler_log_groups(&fixture->reconciler, fixture->catalog, next);
+        log_groups(fixture, fixture->catalog, next);
     }
     drop_catalog(fixture);
     fixture->catalog = next;

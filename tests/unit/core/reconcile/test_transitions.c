@@ -55,7 +55,9 @@ static void commit(struct fixture *fixture)
     struct rf_catalog *next = NULL;
     assert_int_equal(rf_member_table_commit(fixture->table, &next, NULL), 0);
     if (next != NULL) {
-        rf_transitions_record(fixture->transitions, fixture->catalog, next, ++fixture->now_ns);
+        struct rf_catalog_diff diff = rf_catalog_compare(fixture->catalog, next);
+        next->exits = rf_transitions_record(fixture->transitions, &diff, ++fixture->now_ns);
+        rf_catalog_diff_fini(&diff);
         rf_catalog_free(fixture->catalog);
         fixture->catalog = next;
     }

@@ -15,6 +15,14 @@ static struct rf_catalog *catalog;
 static struct rf_history *history;
 static uint64_t now_ms;
 
+static bool add(const struct rf_catalog *before, const struct rf_catalog *after, uint64_t at_ms)
+{
+    struct rf_catalog_diff diff = rf_catalog_compare(before, after);
+    const bool has_changes = rf_history_add(history, &diff, at_ms);
+    rf_catalog_diff_fini(&diff);
+    return has_changes;
+}
+
 static int set_up(void **state)
 {
     (void)state;
@@ -22,7 +30,7 @@ static int set_up(void **state)
     now_ms = 1000000;
     assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &table, NULL), 0);
     assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
-    return rf_history_add(history, catalog, catalog, now_ms);
+    return add(catalog, catalog, now_ms);
 }
 
 static int tear_down(void **state)
@@ -80,7 +88,7 @@ static void advance(void)
 {
     struct rf_catalog *next;
     assert_int_equal(rf_member_table_commit(table, &next, NULL), 0);
-    (void)rf_history_add(history, catalog, next, ++now_ms);
+    (void)add(catalog, next, ++now_ms);
     rf_catalog_free(catalog);
     catalog = next;
 }
@@ -168,7 +176,7 @@ static void all_groups_together_have_a_limit_too(void **state)
         const struct rf_change change = {.at_ms = now_ms + i, .group = group, .reason = "removed"};
         assert_true(rf_history_restore(history, &change));
     }
-    (void)rf_history_add(history, catalog, catalog, now_ms);
+    (void)add(catalog, catalog, now_ms);
     size_t count = 0;
     uint64_t version = 0;
     const struct rf_history_span span = rf_history_follow(history, &version, count_change, &count);
@@ -197,7 +205,7 @@ static void a_flood_in_other_groups_erases_no_history(void **state)
         }
         struct rf_catalog *before = catalog;
         assert_int_equal(rf_member_table_commit(table, &catalog, NULL), 0);
-        assert_true(rf_history_add(history, before, catalog, ++now_ms));
+        assert_true(add(before, catalog, ++now_ms));
         rf_catalog_free(before);
     }
     now_ms++;
@@ -210,10 +218,10 @@ static void a_pause_and_a_stale_time_are_gaps(void **state)
 {
     (void)state;
     const uint64_t start_ms = now_ms;
-    (void)rf_history_add(history, catalog, catalog, now_ms += RF_HISTORY_GAP_MS_MIN - 1);
+    (void)add(catalog, catalog, now_ms += RF_HISTORY_GAP_MS_MIN - 1);
     assert_int_equal(look("", "")->span.gaps_count, 0);
     for (int i = 0; i < RF_HISTORY_GAPS_MAX; i++) {
-        (void)rf_history_add(history, catalog, catalog, now_ms += 10000);
+        (void)add(catalog, catalog, now_ms += 10000);
     }
     assert_int_equal(look("", "")->span.since_ms, start_ms);
 
@@ -221,7 +229,7 @@ static void a_pause_and_a_stale_time_are_gaps(void **state)
     assert_true(rf_member_table_set_freshness(table, rf_freshness_of(RF_CLUSTER_STALE)));
     advance();
     for (int i = 0; i < 5; i++) {
-        (void)rf_history_add(history, catalog, catalog, now_ms += 1000);
+        (void)add(catalog, catalog, now_ms += 1000);
     }
     assert_int_equal(rf_history_gaps_count(&look("", "")->span, now_ms), RF_HISTORY_GAPS_MAX + 1);
     assert_true(rf_member_table_set_freshness(table, rf_freshness_of(RF_CLUSTER_CURRENT)));
