@@ -67,8 +67,8 @@ static const struct command {
      rf_bench_command_compare, COMPARE, NULL},
     {"scale",
      "Measures what members and their changes cost three registries, and three etcd nodes with a "
-     "lease and a key for each member. Starts both on this host in interleaved rounds, and reports "
-     "the medians, their ratio and its target.",
+     "lease and a key for each member. The members hold their leases and renew them. Starts the "
+     "clusters on this host in interleaved rounds, and reports the medians and their ratios.",
      rf_bench_command_scale, SCALE, NULL},
     {"members",
      "Adds a group of many fake members to a running registry, and answers the registry's probes "
@@ -238,21 +238,29 @@ static const struct rf_option table[] = {
 /* A table of its own, because the same names have other ranges and defaults here. */
 static const struct rf_option scale_table[] = {
     {"rows", "LIST",
-     "Rows to measure, separated by commas: propagation, registration, change, memory, rest, join, "
+     "Rows to measure, separated by commas: propagation, registration, change, memory, rest, disk, "
+     "join, "
      "watchers. Default: all.",
      RF_OPTION_TEXT, .text = &values.rows},
     {"members", "N", "Members in the cluster during all rows but change.", RF_OPTION_NUMBER,
      .min = 1, .max = 2000000, .default_value = "100000", .number32 = &values.scale.members},
     {"groups", "N", "Groups that those members are spread over.", RF_OPTION_NUMBER, .min = 1,
      .max = RF_BENCH_GROUPS_MAX, .default_value = "1000", .number32 = &values.scale.groups},
+    {"members-per-connection", "N", "Members whose leases share a connection.", RF_OPTION_NUMBER,
+     .min = 1, .max = 256, .default_value = "6", .number32 = &values.scale.members_per_connection},
+    {"renewal", "DURATION",
+     "Interval at which each member renews its lease, whose TTL is 30s. Default: as in the "
+     "libraries, 5s for regfast and 10s for etcd.",
+     RF_OPTION_DURATION, .min = 10, .max = 25000, .number32 = &values.scale.renewal_ms},
     {"matched-members", "N", "Size of the group in the row change.", RF_OPTION_NUMBER, .min = 2,
      .max = 60000, .default_value = "10000", .number32 = &values.scale.matched_members},
     {"watchers", "N", "Watches on one node in the row watchers.", RF_OPTION_NUMBER, .min = 1,
      .max = 250000, .default_value = "10000", .number32 = &values.scale.watchers},
     {"watchers-per-connection", "N", "Watches that share a connection.", RF_OPTION_NUMBER, .min = 1,
-     .max = 256, .default_value = "1", .number32 = &values.scale.watchers_per_connection},
+     .max = 256, .default_value = "4", .number32 = &values.scale.watchers_per_connection},
     {"duration", "DURATION",
-     "Length of the rows rest and propagation. The pauses between rows are fractions of it.",
+     "Length of the rows rest and propagation; disk takes eight times as long. The pauses between "
+     "rows are fractions of it.",
      RF_OPTION_DURATION, .min = 1, .max = RF_BENCH_SCALE_DURATION_MS_MAX, .default_value = "8s",
      .number32 = &values.scale.duration_ms},
     {"rounds", "N", "Rounds for each system. The median is reported, so use an odd number.",
@@ -262,6 +270,11 @@ static const struct rf_option scale_table[] = {
      .default_value = "true", .flag = &values.peers},
     {"registry", "PATH", "Path of the registry program. Default: the one next to regfast.",
      RF_OPTION_TEXT, .text = &values.registry},
+    {"baseline", "PATH",
+     "Another registry program, such as an older version, to measure in the same rounds.",
+     RF_OPTION_TEXT, .text = &values.baseline},
+    {"etcd-store", NULL, "Start three more etcd nodes, in which the registries keep their leases.",
+     RF_OPTION_FLAG, .flag = &values.scale.has_store},
     {"registry-args", "ARGUMENTS", "Extra arguments for the registries, separated by spaces.",
      RF_OPTION_TEXT, .text = &values.registry_arguments},
     {"data-dir", "DIR",

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "bench/command/command.h"
 #include "bench/scale/results.h"
@@ -50,21 +51,26 @@ static int parse_rows(const char *text, uint32_t *ret_rows, struct rf_error *err
     return 0;
 }
 
-/* The systems take turns at being first. */
-static int measure(const struct rf_bench_options *options, struct rf_bench_cluster models[2],
-                   struct rf_bench_scale_results *results, struct rf_error *err)
+/* The subjects take turns at being first. */
+static int measure(struct rf_bench_scale_results *results, struct rf_error *err)
 {
-    const uint32_t systems_count = options->peers ? 2 : 1;
+    size_t subjects[RF_BENCH_SUBJECTS] = {RF_BENCH_OWN};
+    uint32_t count = 1;
+    for (size_t subject = RF_BENCH_BASELINE; subject < RF_BENCH_SUBJECTS; subject++) {
+        if (results->models[subject].program != NULL) {
+            subjects[count++] = subject;
+        }
+    }
     int code = 0;
     handle_signals(note_signal);
-    for (uint32_t i = 0; code == 0 && i < options->rounds * systems_count; i++) {
-        const uint32_t round = i / systems_count,
-                       system = (round + i % systems_count) % systems_count;
+    for (uint32_t i = 0; code == 0 && i < results->rounds * count; i++) {
+        const uint32_t round = i / count;
+        const size_t subject = subjects[(round + i) % count];
         char title[RF_BENCH_NAME_SIZE];
-        (void)snprintf(title, sizeof(title), "round %u/%u, %s", round + 1, options->rounds,
-                       models[system].system->name);
-        code = rf_bench_scale_round(&options->scale, &models[system], title,
-                                    results->figures[system][round], err);
+        (void)snprintf(title, sizeof(title), "round %u/%u, %s", round + 1, results->rounds,
+                       results->models[subject].name);
+        code = rf_bench_scale_round(results->config, &results->models[subject], title,
+                                    results->figures[subject][round], err);
     }
     handle_signals(SIG_DFL);
     if (caught_signal != 0) {
@@ -76,29 +82,38 @@ static int measure(const struct rf_bench_options *options, struct rf_bench_clust
 int rf_bench_command_scale(struct rf_bench_context *context)
 {
     static struct rf_bench_scale_results results;
-    static struct rf_bench_cluster models[2];
     struct rf_bench_options *options = &context->options;
     struct rf_error err = {0};
     if (parse_rows(options->rows, &options->scale.rows, &err) < 0) {
         (void)rf_bench_fail(&err);
         return RF_BENCH_USAGE;
     }
-    if (options->peers && !rf_bench_is_in_path("etcd")) {
+    if ((options->peers || options->scale.has_store) && !rf_bench_is_in_path("etcd")) {
         (void)rf_error_set(&err, -ENOENT,
                            "etcd is not in PATH; install it (Debian: etcd-server), or measure only "
-                           "the registries with -peers=false");
+                           "the registries with -peers=false and without -etcd-store");
         return rf_bench_fail(&err);
     }
     if (rf_bench_find_registry(options, &err) < 0) {
         return rf_bench_fail(&err);
     }
-    models[0] = (struct rf_bench_cluster){&rf_bench_registries, options->registry,
-                                          options->registry_arguments, .signal = &caught_signal};
-    models[1] = (struct rf_bench_cluster){&rf_bench_etcd, "etcd", .signal = &caught_signal};
+    if (options->baseline != NULL && access(options->baseline, X_OK) < 0) {
+        (void)rf_error_set(&err, -errno, "option -baseline: %.180s: %s; name a registry program",
+                           options->baseline, rf_strerror(-errno));
+        return rf_bench_fail(&err);
+    }
+    struct rf_bench_cluster *models = results.models;
+    models[RF_BENCH_OWN] =
+        (struct rf_bench_cluster){"regfast", &rf_bench_registries, options->registry,
+                                  options->registry_arguments, .signal = &caught_signal};
+    models[RF_BENCH_BASELINE] =
+        (struct rf_bench_cluster){"baseline", &rf_bench_registries, options->baseline,
+                                  options->registry_arguments, .signal = &caught_signal};
+    models[RF_BENCH_ETCD] = (struct rf_bench_cluster){
+        "etcd", &rf_bench_etcd, options->peers ? "etcd" : NULL, .signal = &caught_signal};
     results.config = &options->scale;
-    results.etcd_version = options->peers ? models[1].version : NULL;
     results.rounds = options->rounds;
-    if (measure(options, models, &results, &err) < 0) {
+    if (measure(&results, &err) < 0) {
         return rf_bench_fail(&err);
     }
     return rf_bench_print(context, "scale", rf_bench_scale_json(&results));

@@ -17,7 +17,7 @@
 
 enum {
     ARGUMENTS_MAX = 64,
-    EVENTS_MAX = 256,
+    EVENTS_MAX = 1024,
     POLL_MS = 100,
     STALL_S = 120,
     OPEN_DIRECTORIES_MAX = 8,
@@ -102,6 +102,11 @@ void rf_bench_cluster_stop(struct rf_bench_cluster *cluster)
         }
         rf_bench_process_stop(&cluster->nodes[i].process);
     }
+    for (size_t i = 0; i < cluster->holders_count; i++) {
+        rf_bench_link_close(&cluster->holders[i]);
+    }
+    free(cluster->holders);
+    free(cluster->leases);
     if (cluster->directory[0] != '\0') {
         (void)nftw(cluster->directory, remove_entry, OPEN_DIRECTORIES_MAX, FTW_DEPTH | FTW_PHYS);
     }
@@ -135,6 +140,113 @@ uint64_t rf_bench_cluster_resident_size(struct rf_bench_cluster *cluster)
     return sum;
 }
 
+uint64_t rf_bench_cluster_written_size(struct rf_bench_cluster *cluster)
+{
+    uint64_t sum = 0;
+    for (size_t i = 0; i < RF_BENCH_NODES; i++) {
+        struct rf_error err;
+        uint64_t size = 0;
+        if (rf_bench_process_written_size(cluster->nodes[i].process.pid,
+                                          cluster->system->file_thread, &size, &err) < 0) {
+            rf_bench_cluster_fail(cluster, err.code, "%s", err.text);
+        }
+        sum += size;
+    }
+    return sum;
+}
+
+/* ---- leases ---- */
+
+void rf_bench_cluster_add_leases(struct rf_bench_cluster *cluster, uint32_t count,
+                                 uint32_t per_connection, uint32_t renewal_ms)
+{
+    const uint32_t per_node = (count - 1) / (per_connection * RF_BENCH_NODES) + 1;
+    const uint32_t holders_count = per_node * RF_BENCH_NODES;
+    cluster->leases = calloc(count, sizeof(cluster->leases[0]));
+    cluster->holders = calloc(holders_count, sizeof(cluster->holders[0]));
+    if (cluster->leases == NULL || cluster->holders == NULL) {
+        rf_bench_cluster_fail(cluster, -ENOMEM, "%u leases: out of memory", count);
+        return;
+    }
+    cluster->leases_count = count;
+    cluster->holders_count = holders_count;
+    cluster->renewal_step_ns =
+        (renewal_ms != 0 ? renewal_ms : cluster->system->renewal_ms) * RF_MS / count;
+    cluster->next_renewal_ns = rf_clock_ns();
+}
+
+const char *rf_bench_lease_addr(const struct rf_bench_lease *member,
+                                char ret_addr[RF_BENCH_NAME_SIZE])
+{
+    (void)snprintf(ret_addr, RF_BENCH_NAME_SIZE, "10.%u.%u.%u:%u", member->number >> 16 & 255,
+                   member->number >> 8 & 255, member->number & 255, member->port);
+    return ret_addr;
+}
+
+struct rf_bench_link *rf_bench_cluster_holder(struct rf_bench_cluster *cluster,
+                                              const struct rf_bench_lease *member)
+{
+    return &cluster->holders[(member->number - 1) % cluster->holders_count];
+}
+
+void rf_bench_cluster_write(struct rf_bench_cluster *cluster, struct rf_bench_lease *member)
+{
+    struct rf_bench_link *link = rf_bench_cluster_holder(cluster, member);
+    if (link->cluster == NULL) {
+        rf_bench_link_open(link, cluster, (member->number - 1) % RF_BENCH_NODES);
+    }
+    (void)rf_bench_link_await(link);
+    link->member = member;
+    cluster->writes_count++;
+    cluster->system->write(link);
+}
+
+void rf_bench_cluster_renewed(struct rf_bench_cluster *cluster, uint64_t number, bool is_stored)
+{
+    if (number == 0 || number > cluster->leases_count) {
+        rf_bench_cluster_fail(cluster, RF_EMALFORMED, "a renewal of an unknown lease");
+        return;
+    }
+    cluster->leases[number - 1].is_renewing = false;
+    if (is_stored) {
+        cluster->leases[number - 1].stored_ns = rf_clock_ns();
+        cluster->renewals_count++;
+    }
+}
+
+/* As in the libraries, a renewal is left out while the member's last request is unanswered. */
+static void renew(struct rf_bench_cluster *cluster, struct rf_bench_lease *member, uint64_t now_ns)
+{
+    struct rf_bench_link *link = rf_bench_cluster_holder(cluster, member);
+    if (now_ns > member->stored_ns + RF_LEASE_TTL_S_DEFAULT * RF_S) {
+        rf_bench_cluster_fail(
+            cluster, -EIO,
+            "the lease of %s was not renewed within its TTL, because this host is "
+            "overloaded; lower -members, or raise -renewal",
+            member->id);
+    } else if (!member->is_renewing && link->member != member) {
+        member->is_renewing = true;
+        cluster->system->renew(link, member);
+    }
+}
+
+/* Sends the renewals that are due. Returns the time of the next one. */
+static uint64_t renew_due(struct rf_bench_cluster *cluster, uint64_t now_ns)
+{
+    if (cluster->leases_count == 0) {
+        return UINT64_MAX;
+    }
+    while (cluster->next_renewal_ns <= now_ns && rf_bench_cluster_is_ok(cluster)) {
+        struct rf_bench_lease *member = &cluster->leases[cluster->next_renewed];
+        if (member->stored_ns != 0) {
+            renew(cluster, member, now_ns);
+        }
+        cluster->next_renewed = (cluster->next_renewed + 1) % cluster->leases_count;
+        cluster->next_renewal_ns += cluster->renewal_step_ns;
+    }
+    return cluster->next_renewal_ns;
+}
+
 /* ---- input ---- */
 
 static void receive(struct rf_bench_link *link)
@@ -148,8 +260,12 @@ static void receive(struct rf_bench_link *link)
     }
 }
 
-static bool process_input(struct rf_bench_cluster *cluster, int timeout_ms)
+static bool process_input(struct rf_bench_cluster *cluster, uint64_t until_ns)
 {
+    const uint64_t now_ns = rf_clock_ns();
+    until_ns = rf_earlier(until_ns, renew_due(cluster, now_ns));
+    const uint64_t left_ms = until_ns > now_ns ? (until_ns - now_ns - 1) / RF_MS + 1 : 0;
+    const int timeout_ms = left_ms < POLL_MS ? (int)left_ms : POLL_MS;
     struct epoll_event events[EVENTS_MAX];
     const int count = epoll_wait(cluster->epoll_fd, events, EVENTS_MAX, timeout_ms);
     for (int i = 0; i < count && rf_bench_cluster_is_ok(cluster); i++) {
@@ -167,20 +283,17 @@ static void check_progress(struct rf_bench_cluster *cluster)
 
 void rf_bench_cluster_poll(struct rf_bench_cluster *cluster)
 {
-    (void)process_input(cluster, POLL_MS);
+    (void)process_input(cluster, UINT64_MAX);
     check_progress(cluster);
 }
 
 void rf_bench_cluster_idle(struct rf_bench_cluster *cluster, uint64_t until_ns, bool once)
 {
-    for (uint64_t now_ns = rf_clock_ns(); now_ns < until_ns && rf_bench_cluster_is_ok(cluster);
-         now_ns = rf_clock_ns()) {
-        const uint64_t left_ms = (until_ns - now_ns + RF_MS - 1) / RF_MS;
-        if (process_input(cluster, left_ms < POLL_MS ? (int)left_ms : POLL_MS) && once) {
+    while (rf_clock_ns() < until_ns && rf_bench_cluster_is_ok(cluster)) {
+        if (process_input(cluster, until_ns) && once) {
             break;
         }
     }
-    cluster->progress_ns = rf_clock_ns();
 }
 
 void rf_bench_cluster_notify(struct rf_bench_cluster *cluster, uint64_t watcher,
@@ -214,7 +327,9 @@ void rf_bench_link_open(struct rf_bench_link *link, struct rf_bench_cluster *clu
     link->fd = rf_bench_connect(cluster->nodes[node].addr, &err);
     if (link->fd < 0) {
         rf_bench_cluster_fail(cluster, err.code, "%s%s", err.text,
-                              err.code == -EMFILE ? "; raise -watchers-per-connection" : "");
+                              err.code == -EMFILE
+                                  ? "; raise -members-per-connection or -watchers-per-connection"
+                                  : "");
         return;
     }
     /* Close by a reset: thousands of ports in TIME_WAIT would slow down the next round. */
@@ -272,6 +387,11 @@ void rf_bench_link_finish(struct rf_bench_link *link, uint64_t answer)
 {
     if (answer != link->answer) { /* polling for a value that stays the same is no progress */
         link->cluster->progress_ns = rf_clock_ns();
+    }
+    if (link->member != NULL) {
+        link->member->stored_ns = rf_clock_ns();
+        link->member = NULL;
+        link->cluster->writes_count--;
     }
     link->is_busy = false;
     link->answer = answer;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * etcd.c - a cluster of etcd nodes, driven by gRPC. A member is a lease and the key /GROUP/ID. The
- * watches of a connection share one stream, as in etcd's own client.
+ * watches of a connection share one stream, as in etcd's own client, and so do its renewals.
  */
 #include <errno.h>
 #include <etcd.pb-c.h>
@@ -25,10 +25,11 @@ enum {
 
 enum { GRPC_OK = 0, GRPC_EXHAUSTED = 8, GRPC_PRECONDITION = 9, GRPC_UNAVAILABLE = 14 };
 
-enum method { GRANT, PUT, RANGE, WATCH, STATUS, MEMBER_ADD };
+enum method { GRANT, KEEP_ALIVE, PUT, RANGE, WATCH, STATUS, MEMBER_ADD };
 
 static const char *const paths[] = {
     [GRANT] = "/etcdserverpb.Lease/LeaseGrant",
+    [KEEP_ALIVE] = "/etcdserverpb.Lease/LeaseKeepAlive",
     [PUT] = "/etcdserverpb.KV/Put",
     [RANGE] = "/etcdserverpb.KV/Range",
     [WATCH] = "/etcdserverpb.Watch/Watch",
@@ -39,17 +40,27 @@ static const char *const paths[] = {
 /* Answers of STATUS. */
 enum { NO_LEADER, FOLLOWER, LEADER };
 
-/* A connection, and its only call. */
-struct session {
-    nghttp2_session *http2;
+struct call {
     enum method method;
-    int32_t stream;
+    int32_t stream;             /* 0: none yet */
     uint8_t request[TEXT_SIZE]; /* the last message, with its prefix */
     size_t request_size, sent_size;
+};
+
+/* A connection, its stream of renewals, and its only other call. */
+struct session {
+    nghttp2_session *http2;
+    struct call call, renewals;
+    enum method received; /* the method of the stream whose data is being processed */
     uint64_t answer;
     long status; /* -1: none yet */
     char message[TEXT_SIZE];
 };
+
+static bool is_stream(const struct call *call)
+{
+    return call->method == WATCH || call->method == KEEP_ALIVE;
+}
 
 /* ---- requests ---- */
 
@@ -82,15 +93,15 @@ static ssize_t on_request_wanted(nghttp2_session *http2, int32_t stream, uint8_t
                                  uint32_t *flags, nghttp2_data_source *source, void *user)
 {
     (void)http2, (void)stream, (void)user;
-    struct session *session = source->ptr;
-    const size_t left = session->request_size - session->sent_size;
-    if (left == 0 && session->method == WATCH) {
+    struct call *call = source->ptr;
+    const size_t left = call->request_size - call->sent_size;
+    if (left == 0 && is_stream(call)) {
         return NGHTTP2_ERR_DEFERRED;
     }
     size = size < left ? size : left;
-    memcpy(out, session->request + session->sent_size, size);
-    session->sent_size += size;
-    if (size == left && session->method != WATCH) {
+    memcpy(out, call->request + call->sent_size, size);
+    call->sent_size += size;
+    if (size == left && !is_stream(call)) {
         *flags |= NGHTTP2_DATA_FLAG_EOF;
     }
     return (ssize_t)size;
@@ -101,55 +112,57 @@ static nghttp2_nv field(const char *name, const char *value)
     return (nghttp2_nv){(uint8_t *)name, (uint8_t *)value, strlen(name), strlen(value), 0};
 }
 
-/* Opens a stream for session->request. */
-static void submit(struct rf_bench_link *link)
+/* Opens a stream for call->request. */
+static void submit(struct rf_bench_link *link, struct call *call)
 {
     struct session *session = link->session;
     const nghttp2_nv fields[] = {
         field(":method", "POST"),
         field(":scheme", "http"),
-        field(":path", paths[session->method]),
+        field(":path", paths[call->method]),
         field(":authority", "localhost"),
         field("content-type", "application/grpc"),
         field("te", "trailers"),
     };
-    const nghttp2_data_provider body = {{.ptr = session}, on_request_wanted};
-    session->sent_size = 0;
+    const nghttp2_data_provider body = {{.ptr = call}, on_request_wanted};
+    call->sent_size = 0;
     session->status = -1;
     session->message[0] = '\0';
-    session->stream = nghttp2_submit_request(session->http2, NULL, fields,
-                                             sizeof(fields) / sizeof(fields[0]), &body, NULL);
-    if (session->stream < 0) {
-        rf_bench_cluster_fail(link->cluster, -EIO, "HTTP/2: %s", nghttp2_strerror(session->stream));
+    call->stream = nghttp2_submit_request(session->http2, NULL, fields,
+                                          sizeof(fields) / sizeof(fields[0]), &body, NULL);
+    if (call->stream < 0) {
+        rf_bench_cluster_fail(link->cluster, -EIO, "HTTP/2: %s", nghttp2_strerror(call->stream));
     }
 }
 
 /* `message` is NULL for an empty one. Names are short enough that each message fits. */
-static void prepare(struct session *session, enum method method, const ProtobufCMessage *message)
+static void prepare(struct call *call, enum method method, const ProtobufCMessage *message)
 {
     const size_t size =
-        message != NULL ? protobuf_c_message_pack(message, session->request + PREFIX_SIZE) : 0;
-    rf_store_be32(session->request + 1, (uint32_t)size);
-    session->request_size = PREFIX_SIZE + size;
-    session->sent_size = 0;
-    session->method = method;
+        message != NULL ? protobuf_c_message_pack(message, call->request + PREFIX_SIZE) : 0;
+    rf_store_be32(call->request + 1, (uint32_t)size);
+    call->request_size = PREFIX_SIZE + size;
+    call->sent_size = 0;
+    call->method = method;
 }
 
 static void call(struct rf_bench_link *link, enum method method, const ProtobufCMessage *message)
 {
     if (rf_bench_cluster_is_ok(link->cluster)) {
+        struct session *session = link->session;
         link->is_busy = true;
-        prepare(link->session, method, message);
-        submit(link);
+        prepare(&session->call, method, message);
+        submit(link, &session->call);
     }
 }
 
 static void call_put(struct rf_bench_link *link)
 {
-    const struct rf_bench_lease *member = &link->member;
-    char key[2 * RF_BENCH_NAME_SIZE + 2], value[RF_BENCH_NAME_SIZE + 16];
+    const struct rf_bench_lease *member = link->member;
+    char key[2 * RF_BENCH_NAME_SIZE + 2], value[2 * RF_BENCH_NAME_SIZE], addr[RF_BENCH_NAME_SIZE];
     (void)snprintf(key, sizeof(key), "/%s/%s", member->group, member->id);
-    (void)snprintf(value, sizeof(value), "%s %u", member->addr, member->weight);
+    (void)snprintf(value, sizeof(value), "%s %u " RF_BENCH_META, rf_bench_lease_addr(member, addr),
+                   member->weight);
     Etcd__Put put = ETCD__PUT__INIT;
     put.key = key;
     put.value = value;
@@ -166,10 +179,10 @@ static void flush_if_ok(struct rf_bench_link *link)
 
 static void send_write(struct rf_bench_link *link)
 {
-    if (link->member.is_new) {
+    if (link->member->stored_ns == 0) {
         Etcd__Grant grant = ETCD__GRANT__INIT;
-        grant.ttl = RF_BENCH_TTL_S;
-        grant.id = link->member.number;
+        grant.ttl = RF_LEASE_TTL_S_DEFAULT;
+        grant.id = link->member->number;
         call(link, GRANT, &grant.base);
     } else {
         call_put(link);
@@ -189,7 +202,28 @@ static void send_count(struct rf_bench_link *link)
     flush_if_ok(link);
 }
 
-/* The watches of a connection fit its initial flow control window, so each is sent at once. */
+/* The unanswered messages of a stream fit its flow control window, so each is sent at once. */
+static void send_message(struct rf_bench_link *link, struct call *stream, enum method method,
+                         const ProtobufCMessage *message)
+{
+    const struct session *session = link->session;
+    prepare(stream, method, message);
+    if (stream->stream == 0) {
+        submit(link, stream);
+    } else {
+        (void)nghttp2_session_resume_data(session->http2, stream->stream); /* it is deferred */
+    }
+    flush_if_ok(link);
+}
+
+static void send_renewal(struct rf_bench_link *link, struct rf_bench_lease *member)
+{
+    struct session *session = link->session;
+    Etcd__KeepAlive keep_alive = ETCD__KEEP_ALIVE__INIT;
+    keep_alive.id = member->number;
+    send_message(link, &session->renewals, KEEP_ALIVE, &keep_alive.base);
+}
+
 static void send_watch(struct rf_bench_link *link, const char *group, uint32_t watcher)
 {
     char first[RF_BENCH_NAME_SIZE + 2], end[RF_BENCH_NAME_SIZE + 2];
@@ -201,14 +235,10 @@ static void send_watch(struct rf_bench_link *link, const char *group, uint32_t w
     create.watch_id = (int64_t)watcher + 1;
     Etcd__Watch watch = ETCD__WATCH__INIT;
     watch.create = &create;
-    struct session *session = link->session;
-    if (!link->is_busy) {
-        call(link, WATCH, &watch.base);
-    } else {
-        prepare(session, WATCH, &watch.base);
-        (void)nghttp2_session_resume_data(session->http2, session->stream); /* it is deferred */
+    if (rf_bench_cluster_is_ok(link->cluster)) {
+        struct session *session = link->session;
+        send_message(link, &session->call, WATCH, &watch.base);
     }
-    flush_if_ok(link);
 }
 
 /* ---- replies ---- */
@@ -237,27 +267,30 @@ static uint64_t take_status(struct rf_bench_cluster *cluster, const Etcd__Status
     return reply->leader == reply->header->member_id ? LEADER : FOLLOWER;
 }
 
-static void take_reply(struct rf_bench_link *link, struct rf_slice data)
+static void take_reply(struct rf_bench_link *link, enum method method, struct rf_slice data)
 {
     static const ProtobufCMessageDescriptor *const types[MEMBER_ADD + 1] = {
+        [KEEP_ALIVE] = &etcd__keep_alive_reply__descriptor,
         [RANGE] = &etcd__range_reply__descriptor,
         [WATCH] = &etcd__watch_reply__descriptor,
         [STATUS] = &etcd__status_reply__descriptor,
     };
     struct session *session = link->session;
-    if (types[session->method] == NULL) {
+    if (types[method] == NULL) {
         session->answer = link->answer + 1;
         return;
     }
-    void *reply = protobuf_c_message_unpack(types[session->method], NULL, data.size, data.data);
+    void *reply = protobuf_c_message_unpack(types[method], NULL, data.size, data.data);
     if (reply == NULL) {
-        rf_bench_cluster_fail(link->cluster, RF_EMALFORMED, "%s: a malformed reply",
-                              paths[session->method]);
+        rf_bench_cluster_fail(link->cluster, RF_EMALFORMED, "%s: a malformed reply", paths[method]);
         return;
     }
-    if (session->method == WATCH) {
+    if (method == WATCH) {
         take_events(link, reply);
-    } else if (session->method == STATUS) {
+    } else if (method == KEEP_ALIVE) {
+        const Etcd__KeepAliveReply *renewal = reply;
+        rf_bench_cluster_renewed(link->cluster, (uint64_t)renewal->id, renewal->ttl > 0);
+    } else if (method == STATUS) {
         session->answer = take_status(link->cluster, reply);
     } else {
         session->answer = (uint64_t)((const Etcd__RangeReply *)reply)->count;
@@ -271,14 +304,18 @@ static size_t take_message(struct rf_bench_link *link, struct rf_slice data)
         return 0;
     }
     const size_t size = rf_load_be32(data.data + 1);
-    take_reply(link, rf_slice(data.data + PREFIX_SIZE, size));
+    const struct session *session = link->session;
+    take_reply(link, session->received, rf_slice(data.data + PREFIX_SIZE, size));
     return PREFIX_SIZE + size;
 }
 
 static int on_data(nghttp2_session *http2, uint8_t flags, int32_t stream, const uint8_t *data,
                    size_t size, void *link)
 {
-    (void)http2, (void)flags, (void)stream;
+    (void)http2, (void)flags;
+    /* The streams can share the input buffer: only watches have replies longer than a frame. */
+    struct session *session = ((struct rf_bench_link *)link)->session;
+    session->received = stream == session->renewals.stream ? KEEP_ALIVE : session->call.method;
     rf_bench_link_split(link, rf_slice(data, size), take_message);
     return 0;
 }
@@ -299,20 +336,21 @@ static int on_header(nghttp2_session *http2, const nghttp2_frame *frame, const u
 
 static int on_close(nghttp2_session *http2, int32_t stream, uint32_t error, void *user)
 {
-    (void)http2, (void)stream, (void)error; /* a call that was reset has no status */
+    (void)http2, (void)error; /* a call that was reset has no status */
     struct rf_bench_link *link = user;
     struct session *session = link->session;
+    struct call *call = stream == session->renewals.stream ? &session->renewals : &session->call;
     /* A repeated call finds that its first attempt has succeeded after all. */
     const bool is_done = session->status == GRPC_OK || session->status == GRPC_PRECONDITION;
     const bool is_transient =
         session->status == GRPC_UNAVAILABLE || session->status == GRPC_EXHAUSTED;
-    if (session->method == WATCH || !(is_done || is_transient)) {
-        rf_bench_cluster_fail(link->cluster, -EIO, "%s: gRPC status %ld: %s",
-                              paths[session->method], session->status, session->message);
+    if (is_stream(call) || !(is_done || is_transient)) {
+        rf_bench_cluster_fail(link->cluster, -EIO, "%s: gRPC status %ld: %s", paths[call->method],
+                              session->status, session->message);
     } else if (is_transient) {
         rf_clock_sleep(RETRY_MS * RF_MS);
-        submit(link);
-    } else if (session->method == GRANT) {
+        submit(link, call);
+    } else if (call->method == GRANT) {
         call_put(link);
     } else {
         rf_bench_link_finish(link, session->answer);
@@ -465,13 +503,14 @@ static void add_node(struct rf_bench_cluster *cluster)
 }
 
 const struct rf_bench_system rf_bench_etcd = {
-    .name = "etcd",
+    .renewal_ms = RF_LEASE_TTL_S_DEFAULT * 1000 / 3,
     .start = start,
     .add_node = add_node,
     .open = open_link,
     .close = close_link,
     .receive = receive,
     .write = send_write,
+    .renew = send_renewal,
     .count = send_count,
     .watch = send_watch,
 };

@@ -10,7 +10,7 @@
 #include "core/base/clock.h"
 #include "core/wire/member.h"
 
-enum { REQUEST_SIZE_MAX = 128, RETRY_MS = 1 };
+enum { REQUEST_SIZE_MAX = 128, RETRY_MS = 1, WRITE_ID = 0 /* a renewal has its lease's number */ };
 
 /* ---- nodes ---- */
 
@@ -19,10 +19,16 @@ static void start_node(struct rf_bench_cluster *cluster, size_t index)
     struct rf_bench_node *node = &cluster->nodes[index];
     char id[RF_BENCH_NAME_SIZE], port[16] = "";
     (void)snprintf(id, sizeof(id), "bench-%zu", index);
+    char urls[RF_BENCH_NODES * (RF_BENCH_NAME_SIZE + 8)];
+    for (size_t i = 0, size = 0; cluster->store != NULL && i < RF_BENCH_NODES; i++) {
+        size += (size_t)snprintf(urls + size, sizeof(urls) - size, "%shttp://%s", i > 0 ? "," : "",
+                                 cluster->store->nodes[(index + i) % RF_BENCH_NODES].addr);
+    }
     /* clang-format off */
     const char *const options[] = {
         "-id", id, "-addr", "127.0.0.1:0", "-bind", "127.0.0.1:0", "-allow-leases",
         index == 0 ? "-cluster-size" : "-registries", index == 0 ? "3" : cluster->nodes[0].peer_addr,
+        cluster->store != NULL ? "-etcd" : NULL, urls,
         NULL,
     };
     /* clang-format on */
@@ -58,23 +64,36 @@ static void open_link(struct rf_bench_link *link)
     rf_bench_link_send(link, rf_wire_preface, sizeof(rf_wire_preface));
 }
 
-static void send_write(struct rf_bench_link *link)
+static void send_lease(struct rf_bench_link *link, struct rf_bench_lease *member, uint32_t id)
 {
-    const struct rf_bench_lease *member = &link->member;
+    char addr[RF_BENCH_NAME_SIZE];
     const struct rf_lease_request lease = {
         .op = RF_LEASE_PUT,
+        .is_held = true,
+        .lease.sequence = ++member->sequence,
         .lease.member.group = member->group,
         .lease.member.id = member->id,
         .lease.member.instance = 1,
-        .lease.member.addr = member->addr,
+        .lease.member.addr = rf_bench_lease_addr(member, addr),
+        .lease.member.meta = RF_BENCH_META,
         .lease.member.has_weight =
             member->weight != RF_REPLICAS_DEFAULT, /* as most clients send it */
         .lease.member.weight = member->weight,
-        .lease.member.ttl_s = RF_BENCH_TTL_S,
+        .lease.member.ttl_s = RF_LEASE_TTL_S_DEFAULT,
     };
     uint8_t frame[RF_WIRE_LEASE_REQUEST_SIZE_MAX];
+    rf_bench_link_send(link, frame, rf_wire_lease_request_encode(frame, id, &lease));
+}
+
+static void send_write(struct rf_bench_link *link)
+{
     link->is_busy = true;
-    rf_bench_link_send(link, frame, rf_wire_lease_request_encode(frame, 0, &lease));
+    send_lease(link, link->member, WRITE_ID);
+}
+
+static void send_renewal(struct rf_bench_link *link, struct rf_bench_lease *member)
+{
+    send_lease(link, member, member->number);
 }
 
 static void send_count(struct rf_bench_link *link)
@@ -127,6 +146,18 @@ static int take_write(struct rf_bench_link *link, struct rf_slice payload, struc
     return 0;
 }
 
+/* A renewal that fails is not repeated before its next turn. */
+static void take_renewal(struct rf_bench_link *link, const struct rf_wire_header *header,
+                         struct rf_slice payload)
+{
+    struct rf_wire_lease_reply reply;
+    const bool is_stored =
+        rf_wire_is_answer(header->status) &&
+        rf_wire_lease_reply_decode(payload.data, payload.size, &reply, NULL) == 0 &&
+        (reply.result == RF_WIRE_LEASE_CONFIRMED || reply.result == RF_WIRE_LEASE_UNCONFIRMED);
+    rf_bench_cluster_renewed(link->cluster, header->request_id, is_stored);
+}
+
 static int take_count(struct rf_bench_link *link, struct rf_slice payload, struct rf_error *err)
 {
     struct rf_wire_info_reply reply;
@@ -173,6 +204,10 @@ static int take_update(struct rf_bench_link *link, uint32_t watcher, struct rf_s
 static int take_reply(struct rf_bench_link *link, const struct rf_wire_header *header,
                       struct rf_slice payload, struct rf_error *err)
 {
+    if (header->op == RF_WIRE_REGISTER && header->request_id != WRITE_ID) {
+        take_renewal(link, header, payload);
+        return 0;
+    }
     if (header->status == RF_WIRE_UNAVAILABLE && header->op == RF_WIRE_REGISTER) {
         repeat_write(link);
         return 0;
@@ -219,12 +254,14 @@ static void receive(struct rf_bench_link *link, struct rf_slice data)
 }
 
 const struct rf_bench_system rf_bench_registries = {
-    .name = "regfast",
+    .renewal_ms = 5000,
+    .file_thread = "rf-store",
     .start = start,
     .add_node = add_node,
     .open = open_link,
     .receive = receive,
     .write = send_write,
+    .renew = send_renewal,
     .count = send_count,
     .match = send_match,
     .watch = send_watch,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * results.h - the report of regfast bench scale: medians, ratios and targets.
+ * results.h - the report of regfast bench scale: medians and their ratios.
  */
 #ifndef RF_BENCH_SCALE_RESULTS_H
 #define RF_BENCH_SCALE_RESULTS_H
@@ -11,13 +11,15 @@
 
 enum { RF_BENCH_SCALE_ROUNDS_MAX = 101 };
 
+/* What is measured. The others are compared with the first. */
+enum rf_bench_subject { RF_BENCH_OWN, RF_BENCH_BASELINE, RF_BENCH_ETCD, RF_BENCH_SUBJECTS };
+
 /* Pointers are borrowed. */
 struct rf_bench_scale_results {
     const struct rf_bench_scale_config *config;
-    const char *etcd_version; /* NULL: etcd was not measured */
-    uint32_t rounds;          /* at least 1 */
-    /* By system, with the registries first, then by round. */
-    double figures[2][RF_BENCH_SCALE_ROUNDS_MAX][RF_BENCH_FIGURES];
+    struct rf_bench_cluster models[RF_BENCH_SUBJECTS]; /* one without a program is not measured */
+    uint32_t rounds;                                   /* at least 1 */
+    double figures[RF_BENCH_SUBJECTS][RF_BENCH_SCALE_ROUNDS_MAX][RF_BENCH_FIGURES];
 };
 
 /* The fields that regfast-bench(1) describes. The caller owns them. */

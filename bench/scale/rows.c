@@ -2,6 +2,7 @@
 #include "bench/scale/rows.h"
 
 #include <errno.h>
+#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,24 +13,25 @@
 #include "core/value/member.h"
 
 enum {
-    WRITERS = 64, /* connections, each with one registration in flight */
+    WRITES_MAX = 100, /* in flight */
     FIRST_PORT = 8080,
     WATCHED_MEMBERS = 24,
-    CHANGE_INTERVAL_MS = 50, /* of the propagation row */
+    CHANGE_INTERVAL_MS = 50, /* of the rows propagation and disk */
     BROADCASTS = 3,          /* changes that all watchers get */
-    MATCHED_CHANGES_MAX = 400,
+    SMALL_MEMBERS_MAX = 100, /* in the group with which the matched one is compared */
+    MATCHED_CHANGES_MAX = 200,
+    DISK_DURATIONS = 8,
     CONNECT_BATCH = 256, /* stays below the listen backlog */
     COUNT_INTERVAL_MS = 10,
     PROGRESS_INTERVAL_MS = 250,
-    WRITER_NODE = 0,
-    WATCHER_NODE = 1,
+    WATCHER_NODE = 1, /* the watched member that changes is at node 0 */
 };
 
 const char *const rf_bench_row_names[RF_BENCH_ROWS] = {
-    "registration", "rest", "memory", "propagation", "watchers", "join", "change",
+    "registration", "rest", "memory", "propagation", "watchers", "disk", "join", "change",
 };
 
-static const char watched[] = "watched", matched[] = "matched";
+static const char watched[] = "watched", matched[] = "matched", small[] = "small";
 
 struct run {
     const struct rf_bench_scale_config *config;
@@ -37,7 +39,7 @@ struct run {
     uint64_t shown_ns;
     struct rf_bench_cluster cluster;
     uint32_t members_count; /* registered so far, which is also the last number */
-    uint32_t port;          /* of the watched member that changes */
+    uint64_t empty_size;    /* the resident memory of the nodes with only the watched group */
     double *figures;
 };
 
@@ -68,6 +70,23 @@ static void pause_for(struct run *run, uint64_t percent)
 {
     rf_bench_cluster_idle(&run->cluster,
                           rf_clock_ns() + run->config->duration_ms * RF_MS * percent / 100, false);
+    run->cluster.progress_ns = rf_clock_ns();
+}
+
+/* The CPUs that the nodes use for renewals alone, over `percent` of the duration. */
+static double cpus_at_rest(struct run *run, uint64_t percent)
+{
+    const uint64_t start_ns = rf_clock_ns();
+    const uint64_t before_ns = rf_bench_cluster_cpu_ns(&run->cluster);
+    pause_for(run, percent);
+    const uint64_t used_ns = rf_bench_cluster_cpu_ns(&run->cluster) - before_ns;
+    return (double)used_ns / (double)(rf_clock_ns() - start_ns);
+}
+
+/* A clock of the nodes' CPU time that stands still while they use `rest_cpus`. */
+static double extra_cpu_ns(struct run *run, double rest_cpus)
+{
+    return (double)rf_bench_cluster_cpu_ns(&run->cluster) - rest_cpus * (double)rf_clock_ns();
 }
 
 static void *allocate(struct run *run, size_t count, size_t size)
@@ -81,14 +100,20 @@ static void *allocate(struct run *run, size_t count, size_t size)
 
 /* ---- members ---- */
 
-static struct rf_bench_lease member_of(const char *group, uint32_t number, uint32_t port)
+/* Starts a write as soon as fewer than WRITES_MAX are in flight. */
+static void start_write(struct run *run, struct rf_bench_lease *member)
 {
-    struct rf_bench_lease member = {.number = number, .weight = RF_REPLICAS_DEFAULT};
-    (void)snprintf(member.group, sizeof(member.group), "%s", group);
-    (void)snprintf(member.id, sizeof(member.id), "member-%07u", number);
-    (void)snprintf(member.addr, sizeof(member.addr), "10.%u.%u.%u:%u", number >> 16 & 255,
-                   number >> 8 & 255, number & 255, port);
-    return member;
+    while (run->cluster.writes_count >= WRITES_MAX && is_ok(run)) {
+        rf_bench_cluster_poll(&run->cluster);
+    }
+    rf_bench_cluster_write(&run->cluster, member);
+}
+
+static void await_writes(struct run *run)
+{
+    while (run->cluster.writes_count > 0 && is_ok(run)) {
+        rf_bench_cluster_poll(&run->cluster);
+    }
 }
 
 static void await_members(struct run *run, size_t node)
@@ -101,7 +126,7 @@ static void await_members(struct run *run, size_t node)
             break;
         }
         show_progress(run, link.answer, run->members_count);
-        rf_clock_sleep(COUNT_INTERVAL_MS * RF_MS);
+        rf_bench_cluster_idle(&run->cluster, rf_clock_ns() + COUNT_INTERVAL_MS * RF_MS, false);
     }
     rf_bench_link_close(&link);
 }
@@ -112,14 +137,18 @@ static const char *group_of(const struct run *run, uint32_t number, char name[RF
     return name;
 }
 
-static void register_next(struct run *run, struct rf_bench_link *link, const char *group)
+static void register_next(struct run *run, const char *group)
 {
+    struct rf_bench_lease *member = &run->cluster.leases[run->members_count];
     const uint32_t number = ++run->members_count;
     char name[RF_BENCH_NAME_SIZE];
-    link->member =
-        member_of(group != NULL ? group : group_of(run, number, name), number, FIRST_PORT);
-    link->member.is_new = true;
-    run->cluster.system->write(link);
+    *member = (struct rf_bench_lease){
+        .number = number, .port = FIRST_PORT, .weight = RF_REPLICAS_DEFAULT};
+    (void)snprintf(member->group, sizeof(member->group), "%s",
+                   group != NULL ? group : group_of(run, number, name));
+    /* As long as the name of a pod in Kubernetes. */
+    (void)snprintf(member->id, sizeof(member->id), "member-5c6f7b8d94-%08u", number);
+    start_write(run, member);
 }
 
 /*
@@ -128,24 +157,11 @@ static void register_next(struct run *run, struct rf_bench_link *link, const cha
  */
 static void register_members(struct run *run, const char *group, uint32_t count)
 {
-    struct rf_bench_link links[WRITERS];
-    const uint32_t last = run->members_count + count;
-    for (size_t i = 0; i < WRITERS; i++) {
-        rf_bench_link_open(&links[i], &run->cluster, i % RF_BENCH_NODES);
+    for (uint32_t i = 0; i < count && is_ok(run); i++) {
+        show_progress(run, i, count);
+        register_next(run, group);
     }
-    while (run->members_count < last && is_ok(run)) {
-        for (size_t i = 0; i < WRITERS && run->members_count < last; i++) {
-            if (!links[i].is_busy) {
-                register_next(run, &links[i], group);
-            }
-        }
-        show_progress(run, count - (last - run->members_count), count);
-        rf_bench_cluster_poll(&run->cluster);
-    }
-    for (size_t i = 0; i < WRITERS; i++) {
-        (void)rf_bench_link_await(&links[i]);
-        rf_bench_link_close(&links[i]);
-    }
+    await_writes(run);
     for (size_t node = 0; node < RF_BENCH_NODES; node++) {
         await_members(run, node);
     }
@@ -154,7 +170,10 @@ static void register_members(struct run *run, const char *group, uint32_t count)
 static void measure_registration(struct run *run)
 {
     const uint64_t before_ns = rf_bench_cluster_cpu_ns(&run->cluster);
+    const uint64_t start_ns = rf_clock_ns();
     register_members(run, NULL, run->config->members);
+    run->figures[RF_BENCH_REGISTRATIONS_PER_S] =
+        run->config->members * 1e9 / (double)(rf_clock_ns() - start_ns);
     run->figures[RF_BENCH_REGISTRATION_CPU_US] =
         (double)(rf_bench_cluster_cpu_ns(&run->cluster) - before_ns) / 1e3 / run->config->members;
     pause_for(run, 25); /* the next row must not see the aftermath */
@@ -163,11 +182,10 @@ static void measure_registration(struct run *run)
 static void measure_rest(struct run *run)
 {
     const uint64_t start_ns = rf_clock_ns();
-    const uint64_t before_ns = rf_bench_cluster_cpu_ns(&run->cluster);
-    pause_for(run, 100);
-    const uint64_t used_ns = rf_bench_cluster_cpu_ns(&run->cluster) - before_ns;
-    run->figures[RF_BENCH_REST_CPU_PERCENT] =
-        100 * (double)used_ns / (double)(rf_clock_ns() - start_ns);
+    const uint64_t before = run->cluster.renewals_count;
+    run->figures[RF_BENCH_REST_CPU_PERCENT] = 100 * cpus_at_rest(run, 100);
+    run->figures[RF_BENCH_RENEWALS_PER_S] =
+        (double)(run->cluster.renewals_count - before) * 1e9 / (double)(rf_clock_ns() - start_ns);
 }
 
 static void match_all_groups(struct run *run, size_t node)
@@ -188,8 +206,47 @@ static void measure_memory(struct run *run)
     for (size_t node = 0; node < RF_BENCH_NODES && run->cluster.system->match != NULL; node++) {
         match_all_groups(run, node);
     }
-    run->figures[RF_BENCH_MEMORY_MIB] =
-        (double)rf_bench_cluster_resident_size(&run->cluster) / RF_BENCH_NODES / (1024 * 1024);
+    const double size = (double)rf_bench_cluster_resident_size(&run->cluster);
+    run->figures[RF_BENCH_MEMORY_MIB] = size / RF_BENCH_NODES / (1024 * 1024);
+    run->figures[RF_BENCH_MEMBER_BYTES] =
+        (size - (double)run->empty_size) / RF_BENCH_NODES / run->config->members;
+}
+
+/* The bytes that a node writes for each of `count` changes of address, one every `interval_ms`. */
+static double written_per_change(struct run *run, uint32_t count, uint64_t interval_ms)
+{
+    const uint64_t before = rf_bench_cluster_written_size(&run->cluster);
+    const uint64_t start_ns = rf_clock_ns();
+    for (uint32_t i = 0; i < count && is_ok(run); i++) {
+        struct rf_bench_lease *member =
+            &run->cluster.leases[WATCHED_MEMBERS + i % run->config->members];
+        show_progress(run, i, count);
+        (void)rf_bench_link_await(rf_bench_cluster_holder(&run->cluster, member));
+        member->port ^= 1;
+        start_write(run, member);
+        rf_bench_cluster_idle(&run->cluster, start_ns + (i + 1) * interval_ms * RF_MS, false);
+    }
+    await_writes(run);
+    pause_for(run, 25); /* the files follow with a delay */
+    return (double)(rf_bench_cluster_written_size(&run->cluster) - before) / RF_BENCH_NODES / count;
+}
+
+/*
+ * Single changes show what is written for each batch or on a timer, but rarely see a compaction.
+ * The burst changes each member twice, so a file that is compacted at twice its size cannot avoid
+ * one.
+ */
+static void measure_disk(struct run *run)
+{
+    run->figures[RF_BENCH_DISK_STEADY_BYTES] = (double)NAN;
+    run->figures[RF_BENCH_DISK_BURST_BYTES] = (double)NAN;
+    if (run->cluster.system->file_thread != NULL) {
+        const uint32_t count = DISK_DURATIONS * run->config->duration_ms / CHANGE_INTERVAL_MS + 1;
+        run->figures[RF_BENCH_DISK_STEADY_BYTES] =
+            written_per_change(run, count, CHANGE_INTERVAL_MS);
+        run->figures[RF_BENCH_DISK_BURST_BYTES] =
+            written_per_change(run, 2 * run->config->members, 0);
+    }
 }
 
 static void measure_join(struct run *run)
@@ -203,7 +260,6 @@ static void measure_join(struct run *run)
 /* ---- watches ---- */
 
 struct watchers {
-    struct rf_bench_link writer;
     struct rf_bench_link *links;
     size_t links_count;
 };
@@ -224,7 +280,6 @@ static void open_watchers(struct run *run, struct watchers *watchers, uint32_t c
     cluster->watchers_count = count;
     cluster->awaited_port = 1;
     cluster->reached_count = 0;
-    rf_bench_link_open(&watchers->writer, cluster, WRITER_NODE);
     for (uint32_t i = 0; i < count && watchers->links != NULL && is_ok(run); i++) {
         if (i % shared == 0) {
             rf_bench_link_open(&watchers->links[watchers->links_count++], cluster, WATCHER_NODE);
@@ -239,8 +294,7 @@ static void open_watchers(struct run *run, struct watchers *watchers, uint32_t c
 
 static void close_watchers(struct run *run, struct watchers *watchers)
 {
-    (void)rf_bench_link_await(&watchers->writer);
-    rf_bench_link_close(&watchers->writer);
+    await_writes(run);
     for (size_t i = 0; i < watchers->links_count; i++) {
         rf_bench_link_close(&watchers->links[i]);
     }
@@ -251,31 +305,30 @@ static void close_watchers(struct run *run, struct watchers *watchers)
 }
 
 /* Moves the first watched member to the next port, so that an update tells which change it has. */
-static void change_port(struct run *run, struct rf_bench_link *writer)
+static void change_port(struct run *run)
 {
-    writer->member = member_of(watched, 1, ++run->port);
-    run->cluster.awaited_port = run->port;
+    struct rf_bench_lease *member = &run->cluster.leases[0];
+    run->cluster.awaited_port = ++member->port;
     run->cluster.reached_count = 0;
-    run->cluster.system->write(writer);
+    start_write(run, member);
 }
 
 /* A change has arrived once the watcher has it or a later one. */
-static void time_changes(struct run *run, struct rf_bench_link *writer, double *times_ms,
-                         size_t count)
+static void time_changes(struct run *run, double *times_ms, size_t count)
 {
-    const uint32_t first_port = run->port + 1;
+    const uint32_t first_port = run->cluster.leases[0].port + 1;
     const uint64_t start_ns = rf_clock_ns();
     size_t sent = 0, arrived = 0;
     while (arrived < count && is_ok(run)) {
         const uint64_t due_ns = start_ns + sent * CHANGE_INTERVAL_MS * RF_MS;
-        if (sent == count || writer->is_busy) {
+        if (sent == count || run->cluster.writes_count > 0) {
             rf_bench_cluster_poll(&run->cluster);
         } else if (rf_clock_ns() < due_ns) {
             rf_bench_cluster_idle(&run->cluster, due_ns, true);
         } else {
             show_progress(run, sent, count);
             times_ms[sent++] = (double)(rf_clock_ns() - start_ns) / 1e6;
-            change_port(run, writer);
+            change_port(run);
         }
         for (; arrived < sent && first_port + arrived <= run->cluster.ports[0]; arrived++) {
             times_ms[arrived] = (double)(rf_clock_ns() - start_ns) / 1e6 - times_ms[arrived];
@@ -290,7 +343,7 @@ static void measure_propagation(struct run *run)
     struct watchers watchers;
     open_watchers(run, &watchers, 1);
     if (times_ms != NULL) {
-        time_changes(run, &watchers.writer, times_ms, count);
+        time_changes(run, times_ms, count);
         run->figures[RF_BENCH_PROPAGATION_P50_MS] = rf_bench_micro_median(times_ms, count);
         run->figures[RF_BENCH_PROPAGATION_P99_MS] = times_ms[count * 99 / 100];
     }
@@ -302,19 +355,21 @@ static void measure_watchers(struct run *run)
 {
     struct watchers watchers;
     open_watchers(run, &watchers, run->config->watchers);
-    uint64_t used_ns = 0, longest_ns = 0;
+    pause_for(run, 12);
+    double used_ns = 0;
+    uint64_t longest_ns = 0;
     for (size_t i = 0; i < BROADCASTS && is_ok(run); i++) {
-        pause_for(run, 12);
-        const uint64_t before_ns = rf_bench_cluster_cpu_ns(&run->cluster);
+        const double rest_cpus = cpus_at_rest(run, 12);
+        const double before_ns = extra_cpu_ns(run, rest_cpus);
         const uint64_t start_ns = rf_clock_ns();
-        change_port(run, &watchers.writer);
+        change_port(run);
         await_watchers(run, run->config->watchers);
         const uint64_t took_ns = rf_clock_ns() - start_ns;
         longest_ns = took_ns > longest_ns ? took_ns : longest_ns;
-        (void)rf_bench_link_await(&watchers.writer);
-        used_ns += rf_bench_cluster_cpu_ns(&run->cluster) - before_ns;
+        await_writes(run);
+        used_ns += extra_cpu_ns(run, rest_cpus) - before_ns;
     }
-    run->figures[RF_BENCH_WATCHERS_CPU_MS] = (double)used_ns / 1e6 / BROADCASTS;
+    run->figures[RF_BENCH_WATCHERS_CPU_MS] = used_ns / 1e6 / BROADCASTS;
     run->figures[RF_BENCH_WATCHERS_LAST_MS] = (double)longest_ns / 1e6;
     close_watchers(run, &watchers);
 }
@@ -325,12 +380,13 @@ static void measure_watchers(struct run *run)
  * Looks up a key on each registry until the answer comes from a new version of the group. So each
  * applies each change separately.
  */
-static void match_everywhere(struct run *run, struct rf_bench_link links[RF_BENCH_NODES])
+static void match_everywhere(struct run *run, const char *group,
+                             struct rf_bench_link links[RF_BENCH_NODES])
 {
     for (size_t node = 0; node < RF_BENCH_NODES && run->cluster.system->match != NULL; node++) {
         const uint64_t known = links[node].answer;
         while (is_ok(run)) {
-            run->cluster.system->match(&links[node], matched);
+            run->cluster.system->match(&links[node], group);
             if (rf_bench_link_await(&links[node]) > known) {
                 break;
             }
@@ -339,48 +395,75 @@ static void match_everywhere(struct run *run, struct rf_bench_link links[RF_BENC
     }
 }
 
-/* Members drain and return, one change after the other. */
-static void measure_change(struct run *run)
+/* The CPU time of a change in us, while `members` drain and return, one after the other. */
+static double cpu_per_change(struct run *run, struct rf_bench_lease *members,
+                             uint32_t members_count)
 {
-    const uint32_t members = run->config->matched_members;
-    const uint32_t count = members < MATCHED_CHANGES_MAX ? members : MATCHED_CHANGES_MAX;
-    const uint32_t first = run->members_count + 1;
-    struct rf_bench_link writer, readers[RF_BENCH_NODES];
-    register_members(run, matched, members);
-    rf_bench_link_open(&writer, &run->cluster, WRITER_NODE);
+    const uint32_t pairs = (uint32_t)rf_earlier(members_count, MATCHED_CHANGES_MAX / 2);
+    struct rf_bench_link readers[RF_BENCH_NODES];
     for (size_t node = 0; node < RF_BENCH_NODES; node++) {
         rf_bench_link_open(&readers[node], &run->cluster, node);
     }
-    match_everywhere(run, readers);
+    match_everywhere(run, members->group, readers);
     pause_for(run, 12);
-    const uint64_t before_ns = rf_bench_cluster_cpu_ns(&run->cluster);
-    for (uint32_t i = 0; i < count && is_ok(run); i++) {
-        show_progress(run, i, count);
-        writer.member = member_of(matched, first + i / 2 * (members / count), FIRST_PORT);
-        writer.member.weight = i % 2 == 0 ? 0 : RF_REPLICAS_DEFAULT;
-        run->cluster.system->write(&writer);
-        (void)rf_bench_link_await(&writer);
-        match_everywhere(run, readers);
+    const double rest_cpus = cpus_at_rest(run, 12);
+    const double before_ns = extra_cpu_ns(run, rest_cpus);
+    for (uint32_t i = 0; i < 2 * pairs && is_ok(run); i++) {
+        struct rf_bench_lease *member = &members[(size_t)(i / 2) * (members_count / pairs)];
+        show_progress(run, i / 2, pairs);
+        member->weight = i % 2 == 0 ? 0 : RF_REPLICAS_DEFAULT;
+        start_write(run, member);
+        await_writes(run);
+        match_everywhere(run, member->group, readers);
     }
-    run->figures[RF_BENCH_CHANGE_CPU_US] =
-        (double)(rf_bench_cluster_cpu_ns(&run->cluster) - before_ns) / 1e3 / count;
-    rf_bench_link_close(&writer);
+    const double used_ns = extra_cpu_ns(run, rest_cpus) - before_ns;
     for (size_t node = 0; node < RF_BENCH_NODES; node++) {
         rf_bench_link_close(&readers[node]);
     }
+    return used_ns / 1e3 / (2 * pairs);
+}
+
+static uint32_t small_members(const struct rf_bench_scale_config *config)
+{
+    return (uint32_t)rf_earlier(config->matched_members, SMALL_MEMBERS_MAX);
+}
+
+static void measure_change(struct run *run)
+{
+    const uint32_t small_count = small_members(run->config);
+    struct rf_bench_lease *members = &run->cluster.leases[run->members_count];
+    register_members(run, small, small_count);
+    register_members(run, matched, run->config->matched_members);
+    const double small_us = cpu_per_change(run, members, small_count);
+    const double large_us =
+        cpu_per_change(run, members + small_count, run->config->matched_members);
+    run->figures[RF_BENCH_CHANGE_CPU_US] = large_us;
+    run->figures[RF_BENCH_CHANGE_SMALL_CPU_US] = small_us;
+    run->figures[RF_BENCH_CHANGE_GROWTH] = small_us > 0 ? large_us / small_us : (double)NAN;
 }
 
 /* ---- a round ---- */
 
-static void measure_rows(struct run *run, uint32_t rows)
+static void measure_rows(struct run *run, uint32_t rows, uint32_t members_count)
 {
     static void (*const measure[RF_BENCH_ROWS])(struct run *) = {
         measure_registration, measure_rest, measure_memory, measure_propagation,
-        measure_watchers,     measure_join, measure_change,
+        measure_watchers,     measure_disk, measure_join,   measure_change,
     };
+    const struct rf_bench_scale_config *config = run->config;
+    struct rf_bench_cluster store = {"etcd", &rf_bench_etcd, "etcd", .signal = run->cluster.signal,
+                                     .epoll_fd = -1};
     begin_step(run, "start");
-    rf_bench_cluster_start(&run->cluster, run->config->data_dir);
+    if (config->has_store && run->cluster.system == &rf_bench_registries) {
+        rf_bench_cluster_start(&store, config->data_dir);
+        run->cluster.store = &store;
+        run->cluster.err = store.err;
+    }
+    rf_bench_cluster_start(&run->cluster, config->data_dir);
+    rf_bench_cluster_add_leases(&run->cluster, WATCHED_MEMBERS + members_count,
+                                config->members_per_connection, config->renewal_ms);
     register_members(run, watched, WATCHED_MEMBERS); /* also waits for the cluster to form */
+    run->empty_size = rf_bench_cluster_resident_size(&run->cluster);
     for (size_t row = 0; row < RF_BENCH_ROWS && is_ok(run); row++) {
         if ((rows & 1U << row) != 0) {
             begin_step(run, rf_bench_row_names[row]);
@@ -388,6 +471,8 @@ static void measure_rows(struct run *run, uint32_t rows)
         }
     }
     rf_bench_cluster_stop(&run->cluster);
+    rf_bench_cluster_stop(&store);
+    run->cluster.store = NULL;
     rf_bench_micro_progress_end();
 }
 
@@ -399,16 +484,17 @@ int rf_bench_scale_round(const struct rf_bench_scale_config *config, struct rf_b
     const uint32_t change = config->rows & 1U << RF_BENCH_CHANGE;
     const uint32_t others = config->rows & ~change;
     const uint32_t parts[] = {others != 0 ? others | 1U << RF_BENCH_REGISTRATION : 0, change};
+    const uint32_t counts[] = {config->members, small_members(config) + config->matched_members};
     for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++) {
         if (parts[i] == 0) {
             continue;
         }
-        struct run run = {config, title, "start", .cluster = *model, .port = FIRST_PORT};
+        struct run run = {config, title, "start", .cluster = *model};
         run.figures = ret_figures;
-        measure_rows(&run, parts[i]);
+        measure_rows(&run, parts[i], counts[i]);
         if (!is_ok(&run)) {
-            return rf_error_set(err, run.cluster.err.code, "%s: %s: %s", model->system->name,
-                                run.step, run.cluster.err.text);
+            return rf_error_set(err, run.cluster.err.code, "%s: %s: %s", model->name, run.step,
+                                run.cluster.err.text);
         }
         memcpy(model->version, run.cluster.version, sizeof(model->version));
     }

@@ -96,12 +96,12 @@ def print_scale(report):
           .format(**report))
     if report["etcd_version"]:
         print(f"etcd     {report['etcd_version']}")
-    print(f"rounds   {len(report['results'][0]['regfast_rounds'])}")
-    table([{**row, "met": {True: "yes", False: "no"}.get(row["met"]),
-            "target": f"{row['ratio_max']:.2f}" if "ratio_max" in row else f"{row['regfast_max']:.0f} {row['unit']}"}
-           for row in report["results"]],
-          ("figure", "title", ""), ("unit", "unit", ""), ("regfast", "regfast", ".2f"), ("etcd", "etcd", ".2f"),
-          ("ratio", "ratio", ".2f"), ("target", "target", "s"), ("met", "met", ""))
+    first = report["results"][0]
+    print(f"leases   {report['store']}")
+    print(f"rounds   {len(first['rounds']['regfast'])}")
+    table([{**row, **row["medians"], **{f"of {name}": ratio for name, ratio in row["ratios"].items()}} for row in report["results"]],
+          ("figure", "title", ""), ("unit", "unit", ""), *((name, name, ".2f") for name in first["medians"]),
+          *((f"of {name}", f"of {name}", ".2f") for name in first["ratios"]))
 
 
 def print_ring(report):
@@ -160,9 +160,10 @@ def panels_of(kind, report):
             panels[curve["panel"], curve["x_title"], curve["y_title"], curve["axes"]][curve["name"]] += curve["points"]
     elif kind == "scale":
         for row in report["results"]:
-            for system in "regfast", "etcd":
-                for point in enumerate(row[f"{system}_rounds"], 1):
-                    panels[row["title"], "round", row["unit"], "linear"][system].append(point)
+            for system, values in row["rounds"].items():
+                for number, value in enumerate(values, 1):
+                    if value is not None:
+                        panels[row["title"], "round", row["unit"], "linear"][system].append((number, value))
     else:
         named = [(f"{result['name']} {result['engine'] or ''}", result) for result in report["results"]]
         for name, result in sorted(named, key=lambda pair: pair[1]["depth"]):

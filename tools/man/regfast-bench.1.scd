@@ -61,17 +61,27 @@ The host:
 A cluster:
 
 *scale*
-	Starts three registries, and three *etcd*(1) nodes with a lease and a key for each member. Measures both in
-	interleaved rounds, and shows the medians, their ratio and its target. A missed target is no error. CPU time is the
-	sum of the three nodes. *-peers=false* leaves etcd out. *-rows* _LIST_ selects from:
+	Starts three registries, and three *etcd*(1) nodes with a lease and a key for each member. Measures them in
+	interleaved rounds, and shows the medians and their ratios. *-peers=false* leaves etcd out. *-baseline* _PATH_ also
+	measures another registry program, such as an older one. With *-etcd-store* the registries keep their leases in etcd.
+
+	The members hold their leases, and renew them during all rows, as the libraries do. The TTL is 30 seconds, and the
+	benchmark fails if a lease lapses. *-members-per-connection* leases share a connection. CPU time is the sum of the three
+	nodes, without their store. *-rows* _LIST_ selects from:
 
 	- _propagation_: the time from a write at one node until a watcher on another has it, at 20 changes a second.
-	- _registration_: the CPU time to register one of *-members* in *-groups*, with 64 in flight.
-	- _change_: the CPU time of one change in a group of *-matched-members*. Each registry answers a lookup after it.
-	- _memory_: the resident memory of a node, after each registry has answered a lookup in each group.
-	- _rest_: CPU use without requests, in percent of one CPU.
+	- _registration_: the rate at which *-members* in *-groups* register, with 100 in flight, and the CPU time for one. That
+	  includes the renewals of the earlier ones.
+	- _change_: the CPU time of one change in a group of *-matched-members*, and in one of 100, beyond that of the renewals.
+	  Each registry answers a lookup after it.
+	- _memory_: the resident memory of a node, after each registry has answered a lookup in each group, and its growth for
+	  each member.
+	- _rest_: CPU use with only renewals, in percent of one CPU, and the rate of the renewals that succeed.
+	- _disk_: the bytes that a registry writes to its data directory for one change. It is measured at 20 changes a second,
+	  and in a burst of two changes for each member, which includes compaction. etcd has no such figure.
 	- _join_: the time until a fourth node has all members.
-	- _watchers_: the CPU time and the delay until one change has reached all *-watchers* of one node.
+	- _watchers_: the CPU time and the delay until one change has reached all *-watchers* of one node. The CPU time excludes
+	  that of the renewals.
 
 Single lookups, without a network:
 
@@ -105,8 +115,9 @@ for a second, every request of that second counts as slow. Use it to measure lat
 	A result of *ring* has _members_, _replicas_, _method_, _ns_single_, _ns_batch_, _bytes_per_point_, _build_ms_, _add_ms_,
 	_memcpy_ms_ and _max_over_mean_.
 
-	A result of *scale* has _row_, _name_, _title_, _unit_, the medians _regfast_ and _etcd_, _ratio_, the target _ratio_max_ or
-	_regfast_max_, _met_, _regfast_rounds_ and _etcd_rounds_. Only *compare* has _ratios_.
+	A result of *scale* has _row_, _name_, _title_, _unit_, and the objects _medians_, _ratios_ and _rounds_. Their keys
+	are _regfast_, _baseline_ and _etcd_, and a ratio is the median of regfast over that of the key. The report of
+	*compare* has _ratios_ beside its _results_.
 
 *-csv*
 	Prints one result per line, after a header. Not for *scale*, *ring* and *local*.
@@ -162,9 +173,9 @@ Compare lookups among a million members with redis and memcached, which get a mi
 
 	regfast bench compare -groups 10000 -keys 1000000 -grid 8x32
 
-Measure a million members and 35 000 watchers, without etcd:
+Compare the memory and the propagation delay with those of an older release:
 
-	regfast bench scale -peers=false -rounds 1 -members 1000000 -groups 10000 -watchers 35000 -watchers-per-connection 4
+	regfast bench scale -peers=false -rows memory,propagation -baseline /opt/regfast-0.1.0/bin/registry
 
 # SEE ALSO
 
