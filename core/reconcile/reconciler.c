@@ -687,6 +687,9 @@ bool rf_reconciler_apply(struct rf_reconciler *reconciler, uint8_t source,
         return put_all(reconciler, source, event);
     case RF_SOURCE_SNAPSHOT:
         return apply_snapshot(reconciler, source, event);
+    case RF_SOURCE_PANIC_THRESHOLD:
+        (void)rf_member_table_set_panic_threshold(reconciler->table, event->panic_threshold);
+        break;
     case RF_SOURCE_DRAIN:
         rf_claims_note_drain(&reconciler->claims, &event->drain);
         return rf_member_table_put_drain(reconciler->table, &event->drain);

@@ -54,6 +54,8 @@ enum rf_source_event_kind {
     /* Sets or lifts a drain mark, which takes a member out of its ring. After an RF_SOURCE_SNAPSHOT
      * event, the source sends all marks again. */
     RF_SOURCE_DRAIN,
+    /* Sets the threshold of rf_member_table_set_panic_threshold. At most one source sends it. */
+    RF_SOURCE_PANIC_THRESHOLD,
     /* Replaces one group. If a source sends these events, its RF_SOURCE_SNAPSHOT event has no
      * members. The source follows that event with an RF_SOURCE_GROUP event for each group. */
     RF_SOURCE_GROUP,
@@ -78,6 +80,7 @@ struct rf_source_event {
     const struct rf_member *const *members; /* records; in RF_SOURCE_REMOVE, any members */
     const struct rf_tag_notes *notes;       /* gossip only: one for each member */
     size_t count;
+    unsigned panic_threshold;            /* set for RF_SOURCE_PANIC_THRESHOLD, in percent */
     struct rf_drain drain;               /* set for RF_SOURCE_DRAIN, which has no members */
     const struct rf_source_group *group; /* set for RF_SOURCE_GROUP */
     /* Optional. The `group` of the source's previous RF_SOURCE_GROUP event for the same group name.
@@ -113,11 +116,6 @@ struct rf_source {
     /* Optional. How current the members are, as of the last event that `next` returned. */
     struct rf_freshness (*freshness)(const struct rf_source *source);
 
-    /* Optional; at most one source sets it. Returns the threshold for panic mode, in percent. If a
-     * smaller share of a group's members is healthy, the members whose health check timed out stay
-     * in the ring. */
-    unsigned (*panic_threshold)(const struct rf_source *source);
-
     /* Optional housekeeping. Called about once a second, after pending changes are published. */
     void (*tick)(struct rf_source *source);
 
@@ -127,13 +125,6 @@ struct rf_source {
      * (rf_clock_ns) by which the source wants to be called again, or UINT64_MAX for no deadline. */
     uint64_t (*published)(struct rf_source *source, const struct rf_catalog *catalog,
                           bool is_complete);
-
-    /* The reconciler sets these callbacks. A source that accepts writes calls them to ask whether a
-     * member or a group would be accepted. See rf_reconciler_admit and rf_claims_admit. */
-    int (*admit)(void *context, const struct rf_member *member, struct rf_error *err);
-    int (*admit_group)(void *context, const char *group, enum rf_member_source source,
-                       struct rf_error *err);
-    void *admit_context;
 };
 
 #endif

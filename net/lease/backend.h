@@ -1,54 +1,69 @@
 /* SPDX-License-Identifier: MIT
  *
- * backend.h - the interface to an external store for leases. The only such store is etcd.
+ * backend.h - the interface to a store for leases.
  *
- * Without a backend, the lease state machine (core/lease/leases.h) stores the leases. With a
- * backend, the lease source still authorizes writes, checks them against the limits, and runs
- * health checks and probes. It passes each authorized write to the backend as an "order". The
- * backend stores the members' leases, and the drain marks and check results of their groups. It
- * reports its members to the reconciler through a separate source.
+ * There are two backends: the embedded one (embedded.h), and etcd. A backend stores the leases and
+ * the results of their health checks. It gets each authorized write as an "order", and its members
+ * reach the reconciler through a source. etcd also stores the drain marks of its groups.
  *
  * Threads: any thread that holds the lock of struct rf_lease_shared. No function blocks.
  */
 #ifndef RF_NET_LEASE_BACKEND_H
 #define RF_NET_LEASE_BACKEND_H
 
-#include "core/lease/leases.h"
+#include "net/lease/shared.h"
 #include "net/service/write/write_queue.h"
 
 struct rf_lease_order {
     /* The client's pending write, or NULL if no client waits for a reply, as with RF_LEASE_CLOSED.
-     * The backend must set the write's results, call rf_lease_writes_conclude, and then complete
-     * the write. */
+     * The backend sets its results. */
     struct rf_pending_write *write;
     struct rf_lease_request request; /* its strings are valid only during `submit` */
     struct rf_quota quota;           /* the quota of the writer's access token */
-    /* The error that the client gets if the catalog cannot accept the member, for example because
-     * of a limit. Its code is 0 if there is no such error. The backend ignores the error unless the
-     * write adds the member, or changes its weight or placement. */
-    struct rf_error refusal;
+
+    /* These two are set for a PUT, and may be used only during `submit`. */
+    const struct rf_group *group; /* in the published catalog, or NULL */
+    rf_leases_admit *admit;       /* checks the member against the catalog's limits */
+
+    /* For a backend that completes `write` itself, directly before it does so. Logs the result.
+     * Returns false, and replaces the result with an error, if the write is a PUT whose access
+     * token has been revoked meanwhile. */
+    bool (*conclude)(const struct rf_lease_order *order);
+    void *context; /* of `admit` and `conclude` */
 };
 
 struct rf_lease_backend {
-    /* rf_lease_source_set_backend sets these two fields. */
-    struct rf_lease_shared *shared;
-    struct rf_lease_writes *writes;
+    struct rf_lease_shared *shared; /* set by rf_lease_add_backend */
+    enum rf_member_source source;   /* the source that reports the backend's members */
 
-    enum rf_member_source source; /* the source that reports the backend's members */
+    /* Returns true if the backend will complete the write. Otherwise the write has its results. */
+    bool (*submit)(struct rf_lease_backend *backend, const struct rf_lease_order *order);
 
-    void (*submit)(struct rf_lease_backend *backend, const struct rf_lease_order *order);
-
-    /* These three behave like rf_leases_revoke, rf_leases_visit_checks and rf_leases_report_check
-     * in core/lease/leases.h. However, in the lease passed to `is_revoked`, only the group and the
-     * name of the access token are set. */
+    /* These four behave like the functions of the same names in core/lease/leases.h. However,
+     * `is_revoked` may read only the lease's group and the name of its access token. */
     size_t (*revoke)(struct rf_lease_backend *backend,
                      bool (*is_revoked)(void *context, const struct rf_lease *lease),
                      void *context);
     void (*visit_checks)(struct rf_lease_backend *backend, rf_leases_visit_check *visit,
                          void *context);
+    uint64_t (*checks_version)(struct rf_lease_backend *backend);
     int (*report_check)(struct rf_lease_backend *backend, const struct rf_lease *lease,
                         const struct rf_lease_check_result *result);
-    uint64_t checks_version;
 };
+
+/* Makes `backend` take all new leases. Call it before any thread starts. `backend` is borrowed. */
+static inline void rf_lease_add_backend(struct rf_lease_shared *shared,
+                                        struct rf_lease_backend *backend)
+{
+    RF_ASSERT(shared->backends_count < RF_LEASE_BACKENDS_MAX);
+    shared->backends[shared->backends_count++] = backend;
+    backend->shared = shared;
+}
+
+/* The backend that takes new leases. */
+static inline struct rf_lease_backend *rf_lease_backend(const struct rf_lease_shared *shared)
+{
+    return shared->backends[shared->backends_count - 1];
+}
 
 #endif

@@ -2,8 +2,7 @@
  *
  * A "check" is the recurring health check of one member. It is in the list `open` while it has a
  * connection to the member, and otherwise in the list `idle`. The members to check come from the
- * two places that store leases: the lease state machine (core/lease/leases.h) and the optional
- * "backend", which uses etcd (backend.h).
+ * backends, which store the leases (backend.h).
  */
 #include "net/lease/checks.h"
 
@@ -33,8 +32,7 @@ struct checked {
     struct rf_lease lease;
     struct rf_lease_check_result reported; /* the last result reported to the lease's store */
     uint64_t generation;
-    /* The backend that stores the lease, or NULL if the lease state machine stores it. */
-    struct rf_lease_backend *backend;
+    struct rf_lease_backend *backend; /* stores the lease */
     bool is_open;
     bool is_open_failing;
     char texts[];
@@ -150,23 +148,23 @@ static uint64_t take_list(struct rf_checks *checks, uint64_t now_ns)
     if (now_ns < checks->list_ns) {
         return checks->list_ns;
     }
-    const struct rf_leases *leases = rf_lease_lock(checks->shared);
-    struct rf_lease_backend *backend = checks->shared->backend;
-    const uint64_t version =
-        rf_leases_checks_version(leases) + (backend != NULL ? backend->checks_version : 0);
+    struct rf_lease_shared *shared = checks->shared;
+    (void)rf_lease_lock(shared);
+    uint64_t version = 0;
+    for (size_t i = 0; i < shared->backends_count; i++) {
+        version += shared->backends[i]->checks_version(shared->backends[i]);
+    }
     const bool is_changed = checks->version != version || checks->is_incomplete;
     if (is_changed) {
         checks->version = version;
         checks->generation++;
         checks->is_incomplete = false;
-        checks->visited = NULL;
-        rf_leases_visit_checks(leases, take_member, checks);
-        checks->visited = backend;
-        if (backend != NULL) {
-            backend->visit_checks(backend, take_member, checks);
+        for (size_t i = 0; i < shared->backends_count; i++) {
+            checks->visited = shared->backends[i];
+            checks->visited->visit_checks(checks->visited, take_member, checks);
         }
     }
-    rf_lease_unlock(checks->shared);
+    rf_lease_unlock(shared);
     if (is_changed) {
         remove_old(checks);
         checks->list_ns = now_ns + LIST_INTERVAL_MS * RF_MS + 10 * (rf_clock_ns() - now_ns);
@@ -213,10 +211,8 @@ static void report(struct rf_checks *checks, struct checked *checked)
         result.has_passed == reported->has_passed) {
         return;
     }
-    struct rf_leases *leases = rf_lease_lock(checks->shared);
-    struct rf_lease_backend *backend = checked->backend;
-    if ((backend != NULL ? backend->report_check(backend, &checked->lease, &result)
-                         : rf_leases_report_check(leases, &checked->lease, &result)) == 0) {
+    (void)rf_lease_lock(checks->shared);
+    if (checked->backend->report_check(checked->backend, &checked->lease, &result) == 0) {
         *reported = result;
         reported->output = NULL;
     }

@@ -2,8 +2,8 @@
  *
  * checks.h - the check thread, which runs the health checks of leased members.
  *
- * The lease state machine, or the etcd backend (backend.h), provides the list of members that this
- * registry must check. The thread also runs the probes that detect crashed members (probes.h).
+ * The backends (backend.h) provide the list of members that this registry must check. The thread
+ * also runs the probes that detect crashed members (probes.h).
  */
 #ifndef RF_NET_LEASE_CHECKS_H
 #define RF_NET_LEASE_CHECKS_H
@@ -30,16 +30,11 @@ struct rf_checks {
     struct rf_list open;
     size_t open_count;
     size_t failing_count; /* checks in `open` whose members are failing */
-    /* The lease state machine and the etcd backend each increase a counter when their list of
-     * members to check changes. This is the sum of both counters at the time when the lists were
-     * last read. */
-    uint64_t version;
-    uint64_t generation; /* how many times the list of members has been read */
-    /* The backend whose members are being read. It is NULL while the members of the lease state
-     * machine are read. */
-    struct rf_lease_backend *visited;
-    uint64_t list_ns; /* the earliest time to read the list again */
-    uint64_t scan_ns; /* when `idle` is scanned next */
+    uint64_t version;     /* the sum of the backends' `checks_version` when their lists were read */
+    uint64_t generation;  /* how many times the list of members has been read */
+    struct rf_lease_backend *visited; /* the backend whose members are being read */
+    uint64_t list_ns;                 /* the earliest time to read the list again */
+    uint64_t scan_ns;                 /* when `idle` is scanned next */
     struct rf_log_limit log_limit;
     bool is_incomplete; /* memory ran out while the list was last read */
     /* The result of loading libcurl: 1 if loaded, 0 if not tried yet, or a negative error code. */

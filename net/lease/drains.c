@@ -87,7 +87,7 @@ static int check_drain(const struct rf_lease_drains *drains, const struct rf_cat
                        const struct rf_lease_request *request, struct rf_error *err)
 {
     const struct rf_leases *leases = drains->shared->leases;
-    if (drains->has_go_registry) {
+    if (drains->shared->has_go_registry) {
         return rf_error_set(
             err, -EISCONN,
             "a Go registry is alive in this cluster, and would keep giving keys to %s; "

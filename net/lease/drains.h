@@ -18,7 +18,6 @@
 /* The caller zeroes this struct and sets `shared`. */
 struct rf_lease_drains {
     struct rf_lease_shared *shared;
-    bool has_go_registry;
 
     struct rf_log_file *file; /* NULL without a data directory */
     /* The version of the marks (rf_leases_drains_version) that was last written to the file. */
@@ -31,7 +30,7 @@ RF_NODISCARD int rf_lease_drains_open(struct rf_lease_drains *drains, int dir_fd
                                       struct rf_error *err);
 
 /*
- * Executes RF_LEASE_DRAIN or RF_LEASE_UNDRAIN. `catalog` is the published catalog, or NULL. To find
+ * Executes RF_LEASE_DRAIN or RF_LEASE_UNDRAIN. `catalog` is the published catalog. To find
  * out whether the other registries have received the change, pass *ret_version to
  * rf_leases_confirmation.
  * Errors: see core/value/lease.h.

@@ -114,13 +114,9 @@ static uint64_t attempt_ns(const struct rf_probe *probe)
 
 static void report_refusal(struct rf_lease_shared *shared, const struct rf_pending_write *write)
 {
-    struct rf_leases *leases = rf_lease_lock(shared);
-    if (shared->backend != NULL) {
-        shared->backend->submit(shared->backend,
-                                &(struct rf_lease_order){.request = write->request});
-    } else {
-        rf_leases_refused(leases, &write->request);
-    }
+    struct rf_lease_backend *backend = rf_lease_backend(shared);
+    (void)rf_lease_lock(shared);
+    (void)backend->submit(backend, &(struct rf_lease_order){.request = write->request});
     rf_lease_unlock(shared);
     /* Wake the peer thread. If the lease has changed, that thread sends the change to the peers and
      * wakes the reconciler. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * shared.h - the lease state machine, shared by the threads of the lease source.
+ * shared.h - the lease state machine and the backends, with the lock that guards them.
  *
  * The reconciler thread executes writes, the peer thread talks to the other registries, and the
  * check thread connects to members. Because these threads are separate, building a catalog does not
@@ -49,13 +49,19 @@ enum rf_lease_thread { RF_THREAD_RECONCILER, RF_THREAD_STREAMS, RF_THREAD_CHECKS
 
 enum { RF_LEASE_THREADS_COUNT = RF_THREAD_CHECKS + 1 };
 
+enum { RF_LEASE_BACKENDS_MAX = 2 };
+
 struct rf_lease_shared {
     struct rf_lease_counters counters;
     pthread_mutex_t mutex;
     struct rf_leases *leases;
-    /* The backend that stores the members' leases in etcd; borrowed. It is NULL if the state
-     * machine in `leases` stores them. */
-    struct rf_lease_backend *backend;
+    /* The embedded backend, and then etcd if it takes the new leases. Even then, the embedded one
+     * has the leases of peers that do not use etcd. See backend.h. */
+    struct rf_lease_backend *backends[RF_LEASE_BACKENDS_MAX];
+    size_t backends_count;
+    struct rf_probes *probes;
+    struct rf_lease_drains *drains;
+    bool has_go_registry;
     struct rf_publisher *catalogs; /* borrowed */
     struct rf_log log;
     /* One event loop for each enum rf_lease_thread. The reconciler thread has its own loop

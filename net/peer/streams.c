@@ -626,7 +626,7 @@ static void report_status(struct rf_peer_streams *streams)
     rf_counter_set(&shared->counters.registries_heard, status.heard_count);
     rf_counter_set(&shared->counters.registries_connected, status.connected_count);
     rf_counter_set(&shared->counters.registries_differing, status.differing_count);
-    if (shared->backend == NULL) {
+    if (shared->backends_count == 1) { /* otherwise etcd reports these */
         rf_counter_set(&shared->counters.leases_held, status.own_count);
         rf_lease_report_holds(shared, status.holds_count);
     }

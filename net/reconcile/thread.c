@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: MIT
  *
- * In each round, the thread applies the sources' events to the "member table". If an event was
- * lost, it asks the source for a "snapshot" of all its members. A "commit" then builds a catalog
- * from the table, with a "cluster state" or "freshness" such as current or stale
- * (core/catalog/freshness.h). Finally rings are built, each large one by a "job" on another thread.
+ * In each round, the thread applies the sources' events to the "member table", and executes the
+ * clients' writes. If an event was lost, it asks the source for a "snapshot" of all its members. A
+ * "commit" then builds a catalog from the table, with a "cluster state" or "freshness" such as
+ * current or stale (core/catalog/freshness.h). Finally rings are built, each large one by a "job"
+ * on another thread.
  */
 #include "net/reconcile/thread.h"
 
@@ -77,6 +78,10 @@ struct rf_reconciler_thread {
     struct rf_counter files_failing[RF_MEMBER_SOURCES_COUNT];
     struct input inputs[RF_MEMBER_SOURCES_COUNT];
     uint8_t inputs_count;
+    struct rf_lease_writes *writes;        /* NULL: there are none */
+    const struct rf_source *writes_source; /* reports their changes */
+    bool has_more_writes;                  /* the last round has reached its limit */
+    bool has_unreported_write; /* that source may have more changes of executed writes */
     uint64_t tick_at_ns;
     struct rf_freshness freshness; /* the value that was last set in the member table */
     /* When improve_freshness stops waiting for large rings to be built; 0 if it is not waiting. */
@@ -114,14 +119,15 @@ static void apply_event(struct rf_reconciler_thread *thread, uint8_t index,
     thread->is_commit_wanted = true;
 }
 
-static void take_events(struct rf_reconciler_thread *thread, uint8_t index)
+/* Returns false if the source may have more events. */
+static bool take_events(struct rf_reconciler_thread *thread, uint8_t index)
 {
     struct input *input = &thread->inputs[index];
     for (int i = 0; i < EVENTS_PER_CATALOG_MAX; i++) {
         struct rf_source_event event;
         const int ret = input->source->next(input->source, &event);
         if (ret == 0) {
-            return;
+            return true;
         }
         if (ret < 0) {
             input->is_incomplete = true;
@@ -129,6 +135,21 @@ static void take_events(struct rf_reconciler_thread *thread, uint8_t index)
             apply_event(thread, index, &event);
         }
     }
+    return false;
+}
+
+/* Alternates between the events of the lease source and the writes, so that each write is checked
+ * against the effect of the earlier ones. */
+static void execute_writes(struct rf_reconciler_thread *thread, uint8_t index)
+{
+    bool is_reported = take_events(thread, index);
+    thread->has_more_writes = true;
+    for (int i = 0; is_reported && thread->has_more_writes && i < EVENTS_PER_CATALOG_MAX; i++) {
+        thread->has_more_writes = rf_lease_writes_execute(thread->writes);
+        is_reported = !thread->has_more_writes || take_events(thread, index);
+    }
+    thread->has_unreported_write = !is_reported;
+    rf_lease_writes_flush(thread->writes);
 }
 
 static void take_snapshot_if_due(struct rf_reconciler_thread *thread, uint8_t index)
@@ -146,7 +167,7 @@ static void take_snapshot_if_due(struct rf_reconciler_thread *thread, uint8_t in
     struct rf_source_event event;
     if (input->source->snapshot(input->source, &event) == 0) {
         apply_event(thread, index, &event);
-        take_events(thread, index); /* the groups of an external source follow its snapshot */
+        (void)take_events(thread, index); /* the groups of an external source follow its snapshot */
     }
     input->retry_at_ns =
         now_ns + (input->is_incomplete ? RETRY_INTERVAL_MS : TAKEOVER_INTERVAL_MS) * RF_MS;
@@ -191,29 +212,6 @@ static void tick_sources(struct rf_reconciler_thread *thread)
     describe_externals(thread);
 }
 
-static void follow_panic_threshold(struct rf_reconciler_thread *thread)
-{
-    for (uint8_t i = 0; i < thread->inputs_count; i++) {
-        const struct rf_source *source = thread->inputs[i].source;
-        if (source->panic_threshold != NULL) {
-            thread->is_commit_wanted |= rf_member_table_set_panic_threshold(
-                thread->reconciler.table, source->panic_threshold(source));
-        }
-    }
-}
-
-static int admit(void *context, const struct rf_member *member, struct rf_error *err)
-{
-    return rf_reconciler_admit(context, member, err);
-}
-
-static int admit_group(void *context, const char *group, enum rf_member_source source,
-                       struct rf_error *err)
-{
-    const struct rf_reconciler *reconciler = context;
-    return rf_claims_admit(&reconciler->claims, group, source, err);
-}
-
 static void add_history(struct rf_reconciler_thread *thread, const struct rf_catalog_diff *diff)
 {
     if (rf_history_add(rf_status_snapshot_history(thread->status), diff,
@@ -222,19 +220,23 @@ static void add_history(struct rf_reconciler_thread *thread, const struct rf_cat
     }
 }
 
-/* Passes the published catalog to the sources. Returns the earliest time at which a source wants to
- * be called again or is due for a snapshot, or UINT64_MAX. */
+/* Passes the published catalog to the sources, and completes the writes that it shows. Returns the
+ * earliest time at which a source wants to be called again or is due for a snapshot, or UINT64_MAX.
+ */
 static uint64_t report_catalog(struct rf_reconciler_thread *thread)
 {
     const struct rf_catalog *catalog = rf_catalog_of(rf_publisher_current(&thread->publisher));
     /* An empty diff only extends the time span that the history covers. */
     add_history(thread, &(struct rf_catalog_diff){.before = catalog, .after = catalog});
-    uint64_t next_ns = UINT64_MAX;
+    uint64_t next_ns = thread->has_more_writes ? 0 : UINT64_MAX;
     for (uint8_t i = 0; i < thread->inputs_count; i++) {
         struct rf_source *source = thread->inputs[i].source;
+        const bool is_complete = !thread->is_commit_wanted && !thread->inputs[i].is_incomplete;
         if (source->published != NULL) {
-            const bool is_complete = !thread->is_commit_wanted && !thread->inputs[i].is_incomplete;
             next_ns = rf_earlier(next_ns, source->published(source, catalog, is_complete));
+        }
+        if (source == thread->writes_source && is_complete && !thread->has_unreported_write) {
+            next_ns = rf_earlier(next_ns, rf_lease_writes_review(thread->writes));
         }
         if (thread->inputs[i].is_incomplete || thread->reconciler.sources[i].needs_snapshot) {
             next_ns = rf_earlier(next_ns, thread->inputs[i].retry_at_ns);
@@ -455,13 +457,16 @@ static void *run(void *context)
             end_job(thread, &thread->builders[i]);
         }
         for (uint8_t i = 0; i < thread->inputs_count; i++) {
-            take_events(thread, i);
+            if (thread->inputs[i].source == thread->writes_source) {
+                execute_writes(thread, i);
+            } else {
+                (void)take_events(thread, i);
+            }
         }
         rf_reconciler_review_owners(&thread->reconciler);
         for (uint8_t i = 0; i < thread->inputs_count; i++) {
             take_snapshot_if_due(thread, i);
         }
-        follow_panic_threshold(thread);
         const struct rf_freshness freshness = least_fresh(thread);
         set_freshness(thread, rf_freshness_worst(thread->freshness, freshness));
         /* Free replaced catalogs first. A patched (incrementally updated) ring shares memory with
@@ -532,6 +537,15 @@ int rf_reconciler_thread_keep_history(struct rf_reconciler_thread *thread, int d
         &thread->reconciler.counters.history_failing, &thread->history_file, err);
 }
 
+struct rf_lease_writes *
+rf_reconciler_thread_accept_writes(struct rf_reconciler_thread *thread,
+                                   const struct rf_lease_writes_config *config)
+{
+    thread->writes = rf_lease_writes_new(config, &thread->reconciler, thread->loop.wake_fd);
+    thread->writes_source = config->source;
+    return thread->writes;
+}
+
 struct rf_counters_view rf_reconciler_thread_counters(const struct rf_reconciler_thread *thread)
 {
     return (struct rf_counters_view){.info = rf_reconciler_counters_info,
@@ -579,9 +593,6 @@ int rf_reconciler_thread_start(struct rf_reconciler_thread *thread,
     RF_ASSERT(sources_count >= 1 && sources_count <= RF_MEMBER_SOURCES_COUNT);
     for (size_t i = 0; i < sources_count; i++) {
         thread->reconciler.sources[i].source = sources[i];
-        sources[i]->admit = admit;
-        sources[i]->admit_group = admit_group;
-        sources[i]->admit_context = &thread->reconciler;
         thread->inputs[thread->inputs_count++] = (struct input){.source = sources[i]};
     }
     return rf_loop_start(&thread->loop, "reconciler", run, thread, err);
@@ -599,6 +610,7 @@ void rf_reconciler_thread_free(struct rf_reconciler_thread *thread)
         return;
     }
     rf_reconciler_thread_stop(thread);
+    rf_lease_writes_free(thread->writes);
     rf_log_file_close(thread->history_file);
     bool is_building = false;
     for (size_t i = 0; i < BUILDERS_COUNT; i++) {

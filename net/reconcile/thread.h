@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * thread.h - the reconciler thread: reads the sources, builds and publishes catalogs, and frees the
- * catalogs that were replaced.
+ * thread.h - the reconciler thread: reads the sources, executes the clients' writes, builds and
+ * publishes catalogs, and frees the catalogs that were replaced.
  *
  * All pending events go into one catalog. So when members change quickly, the thread publishes
  * fewer catalogs with more changes each, and no backlog of catalogs builds up. A ring is built when
@@ -17,6 +17,7 @@
 #include "core/reconcile/source.h"
 #include "core/ring/ring.h"
 #include "core/sync/publish.h"
+#include "net/reconcile/writes.h"
 #include "net/service/status.h"
 
 struct rf_reconciler_thread; /* opaque */
@@ -36,6 +37,12 @@ RF_NODISCARD int rf_reconciler_thread_new(struct rf_placement_spec default_spec,
  * Call it before rf_reconciler_thread_start. Errors: see rf_log_file_open. */
 RF_NODISCARD int rf_reconciler_thread_keep_history(struct rf_reconciler_thread *thread, int dir_fd,
                                                    struct rf_error *err);
+
+/* Adds the stage that executes writes. Call it once, before rf_reconciler_thread_start. The result
+ * is valid as long as `thread`. */
+struct rf_lease_writes *
+rf_reconciler_thread_accept_writes(struct rf_reconciler_thread *thread,
+                                   const struct rf_lease_writes_config *config);
 
 /* Returns the publisher from which servers read the catalog. It is valid as long as `thread`. */
 struct rf_publisher *rf_reconciler_thread_publisher(struct rf_reconciler_thread *thread);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * writes.c - authorizes each write with its access token ("token" in this file). The write then
- * goes to the lease "state machine" (core/lease/leases.h), or to the etcd "backend" (backend.h).
+ * goes to the "backend" that stores the leases (net/lease/backend.h).
  *
  * A PUT registers, updates or renews an "instance", which is one process of a member. A drain
  * sets a "mark" that takes a member out of its ring, and an undrain "lifts" the mark.
@@ -9,14 +9,15 @@
 #include "net/reconcile/writes.h"
 
 #include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/alloc.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
 #include "core/lease/drains.h"
-#include "core/lease/quota.h"
+#include "net/lease/drains.h"
+#include "net/lease/probes.h"
 
 enum {
     /* A write waits this long for all connected peers, so that each of them lists it. */
@@ -28,16 +29,30 @@ enum {
        operator prefers a confirmed result to a fast one. */
     DRAIN_WAIT_MS = 1000,
     WARNING_INTERVAL_S = 10,
+    WRITES_PER_LOCK_MAX = 64,
 };
 
-static enum rf_member_source source_of_leases(const struct rf_lease_writes *writes)
+struct rf_lease_writes {
+    struct rf_write_queue queue;
+    struct rf_lease_shared *shared;
+    struct rf_reconciler *reconciler;
+    const struct rf_tokens *tokens; /* guarded by the lock; NULL: writes need no access token */
+    struct rf_list taken;           /* writes taken from the queue, and not executed yet */
+    struct rf_list waiting;         /* executed writes that wait for the catalog, peers or disk */
+    struct rf_list done;
+    struct rf_log_limit address_log; /* limits the rate of the warning lease_address_changed */
+    bool wakes_streams;
+    bool wakes_checks;
+};
+
+static const struct rf_catalog *published(const struct rf_lease_writes *writes)
 {
-    return writes->shared->backend != NULL ? writes->shared->backend->source : RF_MEMBER_LEASE;
+    return rf_catalog_of(rf_publisher_current(writes->shared->catalogs));
 }
 
 static const struct rf_group *find_group(const struct rf_lease_writes *writes, const char *name)
 {
-    return writes->catalog != NULL ? rf_catalog_group(writes->catalog, name, strlen(name)) : NULL;
+    return rf_catalog_group(published(writes), name, strlen(name));
 }
 
 /* Returns the lease's member as lookups see it in the published catalog. Returns NULL if the member
@@ -67,23 +82,18 @@ static int admit(void *context, struct rf_lease *lease, bool is_new, struct rf_e
             err, -EEXIST, "id %s belongs to a process that gossips; stop it, or choose another id",
             RF_QUOTED(lease->member.id));
     }
-    if (is_new && writes->has_go_registry) {
+    if (is_new && writes->shared->has_go_registry) {
         return rf_error_set(err, -EEXIST,
                             "a Go registry is alive in this cluster, and could not see the leased "
                             "member %s; register by gossip until the last one is replaced",
                             RF_QUOTED(lease->member.id));
     }
-    const bool is_embedded = writes->shared->backend == NULL;
-    if (is_embedded && !lease->member.has_weight &&
-        rf_group_has_go_weights(find_group(writes, lease->member.group), lease->member.id)) {
-        lease->member.weight = RF_REPLICAS_GO;
-    }
     struct rf_member member = lease->member;
-    member.source = source_of_leases(writes);
+    member.source = rf_lease_backend(writes->shared)->source;
     /* Check the limits as if the member were healthy. An unhealthy member can enter the ring later,
      * when it recovers or in panic mode, and the limits are not checked again then. */
     member.is_unhealthy = false;
-    return writes->source->admit(writes->source->admit_context, &member, err);
+    return rf_reconciler_admit(writes->reconciler, &member, err);
 }
 
 /* Returns when a write that is executed stops waiting for the peers and the disk. */
@@ -104,8 +114,8 @@ static bool settle(struct rf_lease_writes *writes, struct rf_pending_write *writ
 {
     const struct rf_lease_confirmation confirmation =
         rf_leases_confirmation(writes->shared->leases, write->version);
-    const bool is_unsaved =
-        rf_lease_op_is_drain(write->request.op) && !rf_lease_drains_are_saved(writes->drains);
+    const bool is_unsaved = rf_lease_op_is_drain(write->request.op) &&
+                            !rf_lease_drains_are_saved(writes->shared->drains);
     const bool cannot_save =
         is_unsaved && rf_counter_get(&writes->shared->counters.drains_failing) != 0;
     if ((!confirmation.is_complete || (is_unsaved && !cannot_save)) && !is_late) {
@@ -170,10 +180,9 @@ static uint32_t count_points_in(struct rf_placement_spec spec, const struct rf_g
 static uint32_t count_points(const struct rf_lease_writes *writes, const struct rf_lease *lease)
 {
     struct rf_placement_spec vote = {0};
-    if ((lease->member.placement == NULL ||
-         rf_placement_spec_parse(lease->member.placement, &vote, NULL) < 0) &&
-        writes->catalog != NULL) {
-        vote = writes->catalog->default_spec;
+    if (lease->member.placement == NULL ||
+        rf_placement_spec_parse(lease->member.placement, &vote, NULL) < 0) {
+        vote = published(writes)->default_spec;
     }
     const struct rf_group *group = find_group(writes, lease->member.group);
     const uint32_t voted = count_points_in(vote, group, lease);
@@ -225,9 +234,9 @@ static void log_write(const struct rf_lease_writes *writes, const struct rf_leas
     }
 }
 
-bool rf_lease_writes_conclude(const struct rf_lease_writes *writes,
-                              const struct rf_lease_order *order)
+static bool conclude(const struct rf_lease_order *order)
 {
+    const struct rf_lease_writes *writes = order->context;
     log_write(writes, order);
     struct rf_lease_order again = *order;
     return order->request.op != RF_LEASE_PUT || authorize(writes, &again) == 0;
@@ -256,7 +265,7 @@ static bool is_revoked(void *context, const struct rf_lease *lease)
     return is_so;
 }
 
-void rf_lease_writes_set_tokens(struct rf_lease_writes *writes, const struct rf_tokens *tokens)
+static void set_tokens(struct rf_lease_writes *writes, const struct rf_tokens *tokens)
 {
     struct reload reload = {.before = writes->tokens != NULL ? writes->tokens : tokens,
                             .after = tokens};
@@ -267,58 +276,66 @@ void rf_lease_writes_set_tokens(struct rf_lease_writes *writes, const struct rf_
          * other registries may still use the tokens, so their leases must stay. */
         return;
     }
-    struct rf_lease_backend *backend = writes->shared->backend;
-    const size_t count = rf_leases_revoke(writes->shared->leases, is_revoked, &reload) +
-                         (backend != NULL ? backend->revoke(backend, is_revoked, &reload) : 0);
+    size_t count = 0;
+    for (size_t i = 0; i < writes->shared->backends_count; i++) {
+        struct rf_lease_backend *backend = writes->shared->backends[i];
+        count += backend->revoke(backend, is_revoked, &reload);
+    }
     if (count > 0) {
         rf_log(&writes->shared->log, RF_LOG_WARN,
                "leases_revoked count=%zu first_token=%s first_group=%s text=\"the tokens file no "
-               "longer allows these leases, so "
-               "they have ended\"",
+               "longer allows these leases, so they have ended\"",
                count, reload.token, reload.group);
     }
 }
 
+void rf_lease_writes_set_tokens(struct rf_lease_writes *writes, const struct rf_tokens *tokens)
+{
+    (void)rf_lease_lock(writes->shared);
+    set_tokens(writes, tokens);
+    rf_lease_unlock(writes->shared);
+    rf_lease_wake(writes->shared, RF_THREAD_RECONCILER);
+    rf_lease_wake(writes->shared, RF_THREAD_STREAMS);
+}
+
 /* ---- the queue ---- */
 
-/* The execute* functions return this value if the backend will complete the write. */
-enum { HANDED_OVER = 1 };
+/* The execute* functions return true if the backend will complete the write. Otherwise they have
+ * set its result. */
 
 /*
- * Executes a drain or undrain. There are two stores for drain marks: the backend and the state
- * machine. If the group's members come from the backend, the mark goes to the backend. If they come
- * from another source, it goes to the state machine. If the group does not exist yet, it goes to
- * both stores. An undrain lifts the mark in both stores, because the group's source may have
- * changed since the drain.
+ * Executes a drain or undrain. The registries store the marks themselves, except for the groups of
+ * an external backend. If the group does not exist yet, the mark goes to both stores. An undrain
+ * lifts the mark in both stores, because the group's source may have changed since the drain.
  */
-static int execute_drain(struct rf_lease_writes *writes, struct rf_lease_order *order)
+static bool execute_drain(struct rf_lease_writes *writes, struct rf_lease_order *order)
 {
     struct rf_lease_request *request = &order->request;
     struct rf_pending_write *write = order->write;
-    struct rf_lease_backend *backend = writes->shared->backend;
+    struct rf_lease_backend *backend = rf_lease_backend(writes->shared);
+    const bool is_external = rf_source_is_external(backend->source);
     const struct rf_group *group = find_group(writes, request->lease.member.group);
-    const bool is_in_backend = backend != NULL && group != NULL && group->source == backend->source;
+    const bool is_in_backend = is_external && group != NULL && group->source == backend->source;
     const bool is_undrain = request->op == RF_LEASE_UNDRAIN;
     const struct rf_drain *mark = rf_leases_find_drain(
         writes->shared->leases, request->lease.member.group, request->lease.member.id);
     int code = RF_ENOTFOUND;
     if (!is_in_backend || (is_undrain && mark != NULL && !mark->is_lifted)) {
-        code = rf_lease_drains_execute(writes->drains, writes->catalog, request, &write->version,
-                                       &write->result);
+        code = rf_lease_drains_execute(writes->shared->drains, published(writes), request,
+                                       &write->version, &write->result);
         writes->wakes_streams = true;
     }
-    if (backend == NULL || (code != 0 && code != RF_ENOTFOUND)) {
-        return code;
+    if (is_external && (code == 0 || code == RF_ENOTFOUND)) {
+        request->is_forced |= code == 0;
+        if (group == NULL || is_in_backend) {
+            return backend->submit(backend, order);
+        }
+        if (is_undrain) {
+            (void)backend->submit(backend, &(struct rf_lease_order){.request = *request});
+        }
     }
-    request->is_forced |= code == 0;
-    if (group == NULL || is_in_backend) {
-        backend->submit(backend, order);
-        return HANDED_OVER;
-    }
-    if (is_undrain) {
-        backend->submit(backend, &(struct rf_lease_order){.request = *request});
-    }
-    return code;
+    write->result.code = code;
+    return false;
 }
 
 /* Warns if a PUT changes a member's address but not its instance number. Two hosts may then be
@@ -327,8 +344,7 @@ static int execute_drain(struct rf_lease_writes *writes, struct rf_lease_order *
 static void warn_of_new_address(struct rf_lease_writes *writes,
                                 const struct rf_lease_request *request)
 {
-    const struct rf_member *member =
-        request->op == RF_LEASE_PUT ? find_running(writes, &request->lease) : NULL;
+    const struct rf_member *member = find_running(writes, &request->lease);
     if (member != NULL && request->lease.member.instance != 0 &&
         member->instance == request->lease.member.instance &&
         strcmp(member->addr, request->lease.member.addr) != 0 &&
@@ -341,122 +357,83 @@ static void warn_of_new_address(struct rf_lease_writes *writes,
     }
 }
 
-static int execute_lease(struct rf_lease_writes *writes, struct rf_lease_order *order)
+static bool execute_lease(struct rf_lease_writes *writes, struct rf_lease_order *order)
 {
-    struct rf_lease_request *request = &order->request;
-    struct rf_pending_write *write = order->write;
-    struct rf_lease_backend *backend = writes->shared->backend;
-    if (request->op == RF_LEASE_PUT &&
-        writes->source->admit_group(writes->source->admit_context, request->lease.member.group,
-                                    source_of_leases(writes), &write->result) < 0) {
-        return write->result.code;
-    }
-    const bool is_charged = request->op == RF_LEASE_PUT && request->lease.token != NULL;
-    request->lease.points = is_charged ? count_points(writes, &request->lease) : 0;
-    if (backend != NULL) {
-        if (request->op == RF_LEASE_PUT) {
-            const struct rf_member *member = find_running(writes, &request->lease);
-            request->lease.member.weight = request->lease.member.has_weight
-                                               ? request->lease.member.weight
-                                               : RF_REPLICAS_DEFAULT;
-            order->refusal.code =
-                admit(writes, &request->lease, member == NULL || member->source != backend->source,
-                      &order->refusal);
+    struct rf_lease *lease = &order->request.lease;
+    struct rf_lease_backend *backend = rf_lease_backend(writes->shared);
+    if (order->request.op == RF_LEASE_PUT) {
+        if (rf_claims_admit(&writes->reconciler->claims, lease->member.group, backend->source,
+                            &order->write->result) < 0) {
+            return false;
         }
-        warn_of_new_address(writes, request);
-        backend->submit(backend, order);
-        return HANDED_OVER;
+        lease->points = lease->token != NULL ? count_points(writes, lease) : 0;
+        order->group = find_group(writes, lease->member.group);
+        order->admit = admit;
+        warn_of_new_address(writes, &order->request);
     }
-    if (is_charged) {
-        const struct rf_lease_usage usage = rf_leases_usage(writes->shared->leases, request);
-        if (rf_lease_check_quota(&usage, request->lease.token, order->quota, &write->result) < 0) {
-            return RF_ELIMIT;
-        }
-    }
-    const int code = rf_leases_write(writes->shared->leases, request, admit, writes,
-                                     &write->lease_result, &write->version, &write->result);
-    if (write->lease_result.is_changed) {
-        warn_of_new_address(writes, request);
-    }
-    if (code == 0 && request->op == RF_LEASE_PUT && request->is_held) {
-        write->delegation = rf_leases_delegate(writes->shared->leases, &request->lease);
-    }
-    return code;
+    return backend->submit(backend, order);
 }
 
-static int execute(struct rf_lease_writes *writes, struct rf_pending_write *write)
+/* Returns true if a backend or a probe has taken the write. */
+static bool execute(struct rf_lease_writes *writes, struct rf_pending_write *write)
 {
-    struct rf_lease_order order = {.write = write, .request = write->request};
-    int code = authorize(writes, &order);
-    if (code == 0) {
-        code = rf_lease_op_is_drain(write->request.op) ? execute_drain(writes, &order)
-                                                       : execute_lease(writes, &order);
-    }
-    if (code != HANDED_OVER) {
-        write->result.code = code;
-        log_write(writes, &order);
-    }
-    return code;
-}
-
-bool rf_lease_writes_execute(struct rf_lease_writes *writes)
-{
-    writes->unreported = NULL;
-    if (writes->taken.first == NULL) {
-        rf_write_queue_take(&writes->queue, &writes->taken);
-    }
-    struct rf_pending_write *write = rf_pending_write_pop(&writes->taken);
-    if (write == NULL) {
+    struct rf_lease_order order = {
+        .write = write, .request = write->request, .conclude = conclude, .context = writes};
+    /* This also refuses RF_LEASE_CLOSED if the held connection has outlived its token. */
+    if (rf_pending_write_is_abandoned(write) || authorize(writes, &order) < 0) {
         return false;
     }
-    /* A held connection can outlive its token. execute() then refuses the write. */
-    struct rf_lease_order closed = {.write = write, .request = write->request};
-    if (write->request.op == RF_LEASE_CLOSED && authorize(writes, &closed) == 0) {
-        rf_probes_add(writes->probes, write);
+    if (write->request.op == RF_LEASE_CLOSED) {
+        rf_probes_add(writes->shared->probes, write);
         writes->wakes_checks = true;
         return true;
     }
-    struct rf_leases *leases = writes->shared->leases;
-    write->version = 0;
     const bool is_drain = rf_lease_op_is_drain(write->request.op);
-    if (!rf_pending_write_is_abandoned(write) && execute(writes, write) == HANDED_OVER) {
+    if (is_drain ? execute_drain(writes, &order) : execute_lease(writes, &order)) {
         return true;
     }
+    log_write(writes, &order);
+    return false;
+}
+
+/* Returns true if the reconciler must take the write's changes before the next write. */
+static bool process(struct rf_lease_writes *writes, struct rf_pending_write *write)
+{
+    if (execute(writes, write)) {
+        return false;
+    }
     struct rf_lease_view view;
-    if (write->version == 0 ||
-        (!is_drain && !rf_leases_peek_change(leases, &view) && settle(writes, write, false))) {
+    const bool has_changes = rf_lease_op_is_drain(write->request.op) ||
+                             rf_leases_peek_change(writes->shared->leases, &view);
+    if (write->version == 0 || (!has_changes && settle(writes, write, false))) {
         rf_list_append(&writes->done, &write->link);
-        return true;
+        return has_changes;
     }
     write->executed_ns = rf_clock_ns();
     write->ring_wait = (struct rf_ring_wait){0};
     rf_list_append(&writes->waiting, &write->link);
-    writes->unreported = write;
     atomic_store(&writes->shared->has_waiting_writes, true);
     writes->wakes_streams = true;
-    return true;
+    return has_changes;
 }
 
-uint64_t rf_lease_writes_review(struct rf_lease_writes *writes)
+bool rf_lease_writes_execute(struct rf_lease_writes *writes)
 {
-    const uint64_t now_ns = rf_clock_ns();
-    uint64_t next_ns = UINT64_MAX;
-    struct rf_list before = writes->waiting;
-    writes->waiting = (struct rf_list){0};
-    for (struct rf_pending_write *write; (write = rf_pending_write_pop(&before)) != NULL;) {
-        const bool is_shown = write != writes->unreported &&
-                              rf_catalog_shows(writes->catalog, write->request.lease.member.group,
-                                               &write->ring_wait, now_ns);
-        const uint64_t end_ns = wait_end_ns(writes, write);
-        if (is_shown && settle(writes, write, now_ns >= end_ns)) {
-            rf_list_append(&writes->done, &write->link);
-        } else {
-            rf_list_append(&writes->waiting, &write->link);
-            next_ns = rf_earlier(next_ns, is_shown ? end_ns : write->ring_wait.end_ns);
+    if (writes->taken.first == NULL) {
+        rf_write_queue_take(&writes->queue, &writes->taken);
+    }
+    if (writes->taken.first == NULL) {
+        return false;
+    }
+    (void)rf_lease_lock(writes->shared);
+    for (int i = 0; i < WRITES_PER_LOCK_MAX; i++) {
+        struct rf_pending_write *write = rf_pending_write_pop(&writes->taken);
+        if (write == NULL || process(writes, write)) {
+            break;
         }
     }
-    atomic_store(&writes->shared->has_waiting_writes, next_ns != UINT64_MAX);
-    return writes->taken.first != NULL ? now_ns : next_ns;
+    rf_lease_unlock(writes->shared);
+    return true;
 }
 
 void rf_lease_writes_flush(struct rf_lease_writes *writes)
@@ -473,8 +450,60 @@ void rf_lease_writes_flush(struct rf_lease_writes *writes)
     }
 }
 
-void rf_lease_writes_fini(struct rf_lease_writes *writes)
+uint64_t rf_lease_writes_review(struct rf_lease_writes *writes)
 {
+    if (writes->waiting.first == NULL) {
+        return UINT64_MAX;
+    }
+    (void)rf_lease_lock(writes->shared);
+    const uint64_t now_ns = rf_clock_ns();
+    uint64_t next_ns = UINT64_MAX;
+    struct rf_list before = writes->waiting;
+    writes->waiting = (struct rf_list){0};
+    for (struct rf_pending_write *write; (write = rf_pending_write_pop(&before)) != NULL;) {
+        const bool is_shown = rf_catalog_shows(published(writes), write->request.lease.member.group,
+                                               &write->ring_wait, now_ns);
+        const uint64_t end_ns = wait_end_ns(writes, write);
+        if (is_shown && settle(writes, write, now_ns >= end_ns)) {
+            rf_list_append(&writes->done, &write->link);
+        } else {
+            rf_list_append(&writes->waiting, &write->link);
+            next_ns = rf_earlier(next_ns, is_shown ? end_ns : write->ring_wait.end_ns);
+        }
+    }
+    atomic_store(&writes->shared->has_waiting_writes, next_ns != UINT64_MAX);
+    rf_lease_unlock(writes->shared);
+    rf_lease_writes_flush(writes);
+    return next_ns;
+}
+
+/* ---- start and end ---- */
+
+struct rf_lease_writes *rf_lease_writes_new(const struct rf_lease_writes_config *config,
+                                            struct rf_reconciler *reconciler, int wake_fd)
+{
+    struct rf_lease_writes *writes = rf_alloc(sizeof(*writes));
+    writes->queue.wake_fd = wake_fd;
+    writes->queue.allows_local = config->allows_local;
+    writes->queue.is_admin_only = !config->allows_leases;
+    writes->shared = config->shared;
+    writes->reconciler = reconciler;
+    writes->tokens = config->tokens;
+    rf_leases_share_renewals(rf_lease_lock(writes->shared), &writes->queue.renewals);
+    rf_lease_unlock(writes->shared);
+    return writes;
+}
+
+struct rf_write_queue *rf_lease_writes_queue(struct rf_lease_writes *writes)
+{
+    return &writes->queue;
+}
+
+void rf_lease_writes_free(struct rf_lease_writes *writes)
+{
+    if (writes == NULL) {
+        return;
+    }
     rf_write_queue_take(&writes->queue, &writes->taken);
     struct rf_list *const lists[] = {&writes->taken, &writes->waiting};
     for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++) {
@@ -483,4 +512,5 @@ void rf_lease_writes_fini(struct rf_lease_writes *writes)
             rf_pending_write_complete(write);
         }
     }
+    free(writes);
 }

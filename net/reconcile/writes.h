@@ -1,74 +1,62 @@
 /* SPDX-License-Identifier: MIT
  *
- * writes.h - executes the clients' writes, and completes them.
+ * writes.h - the stage of the reconciler's loop that executes the clients' writes.
  *
  * A write that changes something is completed only when two conditions hold. The local catalog must
  * show the change, so that a client reads its own write. The connected registries must have
  * acknowledged the change. A drain or undrain also waits until its mark is written to disk. The
  * waits for a large ring, the peers and the disk have timeouts.
  *
- * Threads: the reconciler thread, with the lock of struct rf_lease_shared held, unless noted
- * otherwise.
+ * Threads: the reconciler thread, unless noted otherwise. The caller does not hold the lock of
+ * struct rf_lease_shared.
  */
 #ifndef RF_NET_RECONCILE_WRITES_H
 #define RF_NET_RECONCILE_WRITES_H
 
-#include "core/catalog/catalog.h"
-#include "core/reconcile/source.h"
-#include "net/lease/backend.h"
-#include "net/lease/drains.h"
-#include "net/lease/probes.h"
+#include "core/reconcile/reconciler.h"
+#include "net/lease/shared.h"
+#include "net/service/write/write_queue.h"
 
-/* To initialize this struct, the caller must set `queue`, `shared`, `probes`, `drains`, `source`
- * and `tokens`, and zero the rest. */
-struct rf_lease_writes {
-    struct rf_write_queue queue;
+struct rf_lease_writes_config {
     struct rf_lease_shared *shared;
-    struct rf_probes *probes;
-    struct rf_lease_drains *drains;
-    /* The lease source. Its callbacks `admit` and `admit_group` ask the reconciler whether it would
-     * accept a member or a group. */
-    const struct rf_source *source;
-
-    const struct rf_catalog *catalog; /* the published catalog; NULL at first */
-    const struct rf_tokens *tokens;   /* borrowed; NULL: writes need no access token */
-    bool has_go_registry;
-    struct rf_list taken;   /* writes taken from the queue, and not executed yet */
-    struct rf_list waiting; /* executed writes that wait for the catalog, peers or the disk */
-    /* The waiting write whose changes the reconciler may not have taken yet, or NULL. */
-    const struct rf_pending_write *unreported;
-    struct rf_list done;
-    struct rf_log_limit address_log; /* limits the rate of the warning lease_address_changed */
-    bool wakes_streams;
-    bool wakes_checks;
+    const struct rf_source *source; /* reports the embedded leases */
+    bool allows_leases;
+    /* If set, health checks and crash probes may always connect to local addresses
+     * (rf_address_is_local). Otherwise they may do so only for a lease that was written by an admin
+     * or from a loopback address. */
+    bool allows_local;
+    /* The access tokens, or NULL. Borrowed until rf_lease_writes_set_tokens replaces them. */
+    const struct rf_tokens *tokens;
 };
 
-/* Executes the oldest queued write, or returns false if there is none. The reconciler must have
- * applied all earlier lease changes first. Otherwise it would count too few members when it checks
- * this write against the catalog's limits. */
+struct rf_lease_writes;
+
+/* All pointers are borrowed. A submission signals the eventfd `wake_fd`. */
+struct rf_lease_writes *rf_lease_writes_new(const struct rf_lease_writes_config *config,
+                                            struct rf_reconciler *reconciler, int wake_fd);
+
+/* Fails the remaining writes. The server and the backends must have no writes. Accepts NULL. */
+void rf_lease_writes_free(struct rf_lease_writes *writes);
+
+/* Returns the queue to which the server submits writes. Threads: any. */
+struct rf_write_queue *rf_lease_writes_queue(struct rf_lease_writes *writes);
+
+/* Executes queued writes, up to the first that changes a member. Returns false if there was none.
+ * The reconciler must have applied all earlier lease changes. Otherwise it would count too few
+ * members when it checks a write against the catalog's limits. */
 bool rf_lease_writes_execute(struct rf_lease_writes *writes);
 
-/* Replaces the access tokens, and ends the leases that the new tokens do not allow. The previous
- * tokens must not be freed before this returns. Threads: any that holds the lock. */
-void rf_lease_writes_set_tokens(struct rf_lease_writes *writes, const struct rf_tokens *tokens);
-
-/* Logs a write after the etcd backend (backend.h) has set its result. Returns false if the write
- * registers or renews a lease, and its access token was revoked while the backend executed the
- * write. The write's result is then replaced by an error. Threads: any that holds the lock. */
-bool rf_lease_writes_conclude(const struct rf_lease_writes *writes,
-                              const struct rf_lease_order *order);
-
-/* Moves each write whose waits are over to the list `done`. Returns the time (rf_clock_ns) by which
- * this function must be called again, or UINT64_MAX if no write waits. It must also be called after
- * a catalog is published, and after a peer's acknowledgement. `catalog` must have all changes that
- * the reconciler has taken. */
-uint64_t rf_lease_writes_review(struct rf_lease_writes *writes);
-
-/* Completes the writes in `done`, and wakes the peer thread and the check thread if they have new
- * work. Call it without the lock. */
+/* Completes the writes that need not wait, and wakes the peer thread and the check thread if they
+ * have new work. One call after many writes lets the peers get those together. */
 void rf_lease_writes_flush(struct rf_lease_writes *writes);
 
-/* Fails all remaining writes. Needs no lock. */
-void rf_lease_writes_fini(struct rf_lease_writes *writes);
+/* Completes each write whose waits are over. The published catalog must have the changes of all
+ * executed writes. Returns the time (rf_clock_ns) by which this function must be called again, or
+ * UINT64_MAX. It must also be called after a publication, and after a peer's acknowledgement. */
+uint64_t rf_lease_writes_review(struct rf_lease_writes *writes);
+
+/* Replaces the access tokens, and ends the leases that the new tokens do not allow. The previous
+ * tokens must not be freed before this returns. Threads: any. */
+void rf_lease_writes_set_tokens(struct rf_lease_writes *writes, const struct rf_tokens *tokens);
 
 #endif

@@ -174,7 +174,7 @@ static int reload_all(struct rf_registry *registry, struct rf_error *err)
                : rf_security_options_load(&next.security_options, &next.security, &security, err);
     code = code < 0 ? code : reload_keys(registry, err);
     if (code == 0) {
-        rf_lease_source_set_tokens(registry->leases, security->tokens);
+        rf_lease_writes_set_tokens(registry->writes, security->tokens);
         replace_security(registry, security);
         rf_tls_files_fini(&registry->tls_files);
         registry->tls_files = files;

@@ -94,7 +94,7 @@ static int start_server(struct rf_registry *registry, struct rf_error *err)
     server_config.publisher = rf_reconciler_thread_publisher(registry->reconciler);
     server_config.log = registry->log;
     server_config.security = registry->security;
-    server_config.writes = rf_lease_source_queue(registry->leases);
+    server_config.writes = rf_lease_writes_queue(registry->writes);
     server_config.status = rf_reconciler_thread_status(registry->reconciler);
     server_config.inherited_fds = registry->listeners.fds;
     server_config.inherited_count = registry->listeners.count;
@@ -220,8 +220,9 @@ static int start_gossip(struct rf_registry *registry, struct rf_error *err)
     rf_reconciler_thread_set_notify(registry->reconciler, notify_server, registry->server);
     struct rf_source *sources[RF_MEMBER_SOURCES_COUNT] = {
         rf_gossip_source_attach(&registry->gossip_source, registry->gossip),
+        rf_lease_source_interface(registry->leases),
     };
-    ret = rf_lease_source_start(registry->leases, &registry->gossip_source, &sources[1], err);
+    ret = rf_lease_source_start(registry->leases, &registry->gossip_source, err);
     if (ret < 0) {
         return ret;
     }
@@ -247,15 +248,25 @@ static int open_leases(struct rf_registry *registry, struct rf_error *err)
         .name = config->gossip.name,
         .secret = rf_secret_new(),
         .allows_leases = config->allow_leases,
-        .allows_local = config->allow_local_checks,
-        .tokens = registry->security->tokens,
         .cluster_size = config->cluster_size,
         .data_dir_fd = registry->data_dir.fd,
         .catalogs = rf_reconciler_thread_publisher(registry->reconciler),
         .log = registry->log,
     };
     rf_hot_keys_set_secret(hot_keys_of(registry), leases.secret);
-    return rf_lease_source_new(&leases, &registry->leases, err);
+    const int ret = rf_lease_source_new(&leases, &registry->leases, err);
+    if (ret < 0) {
+        return ret;
+    }
+    const struct rf_lease_writes_config writes = {
+        .shared = rf_lease_source_shared(registry->leases),
+        .source = rf_lease_source_interface(registry->leases),
+        .allows_leases = config->allow_leases,
+        .allows_local = config->allow_local_checks,
+        .tokens = registry->security->tokens,
+    };
+    registry->writes = rf_reconciler_thread_accept_writes(registry->reconciler, &writes);
+    return 0;
 }
 
 static int open_externals(struct rf_registry *registry, struct rf_error *err)

@@ -45,6 +45,7 @@ struct rf_registry {
     struct rf_dns_server *dns;
     struct rf_gossip *gossip;
     struct rf_gossip_source gossip_source;
+    struct rf_lease_writes *writes; /* belongs to `reconciler` */
     struct rf_lease_source *leases;
     struct rf_external externals[RF_MEMBER_SOURCES_COUNT]; /* zeroed if the source is off */
     struct rf_data_dir data_dir;                           /* open only with -data-dir */

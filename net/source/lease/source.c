@@ -21,14 +21,14 @@
 #include "core/base/text.h"
 #include "core/lease/drains.h"
 #include "core/value/record.h"
-#include "net/reconcile/writes.h"
+#include "net/lease/drains.h"
+#include "net/lease/embedded.h"
 #include "net/source/lease/snapshot.h"
 
 enum {
     /* The maximum number of members in one event. The reconciler takes up to 4096 events for one
      * catalog, so a burst of about 260,000 changes can be published at once. */
     EVENT_MEMBERS_MAX = 64,
-    WRITES_PER_LOCK_MAX = 64,
     LEAVE_TIMEOUT_MS = 500,
 };
 
@@ -51,16 +51,16 @@ struct rf_lease_source {
     atomic_bool is_settled;
     atomic_bool is_restored; /* the published catalog has the members from the snapshot file */
 
-    /* Only the reconciler thread uses the fields after `writes` and `drains`. For those two,
-     * writes.h and drains.h say which functions other threads may call. */
-    struct rf_lease_writes writes;
+    struct rf_lease_backend embedded;
     struct rf_lease_drains drains;
+
+    /* Only the reconciler thread uses the other fields. */
     /* The version of the drain mark that was last reported to the reconciler. Marks with a higher
      * version are still to be reported. */
     uint64_t drains_version;
     struct rf_drain drain; /* the mark last reported; its strings are in `drain_texts` */
     char drain_texts[3 * (RF_NAME_SIZE_MAX + 1)];
-    unsigned panic_threshold;
+    unsigned panic_threshold; /* as last reported */
     struct rf_gossip_source *gossip;
     uint64_t gossip_version;
     uint64_t registries_version;
@@ -115,14 +115,12 @@ static void follow_gossip(struct rf_lease_source *self, struct rf_leases *leases
         return;
     }
     self->gossip_version = summary->version;
-    self->writes.has_go_registry = summary->counts[RF_NODE_GO_REGISTRY] > 0;
-    self->drains.has_go_registry = self->writes.has_go_registry;
-    self->writes.wakes_streams = true;
+    self->shared.has_go_registry = summary->counts[RF_NODE_GO_REGISTRY] > 0;
     const uint32_t registries_count = summary->counts[RF_NODE_REGISTRY];
     rf_leases_set_gossip(leases, &(struct rf_leases_gossip){
                                      .has_exchanged = summary->has_exchanged,
                                      .is_isolated = summary->is_isolated,
-                                     .has_go_registry = self->writes.has_go_registry,
+                                     .has_go_registry = self->shared.has_go_registry,
                                      .services_count = summary->counts[RF_NODE_SERVICE],
                                      .peers_count = registries_count > 0 ? registries_count - 1 : 0,
                                      .seeds_count = summary->seeds_count,
@@ -133,17 +131,20 @@ static void follow_gossip(struct rf_lease_source *self, struct rf_leases *leases
         rf_gossip_source_registries(self->gossip, &registries);
         rf_peer_streams_set_registries(self->streams, &registries);
     }
+    rf_lease_wake(&self->shared, RF_THREAD_STREAMS);
 }
 
-/* Updates the panic threshold and the freshness that this source reports. A change toward stale is
- * reported at once. A change toward current is reported only after the reconciler has taken all
- * pending events, so that a catalog is not called current while it still lacks members. */
-static void follow_status(struct rf_lease_source *self, const struct rf_leases *leases)
+/* Sets *ret_event to a new panic threshold, or returns false if it has not changed. */
+static bool take_threshold(struct rf_lease_source *self, const struct rf_leases_status *status,
+                           struct rf_source_event *ret_event)
 {
-    const struct rf_leases_status status = rf_leases_status(leases);
-    const struct rf_freshness now = status.freshness;
-    self->panic_threshold = status.settings.panic_threshold.percent;
-    self->freshness = self->is_idle ? now : rf_freshness_worst(self->freshness, now);
+    if (self->panic_threshold == status->settings.panic_threshold.percent) {
+        return false;
+    }
+    self->panic_threshold = status->settings.panic_threshold.percent;
+    *ret_event = (struct rf_source_event){.kind = RF_SOURCE_PANIC_THRESHOLD,
+                                          .panic_threshold = self->panic_threshold};
+    return true;
 }
 
 static bool copy_drain(void *context, const struct rf_drain_record *record)
@@ -198,23 +199,16 @@ static int next(struct rf_source *interface, struct rf_source_event *ret_event)
         (void)eventfd_read(self->interface.fd, &count); /* resets the eventfd if it was signalled */
     }
     clear(&self->event);
-    *ret_event = (struct rf_source_event){.kind = RF_SOURCE_UPSERT};
     struct rf_leases *leases = rf_lease_lock(&self->shared);
     follow_gossip(self, leases);
-    self->is_idle = false;
-    for (int i = 0; i < WRITES_PER_LOCK_MAX && !self->is_idle; i++) {
-        if (take_drain(self, leases, ret_event) || take_changes(self, leases, ret_event)) {
-            break;
-        }
-        self->is_idle = !rf_lease_writes_execute(&self->writes);
-    }
-    follow_status(self, leases);
+    const struct rf_leases_status status = rf_leases_status(leases);
+    self->is_idle = !take_threshold(self, &status, ret_event) &&
+                    !take_drain(self, leases, ret_event) && !take_changes(self, leases, ret_event);
     rf_lease_unlock(&self->shared);
-    /* rf_lease_writes_flush wakes the peer thread. Postpone that call as long as there are changed
-     * members to report, so that a burst of changes is sent to the peers together. */
-    if (self->event.count == 0) {
-        rf_lease_writes_flush(&self->writes);
-    }
+    /* A change toward stale is reported at once. A change toward current is reported only after all
+     * pending events, so that a catalog is not called current while it still lacks members. */
+    self->freshness =
+        self->is_idle ? status.freshness : rf_freshness_worst(self->freshness, status.freshness);
     return self->event.is_failed ? -ENOMEM : !self->is_idle;
 }
 
@@ -247,24 +241,17 @@ static struct rf_freshness freshness(const struct rf_source *interface)
     return self_of(interface)->freshness;
 }
 
-static unsigned panic_threshold(const struct rf_source *interface)
-{
-    return self_of(interface)->panic_threshold;
-}
-
 static uint64_t published(struct rf_source *interface, const struct rf_catalog *catalog,
                           bool is_complete)
 {
     struct rf_lease_source *self = self_of(interface);
     const uint64_t now_ns = rf_clock_ns();
-    self->writes.catalog = catalog;
+    (void)is_complete;
     struct rf_leases *leases = rf_lease_lock(&self->shared);
     rf_leases_set_digest(leases, catalog->digest);
     rf_lease_drains_tick(&self->drains, catalog);
-    const uint64_t next_ns = is_complete ? rf_lease_writes_review(&self->writes) : UINT64_MAX;
     const struct rf_leases_status status = rf_leases_status(leases);
     rf_lease_unlock(&self->shared);
-    rf_lease_writes_flush(&self->writes);
     if (rf_freshness_is_equal(catalog->freshness,
                               rf_freshness_worst(catalog->freshness, status.freshness))) {
         rf_lease_renew_catalog(&self->shared, now_ns);
@@ -276,7 +263,7 @@ static uint64_t published(struct rf_source *interface, const struct rf_catalog *
     atomic_store(&self->is_settled,
                  catalog->freshness.current_s > 0 || (status.size == 1 && status.has_majority &&
                                                       !catalog->freshness.is_unavailable));
-    return next_ns;
+    return UINT64_MAX;
 }
 
 /* ---- for the thread that created the source ---- */
@@ -369,15 +356,6 @@ void rf_lease_source_save(struct rf_lease_source *source)
     rf_ring_snapshot_close(&source->snapshot);
 }
 
-void rf_lease_source_set_tokens(struct rf_lease_source *source, const struct rf_tokens *tokens)
-{
-    (void)rf_lease_lock(&source->shared);
-    rf_lease_writes_set_tokens(&source->writes, tokens);
-    rf_lease_unlock(&source->shared);
-    rf_lease_wake(&source->shared, RF_THREAD_RECONCILER);
-    rf_lease_wake(&source->shared, RF_THREAD_STREAMS);
-}
-
 int rf_lease_source_set_size(struct rf_lease_source *source, uint32_t size,
                              struct rf_leases_status *ret_status, struct rf_error *err)
 {
@@ -437,25 +415,20 @@ static int init(struct rf_lease_source *self, struct rf_error *err)
                                          .snapshot = snapshot,
                                          .find = find,
                                          .freshness = freshness,
-                                         .panic_threshold = panic_threshold,
                                          .published = published};
-    self->writes = (struct rf_lease_writes){
-        .queue = {.wake_fd = fd,
-                  .allows_local = config->allows_local,
-                  .is_admin_only = !config->allows_leases},
-        .tokens = config->tokens,
-        .shared = &self->shared,
-        .probes = &self->checks.probes,
-        .drains = &self->drains,
-        .source = &self->interface,
-    };
-    rf_leases_share_renewals(self->shared.leases, &self->writes.queue.renewals);
+    self->embedded = rf_lease_embedded_backend();
+    rf_lease_add_backend(&self->shared, &self->embedded);
+    self->shared.probes = &self->checks.probes;
+    self->shared.drains = &self->drains;
     self->freshness = rf_freshness_of(RF_CLUSTER_UNAVAILABLE);
     self->drains.shared = &self->shared;
-    code = config->cluster_size != 0
-               ? rf_leases_set_size(self->shared.leases, config->cluster_size, err)
-               : 0;
-    return code < 0 ? code : rf_lease_drains_open(&self->drains, config->data_dir_fd, err);
+    if (config->cluster_size != 0) {
+        code = rf_leases_set_size(self->shared.leases, config->cluster_size, err);
+        if (code < 0) {
+            return code;
+        }
+    }
+    return rf_lease_drains_open(&self->drains, config->data_dir_fd, err);
 }
 
 int rf_lease_source_new(const struct rf_lease_source_config *config,
@@ -480,16 +453,14 @@ int rf_lease_source_new(const struct rf_lease_source_config *config,
     return 0;
 }
 
-void rf_lease_source_set_backend(struct rf_lease_source *source, struct rf_lease_backend *backend)
+struct rf_lease_shared *rf_lease_source_shared(struct rf_lease_source *source)
 {
-    source->shared.backend = backend;
-    backend->shared = &source->shared;
-    backend->writes = &source->writes;
+    return &source->shared;
 }
 
-struct rf_write_queue *rf_lease_source_queue(struct rf_lease_source *source)
+struct rf_source *rf_lease_source_interface(struct rf_lease_source *source)
 {
-    return &source->writes.queue;
+    return &source->interface;
 }
 
 struct rf_counters_view rf_lease_source_counters(const struct rf_lease_source *source)
@@ -505,10 +476,9 @@ void rf_lease_source_accept(void *source, int fd)
 }
 
 int rf_lease_source_start(struct rf_lease_source *source, struct rf_gossip_source *gossip,
-                          struct rf_source **ret_interface, struct rf_error *err)
+                          struct rf_error *err)
 {
     source->gossip = gossip;
-    *ret_interface = &source->interface;
     const int code = rf_checks_start(&source->checks, &source->shared, err);
     return code < 0 ? code : rf_peer_streams_start(source->streams, gossip->gossip, err);
 }
@@ -529,7 +499,6 @@ void rf_lease_source_free(struct rf_lease_source *source)
     rf_log_file_close(source->drains.file);
     rf_checks_fini(&source->checks);
     rf_ring_snapshot_close(&source->snapshot);
-    rf_lease_writes_fini(&source->writes);
     rf_peer_streams_free(source->streams);
     rf_leases_free(source->shared.leases);
     struct copies *const copies[] = {&source->event, &source->found};

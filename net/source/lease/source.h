@@ -2,7 +2,7 @@
  *
  * source.h - the source of the members that register by lease.
  *
- * This source executes the clients' writes, and exchanges lease tables with the other registries.
+ * This source reports the embedded leases, and exchanges lease tables with the other registries.
  * It also decides the registry's cluster state (core/catalog/freshness.h). The registry is
  * "current" if it has been in contact with a majority of the registries for long enough. It is
  * "alone" if it has no majority, but members have been able to reach it for long enough. Otherwise
@@ -20,17 +20,11 @@
 
 enum { RF_LEASE_SOURCE_FDS_MAX = RF_PEER_FDS_MAX + RF_CHECKS_FDS_MAX };
 
-/* The pointers, except `tokens`, and the descriptor are borrowed for the life of the source. */
+/* The pointers and the descriptor are borrowed for the life of the source. */
 struct rf_lease_source_config {
     const char *name;        /* this registry's name */
     struct rf_secret secret; /* random; see rf_leases_secret */
     bool allows_leases;
-    /* If set, health checks and crash probes (probes.h) may always connect to local addresses
-     * (rf_address_is_local). Otherwise they may do so only for a lease that was written by an admin
-     * or from a loopback address. */
-    bool allows_local;
-    /* The access tokens, or NULL. Borrowed until rf_lease_source_set_tokens replaces them. */
-    const struct rf_tokens *tokens;
     /* The number of registries. If it is 0, the number saved in the data directory or set at
      * another registry is used. If there is none, the number is estimated from the -registries
      * option and from gossip. */
@@ -51,12 +45,10 @@ struct rf_lease_source;
 RF_NODISCARD int rf_lease_source_new(const struct rf_lease_source_config *config,
                                      struct rf_lease_source **ret_source, struct rf_error *err);
 
-/* Makes `backend` (etcd) store all leases, which the registries would otherwise store themselves.
- * `backend` must outlive the source. Call this function before rf_lease_source_start. */
-void rf_lease_source_set_backend(struct rf_lease_source *source, struct rf_lease_backend *backend);
-
-/* Returns the queue to which the server submits writes. */
-struct rf_write_queue *rf_lease_source_queue(struct rf_lease_source *source);
+/* Both results are valid as long as `source`. In the array of rf_reconciler_thread_start, the
+ * interface must come after the gossip source. */
+struct rf_lease_shared *rf_lease_source_shared(struct rf_lease_source *source);
+struct rf_source *rf_lease_source_interface(struct rf_lease_source *source);
 
 struct rf_counters_view rf_lease_source_counters(const struct rf_lease_source *source);
 
@@ -65,14 +57,11 @@ struct rf_counters_view rf_lease_source_counters(const struct rf_lease_source *s
 void rf_lease_source_accept(void *source, int fd);
 
 /*
- * Starts the peer thread and the check thread. Sets *ret_interface to the struct rf_source to pass
- * to rf_reconciler_thread_start. In that function's array, the lease source must come after the
- * gossip source. `gossip` is borrowed until rf_lease_source_stop.
+ * Starts the peer thread and the check thread. `gossip` is borrowed until rf_lease_source_stop.
  * Errors: -EAGAIN.
  */
 RF_NODISCARD int rf_lease_source_start(struct rf_lease_source *source,
-                                       struct rf_gossip_source *gossip,
-                                       struct rf_source **ret_interface, struct rf_error *err);
+                                       struct rf_gossip_source *gossip, struct rf_error *err);
 
 /* Returns true once startup can stop waiting for this source. Normally that is when the published
  * catalog is current. With a cluster size of 1, it can be earlier, while the catalog is still
@@ -92,10 +81,6 @@ int rf_lease_source_set_size(struct rf_lease_source *source, uint32_t size,
  * status of the lease state machine. Threads: any. */
 struct rf_leases_status rf_lease_source_set_panic_threshold(struct rf_lease_source *source,
                                                             int percent);
-
-/* Replaces the access tokens. `tokens` is borrowed until the next call. Ends each lease that the
- * new tokens no longer allow: see rf_leases_revoke. Threads: the one that created the source. */
-void rf_lease_source_set_tokens(struct rf_lease_source *source, const struct rf_tokens *tokens);
 
 /* Starts saving the published catalog if it has changed. Also stores in `status` the digest (hash)
  * of each registry's catalog, so that operators can see whether the registries agree. Call it about

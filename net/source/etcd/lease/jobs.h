@@ -51,6 +51,9 @@ struct rf_etcd_job {
     /* The write to perform. If `task` is RF_ETCD_TASK_ORDER, this is the client's whole request.
      * For the other tasks, only the member's `group` and `id` are set. */
     struct rf_lease_order order;
+    /* Why the catalog would not accept the member, or code 0. It applies only if the write adds the
+     * member, or changes its weight or placement. */
+    struct rf_error refusal;
     struct rf_error outcome;
     struct rf_lease_result result;
     /* The write uses more of the quota of the client's access token. While this job is active, the

@@ -15,7 +15,7 @@
 #include "core/base/clock.h"
 #include "core/base/text.h"
 #include "core/lease/rules.h"
-#include "net/reconcile/writes.h"
+#include "net/lease/drains.h"
 #include "net/source/etcd/lease/jobs.h"
 #include "net/source/etcd/lease/table.h"
 
@@ -47,6 +47,7 @@ struct rf_etcd_leases {
     struct rf_reader reader;
     char output[RF_OUTPUT_SIZE_MAX + 1]; /* storage for the current plan's check output */
     size_t record_jobs_count;
+    uint64_t checks_version; /* of the table, when the check thread was last woken */
     uint64_t records_ns, presence_ns, marks_ns; /* when each kind of job may next start */
 };
 
@@ -70,20 +71,38 @@ static void unlock(const struct rf_etcd_leases *self)
 
 /* ---- the backend ---- */
 
-static void submit(struct rf_lease_backend *backend, const struct rf_lease_order *order)
+/* Asks now whether the catalog would accept the member, because the etcd thread cannot. */
+static void admit(struct rf_etcd_job *job, const struct rf_lease_order *order)
+{
+    struct rf_lease *lease = &job->order.request.lease;
+    const struct rf_member *listed =
+        order->group != NULL ? rf_group_member(order->group, rf_slice_text(lease->member.id))
+                             : NULL;
+    const bool is_new = listed == NULL || listed->source != RF_MEMBER_ETCD ||
+                        !rf_member_state_is_running(listed->state);
+    if (!lease->member.has_weight) {
+        lease->member.weight = RF_REPLICAS_DEFAULT;
+    }
+    job->refusal.code = order->admit(order->context, lease, is_new, &job->refusal);
+}
+
+static bool submit(struct rf_lease_backend *backend, const struct rf_lease_order *order)
 {
     struct rf_etcd_leases *self = of_backend(backend);
     struct rf_etcd_job *job = self->is_running ? rf_etcd_job_new(RF_ETCD_TASK_ORDER, order) : NULL;
-    if (job != NULL) {
-        if (self->submitted.first == NULL) {
-            rf_loop_wake(self->loop);
-        }
-        rf_list_append(&self->submitted, &job->link);
-    } else if (order->write != NULL) {
-        (void)rf_error_set(&order->write->result, -ENOMEM,
+    if (job == NULL) {
+        (void)rf_error_set(order->write != NULL ? &order->write->result : NULL, -ENOMEM,
                            "this registry is out of memory or shutting down; retry on another");
-        rf_pending_write_complete(order->write);
+        return false;
     }
+    if (order->request.op == RF_LEASE_PUT) {
+        admit(job, order);
+    }
+    if (self->submitted.first == NULL) {
+        rf_loop_wake(self->loop);
+    }
+    rf_list_append(&self->submitted, &job->link);
+    return true;
 }
 
 static size_t revoke_leases(struct rf_lease_backend *backend,
@@ -98,6 +117,11 @@ static void visit_checks(struct rf_lease_backend *backend, rf_leases_visit_check
                          void *context)
 {
     rf_etcd_table_visit_checks(&of_backend(backend)->table, visit, context);
+}
+
+static uint64_t checks_version(struct rf_lease_backend *backend)
+{
+    return of_backend(backend)->table.checks_version;
 }
 
 static int report_check(struct rf_lease_backend *backend, const struct rf_lease *lease,
@@ -166,8 +190,8 @@ static int plan_put(struct rf_etcd_leases *self, struct rf_etcd_job *job, struct
         return code;
     }
     int refusal = job->order.request.lease.token != NULL ? check_quota(self, job, plan) : 0;
-    if (refusal == 0 && plan->needs_admission && job->order.refusal.code != 0) {
-        job->outcome = job->order.refusal;
+    if (refusal == 0 && plan->needs_admission && job->refusal.code != 0) {
+        job->outcome = job->refusal;
         refusal = job->outcome.code;
     }
     plan->result.instance = refusal < 0 ? 0 : plan->result.instance;
@@ -268,7 +292,7 @@ static void finish_job(struct rf_etcd_jobs *jobs, struct rf_etcd_job *job)
         write->lease_result = job->result;
         write->lease_result.is_confirmed = true;
         (void)received_sequence(self, &job->order.request, job->result.instance != 0);
-        if (!rf_lease_writes_conclude(self->backend.writes, &job->order) && record != NULL) {
+        if (!job->order.conclude(&job->order) && record != NULL) {
             (void)rf_etcd_table_revoke(&self->table, record, has_token, (char *)lease->token);
             rf_loop_wake(self->loop);
         }
@@ -359,8 +383,8 @@ uint64_t rf_etcd_leases_run(struct rf_etcd_leases *self, const struct rf_etcd_vi
         unlock(self);
         lock(self);
     }
-    const bool has_new_checks = self->backend.checks_version != self->table.checks_version;
-    self->backend.checks_version = self->table.checks_version;
+    const bool has_new_checks = self->checks_version != self->table.checks_version;
+    self->checks_version = self->table.checks_version;
     rf_counter_set(&self->backend.shared->counters.leases_held, self->table.leases_count);
     take_submitted(self);
     const uint64_t next_ns = view->is_current ? add_own_jobs(self, now_ns) : UINT64_MAX;
@@ -409,8 +433,9 @@ struct rf_etcd_leases *rf_etcd_leases_new(struct rf_lease_source *source, const 
                                               .submit = submit,
                                               .revoke = revoke_leases,
                                               .visit_checks = visit_checks,
+                                              .checks_version = checks_version,
                                               .report_check = report_check};
-    rf_lease_source_set_backend(source, &self->backend);
+    rf_lease_add_backend(rf_lease_source_shared(source), &self->backend);
     self->loop = loop;
     self->table.registry = registry;
     self->hash_seed = rf_random_seed();
