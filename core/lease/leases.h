@@ -120,7 +120,7 @@ struct rf_leases_config {
     bool allows_leases;
     struct rf_secret secret; /* random; see rf_leases_secret */
     bool is_first_start;     /* there is a data directory, but it has no registry.snapshot yet */
-    uint64_t saved_ms; /* the Unix time at which registry.snapshot was written; 0: none is used */
+    uint64_t saved_ms; /* the Unix time at which registry.snapshot was current; 0: none is used */
     struct rf_lease_settings settings;
 };
 

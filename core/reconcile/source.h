@@ -19,7 +19,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "core/catalog/catalog.h"
+#include "core/catalog/diff.h"
 #include "core/value/drain.h"
 #include "core/value/source.h"
 
@@ -118,6 +118,9 @@ struct rf_source {
 
     /* Optional housekeeping. Called about once a second, after pending changes are published. */
     void (*tick)(struct rf_source *source);
+
+    /* Optional. Called after each new catalog is published, with the changes of all sources. */
+    void (*changed)(struct rf_source *source, const struct rf_catalog_diff *diff);
 
     /* Optional. Called each time that the reconciler has processed the pending events. `catalog` is
      * the published catalog, and is valid until the next call. `is_complete` says that it has all

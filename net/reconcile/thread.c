@@ -326,6 +326,12 @@ static void announce(struct rf_reconciler_thread *thread, struct rf_catalog *cat
     thread->is_retired = true;
     thread->trim_at_ns = rf_clock_ns() + TRIM_AFTER_MS * RF_MS;
     notify_readers(thread);
+    for (uint8_t i = 0; i < thread->inputs_count; i++) {
+        struct rf_source *source = thread->inputs[i].source;
+        if (source->changed != NULL) {
+            source->changed(source, &diff);
+        }
+    }
     rf_catalog_diff_fini(&diff);
 }
 
@@ -430,18 +436,11 @@ static void update_rings(struct rf_reconciler_thread *thread)
     }
 }
 
-/* mimalloc returns freed memory to the kernel only when the program allocates again. An idle
- * registry does not allocate, so trim() calls mi_collect. The symbol is weak because sanitizer
- * builds and tests use another allocator. */
-__attribute__((weak, visibility("default"))) void mi_collect(bool force);
-
 static void trim(struct rf_reconciler_thread *thread)
 {
     if (thread->trim_at_ns != 0 && !thread->is_retired && rf_clock_ns() >= thread->trim_at_ns) {
         thread->trim_at_ns = 0;
-        if (mi_collect != NULL) {
-            mi_collect(true);
-        }
+        rf_trim_memory();
     }
 }
 

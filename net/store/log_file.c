@@ -10,6 +10,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
+#include "core/base/alloc.h"
 #include "core/base/clock.h"
 #include "core/base/thread.h"
 #include "core/os/file.h"
@@ -21,9 +22,14 @@ static const char header[] = {'R', 'F', 'L', 'G', 1};
 enum {
     PREFIX_SIZE = 8,
     MESSAGE_SIZE_MAX = 16 * 1024,
+    /* A file is replaced when it has grown by this factor, which adds half to the bytes written. */
+    GROWTH_FACTOR = 3,
     GROWTH_SIZE_MIN = 256 * 1024, /* so that a small file is not replaced all the time */
     IDLE_MS = 10 * 1000,
     PAUSE_MS = 50, /* between writes, so that a burst of changes takes few */
+    /* After a failure each attempt encodes everything, so the wait grows with the file. */
+    RETRY_MS_MIN = 1000,
+    RETRY_BYTES_PER_MS = 1024,
     CLOSE_WAIT_MS = 1000,
     CLOSE_POLL_MS = 100,
     STUCK_S = 10,
@@ -131,16 +137,14 @@ static int replace(const struct rf_log_file_config *config, struct rf_slice byte
 }
 
 /* Returns 0 or an errno. The caller frees *ret_bytes in either case. */
-static int encode(struct rf_log_file *file, bool is_all, struct rf_log_output *out,
-                  char **ret_bytes, size_t *ret_size)
+static int encode(struct rf_log_file *file, struct rf_log_output *out, char **ret_bytes,
+                  size_t *ret_size)
 {
     out->stream = open_memstream(ret_bytes, ret_size);
     if (out->stream == NULL) {
         return ENOMEM;
     }
-    if (is_all) {
-        (void)fwrite(header, sizeof(header), 1, out->stream);
-    }
+    (void)fwrite(header, sizeof(header), 1, out->stream); /* an append leaves it out */
     file->config.encode(file->config.context, &file->version, out);
     const bool has_failed = ferror(out->stream) != 0;
     return fclose(out->stream) != 0 || has_failed ? ENOMEM : 0;
@@ -166,34 +170,33 @@ static void report(struct rf_log_file *file, int error)
 static void save(struct rf_log_file *file)
 {
     const struct rf_log_file_config *config = &file->config;
-    const bool is_all = config->is_rewritten || file->size >= file->size_max;
-    if (config->is_rewritten ? file->is_failing : is_all) {
+    struct rf_log_output out = {.is_all = file->size >= file->size_max};
+    if (out.is_all) {
         file->version = 0;
     }
-    const uint64_t version = file->version;
     char *bytes = NULL;
     size_t size = 0;
-    struct rf_log_output out = {0};
-    int error = encode(file, is_all, &out, &bytes, &size);
-    if (error == 0 && config->is_rewritten && file->version == version) {
+    int error = encode(file, &out, &bytes, &size);
+    if (out.is_skipped) {
         free(bytes);
-        rf_counter_set(config->failing,
-                       file->is_failing); /* rf_log_file_check may have been late */
         return;
     }
     (void)pthread_mutex_unlock(&file->lock);
     atomic_store(&file->write_ns, rf_clock_ns());
-    if (error == 0 && is_all) {
+    if (error == 0 && out.is_all) {
         error = replace(config, rf_slice(bytes, size));
         file->size = 0;
-        file->size_max = 2 * size + GROWTH_SIZE_MIN;
-    } else if (error == 0 && size > 0) {
-        error = append(config, rf_slice(bytes, size));
+        file->size_max = GROWTH_FACTOR * size + GROWTH_SIZE_MIN;
+    } else if (error == 0 && out.size > 0) {
+        error = append(config, rf_slice_after(rf_slice(bytes, size), sizeof(header)));
     }
     atomic_store(&file->write_ns, 0);
     free(bytes);
+    if (out.is_all) {
+        rf_trim_memory();
+    }
     error = error == 0 && out.has_too_large ? EMSGSIZE : error;
-    file->size += size;
+    file->size += out.size;
     file->size_max = error == 0 ? file->size_max : 0;
     (void)pthread_mutex_lock(&file->lock);
     if (!file->is_abandoned) {
@@ -217,13 +220,13 @@ static void *run(void *context)
         if (is_last) {
             return NULL;
         }
-        /* After a failure, each attempt encodes everything. A log is woken at every change, so it
-         * then ignores wake-ups and retries after IDLE_MS. A rewritten file paces itself. */
-        if (file->is_failing && !file->config.is_rewritten) {
-            atomic_store(&file->is_woken, true);
+        uint64_t wait_ms = IDLE_MS;
+        if (file->is_failing) {
+            atomic_store(&file->is_woken, true); /* changes do not shorten this wait */
+            wait_ms = rf_earlier(IDLE_MS, RETRY_MS_MIN + file->size / RETRY_BYTES_PER_MS);
         }
         rf_clock_sleep(PAUSE_MS * RF_MS);
-        (void)poll(&(struct pollfd){.fd = file->wake_fd, .events = POLLIN}, 1, IDLE_MS);
+        (void)poll(&(struct pollfd){.fd = file->wake_fd, .events = POLLIN}, 1, (int)wait_ms);
     }
 }
 

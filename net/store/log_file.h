@@ -6,7 +6,7 @@
  *
  * Numbers are little-endian. A thread of its own writes the file, so a slow disk delays nothing
  * else. It appends what has changed, and replaces the file atomically at the start, after a
- * failure, and when the file has doubled.
+ * failure, and when the file has tripled.
  */
 #ifndef RF_NET_STORE_LOG_FILE_H
 #define RF_NET_STORE_LOG_FILE_H
@@ -22,6 +22,8 @@ struct rf_log_output {
     FILE *stream;       /* private */
     size_t size;        /* bytes so far */
     bool has_too_large; /* a message was left out */
+    bool is_all;        /* the output replaces the file; `encode` may set it, and put everything */
+    bool is_skipped;    /* `encode` may set it if it is not ready: nothing is written */
 };
 
 /* All pointers and the descriptor are borrowed until rf_log_file_close. */
@@ -30,9 +32,6 @@ struct rf_log_file_config {
     const char *name; /* static */
     const ProtobufCMessageDescriptor *type;
     bool is_synced; /* each append is followed by fsync */
-    /* `encode` always puts everything, which replaces the file. If it leaves *version as it was,
-     * nothing is written. */
-    bool is_rewritten;
     struct rf_log log;
     struct rf_counter *failing; /* set to 1 while the file cannot be written */
 

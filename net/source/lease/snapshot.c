@@ -1,127 +1,303 @@
 /* SPDX-License-Identifier: MIT
  *
- * The file starts with the cluster's "settings": its size and its panic threshold. One entry for
- * each running member follows, and then an end marker. The members are encoded in "steps", with a
- * pause after each step.
+ * The file starts with the cluster's "settings": its size and its panic threshold. New settings
+ * replace the file, which also syncs it, because the size determines the majority after a restart.
  */
 #include "net/source/lease/snapshot.h"
 
 #include <errno.h>
-#include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "core/base/alloc.h"
 #include "core/base/clock.h"
-#include "core/base/search.h"
-#include "core/catalog/catalog.h"
+#include "core/base/map.h"
 #include "core/lease/codec.h"
+#include "core/lease/field.h"
+#include "core/value/record.h"
 
 #define FILE_NAME "registry.snapshot"
 
-enum {
-    /* How many bytes are encoded in one step: about 1000 members, which take about 1 ms. Steps are
-     * short because a catalog cannot be freed while a step is reading it. */
-    STEP_SIZE = 64 * 1024,
-    /* The pause between steps limits the CPU time spent on a large catalog that keeps changing. */
-    STEP_PAUSE_MS = 250,
-};
-
-/* The last member that was encoded. Both names are empty at first. */
-struct position {
-    char group[RF_NAME_SIZE_MAX + 1];
-    char id[RF_NAME_SIZE_MAX + 1];
-};
+enum { QUEUE_SIZE_MAX = 16 << 20 }; /* bytes; about 80 000 members without metadata */
 
 /* ---- reading ---- */
 
-/* Restores one entry of the file. The reconciler validates the members later. */
+struct saved_member {
+    struct rf_map_key key;
+    const struct rf_member *record;
+};
+
+struct rf_saved_state {
+    bool has_settings;
+    struct rf_lease_settings settings;
+    struct rf_map batch;   /* read since the last end of a batch; without a record: removed */
+    struct rf_map members; /* as of that end */
+    uint64_t saved_ms;     /* of that end; 0: the file is from 0.1.0 */
+    bool is_complete;      /* a batch has ended */
+};
+
+static void free_members(struct rf_map *members)
+{
+    RF_MAP_EACH(member, members, struct saved_member) {
+        rf_record_release(member->record);
+    }
+    rf_map_fini(members);
+}
+
+/* Retains `record`, which may be NULL. Returns false if out of memory. */
+static bool set_member(struct rf_map *members, const char *group, const char *id,
+                       const struct rf_member *record)
+{
+    struct saved_member *member = rf_map_get(members, sizeof(*member), id, group);
+    if (member == NULL) {
+        return false;
+    }
+    rf_record_release(member->record);
+    member->record = rf_record_retain(record);
+    return true;
+}
+
+/* The reconciler validates the member later. Returns false if out of memory. */
+static bool load_member(struct rf_saved_state *state, const RfPeer__Record *saved)
+{
+    const struct rf_member member = rf_lease_fields_decode(saved).member;
+    if (member.addr == NULL || member.ttl_s > RF_LEASE_TTL_S_MAX) {
+        return set_member(&state->batch, member.group, member.id, NULL);
+    }
+    const struct rf_member *record = rf_record_new(&member);
+    const bool is_set =
+        record != NULL && set_member(&state->batch, member.group, member.id, record);
+    rf_record_release(record);
+    return is_set;
+}
+
+static bool end_batch(struct rf_saved_state *state, uint64_t saved_ms)
+{
+    RF_MAP_EACH(member, &state->batch, struct saved_member) {
+        if (!set_member(&state->members, member->key.group, member->key.name, member->record)) {
+            return false;
+        }
+    }
+    free_members(&state->batch);
+    state->saved_ms = saved_ms;
+    state->is_complete = true;
+    return true;
+}
+
 static bool load(void *context, const void *message)
 {
-    struct rf_ring_snapshot *snapshot = context;
+    struct rf_saved_state *state = ((struct rf_ring_snapshot *)context)->loaded;
     const RfPeer__Snapshot *entry = message;
-    if (snapshot->restored == NULL) {
-        struct rf_leases_config config = snapshot->config;
-        config.settings.size = rf_lease_size_decode(entry->size);
-        config.settings.panic_threshold = rf_lease_panic_threshold_decode(entry->panic_threshold);
-        config.settings.size_estimate =
+    if (!state->has_settings) {
+        state->has_settings = true;
+        state->settings.size = rf_lease_size_decode(entry->size);
+        state->settings.panic_threshold = rf_lease_panic_threshold_decode(entry->panic_threshold);
+        state->settings.size_estimate =
             (uint32_t)rf_earlier(entry->size_estimate, RF_LEASES_SIZE_MAX);
-        snapshot->restored = rf_leases_new(&config, rf_lease_time_now());
-        return snapshot->restored != NULL;
-    }
-    snapshot->is_complete = entry->is_end;
-    const RfPeer__Record *record = entry->member;
-    if (record == NULL) {
         return true;
     }
-    const struct rf_lease member = rf_lease_fields_decode(record);
-    return member.member.addr == NULL || member.member.ttl_s > RF_LEASE_TTL_S_MAX ||
-           rf_leases_restore(snapshot->restored, &member) == 0;
+    if (entry->member != NULL) {
+        return load_member(state, entry->member);
+    }
+    if (entry->removed != NULL) {
+        return set_member(&state->batch, entry->removed->group, entry->removed->id, NULL);
+    }
+    if (entry->is_end || entry->saved_ms != 0) {
+        return end_batch(state, entry->saved_ms);
+    }
+    return true;
 }
 
-/* ---- writing ---- */
-
-static RfPeer__Record encode_member(const struct rf_catalog *catalog, const struct rf_group *group,
-                                    const struct rf_member *member)
+/* Returns NULL if out of memory. */
+static struct rf_leases *restore(const struct rf_leases_config *config, struct rf_map *members)
 {
-    const bool is_default = rf_placement_spec_compare(group->spec, catalog->default_spec) == 0;
-    /* If an operator has drained the member, the drain mark and its reason are not saved here,
-     * because the file drains.log has them. */
-    const bool is_drained = member->reason == RF_REASON_DRAINED;
-    struct rf_lease lease = {.member = *member};
-    lease.member.has_weight = true; /* the weight is resolved */
-    lease.member.placement = is_default ? NULL : group->spec_text;
-    lease.member.output = is_drained ? NULL : member->output;
-    /* A running member is either alive or draining, and both are saved as alive. After a restart,
-     * the reconciler recognizes a draining member by its weight of 0. */
-    lease.member.state = RF_MEMBER_ALIVE;
-    RfPeer__Record record = rf_lease_fields_encode(&lease);
-    record.reason = is_drained ? RF_REASON_DRAINING : member->reason;
-    return record;
-}
-
-/* Encodes the group's running members that come after `position`. Returns true if it finishes the
- * group. Once `out` holds at least `size_max` bytes, it updates `position` and returns false. */
-static bool encode_group(const struct rf_catalog *catalog, const struct rf_group *group,
-                         struct position *position, size_t size_max, struct rf_log_output *out)
-{
-    const char *after = strcmp(group->name, position->group) == 0 ? position->id : "";
-    struct rf_tree_cursor cursor = rf_group_members(group, rf_slice_text(after), 0);
-    for (const struct rf_member *member; (member = rf_group_next(&cursor)) != NULL;) {
-        if (!rf_member_state_is_running(member->state)) {
-            continue;
+    struct rf_leases *leases = rf_leases_new(config, rf_lease_time_now());
+    if (leases == NULL) {
+        return NULL;
+    }
+    RF_MAP_EACH(member, members, struct saved_member) {
+        if (member->record != NULL &&
+            rf_leases_restore(leases, &(struct rf_lease){.member = *member->record}) < 0) {
+            rf_leases_free(leases);
+            return NULL;
         }
-        RfPeer__Record record = encode_member(catalog, group, member);
-        RfPeer__Snapshot entry = RF_PEER__SNAPSHOT__INIT;
-        entry.member = &record;
-        rf_log_file_put(out, &entry.base);
-        if (out->size >= size_max) {
-            (void)snprintf(position->group, sizeof(position->group), "%s", group->name);
-            (void)snprintf(position->id, sizeof(position->id), "%s", member->id);
+    }
+    return leases;
+}
+
+/* ---- the queue ---- */
+
+struct rf_unsaved_member {
+    const struct rf_member *record; /* retained */
+    uint64_t version;               /* of the catalog */
+    struct rf_placement_spec spec;  /* of its group */
+    bool has_spec;                  /* that is not the default */
+    bool is_removed;
+};
+
+static void clear(struct rf_unsaved_list *list)
+{
+    for (size_t i = 0; i < list->count; i++) {
+        rf_record_release(list->items[i].record);
+    }
+    free(list->items);
+    *list = (struct rf_unsaved_list){0};
+}
+
+static bool is_saved(const struct rf_group *group)
+{
+    return group != NULL && !rf_source_is_external(group->source) &&
+           strcmp(group->name, RF_REGISTRY_GROUP) != 0;
+}
+
+static bool is_running(const struct rf_member *member)
+{
+    return member != NULL && rf_member_state_is_running(member->state);
+}
+
+/* Lists a member of `group`, or its removal if that is NULL. These three functions return false if
+ * out of memory. */
+static bool list_member(struct rf_unsaved_list *list, const struct rf_catalog *catalog,
+                        const struct rf_group *group, const struct rf_member *record)
+{
+    if (!RF_GROW(list->items, list->count, list->capacity)) {
+        return false;
+    }
+    const struct rf_placement_spec spec = group != NULL ? group->spec : catalog->default_spec;
+    list->items[list->count++] = (struct rf_unsaved_member){
+        .record = rf_record_retain(record),
+        .version = catalog->version,
+        .spec = spec,
+        .has_spec = rf_placement_spec_compare(spec, catalog->default_spec) != 0,
+        .is_removed = group == NULL};
+    list->size += sizeof(list->items[0]) + rf_record_size(record);
+    return true;
+}
+
+static bool list_group(struct rf_unsaved_list *list, const struct rf_catalog *catalog,
+                       const struct rf_group *group, bool is_removed)
+{
+    RF_TREE_EACH(struct rf_member, member, is_saved(group) ? group->members : NULL) {
+        if (is_running(member) && !list_member(list, catalog, is_removed ? NULL : group, member)) {
             return false;
         }
     }
     return true;
 }
 
-/* Encodes the next members from the current catalog. Returns true after the last member. */
-static bool encode_step(struct rf_reader *reader, struct position *position,
-                        struct rf_log_output *out)
+static bool list_changes(struct rf_unsaved_list *list, const struct rf_catalog *catalog,
+                         const struct rf_group_diff *group)
 {
-    const size_t size_max = out->size + STEP_SIZE;
-    const struct rf_catalog *catalog = rf_catalog_of(rf_reader_enter(reader));
-    bool has_room = true;
-    size_t first = 0;
-    RF_LOWER_BOUND(first, catalog->groups_count, i,
-                   strcmp(rf_catalog_group_at(catalog, i)->name, position->group) < 0);
-    for (size_t i = first; has_room && i < catalog->groups_count; i++) {
-        const struct rf_group *group = rf_catalog_group_at(catalog, i);
-        has_room = strcmp(group->name, RF_REGISTRY_GROUP) == 0 ||
-                   rf_source_is_external(group->source) ||
-                   encode_group(catalog, group, position, size_max, out);
+    /* Each entry has the placement, so a new placement changes even the unchanged records. */
+    if (!is_saved(group->before) || !is_saved(group->after) ||
+        rf_placement_spec_compare(group->before->spec, group->after->spec) != 0) {
+        return list_group(list, catalog, group->before, true) &&
+               list_group(list, catalog, group->after, false);
     }
-    rf_reader_leave(reader);
-    return has_room;
+    bool is_listed = true;
+    for (size_t i = 0; is_listed && i < group->members_count; i++) {
+        const struct rf_member_diff *member = &group->members[i];
+        if (is_running(member->after)) {
+            is_listed = list_member(list, catalog, group->after, member->after);
+        } else if (is_running(member->before)) {
+            is_listed = list_member(list, catalog, NULL, member->before);
+        }
+    }
+    return is_listed;
+}
+
+void rf_ring_snapshot_add(struct rf_ring_snapshot *snapshot, const struct rf_catalog_diff *diff)
+{
+    (void)pthread_mutex_lock(&snapshot->lock);
+    snapshot->needs_all |= diff->is_lost;
+    for (size_t i = 0; !snapshot->needs_all && i < diff->groups_count; i++) {
+        snapshot->needs_all = !list_changes(&snapshot->queue, diff->after, &diff->groups[i]) ||
+                              snapshot->queue.size > QUEUE_SIZE_MAX;
+    }
+    if (snapshot->needs_all || snapshot->file == NULL) {
+        clear(&snapshot->queue);
+    }
+    if (snapshot->needs_all || snapshot->queue.count > 0) {
+        rf_log_file_wake(snapshot->file);
+    }
+    (void)pthread_mutex_unlock(&snapshot->lock);
+}
+
+/* Lists all members of the published catalog, and sets *ret_version to its version. They are
+ * encoded afterwards, because the catalog cannot be freed while it is read. Returns false if out of
+ * memory. */
+static bool list_all(struct rf_publisher *catalogs, struct rf_unsaved_list *list,
+                     uint64_t *ret_version)
+{
+    struct rf_reader reader;
+    if (rf_reader_init(&reader, catalogs) < 0) {
+        return false;
+    }
+    const struct rf_catalog *catalog = rf_catalog_of(rf_reader_enter(&reader));
+    bool is_listed = true;
+    RF_TREE_EACH(struct rf_group, group, catalog->groups) {
+        is_listed = is_listed && list_group(list, catalog, group, false);
+    }
+    *ret_version = catalog->version;
+    rf_reader_leave(&reader);
+    rf_reader_fini(&reader);
+    return is_listed;
+}
+
+/* ---- writing ---- */
+
+static void encode_removal(const struct rf_member *member, struct rf_log_output *out)
+{
+    RfPeer__Record record = RF_PEER__RECORD__INIT;
+    record.group = rf_to_field(member->group);
+    record.id = rf_to_field(member->id);
+    RfPeer__Snapshot entry = RF_PEER__SNAPSHOT__INIT;
+    entry.removed = &record;
+    rf_log_file_put(out, &entry.base);
+}
+
+static void encode_member(const struct rf_unsaved_member *item, struct rf_log_output *out)
+{
+    char spec_text[RF_PLACEMENT_SPEC_TEXT_SIZE];
+    struct rf_lease lease = {.member = *item->record};
+    lease.member.has_weight = true; /* the weight is resolved */
+    lease.member.placement =
+        item->has_spec ? rf_placement_spec_format(item->spec, spec_text) : NULL;
+    /* A running member is either alive or draining, and both are saved as alive. After a restart,
+     * the reconciler recognizes a draining member by its weight of 0. */
+    lease.member.state = RF_MEMBER_ALIVE;
+    if (lease.member.reason == RF_REASON_DRAINED) { /* drains.log has the mark and its reason */
+        lease.member.reason = RF_REASON_DRAINING;
+        lease.member.output = NULL;
+    }
+    RfPeer__Record record = rf_lease_fields_encode(&lease);
+    RfPeer__Snapshot entry = RF_PEER__SNAPSHOT__INIT;
+    entry.member = &record;
+    rf_log_file_put(out, &entry.base);
+}
+
+/* Leaves out the changes up to the catalog `saved_version`. */
+static void encode_batch(const struct rf_unsaved_list *list, uint64_t saved_version,
+                         uint64_t now_ms, struct rf_log_output *out)
+{
+    for (size_t i = 0; i < list->count; i++) {
+        const struct rf_unsaved_member *item = &list->items[i];
+        if (item->version <= saved_version) {
+            continue;
+        }
+        if (item->is_removed) {
+            encode_removal(item->record, out);
+        } else {
+            encode_member(item, out);
+        }
+    }
+    if (out->size > 0) {
+        RfPeer__Snapshot end = RF_PEER__SNAPSHOT__INIT;
+        end.is_end = out->is_all;
+        end.saved_ms = now_ms;
+        rf_log_file_put(out, &end.base);
+    }
 }
 
 static void encode_settings(struct rf_lease_settings *settings, struct rf_log_output *out)
@@ -146,54 +322,48 @@ static bool read_settings(struct rf_ring_snapshot *snapshot, struct rf_lease_set
            saved->size_estimate != ret_settings->size_estimate;
 }
 
-/*
- * Encodes the whole file into `out`, and returns true. Returns false if the file is already up to
- * date.
- *
- * It also returns false if, during a pause between steps, a shutdown begins or the settings change.
- * The next call then starts over, and does not pause.
- */
-static bool encode_file(struct rf_ring_snapshot *snapshot, struct rf_reader *reader, bool is_saved,
-                        struct rf_log_output *out)
+/* Returns false if out of memory. */
+static bool encode_all(struct rf_ring_snapshot *snapshot, struct rf_lease_settings *settings,
+                       uint64_t now_ms, uint64_t *ret_version, struct rf_log_output *out)
 {
-    const bool is_closing = atomic_load(&snapshot->is_closing);
-    const uint64_t version = rf_catalog_of(rf_reader_enter(reader))->version;
-    rf_reader_leave(reader);
-    struct rf_lease_settings settings;
-    const bool has_new_settings = read_settings(snapshot, &settings);
-    if (is_saved && snapshot->version == version && !has_new_settings) {
-        return false;
+    struct rf_unsaved_list all = {0};
+    const bool is_listed = list_all(snapshot->shared->catalogs, &all, ret_version);
+    if (is_listed) {
+        encode_settings(settings, out);
+        encode_batch(&all, 0, now_ms, out);
+        snapshot->settings = *settings;
     }
-    encode_settings(&settings, out);
-    for (struct position position = {0}; !encode_step(reader, &position, out);) {
-        /* Pause to save CPU time, except at shutdown or when the settings have changed. New
-         * settings are urgent, because the cluster size determines the majority after a restart. */
-        if (!is_closing && !has_new_settings) {
-            rf_clock_sleep(STEP_PAUSE_MS * RF_MS);
-            if (atomic_load(&snapshot->is_closing) || read_settings(snapshot, &settings)) {
-                return false;
-            }
-        }
-    }
-    RfPeer__Snapshot end = RF_PEER__SNAPSHOT__INIT;
-    end.is_end = true;
-    rf_log_file_put(out, &end.base);
-    snapshot->version = version;
-    snapshot->settings = settings;
-    return true;
+    clear(&all);
+    return is_listed;
 }
 
-/* The thread that writes the file (net/store/log_file.h) calls this to get the content. If
- * rf_reader_init fails for lack of memory, nothing is encoded, and the next call tries again. */
+/* The file's thread calls this. *version is that of the catalog with which the file begins. That
+ * catalog's own changes may be queued only after it was listed. */
 static void encode(void *context, uint64_t *version, struct rf_log_output *out)
 {
     struct rf_ring_snapshot *snapshot = context;
-    struct rf_reader reader;
-    if (atomic_load(&snapshot->is_enabled) &&
-        rf_reader_init(&reader, snapshot->shared->catalogs) == 0) {
-        *version += encode_file(snapshot, &reader, *version != 0, out);
-        rf_reader_fini(&reader);
+    if (!atomic_load(&snapshot->is_enabled)) {
+        out->is_skipped = true;
+        return;
     }
+    const uint64_t now_ms = rf_clock_wall_ns() / RF_MS;
+    struct rf_lease_settings settings;
+    out->is_all |= read_settings(snapshot, &settings);
+    (void)pthread_mutex_lock(&snapshot->lock);
+    struct rf_unsaved_list queue = snapshot->queue;
+    snapshot->queue = (struct rf_unsaved_list){0};
+    out->is_all |= snapshot->needs_all;
+    snapshot->needs_all = false;
+    (void)pthread_mutex_unlock(&snapshot->lock);
+    if (!out->is_all) {
+        encode_batch(&queue, *version, now_ms, out);
+    } else if (!encode_all(snapshot, &settings, now_ms, version, out)) {
+        out->is_skipped = true;
+        (void)pthread_mutex_lock(&snapshot->lock);
+        snapshot->needs_all = true;
+        (void)pthread_mutex_unlock(&snapshot->lock);
+    }
+    clear(&queue);
 }
 
 void rf_ring_snapshot_save(struct rf_ring_snapshot *snapshot)
@@ -211,40 +381,60 @@ int rf_ring_snapshot_open(struct rf_ring_snapshot *snapshot, struct rf_lease_sha
     const struct rf_log_file_config file = {.dir_fd = dir_fd,
                                             .name = FILE_NAME,
                                             .type = &rf_peer__snapshot__descriptor,
-                                            .is_rewritten = true,
                                             .log = shared->log,
                                             .failing = &shared->counters.ring_snapshot_failing,
                                             .load = load,
                                             .encode = encode,
                                             .context = snapshot};
+    struct rf_saved_state state = {0};
     snapshot->shared = shared;
-    snapshot->config = *config;
+    snapshot->needs_all = true;
+    snapshot->loaded = &state;
+    (void)pthread_mutex_init(&snapshot->lock, NULL); /* cannot fail without attributes */
+    struct rf_leases_config restored = *config;
     struct stat status = {0};
-    snapshot->config.is_first_start =
+    restored.is_first_start =
         dir_fd >= 0 && fstatat(dir_fd, FILE_NAME, &status, 0) < 0 && errno == ENOENT;
-    snapshot->config.saved_ms =
-        (uint64_t)status.st_mtim.tv_sec * 1000 + (uint64_t)status.st_mtim.tv_nsec / RF_MS;
-    const int code = dir_fd >= 0 ? rf_log_file_open(&file, &snapshot->file, err) : 0;
-    shared->leases = snapshot->restored;
-    if (code < 0 || snapshot->is_complete) {
-        return code;
+    int code = dir_fd >= 0 ? rf_log_file_open(&file, &snapshot->file, err) : 0;
+    if (code < 0) {
+        goto done;
     }
-    /* An incomplete member list would map keys to wrong owners, so the whole file is ignored. */
-    if (dir_fd >= 0 && !snapshot->config.is_first_start) {
+    if (state.is_complete) {
+        /* The file's own time is too late if a batch was lost, so only 0.1.0's files use it. */
+        const uint64_t modified_ms =
+            (uint64_t)status.st_mtim.tv_sec * 1000 + (uint64_t)status.st_mtim.tv_nsec / RF_MS;
+        restored.saved_ms = state.saved_ms != 0 ? state.saved_ms : modified_ms;
+        restored.settings = state.settings;
+    } else if (dir_fd >= 0 && !restored.is_first_start) {
+        /* An incomplete member list would map keys to wrong owners. */
         rf_log(&shared->log, RF_LOG_WARN,
                "ring_snapshot_ignored file=" FILE_NAME
-               " text=\"it could not be read to its end; starting without "
-               "the last ring and the cluster size\"");
+               " text=\"it has no complete list of members; "
+               "starting without the last ring and the cluster size\"");
     }
-    rf_leases_free(snapshot->restored);
-    snapshot->config.saved_ms = 0;
-    shared->leases = rf_leases_new(&snapshot->config, rf_lease_time_now());
-    return shared->leases != NULL ? 0 : rf_error_set(err, -ENOMEM, "leases: out of memory");
+    shared->leases = restore(&restored, &state.members);
+    if (shared->leases == NULL) {
+        code = rf_error_set(err, -ENOMEM, "leases: out of memory");
+    }
+
+done:
+    snapshot->loaded = NULL;
+    free_members(&state.batch);
+    free_members(&state.members);
+    rf_trim_memory();
+    return code;
 }
 
 void rf_ring_snapshot_close(struct rf_ring_snapshot *snapshot)
 {
-    atomic_store(&snapshot->is_closing, true);
-    rf_log_file_close(snapshot->file);
+    struct rf_log_file *file = snapshot->file;
+    if (file == NULL) {
+        return;
+    }
+    (void)pthread_mutex_lock(&snapshot->lock);
     snapshot->file = NULL;
+    snapshot->needs_all = true;
+    clear(&snapshot->queue);
+    (void)pthread_mutex_unlock(&snapshot->lock);
+    rf_log_file_close(file);
 }

@@ -241,6 +241,11 @@ static struct rf_freshness freshness(const struct rf_source *interface)
     return self_of(interface)->freshness;
 }
 
+static void changed(struct rf_source *interface, const struct rf_catalog_diff *diff)
+{
+    rf_ring_snapshot_add(&self_of(interface)->snapshot, diff);
+}
+
 static uint64_t published(struct rf_source *interface, const struct rf_catalog *catalog,
                           bool is_complete)
 {
@@ -415,6 +420,7 @@ static int init(struct rf_lease_source *self, struct rf_error *err)
                                          .snapshot = snapshot,
                                          .find = find,
                                          .freshness = freshness,
+                                         .changed = changed,
                                          .published = published};
     self->embedded = rf_lease_embedded_backend();
     rf_lease_add_backend(&self->shared, &self->embedded);

@@ -254,39 +254,3 @@ def test_a_member_without_a_weight_follows_go_weights_after_a_drain_and_a_restar
     registry = registry.again()
     registry.await_alive("a", "go", group="web")
     assert weight_after_put("a") == 10000
-
-
-@pytest.mark.parametrize("end", ["kill", "stop"])
-def test_a_snapshot_that_is_encoded_in_steps_has_every_member(cluster, end):
-    registry = cluster.registry("-allow-leases", "-data-dir", cluster.dir / "data")
-    meta = {f"key{i}": "x" * 240 for i in range(15)}
-    groups = {"a": 1, "b": 70, "b2": 17, "z": 20}  # 400 KB, which takes several steps
-    for group, count in groups.items():
-        for i in range(count):
-            body = {"addr": "10.0.0.1:80", "ttl": 600, "weight": 10, "meta": meta}
-            assert registry.request("PUT", f"/v1/groups/{group}/members/{group}-{i}.", body).status == 200
-    names = {f"{group}-{i}." for group, count in groups.items() for i in range(count)}
-    path = cluster.dir / "data/registry.snapshot"
-    if end == "kill":
-        until(lambda: path.exists() and path.read_bytes().count(b"10.0.0.1:80") == len(names), "all are saved")
-    getattr(registry, end)()
-    registry = registry.again("-cluster-size", "3")  # it stays stale, and keeps the saved members
-    until(lambda: {name for group in groups for name in registry.alive(group)} == names, "all are restored")
-
-
-@pytest.mark.parametrize("change", [
-    lambda data: data[:-1],
-    lambda data: data[:-10],  # the size of the last entry
-    lambda data: b"",
-    lambda data: data[:4] + b"\2" + data[5:],
-], ids=["truncated", "truncated between entries", "empty", "newer"])
-def test_an_unreadable_snapshot_is_ignored_with_a_warning(cluster, change):
-    registry = cluster.registry("-allow-leases", "-data-dir", cluster.dir / "data")
-    put(registry)
-    registry.stop()
-    path = cluster.dir / "data/registry.snapshot"
-    path.write_bytes(change(path.read_bytes()))
-    registry = registry.again()
-    registry.wait_for("ring_snapshot_ignored file=registry.snapshot")
-    assert registry.members("web") == {}
-    assert put(registry).status == 200

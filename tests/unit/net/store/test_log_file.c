@@ -107,7 +107,7 @@ static void note_written(void *context, uint64_t version)
     ((struct subject *)context)->written_version = version;
 }
 
-static void a_rewritten_file_that_has_failed_is_retried_when_it_is_woken(void **state)
+static void a_small_file_that_has_failed_is_retried_soon(void **state)
 {
     (void)state;
     static struct subject subject = {.id_size = 1};
@@ -116,7 +116,6 @@ static void a_rewritten_file_that_has_failed_is_retried_when_it_is_woken(void **
         .dir_fd = open("/proc", O_RDONLY | O_DIRECTORY | O_CLOEXEC), /* no file can be created */
         .name = "test.log",
         .type = &rf_peer__drain__descriptor,
-        .is_rewritten = true,
         .log = {.level_max = RF_LOG_WARN, .write = keep_line, .context = &subject},
         .failing = &subject.failing,
         .load = load,
@@ -125,11 +124,10 @@ static void a_rewritten_file_that_has_failed_is_retried_when_it_is_woken(void **
         .context = &subject};
     struct rf_log_file *file = NULL;
     assert_int_equal(rf_log_file_open(&config, &file, NULL), 0);
-    /* Without wake-ups, five attempts would take 40 s. */
+    /* At the pace of an idle file, five attempts would take 40 s. */
     const uint64_t deadline_ns = rf_clock_ns() + 30 * RF_S;
     for (int attempts = 0; attempts < 5;) {
         assert_true(rf_clock_ns() < deadline_ns);
-        rf_log_file_wake(file);
         attempts += rf_semaphore_wait(&subject.attempted, rf_clock_ns() + 100 * RF_MS);
     }
     assert_int_equal(rf_counter_get(&subject.failing), 1);
@@ -142,7 +140,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_message_that_is_too_large_is_reported_and_the_others_are_saved),
-        cmocka_unit_test(a_rewritten_file_that_has_failed_is_retried_when_it_is_woken),
+        cmocka_unit_test(a_small_file_that_has_failed_is_retried_soon),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
