@@ -513,6 +513,7 @@ struct rf_leases *rf_leases_new(const struct rf_leases_config *config, struct rf
         return NULL;
     }
     leases->time = time;
+    leases->members_seed = rf_random_seed();
     struct rf_lease_table *own = leases->own = rf_lease_table_get(leases, config->run);
     if (own == NULL) {
         free(leases);
@@ -539,7 +540,7 @@ struct rf_leases *rf_leases_new(const struct rf_leases_config *config, struct rf
 int rf_leases_restore(struct rf_leases *leases, const struct rf_lease *member)
 {
     leases->has_snapshot = true;
-    const struct rf_lease_value value = {.fields = *member};
+    const struct rf_lease_value value = {.lease = member};
     struct rf_lease_member *kept =
         rf_lease_member_get(leases, member->member.group, member->member.id);
     struct rf_lease_record *record = kept != NULL ? rf_lease_record_new(kept, &value) : NULL;
@@ -565,12 +566,15 @@ void rf_leases_free(struct rf_leases *leases)
     while (leases->tables_count > 0) {
         rf_lease_table_drop(leases, 0);
     }
-    RF_MAP_EACH(member, &leases->members, struct rf_lease_member) {
+    RF_LEASE_MEMBER_EACH(member, leases)
+    {
         rf_lease_record_unref(member->listed);
         rf_lease_record_unref(member->failed);
         rf_lease_charge_clear(&leases->accounts, &member->charges);
+        rf_hash_table_remove(&leases->members, &member->link);
+        free(member);
     }
-    rf_map_fini(&leases->members);
+    rf_hash_table_fini(&leases->members);
     rf_map_fini(&leases->groups);
     rf_map_fini(&leases->accounts.by_token);
     rf_map_fini(&leases->drains.by_name);

@@ -13,8 +13,7 @@ struct rf_delegation *rf_leases_delegate(struct rf_leases *leases, const struct 
 {
     const struct rf_lease_member *member =
         rf_lease_member_find(leases, request->member.group, request->member.id);
-    struct rf_lease_record *own =
-        rf_lease_record_find(member, leases->own, &(struct rf_lease_value){.fields = *request});
+    struct rf_lease_record *own = rf_lease_find_in(member, leases->own, request->member.instance);
     if (own == NULL || own->value.is_ended) {
         return NULL;
     }

@@ -209,13 +209,14 @@ struct rf_lease_usage {
 struct rf_lease_usage rf_leases_usage(const struct rf_leases *leases,
                                       const struct rf_lease_request *request);
 
+/* Whether the access token with this name may no longer write to `group`. */
+typedef bool rf_leases_is_revoked(void *context, const char *token, const char *group);
+
 /* Ends each lease, and undoes each deletion, that has an access token for which `is_revoked`
  * returns true. The table of a peer with a recent heartbeat is skipped, because that peer revokes
  * its records itself. Returns the number of members that have lost a lease.
  * Cost: O(records). */
-size_t rf_leases_revoke(struct rf_leases *leases,
-                        bool (*is_revoked)(void *context, const struct rf_lease *lease),
-                        void *context);
+size_t rf_leases_revoke(struct rf_leases *leases, rf_leases_is_revoked *is_revoked, void *context);
 
 struct rf_lease_confirmation {
     /* Every connected peer has acknowledged the given version of the local table, so the caller
@@ -293,8 +294,10 @@ int rf_leases_report_check(struct rf_leases *leases, const struct rf_lease *leas
 
 /* A member in the view. Its pointers are valid until `leases` is next modified. */
 struct rf_lease_view {
-    struct rf_member member;      /* alive, left or failed; without `lease`, it has only its name */
-    const struct rf_lease *lease; /* NULL if the member is no longer listed */
+    struct rf_member member; /* alive, left or failed; without `lease`, it has only its name */
+    /* NULL if the member is no longer listed. Its `member` is a record (core/value/record.h), and
+     * equals the one above if the member is running, healthy and not kept. */
+    const struct rf_lease *lease;
 };
 
 /* rf_leases_peek_change gets the member with the oldest unreported change, or returns false if

@@ -24,26 +24,27 @@ struct verdict {
     bool is_kept;
 };
 
-static uint64_t instance_of(const struct rf_lease_record *record)
+static uint64_t instance_of(const struct rf_lease_record *lease)
 {
-    return record->value.fields.member.instance;
+    return lease->value.lease->member.instance;
 }
 
 /* ---- tombstones ---- */
 
 static bool covers(const struct rf_lease_value *tombstone, const struct rf_lease_value *value)
 {
-    const struct rf_lease *end = &tombstone->fields;
+    const struct rf_lease_tombstone *end = tombstone->tombstone;
     if (tombstone->kind == RF_RECORD_REVOCATION) {
         return value->kind != RF_RECORD_REVOCATION && value->stamp <= tombstone->stamp &&
-               rf_text_is_equal(end->token, value->fields.token);
+               rf_text_is_equal(end->token, rf_lease_token(value));
     }
-    if (value->kind != RF_RECORD_LEASE || !rf_lease_is_deleted_by(&end->member, &value->fields)) {
+    const struct rf_member named = {.instance = end->instance, .addr = end->addr};
+    if (value->kind != RF_RECORD_LEASE || !rf_lease_is_deleted_by(&named, value->lease)) {
         return false;
     }
     return tombstone->kind == RF_RECORD_CRASH
-               ? value->fields.sequence <= end->sequence
-               : end->member.instance != 0 || value->stamp < tombstone->stamp;
+               ? value->lease->sequence <= end->sequence
+               : end->instance != 0 || value->stamp < tombstone->stamp;
 }
 
 /* Returns a tombstone that covers `record`, or NULL. The first deletion is preferred, because a
@@ -68,9 +69,10 @@ static void report_crash(struct rf_leases *leases, struct rf_lease_record *own)
 {
     const struct rf_lease_value crash = {
         .kind = RF_RECORD_CRASH,
-        .fields = {.member = {.instance = instance_of(own), .reason = RF_REASON_CRASHED},
-                   .sequence = own->received_sequence,
-                   .token = own->value.fields.token},
+        .tombstone = &(struct rf_lease_tombstone){.instance = instance_of(own),
+                                                  .sequence = own->received_sequence,
+                                                  .token = own->value.lease->token},
+        .reason = RF_REASON_CRASHED,
         .stamp = rf_lease_stamp(leases),
     };
     (void)rf_lease_put_tombstone(leases, own->member, crash);
@@ -95,8 +97,7 @@ static void apply_tombstones(struct rf_leases *leases, struct rf_lease_member *m
             const struct rf_lease_value *tombstone = find_tombstone(at);
             if (tombstone != NULL) {
                 at->is_refused = false;
-                rf_lease_record_end(leases, at, tombstone->fields.member.reason,
-                                    tombstone->fields.member.since_ms);
+                rf_lease_record_end(leases, at, tombstone->reason, tombstone->departed_ms);
             }
         }
     }
@@ -107,7 +108,7 @@ static void apply_tombstones(struct rf_leases *leases, struct rf_lease_member *m
 static bool is_live(const struct rf_lease_record *record)
 {
     return record->value.kind == RF_RECORD_LEASE && !record->value.is_ended &&
-           record->value.fields.member.ttl_s > record->table->lapsed_s &&
+           record->value.lease->member.ttl_s > record->table->lapsed_s &&
            find_tombstone(record) == NULL;
 }
 
@@ -118,8 +119,8 @@ static bool is_newer(const struct rf_lease_record *a, const struct rf_lease_reco
     if (b == NULL || instance_of(a) != instance_of(b)) {
         return b == NULL || instance_of(a) > instance_of(b);
     }
-    if (a->value.fields.sequence != b->value.fields.sequence) {
-        return a->value.fields.sequence > b->value.fields.sequence;
+    if (a->value.lease->sequence != b->value.lease->sequence) {
+        return a->value.lease->sequence > b->value.lease->sequence;
     }
     return a->value.stamp != b->value.stamp ? a->value.stamp > b->value.stamp
                                             : a->table->run > b->table->run;
@@ -141,7 +142,7 @@ static void mark_newest(const struct rf_lease_member *member)
 
 static uint64_t rank_of(const struct rf_lease_record *lease)
 {
-    return lease != NULL ? rf_lease_rank(&lease->value.fields.member, lease->is_waiting) : 0;
+    return lease != NULL ? rf_lease_rank(&lease->value.lease->member, lease->is_waiting) : 0;
 }
 
 uint64_t rf_lease_latest_instance(const struct rf_lease_member *member,
@@ -149,7 +150,7 @@ uint64_t rf_lease_latest_instance(const struct rf_lease_member *member,
 {
     uint64_t latest = lease->member.instance;
     RF_LEASE_RECORD_EACH(at, member) {
-        if (at->value.kind == RF_RECORD_LEASE && rf_lease_supersedes(&at->value.fields, lease)) {
+        if (at->value.kind == RF_RECORD_LEASE && rf_lease_supersedes(at->value.lease, lease)) {
             latest = MAX(latest, instance_of(at));
         }
     }
@@ -160,12 +161,12 @@ static bool is_displaced(const struct rf_lease_record *lease)
 {
     const struct rf_lease_value *value = &lease->value;
     RF_LEASE_RECORD_EACH(at, lease->member) {
-        if (at->is_newest && rf_lease_displaces(&at->value.fields, &value->fields)) {
+        if (at->is_newest && rf_lease_displaces(at->value.lease, value->lease)) {
             return true;
         }
     }
     return value->known_instance != 0 &&
-           rf_lease_latest_instance(lease->member, &value->fields) > value->known_instance;
+           rf_lease_latest_instance(lease->member, value->lease) > value->known_instance;
 }
 
 /* Returns the verdict for a member that has no live lease. It shows the instance that was listed
@@ -177,7 +178,7 @@ static struct verdict departure(const struct rf_leases *leases,
     struct rf_lease_record *last = NULL;
     RF_LEASE_RECORD_EACH(at, member) {
         if (at->value.kind == RF_RECORD_LEASE &&
-            at->table->lapsed_s < at->value.fields.member.ttl_s + RF_LEASES_DEPARTED_S) {
+            at->table->lapsed_s < at->value.lease->member.ttl_s + RF_LEASES_DEPARTED_S) {
             greatest = is_newer(at, greatest) ? at : greatest;
             if (member->listed != NULL && instance_of(at) == instance_of(member->listed)) {
                 last = is_newer(at, last) ? at : last;
@@ -193,8 +194,8 @@ static struct verdict departure(const struct rf_leases *leases,
         end = &verdict.record->value;
     }
     if (end != NULL) {
-        verdict.reason = end->fields.member.reason;
-        verdict.since_ms = end->fields.member.since_ms;
+        verdict.reason = end->reason;
+        verdict.since_ms = end->departed_ms;
     } else { /* the registry that wrote the lease is silent */
         verdict.reason = RF_REASON_EXPIRED;
         verdict.since_ms = member->listed == verdict.record && !rf_lease_member_is_running(member)
@@ -212,12 +213,14 @@ static bool has_only_expired(const struct rf_lease_member *member,
 {
     const struct rf_lease_record *listed = member->listed;
     RF_LEASE_RECORD_EACH(at, member) {
+        if (at->value.kind != RF_RECORD_LEASE) {
+            continue;
+        }
         const bool is_same =
             instance_of(at) == instance_of(listed) ||
-            rf_text_is_equal(at->value.fields.member.addr, listed->value.fields.member.addr);
-        const bool is_successor = at->value.kind == RF_RECORD_LEASE &&
-                                  rank_of(at) >= rank_of(listed) &&
-                                  at->value.stamp >= listed->value.stamp;
+            rf_text_is_equal(at->value.lease->member.addr, listed->value.lease->member.addr);
+        const bool is_successor =
+            rank_of(at) >= rank_of(listed) && at->value.stamp >= listed->value.stamp;
         if ((is_same && at->is_newest) || (is_successor && find_tombstone(at) != NULL)) {
             return false;
         }
@@ -235,7 +238,7 @@ static bool must_keep(struct rf_leases *leases, const struct rf_lease_member *me
     if (!rf_lease_member_is_running(member)) {
         return false;
     }
-    const uint32_t ttl_s = member->listed->value.fields.member.ttl_s;
+    const uint32_t ttl_s = member->listed->value.lease->member.ttl_s;
     if (ttl_s == 0) { /* a gossip member that was restored from disk; tombstones do not apply */
         return live == NULL && leases->is_cut_off;
     }
@@ -256,11 +259,35 @@ static struct verdict decide(struct rf_leases *leases, const struct rf_lease_mem
                                 true};
     }
     return live == NULL ? departure(leases, member)
-                        : (struct verdict){live, RF_MEMBER_ALIVE, live->value.fields.member.reason,
-                                           live->value.fields.member.since_ms, false};
+                        : (struct verdict){live, RF_MEMBER_ALIVE, live->value.lease->member.reason,
+                                           live->value.lease->member.since_ms, false};
 }
 
 /* ---- health ---- */
+
+const struct rf_lease_check_result *rf_lease_check_of(const struct rf_lease_record *record,
+                                                      const struct rf_lease *lease)
+{
+    const struct rf_lease_value *value = &record->value;
+    if (value->kind != RF_RECORD_CHECK || value->is_ended ||
+        value->check->instance != lease->member.instance ||
+        !rf_text_is_equal(value->check->addr, lease->member.addr)) {
+        return NULL;
+    }
+    return &value->check->result;
+}
+
+static bool shows_pass(const struct rf_lease_record *record, const struct rf_lease *lease)
+{
+    if (!is_live(record)) {
+        const struct rf_lease_check_result *result = rf_lease_check_of(record, lease);
+        return result != NULL && result->has_passed;
+    }
+    const struct rf_lease *other = record->value.lease;
+    return other->check != NULL && !record->is_waiting &&
+           (other->member.instance == lease->member.instance || !lease->is_numbered) &&
+           rf_text_is_equal(other->member.addr, lease->member.addr);
+}
 
 /* Whether any record shows that the lease's instance has passed a health check at the lease's
  * address. If the client chose no instance number, a pass that is recorded in any live lease with
@@ -269,20 +296,14 @@ static struct verdict decide(struct rf_leases *leases, const struct rf_lease_mem
 static bool has_passed(const struct rf_lease_member *member, const struct rf_lease *lease)
 {
     RF_LEASE_RECORD_EACH(at, member) {
-        const struct rf_lease_value *value = &at->value;
-        const bool is_same = instance_of(at) == lease->member.instance ||
-                             (value->kind == RF_RECORD_LEASE && !lease->is_numbered);
-        if (is_same && rf_text_is_equal(value->fields.member.addr, lease->member.addr) &&
-            (value->kind == RF_RECORD_CHECK
-                 ? value->has_passed && !value->is_ended
-                 : value->fields.check != NULL && !at->is_waiting && is_live(at))) {
+        if (shows_pass(at, lease)) {
             return true;
         }
     }
     /* The records that showed the pass to the previous merge may have been replaced since. */
     return rf_lease_member_is_running(member) && !member->is_waiting &&
-           member->listed->value.fields.check != NULL &&
-           rf_lease_is_same_target(&member->listed->value.fields, lease);
+           member->listed->value.lease->check != NULL &&
+           rf_lease_is_same_target(member->listed->value.lease, lease);
 }
 
 /* Notes which leases have passed their first check. A local lease then records that itself. So the
@@ -290,44 +311,38 @@ static bool has_passed(const struct rf_lease_member *member, const struct rf_lea
 static void note_passes(struct rf_leases *leases, const struct rf_lease_member *member)
 {
     RF_LEASE_RECORD_EACH(at, member) {
-        if (at->is_waiting && !at->value.is_ended && has_passed(member, &at->value.fields)) {
+        if (at->is_waiting && !at->value.is_ended && has_passed(member, at->value.lease)) {
             at->is_waiting = false;
-            if (at->table == leases->own) {
-                at->value.fields.awaits_check = false;
-                rf_lease_record_republish(leases, at);
-            }
+        }
+        if (at->table == leases->own && at->value.kind == RF_RECORD_LEASE && !at->value.is_ended &&
+            !at->is_waiting && at->value.lease->awaits_check) {
+            rf_lease_record_set_passed(leases, at);
         }
     }
 }
 
 const struct rf_lease_record *rf_lease_find_checked(const struct rf_lease_member *member,
-                                                    const struct rf_lease *about)
+                                                    uint64_t instance, const char *addr)
 {
     RF_LEASE_RECORD_EACH(at, member) {
-        if (at->is_newest && at->value.fields.check != NULL &&
-            rf_lease_is_same_target(&at->value.fields, about)) {
+        if (at->is_newest && at->value.lease->check != NULL && instance_of(at) == instance &&
+            rf_text_is_equal(at->value.lease->member.addr, addr)) {
             return at;
         }
     }
     return NULL;
 }
 
-struct rf_lease_record *rf_lease_put_check(struct rf_leases *leases, const struct rf_lease *lease,
+struct rf_lease_record *rf_lease_put_check(struct rf_leases *leases,
+                                           const struct rf_lease_record *lease,
                                            const struct rf_lease_check_result *result)
 {
+    const struct rf_lease_check check = {instance_of(lease), lease->value.lease->member.addr,
+                                         *result};
     const struct rf_lease_value value = {
-        .kind = RF_RECORD_CHECK,
-        .fields.member = {.group = lease->member.group,
-                          .id = lease->member.id,
-                          .instance = lease->member.instance,
-                          .addr = lease->member.addr,
-                          .output = result->output,
-                          .failure = result->is_timeout ? RF_FAILURE_TIMEOUT : RF_FAILURE_ERROR},
-        .stamp = rf_lease_stamp(leases),
-        .failures = (uint8_t)result->state,
-        .has_passed = result->has_passed,
-    };
-    return rf_lease_record_put(leases, leases->own, &value, leases->own->version + 1, 0);
+        .kind = RF_RECORD_CHECK, .check = &check, .stamp = rf_lease_stamp(leases)};
+    return rf_lease_record_put(leases, leases->own, lease->member, &value, leases->own->version + 1,
+                               0);
 }
 
 /* Updates the list of checked members. Ends a check result of this registry if its instance is no
@@ -336,11 +351,13 @@ static void update_checks(struct rf_leases *leases, struct rf_lease_member *memb
 {
     bool is_checked = false;
     RF_LEASE_RECORD_EACH(at, member) {
-        is_checked |= at->is_newest && at->value.fields.check != NULL;
+        is_checked |= at->is_newest && at->value.lease->check != NULL;
         if (at->table == leases->own && at->value.kind == RF_RECORD_CHECK && !at->value.is_ended) {
-            const struct rf_lease_record *lease = rf_lease_find_checked(member, &at->value.fields);
-            if (lease == NULL || (at->value.failures == RF_LEASE_CHECK_PASSES &&
-                                  !lease->value.fields.awaits_check)) {
+            const struct rf_lease_check *check = at->value.check;
+            const struct rf_lease_record *lease =
+                rf_lease_find_checked(member, check->instance, check->addr);
+            if (lease == NULL || (check->result.state == RF_LEASE_CHECK_PASSES &&
+                                  !lease->value.lease->awaits_check)) {
                 rf_lease_record_end(leases, at, RF_REASON_RECOVERED, 0);
             }
         }
@@ -355,29 +372,31 @@ static void update_checks(struct rf_leases *leases, struct rf_lease_member *memb
  * NULL if none is needed or an allocation failed. */
 static struct rf_lease_record *resume_own_check(struct rf_leases *leases,
                                                 const struct rf_lease_member *member,
-                                                const struct rf_lease *lease)
+                                                const struct rf_lease_record *record)
 {
+    const struct rf_lease *lease = record->value.lease;
     if (!member->is_kept || lease->check == NULL || lease->awaits_check) {
         return NULL;
     }
-    const struct rf_member *kept = &member->listed->value.fields.member;
-    const struct rf_member *last =
-        member->failed != NULL ? &member->failed->value.fields.member : kept;
+    const struct rf_member *kept = &member->listed->value.lease->member;
     if ((member->failed == NULL && (!kept->is_unhealthy || lease->member.is_unhealthy)) ||
         strcmp(kept->addr, lease->member.addr) != 0) {
         return NULL;
     }
-    const struct rf_lease_check_result result = {.state = RF_LEASE_CHECK_FAILS,
-                                                 .is_timeout = last->failure == RF_FAILURE_TIMEOUT,
-                                                 .output = last->output};
-    return rf_lease_put_check(leases, lease, &result);
+    struct rf_lease_check_result result = {.state = RF_LEASE_CHECK_FAILS,
+                                           .is_timeout = kept->failure == RF_FAILURE_TIMEOUT,
+                                           .output = kept->output};
+    if (member->failed != NULL) {
+        result.is_timeout = member->failed->value.check->result.is_timeout;
+        result.output = member->failed->value.check->result.output;
+    }
+    return rf_lease_put_check(leases, record, &result);
 }
 
 static bool is_better_witness(const struct rf_lease_value *a, const struct rf_lease_value *b)
 {
-    return a->fields.member.failure != b->fields.member.failure
-               ? a->fields.member.failure == RF_FAILURE_ERROR
-               : a->stamp < b->stamp;
+    const bool is_timeout = a->check->result.is_timeout;
+    return is_timeout != b->check->result.is_timeout ? !is_timeout : a->stamp < b->stamp;
 }
 
 /* Returns a failed check result if the registries with a recent heartbeat make `lease` unhealthy,
@@ -391,10 +410,10 @@ static struct rf_lease_record *vote(const struct rf_leases *leases,
     size_t failures = 0;
     size_t passes = leases->heard_count;
     RF_LEASE_RECORD_EACH(at, lease->member) {
-        if (at->table->is_heard &&
-            rf_lease_is_same_target(&at->value.fields, &lease->value.fields)) {
-            passes -= at->value.failures != RF_LEASE_CHECK_PASSES;
-            if (at->value.failures == RF_LEASE_CHECK_FAILS) {
+        const struct rf_lease_check_result *result = rf_lease_check_of(at, lease->value.lease);
+        if (result != NULL && at->table->is_heard) {
+            passes -= result->state != RF_LEASE_CHECK_PASSES;
+            if (result->state == RF_LEASE_CHECK_FAILS) {
                 first = first == NULL || is_better_witness(&at->value, &first->value) ? at : first;
                 failures++;
             }
@@ -418,10 +437,10 @@ static struct rf_lease_record *judge_health(struct rf_leases *leases,
     if (verdict->record == NULL || verdict->state != RF_MEMBER_ALIVE) {
         return NULL;
     }
-    const struct rf_lease *lease = &verdict->record->value.fields;
+    const struct rf_lease *lease = verdict->record->value.lease;
     const bool is_same = rf_lease_member_is_running(member) &&
-                         rf_lease_is_same_target(&member->listed->value.fields, lease);
-    struct rf_lease_record *resumed = resume_own_check(leases, member, lease);
+                         rf_lease_is_same_target(member->listed->value.lease, lease);
+    struct rf_lease_record *resumed = resume_own_check(leases, member, verdict->record);
     struct rf_lease_record *before = resumed == NULL && is_same ? member->failed : resumed;
     struct rf_lease_record *failed = NULL;
     if (lease->check != NULL) {
@@ -448,12 +467,11 @@ static void charge(struct rf_leases *leases, struct rf_lease_member *member)
     rf_lease_charge_clear(&leases->accounts, &member->charges);
     RF_LEASE_RECORD_EACH(at, member) {
         if (at->is_newest) {
-            rf_lease_charge_add(&leases->accounts, &member->charges, &at->value.fields, false);
+            rf_lease_charge_add(&leases->accounts, &member->charges, at->value.lease, false);
         }
     }
     if (member->charges == NULL && member->listed != NULL) {
-        rf_lease_charge_add(&leases->accounts, &member->charges, &member->listed->value.fields,
-                            true);
+        rf_lease_charge_add(&leases->accounts, &member->charges, member->listed->value.lease, true);
     }
 }
 
@@ -526,8 +544,8 @@ void rf_lease_merge(struct rf_leases *leases)
 
 void rf_lease_keep(struct rf_leases *leases, struct rf_lease_record *record)
 {
-    const struct verdict verdict = {record, RF_MEMBER_ALIVE, record->value.fields.member.reason,
-                                    record->value.fields.member.since_ms, true};
+    const struct verdict verdict = {record, RF_MEMBER_ALIVE, record->value.lease->member.reason,
+                                    record->value.lease->member.since_ms, true};
     list(leases, record->member, &verdict, NULL);
     rf_lease_record_unref(record);
 }
@@ -537,16 +555,14 @@ static struct rf_lease_view view_of(const struct rf_lease_member *member)
     if (member->listed == NULL) {
         return (struct rf_lease_view){.member = {.group = member->group->name, .id = member->id}};
     }
-    struct rf_member shown = member->listed->value.fields.member;
-    shown.source =
-        shown.ttl_s != 0 ? RF_MEMBER_LEASE : RF_MEMBER_GOSSIP; /* see rf_leases_restore */
+    struct rf_member shown = member->listed->value.lease->member;
     shown.state = member->state;
     shown.reason = member->reason;
     shown.since_ms = member->since_ms;
     shown.is_kept = member->is_kept;
     if (rf_lease_member_is_running(member)) {
-        rf_lease_add_check(&shown,
-                           member->failed != NULL ? &member->failed->value.fields.member : NULL,
+        const struct rf_lease_record *failed = member->failed;
+        rf_lease_add_check(&shown, failed != NULL ? &failed->value.check->result : NULL,
                            member->is_waiting);
     } else {
         const bool is_revoked =
@@ -555,7 +571,7 @@ static struct rf_lease_view view_of(const struct rf_lease_member *member)
         shown.is_unhealthy = false;
     }
     shown.failure = shown.is_unhealthy ? shown.failure : RF_FAILURE_ERROR;
-    return (struct rf_lease_view){shown, &member->listed->value.fields};
+    return (struct rf_lease_view){shown, member->listed->value.lease};
 }
 
 bool rf_leases_peek_change(const struct rf_leases *leases, struct rf_lease_view *ret_view)
@@ -591,7 +607,8 @@ bool rf_leases_find(const struct rf_leases *leases, const char *group, const cha
 void rf_leases_visit(struct rf_leases *leases,
                      void (*visit)(void *context, const struct rf_lease_view *view), void *context)
 {
-    RF_MAP_EACH(member, &leases->members, struct rf_lease_member) {
+    RF_LEASE_MEMBER_EACH(member, leases)
+    {
         const struct rf_lease_view view = view_of(member);
         if (view.lease != NULL) {
             visit(context, &view);

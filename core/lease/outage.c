@@ -27,7 +27,7 @@ void rf_lease_count_member(struct rf_leases *leases, struct rf_lease_member *mem
         return;
     }
     const size_t one = (size_t)step;
-    const uint32_t ttl_s = member->listed->value.fields.member.ttl_s;
+    const uint32_t ttl_s = member->listed->value.lease->member.ttl_s;
     leases->running_count += one;
     leases->waits[rf_freshness_wait_s(ttl_s)] += one;
     if (ttl_s == 0) { /* a gossiping member that was restored from disk */
@@ -38,7 +38,6 @@ void rf_lease_count_member(struct rf_leases *leases, struct rf_lease_member *mem
     leases->lateness.late_count += late;
     member->group->lateness.count += one;
     member->group->lateness.late_count += late;
-    rf_list_set(&leases->late, &member->late, step > 0 && member->is_late);
     if (is_visitor(leases, member)) {
         leases->visitors.count += one;
         leases->visitors.expired_count += member->is_expired ? one : 0;
@@ -97,8 +96,11 @@ static bool is_cluster_silent(const struct rf_leases *leases)
         return false;
     }
     struct rf_lease_hosts hosts = {0};
-    RF_LIST_EACH(member, &leases->late, struct rf_lease_member, late) {
-        if (rf_lease_hosts_add(&hosts, member->listed->value.fields.member.addr)) {
+    RF_LEASE_MEMBER_EACH(member, leases)
+    {
+        if (rf_lease_member_is_running(member) && member->is_late &&
+            rf_lease_ttl_s(&member->listed->value) != 0 &&
+            rf_lease_hosts_add(&hosts, member->listed->value.lease->member.addr)) {
             break;
         }
     }
@@ -201,7 +203,7 @@ void rf_lease_update_holds(struct rf_leases *leases)
            (group = RF_LIST_FIRST(&holds->groups, struct rf_lease_group, held)) != NULL) {
         rf_lease_end_hold(leases, group);
     }
-    /* The rest can visit every late member, which is too slow to do for each write. */
+    /* The rest can visit every member, which is too slow to do for each write. */
     const uint64_t elapsed_ns = leases->time.now_ns - holds->updated_ns;
     if (elapsed_ns < RF_LEASES_TICK_MS * RF_MS) {
         return;

@@ -25,6 +25,7 @@
 #include "core/lease/leases.h"
 #include "core/lease/quota.h"
 #include "core/lease/rules.h"
+#include "core/value/record.h"
 
 #define RF_LEASES_SILENCE_NS (RF_LEASES_SILENCE_MS * RF_MS)
 
@@ -39,29 +40,49 @@ enum {
 /* These values are sent to peers. */
 enum rf_lease_kind {
     RF_RECORD_LEASE,
-    RF_RECORD_CHECK, /* has `instance`, `addr`, `output` and `failure` */
-    /* The other kinds are tombstones. They have the `token` that caused them. */
+    RF_RECORD_CHECK,
+    /* The other kinds are tombstones. */
     RF_RECORD_DELETION,   /* covers `instance`, or earlier unnumbered leases at `addr` */
     RF_RECORD_CRASH,      /* covers `instance` up to `sequence` */
     RF_RECORD_REVOCATION, /* covers the leases and other tombstones of `token`, up to `stamp` */
 };
 
+struct rf_lease_tombstone {
+    uint64_t instance;
+    uint64_t sequence;
+    const char *addr;
+    const char *token; /* that caused it */
+};
+
+/* One registry's result of checking an instance at an address. */
+struct rf_lease_check {
+    uint64_t instance;
+    const char *addr;
+    /* With `has_passed`, registries may clear `awaits_check` in their leases of this instance. */
+    struct rf_lease_check_result result;
+};
+
 /* The part of a record that is copied to peers. */
 struct rf_lease_value {
-    enum rf_lease_kind kind;
-    struct rf_lease fields;
+    /* By `kind`. Once stored, `lease` is a member record (core/value/record.h), which the catalog
+     * shares, and the other two are part of the table's record. */
+    union {
+        const struct rf_lease *lease;
+        const struct rf_lease_check *check;
+        const struct rf_lease_tombstone *tombstone;
+    };
     uint64_t stamp;
     /* In a lease: the greatest numbered instance at its address that was known at its last PUT,
      * including its own. It is 0 in a lease that release 0.1.0 has written or relayed. */
     uint64_t known_instance;
+    /* In a tombstone or an ended lease: when and why the member departed. */
+    uint64_t departed_ms;
+    enum rf_member_reason reason : 8;
+    enum rf_lease_kind kind : 8;
     /* The lease or check result no longer applies. The record remains for a while, so that peers
      * learn of its end, and so that a lease's member can be listed as left or failed. */
     bool is_ended;
     bool is_late; /* the lease has not been renewed for half of its TTL */
-    /* Used in check results. The check has passed, so registries may clear `awaits_check` in their
-     * leases of this instance. */
-    bool has_passed;
-    uint8_t failures; /* in a check result: an enum rf_lease_check_state */
 };
 
 static inline bool rf_lease_is_tombstone(const struct rf_lease_value *value)
@@ -69,6 +90,22 @@ static inline bool rf_lease_is_tombstone(const struct rf_lease_value *value)
     return value->kind >= RF_RECORD_DELETION;
 }
 
+/* The TTL of a lease; 0 for the other kinds. */
+static inline uint32_t rf_lease_ttl_s(const struct rf_lease_value *value)
+{
+    return value->kind == RF_RECORD_LEASE ? value->lease->member.ttl_s : 0;
+}
+
+/* The name of the token that wrote a lease or tombstone, or NULL. */
+static inline const char *rf_lease_token(const struct rf_lease_value *value)
+{
+    if (rf_lease_is_tombstone(value)) {
+        return value->tombstone->token;
+    }
+    return value->kind == RF_RECORD_LEASE ? value->lease->token : NULL;
+}
+
+/* Every registry has one of these for each lease in the cluster, so its size is limited below. */
 struct rf_lease_record {
     struct rf_lease_value value;
     struct rf_lease_member *member;
@@ -79,26 +116,27 @@ struct rf_lease_record {
      * arrive, the existing records get version 0. Those that still have version 0 at the end of the
      * snapshot are removed. */
     uint64_t version;
-    size_t log_index;
     /* For a local lease that has not ended, this is its expiry time. For any other record, it is
      * the time at which the record is purged. 0 means never. */
     uint64_t deadline_ns;
     uint64_t received_sequence; /* of the last write of a local lease, which may be a renewal */
     /* While a local lease has one, the two fields above may lack a worker's latest renewals. */
     struct rf_delegation *delegation;
-    uint16_t
-        deferred_s; /* by how much refused renewals have moved the deadline since the last PUT */
+    struct rf_list_link timer; /* used while `deadline_ns` is not 0 */
+    uint32_t log_index;
+    unsigned refs; /* the table and the view each hold a reference */
+    uint16_t timer_slot;
+    /* By how much refused renewals have moved the deadline since the last PUT. */
+    uint16_t deferred_s;
     /* The member's address refused a connection, so this local lease expires as crashed. The merge
      * then writes a tombstone. */
     bool is_refused;
     /* The merge sets these two. */
     bool is_newest;  /* it is the newest live lease of its instance */
     bool is_waiting; /* it has `awaits_check`, and no record has shown a pass since it arrived */
-    struct rf_list *timer_slot; /* NULL: no timer */
-    struct rf_list_link timer;
-    unsigned refs; /* the table and the view each hold a reference */
-    char texts[];
 };
+
+static_assert(sizeof(struct rf_lease_record) <= 128, "the next size class has 160 bytes");
 
 struct rf_lease_log_entry {
     uint64_t version;
@@ -191,7 +229,7 @@ struct rf_lease_group {
 };
 
 struct rf_lease_member {
-    struct rf_map_key key;
+    struct rf_hash_table_link link; /* in `members` */
     struct rf_lease_group *group;
     struct rf_lease_record *records;
 
@@ -203,14 +241,14 @@ struct rf_lease_member {
     bool is_late;    /* all its leases are late, or are in the tables of unheard registries */
     bool is_expired; /* it has no live lease, not even as a standby */
     bool has_stayed; /* it has sent another PUT some time after `visited_ns` */
-    enum rf_member_state state;
-    enum rf_member_reason reason;
+    enum rf_member_state state : 8;
+    enum rf_member_reason reason : 8;
     uint64_t since_ms;
 
     uint64_t visited_ns; /* see struct rf_lease_visitors */
     struct rf_lease_charge *charges;
 
-    struct rf_list_link dirty, changed, kept, checked, late; /* in the lists of struct rf_leases */
+    struct rf_list_link dirty, changed, kept, checked; /* in the lists of struct rf_leases */
     char id[];
 };
 
@@ -218,6 +256,10 @@ static inline bool rf_lease_member_is_running(const struct rf_lease_member *memb
 {
     return member->listed != NULL && member->state == RF_MEMBER_ALIVE;
 }
+
+/* Loops over all members in unspecified order. The body may free the current one. */
+#define RF_LEASE_MEMBER_EACH(member, leases) \
+    RF_HASH_TABLE_EACH(member, &(leases)->members, struct rf_lease_member, link)
 
 #define RF_LEASE_RECORD_EACH(at, member) \
     for (struct rf_lease_record *at = (member)->records; (at) != NULL; (at) = (at)->next)
@@ -280,13 +322,13 @@ struct rf_leases {
     struct rf_lease_stream streams[RF_LEASES_STREAMS_MAX];
 
     struct rf_map groups;
-    struct rf_map members;
+    struct rf_hash_table members; /* a map would copy the name of the group into each */
+    uint64_t members_seed;
     struct rf_lease_accounts accounts;
     struct rf_list dirty;   /* members to merge */
     struct rf_list changed; /* members whose view has changed */
     struct rf_list kept;    /* members that are listed as running without a live lease */
     struct rf_list checked; /* members that have a live lease with a health check */
-    struct rf_list late;    /* running leased members that are late */
     uint64_t checks_version;
     size_t running_count;
     struct rf_lease_lateness lateness; /* of all running leased members */
@@ -358,14 +400,20 @@ struct rf_lease_record *rf_lease_record_new(struct rf_lease_member *member,
                                             const struct rf_lease_value *value);
 void rf_lease_record_unref(struct rf_lease_record *record); /* accepts NULL */
 
+/* Returns the lease of an instance in `table`, even if it has ended, or NULL. `member` may be NULL.
+ */
+struct rf_lease_record *rf_lease_find_in(const struct rf_lease_member *member,
+                                         const struct rf_lease_table *table, uint64_t instance);
+
 /* The record of `table` that `value` would replace, or NULL. */
 struct rf_lease_record *rf_lease_record_find(const struct rf_lease_member *member,
                                              const struct rf_lease_table *table,
                                              const struct rf_lease_value *value);
 
-/* Stores a copy of `value` under `version`, which must be greater than the table's version. If out
- * of memory, it returns NULL and changes nothing. */
+/* Stores a copy of `value` for `member` under `version`, which must be greater than the table's
+ * version. If out of memory, it returns NULL and changes nothing. */
 struct rf_lease_record *rf_lease_record_put(struct rf_leases *leases, struct rf_lease_table *table,
+                                            struct rf_lease_member *member,
                                             const struct rf_lease_value *value, uint64_t version,
                                             uint64_t deadline_ns);
 void rf_lease_record_remove(struct rf_leases *leases, struct rf_lease_record *record);
@@ -375,8 +423,8 @@ void rf_lease_record_set_deadline(struct rf_leases *leases, struct rf_lease_reco
 /* Applies the renewals that a worker has answered, and prevents further ones. */
 void rf_lease_record_recall(struct rf_leases *leases, struct rf_lease_record *record);
 
-/* Gives a new version to a local record that was changed in place, so that peers copy it again. */
-void rf_lease_record_republish(struct rf_leases *leases, struct rf_lease_record *record);
+/* Publishes a live local lease without `awaits_check`. Does nothing if out of memory. */
+void rf_lease_record_set_passed(struct rf_leases *leases, struct rf_lease_record *record);
 
 /* Publishes a live local lease as late, or as on time again. */
 void rf_lease_record_set_late(struct rf_leases *leases, struct rf_lease_record *record,
@@ -387,9 +435,9 @@ void rf_lease_record_set_late(struct rf_leases *leases, struct rf_lease_record *
 void rf_lease_record_end(struct rf_leases *leases, struct rf_lease_record *record,
                          enum rf_member_reason reason, uint64_t since_ms);
 
-/* Adds the member's name and the time to a tombstone, and stores it in the local table. Returns
+/* Adds the time to a tombstone, and stores it in the local table. Returns
  * false if out of memory. */
-bool rf_lease_put_tombstone(struct rf_leases *leases, const struct rf_lease_member *member,
+bool rf_lease_put_tombstone(struct rf_leases *leases, struct rf_lease_member *member,
                             struct rf_lease_value tombstone);
 
 /* Queues the members that have a record in `table` for merging. */
@@ -416,12 +464,17 @@ void rf_lease_member_recall(struct rf_leases *leases, const struct rf_lease_memb
 /* ---- merge.c: the view ---- */
 
 /* Stores this registry's result of checking `lease`. Returns NULL if out of memory. */
-struct rf_lease_record *rf_lease_put_check(struct rf_leases *leases, const struct rf_lease *lease,
+struct rf_lease_record *rf_lease_put_check(struct rf_leases *leases,
+                                           const struct rf_lease_record *lease,
                                            const struct rf_lease_check_result *result);
 
-/* Returns the live lease with a check that has the `instance` and `addr` of `about`, or NULL. */
+/* Returns `record` as a check result if it is one, is about `lease`, and has not ended. */
+const struct rf_lease_check_result *rf_lease_check_of(const struct rf_lease_record *record,
+                                                      const struct rf_lease *lease);
+
+/* Returns the live lease with a check that has this `instance` and `addr`, or NULL. */
 const struct rf_lease_record *rf_lease_find_checked(const struct rf_lease_member *member,
-                                                    const struct rf_lease *about);
+                                                    uint64_t instance, const char *addr);
 
 /* Returns the greatest instance that supersedes `lease` (rules.h), even if it has ended, or else
  * the instance of `lease`. */

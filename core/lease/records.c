@@ -33,22 +33,35 @@ uint64_t rf_lease_stamp(struct rf_leases *leases)
 struct rf_lease_member *rf_lease_member_find(const struct rf_leases *leases, const char *group,
                                              const char *id)
 {
-    return rf_map_find(&leases->members, id, group);
+    const uint64_t hash = rf_map_hash(leases->members_seed, id, group);
+    for (struct rf_hash_table_link *link = rf_hash_table_find(&leases->members, hash); link != NULL;
+         link = rf_hash_table_next(link)) {
+        struct rf_lease_member *member = RF_CONTAINER(link, struct rf_lease_member, link);
+        if (strcmp(member->id, id) == 0 && strcmp(member->group->name, group) == 0) {
+            return member;
+        }
+    }
+    return NULL;
 }
 
 static struct rf_lease_member *add_member(struct rf_leases *leases, const char *group,
                                           const char *id)
 {
-    struct rf_lease_member *member =
-        rf_map_add(&leases->members, offsetof(struct rf_lease_member, id), id, group);
+    if (!rf_hash_table_reserve(&leases->members)) {
+        return NULL;
+    }
+    struct rf_lease_member *member = calloc(1, sizeof(*member) + rf_text_size(id));
     if (member == NULL) {
         return NULL;
     }
     member->group = rf_map_get(&leases->groups, offsetof(struct rf_lease_group, name), group, NULL);
     if (member->group == NULL) {
-        rf_map_delete(&leases->members, member);
+        free(member);
         return NULL;
     }
+    memcpy(member->id, id, rf_text_size(id));
+    rf_hash_table_insert(&leases->members, &member->link,
+                         rf_map_hash(leases->members_seed, id, group));
     member->group->members_count++;
     return member;
 }
@@ -75,7 +88,8 @@ void rf_lease_member_free_if_unused(struct rf_leases *leases, struct rf_lease_me
         rf_lease_end_hold(leases, member->group);
         rf_map_delete(&leases->groups, member->group);
     }
-    rf_map_delete(&leases->members, member);
+    rf_hash_table_remove(&leases->members, &member->link);
+    free(member);
 }
 
 /* ---- the log of a table ---- */
@@ -85,7 +99,7 @@ static void compact_log(struct rf_lease_table *table)
     size_t count = 0;
     for (size_t i = 0; i < table->log_count; i++) {
         if (table->log[i].record != NULL) {
-            table->log[i].record->log_index = count;
+            table->log[i].record->log_index = (uint32_t)count;
             table->log[count++] = table->log[i];
         }
     }
@@ -98,12 +112,13 @@ static bool reserve_log(struct rf_lease_table *table)
     if (table->log_capacity >= needed) {
         return true;
     }
-    struct rf_lease_log_entry *log = realloc(table->log, 2 * needed * sizeof(*log));
+    const size_t capacity = needed + needed / 2;
+    struct rf_lease_log_entry *log = realloc(table->log, capacity * sizeof(*log));
     if (log == NULL) {
         return false;
     }
     table->log = log;
-    table->log_capacity = 2 * needed;
+    table->log_capacity = capacity;
     return true;
 }
 
@@ -115,41 +130,108 @@ static void append_to_log(struct rf_lease_record *record, uint64_t version)
         compact_log(table);
     }
     record->version = table->version = version;
-    record->log_index = table->log_count++;
+    record->log_index = (uint32_t)table->log_count++;
     table->log[record->log_index] = (struct rf_lease_log_entry){version, record};
 }
 
 /* ---- records ---- */
 
-struct rf_lease_record *rf_lease_record_new(struct rf_lease_member *member,
-                                            const struct rf_lease_value *value)
+/* Returns a member record with a copy of `lease`, or NULL. It is as the view lists a healthy
+ * member, so that the catalog can use it unchanged. */
+static const struct rf_lease *new_lease(struct rf_lease lease)
 {
-    struct rf_lease fields = value->fields;
-    /* The group and the id are not copied: records point to the strings in `member`. */
-    fields.member.group = fields.member.id = NULL;
-    const size_t size = rf_fields_size(rf_lease_fields, &fields);
-    struct rf_lease_record *record = malloc(sizeof(*record) + size);
+    /* Only rf_leases_restore adds members without a TTL. */
+    lease.member.source = lease.member.ttl_s != 0 ? RF_MEMBER_LEASE : RF_MEMBER_GOSSIP;
+    return (const struct rf_lease *)rf_record_new_of(rf_lease_fields, &lease, sizeof(lease));
+}
+
+static struct rf_lease_record *allocate_lease(const struct rf_lease_value *value)
+{
+    struct rf_lease_record *record = calloc(1, sizeof(*record));
     if (record == NULL) {
         return NULL;
     }
-    *record = (struct rf_lease_record){
-        .value = *value, .member = member, .is_waiting = value->fields.awaits_check, .refs = 1};
-    char *at = record->texts;
-    rf_fields_put(rf_lease_fields, &fields, &at);
-    fields.member.group = member->group->name;
-    fields.member.id = member->id;
-    record->value.fields = fields;
-    if (fields.member.ttl_s > member->group->ttl_s) {
-        member->group->ttl_s = fields.member.ttl_s;
+    record->value = *value;
+    record->value.lease = new_lease(*value->lease);
+    if (record->value.lease == NULL) {
+        free(record);
+        return NULL;
     }
+    record->is_waiting = value->lease->awaits_check;
+    return record;
+}
+
+static struct rf_lease_record *allocate_check(const struct rf_lease_value *value)
+{
+    const struct rf_lease_check *from = value->check;
+    struct rf_lease_record *record =
+        calloc(1, sizeof(*record) + sizeof(*from) + rf_text_size(from->addr) +
+                      rf_text_size(from->result.output));
+    if (record == NULL) {
+        return NULL;
+    }
+    struct rf_lease_check *check = (struct rf_lease_check *)(record + 1);
+    char *at = (char *)(check + 1);
+    *check = *from;
+    check->addr = rf_text_put(&at, from->addr);
+    check->result.output = rf_text_put(&at, from->result.output);
+    record->value = *value;
+    record->value.check = check;
+    return record;
+}
+
+static struct rf_lease_record *allocate_tombstone(const struct rf_lease_value *value)
+{
+    const struct rf_lease_tombstone *from = value->tombstone;
+    struct rf_lease_record *record = calloc(
+        1, sizeof(*record) + sizeof(*from) + rf_text_size(from->addr) + rf_text_size(from->token));
+    if (record == NULL) {
+        return NULL;
+    }
+    struct rf_lease_tombstone *tombstone = (struct rf_lease_tombstone *)(record + 1);
+    char *at = (char *)(tombstone + 1);
+    *tombstone = *from;
+    tombstone->addr = rf_text_put(&at, from->addr);
+    tombstone->token = rf_text_put(&at, from->token);
+    record->value = *value;
+    record->value.tombstone = tombstone;
+    return record;
+}
+
+static struct rf_lease_record *allocate(const struct rf_lease_value *value)
+{
+    switch (value->kind) {
+    case RF_RECORD_LEASE:
+        return allocate_lease(value);
+    case RF_RECORD_CHECK:
+        return allocate_check(value);
+    default:
+        return allocate_tombstone(value);
+    }
+}
+
+struct rf_lease_record *rf_lease_record_new(struct rf_lease_member *member,
+                                            const struct rf_lease_value *value)
+{
+    struct rf_lease_record *record = allocate(value);
+    if (record == NULL) {
+        return NULL;
+    }
+    record->member = member;
+    record->refs = 1;
+    member->group->ttl_s = MAX(member->group->ttl_s, rf_lease_ttl_s(value));
     return record;
 }
 
 void rf_lease_record_unref(struct rf_lease_record *record)
 {
-    if (record != NULL && --record->refs == 0) {
-        free(record);
+    if (record == NULL || --record->refs > 0) {
+        return;
     }
+    if (record->value.kind == RF_RECORD_LEASE) {
+        rf_record_release(&record->value.lease->member);
+    }
+    free(record);
 }
 
 static bool has_same_key(const struct rf_lease_value *a, const struct rf_lease_value *b)
@@ -157,9 +239,16 @@ static bool has_same_key(const struct rf_lease_value *a, const struct rf_lease_v
     if (a->kind != b->kind) {
         return false;
     }
-    return rf_lease_is_tombstone(a) ? rf_lease_is_same_target(&a->fields, &b->fields) &&
-                                          rf_text_is_equal(a->fields.token, b->fields.token)
-                                    : a->fields.member.instance == b->fields.member.instance;
+    switch (a->kind) {
+    case RF_RECORD_LEASE:
+        return a->lease->member.instance == b->lease->member.instance;
+    case RF_RECORD_CHECK:
+        return a->check->instance == b->check->instance;
+    default:
+        return a->tombstone->instance == b->tombstone->instance &&
+               rf_text_is_equal(a->tombstone->addr, b->tombstone->addr) &&
+               rf_text_is_equal(a->tombstone->token, b->tombstone->token);
+    }
 }
 
 struct rf_lease_record *rf_lease_record_find(const struct rf_lease_member *member,
@@ -171,6 +260,13 @@ struct rf_lease_record *rf_lease_record_find(const struct rf_lease_member *membe
         record = record->next;
     }
     return record;
+}
+
+struct rf_lease_record *rf_lease_find_in(const struct rf_lease_member *member,
+                                         const struct rf_lease_table *table, uint64_t instance)
+{
+    const struct rf_lease lease = {.member.instance = instance};
+    return rf_lease_record_find(member, table, &(struct rf_lease_value){.lease = &lease});
 }
 
 static bool is_own_lease(const struct rf_leases *leases, const struct rf_lease_record *record)
@@ -191,31 +287,30 @@ static uint64_t due_ns(const struct rf_leases *leases, const struct rf_lease_rec
     if (!is_own_lease(leases, record) || record->value.is_late) {
         return record->deadline_ns;
     }
-    const uint64_t half_ttl_ns = record->value.fields.member.ttl_s * RF_S / 2;
+    const uint64_t half_ttl_ns = record->value.lease->member.ttl_s * RF_S / 2;
     return record->deadline_ns - rf_earlier(record->deadline_ns, half_ttl_ns);
 }
 
 void rf_lease_record_set_deadline(struct rf_leases *leases, struct rf_lease_record *record,
                                   uint64_t deadline_ns)
 {
-    if (record->timer_slot != NULL) {
-        rf_list_remove(record->timer_slot, &record->timer);
-        record->timer_slot = NULL;
+    if (record->deadline_ns != 0) {
+        rf_list_remove(&leases->timers[record->timer_slot], &record->timer);
     }
     record->deadline_ns = deadline_ns;
     if (deadline_ns != 0) {
         RF_ASSERT(deadline_ns >= leases->time.now_ns);
         const uint64_t timer_ns = MAX(due_ns(leases, record), leases->time.now_ns);
         const uint64_t step = timer_ns / (RF_LEASES_TICK_MS * RF_MS) + 1;
-        record->timer_slot = &leases->timers[step % RF_LEASE_TIMER_SLOTS];
-        rf_list_append(record->timer_slot, &record->timer);
+        record->timer_slot = step % RF_LEASE_TIMER_SLOTS;
+        rf_list_append(&leases->timers[record->timer_slot], &record->timer);
     }
 }
 
 static void apply_renewal(struct rf_leases *leases, struct rf_lease_record *record,
                           struct rf_renewal last)
 {
-    const uint64_t deadline_ns = last.time_ns + record->value.fields.member.ttl_s * RF_S;
+    const uint64_t deadline_ns = last.time_ns + record->value.lease->member.ttl_s * RF_S;
     record->received_sequence = last.sequence;
     if (deadline_ns > MAX(record->deadline_ns, leases->time.now_ns)) {
         rf_lease_record_set_deadline(leases, record, deadline_ns);
@@ -258,13 +353,11 @@ void rf_lease_record_remove(struct rf_leases *leases, struct rf_lease_record *re
 }
 
 struct rf_lease_record *rf_lease_record_put(struct rf_leases *leases, struct rf_lease_table *table,
+                                            struct rf_lease_member *member,
                                             const struct rf_lease_value *value, uint64_t version,
                                             uint64_t deadline_ns)
 {
-    struct rf_lease_member *member =
-        rf_lease_member_get(leases, value->fields.member.group, value->fields.member.id);
-    struct rf_lease_record *record =
-        member != NULL && reserve_log(table) ? rf_lease_record_new(member, value) : NULL;
+    struct rf_lease_record *record = reserve_log(table) ? rf_lease_record_new(member, value) : NULL;
     if (record == NULL) {
         return NULL;
     }
@@ -273,6 +366,7 @@ struct rf_lease_record *rf_lease_record_put(struct rf_leases *leases, struct rf_
     if (old != NULL) {
         rf_lease_record_remove(leases, old);
     }
+    rf_list_set(&leases->dirty, &member->dirty, true);
     record->table = table;
     record->next = member->records;
     member->records = record;
@@ -281,17 +375,30 @@ struct rf_lease_record *rf_lease_record_put(struct rf_leases *leases, struct rf_
     rf_lease_record_set_deadline(leases, record, deadline_ns);
     leases->own_leases_count += is_own_lease(leases, record);
     leases->own_tombstones_count += is_own_tombstone(leases, record);
-    const uint32_t ttl_s = record->value.fields.member.ttl_s;
+    const uint32_t ttl_s = rf_lease_ttl_s(&record->value);
     table->ttl_max_s = ttl_s > table->ttl_max_s ? ttl_s : table->ttl_max_s;
     table->ttls[ttl_s / 64] |= UINT64_C(1) << ttl_s % 64;
     table->keep_until_ns = deadline_ns > table->keep_until_ns ? deadline_ns : table->keep_until_ns;
     return record;
 }
 
-void rf_lease_record_republish(struct rf_leases *leases, struct rf_lease_record *record)
+/* Gives a new version to a local record that was changed in place, so that peers copy it again. */
+static void republish(struct rf_leases *leases, struct rf_lease_record *record)
 {
     leases->own->log[record->log_index].record = NULL;
     append_to_log(record, leases->own->version + 1);
+}
+
+void rf_lease_record_set_passed(struct rf_leases *leases, struct rf_lease_record *record)
+{
+    struct rf_lease passed = *record->value.lease;
+    passed.awaits_check = false;
+    const struct rf_lease *lease = new_lease(passed);
+    if (lease != NULL) {
+        rf_record_release(&record->value.lease->member);
+        record->value.lease = lease;
+        republish(leases, record);
+    }
 }
 
 void rf_lease_record_set_late(struct rf_leases *leases, struct rf_lease_record *record,
@@ -301,7 +408,7 @@ void rf_lease_record_set_late(struct rf_leases *leases, struct rf_lease_record *
         return;
     }
     record->value.is_late = is_late;
-    rf_lease_record_republish(leases, record);
+    republish(leases, record);
     rf_lease_record_set_deadline(leases, record, record->deadline_ns);
     rf_list_set(&leases->dirty, &record->member->dirty, true);
 }
@@ -312,8 +419,9 @@ static uint32_t retention_s(const struct rf_lease_record *record)
 {
     uint32_t seconds = RF_LEASES_DEPARTED_S;
     RF_LEASE_RECORD_EACH(at, record->member) {
-        if (at->is_newest && rf_lease_supersedes(&record->value.fields, &at->value.fields)) {
-            const uint32_t lease_s = at->value.fields.member.ttl_s + RF_LEASES_SILENCE_MS / 1000;
+        if (at->is_newest && record->value.kind == RF_RECORD_LEASE &&
+            rf_lease_supersedes(record->value.lease, at->value.lease)) {
+            const uint32_t lease_s = at->value.lease->member.ttl_s + RF_LEASES_SILENCE_MS / 1000;
             seconds = MAX(seconds, lease_s);
         }
     }
@@ -327,23 +435,20 @@ void rf_lease_record_end(struct rf_leases *leases, struct rf_lease_record *recor
     rf_lease_record_recall(leases, record);
     leases->own_leases_count -= is_own_lease(leases, record);
     record->value.is_ended = true;
-    record->value.failures = 0;
-    record->value.fields.member.reason = reason;
-    record->value.fields.member.since_ms = since_ms;
-    rf_lease_record_republish(leases, record);
+    record->value.reason = reason;
+    record->value.departed_ms = since_ms;
+    republish(leases, record);
     rf_lease_record_set_deadline(leases, record, leases->time.now_ns + retention_s(record) * RF_S);
     rf_list_set(&leases->dirty, &record->member->dirty, true);
 }
 
-bool rf_lease_put_tombstone(struct rf_leases *leases, const struct rf_lease_member *member,
+bool rf_lease_put_tombstone(struct rf_leases *leases, struct rf_lease_member *member,
                             struct rf_lease_value tombstone)
 {
-    tombstone.fields.member.group = member->group->name;
-    tombstone.fields.member.id = member->id;
-    tombstone.fields.member.since_ms = leases->time.wall_us / 1000;
+    tombstone.departed_ms = leases->time.wall_us / 1000;
     const uint64_t deadline_ns =
         leases->time.now_ns + rf_lease_tombstone_s(member->group->ttl_s) * RF_S;
-    return rf_lease_record_put(leases, leases->own, &tombstone, leases->own->version + 1,
+    return rf_lease_record_put(leases, leases->own, member, &tombstone, leases->own->version + 1,
                                deadline_ns) != NULL;
 }
 
@@ -353,8 +458,8 @@ static bool defer_expiry(struct rf_leases *leases, struct rf_lease_record *recor
     if (leases->renewals == NULL || record->is_refused || record->deferred_s >= DEFERRED_S_MAX) {
         return false;
     }
-    struct rf_member named = record->value.fields.member;
-    named.instance = record->value.fields.is_numbered ? named.instance : 0;
+    struct rf_member named = record->value.lease->member;
+    named.instance = record->value.lease->is_numbered ? named.instance : 0;
     const uint64_t refused_ns = rf_renewals_refused_ns(leases->renewals, &named);
     const uint64_t deadline_ns = refused_ns + named.ttl_s * RF_S;
     if (refused_ns == 0 || deadline_ns <= leases->time.now_ns) {
@@ -517,7 +622,7 @@ static void set_lapsed(struct rf_leases *leases, struct rf_lease_table *table, u
     }
     for (size_t i = 0; i < table->log_count; i++) {
         const struct rf_lease_record *record = table->log[i].record;
-        const uint32_t ttl_s = record != NULL ? record->value.fields.member.ttl_s : 0;
+        const uint32_t ttl_s = record != NULL ? rf_lease_ttl_s(&record->value) : 0;
         const uint32_t listed_s = ttl_s + RF_LEASES_DEPARTED_S;
         if (ttl_s != 0 &&
             ((low < ttl_s && ttl_s <= high) || (low < listed_s && listed_s <= high))) {

@@ -7,7 +7,6 @@
 #include <xxhash.h>
 
 #include "core/base/text.h"
-#include "core/lease/leases.h"
 #include "core/value/address.h"
 
 /* A tombstone (the record of a DELETE) is retained for this extra time, so that it also rejects a
@@ -52,7 +51,8 @@ bool rf_lease_is_failing(bool was_failing, size_t failures, size_t passes, size_
     return was_failing ? 2 * passes < count : 2 * failures > count;
 }
 
-void rf_lease_add_check(struct rf_member *member, const struct rf_member *failed, bool awaits_check)
+void rf_lease_add_check(struct rf_member *member, const struct rf_lease_check_result *failed,
+                        bool awaits_check)
 {
     if (failed != NULL) {
         member->output = failed->output;
@@ -62,7 +62,7 @@ void rf_lease_add_check(struct rf_member *member, const struct rf_member *failed
     if (awaits_check) {
         member->failure = RF_FAILURE_NEVER_PASSED;
     } else if (failed != NULL && (!member->is_unhealthy || member->failure == RF_FAILURE_TIMEOUT)) {
-        member->failure = failed->failure;
+        member->failure = failed->is_timeout ? RF_FAILURE_TIMEOUT : RF_FAILURE_ERROR;
     }
     member->is_unhealthy |= awaits_check || failed != NULL;
 }

@@ -9,7 +9,7 @@
 #ifndef RF_CORE_LEASE_RULES_H
 #define RF_CORE_LEASE_RULES_H
 
-#include "core/value/lease.h"
+#include "core/lease/leases.h"
 
 /* Whether a DELETE with the `instance` and `addr` of `named` ends `lease`. Without an instance it
  * ends unnumbered leases, at `addr` if that is given. */
@@ -71,9 +71,9 @@ uint64_t rf_lease_rank(const struct rf_member *instance, bool awaits_check);
  * because a failure also disappears when its registry leaves. */
 bool rf_lease_is_failing(bool was_failing, size_t failures, size_t passes, size_t count);
 
-/* Adds the registries' check to the health that the client reports in `member`. `failed` has the
- * `failure` and `output` of that check, or is NULL unless it fails. */
-void rf_lease_add_check(struct rf_member *member, const struct rf_member *failed,
+/* Adds the registries' check to the health that the client reports in `member`. `failed` is the
+ * result of that check, or NULL unless it fails. */
+void rf_lease_add_check(struct rf_member *member, const struct rf_lease_check_result *failed,
                         bool awaits_check);
 
 /* ---- silence ----

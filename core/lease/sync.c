@@ -15,6 +15,7 @@
 #include "core/base/text.h"
 #include "core/lease/codec.h"
 #include "core/lease/drains.h"
+#include "core/lease/field.h"
 #include "core/lease/private.h"
 #include "core/lease/request.h"
 
@@ -121,20 +122,46 @@ static size_t log_position(const struct rf_lease_table *table, uint64_t version)
     return low;
 }
 
+static RfPeer__Record encode_fields(const struct rf_lease_record *record)
+{
+    const struct rf_lease_value *value = &record->value;
+    if (value->kind == RF_RECORD_LEASE) {
+        return rf_lease_fields_encode(value->lease);
+    }
+    RfPeer__Record message = RF_PEER__RECORD__INIT;
+    message.group = record->member->group->name;
+    message.id = record->member->id;
+    if (value->kind == RF_RECORD_CHECK) {
+        const struct rf_lease_check_result *result = &value->check->result;
+        message.instance = value->check->instance;
+        message.addr = rf_to_field(value->check->addr);
+        message.output = rf_to_field(result->output);
+        message.failure = result->is_timeout ? RF_FAILURE_TIMEOUT : RF_FAILURE_ERROR;
+        message.failures = value->is_ended ? RF_LEASE_CHECK_PASSES : result->state;
+        message.has_passed = result->has_passed;
+        return message;
+    }
+    message.instance = value->tombstone->instance;
+    message.sequence = value->tombstone->sequence;
+    message.addr = rf_to_field(value->tombstone->addr);
+    message.token_name = rf_to_field(value->tombstone->token);
+    return message;
+}
+
 static RfPeer__Record encode_record(const struct rf_leases *leases,
                                     const struct rf_lease_record *record)
 {
     const struct rf_lease_value *value = &record->value;
-    RfPeer__Record message = rf_lease_fields_encode(&value->fields);
+    RfPeer__Record message = encode_fields(record);
     message.kind = value->kind;
     message.version = record->version;
     message.stamp = value->stamp;
     message.is_ended = value->is_ended;
     message.known_instance = value->known_instance;
     message.is_late = value->is_late;
-    message.failures = value->failures;
-    message.has_passed = value->has_passed;
     if (value->is_ended || rf_lease_is_tombstone(value)) {
+        message.reason = value->reason;
+        message.since_ms = value->departed_ms;
         const uint64_t now_ns = rf_earlier(leases->time.now_ns, record->deadline_ns);
         message.remaining_ms = (uint32_t)((record->deadline_ns - now_ns) / RF_MS + 1);
     }
@@ -389,51 +416,61 @@ static int receive_status(struct rf_leases *leases, int stream, const RfPeer__St
     return 0;
 }
 
-/* Returns false for a record of an unknown kind, or with a value that this release cannot use. */
-static bool decode_record(const RfPeer__Record *record, struct rf_lease_value *ret_value)
+/* A decoded record. `value` points to the field for its kind, which borrows the message's strings.
+ */
+struct decoded {
+    struct rf_lease_value value;
+    struct rf_lease_request request; /* with which a client could have caused it */
+    struct rf_lease_check check;
+    struct rf_lease_tombstone tombstone;
+};
+
+static struct rf_lease_check decode_check(const RfPeer__Record *record)
 {
-    if (record->kind > RF_RECORD_REVOCATION || record->stamp >= RF_LEASE_NUMBER_MAX) {
+    return (struct rf_lease_check){
+        .instance = record->instance,
+        .addr = rf_from_field(record->addr),
+        .result = {
+            .state = (enum rf_lease_check_state)rf_earlier(record->failures, RF_LEASE_CHECK_FAILS),
+            .is_timeout = record->failure == RF_FAILURE_TIMEOUT,
+            .has_passed = record->has_passed,
+            .output = rf_lease_is_name(record->output) ? record->output : NULL}};
+}
+
+/* Returns false for a record of an unknown kind, or with a value that this release cannot use. */
+static bool decode_record(const RfPeer__Record *record, struct decoded *decoded)
+{
+    const char *token = rf_from_field(record->token_name);
+    if (record->kind > RF_RECORD_REVOCATION || record->stamp >= RF_LEASE_NUMBER_MAX ||
+        (record->kind == RF_RECORD_LEASE && record->instance == 0) ||
+        record->weight > RF_REPLICAS_MAX || record->points > RF_REPLICAS_MAX ||
+        (token != NULL && !rf_lease_is_name(token))) {
         return false;
     }
-    struct rf_lease_value value = {
+    decoded->value = (struct rf_lease_value){
         .kind = (enum rf_lease_kind)record->kind,
-        .fields = rf_lease_fields_decode(record),
         .stamp = record->stamp,
         .known_instance = record->known_instance,
+        .departed_ms = record->since_ms,
+        .reason = record->reason < RF_MEMBER_REASONS_COUNT ? record->reason : RF_REASON_EXPIRED,
         .is_ended = record->is_ended,
         .is_late = record->is_late,
     };
-    const struct rf_member all = value.fields.member;
-    if (value.kind != RF_RECORD_LEASE) {
-        value.fields = (struct rf_lease){.member = {.group = all.group,
-                                                    .id = all.id,
-                                                    .addr = all.addr,
-                                                    .instance = all.instance,
-                                                    .since_ms = all.since_ms},
-                                         .sequence = value.fields.sequence,
-                                         .token = value.fields.token};
+    decoded->request =
+        (struct rf_lease_request){.op = RF_LEASE_DELETE, .lease = rf_lease_fields_decode(record)};
+    if (record->kind == RF_RECORD_LEASE) {
+        decoded->request.op = RF_LEASE_PUT;
+        decoded->request.lease.awaits_check &= decoded->request.lease.check != NULL;
+        decoded->value.lease = &decoded->request.lease;
+    } else if (record->kind == RF_RECORD_CHECK) {
+        decoded->check = decode_check(record);
+        decoded->value.check = &decoded->check;
+    } else {
+        decoded->tombstone = (struct rf_lease_tombstone){record->instance, record->sequence,
+                                                         rf_from_field(record->addr), token};
+        decoded->value.tombstone = &decoded->tombstone;
     }
-    const bool is_end = record->is_ended || rf_lease_is_tombstone(&value);
-    value.fields.member.reason =
-        is_end && record->reason >= RF_MEMBER_REASONS_COUNT ? RF_REASON_EXPIRED : all.reason;
-    value.fields.awaits_check &= value.fields.check != NULL;
-    if (value.kind == RF_RECORD_CHECK) {
-        value.fields.member.output =
-            all.output != NULL && rf_lease_is_name(all.output) ? all.output : NULL;
-        value.fields.member.failure = all.failure;
-        value.has_passed = record->has_passed;
-        value.failures = (uint8_t)rf_earlier(record->failures, RF_LEASE_CHECK_FAILS);
-    }
-    if ((value.kind == RF_RECORD_LEASE && all.instance == 0) || all.weight > RF_REPLICAS_MAX ||
-        value.fields.points > RF_REPLICAS_MAX ||
-        (value.fields.token != NULL && !rf_lease_is_name(value.fields.token))) {
-        return false;
-    }
-    *ret_value = value;
-    const struct rf_lease_request request = {.op = value.kind == RF_RECORD_LEASE ? RF_LEASE_PUT
-                                                                                 : RF_LEASE_DELETE,
-                                             .lease = value.fields};
-    return rf_lease_request_check(&request, NULL) == 0;
+    return rf_lease_request_check(&decoded->request, NULL) == 0;
 }
 
 static int receive_records(struct rf_leases *leases, struct rf_lease_table *table,
@@ -441,21 +478,24 @@ static int receive_records(struct rf_leases *leases, struct rf_lease_table *tabl
 {
     for (size_t i = 0; i < changes->n_records; i++) {
         const RfPeer__Record *record = changes->records[i];
-        struct rf_lease_value value;
+        struct decoded decoded;
         if (record->version > changes->to) {
             return malformed("a record outside its batch", err);
         }
-        if (record->version <= table->version || !decode_record(record, &value)) {
+        if (record->version <= table->version || !decode_record(record, &decoded)) {
             continue;
         }
+        const struct rf_lease_value *value = &decoded.value;
         const uint64_t deadline_ns =
-            value.is_ended || rf_lease_is_tombstone(&value)
+            value->is_ended || rf_lease_is_tombstone(value)
                 ? leases->time.now_ns + rf_earlier(record->remaining_ms, REMAINING_MS_MAX) * RF_MS
                 : 0;
-        if (rf_lease_record_put(leases, table, &value, record->version, deadline_ns) == NULL) {
+        struct rf_lease_member *member = rf_lease_member_get(leases, record->group, record->id);
+        if (member == NULL || rf_lease_record_put(leases, table, member, value, record->version,
+                                                  deadline_ns) == NULL) {
             return rf_error_set(err, -ENOMEM, "out of memory for a peer's lease");
         }
-        leases->stamp = value.stamp > leases->stamp ? value.stamp : leases->stamp;
+        leases->stamp = value->stamp > leases->stamp ? value->stamp : leases->stamp;
     }
     table->version = changes->to > table->version ? changes->to : table->version;
     return 0;

@@ -27,7 +27,7 @@ static int check_limits(const struct rf_leases *leases, const struct rf_lease_me
     size_t count = 0;
     RF_LEASE_RECORD_EACH(at, member) {
         count += at->table == leases->own && at->value.kind != RF_RECORD_CHECK &&
-                 rf_text_is_equal(at->value.fields.token, token);
+                 rf_text_is_equal(rf_lease_token(&at->value), token);
     }
     if (count >= RF_LEASES_MEMBER_RECORDS_MAX) {
         return rf_error_set(err, RF_ELIMIT,
@@ -48,7 +48,7 @@ static int check_limits(const struct rf_leases *leases, const struct rf_lease_me
 
 static const struct rf_lease *running_lease(const struct rf_lease_member *member)
 {
-    return rf_lease_member_is_running(member) ? &member->listed->value.fields : NULL;
+    return rf_lease_member_is_running(member) ? member->listed->value.lease : NULL;
 }
 
 /* Returns the live lease of the greatest instance that `request` names, or NULL. */
@@ -57,8 +57,8 @@ static const struct rf_lease *find_known(const struct rf_lease_member *member,
 {
     const struct rf_lease *known = NULL;
     RF_LEASE_RECORD_EACH(at, member) {
-        const struct rf_lease *lease = &at->value.fields;
-        if (at->is_newest && rf_lease_is_named(request, lease) &&
+        const struct rf_lease *lease = at->is_newest ? at->value.lease : NULL;
+        if (lease != NULL && rf_lease_is_named(request, lease) &&
             (known == NULL || lease->member.instance > known->member.instance)) {
             known = lease;
         }
@@ -70,8 +70,7 @@ static const struct rf_lease *find_known(const struct rf_lease_member *member,
 static struct rf_lease_record *find_own(const struct rf_leases *leases,
                                         const struct rf_lease_member *member, uint64_t instance)
 {
-    struct rf_lease_record *own = rf_lease_record_find(
-        member, leases->own, &(struct rf_lease_value){.fields.member.instance = instance});
+    struct rf_lease_record *own = rf_lease_find_in(member, leases->own, instance);
     return own != NULL && !own->value.is_ended ? own : NULL;
 }
 
@@ -97,15 +96,15 @@ static struct rf_lease_facts facts_of(const struct rf_leases *leases,
                                    .now_ms = leases->time.wall_us / 1000};
     facts.may_be_listed = may_be_listed(leases, member, &request->member);
     RF_LEASE_RECORD_EACH(at, member) {
-        const struct rf_lease *fields = &at->value.fields;
-        const uint64_t instance = fields->member.instance;
-        if (at->value.kind == RF_RECORD_LEASE && !fields->is_numbered) {
-            facts.assigned_instance = MAX(facts.assigned_instance, instance);
+        const struct rf_lease_value *value = &at->value;
+        if (value->kind == RF_RECORD_LEASE && !value->lease->is_numbered) {
+            facts.assigned_instance = MAX(facts.assigned_instance, value->lease->member.instance);
         }
-        if (instance != 0 && instance == request->member.instance) {
-            facts.is_deleted |= at->value.kind == RF_RECORD_DELETION;
-            if (at->value.kind == RF_RECORD_CRASH) {
-                facts.crashed_sequence = MAX(facts.crashed_sequence, fields->sequence);
+        if (rf_lease_is_tombstone(value) && request->member.instance != 0 &&
+            value->tombstone->instance == request->member.instance) {
+            facts.is_deleted |= value->kind == RF_RECORD_DELETION;
+            if (value->kind == RF_RECORD_CRASH) {
+                facts.crashed_sequence = MAX(facts.crashed_sequence, value->tombstone->sequence);
             }
         }
     }
@@ -122,7 +121,7 @@ struct rf_lease_usage rf_leases_usage(const struct rf_leases *leases,
                              member != NULL ? find_known(member, lease) : NULL, lease);
 }
 
-static int put(struct rf_leases *leases, const struct rf_lease_member *member,
+static int put(struct rf_leases *leases, struct rf_lease_member *member,
                const struct rf_lease *request, rf_leases_admit *admit, void *context,
                struct rf_lease_record **ret_own, struct rf_error *err)
 {
@@ -152,11 +151,11 @@ static int put(struct rf_leases *leases, const struct rf_lease_member *member,
     const uint64_t known_instance = rf_lease_latest_instance(member, &decision.lease);
     if (own == NULL || decision.is_changed || decision.skips_sequence ||
         known_instance > own->value.known_instance ||
-        !rf_lease_has_same_fields(&own->value.fields, &decision.lease)) {
-        const struct rf_lease_value value = {.fields = decision.lease,
+        !rf_lease_has_same_fields(own->value.lease, &decision.lease)) {
+        const struct rf_lease_value value = {.lease = &decision.lease,
                                              .stamp = rf_lease_stamp(leases),
                                              .known_instance = known_instance};
-        own = rf_lease_record_put(leases, leases->own, &value, leases->own->version + 1, 0);
+        own = rf_lease_record_put(leases, leases->own, member, &value, leases->own->version + 1, 0);
         if (own == NULL) {
             return out_of_memory(err);
         }
@@ -173,16 +172,16 @@ static int put(struct rf_leases *leases, const struct rf_lease_member *member,
     return 0;
 }
 
-static int deregister(struct rf_leases *leases, const struct rf_lease_member *member,
+static int deregister(struct rf_leases *leases, struct rf_lease_member *member,
                       const struct rf_lease_request *request, struct rf_error *err)
 {
     const struct rf_member *named = &request->lease.member;
     const struct rf_lease_value value = {
         .kind = RF_RECORD_DELETION,
-        .fields.member = {.instance = named->instance,
-                          .addr = named->instance == 0 ? named->addr : NULL,
-                          .reason = request->has_crashed ? RF_REASON_CRASHED : RF_REASON_STOPPED},
-        .fields.token = request->lease.token,
+        .tombstone = &(struct rf_lease_tombstone){.instance = named->instance,
+                                                  .addr = named->instance == 0 ? named->addr : NULL,
+                                                  .token = request->lease.token},
+        .reason = request->has_crashed ? RF_REASON_CRASHED : RF_REASON_STOPPED,
         .stamp = rf_lease_stamp(leases),
     };
     const bool is_known = named->instance == 0 && named->addr == NULL
@@ -212,7 +211,7 @@ int rf_leases_write(struct rf_leases *leases, const struct rf_lease_request *req
     }
     const struct rf_member *named = &request->lease.member;
     /* A known member is not queued for merging here, because a renewal needs no merge. */
-    const struct rf_lease_member *member = rf_lease_member_find(leases, named->group, named->id);
+    struct rf_lease_member *member = rf_lease_member_find(leases, named->group, named->id);
     member = member != NULL ? member : rf_lease_member_get(leases, named->group, named->id);
     if (member == NULL) {
         return out_of_memory(err);
@@ -237,12 +236,12 @@ int rf_leases_write(struct rf_leases *leases, const struct rf_lease_request *req
         return 0;
     }
     *ret_version = own->version;
-    ret_result->instance = own->value.fields.member.instance;
-    ret_result->ttl_s = own->value.fields.member.ttl_s;
+    ret_result->instance = own->value.lease->member.instance;
+    ret_result->ttl_s = own->value.lease->member.ttl_s;
     const struct rf_lease *listed = running_lease(member);
     return listed == NULL || listed->member.instance == ret_result->instance
                ? 0
-               : rf_lease_fail_standby(&own->value.fields, err);
+               : rf_lease_fail_standby(own->value.lease, err);
 }
 
 void rf_leases_refused(struct rf_leases *leases, const struct rf_lease_request *request)
@@ -279,31 +278,34 @@ static void revoke_record(struct rf_leases *leases, struct rf_lease_record *reco
 {
     const struct rf_lease_value tombstone = {
         .kind = RF_RECORD_REVOCATION,
-        .fields = {.member.reason = RF_REASON_EXPIRED, .token = record->value.fields.token},
+        .tombstone = &(struct rf_lease_tombstone){.token = rf_lease_token(&record->value)},
+        .reason = RF_REASON_EXPIRED,
         .stamp = record->value.stamp,
     };
     const struct rf_lease_record *old =
         rf_lease_record_find(record->member, leases->own, &tombstone);
     if ((old == NULL || old->value.stamp < tombstone.stamp) &&
         !rf_lease_put_tombstone(leases, record->member, tombstone) &&
-        record == find_own(leases, record->member, record->value.fields.member.instance)) {
+        record->table == leases->own && record->value.kind == RF_RECORD_LEASE &&
+        !record->value.is_ended) {
         rf_lease_record_end(leases, record, RF_REASON_EXPIRED, leases->time.wall_us / 1000);
     }
 }
 
-size_t rf_leases_revoke(struct rf_leases *leases,
-                        bool (*is_revoked)(void *context, const struct rf_lease *lease),
-                        void *context)
+size_t rf_leases_revoke(struct rf_leases *leases, rf_leases_is_revoked *is_revoked, void *context)
 {
     size_t count = 0;
-    RF_MAP_EACH(member, &leases->members, struct rf_lease_member) {
+    RF_LEASE_MEMBER_EACH(member, leases)
+    {
         bool is_affected = false;
         RF_LEASE_RECORD_EACH(at, member) {
             const struct rf_lease_value *value = &at->value;
-            if (value->fields.token != NULL && value->kind != RF_RECORD_REVOCATION &&
-                (!value->is_ended || &value->fields == running_lease(member)) &&
+            const char *token = rf_lease_token(value);
+            if (token != NULL && value->kind != RF_RECORD_REVOCATION &&
+                (!value->is_ended ||
+                 (at == member->listed && rf_lease_member_is_running(member))) &&
                 (at->table == leases->own || !at->table->is_heard) &&
-                is_revoked(context, &value->fields)) {
+                is_revoked(context, token, member->group->name)) {
                 revoke_record(leases, at);
                 is_affected |= at->is_newest;
             }
@@ -345,15 +347,14 @@ static struct rf_lease_check_result own_result(const struct rf_leases *leases,
     struct rf_lease_check_result result = {.has_passed = !lease->is_waiting};
     *ret_is_suspect = false;
     RF_LEASE_RECORD_EACH(at, lease->member) {
-        if (at->value.failures == RF_LEASE_CHECK_PASSES ||
-            !rf_lease_is_same_target(&at->value.fields, &lease->value.fields)) {
+        const struct rf_lease_check_result *found = rf_lease_check_of(at, lease->value.lease);
+        if (found == NULL || found->state == RF_LEASE_CHECK_PASSES) {
             continue;
         }
         *ret_is_suspect |= at->table->is_heard;
         if (at->table == leases->own) {
-            result.state = (enum rf_lease_check_state)at->value.failures;
-            result.is_timeout = result.state == RF_LEASE_CHECK_FAILS &&
-                                at->value.fields.member.failure == RF_FAILURE_TIMEOUT;
+            result.state = found->state;
+            result.is_timeout = result.state == RF_LEASE_CHECK_FAILS && found->is_timeout;
         }
     }
     return result;
@@ -364,14 +365,14 @@ void rf_leases_visit_checks(const struct rf_leases *leases, rf_leases_visit_chec
 {
     RF_LIST_EACH(member, &leases->checked, struct rf_lease_member, checked) {
         RF_LEASE_RECORD_EACH(at, member) {
-            if (!at->is_newest || at->value.fields.check == NULL) {
+            if (!at->is_newest || at->value.lease->check == NULL) {
                 continue;
             }
             bool is_suspect;
             const struct rf_lease_check_result own = own_result(leases, at, &is_suspect);
             if (is_suspect || at->is_waiting ||
                 (at == member->listed && is_first_checker(leases, member))) {
-                visit(context, &at->value.fields, &own, is_suspect);
+                visit(context, at->value.lease, &own, is_suspect);
             }
         }
     }
@@ -388,7 +389,8 @@ int rf_leases_report_check(struct rf_leases *leases, const struct rf_lease *leas
     const struct rf_lease_member *member =
         rf_lease_member_find(leases, lease->member.group, lease->member.id);
     const struct rf_lease_record *checked =
-        member != NULL ? rf_lease_find_checked(member, lease) : NULL;
+        member != NULL ? rf_lease_find_checked(member, lease->member.instance, lease->member.addr)
+                       : NULL;
     if (checked == NULL) {
         return 0;
     }
@@ -399,8 +401,8 @@ int rf_leases_report_check(struct rf_leases *leases, const struct rf_lease *leas
     }
     struct rf_lease_check_result after = *result;
     after.has_passed =
-        checked->value.fields.awaits_check && (after.has_passed || before.has_passed);
-    const bool is_stored = rf_lease_put_check(leases, lease, &after) != NULL;
+        checked->value.lease->awaits_check && (after.has_passed || before.has_passed);
+    const bool is_stored = rf_lease_put_check(leases, checked, &after) != NULL;
     rf_lease_merge(leases);
     return is_stored ? 0 : -ENOMEM;
 }

@@ -48,10 +48,10 @@ struct rf_lease {
     struct rf_member member;
     const char *check; /* for the registries to run; optional; see core/value/check_target.h */
     struct rf_check_settings check_settings;
-    uint32_t close_grace_s; /* how long the lease outlives a refusal after RF_LEASE_CLOSED */
     /* Orders the writes of an instance: the client increments it for each attempt, including
      * renewals and retries. 0: not given, and the registries' clocks order the writes. */
     uint64_t sequence;
+    uint32_t close_grace_s; /* how long the lease outlives a refusal after RF_LEASE_CLOSED */
 
     /* The registry that gets the write sets these, never the client. */
     uint32_t points;   /* what the member counts against the quota of `token` */

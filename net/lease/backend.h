@@ -39,10 +39,8 @@ struct rf_lease_backend {
     /* Returns true if the backend will complete the write. Otherwise the write has its results. */
     bool (*submit)(struct rf_lease_backend *backend, const struct rf_lease_order *order);
 
-    /* These four behave like the functions of the same names in core/lease/leases.h. However,
-     * `is_revoked` may read only the lease's group and the name of its access token. */
-    size_t (*revoke)(struct rf_lease_backend *backend,
-                     bool (*is_revoked)(void *context, const struct rf_lease *lease),
+    /* These four behave like the functions of the same names in core/lease/leases.h. */
+    size_t (*revoke)(struct rf_lease_backend *backend, rf_leases_is_revoked *is_revoked,
                      void *context);
     void (*visit_checks)(struct rf_lease_backend *backend, rf_leases_visit_check *visit,
                          void *context);

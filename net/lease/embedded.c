@@ -41,8 +41,7 @@ static bool submit(struct rf_lease_backend *backend, const struct rf_lease_order
     return false;
 }
 
-static size_t revoke_leases(struct rf_lease_backend *backend,
-                            bool (*is_revoked)(void *context, const struct rf_lease *lease),
+static size_t revoke_leases(struct rf_lease_backend *backend, rf_leases_is_revoked *is_revoked,
                             void *context)
 {
     return rf_leases_revoke(backend->shared->leases, is_revoked, context);

@@ -144,12 +144,10 @@ static bool settle(struct rf_lease_writes *writes, struct rf_pending_write *writ
 
 /* ---- tokens ---- */
 
-static bool may_write(const struct rf_token *token, enum rf_lease_op op,
-                      const struct rf_lease *lease)
+static bool may_write(const struct rf_token *token, enum rf_lease_op op, const char *group)
 {
     const enum rf_grant grant = rf_lease_op_is_drain(op) ? RF_GRANT_OPERATE : RF_GRANT_REGISTER;
-    return token != NULL &&
-           rf_patterns_match(token->patterns[grant], rf_slice_text(lease->member.group));
+    return token != NULL && rf_patterns_match(token->patterns[grant], rf_slice_text(group));
 }
 
 static uint32_t count_points_in(struct rf_placement_spec spec, const struct rf_group *group,
@@ -202,7 +200,7 @@ static int authorize(const struct rf_lease_writes *writes, struct rf_lease_order
     const struct rf_token *token = write->has_token
                                        ? rf_tokens_find(writes->tokens, write->token_hash)
                                        : rf_tokens_anonymous(writes->tokens);
-    if (!may_write(token, order->request.op, &order->request.lease)) {
+    if (!may_write(token, order->request.op, order->request.lease.member.group)) {
         return rf_error_set(&write->result, token == NULL ? RF_EAUTH : -EACCES,
                             "the token or its grant has just been revoked; ask for a new one");
     }
@@ -250,17 +248,17 @@ struct reload {
 
 /* Returns whether the new tokens no longer allow the lease. A token that keeps its name but gets a
  * new secret counts as revoked. */
-static bool is_revoked(void *context, const struct rf_lease *lease)
+static bool is_revoked(void *context, const char *token, const char *group)
 {
     struct reload *reload = context;
-    const struct rf_token *before = rf_tokens_named(reload->before, lease->token);
-    const struct rf_token *after = rf_tokens_named(reload->after, lease->token);
+    const struct rf_token *before = rf_tokens_named(reload->before, token);
+    const struct rf_token *after = rf_tokens_named(reload->after, token);
     const bool is_so =
-        !may_write(after, RF_LEASE_PUT, lease) ||
+        !may_write(after, RF_LEASE_PUT, group) ||
         (before != NULL && memcmp(before->hash, after->hash, sizeof(after->hash)) != 0);
     if (is_so && reload->token[0] == '\0') {
-        (void)rf_text_quote(lease->token, reload->token);
-        (void)rf_text_quote(lease->member.group, reload->group);
+        (void)rf_text_quote(token, reload->token);
+        (void)rf_text_quote(group, reload->group);
     }
     return is_so;
 }

@@ -28,8 +28,14 @@ struct rf_member rf_etcd_member_of(const struct rf_etcd_keys *keys,
         member.since_ms = result->since_ms;
         member.reason = result->reason;
     }
-    rf_lease_add_check(&member, result != NULL && result->is_unhealthy ? result : NULL,
-                       result == NULL || result->failure == RF_FAILURE_NEVER_PASSED);
+    const bool is_failing = result != NULL && result->is_unhealthy;
+    rf_lease_add_check(
+        &member,
+        is_failing
+            ? &(struct rf_lease_check_result){.is_timeout = result->failure == RF_FAILURE_TIMEOUT,
+                                              .output = result->output}
+            : NULL,
+        result == NULL || result->failure == RF_FAILURE_NEVER_PASSED);
     return member;
 }
 

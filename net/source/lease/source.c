@@ -32,15 +32,6 @@ enum {
     LEAVE_TIMEOUT_MS = 500,
 };
 
-/* Members copied out of the lease state machine, so that the reconciler can read them without
- * holding the lock. */
-struct copies {
-    const struct rf_member **members; /* records */
-    size_t count;
-    size_t capacity;
-    bool is_failed;
-};
-
 struct rf_lease_source {
     struct rf_lease_shared shared;
     struct rf_source interface;
@@ -64,8 +55,11 @@ struct rf_lease_source {
     struct rf_gossip_source *gossip;
     uint64_t gossip_version;
     uint64_t registries_version;
-    struct copies event;
-    struct copies found;
+    /* The records of the last event, which the reconciler reads without the lock. */
+    const struct rf_member **members;
+    size_t members_count, members_capacity;
+    bool has_lost_member;          /* memory ran out for one of them */
+    const struct rf_member *found; /* the last result of `find` */
     struct rf_freshness freshness;
     bool is_idle; /* the last call of `next` found no event */
 };
@@ -77,31 +71,39 @@ static struct rf_lease_source *self_of(const struct rf_source *interface)
 
 /* ---- events ---- */
 
-static void clear(struct copies *copies)
+static void release_event(struct rf_lease_source *self)
 {
-    while (copies->count > 0) {
-        rf_record_release(copies->members[--copies->count]);
+    while (self->members_count > 0) {
+        rf_record_release(self->members[--self->members_count]);
     }
-    /* Free large arrays instead of reusing them. They grow this large only for an
-     * RF_SOURCE_SNAPSHOT event, which lists all members. */
-    if (copies->capacity > 2 * (size_t)EVENT_MEMBERS_MAX) {
-        free((void *)copies->members);
-        *copies = (struct copies){0};
+    if (self->members_capacity > 2 * (size_t)EVENT_MEMBERS_MAX) { /* after a snapshot */
+        free((void *)self->members);
+        self->members = NULL;
+        self->members_capacity = 0;
     }
-    copies->is_failed = false;
+    self->has_lost_member = false;
 }
 
-static void copy_member(void *context, const struct rf_lease_view *view)
+/* Returns a reference, or NULL if out of memory. */
+static const struct rf_member *record_of(const struct rf_lease_view *view)
 {
-    struct copies *copies = context;
-    const struct rf_member *record = RF_GROW(copies->members, copies->count, copies->capacity)
-                                         ? rf_record_new(&view->member)
-                                         : NULL;
+    if (view->lease == NULL) {
+        return rf_record_new(&view->member);
+    }
+    return rf_record_derive(&view->lease->member, &view->member);
+}
+
+static void add_to_event(void *context, const struct rf_lease_view *view)
+{
+    struct rf_lease_source *self = context;
+    const struct rf_member *record =
+        RF_GROW(self->members, self->members_count, self->members_capacity) ? record_of(view)
+                                                                            : NULL;
     if (record == NULL) {
-        copies->is_failed = true;
+        self->has_lost_member = true;
         return;
     }
-    copies->members[copies->count++] = record;
+    self->members[self->members_count++] = record;
 }
 
 /* Passes the gossip source's summary of the cluster, such as its node counts, to the lease state
@@ -181,13 +183,13 @@ static bool take_changes(struct rf_lease_source *self, struct rf_leases *leases,
     }
     const bool is_listed = view.lease != NULL;
     do {
-        copy_member(&self->event, &view);
+        add_to_event(self, &view);
         rf_leases_consume_change(leases);
-    } while (self->event.count < EVENT_MEMBERS_MAX && rf_leases_peek_change(leases, &view) &&
+    } while (self->members_count < EVENT_MEMBERS_MAX && rf_leases_peek_change(leases, &view) &&
              (view.lease != NULL) == is_listed);
     *ret_event = (struct rf_source_event){.kind = is_listed ? RF_SOURCE_UPSERT : RF_SOURCE_REMOVE,
-                                          .members = self->event.members,
-                                          .count = self->event.count};
+                                          .members = self->members,
+                                          .count = self->members_count};
     return true;
 }
 
@@ -198,7 +200,7 @@ static int next(struct rf_source *interface, struct rf_source_event *ret_event)
         eventfd_t count;
         (void)eventfd_read(self->interface.fd, &count); /* resets the eventfd if it was signalled */
     }
-    clear(&self->event);
+    release_event(self);
     struct rf_leases *leases = rf_lease_lock(&self->shared);
     follow_gossip(self, leases);
     const struct rf_leases_status status = rf_leases_status(leases);
@@ -209,31 +211,30 @@ static int next(struct rf_source *interface, struct rf_source_event *ret_event)
      * pending events, so that a catalog is not called current while it still lacks members. */
     self->freshness =
         self->is_idle ? status.freshness : rf_freshness_worst(self->freshness, status.freshness);
-    return self->event.is_failed ? -ENOMEM : !self->is_idle;
+    return self->has_lost_member ? -ENOMEM : !self->is_idle;
 }
 
 static int snapshot(struct rf_source *interface, struct rf_source_event *ret_event)
 {
     struct rf_lease_source *self = self_of(interface);
-    clear(&self->event);
+    release_event(self);
     self->drains_version = 0;
-    rf_leases_visit(rf_lease_lock(&self->shared), copy_member, &self->event);
+    rf_leases_visit(rf_lease_lock(&self->shared), add_to_event, self);
     rf_lease_unlock(&self->shared);
     *ret_event = (struct rf_source_event){
-        .kind = RF_SOURCE_SNAPSHOT, .members = self->event.members, .count = self->event.count};
-    return self->event.is_failed ? -ENOMEM : 0;
+        .kind = RF_SOURCE_SNAPSHOT, .members = self->members, .count = self->members_count};
+    return self->has_lost_member ? -ENOMEM : 0;
 }
 
 static const struct rf_member *find(struct rf_source *interface, const char *group, const char *id)
 {
     struct rf_lease_source *self = self_of(interface);
     struct rf_lease_view view;
-    clear(&self->found);
-    if (rf_leases_find(rf_lease_lock(&self->shared), group, id, &view)) {
-        copy_member(&self->found, &view);
-    }
+    rf_record_release(self->found);
+    self->found =
+        rf_leases_find(rf_lease_lock(&self->shared), group, id, &view) ? record_of(&view) : NULL;
     rf_lease_unlock(&self->shared);
-    return self->found.count > 0 ? self->found.members[0] : NULL;
+    return self->found;
 }
 
 static struct rf_freshness freshness(const struct rf_source *interface)
@@ -507,11 +508,9 @@ void rf_lease_source_free(struct rf_lease_source *source)
     rf_ring_snapshot_close(&source->snapshot);
     rf_peer_streams_free(source->streams);
     rf_leases_free(source->shared.leases);
-    struct copies *const copies[] = {&source->event, &source->found};
-    for (size_t i = 0; i < 2; i++) {
-        clear(copies[i]);
-        free((void *)copies[i]->members);
-    }
+    release_event(source);
+    free((void *)source->members);
+    rf_record_release(source->found);
     for (size_t i = 0; i < RF_LEASE_THREADS_COUNT; i++) {
         rf_loop_close(&source->shared.loops[i]);
     }

@@ -105,8 +105,7 @@ static bool submit(struct rf_lease_backend *backend, const struct rf_lease_order
     return true;
 }
 
-static size_t revoke_leases(struct rf_lease_backend *backend,
-                            bool (*is_revoked)(void *context, const struct rf_lease *lease),
+static size_t revoke_leases(struct rf_lease_backend *backend, rf_leases_is_revoked *is_revoked,
                             void *context)
 {
     rf_loop_wake(of_backend(backend)->loop);
@@ -274,9 +273,10 @@ static int plan_job(struct rf_etcd_jobs *jobs, struct rf_etcd_job *job, struct r
 
 /* ---- the end of a job ---- */
 
-static bool has_token(void *token, const struct rf_lease *lease)
+static bool has_token(void *wanted, const char *token, const char *group)
 {
-    return rf_text_is_equal(token, lease->token);
+    (void)group;
+    return rf_text_is_equal(wanted, token);
 }
 
 static void finish_job(struct rf_etcd_jobs *jobs, struct rf_etcd_job *job)

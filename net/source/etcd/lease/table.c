@@ -336,15 +336,13 @@ void rf_etcd_record_plan(const struct rf_etcd_table *table, const struct rf_etcd
 
 /* Returns whether the member loses an instance. */
 static bool revoke_record(struct rf_etcd_table *table, struct rf_etcd_record *record,
-                          bool (*is_revoked)(void *context, const struct rf_lease *lease),
-                          void *context)
+                          rf_leases_is_revoked *is_revoked, void *context)
 {
     bool is_affected = false;
     for (size_t i = 0; i < TOKENS_MAX; i++) {
-        const struct rf_lease lease = {.member.group = record->group, .token = token_at(record, i)};
-        if (lease.token != NULL && is_revoked(context, &lease)) {
-            (void)RF_MUST(
-                rf_map_get(&record->revoked, sizeof(struct revoked_token), lease.token, NULL));
+        const char *token = token_at(record, i);
+        if (token != NULL && is_revoked(context, token, record->group)) {
+            (void)RF_MUST(rf_map_get(&record->revoked, sizeof(struct revoked_token), token, NULL));
             is_affected |= i < INSTANCE_TOKENS_COUNT;
             rf_etcd_table_queue(table, record, RF_ETCD_DUE, true);
         }
@@ -353,8 +351,7 @@ static bool revoke_record(struct rf_etcd_table *table, struct rf_etcd_record *re
 }
 
 size_t rf_etcd_table_revoke(struct rf_etcd_table *table, struct rf_etcd_record *only,
-                            bool (*is_revoked)(void *context, const struct rf_lease *lease),
-                            void *context)
+                            rf_leases_is_revoked *is_revoked, void *context)
 {
     if (only != NULL) {
         return revoke_record(table, only, is_revoked, context);

@@ -102,8 +102,7 @@ void rf_etcd_record_plan(const struct rf_etcd_table *table, const struct rf_etcd
  * removal if the result is true. Examines the record `only`, or all records if `only` is NULL.
  * Returns the number of members that lose an instance. */
 size_t rf_etcd_table_revoke(struct rf_etcd_table *table, struct rf_etcd_record *only,
-                            bool (*is_revoked)(void *context, const struct rf_lease *lease),
-                            void *context);
+                            rf_leases_is_revoked *is_revoked, void *context);
 
 /* rf_etcd_table_visit_checks calls `visit` for each health check that this registry must run.
  * rf_etcd_table_report records the result of one check. Their contracts are those of

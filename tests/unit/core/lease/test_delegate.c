@@ -13,6 +13,7 @@
 
 #include "core/base/clock.h"
 #include "core/lease/leases.h"
+#include "core/value/record.h"
 
 enum { TTL_S = 9 };
 
@@ -107,10 +108,26 @@ static void only_the_next_sequence_number_is_taken(void **state)
     assert_false(renew(4));
 }
 
-static bool is_any(void *context, const struct rf_lease *lease)
+static void a_healthy_member_is_listed_as_its_stored_record(void **state)
+{
+    (void)state;
+    struct rf_lease_view view;
+    assert_true(rf_leases_find(leases, "web", "a", &view));
+    const struct rf_member *record = rf_record_derive(&view.lease->member, &view.member);
+    assert_ptr_equal(record, &view.lease->member);
+    held.op = RF_LEASE_DELETE;
+    assert_int_equal(execute(held, 0), 0);
+    wait_ms(1000 * (RF_LEASES_DEPARTED_S + 1));
+    assert_false(rf_leases_find(leases, "web", "a", &view));
+    assert_true(record->state == RF_MEMBER_ALIVE && record->reason == RF_REASON_REGISTERED);
+    rf_record_release(record);
+}
+
+static bool is_any(void *context, const char *token, const char *group)
 {
     (void)context;
-    (void)lease;
+    (void)token;
+    (void)group;
     return true;
 }
 
@@ -221,6 +238,7 @@ static void a_recall_sees_every_renewal_that_succeeded(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        TEST(a_healthy_member_is_listed_as_its_stored_record),
         TEST(a_lease_lasts_its_ttl_from_the_last_delegated_renewal),
         TEST(only_the_next_sequence_number_is_taken),
         TEST(a_successor_a_reload_a_revocation_and_a_deletion_recall_it),

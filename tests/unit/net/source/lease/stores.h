@@ -39,9 +39,10 @@ static struct rf_error err;
 
 static uint64_t skews_us[REGISTRIES_COUNT]; /* how far each wall clock is ahead */
 
-static bool has_token(void *token, const struct rf_lease *lease)
+static bool has_token(void *wanted, const char *token, const char *group)
 {
-    return strcmp(token, lease->token) == 0;
+    (void)group;
+    return strcmp(wanted, token) == 0;
 }
 
 /* ---- embedded leases ---- */
