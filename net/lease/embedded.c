@@ -2,6 +2,7 @@
 #include "net/lease/embedded.h"
 
 #include "core/lease/quota.h"
+#include "core/value/record.h"
 
 static int admit(void *context, struct rf_lease *lease, bool is_new, struct rf_error *err)
 {
@@ -25,10 +26,15 @@ static int execute(struct rf_leases *leases, struct rf_lease_order order)
     }
     const int code = rf_leases_write(leases, request, admit, &order, &write->lease_result,
                                      &write->version, &write->result);
-    if (code == 0 && is_put && request->is_held) {
-        write->delegation = rf_leases_delegate(leases, &request->lease);
+    if (code != 0 || !is_put || !request->is_held) {
+        return code;
     }
-    return code;
+    write->delegation = rf_leases_delegate(leases, &request->lease);
+    struct rf_lease_view view;
+    if (rf_leases_find(leases, request->lease.member.group, request->lease.member.id, &view)) {
+        write->stored = (const struct rf_lease *)rf_record_retain(&view.lease->member);
+    }
+    return 0;
 }
 
 static bool submit(struct rf_lease_backend *backend, const struct rf_lease_order *order)

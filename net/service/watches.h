@@ -54,12 +54,12 @@ struct rf_watch {
 
 /* The watches of one connection, embedded in it. Zeroed: none. */
 struct rf_watcher {
-    struct rf_list due;            /* watches with a pending update, in order */
-    struct rf_list others;         /* all other watches */
-    struct rf_list_link in_queue;  /* in rf_watches.queue */
-    struct rf_pending_write *held; /* the last PUT of each lease that the connection holds */
-    bool is_closed_by_client;      /* the connection has received a FIN or RST */
-    uint16_t count;                /* of its watches */
+    struct rf_list due;           /* watches with a pending update, in order */
+    struct rf_list others;        /* all other watches */
+    struct rf_list_link in_queue; /* in rf_watches.queue */
+    struct rf_held_lease *held;   /* a list of the leases that the connection holds */
+    bool is_closed_by_client;     /* the connection has received a FIN or RST */
+    uint16_t count;               /* of its watches */
     /* Private to the protocol; here they use what would be padding. */
     uint8_t phase;
     bool awaits_ring;

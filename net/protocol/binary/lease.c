@@ -145,11 +145,8 @@ bool rf_binary_leases_are_authorized(const struct rf_peer *peer,
     if (leases == NULL) {
         return true;
     }
-    for (const struct rf_pending_write *held = peer->watcher.held; held != NULL;
-         held = held->origin.next_held) {
-        if (rf_service_reauthorize_lease(context, peer->token, held, NULL) < 0) {
-            return false;
-        }
+    if (!rf_service_may_hold_leases(context, peer->token, &peer->watcher)) {
+        return false;
     }
     RF_LIST_EACH(call, &leases->calls, struct call, link) {
         if (rf_service_reauthorize_lease(context, peer->token, call->pending, NULL) < 0) {

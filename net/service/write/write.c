@@ -11,6 +11,7 @@
 #include "core/lease/request.h"
 #include "net/base/scan.h"
 #include "net/service/authorize.h"
+#include "net/service/write/held.h"
 
 struct rf_member *rf_lease_draft_init(struct rf_lease_draft *draft, enum rf_lease_op op)
 {
@@ -123,10 +124,12 @@ void rf_writes_collect(struct rf_writes *writes,
 void rf_writes_end_held(struct rf_watcher *watcher, bool is_stopping)
 {
     while (watcher->held != NULL) {
-        struct rf_pending_write *pending = watcher->held;
-        watcher->held = pending->origin.next_held;
-        pending->origin.is_client_closed = watcher->is_closed_by_client && !is_stopping;
-        dispose(pending);
+        struct rf_held_lease *held = watcher->held;
+        watcher->held = held->next;
+        if (watcher->is_closed_by_client && !is_stopping) {
+            rf_held_lease_report_close(held);
+        }
+        rf_held_lease_free(held);
     }
 }
 
@@ -139,23 +142,16 @@ static void note_refusal(struct rf_write_queue *queue, const struct rf_lease_req
 
 void rf_writes_refuse_held(const struct rf_watcher *watcher)
 {
-    for (const struct rf_pending_write *held = watcher->held; held != NULL;
-         held = held->origin.next_held) {
-        note_refusal(held->queue, &held->request);
+    for (const struct rf_held_lease *held = watcher->held; held != NULL; held = held->next) {
+        rf_renewals_refuse(&held->queue->renewals, &held->lease->member, rf_clock_boot_ns());
     }
-}
-
-static uint64_t end_of_ttl_ns(const struct rf_pending_write *put)
-{
-    return put->origin.answered_ns + put->request.lease.member.ttl_s * RF_S;
 }
 
 uint64_t rf_writes_leases_end_ns(const struct rf_watcher *watcher)
 {
     uint64_t end_ns = watcher->unheld_end_ns;
-    for (const struct rf_pending_write *held = watcher->held; held != NULL;
-         held = held->origin.next_held) {
-        end_ns = MAX(end_ns, end_of_ttl_ns(held));
+    for (const struct rf_held_lease *held = watcher->held; held != NULL; held = held->next) {
+        end_ns = MAX(end_ns, held->answered_ns + held->lease->member.ttl_s * RF_S);
     }
     return end_ns;
 }
@@ -167,11 +163,6 @@ void rf_service_end_write(struct rf_writes *writes, struct rf_pending_write *pen
     }
     struct rf_write_origin *origin = &pending->origin;
     origin->watcher->writes_count--;
-    if (origin->phase == RF_WRITE_HELD) {
-        origin->next_held = origin->watcher->held;
-        origin->watcher->held = pending;
-        return;
-    }
     origin->is_client_closed = origin->watcher->is_closed_by_client;
     origin->watcher = NULL;
     if (origin->phase == RF_WRITE_SUBMITTED) {
@@ -250,14 +241,14 @@ static enum rf_access access_of(const struct rf_lease_request *request)
     return rf_lease_op_is_drain(request->op) ? RF_ACCESS_OPERATE : RF_ACCESS_REGISTER;
 }
 
-/* Returns the link to the member's held PUT, or else the end of the connection's list. *ret_index
+/* Returns the link to the member's held lease, or else the end of the connection's list. *ret_index
  * is its position. */
-static struct rf_pending_write **find_held(struct rf_watcher *watcher,
-                                           const struct rf_member *member, size_t *ret_index)
+static struct rf_held_lease **find_held(struct rf_watcher *watcher, const struct rf_member *member,
+                                        size_t *ret_index)
 {
-    struct rf_pending_write **link = &watcher->held;
-    for (*ret_index = 0; *link != NULL; link = &(*link)->origin.next_held, ++*ret_index) {
-        const struct rf_member *held = &(*link)->request.lease.member;
+    struct rf_held_lease **link = &watcher->held;
+    for (*ret_index = 0; *link != NULL; link = &(*link)->next, ++*ret_index) {
+        const struct rf_member *held = &(*link)->lease->member;
         if (strcmp(held->id, member->id) == 0 && strcmp(held->group, member->group) == 0) {
             break;
         }
@@ -265,42 +256,52 @@ static struct rf_pending_write **find_held(struct rf_watcher *watcher,
     return link;
 }
 
-/* Lets a write that ends with `code` replace the member's held PUT. A standby is held too, so that
- * it cannot take over after it has crashed. */
-static void update_held(struct rf_pending_write *pending, enum rf_code code)
+/* Lets a write that ends with `code` replace the member's held lease, and returns whether the write
+ * is held now. A standby is held too, so that it cannot take over after it has crashed. */
+static bool update_held(struct rf_pending_write *pending, enum rf_code code, uint64_t now_ns)
 {
     const struct rf_lease *lease = &pending->request.lease;
     size_t index;
-    struct rf_pending_write **link = find_held(pending->origin.watcher, &lease->member, &index);
-    struct rf_pending_write *held = *link;
+    struct rf_held_lease **link = find_held(pending->origin.watcher, &lease->member, &index);
+    struct rf_held_lease *held = *link;
     if (held != NULL) {
         if (pending->request.op == RF_LEASE_PUT &&
-            held->request.lease.member.instance == lease->member.instance &&
-            held->request.lease.sequence > lease->sequence) {
-            return; /* pipelined writes may end in any order */
+            held->lease->member.instance == lease->member.instance &&
+            held->sequence > lease->sequence) {
+            return false; /* pipelined writes may end in any order */
         }
-        *link = held->origin.next_held;
-        rf_pending_write_free(held);
+        *link = held->next;
+        rf_held_lease_free(held);
     }
     /* A client that has not asked for it closes the connection after an unconfirmed write. */
     const bool is_kept = code == RF_CODE_OK || code == RF_CODE_SUPERSEDED ||
                          (code == RF_CODE_UNCONFIRMED && pending->request.holds_unconfirmed);
-    if (pending->request.is_held && is_kept) {
-        pending->origin.phase = RF_WRITE_HELD;
+    held = pending->request.is_held && is_kept ? rf_held_lease_new(pending, now_ns) : NULL;
+    if (held == NULL) {
+        return false;
     }
+    held->next = *link;
+    *link = held;
+    pending->request.is_held = false; /* so that only `held` reports a close */
+    return true;
 }
 
-static bool is_unchanged(const struct rf_pending_write *held, const struct rf_token *token,
-                         const struct rf_lease_request *request)
+static bool may_hold(const struct rf_service_context *context, const struct rf_token *token,
+                     const struct rf_held_lease *held)
 {
-    const struct rf_lease_request *before = &held->request;
-    struct rf_lease lease = request->lease;
-    lease.sequence = before->lease.sequence;
-    lease.allows_local = before->lease.allows_local;
-    return request->is_held && request->holds_unconfirmed == before->holds_unconfirmed &&
-           rf_fields_are_equal(rf_lease_fields, 0, &lease, &before->lease) &&
-           held->has_token == (token != NULL) &&
-           (token == NULL || memcmp(token->hash, held->token_hash, sizeof(token->hash)) == 0);
+    return rf_authorize(context, token, RF_ACCESS_REGISTER,
+                        rf_slice_text(held->lease->member.group), NULL) == 0;
+}
+
+bool rf_service_may_hold_leases(const struct rf_service_context *context,
+                                const struct rf_token *token, const struct rf_watcher *watcher)
+{
+    for (const struct rf_held_lease *held = watcher->held; held != NULL; held = held->next) {
+        if (!may_hold(context, token, held)) {
+            return false;
+        }
+    }
+    return true;
 }
 
 /* The lease table does not learn when another source takes a member's name or group. */
@@ -323,19 +324,19 @@ bool rf_service_renew_lease(const struct rf_service_context *context,
         return false;
     }
     size_t index;
-    struct rf_pending_write *held = *find_held(caller->watcher, member, &index);
+    struct rf_held_lease *held = *find_held(caller->watcher, member, &index);
     /* A request that equals a valid one needs no validation. */
-    if (held == NULL || held->delegation == NULL || !is_unchanged(held, caller->token, request) ||
-        rf_service_reauthorize_lease(context, caller->token, held, NULL) < 0 ||
-        !is_listed(context->catalog, member)) {
+    if (held == NULL || held->delegation == NULL ||
+        !rf_held_lease_is_renewal(held, caller->token, request) ||
+        !may_hold(context, caller->token, held) || !is_listed(context->catalog, member)) {
         return false;
     }
     const struct rf_renewal renewal = {request->lease.sequence, rf_clock_boot_ns()};
     if (!rf_delegation_renew(held->delegation, &held->queue->renewals, renewal)) {
         return false;
     }
-    held->request.lease.sequence = renewal.sequence; /* for RF_LEASE_CLOSED */
-    held->origin.answered_ns = context->now_ns;
+    held->sequence = renewal.sequence; /* for RF_LEASE_CLOSED */
+    held->answered_ns = context->now_ns;
     rf_counter_add(&context->counters->renewals_delegated, 1);
     *ret_step = (struct rf_write_step){
         .is_ended = true, .is_held = true, .instance = member->instance, .ttl_s = member->ttl_s};
@@ -360,7 +361,7 @@ int rf_service_start_lease(const struct rf_service_context *context,
         return -EINVAL;
     }
     size_t count;
-    struct rf_pending_write *held = *find_held(caller->watcher, &lease.lease.member, &count);
+    struct rf_held_lease *held = *find_held(caller->watcher, &lease.lease.member, &count);
     if (lease.is_held && held == NULL && count >= RF_HELD_LEASES_MAX) {
         return rf_error_set(err, RF_ELIMIT,
                             "this connection holds %zu leases, the limit; use another connection",
@@ -376,7 +377,8 @@ int rf_service_start_lease(const struct rf_service_context *context,
         held->delegation = NULL;
     }
     if (lease.op == RF_LEASE_PUT && !lease.is_held) {
-        update_held(*ret_pending, RF_CODE_CANCELLED); /* the client may close without waiting */
+        /* The client may close without waiting. */
+        (void)update_held(*ret_pending, RF_CODE_CANCELLED, context->now_ns);
     }
     return 0;
 }
@@ -424,17 +426,17 @@ struct rf_write_step rf_service_step_lease(const struct rf_service_context *cont
     } else {
         return waiting(deadline_ns);
     }
-    /* A renewal is cancelled when its client crashes, which the held PUT must still report. */
+    /* A renewal is cancelled when its client crashes, which the held lease must still report. */
     if (step.code != RF_CODE_CANCELLED && !rf_lease_op_is_drain(pending->request.op)) {
-        update_held(pending, step.code);
+        step.is_held = update_held(pending, step.code, context->now_ns);
     }
-    step.is_held = pending->origin.phase == RF_WRITE_HELD;
     if (pending->request.op == RF_LEASE_PUT) {
         struct rf_watcher *watcher = pending->origin.watcher;
-        pending->origin.answered_ns = context->now_ns;
         watcher->has_new_lease = true;
         if (!step.is_held) {
-            watcher->unheld_end_ns = MAX(watcher->unheld_end_ns, end_of_ttl_ns(pending));
+            watcher->unheld_end_ns =
+                MAX(watcher->unheld_end_ns,
+                    context->now_ns + pending->request.lease.member.ttl_s * RF_S);
         }
     }
     return step;

@@ -99,6 +99,10 @@ RF_NODISCARD int rf_service_reauthorize_lease(const struct rf_service_context *c
                                               const struct rf_pending_write *pending,
                                               struct rf_error *err);
 
+/* Whether `token` still allows all leases that the connection holds. */
+bool rf_service_may_hold_leases(const struct rf_service_context *context,
+                                const struct rf_token *token, const struct rf_watcher *watcher);
+
 /* Starts an admin request, on behalf of the context's principal. After a success the result
  * is in `pending->response`. */
 RF_NODISCARD int rf_service_start_admin(const struct rf_service_context *context,
@@ -109,8 +113,7 @@ RF_NODISCARD int rf_service_start_admin(const struct rf_service_context *context
 struct rf_write_step rf_service_step_admin(const struct rf_service_context *context,
                                            struct rf_pending_write *pending);
 
-/* Releases a write in any phase; NULL is allowed. A PUT that holds its lease passes to its
- * connection, until the next write of that member there. */
+/* Releases a write in any phase; NULL is allowed. */
 void rf_service_end_write(struct rf_writes *writes, struct rf_pending_write *pending);
 
 /* ---- for the worker ---- */

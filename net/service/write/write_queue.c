@@ -8,6 +8,7 @@
 #include "core/base/alloc.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
+#include "core/value/record.h"
 
 struct rf_write_inbox {
     _Atomic(struct rf_pending_write *) newest;
@@ -121,6 +122,7 @@ void rf_pending_write_free(struct rf_pending_write *pending)
 {
     atomic_fetch_sub(&pending->queue->pending_size, pending->size);
     rf_delegation_release(pending->delegation);
+    rf_record_release((const struct rf_member *)pending->stored);
     free(pending->response);
     free(pending);
 }

@@ -18,9 +18,9 @@
 #include "core/value/renewals.h"
 
 enum {
-    /* Memory of all writes of a queue. Each held connection keeps one, of usually 0.8 KiB. */
+    /* Memory of all writes of a queue, and of the held leases, which usually take 0.3 KiB each. */
     RF_PENDING_WRITES_SIZE_MAX = 256 << 20,
-    RF_RENEWALS_RESERVE_SIZE = 32 << 20, /* beyond that, for writes that replace a held one */
+    RF_RENEWALS_RESERVE_SIZE = 32 << 20, /* beyond that, for the writes of held leases */
     /* A lease write that has waited longer, as in a paused process, is not executed before its
      * worker has checked again that the client is still connected. */
     RF_WRITE_RECHECK_MS = 500,
@@ -54,7 +54,6 @@ enum rf_write_phase {
     RF_WRITE_STAGED,    /* waits in its worker until the connection has been checked */
     RF_WRITE_SUBMITTED, /* belongs to the queue, the consumer or the inbox */
     RF_WRITE_DONE,      /* has its result */
-    RF_WRITE_HELD,      /* is answered, and stays with its connection */
 };
 
 struct rf_watcher;
@@ -69,8 +68,6 @@ struct rf_write_origin {
     uint32_t input_end;  /* bytes that the kernel had received when the write was staged */
     uint32_t timeout_ms; /* the client's deadline, from the arrival of its request; 0: none */
     uint64_t staged_ns;
-    uint64_t answered_ns;               /* of a held PUT, or of its last renewal */
-    struct rf_pending_write *next_held; /* in rf_watcher.held */
 };
 
 struct rf_pending_write {
@@ -87,8 +84,10 @@ struct rf_pending_write {
     /* Zeroed on submission. The consumer sets them. */
     struct rf_error result; /* code 0: success */
     struct rf_lease_result lease_result;
-    struct rf_delegation *delegation; /* of a held PUT; may be NULL; released with the write */
-    char *response; /* of an admin request: JSON from malloc, freed with the write */
+    /* Of a held PUT. Both may be NULL, and are released with the write. */
+    struct rf_delegation *delegation;
+    const struct rf_lease *stored; /* the lease table's record (core/value/record.h) */
+    char *response;                /* of an admin request: JSON from malloc, freed with the write */
 
     /* For the consumer's own use, until it completes the write. */
     union {

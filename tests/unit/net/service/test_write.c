@@ -12,6 +12,8 @@
 #include <unistd.h>
 
 #include "core/base/clock.h"
+#include "core/value/record.h"
+#include "net/service/write/held.h"
 #include "tests/support/sample_writes.h"
 
 static struct rf_write_queue queue = {.wake_fd = -1};
@@ -187,10 +189,34 @@ static void at_the_memory_limit_held_leases_are_renewed_and_refusals_noted(void 
     assert_int_equal(rf_counter_get(&counters.writes_refused), 1);
     atomic_fetch_sub(&queue.pending_size, RF_PENDING_WRITES_SIZE_MAX);
 
-    const struct rf_member *held = &watcher.held->request.lease.member;
+    const struct rf_member *held = &watcher.held->lease->member;
     assert_int_equal(rf_renewals_refused_ns(&queue.renewals, held), 0);
     rf_writes_refuse_held(&watcher);
     assert_int_not_equal(rf_renewals_refused_ns(&queue.renewals, held), 0);
+    rf_writes_end_held(&watcher, false);
+}
+
+static void a_held_lease_shares_only_a_stored_record_that_equals_its_request(void **state)
+{
+    (void)state;
+    for (uint32_t grace_s = 0; grace_s < 2; grace_s++) {
+        struct rf_pending_write *put = submit_held(1 + grace_s);
+        sample_run_writes(&context, count_wake, NULL);
+        struct rf_lease lease = put->request.lease;
+        lease.member.weight = RF_REPLICAS_DEFAULT;
+        lease.member.since_ms = 1;
+        lease.close_grace_s = grace_s;
+        const void *stored = put->stored =
+            (const struct rf_lease *)rf_record_new_of(rf_lease_fields, &lease, sizeof(lease));
+        struct rf_lease_request request = {
+            .lease.member = {.group = "web", .id = "a", .addr = "h:1", .ttl_s = 3, .instance = 7},
+            .is_held = true};
+        answer(put, RF_CODE_OK);
+        assert_int_equal(watcher.held->lease == stored, grace_s == 0);
+        assert_true(rf_held_lease_is_renewal(watcher.held, NULL, &request));
+        request.lease.member.has_weight = true;
+        assert_false(rf_held_lease_is_renewal(watcher.held, NULL, &request));
+    }
     rf_writes_end_held(&watcher, false);
 }
 
@@ -223,6 +249,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(an_unconfirmed_renewal_ends_the_hold, set_up, tear_down),
         cmocka_unit_test_setup_teardown(
             at_the_memory_limit_held_leases_are_renewed_and_refusals_noted, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(
+            a_held_lease_shares_only_a_stored_record_that_equals_its_request, set_up, tear_down),
         cmocka_unit_test_setup_teardown(an_old_write_returns_once_for_a_recheck, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
