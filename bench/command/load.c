@@ -98,7 +98,11 @@ static int run(struct rf_bench_context *context, enum rf_bench_protocol protocol
                            err.text);
         err = hint;
     }
-    code = code < 0 ? rf_bench_fail(&err) : measure_and_print(context, &target);
+    if (code < 0) {
+        code = rf_bench_fail(&err);
+    } else {
+        code = measure_and_print(context, &target);
+    }
     rf_bench_target_fini(&target);
     rf_credentials_fini(&credentials);
     return code;

@@ -263,7 +263,10 @@ static int begin(struct rf_bench_channel *channel, const char *server,
     } else if (token[0] != '\0' && !is_on_loopback(channel->fd)) {
         code = rf_error_set(err, RF_EAUTH, "a token needs TLS beyond loopback; add -ca");
     }
-    return code == 0 && protocol == RF_BENCH_REGISTRY ? greet(channel, token, err) : code;
+    if (code != 0 || protocol != RF_BENCH_REGISTRY) {
+        return code;
+    }
+    return greet(channel, token, err);
 }
 
 int rf_bench_channel_open(const char *server, enum rf_bench_protocol protocol,

@@ -312,7 +312,10 @@ static int run_threads(struct run *run, struct rf_error *err)
     for (uint32_t i = 0; i < run->started; i++) {
         (void)pthread_join(run->threads[i].id, NULL); /* cannot fail */
     }
-    return code < 0 ? code : first_failure(run, err);
+    if (code < 0) {
+        return code;
+    }
+    return first_failure(run, err);
 }
 
 int rf_bench_load_run(const struct rf_bench_load_config *config, struct bench_result *ret_result,

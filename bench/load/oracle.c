@@ -210,7 +210,9 @@ int rf_bench_oracle_fetch(const struct rf_bench_workload *workload, struct regfa
     }
     struct rf_placement_spec spec;
     code = rf_placement_spec_parse(list->placement, &spec, err);
-    code = code < 0 ? code : build_from_list(workload, spec, list, ret_oracle, err);
+    if (code >= 0) {
+        code = build_from_list(workload, spec, list, ret_oracle, err);
+    }
     regfast_member_list_free(list);
     return code;
 }

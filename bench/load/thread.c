@@ -509,8 +509,10 @@ static int set_up(struct loop *loop)
         code = rf_bench_io_add(loop->io, i, fd, &thread->err);
         loop->in_ring_count++;
     }
-    return code == 0 && rf_bench_is_grpc(loop->workload->config.protocol) ? set_up_grpc(loop)
-                                                                          : code;
+    if (code != 0 || !rf_bench_is_grpc(loop->workload->config.protocol)) {
+        return code;
+    }
+    return set_up_grpc(loop);
 }
 
 static void tear_down(struct loop *loop)

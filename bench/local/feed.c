@@ -41,7 +41,10 @@ static int send_page(struct local_feed *feed, struct rf_wire_list *list, bool mo
     struct rf_wire_watch_reply page;
     int code = rf_wire_watch_reply_decode(feed->frame + RF_WIRE_HEADER_SIZE,
                                           size - RF_WIRE_HEADER_SIZE, &page, err);
-    return code < 0 ? code : rf_replica_page(feed->replica, &page, 0, err);
+    if (code < 0) {
+        return code;
+    }
+    return rf_replica_page(feed->replica, &page, 0, err);
 }
 
 static int send_snapshot(struct local_feed *feed, struct rf_error *err)
@@ -62,15 +65,22 @@ static int send_snapshot(struct local_feed *feed, struct rf_error *err)
             code = begin_page(feed, false, &list);
         }
     }
-    return code < 0 ? code : send_page(feed, &list, false, err);
+    if (code < 0) {
+        return code;
+    }
+    return send_page(feed, &list, false, err);
 }
 
 static int build(struct local_feed *feed, struct rf_error *err)
 {
     char(*ids)[ID_SIZE] = calloc(feed->members_count, sizeof(ids[0]));
     struct rf_ring_member *members = calloc(feed->members_count, sizeof(members[0]));
-    int code = ids == NULL || members == NULL ? -ENOMEM : 0;
-    for (uint32_t i = 0; code == 0 && i < feed->members_count; i++) {
+    if (ids == NULL || members == NULL) {
+        free(members);
+        free(ids);
+        return rf_error_set(err, -ENOMEM, "%u members: out of memory", feed->members_count);
+    }
+    for (uint32_t i = 0; i < feed->members_count; i++) {
         char addr[ID_SIZE];
         struct rf_member member;
         describe(feed, i, ids[i], addr, &member);
@@ -78,9 +88,7 @@ static int build(struct local_feed *feed, struct rf_error *err)
             (struct rf_ring_member){.id = ids[i], .replicas = rf_v2_points_count(feed->replicas)};
         feed->digest += rf_digest_member(&member);
     }
-    code = code < 0
-               ? rf_error_set(err, code, "%u members: out of memory", feed->members_count)
-               : rf_ring_build(RF_PLACEMENT_V2, members, feed->members_count, &feed->ring, err);
+    const int code = rf_ring_build(RF_PLACEMENT_V2, members, feed->members_count, &feed->ring, err);
     free(members);
     free(ids);
     return code;
@@ -134,7 +142,10 @@ static int send_change(struct local_feed *feed, struct rf_error *err)
     if (code == 0) {
         code = rf_wire_watch_reply_add_member(&list, &member);
     }
-    return code < 0 ? code : send_page(feed, &list, false, err);
+    if (code < 0) {
+        return code;
+    }
+    return send_page(feed, &list, false, err);
 }
 
 static void *run(void *argument)

@@ -247,7 +247,9 @@ static int run_case(const struct local_feed *feed, enum case_id id, uint64_t *ne
         sink = timed[i].worker.sum;
         result.ns += timed[i].cpu_ns / (double)timed[i].lookups / (double)started;
         result.per_second += (double)timed[i].lookups * 1e9 / timed[i].elapsed_ns;
-        code = code < 0 ? code : timed[i].worker.code;
+        if (code >= 0) {
+            code = timed[i].worker.code;
+        }
     }
     if (code < 0) {
         return rf_error_set(err, code, "%s: %s", cases[id].name, rf_strerror(code));
@@ -296,7 +298,9 @@ static int measure_rounds(struct local_feed *feed, const struct set *set, const 
             code = run_case(feed, id, &next_key, readers, duration_ns, &result, err);
             if (cases[id].has_updates) {
                 int stopped = local_feed_stop(feed, code == 0 ? err : NULL);
-                code = code < 0 ? code : stopped;
+                if (code >= 0) {
+                    code = stopped;
+                }
             }
         }
         if (code == 0) {

@@ -256,7 +256,9 @@ static int time_add(struct rf_ring **ring, struct group group, double *ret_ms, s
     const double start_ns = now_ns();
     int code = patch_twice(ring, &added, &slot, err);
     *ret_ms = (now_ns() - start_ns) / 1e6;
-    code = code == 0 ? patch_twice(ring, NULL, &slot, err) : code;
+    if (code == 0) {
+        code = patch_twice(ring, NULL, &slot, err);
+    }
     if (code == -EAGAIN) {
         rf_ring_free(*ring);
         *ring = NULL;

@@ -33,7 +33,10 @@ static int read_gossip(const char *text, const struct rf_host_port *registry,
     }
     struct rf_host_port gossip;
     int code = rf_host_port_parse(text, 0, &gossip, err);
-    int count = code < 0 ? code : rf_host_port_resolve(&gossip, addresses, addresses_max, err);
+    if (code < 0) {
+        return rf_error_prefix(err, code, "its gossip address");
+    }
+    int count = rf_host_port_resolve(&gossip, addresses, addresses_max, err);
     if (count < 0) {
         return rf_error_prefix(err, count, "its gossip address");
     }

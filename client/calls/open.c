@@ -122,7 +122,9 @@ static int open_client(const char *registries, const struct regfast_options *opt
         const struct rf_credentials_options credentials = RF_CREDENTIALS_OPTIONS(&known);
         code = rf_credentials_init(&client->credentials, &credentials, err);
     }
-    code = code < 0 ? code : client_init(client, registries, &known, err);
+    if (code >= 0) {
+        code = client_init(client, registries, &known, err);
+    }
     if (code < 0) {
         regfast_close(client);
         return code;

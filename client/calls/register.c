@@ -685,7 +685,10 @@ int regfast_set_weight(struct regfast_registration *registration, uint32_t weigh
 {
     struct rf_error err = {0};
     int code = rf_register_check_weight(weight, 0, &err);
-    code = code < 0 ? code : check_open(registration, &err);
+    if (code < 0) {
+        return rf_client_report(code, &err, errbuf, errbuf_size);
+    }
+    code = check_open(registration, &err);
     if (code == 0) {
         rf_handover_end_join(registration->handover);
         rf_slow_start_end(registration->slow_start, false);
@@ -715,13 +718,19 @@ int regfast_handover(struct regfast_registration *registration, uint32_t weight,
 {
     struct rf_error err = {0};
     int code = rf_register_check_weight(weight, 0, &err);
-    code = code < 0 ? code : check_open(registration, &err);
+    if (code < 0) {
+        return rf_client_report(code, &err, errbuf, errbuf_size);
+    }
+    code = check_open(registration, &err);
     if (code == 0 && registration->handover == NULL) {
         code = rf_error_set(&err, -EINVAL,
                             "handover is off: register with handover_send and handover_watch");
     }
-    const int incomplete_count = code < 0 ? 0 : rf_handover_run(registration->handover, weight);
-    code = code < 0 ? code : announce(registration, weight, &err);
+    if (code < 0) {
+        return rf_client_report(code, &err, errbuf, errbuf_size);
+    }
+    const int incomplete_count = rf_handover_run(registration->handover, weight);
+    code = announce(registration, weight, &err);
     return code < 0 ? rf_client_report(code, &err, errbuf, errbuf_size) : incomplete_count;
 }
 
@@ -813,7 +822,9 @@ int rf_registration_report_crash(struct regfast_registration *registration, uint
     }
     const struct rf_gossip_health exited = {.has_exited = true};
     int code = check_open(registration, NULL);
-    code = code < 0 ? code : rf_gossip_set_health(registration->gossip, &exited, NULL);
+    if (code >= 0) {
+        code = rf_gossip_set_health(registration->gossip, &exited, NULL);
+    }
     /* A Go registry ignores the health tag. While one is in the cluster, weight 0 is refused, and
      * only a leave moves the keys. */
     if (announce(registration, 0, NULL) == -EPERM) {

@@ -50,6 +50,8 @@ int rf_register_read_meta(const struct regfast_register_options *options,
                                          rf_slice_text(options->meta[i].value)};
     }
     const int code = rf_meta_build(pairs, options->meta_count, buffer, ret_meta, err);
-    return code < 0 ? code
-                    : rf_meta_add_next_weight(*ret_meta, RF_NO_NEXT_WEIGHT, buffer, ret_meta, err);
+    if (code < 0) {
+        return code;
+    }
+    return rf_meta_add_next_weight(*ret_meta, RF_NO_NEXT_WEIGHT, buffer, ret_meta, err);
 }

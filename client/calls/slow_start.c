@@ -340,7 +340,9 @@ int rf_slow_start_new(const struct regfast_register_options *options,
                    rf_public_meta_zone(options->meta, options->meta_count));
     int code =
         options->lease != NULL ? open_client(ramp, options->registries, options->lease, err) : 0;
-    code = code < 0 ? code : rf_thread_start(&ramp->thread, run, ramp);
+    if (code >= 0) {
+        code = rf_thread_start(&ramp->thread, run, ramp);
+    }
     if (code < 0) {
         regfast_close(ramp->client);
         destroy(ramp);

@@ -91,7 +91,10 @@ int regfast_watch_members(struct regfast_watch *watch, struct regfast_member_lis
 {
     struct rf_error err = {0};
     int code = check_watch(watch, ret_list, &err);
-    code = code < 0 ? code : rf_replica_members(watch->replica, ret_list, &err);
+    if (code < 0) {
+        return rf_client_report(code, &err, errbuf, errbuf_size);
+    }
+    code = rf_replica_members(watch->replica, ret_list, &err);
     return rf_client_report(code, &err, errbuf, errbuf_size);
 }
 
@@ -100,7 +103,10 @@ int regfast_reader_new(struct regfast_watch *watch, struct regfast_reader **ret_
 {
     struct rf_error err = {0};
     int code = check_watch(watch, ret_reader, &err);
-    code = code < 0 ? code : rf_replica_reader_new(watch->replica, ret_reader);
+    if (code < 0) {
+        return rf_client_report(code, &err, errbuf, errbuf_size);
+    }
+    code = rf_replica_reader_new(watch->replica, ret_reader);
     return rf_client_report(code, &err, errbuf, errbuf_size);
 }
 
@@ -113,7 +119,10 @@ int regfast_tracker_new(struct regfast_watch *watch, const char *id,
                    ? rf_error_set(&err, -EINVAL, "id of %zu bytes: allowed 1..%d", id_size,
                                   RF_NAME_SIZE_MAX)
                    : check_watch(watch, ret_tracker, &err);
-    code = code < 0 ? code : rf_tracker_new(watch->replica, id, ret_tracker);
+    if (code < 0) {
+        return rf_client_report(code, &err, errbuf, errbuf_size);
+    }
+    code = rf_tracker_new(watch->replica, id, ret_tracker);
     return rf_client_report(code, &err, errbuf, errbuf_size);
 }
 
@@ -185,7 +194,9 @@ int regfast_watch_wait(struct regfast_watch *watch, uint64_t updates_seen, uint3
 {
     struct rf_error err = {0};
     int code = check_watch(watch, &err, &err);
-    code = code < 0 ? code
-                    : wait_in_use(watch, updates_seen, rf_clock_ns() + timeout_ms * RF_MS, &err);
+    if (code < 0) {
+        return rf_client_report(code, &err, errbuf, errbuf_size);
+    }
+    code = wait_in_use(watch, updates_seen, rf_clock_ns() + timeout_ms * RF_MS, &err);
     return rf_client_report(code, &err, errbuf, errbuf_size);
 }

@@ -171,7 +171,10 @@ static int set_token(struct rf_credentials *credentials, const char *file, const
 {
     if (token == NULL) {
         const int code = choose(&file, "token file", TOKEN_FILE_VARIABLE, err);
-        return code < 0 || file == NULL ? code : copy_path(file, &credentials->token_file, err);
+        if (code < 0 || file == NULL) {
+            return code;
+        }
+        return copy_path(file, &credentials->token_file, err);
     }
     if (file != NULL) {
         return rf_error_set(err, -EINVAL, "options token and token_file: set only one");

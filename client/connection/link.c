@@ -251,7 +251,10 @@ static int step_connecting(struct rf_link *link, uint64_t now_ns, struct rf_erro
         change_socket(link, EPOLLIN);
         identify_socket(link);
         code = begin_handshake(link, now_ns, err);
-        return close_on_failure(link, code < 0 ? code : step_handshake(link, now_ns, err));
+        if (code < 0) {
+            return close_on_failure(link, code);
+        }
+        return close_on_failure(link, step_handshake(link, now_ns, err));
     }
     if (code < 0) {
         rf_link_close(link);

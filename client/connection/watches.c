@@ -210,15 +210,15 @@ static int apply_page(struct regfast_watch *watch, const struct rf_wire_watch_re
     if (watch->state == RF_CLUSTER_STALE) {
         return rf_replica_stale_page(watch->replica, page, now_ns, err);
     }
-    int code;
     if (watch->state == RF_CLUSTER_CURRENT && rf_replica_can_defer(watch->replica, page) &&
         !rf_trackers_would_miss(watch->replica, page)) {
-        code = defer(watch, page, now_ns, err);
-    } else {
-        code = flush(watch, now_ns, err);
-        code = code < 0 ? code : rf_replica_page(watch->replica, page, now_ns, err);
+        return defer(watch, page, now_ns, err);
     }
-    return code;
+    const int code = flush(watch, now_ns, err);
+    if (code < 0) {
+        return code;
+    }
+    return rf_replica_page(watch->replica, page, now_ns, err);
 }
 
 static int on_page(struct regfast_watch *watch, const struct rf_session_event *event,

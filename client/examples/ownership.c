@@ -52,7 +52,10 @@ int main(int argc, char **argv)
         errx(1, "%s", error);
     }
     int code = regfast_reader_new(watch, &reader, NULL, 0);
-    code = code < 0 ? code : regfast_tracker_new(watch, argv[3], &tracker, NULL, 0);
+    if (code < 0) {
+        errx(1, "%s", regfast_strerror(code));
+    }
+    code = regfast_tracker_new(watch, argv[3], &tracker, NULL, 0);
     while (code >= 0) {
         struct pollfd input = {.fd = regfast_tracker_fd(tracker), .events = POLLIN};
         struct regfast_moves *moves;

@@ -78,7 +78,10 @@ int rf_lease_attempt_step(struct rf_lease_attempt *attempt, uint64_t now_ns, str
         attempt->is_up = true;
         limit_retransmission(&attempt->link);
         code = rf_session_begin(&attempt->session, now_ns, err);
-        code = code < 0 ? code : authenticate(attempt, err);
+        if (code < 0) {
+            return code;
+        }
+        code = authenticate(attempt, err);
         if (code == 0 && rf_credentials_allow_discovery(attempt->credentials)) {
             code = rf_session_discover(&attempt->session, err);
         }
@@ -150,7 +153,10 @@ int rf_lease_attempt_follow_token(struct rf_lease_attempt *attempt, struct rf_er
     }
     /* The old token follows the new one, because a failed AUTH must not be the last one. */
     const int code = rf_session_authenticate(session, attempt->credentials->token, attempt, err);
-    return code < 0 ? code : rf_session_authenticate(session, attempt->token, NULL, err);
+    if (code < 0) {
+        return code;
+    }
+    return rf_session_authenticate(session, attempt->token, NULL, err);
 }
 
 int rf_lease_attempt_receive(struct rf_lease_attempt *attempt,

@@ -575,7 +575,9 @@ static int start_thread(struct rf_lease_renewer *renewer, struct rf_error *err)
     int code = renewer->wake_fd < 0 ? -errno : handlers_code;
     (void)pthread_mutex_lock(&lock);
     renewer->request.lease.member.instance = new_instance();
-    code = code < 0 ? code : rf_thread_start(&renewer->thread, run, renewer);
+    if (code == 0) {
+        code = rf_thread_start(&renewer->thread, run, renewer);
+    }
     if (code == 0) {
         rf_list_append(&renewers, &renewer->link);
     }

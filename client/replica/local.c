@@ -329,7 +329,9 @@ __attribute__((noinline)) static int choose_any(struct regfast_reader *reader, c
     }
     const struct rf_view *view = enter(reader);
     int code = code_of(view);
-    code = code < 0 ? code : rf_balancer_use(&reader->balancer, view->group);
+    if (code == 0) {
+        code = rf_balancer_use(&reader->balancer, view->group);
+    }
     if (code == 0) {
         count_scans(reader, view, 1);
         copy_choice(view,

@@ -57,7 +57,9 @@ static struct rf_moved_peer *intern_peer(struct rf_moved *moved, const char *id,
     for (size_t high = moved->peers_count; low < high;) {
         const size_t middle = (low + high) / 2;
         int order = strcmp(moved->peers[middle]->id, id);
-        order = order != 0 ? order : strcmp(moved->peers[middle]->addr, addr);
+        if (order == 0) {
+            order = strcmp(moved->peers[middle]->addr, addr);
+        }
         if (order == 0) {
             return moved->peers[middle];
         }

@@ -37,5 +37,8 @@ int rf_match_options_read(const struct regfast_match_options *options,
                                &known, sizeof(known), err);
     *ret_options = (struct rf_match_options){rf_slice_text(known.zone != NULL ? known.zone : ""),
                                              known.cost, known.spread != 0};
-    return code < 0 ? code : rf_match_options_check(ret_options, err);
+    if (code < 0) {
+        return code;
+    }
+    return rf_match_options_check(ret_options, err);
 }

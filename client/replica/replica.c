@@ -220,7 +220,9 @@ static int apply_change(struct rf_replica *replica, const struct rf_wire_member 
          * until the end, so that unchanged members keep their slots. */
         code = rf_member_table_check_put(replica->table, &member, err);
     }
-    code = code < 0 ? code : rf_member_table_put(replica->table, &member, err);
+    if (code >= 0) {
+        code = rf_member_table_put(replica->table, &member, err);
+    }
     return code == -EINVAL ? RF_EMALFORMED : code;
 }
 

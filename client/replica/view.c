@@ -47,7 +47,9 @@ int rf_view_next_ring(const struct rf_view *view, const struct rf_ring **ret_rin
         size_t count = 0;
         struct rf_weighted_ring *built = calloc(1, sizeof(*built));
         int code = built == NULL ? -ENOMEM : rf_group_next_members(view->group, &members, &count);
-        code = code < 0 ? code : rf_weighted_ring_init(view->spec, members, count, built, NULL);
+        if (code == 0) {
+            code = rf_weighted_ring_init(view->spec, members, count, built, NULL);
+        }
         free(members);
         if (code == 0 && atomic_compare_exchange_strong(shared, &next, built)) {
             next = built;

@@ -82,8 +82,13 @@ static inline bool rf_list_has(const struct rf_list *list, const struct rf_list_
 /* Appends or removes such a link, unless that has been done already. */
 static inline void rf_list_set(struct rf_list *list, struct rf_list_link *link, bool is_in)
 {
-    if (is_in != rf_list_has(list, link)) {
-        (is_in ? rf_list_append : rf_list_remove)(list, link);
+    if (is_in == rf_list_has(list, link)) {
+        return;
+    }
+    if (is_in) {
+        rf_list_append(list, link);
+    } else {
+        rf_list_remove(list, link);
     }
 }
 

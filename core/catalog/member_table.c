@@ -320,9 +320,10 @@ static int validate(const struct rf_member *member, struct rf_error *err)
 {
     struct rf_placement_spec vote;
     const int code = rf_member_check(member, err);
-    return code != 0 || member->placement == NULL
-               ? code
-               : rf_placement_spec_parse(member->placement, &vote, err);
+    if (code != 0 || member->placement == NULL) {
+        return code;
+    }
+    return rf_placement_spec_parse(member->placement, &vote, err);
 }
 
 int rf_member_table_check_put(const struct rf_member_table *table, const struct rf_member *member,

@@ -252,5 +252,8 @@ int rf_ring_build(enum rf_placement placement, const struct rf_ring_member *memb
     const struct rf_ring_change change = {.added = members, .added_count = members_count};
     struct rf_ring *ring = NULL;
     const int code = rf_ring_new(&empty, &change, &ring, err);
-    return code < 0 ? code : build_lines(ring, ret_ring, err);
+    if (code < 0) {
+        return code;
+    }
+    return build_lines(ring, ret_ring, err);
 }

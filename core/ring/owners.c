@@ -304,7 +304,11 @@ size_t rf_ring_owners_where(const struct rf_ring *ring, uint64_t hash,
     if (search.has_seen) {
         memset(search.seen, 0, (ring->slots_count / 64 + 1) * sizeof(search.seen[0]));
     }
-    (ring->block != NULL ? walk : scan)(&search);
+    if (ring->block != NULL) {
+        walk(&search);
+    } else {
+        scan(&search);
+    }
     while (search.found < search.wanted) { /* taking one candidate may rule out others */
         search.steps += steps_to_hash_rest(&search);
         find_rest(&search);

@@ -209,7 +209,9 @@ static int patch_lines(struct rf_ring *ring, const struct rf_ring *old,
                                    &patch.added.points, err);
     }
     const size_t overflow_count = old->block->overflow_count;
-    code = code == 0 ? edit_lines(&patch, err) : code;
+    if (code == 0) {
+        code = edit_lines(&patch, err);
+    }
     if (code < 0) {
         old->block->overflow_count = overflow_count;
     }
@@ -228,7 +230,9 @@ int rf_ring_patch(const struct rf_ring *ring, const uint16_t *removed_slots, siz
                                           ret_slots};
     struct rf_ring *next = NULL;
     int code = rf_ring_new(ring, &change, &next, err);
-    code = code < 0 ? code : patch_lines(next, ring, &change, err);
+    if (code >= 0) {
+        code = patch_lines(next, ring, &change, err);
+    }
     if (code < 0) {
         rf_ring_free(next);
         return code;

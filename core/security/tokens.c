@@ -292,7 +292,10 @@ static int parse_line(char *line, struct rf_token *token, struct rf_error *err)
         code = parse_hash(strtok_r(NULL, BLANKS, &rest), token, err);
     }
     const struct rf_pattern registries = {RF_SLICE(RF_REGISTRY_GROUP), false};
-    code = code < 0 ? code : add_pattern(&token->patterns[RF_GRANT_READ], registries, err);
+    if (code < 0) {
+        return code;
+    }
+    code = add_pattern(&token->patterns[RF_GRANT_READ], registries, err);
     const char *word;
     while (code == 0 && (word = strtok_r(NULL, BLANKS, &rest)) != NULL && word[0] != '#') {
         code = parse_grant(word, token, err);
@@ -419,8 +422,12 @@ int rf_tokens_parse(struct rf_slice text, struct rf_tokens **ret_tokens, struct 
     int code = tokens != NULL && copy != NULL ? parse_lines(tokens, copy, err)
                                               : rf_error_set(err, -ENOMEM, "out of memory");
     free(copy);
-    code = code < 0 || tokens->count == 0 ? code : sort_lines(tokens, err);
-    code = code < 0 ? code : set_digest(tokens, text, err);
+    if (code == 0 && tokens->count > 0) {
+        code = sort_lines(tokens, err);
+    }
+    if (code == 0) {
+        code = set_digest(tokens, text, err);
+    }
     if (code < 0) {
         rf_tokens_free(tokens);
         return code;
@@ -433,7 +440,9 @@ int rf_tokens_load(const char *path, struct rf_tokens **ret_tokens, struct rf_er
 {
     struct rf_slice text = {0};
     int code = rf_secret_file_read(path, RF_TOKENS_FILE_SIZE_MAX, &text, err);
-    code = code < 0 ? code : rf_tokens_parse(text, ret_tokens, err);
+    if (code >= 0) {
+        code = rf_tokens_parse(text, ret_tokens, err);
+    }
     rf_secret_file_free(text);
     return code < 0 ? rf_error_prefix(err, code, "tokens file %s", RF_QUOTED(path)) : 0;
 }

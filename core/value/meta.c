@@ -118,12 +118,14 @@ int rf_meta_build(struct rf_meta_pair *pairs, size_t count, char buffer[RF_META_
                   const char **ret_meta, struct rf_error *err)
 {
     size_t size = 0;
-    int code = 0;
-    for (size_t i = 0; code == 0 && i < count; i++) {
-        code = rf_meta_pair_check(pairs[i], err);
+    for (size_t i = 0; i < count; i++) {
+        const int code = rf_meta_pair_check(pairs[i], err);
+        if (code != 0) {
+            return code;
+        }
         size += pairs[i].key.size + pairs[i].value.size;
     }
-    code = code != 0 ? code : check_limits(count, size, err);
+    const int code = check_limits(count, size, err);
     if (code != 0) {
         return code;
     }

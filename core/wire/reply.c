@@ -149,7 +149,10 @@ int rf_wire_members_reply_begin(struct rf_wire_list *list, uint8_t *out, size_t 
                                 struct rf_slice placement)
 {
     int code = begin_page(list, out, out_size, RF_WIRE_MEMBERS, request_id, version, digest);
-    return code < 0 ? code : add_placement(list, placement);
+    if (code < 0) {
+        return code;
+    }
+    return add_placement(list, placement);
 }
 
 int rf_wire_groups_reply_begin(struct rf_wire_list *list, uint8_t *out, size_t out_size,

@@ -166,7 +166,10 @@ int rf_message_decode(struct rf_slice bytes, struct rf_message *ret_message)
     if (rc == RF_EMORE) {
         return RF_EMALFORMED; /* a packet cannot be continued */
     }
-    return rc < 0 ? rc : check_message(ret_message);
+    if (rc < 0) {
+        return rc;
+    }
+    return check_message(ret_message);
 }
 
 int rf_message_encode(const struct rf_message *message, struct rf_packer *packer)

@@ -195,8 +195,14 @@ static int check_message(const struct rf_serf_message *message)
     switch (message->type) {
     case RF_SERF_PUSH_PULL:
         rc = check_status_ltimes(message->push_pull.status_ltimes);
-        rc = rc < 0 ? rc : check_raws(rf_cursor_array(message->push_pull.left_members), 1);
-        return rc < 0 ? rc : check_event_slots(message->push_pull.events);
+        if (rc < 0) {
+            return rc;
+        }
+        rc = check_raws(rf_cursor_array(message->push_pull.left_members), 1);
+        if (rc < 0) {
+            return rc;
+        }
+        return check_event_slots(message->push_pull.events);
     case RF_SERF_QUERY:
         return check_raws(rf_cursor_array(message->query.filters), 1);
     case RF_SERF_CONFLICT_RESPONSE:
@@ -283,7 +289,10 @@ int rf_serf_filter_decode(struct rf_slice bytes, struct rf_serf_filter *ret_filt
         uint32_t count;
         filter.nodes = body;
         rc = rf_unpack_array(&unpacker, &count);
-        rc = rc < 0 ? rc : check_raws(rf_cursor_array(body), 1);
+        if (rc < 0) {
+            return RF_EMALFORMED;
+        }
+        rc = check_raws(rf_cursor_array(body), 1);
     }
     if (rc < 0) {
         return RF_EMALFORMED;

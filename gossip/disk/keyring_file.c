@@ -192,8 +192,16 @@ static int load(const char *path, struct rf_keyring *keyring, struct rf_error *e
                 ? "create it, mode 0600, with [\"<base64 of a key>\"]"
                 : "this user must own it; for regfast.service, put it into /var/lib/regfast");
     }
-    code = code < 0 ? code : rf_secret_file_check_mode(path, err);
-    code = code < 0 ? code : rf_keyring_file_parse(text, keyring, err);
+    if (code < 0) {
+        goto done;
+    }
+    code = rf_secret_file_check_mode(path, err);
+    if (code < 0) {
+        goto done;
+    }
+    code = rf_keyring_file_parse(text, keyring, err);
+
+done:
     rf_secret_file_free(text);
     return code;
 }
@@ -213,7 +221,9 @@ int rf_keyring_file_load(const char *path, struct rf_keyring **ret_keyring, stru
 {
     struct rf_keyring *keyring = NULL;
     int code = rf_keyring_new(&keyring, err);
-    code = code < 0 ? code : load(path, keyring, err);
+    if (code >= 0) {
+        code = load(path, keyring, err);
+    }
     if (code < 0) {
         rf_keyring_free(keyring);
         return name_file(path, code, err);

@@ -305,7 +305,10 @@ static int step_compress_fields(struct rf_stream_parser *parser)
         if (rc == RF_EMORE) {
             return wait_for_field(parser);
         }
-        rc = rc < 0 ? rc : accept_field(parser, &unpacker);
+        if (rc < 0) {
+            return malformed(parser, rc);
+        }
+        rc = accept_field(parser, &unpacker);
         if (rc < 0) {
             return malformed(parser, rc);
         }
@@ -413,7 +416,10 @@ static int read_user_header(struct rf_stream_parser *parser, struct rf_unpacker 
 static int read_small_message(struct rf_stream_parser *parser, struct rf_unpacker *unpacker)
 {
     int rc = rf_unpack_skip(unpacker);
-    rc = rc < 0 ? rc : accept_field(parser, unpacker);
+    if (rc < 0) {
+        return rc;
+    }
+    rc = accept_field(parser, unpacker);
     if (rc < 0) {
         return rc;
     }

@@ -102,7 +102,10 @@ int rf_gossip_force_leave(struct rf_gossip *gossip, const char *name, bool prune
         return code;
     }
     code = rf_driver_call(gossip, force_leave_begin, &force_leave, sizeof(force_leave), err);
-    code = code < 0 ? code : force_leave_wait(gossip, &force_leave, err);
+    if (code < 0) {
+        return code;
+    }
+    code = force_leave_wait(gossip, &force_leave, err);
     if (code == 0) {
         *ret_result = force_leave.result;
     }

@@ -270,9 +270,10 @@ static int first_tags(struct rf_gossip *gossip, const struct rf_gossip_config *c
     for (size_t count = RF_HEALTH_TAGS_COUNT; count > 0 && size == RF_ELIMIT; count--) {
         uint8_t bytes[RF_META_SIZE_MAX];
         size = rf_driver_tags_with_health(tags, &gossip->health, count, bytes, err);
-        size = size < 0 ? size
-                        : rf_advertise_set_tags(&gossip->advertise, rf_slice(bytes, (size_t)size),
-                                                ret_meta, &gossip->log, err);
+        if (size >= 0) {
+            size = rf_advertise_set_tags(&gossip->advertise, rf_slice(bytes, (size_t)size),
+                                         ret_meta, &gossip->log, err);
+        }
     }
     return size;
 }

@@ -301,7 +301,10 @@ static int watch(const struct rf_gossip *gossip, int fd, uint64_t key)
 static int watch_sockets(const struct rf_gossip *gossip, const struct rf_gossip_sockets *sockets)
 {
     const int code = watch(gossip, sockets->udp_fd, KEY_UDP);
-    return code < 0 ? code : watch(gossip, sockets->tcp_fd, KEY_TCP);
+    if (code < 0) {
+        return code;
+    }
+    return watch(gossip, sockets->tcp_fd, KEY_TCP);
 }
 
 /* A previous process with this node's name does not count. */
@@ -724,7 +727,10 @@ static void consumer_serve(struct rf_gossip *gossip)
 int rf_driver_listen(const struct rf_gossip *gossip)
 {
     const int code = watch_sockets(gossip, &gossip->sockets);
-    return code < 0 ? code : watch(gossip, gossip->wake_fd, KEY_WAKE);
+    if (code < 0) {
+        return code;
+    }
+    return watch(gossip, gossip->wake_fd, KEY_WAKE);
 }
 
 static void gauges_set(struct rf_gossip *gossip)

@@ -117,7 +117,10 @@ static int check_config(const struct rf_swim_config *config, struct rf_error *er
                             config->vsn[4], config->vsn[5]);
     }
     code = rf_swim_check_settings(config, err);
-    return code < 0 ? code : check_sizes(config, err);
+    if (code < 0) {
+        return code;
+    }
+    return check_sizes(config, err);
 }
 
 /* The order of random draws must not change, so that equal seeds give equal runs. */

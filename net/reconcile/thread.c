@@ -500,7 +500,10 @@ int rf_reconciler_thread_new(struct rf_placement_spec default_spec, size_t rings
     (void)pthread_mutex_init(&thread->notify_lock, NULL); /* cannot fail with default attributes */
     struct rf_catalog *first = NULL;
     int ret = rf_loop_open(&thread->loop, err);
-    ret = ret < 0 ? ret : rf_member_table_new(default_spec, &thread->reconciler.table, err);
+    if (ret < 0) {
+        goto fail;
+    }
+    ret = rf_member_table_new(default_spec, &thread->reconciler.table, err);
     if (ret < 0) {
         goto fail;
     }

@@ -320,7 +320,10 @@ static int start(struct rf_server *server, const struct rf_server_config *config
     }
     server->address = rf_socket_address(server->listener_fds[0]);
     code = start_encoder(server, config, err);
-    return code < 0 ? code : start_workers_with_fallback(server, config, err);
+    if (code < 0) {
+        return code;
+    }
+    return start_workers_with_fallback(server, config, err);
 }
 
 int rf_server_start(const struct rf_server_config *config, struct rf_server **ret_server,

@@ -451,7 +451,9 @@ static void *run(void *context)
     int code = 0;
     if (atomic_load_explicit(&worker->stop, memory_order_acquire) != RF_STOP_UNUSED) {
         code = serve(worker);
-        code = code == 0 ? drain(worker) : code;
+        if (code == 0) {
+            code = drain(worker);
+        }
     }
     rf_encoder_remove_client(&worker->encoder);
     if (code < 0) {

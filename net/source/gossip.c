@@ -294,7 +294,10 @@ static int snapshot(struct rf_source *source, struct rf_source_event *ret_event)
     struct rf_gossip_source *self = self_of(source);
     release_event(self);
     const int code = rf_gossip_members(self->gossip, &self->list);
-    return code < 0 ? code : convert(self, RF_SOURCE_SNAPSHOT, self->list, ret_event);
+    if (code < 0) {
+        return code;
+    }
+    return convert(self, RF_SOURCE_SNAPSHOT, self->list, ret_event);
 }
 
 static void tick(struct rf_source *source)

@@ -44,7 +44,9 @@ int rf_socket_bind(const struct rf_address *address, int type, int (*prepare)(in
         /* "[::]" includes IPv4, regardless of net.ipv6.bindv6only. */
         code = rf_socket_set(fd, IPPROTO_IPV6, IPV6_V6ONLY, 0);
     }
-    code = code == 0 && prepare != NULL ? prepare(fd) : code;
+    if (code == 0 && prepare != NULL) {
+        code = prepare(fd);
+    }
     if (code == 0 && (bind(fd, (const struct sockaddr *)&sockaddr, size) < 0 ||
                       (type == SOCK_STREAM && listen(fd, RF_LISTENER_BACKLOG) < 0))) {
         code = -errno;
@@ -76,23 +78,32 @@ int rf_socket_explain(int code, const char *option, struct rf_error *err)
 /* Accepted sockets inherit these options, which saves system calls per connection. */
 static int set_inherited(int fd)
 {
-    int code = rf_socket_set(fd, IPPROTO_TCP, TCP_NODELAY, 1);
-    code = code == 0 ? rf_socket_set(fd, SOL_SOCKET, SO_KEEPALIVE, 1) : code;
-    code = code == 0 ? rf_socket_set(fd, IPPROTO_TCP, TCP_KEEPIDLE, RF_LISTENER_KEEPALIVE_IDLE_S)
-                     : code;
-    code = code == 0
-               ? rf_socket_set(fd, IPPROTO_TCP, TCP_KEEPINTVL, RF_LISTENER_KEEPALIVE_INTERVAL_S)
-               : code;
-    code = code == 0 ? rf_socket_set(fd, IPPROTO_TCP, TCP_KEEPCNT, RF_LISTENER_KEEPALIVE_PROBES)
-                     : code;
-    return code == 0 ? rf_socket_set(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, RF_LISTENER_UNSENT_MAX)
-                     : code;
+    static const struct {
+        int level, name, value;
+    } options[] = {
+        {IPPROTO_TCP, TCP_NODELAY, 1},
+        {SOL_SOCKET, SO_KEEPALIVE, 1},
+        {IPPROTO_TCP, TCP_KEEPIDLE, RF_LISTENER_KEEPALIVE_IDLE_S},
+        {IPPROTO_TCP, TCP_KEEPINTVL, RF_LISTENER_KEEPALIVE_INTERVAL_S},
+        {IPPROTO_TCP, TCP_KEEPCNT, RF_LISTENER_KEEPALIVE_PROBES},
+        {IPPROTO_TCP, TCP_NOTSENT_LOWAT, RF_LISTENER_UNSENT_MAX},
+    };
+    for (size_t i = 0; i < sizeof(options) / sizeof(options[0]); i++) {
+        const int code = rf_socket_set(fd, options[i].level, options[i].name, options[i].value);
+        if (code < 0) {
+            return code;
+        }
+    }
+    return 0;
 }
 
 static int set_shared(int fd)
 {
     const int code = set_inherited(fd);
-    return code == 0 ? rf_socket_set(fd, SOL_SOCKET, SO_REUSEPORT, 1) : code;
+    if (code != 0) {
+        return code;
+    }
+    return rf_socket_set(fd, SOL_SOCKET, SO_REUSEPORT, 1);
 }
 
 /*

@@ -205,14 +205,23 @@ int rf_tls_context_new(const struct rf_tls_config *config, struct rf_tls_context
     int code = context->ssl != NULL
                    ? configure(context->ssl, err)
                    : rf_error_set(err, -EINVAL, "cannot set up TLS: %s", reason_of(take_error()));
-    code = code < 0 ? code : use_file(context, "-tls-cert", config->cert, use_chain, err);
-    code = code < 0 ? code : use_file(context, "-tls-key", config->key, use_key, err);
     if (code < 0) {
-        rf_tls_context_free(context);
-        return code;
+        goto fail;
+    }
+    code = use_file(context, "-tls-cert", config->cert, use_chain, err);
+    if (code < 0) {
+        goto fail;
+    }
+    code = use_file(context, "-tls-key", config->key, use_key, err);
+    if (code < 0) {
+        goto fail;
     }
     *ret_context = context;
     return 0;
+
+fail:
+    rf_tls_context_free(context);
+    return code;
 }
 
 void rf_tls_context_free(struct rf_tls_context *context)

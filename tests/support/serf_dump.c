@@ -359,7 +359,9 @@ static int put_query(FILE *out, const char *path, const struct rf_serf_query *qu
     put_uint(out, path, "ID", query->id);
     put_uint(out, path, "LTime", query->ltime);
     put_string(out, path, "Name", query->name);
-    rc = rc < 0 ? rc : put_payload(out, path, query->payload);
+    if (rc >= 0) {
+        rc = put_payload(out, path, query->payload);
+    }
     put_uint(out, path, "Port", query->address.port);
     put_uint(out, path, "RelayFactor", query->relay_factor);
     put_string(out, path, "SourceNode", query->source_node);

@@ -83,9 +83,10 @@ static inline long wire_request_again(const struct rf_wire_header *header, const
     case RF_WIRE_MATCH: {
         struct rf_wire_match_request request;
         code = rf_wire_match_request_decode(payload, size, &request, &err);
-        return code < 0 ? code
-                        : (long)rf_wire_match_request_encode(out, out_size, id, request.group,
-                                                             request.key);
+        if (code < 0) {
+            return code;
+        }
+        return (long)rf_wire_match_request_encode(out, out_size, id, request.group, request.key);
     }
     case RF_WIRE_MATCH_MANY: {
         struct rf_wire_match_many_request request;
@@ -104,46 +105,61 @@ static inline long wire_request_again(const struct rf_wire_header *header, const
     case RF_WIRE_MATCH_WITH: {
         struct rf_wire_match_with_request request;
         code = rf_wire_match_with_request_decode(payload, size, &request, &err);
-        return code < 0 ? code
-                        : (long)rf_wire_match_with_request_encode(out, out_size, id, &request);
+        if (code < 0) {
+            return code;
+        }
+        return (long)rf_wire_match_with_request_encode(out, out_size, id, &request);
     }
     case RF_WIRE_OWNERS_ACROSS_ZONES:
     case RF_WIRE_OWNERS: {
         struct rf_wire_owners_request request;
         code = rf_wire_owners_request_decode(payload, size, &request, &err);
-        return code < 0
-                   ? code
-                   : (long)rf_wire_owners_request_encode(out, out_size, (enum rf_wire_op)header->op,
-                                                         id, request.group, request.key,
-                                                         request.count);
+        if (code < 0) {
+            return code;
+        }
+        return (long)rf_wire_owners_request_encode(out, out_size, (enum rf_wire_op)header->op, id,
+                                                   request.group, request.key, request.count);
     }
     case RF_WIRE_MEMBERS: {
         struct rf_wire_members_request request;
         code = rf_wire_members_request_decode(payload, size, &request, &err);
-        return code < 0 ? code
-                        : (long)rf_wire_members_request_encode(out, out_size, id, request.group,
-                                                               request.after);
+        if (code < 0) {
+            return code;
+        }
+        return (long)rf_wire_members_request_encode(out, out_size, id, request.group,
+                                                    request.after);
     }
     case RF_WIRE_GROUPS: {
         struct rf_slice after;
         code = rf_wire_groups_request_decode(payload, size, &after, &err);
-        return code < 0 ? code : (long)rf_wire_groups_request_encode(out, out_size, id, after);
+        if (code < 0) {
+            return code;
+        }
+        return (long)rf_wire_groups_request_encode(out, out_size, id, after);
     }
     case RF_WIRE_INFO:
         code = rf_wire_info_request_decode(size, &err);
-        return code < 0 ? code : (long)rf_wire_info_request_encode(out, out_size, id);
+        if (code < 0) {
+            return code;
+        }
+        return (long)rf_wire_info_request_encode(out, out_size, id);
     case RF_WIRE_PING:
         code = rf_wire_ping_request_decode(size, &err);
-        return code < 0 ? code
-                        : (long)rf_wire_frame_encode(out, out_size, RF_WIRE_PING, RF_WIRE_OK, id,
-                                                     rf_slice(payload, size));
+        if (code < 0) {
+            return code;
+        }
+        return (long)rf_wire_frame_encode(out, out_size, RF_WIRE_PING, RF_WIRE_OK, id,
+                                          rf_slice(payload, size));
     case RF_WIRE_AUTH:
         return (long)rf_wire_frame_encode(out, out_size, RF_WIRE_AUTH, RF_WIRE_OK, id,
                                           rf_slice(payload, size));
     case RF_WIRE_WATCH: {
         struct rf_wire_watch_request request;
         code = rf_wire_watch_request_decode(payload, size, &request, &err);
-        return code < 0 ? code : (long)rf_wire_watch_request_encode(out, out_size, id, &request);
+        if (code < 0) {
+            return code;
+        }
+        return (long)rf_wire_watch_request_encode(out, out_size, id, &request);
     }
     case RF_WIRE_REGISTER:
     case RF_WIRE_DEREGISTER:
@@ -168,7 +184,10 @@ static inline long wire_owners_again(const struct rf_wire_header *header, const 
     while (code == 0 && rf_wire_owners_next(&reply.owners, &owner)) {
         code = rf_wire_owners_reply_add(&list, &owner);
     }
-    return code < 0 ? code : (long)rf_wire_list_end(&list, false);
+    if (code < 0) {
+        return code;
+    }
+    return (long)rf_wire_list_end(&list, false);
 }
 
 /* Whether the valid member record from `at` to `end` has anything that only a later release writes.
@@ -204,7 +223,10 @@ static inline long wire_members_again(const struct rf_wire_header *header, const
                    ? RF_EUNSUPPORTED
                    : rf_wire_members_reply_add(&list, &member.member);
     }
-    return code < 0 ? code : (long)rf_wire_list_end(&list, reply.more);
+    if (code < 0) {
+        return code;
+    }
+    return (long)rf_wire_list_end(&list, reply.more);
 }
 
 static inline long wire_groups_again(const struct rf_wire_header *header, const uint8_t *payload,
@@ -222,7 +244,10 @@ static inline long wire_groups_again(const struct rf_wire_header *header, const 
         const uint16_t flags = rf_load_le16(group.name.data + group.name.size + 6);
         code = flags > 7 ? RF_EUNSUPPORTED : rf_wire_groups_reply_add(&list, &group);
     }
-    return code < 0 ? code : (long)rf_wire_list_end(&list, reply.more);
+    if (code < 0) {
+        return code;
+    }
+    return (long)rf_wire_list_end(&list, reply.more);
 }
 
 /* The writer takes C strings, which the reader's views are not. */
@@ -259,7 +284,10 @@ static inline long wire_info_again(const struct rf_wire_header *header, const ui
             return RF_EUNSUPPORTED; /* taken, but ours to skip: no encoder writes it */
         }
     }
-    return code < 0 ? code : (long)rf_wire_list_end(&list, false);
+    if (code < 0) {
+        return code;
+    }
+    return (long)rf_wire_list_end(&list, false);
 }
 
 static inline long wire_watch_again(const struct rf_wire_header *header, const uint8_t *payload,
@@ -282,7 +310,10 @@ static inline long wire_watch_again(const struct rf_wire_header *header, const u
                    ? rf_wire_watch_reply_add_removed(&list, rf_slice_text(change.member.id))
                    : rf_wire_watch_reply_add_member(&list, &change.member);
     }
-    return code < 0 ? code : (long)rf_wire_list_end(&list, reply.more);
+    if (code < 0) {
+        return code;
+    }
+    return (long)rf_wire_list_end(&list, reply.more);
 }
 
 static inline long wire_reply_again(const struct rf_wire_header *header, const uint8_t *payload,
@@ -300,15 +331,19 @@ static inline long wire_reply_again(const struct rf_wire_header *header, const u
     case RF_WIRE_MATCH: {
         struct rf_wire_match_reply reply;
         int code = rf_wire_match_reply_decode(payload, header->payload_size, &reply, NULL);
-        return code < 0 ? code
-                        : (long)rf_wire_match_reply_encode(out, out_size, header->request_id,
-                                                           reply.version, &reply.owner);
+        if (code < 0) {
+            return code;
+        }
+        return (long)rf_wire_match_reply_encode(out, out_size, header->request_id, reply.version,
+                                                &reply.owner);
     }
     case RF_WIRE_MATCH_WITH: {
         struct rf_wire_choice reply;
         int code = rf_wire_choice_decode(payload, header->payload_size, &reply, NULL);
-        return code < 0 ? code
-                        : (long)rf_wire_choice_encode(out, out_size, header->request_id, &reply);
+        if (code < 0) {
+            return code;
+        }
+        return (long)rf_wire_choice_encode(out, out_size, header->request_id, &reply);
     }
     case RF_WIRE_OWNERS_ACROSS_ZONES:
     case RF_WIRE_MATCH_MANY:

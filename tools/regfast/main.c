@@ -137,7 +137,9 @@ static int join_meta(const char **ret_text)
         pairs[count++] =
             (struct rf_meta_pair){rf_slice_text("zone"), rf_slice_text(rf_cli_values.match.zone)};
     }
-    code = code < 0 ? code : rf_meta_build(pairs, count, buffer, ret_text, &err);
+    if (code == 0) {
+        code = rf_meta_build(pairs, count, buffer, ret_text, &err);
+    }
     return code < 0 ? rf_cli_fail(-EINVAL, "-%s", err.text) : CLI_OK;
 }
 
@@ -263,7 +265,10 @@ static int run_pass_through(int argc, char **argv)
         return CLI_OK;
     }
     int status = check_usage(command, argc - 2);
-    return status != CLI_OK ? status : run_command(command, argc - 2, argv + 2);
+    if (status != CLI_OK) {
+        return status;
+    }
+    return run_command(command, argc - 2, argv + 2);
 }
 
 static int count_literals(int argc, char **argv)
@@ -310,7 +315,10 @@ static int run(int argc, char **argv)
     }
     int arguments_count = count > 0 ? count - 1 : 0;
     status = check_usage(command, arguments_count);
-    return status != CLI_OK ? status : run_command(command, arguments_count, argv + 1);
+    if (status != CLI_OK) {
+        return status;
+    }
+    return run_command(command, arguments_count, argv + 1);
 }
 
 int main(int argc, char **argv)

@@ -211,19 +211,35 @@ void rf_registry_config_fini(struct rf_registry_config *config)
     rf_etcd_options_fini(&config->etcd);
 }
 
-int rf_registry_config_check_start(const struct rf_registry_config *config, struct rf_error *err)
+static int check_start(const struct rf_registry_config *config, struct rf_error *err)
 {
     struct rf_security *security = NULL;
     int ret =
         rf_security_options_load(&config->security_options, &config->security, &security, err);
     rf_security_release(security);
-    ret = ret < 0 ? ret : rf_etcd_options_check_files(&config->etcd, err);
-    if (ret == 0 && config->gossip.keyring_file != NULL) {
-        ret = rf_gossip_keyring_check(config->gossip.keyring_file, err);
-        ret = ret < 0 ? rf_error_prefix(err, ret, "option -keyring-file") : 0;
+    if (ret < 0) {
+        return ret;
     }
-    ret = ret < 0 ? ret : rf_kubernetes_options_check(&config->kubernetes, err);
-    ret = ret < 0 ? ret : check_label(config->gossip.label, err);
+    ret = rf_etcd_options_check_files(&config->etcd, err);
+    if (ret < 0) {
+        return ret;
+    }
+    if (config->gossip.keyring_file != NULL) {
+        ret = rf_gossip_keyring_check(config->gossip.keyring_file, err);
+        if (ret < 0) {
+            return rf_error_prefix(err, ret, "option -keyring-file");
+        }
+    }
+    ret = rf_kubernetes_options_check(&config->kubernetes, err);
+    if (ret < 0) {
+        return ret;
+    }
+    return check_label(config->gossip.label, err);
+}
+
+int rf_registry_config_check_start(const struct rf_registry_config *config, struct rf_error *err)
+{
+    const int ret = check_start(config, err);
     return ret < 0 ? rf_config_sources_locate(&config->sources, ret, err) : 0;
 }
 

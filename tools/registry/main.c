@@ -169,20 +169,28 @@ static int reload_all(struct rf_registry *registry, struct rf_error *err)
     code = rf_registry_config_check_change(&registry->config, &next, err);
     struct rf_tls_files files = watch_certificate(registry);
     struct rf_security *security = NULL;
-    code = code < 0
-               ? code
-               : rf_security_options_load(&next.security_options, &next.security, &security, err);
-    code = code < 0 ? code : reload_keys(registry, err);
-    if (code == 0) {
-        rf_lease_writes_set_tokens(registry->writes, security->tokens);
-        replace_security(registry, security);
-        rf_tls_files_fini(&registry->tls_files);
-        registry->tls_files = files;
-        apply_reload(registry, &next);
-    } else {
-        rf_tls_files_fini(&files);
-        rf_security_release(security);
+    if (code < 0) {
+        goto fail;
     }
+    code = rf_security_options_load(&next.security_options, &next.security, &security, err);
+    if (code < 0) {
+        goto fail;
+    }
+    code = reload_keys(registry, err);
+    if (code < 0) {
+        goto fail;
+    }
+    rf_lease_writes_set_tokens(registry->writes, security->tokens);
+    replace_security(registry, security);
+    rf_tls_files_fini(&registry->tls_files);
+    registry->tls_files = files;
+    apply_reload(registry, &next);
+    rf_registry_config_fini(&next);
+    return 0;
+
+fail:
+    rf_tls_files_fini(&files);
+    rf_security_release(security);
     rf_registry_config_fini(&next);
     return code;
 }

@@ -375,7 +375,10 @@ int rf_registry_start(struct rf_registry *registry, struct rf_error *err)
         ret = start_gossip(registry, err);
     }
     EXTERNAL_EACH(i, registry, start) {
-        ret = ret < 0 ? ret : drivers[i]->start(registry->externals[i].state, err);
+        if (ret < 0) {
+            return ret;
+        }
+        ret = drivers[i]->start(registry->externals[i].state, err);
     }
     if (ret == 0 && registry->admin != NULL) {
         ret = rf_admin_start(registry->admin, registry->gossip, registry->leases, err);

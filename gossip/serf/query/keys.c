@@ -69,7 +69,10 @@ static int respond(struct rf_serf *serf, const struct rf_serf_query *query,
     struct rf_packer packer = rf_packer(bytes, sizeof(bytes));
     struct rf_serf_message message = {.type = RF_SERF_KEY_RESPONSE, .key_response = *response};
     int code = rf_serf_message_encode(&message, &packer);
-    return code < 0 ? code : rf_serf_respond(serf, query, 0, rf_packer_slice(&packer));
+    if (code < 0) {
+        return code;
+    }
+    return rf_serf_respond(serf, query, 0, rf_packer_slice(&packer));
 }
 
 static void respond_text(struct rf_serf *serf, const struct rf_serf_query *query, bool is_done,

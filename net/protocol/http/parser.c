@@ -201,7 +201,11 @@ static void take_line(struct rf_http_parser *parser, struct rf_rpc *call, struct
         parser->step = CHUNK_SIZE;
     } else if (line.size > 0) {
         parser->head_size += line.size + 2;
-        (parser->step == REQUEST_LINE ? take_request_line : take_field)(parser, call, line);
+        if (parser->step == REQUEST_LINE) {
+            take_request_line(parser, call, line);
+        } else {
+            take_field(parser, call, line);
+        }
     } else if (parser->step == HEADER) {
         end_head(parser, call);
     } else if (parser->step == TRAILER) {
@@ -261,8 +265,11 @@ size_t rf_http_parse(struct rf_http_parser *parser, struct rf_rpc *call, const u
             rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT, "this port has no TLS; use http://");
             break;
         }
-        size =
-            (parser->step == DATA ? read_data : read_line)(parser, call, in + used, in_size - used);
+        if (parser->step == DATA) {
+            size = read_data(parser, call, in + used, in_size - used);
+        } else {
+            size = read_line(parser, call, in + used, in_size - used);
+        }
     }
     return used;
 }

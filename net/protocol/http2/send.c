@@ -156,8 +156,12 @@ bool rf_http2_serve(struct rf_http2_session *session, struct rf_http2_stream *st
         const struct rf_rpc_reply *reply = &stream->call.reply;
         const bool has_more = reply->is_complete || rf_rpc_unsent_size(&stream->call) > 0;
         if (stream->is_submitted ? stream->is_deferred && has_more : reply->status != 0) {
-            const int result =
-                (stream->is_submitted ? resume_reply : submit_reply)(session, stream);
+            int result;
+            if (stream->is_submitted) {
+                result = resume_reply(session, stream);
+            } else {
+                result = submit_reply(session, stream);
+            }
             record_progress(session, stream);
             rf_http2_flush(session, result);
             stream = session->has_failed ? NULL : rf_http2_find(session, id);

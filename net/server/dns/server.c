@@ -126,8 +126,14 @@ static int init(struct rf_dns_server *server, const struct rf_dns_server_config 
     server->tcp.connections_max = config->connections_max;
     server->tcp.epoll = epoll_create1(EPOLL_CLOEXEC);
     int code = server->tcp.epoll < 0 ? -errno : rf_loop_open(&server->loop, NULL);
-    code = code < 0 ? code : rf_dns_sockets_prepare(&config->sockets);
-    return code < 0 ? code : rf_reader_init(&server->source.reader, config->publisher);
+    if (code < 0) {
+        return code;
+    }
+    code = rf_dns_sockets_prepare(&config->sockets);
+    if (code < 0) {
+        return code;
+    }
+    return rf_reader_init(&server->source.reader, config->publisher);
 }
 
 void rf_dns_server_free(struct rf_dns_server *server)
@@ -149,7 +155,9 @@ int rf_dns_server_start(const struct rf_dns_server_config *config,
     RF_ASSERT(config->connections_max >= 1);
     struct rf_dns_server *server = rf_alloc(sizeof(*server));
     int code = init(server, config);
-    code = code < 0 ? code : rf_loop_start(&server->loop, "dns", run, server, NULL);
+    if (code >= 0) {
+        code = rf_loop_start(&server->loop, "dns", run, server, NULL);
+    }
     if (code < 0) {
         rf_dns_server_free(server);
         return rf_error_set(err, code, "cannot start DNS: %s", rf_strerror(code));

@@ -37,7 +37,9 @@ int rf_dns_sockets_open(const char *addr, struct rf_dns_sockets *ret_sockets, st
     struct rf_host_port host_port;
     struct rf_address address;
     int code = rf_host_port_parse_bind(addr, RF_DNS_PORT_DEFAULT, &host_port, err);
-    code = code < 0 ? code : rf_host_port_resolve_bind(&host_port, &address, err);
+    if (code >= 0) {
+        code = rf_host_port_resolve_bind(&host_port, &address, err);
+    }
     if (code < 0) {
         return rf_error_prefix(err, code, "cannot serve DNS on %s", addr);
     }

@@ -306,7 +306,9 @@ int rf_encoder_start(struct rf_publisher *publisher, uint64_t instance, uint64_t
     (void)pthread_mutex_init(&encoder->lock, NULL);
     (void)pthread_mutex_init(&encoder->clients_lock, NULL);
     int code = rf_reader_init(&encoder->reader, publisher);
-    code = code < 0 ? code : rf_thread_start(&encoder->thread, run, encoder);
+    if (code >= 0) {
+        code = rf_thread_start(&encoder->thread, run, encoder);
+    }
     if (code < 0) {
         free_stopped(encoder);
         return rf_error_set(err, code, "encoder thread: %s", strerror(-code));

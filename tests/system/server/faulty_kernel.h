@@ -209,13 +209,19 @@ static int fault_submission(struct io_uring *ring)
 int __wrap_io_uring_submit(struct io_uring *ring)
 {
     int code = fault_submission(ring);
-    return code != 0 ? code : __real_io_uring_submit(ring);
+    if (code != 0) {
+        return code;
+    }
+    return __real_io_uring_submit(ring);
 }
 
 int __wrap_io_uring_submit_and_wait(struct io_uring *ring, unsigned count)
 {
     int code = fault_submission(ring);
-    return code != 0 ? code : __real_io_uring_submit_and_wait(ring, count);
+    if (code != 0) {
+        return code;
+    }
+    return __real_io_uring_submit_and_wait(ring, count);
 }
 
 int __wrap_io_uring_submit_and_wait_timeout(struct io_uring *ring, struct io_uring_cqe **ret_cqe,
@@ -223,14 +229,19 @@ int __wrap_io_uring_submit_and_wait_timeout(struct io_uring *ring, struct io_uri
                                             sigset_t *mask)
 {
     int code = fault_submission(ring);
-    return code != 0 ? code
-                     : __real_io_uring_submit_and_wait_timeout(ring, ret_cqe, count, timeout, mask);
+    if (code != 0) {
+        return code;
+    }
+    return __real_io_uring_submit_and_wait_timeout(ring, ret_cqe, count, timeout, mask);
 }
 
 int __wrap_io_uring_submit_and_get_events(struct io_uring *ring)
 {
     int code = fault_submission(ring);
-    return code != 0 ? code : __real_io_uring_submit_and_get_events(ring);
+    if (code != 0) {
+        return code;
+    }
+    return __real_io_uring_submit_and_get_events(ring);
 }
 
 /* ---- system calls ---- */

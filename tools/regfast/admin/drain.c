@@ -74,11 +74,12 @@ static int report(const struct cli_options *options, bool is_drain, json_t *resu
         rf_cli_print("%s '%s' in group '%s'\n", is_drain ? "drained" : "undrained",
                      options->arguments[1], options->arguments[0]);
     }
-    return is_confirmed || status != CLI_OK
-               ? status
-               : rf_cli_fail(REGFAST_EUNAVAILABLE,
-                             "no majority of the registries has confirmed this; the others follow "
-                             "when they are reached. regfast doctor shows why they are not");
+    if (is_confirmed || status != CLI_OK) {
+        return status;
+    }
+    return rf_cli_fail(REGFAST_EUNAVAILABLE,
+                       "no majority of the registries has confirmed this; the others follow "
+                       "when they are reached. regfast doctor shows why they are not");
 }
 
 /* Takes `body`, which is NULL for undrain. */

@@ -73,7 +73,9 @@ static int rotate_by_gossip(const struct cli_options *options, struct rf_slice k
     rf_base64_encode(key.data, key.size, text);
     json_int_t count;
     int status = remove_others(options, NULL); /* interrupted runs must not fill the keyring */
-    status = status != CLI_OK ? status : change(options, "install", text, &count);
+    if (status == CLI_OK) {
+        status = change(options, "install", text, &count);
+    }
     if (status == CLI_OK) {
         PROGRESS(options, "installed %s on %lld nodes\n", fingerprint, count);
         status = change(options, "use", text, &count);
@@ -83,7 +85,10 @@ static int rotate_by_gossip(const struct cli_options *options, struct rf_slice k
         PROGRESS(options, "%lld nodes encrypt with %s\n", count, fingerprint);
         status = remove_others(options, fingerprint);
     }
-    return status != CLI_OK ? status : print_result(options, STEPS_COUNT + 1, fingerprint);
+    if (status != CLI_OK) {
+        return status;
+    }
+    return print_result(options, STEPS_COUNT + 1, fingerprint);
 }
 
 /* ---- by file ---- */
@@ -185,8 +190,10 @@ static int advance(struct rf_keyring *keyring, struct rotation *rotation, struct
     if (at == count) {
         rf_key_fingerprint(new_key, rotation->fingerprint);
         code = rf_secret_file_replace(rotation->path, rf_slice_text(rotation->fingerprint), err);
-        code = code < 0 ? rf_error_prefix(err, code, "cannot write %s", rotation->path)
-                        : rf_keyring_add(keyring, new_key, err);
+        if (code < 0) {
+            return rf_error_prefix(err, code, "cannot write %s", rotation->path);
+        }
+        code = rf_keyring_add(keyring, new_key, err);
         return code < 0 ? code : 1;
     }
     if (at > 0) {
@@ -207,7 +214,10 @@ static int take_step(const struct cli_options *options, const char *path,
     struct rf_error err = {0};
     struct rotation rotation;
     int step = rotation_read(path, &rotation, &err);
-    step = step < 0 ? step : advance(keyring, &rotation, new_key, &err);
+    if (step < 0) {
+        return rf_cli_fail(-EIO, "%s", err.text);
+    }
+    step = advance(keyring, &rotation, new_key, &err);
     if (step < 0 || (step <= STEPS_COUNT && rf_keyring_file_save(path, keyring, &err) < 0)) {
         return rf_cli_fail(-EIO, "%s", err.text);
     }
@@ -236,7 +246,9 @@ static int rotate_by_file(const struct cli_options *options, const char *path,
         return rf_cli_fail(-EINVAL, "%s", err.text);
     }
     int status = verify(options, path, keyring);
-    status = status != CLI_OK ? status : take_step(options, path, keyring, new_key);
+    if (status == CLI_OK) {
+        status = take_step(options, path, keyring, new_key);
+    }
     rf_keyring_free(keyring);
     return status;
 }

@@ -214,5 +214,8 @@ static int fail_check(const struct cli_cluster *cluster)
 int rf_cli_report_agreement(const struct cli_cluster *cluster)
 {
     const int status = cluster->options->json ? print_json(cluster) : print_text(cluster);
-    return status == CLI_OK ? fail_check(cluster) : status;
+    if (status != CLI_OK) {
+        return status;
+    }
+    return fail_check(cluster);
 }

@@ -121,7 +121,9 @@ int rf_cli_doctor(const struct cli_options *options)
 {
     struct doctor doctor = {.cluster.options = options};
     int status = run_rounds(&doctor);
-    status = status == CLI_OK ? print(&doctor) : status;
+    if (status == CLI_OK) {
+        status = print(&doctor);
+    }
     rf_cli_findings_clear(&doctor.findings);
     rf_cli_cluster_clear(&doctor.cluster);
     return status;

@@ -68,7 +68,9 @@ static int call_plaintext(const struct cli_api *api, struct rf_http_call call, c
     for (int i = 0; i < count && code == -ECONNREFUSED; i++) {
         call.address = rf_address_format(&addresses[i], text);
         code = rf_credentials_check_plaintext(api->credentials, &addresses[i], err);
-        code = code < 0 ? code : rf_http_call(&call, ret_body, err);
+        if (code >= 0) {
+            code = rf_http_call(&call, ret_body, err);
+        }
     }
     return code;
 }

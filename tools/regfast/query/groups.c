@@ -326,7 +326,9 @@ int rf_cli_overview(const struct cli_options *options)
     }
     int status = add_groups(&selection, options, true);
     if (options->json) {
-        status = status == CLI_OK ? print_overview_json(options, &selection) : status;
+        if (status == CLI_OK) {
+            status = print_overview_json(options, &selection);
+        }
     } else if (status == CLI_OK || selection.count > 0) { /* a partial table is still useful */
         print_overview(options, &selection);
     }

@@ -220,7 +220,10 @@ static int match_all(struct batch *batch, int keys_count, char **keys)
         status =
             strcmp(keys[i], "-") == 0 ? add_lines(batch) : add_key(batch, keys[i], strlen(keys[i]));
     }
-    return status == CLI_OK ? flush(batch) : status;
+    if (status != CLI_OK) {
+        return status;
+    }
+    return flush(batch);
 }
 
 static int match_group(struct batch *batch)
@@ -239,8 +242,9 @@ static int match_group(struct batch *batch)
     int status = CLI_OK;
     if (options->next_owner) {
         status = rf_cli_ring_load(options, batch->group, &batch->listed);
-        status = status == CLI_OK ? rf_cli_next_ring_build(&batch->listed, NULL, 0, &batch->next)
-                                  : status;
+        if (status == CLI_OK) {
+            status = rf_cli_next_ring_build(&batch->listed, NULL, 0, &batch->next);
+        }
     } else if (has_match_options(options)) {
         batch->table = (struct rf_table){RF_TABLE(choice_columns)};
     } else {

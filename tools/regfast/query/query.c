@@ -53,9 +53,15 @@ int rf_cli_owners(const struct cli_options *options)
     }
     char error[REGFAST_ERROR_SIZE];
     static struct regfast_owner owners[REGFAST_OWNERS_MAX];
-    const int got = (options->across != NULL ? regfast_owners_across_zones : regfast_owners)(
-        options->client, arguments[0], arguments[1], strlen(arguments[1]), count, owners, error,
-        sizeof(error));
+    int got;
+    if (options->across != NULL) {
+        got =
+            regfast_owners_across_zones(options->client, arguments[0], arguments[1],
+                                        strlen(arguments[1]), count, owners, error, sizeof(error));
+    } else {
+        got = regfast_owners(options->client, arguments[0], arguments[1], strlen(arguments[1]),
+                             count, owners, error, sizeof(error));
+    }
     if (got < 0) {
         return rf_cli_fail_call(options, arguments[0], got, error);
     }

@@ -281,7 +281,9 @@ static int run(struct watcher *watcher)
     while (status == CLI_OK && ferror(stdout) == 0) {
         struct regfast_watch_status known = {.size = sizeof(known)};
         int code = regfast_process(watcher->client, error, sizeof(error));
-        code = code < 0 ? code : regfast_watch_status(watcher->watch, &known);
+        if (code >= 0) {
+            code = regfast_watch_status(watcher->watch, &known);
+        }
         if (code < 0) {
             return rf_cli_fail(code, "watch '%s': %s", watcher->group, regfast_strerror(code));
         }
@@ -294,9 +296,13 @@ static int run(struct watcher *watcher)
             status = handle_update(watcher, &known);
             ready_ns = rf_pace_ns(ready_ns, rf_clock_ns(), rf_clock_thread_ns() - before_ns);
         }
-        status = status == CLI_OK ? handle_refusal(watcher, &known) : status;
+        if (status == CLI_OK) {
+            status = handle_refusal(watcher, &known);
+        }
         uint64_t now_ns = rf_clock_ns();
-        status = status == CLI_OK ? handle_state(watcher, &known, now_ns >= timeout_ns) : status;
+        if (status == CLI_OK) {
+            status = handle_state(watcher, &known, now_ns >= timeout_ns);
+        }
         (void)fflush(stdout); /* a pipe's reader is waiting; main checks for errors */
         if (ready_ns > now_ns) {
             rf_clock_sleep(ready_ns - now_ns);

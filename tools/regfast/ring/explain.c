@@ -299,7 +299,9 @@ int rf_cli_explain(const struct cli_options *options)
     }
     struct explanation explanation = {.key = options->arguments[1]};
     int status = query(options, options->arguments[0], &explanation);
-    status = status == CLI_OK ? compute(&explanation) : status;
+    if (status == CLI_OK) {
+        status = compute(&explanation);
+    }
     if (status == CLI_OK) {
         status = options->json ? print_json(&explanation) : print_text(options, &explanation);
     }

@@ -99,8 +99,10 @@ static int add_weighted(struct plan *plan, const char *text)
         return fail_usage("weight", text, "expected ID=N");
     }
     int status = parse_weight("weight", equals + 1, &change.weight);
-    return status != CLI_OK ? status
-                            : add_change(plan, "weight", text, (size_t)(equals - text), change);
+    if (status != CLI_OK) {
+        return status;
+    }
+    return add_change(plan, "weight", text, (size_t)(equals - text), change);
 }
 
 /* ---- validating the changes ---- */
@@ -200,7 +202,10 @@ static int check_changes(struct plan *plan, const struct cli_options *options)
     for (size_t i = 0; status == CLI_OK && i < plan->changes_count; i++) {
         status = i < added_first ? check_present(plan, plan->changes[i].id)
                                  : check_absent(plan, &plan->changes[i]);
-        status = status == CLI_OK ? check_hash_key(plan, &plan->changes[i]) : status;
+        if (status != CLI_OK) {
+            return status;
+        }
+        status = check_hash_key(plan, &plan->changes[i]);
     }
     return status;
 }
@@ -457,13 +462,21 @@ int rf_cli_what_if(const struct cli_options *options)
 {
     static struct plan plan;
     int status = read_changes(&plan, options);
-    status =
-        status == CLI_OK ? rf_cli_ring_load(options, options->arguments[0], &plan.ring) : status;
-    status = status == CLI_OK ? check_changes(&plan, options) : status;
+    if (status != CLI_OK) {
+        return status;
+    }
+    status = rf_cli_ring_load(options, options->arguments[0], &plan.ring);
+    if (status != CLI_OK) {
+        return status;
+    }
+    status = check_changes(&plan, options);
     for (size_t i = 0; status == CLI_OK && i < options->remove_zone.count; i++) {
         status = remove_zone(&plan, options->remove_zone.texts[i]);
     }
-    status = status == CLI_OK ? make_after(&plan) : status;
+    if (status != CLI_OK) {
+        return status;
+    }
+    status = make_after(&plan);
     if (status != CLI_OK) {
         return status;
     }

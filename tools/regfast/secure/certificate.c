@@ -104,7 +104,10 @@ int rf_certificate_names(const char *hosts, GENERAL_NAMES **ret_names, struct rf
         return fail(err);
     }
     const int code = add_names(*ret_names, RF_TLS_SERVER_NAME ",localhost,127.0.0.1,::1", err);
-    return code < 0 || hosts == NULL ? code : add_names(*ret_names, hosts, err);
+    if (code < 0 || hosts == NULL) {
+        return code;
+    }
+    return add_names(*ret_names, hosts, err);
 }
 
 /* Returns an unsigned certificate without an issuer, or NULL. */

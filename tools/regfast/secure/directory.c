@@ -77,8 +77,10 @@ int rf_directory_read_pem(const char *dir, const char *key_name, const char *cer
                           struct rf_credential *ret_credential, struct rf_error *err)
 {
     const int code = read_pem(dir, key_name, &ret_credential->key, NULL, err);
-    return code < 0 ? code
-                    : read_pem(dir, certificate_name, NULL, &ret_credential->certificate, err);
+    if (code < 0) {
+        return code;
+    }
+    return read_pem(dir, certificate_name, NULL, &ret_credential->certificate, err);
 }
 
 int rf_directory_write_pem(const char *dir, const char *name, mode_t mode, const EVP_PKEY *key,

@@ -76,7 +76,10 @@ static int make_directory(const char *path, mode_t mode, struct rf_error *err)
 static int prepare_directory(const char *dir, struct rf_error *err)
 {
     int code = make_directory(dir, 0755, err);
-    code = code < 0 ? code : rf_directory_lock(dir, err);
+    if (code < 0) {
+        return code;
+    }
+    code = rf_directory_lock(dir, err);
     for (size_t i = 0; code == 0 && i < INIT_FILES_COUNT; i++) {
         const char *path = RF_DIRECTORY_PATH(dir, init_files[i]);
         struct stat status;
@@ -87,7 +90,10 @@ static int prepare_directory(const char *dir, struct rf_error *err)
                                 path);
         }
     }
-    return code < 0 ? code : make_directory(RF_DIRECTORY_PATH(dir, RF_DIR_REGISTRY), 0700, err);
+    if (code < 0) {
+        return code;
+    }
+    return make_directory(RF_DIRECTORY_PATH(dir, RF_DIR_REGISTRY), 0700, err);
 }
 
 static int write_keyring(const char *dir, struct rf_error *err)
@@ -123,7 +129,9 @@ static int write_init_files(const char *dir, const struct rf_credential *ca,
         code =
             rf_directory_write(dir, RF_DIR_TOKENS, RF_MODE_SECRET, rf_slice_text(tokens_head), err);
     }
-    code = code < 0 ? code : write_keyring(dir, err);
+    if (code == 0) {
+        code = write_keyring(dir, err);
+    }
     for (size_t i = 0; code < 0 && i < INIT_FILES_COUNT; i++) {
         (void)unlink(RF_DIRECTORY_PATH(dir, init_files[i])); /* it did not exist before */
     }
@@ -137,16 +145,31 @@ static int run_init(const struct cli_options *options, const char *dir, struct r
     struct rf_credential server = {0};
     GENERAL_NAMES *names = NULL;
     int code = rf_certificate_names(options->hosts, &names, err);
-    code = code < 0 ? code : rf_certificate_create_ca(&ca, err);
-    code = code < 0 ? code : rf_certificate_issue(&ca, names, days_of(options), &server, err);
-    code = code < 0 ? code : prepare_directory(dir, err);
-    code = code < 0 ? code : write_init_files(dir, &ca, &server, err);
-    if (code == 0) {
-        add_file(report, dir, RF_DIR_REGISTRY, "copy it to every registry, as its -secure-dir");
-        add_file(report, dir, RF_SECURE_CA, "give it to clients, as REGFAST_CA");
-        add_file(report, dir, RF_DIR_CA_KEY, "keep it here; only regfast secure renew needs it");
-        add_expiry(report, server.certificate, ca.certificate);
+    if (code < 0) {
+        goto done;
     }
+    code = rf_certificate_create_ca(&ca, err);
+    if (code < 0) {
+        goto done;
+    }
+    code = rf_certificate_issue(&ca, names, days_of(options), &server, err);
+    if (code < 0) {
+        goto done;
+    }
+    code = prepare_directory(dir, err);
+    if (code < 0) {
+        goto done;
+    }
+    code = write_init_files(dir, &ca, &server, err);
+    if (code < 0) {
+        goto done;
+    }
+    add_file(report, dir, RF_DIR_REGISTRY, "copy it to every registry, as its -secure-dir");
+    add_file(report, dir, RF_SECURE_CA, "give it to clients, as REGFAST_CA");
+    add_file(report, dir, RF_DIR_CA_KEY, "keep it here; only regfast secure renew needs it");
+    add_expiry(report, server.certificate, ca.certificate);
+
+done:
     GENERAL_NAMES_free(names);
     rf_credential_fini(&server);
     rf_credential_fini(&ca);
@@ -178,25 +201,42 @@ static int run_renew(const struct cli_options *options, const char *dir, struct 
     struct rf_credential ca = {0};
     struct rf_credential server = {0};
     GENERAL_NAMES *names = NULL;
+    GENERAL_NAMES *old_names = NULL;
     int code = rf_directory_lock(dir, err);
-    code = code < 0 ? code : rf_directory_read_pem(dir, RF_DIR_CA_KEY, RF_SECURE_CA, &ca, err);
-    code = code < 0 ? code : rf_directory_read_pem(dir, RF_DIR_KEY, RF_DIR_CERT, &server, err);
-    GENERAL_NAMES *old_names =
-        code == 0 ? X509_get_ext_d2i(server.certificate, NID_subject_alt_name, NULL, NULL) : NULL;
-    if (code == 0 && options->hosts == NULL) {
+    if (code < 0) {
+        goto done;
+    }
+    code = rf_directory_read_pem(dir, RF_DIR_CA_KEY, RF_SECURE_CA, &ca, err);
+    if (code < 0) {
+        goto done;
+    }
+    code = rf_directory_read_pem(dir, RF_DIR_KEY, RF_DIR_CERT, &server, err);
+    if (code < 0) {
+        goto done;
+    }
+    old_names = X509_get_ext_d2i(server.certificate, NID_subject_alt_name, NULL, NULL);
+    if (options->hosts == NULL) {
         names = X509_get_ext_d2i(server.certificate, NID_subject_alt_name, NULL, NULL);
     }
-    code = code < 0 || names != NULL ? code : rf_certificate_names(options->hosts, &names, err);
-    code = code < 0 ? code : rf_certificate_issue(&ca, names, days_of(options), &server, err);
-    if (code == 0) {
-        code = rf_directory_write_pem(dir, RF_DIR_CERT, RF_MODE_REPLACE, NULL, server.certificate,
-                                      err);
+    if (names == NULL) {
+        code = rf_certificate_names(options->hosts, &names, err);
     }
-    if (code == 0) {
-        add_file(report, dir, RF_DIR_CERT, "copy it to every registry");
-        add_expiry(report, server.certificate, ca.certificate);
-        add_dropped_names(report, old_names, names);
+    if (code < 0) {
+        goto done;
     }
+    code = rf_certificate_issue(&ca, names, days_of(options), &server, err);
+    if (code < 0) {
+        goto done;
+    }
+    code = rf_directory_write_pem(dir, RF_DIR_CERT, RF_MODE_REPLACE, NULL, server.certificate, err);
+    if (code < 0) {
+        goto done;
+    }
+    add_file(report, dir, RF_DIR_CERT, "copy it to every registry");
+    add_expiry(report, server.certificate, ca.certificate);
+    add_dropped_names(report, old_names, names);
+
+done:
     GENERAL_NAMES_free(old_names);
     GENERAL_NAMES_free(names);
     rf_credential_fini(&server);
@@ -212,7 +252,10 @@ static int read_tokens(const char *dir, const char *name, struct rf_slice *ret_t
 {
     struct rf_tokens *tokens;
     int code = rf_directory_lock(dir, err);
-    code = code < 0 ? code : rf_directory_read(dir, RF_DIR_TOKENS, ret_text, err);
+    if (code < 0) {
+        return code;
+    }
+    code = rf_directory_read(dir, RF_DIR_TOKENS, ret_text, err);
     if (code < 0) {
         return code;
     }
@@ -269,13 +312,18 @@ static int format_line(char **words, int count, const char *token, char **ret_li
                                 RF_QUOTED(words[i]));
         }
         (void)fprintf(line, "%s%s", i == 0 ? "" : " ", words[i]);
-        code = code == 0 && i == 0 && token[0] != '\0' ? print_hash(line, token, err) : code;
+        if (code == 0 && i == 0 && token[0] != '\0') {
+            code = print_hash(line, token, err);
+        }
     }
     (void)fputc('\n', line);
     if (fclose(line) != 0) {
         return rf_error_set(err, -ENOMEM, "out of memory");
     }
-    return code < 0 ? code : rf_tokens_check_line(*ret_line, err);
+    if (code < 0) {
+        return code;
+    }
+    return rf_tokens_check_line(*ret_line, err);
 }
 
 static int add_token(const char *dir, const char *name, char *token, const char *line,
@@ -298,7 +346,9 @@ static int add_token(const char *dir, const char *name, char *token, const char 
             rf_directory_write(dir, file, RF_MODE_SECRET, rf_slice_text(strcat(token, "\n")), err);
         is_created = code == 0;
     }
-    code = code < 0 ? code : write_tokens(dir, text, line, err);
+    if (code == 0) {
+        code = write_tokens(dir, text, line, err);
+    }
     rf_secret_file_free(text);
     if (code < 0 && is_created) {
         (void)unlink(RF_DIRECTORY_PATH(dir, file)); /* best effort */
@@ -318,7 +368,9 @@ static int run_token(const struct cli_options *options, const char *dir, struct 
     if (code == 0) {
         code = format_line(options->arguments + 2, options->arguments_count - 2, token, &line, err);
     }
-    code = code < 0 ? code : add_token(dir, name, token, line, report, err);
+    if (code == 0) {
+        code = add_token(dir, name, token, line, report, err);
+    }
     if (code == 0) {
         add_file(report, dir, RF_DIR_TOKENS, "copy it " DISTRIBUTE);
     }

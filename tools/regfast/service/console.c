@@ -26,7 +26,10 @@ int rf_cli_console_open(struct cli_console *console, sigset_t signals, bool has_
     }
     int code = rf_async_log_start(STDERR_FILENO, &console->err, err);
     console->out = console->err;
-    return code == 0 && has_stdout ? rf_async_log_start(STDOUT_FILENO, &console->out, err) : code;
+    if (code != 0 || !has_stdout) {
+        return code;
+    }
+    return rf_async_log_start(STDOUT_FILENO, &console->out, err);
 }
 
 void rf_cli_log(const struct cli_console *console, const char *format, ...)

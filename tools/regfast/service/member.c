@@ -119,6 +119,12 @@ int rf_cli_member_step(struct cli_member *member, char error[REGFAST_ERROR_SIZE]
         member->options.on_state_context = member;
         code = regfast_register(&member->options, &member->registration, error, REGFAST_ERROR_SIZE);
     }
-    code = code < 0 ? code : announce_health(member, error);
-    return code < 0 ? code : follow_join(member, now_ns, error);
+    if (code < 0) {
+        return code;
+    }
+    code = announce_health(member, error);
+    if (code < 0) {
+        return code;
+    }
+    return follow_join(member, now_ns, error);
 }

@@ -389,7 +389,9 @@ int rf_cli_run(const struct cli_options *options)
     static struct run run = {.console.command = "run"}; /* parts live until the process exits */
     struct rf_error err = {0};
     int code = rf_cli_run_config_init(&run.config, options, &err);
-    code = code < 0 ? code : rf_cli_systemd_init(&run.systemd, &err);
+    if (code == 0) {
+        code = rf_cli_systemd_init(&run.systemd, &err);
+    }
     if (code == 0) {
         run.console.id = run.config.options.registration.id;
         code = rf_cli_console_open(&run.console, handled_signals(), false, &err);

@@ -81,7 +81,9 @@ int rf_admin_new(const char *path, const struct rf_log *log, struct rf_admin **r
     admin->loop.may_block = true;
     int code = rf_loop_open(&admin->loop, err);
     admin->queue.wake_fd = admin->loop.wake_fd;
-    code = code < 0 ? code : rf_unix_listener_open(path, &admin->listener, err);
+    if (code >= 0) {
+        code = rf_unix_listener_open(path, &admin->listener, err);
+    }
     if (code < 0) {
         rf_loop_close(&admin->loop);
         free(admin);

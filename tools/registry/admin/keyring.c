@@ -148,7 +148,9 @@ static int check_change(struct rf_gossip *gossip, const struct rf_admin_request 
 {
     struct rf_gossip_keys_report *report = NULL;
     int code = ask(gossip, request, RF_GOSSIP_KEYS_FINGERPRINTS, NULL, &report, err);
-    code = code < 0 ? code : check_report(report, request, fingerprint, err);
+    if (code >= 0) {
+        code = check_report(report, request, fingerprint, err);
+    }
     rf_gossip_keys_report_free(report);
     return code;
 }
@@ -187,7 +189,10 @@ static int prepare_change(struct rf_gossip *gossip, const struct rf_admin_reques
     const size_t length = strlen(argument);
     if (length == RF_KEY_FINGERPRINT_SIZE - 1 && strspn(argument, "0123456789abcdef") == length) {
         const int code = check_change(gossip, request, argument, err);
-        return code < 0 ? code : find_key(gossip, request, key, err);
+        if (code < 0) {
+            return code;
+        }
+        return find_key(gossip, request, key, err);
     }
     uint8_t bytes[RF_KEY_SIZE_MAX];
     const int size = rf_key_parse(argument, length, bytes, err);
@@ -211,9 +216,11 @@ static int change(struct rf_gossip *gossip, const struct rf_admin_request *reque
     };
     char key[RF_GOSSIP_KEY_TEXT_SIZE];
     int code = prepare_change(gossip, request, key, err);
-    code = code < 0
-               ? rf_error_prefix(err, code, "keyring %s refused", rf_admin_op_name(request->op))
-               : ask(gossip, request, ops[request->op], key, ret_report, err);
+    if (code < 0) {
+        code = rf_error_prefix(err, code, "keyring %s refused", rf_admin_op_name(request->op));
+    } else {
+        code = ask(gossip, request, ops[request->op], key, ret_report, err);
+    }
     explicit_bzero(key, sizeof(key));
     return code;
 }

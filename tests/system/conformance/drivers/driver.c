@@ -111,8 +111,14 @@ static int run_across(void)
 static int run_watch(void)
 {
     int code = regfast_watch(client, group, &watch, NULL, 0);
-    code = code < 0 ? code : regfast_watch_wait(watch, 0, TIMEOUT_MS, NULL, 0);
-    return code < 0 ? code : regfast_reader_new(watch, &reader, NULL, 0);
+    if (code < 0) {
+        return code;
+    }
+    code = regfast_watch_wait(watch, 0, TIMEOUT_MS, NULL, 0);
+    if (code < 0) {
+        return code;
+    }
+    return regfast_reader_new(watch, &reader, NULL, 0);
 }
 
 static int run_status(void)

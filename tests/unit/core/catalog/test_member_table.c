@@ -333,7 +333,10 @@ static int put(struct rf_member_table *table, const char *group, const char *id,
     const struct rf_member member = {
         .id = id, .group = group, .addr = "h:1", .weight = replicas, .state = state};
     const int code = rf_member_table_check_put(table, &member, err);
-    return code < 0 ? code : rf_member_table_put(table, &member, err);
+    if (code < 0) {
+        return code;
+    }
+    return rf_member_table_put(table, &member, err);
 }
 
 /* Members "<first>".."<first + count - 1>". */

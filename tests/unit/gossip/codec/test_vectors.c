@@ -72,7 +72,10 @@ static int rewrite_serf(struct rf_slice bytes, struct rf_packer *packer)
 {
     struct rf_serf_message message;
     int rc = rf_serf_message_decode(bytes, &message);
-    return rc < 0 ? rc : rf_serf_message_encode(&message, packer);
+    if (rc < 0) {
+        return rc;
+    }
+    return rf_serf_message_encode(&message, packer);
 }
 
 /* Decodes and encodes one message, and all in it. */
@@ -310,7 +313,10 @@ static int rewrite_stream(const struct rf_stream_message *message, struct rf_pac
     } else if (rc >= 0) {
         rf_pack_bytes(packer, user_state);
     }
-    return rc < 0 ? rc : rf_packer_end(packer, 0);
+    if (rc < 0) {
+        return rc;
+    }
+    return rf_packer_end(packer, 0);
 }
 
 static void assert_stream(const struct vector *vector)
@@ -379,7 +385,10 @@ static int rewrite_filter(struct rf_slice bytes, struct rf_packer *packer)
 {
     struct rf_serf_filter filter;
     int rc = rf_serf_filter_decode(bytes, &filter);
-    return rc < 0 ? rc : rf_serf_filter_encode(&filter, packer);
+    if (rc < 0) {
+        return rc;
+    }
+    return rf_serf_filter_encode(&filter, packer);
 }
 
 static void serf_vectors_decode_to_their_dumps_and_back(void **state)

@@ -73,7 +73,10 @@ static int parse(const char *text, struct rf_keyring **ret_keyring, struct rf_er
 {
     assert_int_equal(rf_keyring_new(ret_keyring, NULL), 0);
     int code = rf_keyring_file_parse(rf_slice_text(text), *ret_keyring, err);
-    return code < 0 ? code : (int)rf_keyring_count(*ret_keyring);
+    if (code < 0) {
+        return code;
+    }
+    return (int)rf_keyring_count(*ret_keyring);
 }
 
 static void keys_of_every_size_are_read_in_order(void **state)
