@@ -67,7 +67,6 @@ struct rf_member_table_group {
     bool needs_build;    /* only a job can give it a ring, or a better one */
     bool was_built_last; /* its last job was a build */
     size_t rings_size;   /* bytes, in `current` */
-    uint64_t sorted_ns;  /* the last use of its oldest ring when the cache was sorted; 0: later */
     uint64_t answered_version; /* the newest from which lookups could get an answer */
 
     char name[];
@@ -123,23 +122,13 @@ void rf_member_table_entry_clean(struct rf_member_table_entry *entry);
 bool rf_member_table_fits(const struct rf_member_table *table, enum rf_placement placement,
                           uint64_t points_count, size_t members_count);
 
-/* ---- ring_state.c ---- */
+/* ---- tables/ring_state.c ---- */
 
 /* Makes `block` the group's current one, and takes over the reference. NULL: it has no members. */
 void rf_ring_cache_install(struct rf_member_table *table, struct rf_member_table_group *group,
                            struct rf_group_block *block);
 
-/* The version of a group that has a ring. NULL if there is none, or `block` is NULL or v2. */
-struct rf_group_block *rf_ring_cache_ring_block(const struct rf_group_block *block);
-
-/* The version of a v2 group that has a table or shares, or NULL. `block` may be NULL. */
-struct rf_group_block *rf_v2_cache_block(const struct rf_group_block *block);
-
-/* The bytes of a v2 table in any block, or 0; and whether it is behind or has an overlay. */
-size_t rf_v2_cache_size(const struct rf_group_block *block);
-bool rf_v2_cache_needs_patch(const struct rf_group_block *block);
-
-/* ---- ring_cache.c ---- */
+/* ---- tables/ring_cache.c ---- */
 
 /*
  * Gives the group's next block, a changed copy of the current one, the ring that it should have.
@@ -148,51 +137,5 @@ bool rf_v2_cache_needs_patch(const struct rf_group_block *block);
 RF_NODISCARD int rf_ring_cache_follow(struct rf_member_table *table,
                                       struct rf_member_table_group *group,
                                       struct rf_group_block *next);
-
-/*
- * Gives `next` a ring, derived from that of `from` unless that is NULL. If it has to wait for one,
- * `from` becomes its previous version. Errors: -ENOMEM, with the same result.
- */
-int rf_ring_cache_derive(struct rf_member_table *table, struct rf_member_table_group *group,
-                         struct rf_group_block *from, struct rf_group_block *next);
-
-/* Evicts until a ring of the group fits. Returns whether it does. An empty cache takes any ring. */
-bool rf_ring_cache_make_room(struct rf_member_table *table,
-                             const struct rf_member_table_group *group, uint64_t now_ns);
-
-/* Records that a ring is new, and has not been used yet. */
-void rf_ring_cache_mark_built(struct rf_member_table *table, struct rf_ring_use *use,
-                              uint64_t now_ns);
-
-/*
- * Whether a request for rf_group_without needs a job. If so, *ret_excluded is the running member
- * that it names, or NULL for the next weights.
- */
-bool rf_ring_cache_needs_without(const struct rf_member_table *table,
-                                 const struct rf_member_table_group *group, uint64_t hash,
-                                 const struct rf_member **ret_excluded);
-
-/* ---- v2_cache.c ---- */
-
-/*
- * Gives `next`, a v2 block with members in its ring, that ring. It carries over the table or shares
- * of the version `from` if it can. `from` may be NULL. Errors: -ENOMEM; nothing has changed.
- */
-int rf_v2_cache_derive(const struct rf_member_table_group *group, struct rf_group_block *from,
-                       struct rf_group_block *next);
-
-/* The same for a copy of the current block, which it installs. Returns false if out of memory. */
-bool rf_v2_cache_replace(struct rf_member_table *table, struct rf_member_table_group *group,
-                         struct rf_group_block *from);
-
-/* Drops the table that saves least. Returns false if there is none, or if out of memory. */
-bool rf_v2_cache_evict(struct rf_member_table *table, uint64_t now_ns);
-
-/* Returns whether the group's table fits, after dropping tables that save much less. */
-bool rf_v2_cache_admit(struct rf_member_table *table, const struct rf_member_table_group *group,
-                       uint64_t now_ns);
-
-/* Drops idle tables and outdated shares, at most once a second. */
-void rf_v2_cache_sweep(struct rf_member_table *table, uint64_t now_ns);
 
 #endif

@@ -4,19 +4,14 @@
  *
  * A ring follows its group by patches. If a patch is not possible, a small ring is rebuilt at
  * once. A large one is built by a job, and lookups use the group's previous version meanwhile.
- * That applies to the placements that need a table. v2_cache.c gets the budget that they leave.
+ * That applies to the placements that need a table. For v2, see v2_cache.c.
  */
 #include <errno.h>
 #include <stdlib.h>
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
-#include "core/base/grow.h"
-#include "core/catalog/member_table_private.h"
-
-/* A new ring is not evicted before its first use, or this time. Otherwise two lookups could take
- * each other's ring forever. */
-enum { FIRST_USE_WAIT_MS = 100 };
+#include "core/catalog/tables/private.h"
 
 void rf_member_table_cache_rings(struct rf_member_table *table,
                                  const struct rf_ring_cache_config *config)
@@ -36,14 +31,6 @@ static uint64_t points_of(const struct rf_member_table_group *group)
 static bool is_large(const struct rf_member_table *table, const struct rf_member_table_group *group)
 {
     return table->caches_rings && points_of(group) >= table->large_points;
-}
-
-/* An upper bound for the bytes of the group's ring. */
-static size_t size_bound(const struct rf_member_table *table,
-                         const struct rf_member_table_group *group)
-{
-    const uint64_t size = rf_group_ring_size_bound(points_of(group), group->totals.in_ring_count);
-    return size < table->catalog->rings_size_max ? size : table->catalog->rings_size_max;
 }
 
 /* ---- following a group ---- */
@@ -72,24 +59,14 @@ int rf_ring_cache_derive(struct rf_member_table *table, struct rf_member_table_g
     return code == -ENOMEM ? code : 0;
 }
 
-static bool awaits_first_use(const struct rf_ring_use *use, uint64_t now_ns)
-{
-    return atomic_load(&use->used_ns) == use->built_ns &&
-           now_ns < use->built_ns + FIRST_USE_WAIT_MS * RF_MS;
-}
-
-static void drop_without(struct rf_group_block *block, size_t index)
-{
-    rf_group_block_release(block->without[index]);
-    block->without[index] = NULL;
-}
-
 int rf_ring_cache_follow(struct rf_member_table *table, struct rf_member_table_group *group,
                          struct rf_group_block *next)
 {
     for (size_t i = 0; i < RF_GROUP_WITHOUT_MAX; i++) {
-        if (next->without[i] != NULL && !awaits_first_use(next->without[i]->use, rf_clock_ns())) {
-            drop_without(next, i); /* it is outdated */
+        if (next->without[i] != NULL &&
+            !rf_eviction_awaits_first_use(next->without[i]->use, rf_clock_ns())) {
+            rf_group_block_release(next->without[i]); /* it is outdated */
+            next->without[i] = NULL;
         }
     }
     if (rf_block_is_v2(next) && next->group.in_ring_count > 0) {
@@ -105,161 +82,6 @@ int rf_ring_cache_follow(struct rf_member_table *table, struct rf_member_table_g
     }
     const int code = rf_ring_cache_derive(table, group, from, next);
     return table->caches_rings ? 0 : code;
-}
-
-/* ---- eviction ---- */
-
-/* A cached ring. */
-struct victim {
-    struct rf_member_table_group *group; /* NULL: none */
-    size_t index;                        /* in `without`; RF_GROUP_WITHOUT_MAX: the group's own */
-    uint64_t used_ns;
-};
-
-static void consider(struct victim *oldest, struct rf_member_table_group *group, size_t index,
-                     const struct rf_ring_use *use, uint64_t now_ns)
-{
-    const uint64_t used_ns = atomic_load(&use->used_ns);
-    if ((oldest->group == NULL || used_ns < oldest->used_ns) && !awaits_first_use(use, now_ns)) {
-        *oldest = (struct victim){group, index, used_ns};
-    }
-}
-
-/* The group's least recently used ring that may go now. */
-static struct victim oldest_of(struct rf_member_table_group *group, uint64_t now_ns)
-{
-    struct victim oldest = {.used_ns = UINT64_MAX};
-    for (size_t i = 0; i < RF_GROUP_WITHOUT_MAX; i++) {
-        if (group->current->without[i] != NULL) {
-            consider(&oldest, group, i, group->current->without[i]->use, now_ns);
-        }
-    }
-    if (rf_ring_cache_ring_block(group->current) != NULL) {
-        consider(&oldest, group, RF_GROUP_WITHOUT_MAX, group->use, now_ns);
-    }
-    return oldest;
-}
-
-static void move_to_end(struct rf_member_table *table, struct rf_member_table_group *group)
-{
-    rf_groups_remove(table, RF_GROUPS_CACHED, group);
-    rf_groups_add(table, RF_GROUPS_CACHED, group);
-}
-
-static int compare_victims(const void *left, const void *right)
-{
-    const uint64_t a = ((const struct victim *)left)->used_ns;
-    const uint64_t b = ((const struct victim *)right)->used_ns;
-    return (a > b) - (a < b);
-}
-
-/* Orders the groups that use ring memory by their oldest ring. False: out of memory. */
-static bool sort_cached(struct rf_member_table *table, uint64_t now_ns)
-{
-    struct victim *victims = NULL;
-    size_t count = 0;
-    size_t capacity = 0;
-    for (struct rf_member_table_group *group = NULL;
-         (group = rf_groups_next(table, RF_GROUPS_CACHED, group)) != NULL;) {
-        if (!RF_GROW(victims, count, capacity)) {
-            free(victims);
-            return false;
-        }
-        victims[count++] =
-            (struct victim){.group = group, .used_ns = oldest_of(group, now_ns).used_ns};
-    }
-    if (count > 1) {
-        qsort(victims, count, sizeof(victims[0]), compare_victims);
-    }
-    for (size_t i = 0; i < count; i++) {
-        victims[i].group->sorted_ns = victims[i].used_ns;
-        move_to_end(table, victims[i].group);
-    }
-    free(victims);
-    return true;
-}
-
-/*
- * Finds the least recently used ring, in amortized O(log groups). A ring that was used after the
- * last sort is newer than all that were not, so one sort serves many evictions.
- */
-static struct victim find_victim(struct rf_member_table *table, uint64_t now_ns)
-{
-    struct rf_member_table_group *group;
-    while ((group = rf_groups_next(table, RF_GROUPS_CACHED, NULL)) != NULL &&
-           group->sorted_ns != 0) {
-        const struct victim oldest = oldest_of(group, now_ns);
-        if (oldest.group != NULL && oldest.used_ns == group->sorted_ns) {
-            return oldest;
-        }
-        group->sorted_ns = 0;
-        move_to_end(table, group);
-    }
-    return group != NULL && sort_cached(table, now_ns)
-               ? oldest_of(rf_groups_next(table, RF_GROUPS_CACHED, NULL), now_ns)
-               : (struct victim){0};
-}
-
-/* Evicts the least recently used ring. Returns false if none may go now, or if out of memory. */
-static bool evict(struct rf_member_table *table, uint64_t now_ns)
-{
-    const struct victim oldest = find_victim(table, now_ns);
-    struct rf_group_block *next =
-        oldest.group != NULL ? rf_group_block_copy(oldest.group->current) : NULL;
-    if (next == NULL) {
-        return false;
-    }
-    if (oldest.index < RF_GROUP_WITHOUT_MAX) {
-        drop_without(next, oldest.index);
-    } else {
-        rf_group_block_set_ring(next, NULL, NULL);
-        oldest.group->wants_ring = oldest.group->needs_build = false;
-    }
-    rf_ring_cache_install(table, oldest.group, next);
-    return true;
-}
-
-bool rf_ring_cache_make_room(struct rf_member_table *table,
-                             const struct rf_member_table_group *group, uint64_t now_ns)
-{
-    const size_t size = size_bound(table, group);
-    while (table->catalog->rings_size > 0 &&
-           table->catalog->rings_size + size > table->catalog->rings_size_max) {
-        if (!rf_v2_cache_evict(table, now_ns) && !evict(table, now_ns)) {
-            return false;
-        }
-    }
-    return true;
-}
-
-static bool has_several_rings(const struct rf_member_table *table)
-{
-    const struct rf_member_table_group *first = rf_groups_next(table, RF_GROUPS_CACHED, NULL);
-    size_t count = rf_ring_cache_ring_block(first->current) != NULL;
-    for (size_t i = 0; i < RF_GROUP_WITHOUT_MAX; i++) {
-        count += first->current->without[i] != NULL;
-    }
-    return count > 1 || rf_groups_next(table, RF_GROUPS_CACHED, first) != NULL;
-}
-
-/*
- * Evicts until the budget holds again after rings have grown. A ring that is alone stays: it can
- * exceed its bound only until it is rebuilt.
- */
-static bool enforce_budget(struct rf_member_table *table, uint64_t now_ns)
-{
-    while (table->catalog->rings_size > table->catalog->rings_size_max) {
-        if (rf_v2_cache_evict(table, now_ns)) {
-            continue;
-        }
-        if (!has_several_rings(table)) {
-            break;
-        }
-        if (!evict(table, now_ns)) {
-            return false;
-        }
-    }
-    return true;
 }
 
 void rf_ring_cache_mark_built(struct rf_member_table *table, struct rf_ring_use *use,
@@ -344,7 +166,7 @@ static bool take_requests(struct rf_member_table *table)
 static bool admit_small(struct rf_member_table *table, const struct rf_member_table_group *group,
                         uint64_t now_ns, uint64_t *points_left)
 {
-    if (*points_left == 0 || !rf_ring_cache_make_room(table, group, now_ns)) {
+    if (*points_left == 0 || !rf_eviction_make_room(table, group, now_ns)) {
         *points_left = 0;
         return false;
     }
@@ -404,8 +226,7 @@ struct rf_ring_progress rf_member_table_update_rings(struct rf_member_table *tab
             rf_groups_remove(table, RF_GROUPS_RING_DUE, group);
         }
     }
-    rf_v2_cache_sweep(table, now_ns);
-    progress.is_waiting = !enforce_budget(table, now_ns) ||
+    progress.is_waiting = !rf_eviction_trim(table, now_ns) ||
                           table->queues[RF_GROUPS_RING_DUE].first != NULL ||
                           (table->job == NULL && table->queues[RF_GROUPS_JOB_DUE].first != NULL);
     progress.is_changed = table->has_built;

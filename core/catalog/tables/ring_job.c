@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "core/base/assert.h"
-#include "core/catalog/member_table_private.h"
+#include "core/catalog/tables/private.h"
 #include "core/catalog/weighted.h"
 #include "core/ring/arcs.h"
 
@@ -81,7 +81,7 @@ struct rf_ring_job *rf_ring_job_take(struct rf_member_table *table, uint64_t now
             continue;
         }
         if (is_v2 && running == NULL) {
-            group->wants_table = group->wants_table && rf_v2_cache_admit(table, group, now_ns);
+            group->wants_table = group->wants_table && rf_eviction_admit_v2(table, group, now_ns);
             group->needs_build = group->wants_table || group->wants_ring;
         }
         if (!is_without && !group->needs_build) {
@@ -92,7 +92,7 @@ struct rf_ring_job *rf_ring_job_take(struct rf_member_table *table, uint64_t now
         is_without &= running != NULL || !group->needs_build || group->was_built_last;
         const bool adds_ring =
             is_without || (!is_v2 && rf_ring_cache_ring_block(group->current) == NULL);
-        if (adds_ring && (!rf_ring_cache_make_room(table, group, now_ns) || table->has_built)) {
+        if (adds_ring && (!rf_eviction_make_room(table, group, now_ns) || table->has_built)) {
             table->job_awaits_room = true;
             return NULL; /* evicted rings are freed first */
         }

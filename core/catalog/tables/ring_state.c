@@ -2,7 +2,7 @@
  *
  * ring_state.c - what a group has in the ring cache, and the totals and lists that follow from it.
  */
-#include "core/catalog/member_table_private.h"
+#include "core/catalog/tables/private.h"
 
 struct rf_group_block *rf_ring_cache_ring_block(const struct rf_group_block *block)
 {
@@ -32,10 +32,15 @@ bool rf_v2_cache_needs_patch(const struct rf_group_block *block)
            (block->group.previous != NULL || rf_ring_has_overlay(block->group.ring));
 }
 
-static size_t size_of(const struct rf_group_block *block)
+size_t rf_ring_cache_own_size(const struct rf_group_block *block)
 {
     const struct rf_group_block *ringed = rf_ring_cache_ring_block(block);
-    size_t size = ringed != NULL ? ringed->ring->size : rf_v2_cache_size(block);
+    return ringed != NULL ? ringed->ring->size : rf_v2_cache_size(block);
+}
+
+static size_t size_of(const struct rf_group_block *block)
+{
+    size_t size = rf_ring_cache_own_size(block);
     for (size_t i = 0; block != NULL && i < RF_GROUP_WITHOUT_MAX; i++) {
         size += block->without[i] != NULL ? block->without[i]->without_size : 0;
     }
@@ -61,11 +66,10 @@ void rf_ring_cache_install(struct rf_member_table *table, struct rf_member_table
     group->current = block;
     table->has_built = true;
     rf_groups_add(table, RF_GROUPS_UNPUBLISHED, group);
-    (size > 0 ? rf_groups_add : rf_groups_remove)(table, RF_GROUPS_CACHED, group);
-    group->sorted_ns = size > 0 ? group->sorted_ns : 0;
+    rf_list_set(&table->queues[RF_GROUPS_CACHED], &group->links[RF_GROUPS_CACHED], size > 0);
     const bool is_optional =
         is_v2 && (rf_v2_cache_size(block) > 0 || block->group.previous != NULL);
-    (is_optional ? rf_groups_add : rf_groups_remove)(table, RF_GROUPS_OPTIONAL, group);
+    rf_list_set(&table->queues[RF_GROUPS_OPTIONAL], &group->links[RF_GROUPS_OPTIONAL], is_optional);
     if (block != NULL &&
         (is_v2 || block->group.in_ring_count == 0 || rf_ring_cache_ring_block(block))) {
         group->answered_version = rf_group_for_lookups(&block->group)->version;

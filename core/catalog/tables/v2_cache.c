@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * v2_cache.c - keeps the ring of every v2 group current, and decides which of them have a table.
+ * v2_cache.c - keeps the ring of every v2 group current, with its table or shares if it has any.
  *
  * A group gets a table when its recent scans have cost as much as the build (the ski rental
  * problem). The table follows the group by patches, and is dropped when a patch is not possible or
@@ -8,17 +8,7 @@
  */
 #include <errno.h>
 
-#include "core/base/clock.h"
-#include "core/catalog/member_table_private.h"
-
-enum {
-    SHARES_KEPT_MS = 1000, /* outdated shares still answer the requests that have waited for them */
-    SWEEP_INTERVAL_MS = 1000,
-    /* A table replaces only tables that save this many times less, so that groups with a similar
-     * load do not take turns. */
-    REPLACE_FACTOR = 4,
-    IDLE_FACTOR = 64, /* a table is dropped at this fraction of the load that gets it built */
-};
+#include "core/catalog/tables/private.h"
 
 int rf_v2_cache_derive(const struct rf_member_table_group *group, struct rf_group_block *from,
                        struct rf_group_block *next)
@@ -58,66 +48,6 @@ bool rf_v2_cache_replace(struct rf_member_table *table, struct rf_member_table_g
     }
     rf_ring_cache_install(table, group, next);
     return true;
-}
-
-/* ---- the budget ---- */
-
-/* The cost of the recent lookups as scans, over that of a build. A build's cost is proportional to
- * the table's size, so this also ranks the savings per byte. */
-static double benefit_of(const struct rf_member_table_group *group, uint64_t now_ns)
-{
-    return (double)rf_ring_use_lookups(group->use, now_ns) /
-           (double)rf_ring_break_even(group->current->group.ring);
-}
-
-bool rf_v2_cache_evict(struct rf_member_table *table, uint64_t now_ns)
-{
-    struct rf_member_table_group *least = NULL;
-    for (struct rf_member_table_group *group = NULL;
-         (group = rf_groups_next(table, RF_GROUPS_OPTIONAL, group)) != NULL;) {
-        if (rf_v2_cache_size(group->current) > 0 &&
-            (least == NULL || benefit_of(group, now_ns) < benefit_of(least, now_ns))) {
-            least = group;
-        }
-    }
-    return least != NULL && rf_v2_cache_replace(table, least, NULL);
-}
-
-bool rf_v2_cache_admit(struct rf_member_table *table, const struct rf_member_table_group *group,
-                       uint64_t now_ns)
-{
-    const struct rf_catalog *catalog = table->catalog;
-    const size_t points_count = rf_ring_points_count(group->current->group.ring);
-    const size_t size = rf_group_ring_size_bound(points_count, group->current->group.in_ring_count);
-    const double replaced_below = benefit_of(group, now_ns) / REPLACE_FACTOR;
-    size_t kept_size = catalog->rings_size;
-    for (struct rf_member_table_group *other = NULL;
-         (other = rf_groups_next(table, RF_GROUPS_OPTIONAL, other)) != NULL;) {
-        kept_size -=
-            benefit_of(other, now_ns) < replaced_below ? rf_v2_cache_size(other->current) : 0;
-    }
-    bool fits = points_count <= RF_RING_POINTS_MAX && kept_size + size <= catalog->rings_size_max;
-    while (fits && catalog->rings_size + size > catalog->rings_size_max) {
-        fits = rf_v2_cache_evict(table, now_ns);
-    }
-    return fits;
-}
-
-void rf_v2_cache_sweep(struct rf_member_table *table, uint64_t now_ns)
-{
-    if (!table->caches_rings || now_ns < table->sweep_at_ns) {
-        return;
-    }
-    table->sweep_at_ns = now_ns + SWEEP_INTERVAL_MS * RF_MS;
-    struct rf_member_table_group *next = rf_groups_next(table, RF_GROUPS_OPTIONAL, NULL);
-    for (struct rf_member_table_group *group; (group = next) != NULL;) {
-        next = rf_groups_next(table, RF_GROUPS_OPTIONAL, group);
-        const bool is_used =
-            rf_v2_cache_size(group->current) > 0 && benefit_of(group, now_ns) * IDLE_FACTOR >= 1;
-        if (!is_used && now_ns >= group->use->built_ns + SHARES_KEPT_MS * RF_MS) {
-            (void)rf_v2_cache_replace(table, group, NULL); /* or in the next sweep */
-        }
-    }
 }
 
 void rf_member_table_build_table(struct rf_member_table *table, const char *name)

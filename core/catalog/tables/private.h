@@ -1,0 +1,81 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * private.h - the cache of ring tables. It never changes an answer, only how soon it is given.
+ *
+ * The member table tells the cache of each new version of a group (rf_ring_cache_follow and
+ * rf_ring_cache_install). Readers leave their requests in struct rf_ring_use.
+ */
+#ifndef RF_CORE_CATALOG_TABLES_PRIVATE_H
+#define RF_CORE_CATALOG_TABLES_PRIVATE_H
+
+#include "core/catalog/member_table_private.h"
+
+/* ---- ring_state.c ---- */
+
+/* The version of a group that has a ring. NULL if there is none, or `block` is NULL or v2. */
+struct rf_group_block *rf_ring_cache_ring_block(const struct rf_group_block *block);
+
+/* The version of a v2 group that has a table or shares, or NULL. `block` may be NULL. */
+struct rf_group_block *rf_v2_cache_block(const struct rf_group_block *block);
+
+/* The bytes of a v2 table in any block, or 0; and whether it is behind or has an overlay. */
+size_t rf_v2_cache_size(const struct rf_group_block *block);
+bool rf_v2_cache_needs_patch(const struct rf_group_block *block);
+
+/* The bytes of the group's own ring that count against the budget. `block` may be NULL. */
+size_t rf_ring_cache_own_size(const struct rf_group_block *block);
+
+/* ---- ring_cache.c ---- */
+
+/*
+ * Gives `next` a ring, derived from that of `from` unless that is NULL. If it has to wait for one,
+ * `from` becomes its previous version. Errors: -ENOMEM, with the same result.
+ */
+int rf_ring_cache_derive(struct rf_member_table *table, struct rf_member_table_group *group,
+                         struct rf_group_block *from, struct rf_group_block *next);
+
+/* Records that a ring is new, and has not been used yet. */
+void rf_ring_cache_mark_built(struct rf_member_table *table, struct rf_ring_use *use,
+                              uint64_t now_ns);
+
+/*
+ * Whether a request for rf_group_without needs a job. If so, *ret_excluded is the running member
+ * that it names, or NULL for the next weights.
+ */
+bool rf_ring_cache_needs_without(const struct rf_member_table *table,
+                                 const struct rf_member_table_group *group, uint64_t hash,
+                                 const struct rf_member **ret_excluded);
+
+/* ---- v2_cache.c ---- */
+
+/*
+ * Gives `next`, a v2 block with members in its ring, that ring. It carries over the table or shares
+ * of the version `from` if it can. `from` may be NULL. Errors: -ENOMEM; nothing has changed.
+ */
+int rf_v2_cache_derive(const struct rf_member_table_group *group, struct rf_group_block *from,
+                       struct rf_group_block *next);
+
+/* The same for a copy of the current block, which it installs. Returns false if out of memory. */
+bool rf_v2_cache_replace(struct rf_member_table *table, struct rf_member_table_group *group,
+                         struct rf_group_block *from);
+
+/* ---- eviction.c ---- */
+
+/* Whether a ring is so new that the lookup which asked for it may not have had it yet. */
+bool rf_eviction_awaits_first_use(const struct rf_ring_use *use, uint64_t now_ns);
+
+/* Evicts until a ring of the group fits. Returns whether it does. An empty cache takes any ring. */
+bool rf_eviction_make_room(struct rf_member_table *table, const struct rf_member_table_group *group,
+                           uint64_t now_ns);
+
+/* Returns whether the table of a v2 group fits, after evicting tables that save much less. */
+bool rf_eviction_admit_v2(struct rf_member_table *table, const struct rf_member_table_group *group,
+                          uint64_t now_ns);
+
+/*
+ * Drops idle v2 tables and outdated shares, and evicts until the budget holds again after rings
+ * have grown. Returns false if that has to wait.
+ */
+bool rf_eviction_trim(struct rf_member_table *table, uint64_t now_ns);
+
+#endif
