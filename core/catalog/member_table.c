@@ -36,7 +36,7 @@ void rf_member_table_free(struct rf_member_table *table)
     if (table == NULL) {
         return;
     }
-    RF_ASSERT(table->job == NULL && table->second_job == NULL);
+    RF_ASSERT(table->jobs[RF_RING_URGENT] == NULL && table->jobs[RF_RING_NORMAL] == NULL);
     RF_HASH_TABLE_EACH(group, &table->groups, struct rf_member_table_group, by_name) {
         rf_member_table_group_free(table, group);
     }
@@ -232,6 +232,8 @@ void rf_member_table_group_free(struct rf_member_table *table, struct rf_member_
     for (int i = 0; i < RF_GROUP_QUEUES_COUNT; i++) {
         rf_groups_remove(table, (enum rf_group_queue)i, group);
     }
+    rf_list_set(&table->tasks, &group->build_task.link, false);
+    rf_list_set(&table->tasks, &group->without_task.link, false);
     if (group->use != NULL) {
         group->use->group = NULL;
     }

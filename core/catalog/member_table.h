@@ -212,8 +212,9 @@ bool rf_member_table_is_lagging(const struct rf_member_table *table);
  *   rf_ring_job_run(job);                     on any thread; the table may change meanwhile
  *   code = rf_ring_job_end(table, job, now_ns, err);
  *
- * There is one job at a time, and groups take turns. Only rf_group_without in v2 gets a second job,
- * so that lookups never wait for a table or shares. rf_ring_job_take returns NULL if none is due.
+ * Jobs wait in one queue, and take turns. rf_group_without in v2 is urgent: one such job can run
+ * beside one other, so that lookups never wait for a table or shares. rf_ring_job_take returns NULL
+ * if no job can start.
  * rf_ring_job_end frees `job`; commit its result.
  * Errors: -ENOMEM; the job is due again.
  */

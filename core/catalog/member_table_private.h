@@ -36,10 +36,22 @@ enum rf_group_queue {
     RF_GROUPS_DIRTY,
     RF_GROUPS_UNPUBLISHED,
     RF_GROUPS_RING_DUE, /* rf_member_table_update_rings has work for it */
-    RF_GROUPS_JOB_DUE,
     RF_GROUPS_CACHED,   /* it uses ring memory */
     RF_GROUPS_OPTIONAL, /* it is a v2 group with a table, or with outdated shares */
     RF_GROUP_QUEUES_COUNT,
+};
+
+/* A job that may be due for a group. rf_ring_job_take decides whether it still is. */
+struct rf_ring_task {
+    struct rf_list_link link;            /* in the table's `tasks`, also while its job runs */
+    struct rf_member_table_group *group; /* set when it is queued */
+};
+
+/* One job of each priority runs at a time. */
+enum rf_ring_priority {
+    RF_RING_URGENT, /* rf_group_without in v2: lookups wait for it, and it builds no table */
+    RF_RING_NORMAL,
+    RF_RING_PRIORITIES_COUNT,
 };
 
 /* How many members or groups have each waiting time (rf_freshness_wait_s). */
@@ -62,11 +74,11 @@ struct rf_member_table_group {
     struct rf_wait_counts waits;      /* of the running members in `current` */
 
     struct rf_ring_use *use; /* NULL if rings are not cached */
-    bool wants_ring;     /* it was requested, and has not been evicted since; in v2, its shares */
-    bool wants_table;    /* v2 only */
-    bool needs_build;    /* only a job can give it a ring, or a better one */
-    bool was_built_last; /* its last job was a build */
-    size_t rings_size;   /* bytes, in `current` */
+    bool wants_ring;   /* it was requested, and has not been evicted since; in v2, its shares */
+    bool wants_table;  /* v2 only */
+    bool needs_build;  /* only a job can give it a ring, or a better one */
+    size_t rings_size; /* bytes, in `current` */
+    struct rf_ring_task build_task, without_task;
     uint64_t answered_version; /* the newest from which lookups could get an answer */
 
     char name[];
@@ -88,10 +100,10 @@ struct rf_member_table {
     bool caches_rings;
     uint64_t large_points;
     struct rf_ring_requests requests;
-    struct rf_ring_job *job;        /* in progress */
-    struct rf_ring_job *second_job; /* see rf_ring_job_take */
-    bool job_awaits_room;           /* new small rings must not take it */
-    size_t lagging_count;           /* groups whose lookups use a `previous` version */
+    struct rf_list tasks;                               /* in the order of their turns */
+    struct rf_ring_job *jobs[RF_RING_PRIORITIES_COUNT]; /* in progress, or NULL */
+    bool job_awaits_room;                               /* new small rings must not take it */
+    size_t lagging_count; /* groups whose lookups use a `previous` version */
     uint64_t sweep_at_ns;
 };
 

@@ -59,6 +59,27 @@ int rf_v2_cache_derive(const struct rf_member_table_group *group, struct rf_grou
 bool rf_v2_cache_replace(struct rf_member_table *table, struct rf_member_table_group *group,
                          struct rf_group_block *from);
 
+/* ---- without.c ---- */
+
+/* One result of rf_group_without in the making. It shares no tree with the member table. */
+struct rf_without;
+
+/*
+ * `version` is a copy of the group's current one, and must outlive the object. `excluded` is as
+ * from rf_ring_cache_needs_without. Returns NULL if out of memory.
+ */
+struct rf_without *rf_without_new(const struct rf_member_table *table,
+                                  const struct rf_member_table_group *group,
+                                  const struct rf_group *version, const struct rf_member *excluded);
+void rf_without_free(struct rf_without *without); /* accepts NULL */
+
+/* Threads: any. Errors: -ENOMEM. */
+RF_NODISCARD int rf_without_compute(struct rf_without *without);
+
+/* Adds the computed result to `next`, a block of the group that is not shared yet. */
+void rf_without_store(struct rf_member_table *table, struct rf_without *without,
+                      struct rf_group_block *next, uint64_t now_ns);
+
 /* ---- eviction.c ---- */
 
 /* Whether a ring is so new that the lookup which asked for it may not have had it yet. */

@@ -35,10 +35,18 @@ static bool is_large(const struct rf_member_table *table, const struct rf_member
 
 /* ---- following a group ---- */
 
+/* A task that is queued already keeps its turn. */
+static void queue_task(struct rf_member_table *table, struct rf_member_table_group *group,
+                       struct rf_ring_task *task)
+{
+    task->group = group;
+    rf_list_set(&table->tasks, &task->link, true);
+}
+
 static void need_build(struct rf_member_table *table, struct rf_member_table_group *group)
 {
     group->needs_build = true;
-    rf_groups_add(table, RF_GROUPS_JOB_DUE, group);
+    queue_task(table, group, &group->build_task);
 }
 
 int rf_ring_cache_derive(struct rf_member_table *table, struct rf_member_table_group *group,
@@ -139,7 +147,7 @@ static bool take_request(struct rf_member_table *table, struct rf_member_table_g
         atomic_store(&group->use->wanted_without, 0);
         is_answered = true;
     } else if (hash != 0) {
-        rf_groups_add(table, RF_GROUPS_JOB_DUE, group);
+        queue_task(table, group, &group->without_task);
     }
     return is_answered;
 }
@@ -228,7 +236,7 @@ struct rf_ring_progress rf_member_table_update_rings(struct rf_member_table *tab
     }
     progress.is_waiting = !rf_eviction_trim(table, now_ns) ||
                           table->queues[RF_GROUPS_RING_DUE].first != NULL ||
-                          (table->job == NULL && table->queues[RF_GROUPS_JOB_DUE].first != NULL);
+                          (table->jobs[RF_RING_NORMAL] == NULL && table->tasks.first != NULL);
     progress.is_changed = table->has_built;
     return progress;
 }
