@@ -394,6 +394,27 @@ static void many_rings_are_evicted_in_the_order_of_their_use(void **state)
     }
 }
 
+static void an_eviction_frees_little_more_than_it_must(void **state)
+{
+    (void)state;
+    enum { COUNT = 400, BUDGET = 1 << 20 };
+    char name[4];
+    start(BUDGET, 1 << 20);
+    size_t least_size = BUDGET; /* after an eviction */
+    for (unsigned i = 0; i < COUNT; i++) {
+        const size_t size = i > 0 ? catalog->rings_size : 0;
+        (void)snprintf(name, sizeof(name), "%u", i);
+        put(name, "a", 200);
+        settle();
+        look_up(name);
+        assert_true(catalog->rings_size <= BUDGET);
+        if (catalog->rings_size < size && catalog->rings_size < least_size) {
+            least_size = catalog->rings_size;
+        }
+    }
+    assert_uint_in_range(least_size, BUDGET - BUDGET / 64, BUDGET - BUDGET / 128);
+}
+
 /* ---- random histories ---- */
 
 static const char *const names[] = {"a", "b", "c"};
@@ -664,6 +685,27 @@ static void the_next_v2_ring_does_not_wait_for_shares(void **state)
     assert_true(rf_ring_has_shares(group_of(names[1])->ring));
 }
 
+static void urgent_jobs_do_not_starve_a_build(void **state)
+{
+    (void)state;
+    start_v2();
+    request_without(names[0], "");
+    (void)update();
+    struct rf_ring_job *urgent = rf_ring_job_take(table, now_ns);
+    request_without(names[1], "");
+    (void)update();
+    rf_group_request(group_of(names[2]));
+    (void)update();
+    struct rf_ring_job *shares = rf_ring_job_take(table, now_ns);
+    assert_non_null(shares);
+    finish(shares);
+    (void)update();
+    assert_true(rf_ring_has_shares(group_of(names[2])->ring));
+    finish(urgent);
+    settle();
+    assert_non_null(rf_group_without(group_of(names[1]), rf_slice_text("")));
+}
+
 static void v2_shares_need_no_table_and_arrive_despite_changes(void **state)
 {
     (void)state;
@@ -705,11 +747,13 @@ int main(void)
         cmocka_unit_test_teardown(a_change_is_not_final_while_an_older_version_is_being_built,
                                   tear_down),
         cmocka_unit_test_teardown(many_rings_are_evicted_in_the_order_of_their_use, tear_down),
+        cmocka_unit_test_teardown(an_eviction_frees_little_more_than_it_must, tear_down),
         cmocka_unit_test_teardown(a_v2_table_exists_only_while_it_pays, tear_down),
         cmocka_unit_test_teardown(a_full_budget_keeps_the_v2_tables_that_save_most, tear_down),
         cmocka_unit_test_teardown(v2_scans_while_a_slow_reader_keeps_its_table_out_of_date,
                                   tear_down),
         cmocka_unit_test_teardown(the_next_v2_ring_does_not_wait_for_shares, tear_down),
+        cmocka_unit_test_teardown(urgent_jobs_do_not_starve_a_build, tear_down),
         cmocka_unit_test_teardown(v2_shares_need_no_table_and_arrive_despite_changes, tear_down),
         cmocka_unit_test(any_history_ends_as_if_the_members_had_come_at_once),
     };
