@@ -26,8 +26,8 @@ enum {
     RECEIVED_SIZE_MAX = 2 * RF_ETCD_MESSAGE_SIZE_MAX,
     SECRET_SIZE_MAX = 8192, /* for a password or an authentication token */
     URL_SIZE = 512,
-    /* Cleartext HTTP/2 connections are reused only with this version of libcurl or a later one. In
-     * libcurl 7.88.1, the second call on such a connection fails. */
+    /* From this version on, a request with prior knowledge of HTTP/2 can reuse a connection. In
+     * libcurl 7.88.1 it cannot: see open_transfer. */
     CLEARTEXT_REUSE_VERSION = 0x080901,
 };
 
@@ -35,6 +35,7 @@ enum grpc_status {
     GRPC_NONE = -1,
     GRPC_OK = 0,
     GRPC_CANCELLED = 1,
+    GRPC_INVALID_ARGUMENT = 3,
     GRPC_DEADLINE_EXCEEDED = 4,
     GRPC_NOT_FOUND = 5,
     GRPC_PERMISSION_DENIED = 7,
@@ -78,6 +79,7 @@ struct rf_etcd_call {
     uint64_t timeout_ms, deadline_ns, sent_ns;
     size_t endpoint;
     bool is_pinned, is_repeated;
+    bool needs_connection; /* the call has found no connection to reuse */
     uint64_t token_number; /* identifies the authentication token that the call was sent with */
     struct rf_etcd_frames unsent, received;
     struct rf_error failure;
@@ -286,8 +288,19 @@ static size_t take_header(const char *bytes, size_t item_size, size_t count, voi
     return count;
 }
 
+static curl_socket_t refuse_socket(void *context, curlsocktype purpose,
+                                   struct curl_sockaddr *address)
+{
+    (void)purpose, (void)address;
+    ((struct rf_etcd_call *)context)->needs_connection = true;
+    return CURL_SOCKET_BAD;
+}
+
 #define SET(option, value) RF_TRANSFER_SET(&call->transfer, option, value)
 
+/* A new connection costs etcd more than a write does. An old libcurl reuses a cleartext HTTP/2
+ * connection only for a request without prior knowledge, but would open an HTTP/1.1 connection for
+ * such a request. So a call first may only reuse a connection, and then only open one. */
 static bool open_transfer(struct rf_etcd_call *call)
 {
     const struct rf_etcd_client *client = call->client;
@@ -295,10 +308,13 @@ static bool open_transfer(struct rf_etcd_call *call)
     (void)snprintf(url, sizeof(url), "%s/etcdserverpb.%s", url_of(client, call->endpoint),
                    call->method->path);
     const bool is_tls = strncmp(url, "https:", strlen("https:")) == 0;
-    const long is_single_use = call->method->is_stream || (!is_tls && !client->can_reuse_cleartext);
+    const long is_fresh = call->method->is_stream || call->needs_connection;
+    call->needs_connection = false;
+    const bool only_reuses = !is_tls && !is_fresh && !client->can_reuse_cleartext;
     const struct rf_transfer_config config = {
         .url = url,
-        .http_version = is_tls ? CURL_HTTP_VERSION_2TLS : CURL_HTTP_VERSION_2_PRIOR_KNOWLEDGE,
+        .http_version =
+            is_tls || only_reuses ? CURL_HTTP_VERSION_2TLS : CURL_HTTP_VERSION_2_PRIOR_KNOWLEDGE,
         .headers = {"Content-Type: application/grpc", "TE: trailers", "Expect:", "hasleader: true",
                     client->needs_token ? NULL : client->token_header},
         .ca_file = client->options->ca_file,
@@ -307,7 +323,9 @@ static bool open_transfer(struct rf_etcd_call *call)
         .on_body = take_body,
         .context = call};
     return rf_transfer_open(&call->transfer, client->multi, &config) &&
-           SET(FRESH_CONNECT, is_single_use) && SET(FORBID_REUSE, is_single_use) &&
+           SET(FRESH_CONNECT, is_fresh) && SET(FORBID_REUSE, (long)call->method->is_stream) &&
+           (!only_reuses ||
+            (SET(OPENSOCKETFUNCTION, refuse_socket) && SET(OPENSOCKETDATA, call))) &&
            rf_transfer_use_files(&call->transfer, &client->tls_files) && SET(KEYPASSWD, "") &&
            SET(CONNECT_TO, call->connect_to) &&
            (call->method->is_stream
@@ -466,13 +484,16 @@ static int code_of_status(const struct rf_etcd_call *call)
         return -ERANGE;
     case GRPC_UNAUTHENTICATED:
         return RF_EAUTH;
-    default: /* etcd reports these authentication errors as INVALID_ARGUMENT or UNKNOWN */
-        return strstr(call->status_text, "authentication failed") != NULL ||
-                       strstr(call->status_text, "user name is empty") != NULL ||
-                       strstr(call->status_text, "revision of auth store is old") != NULL
-                   ? RF_EAUTH
-                   : -EIO;
+    default:
+        break;
     }
+    /* etcd reports these authentication errors as INVALID_ARGUMENT or UNKNOWN. */
+    if (strstr(call->status_text, "authentication failed") != NULL ||
+        strstr(call->status_text, "user name is empty") != NULL ||
+        strstr(call->status_text, "revision of auth store is old") != NULL) {
+        return RF_EAUTH;
+    }
+    return call->status == GRPC_INVALID_ARGUMENT ? -EINVAL : -EIO;
 }
 
 static void fail_by_status(struct rf_etcd_call *call)
@@ -493,8 +514,11 @@ static void fail_by_status(struct rf_etcd_call *call)
             return;
         }
     }
-    (code == RF_EUNAVAILABLE || code == -ETIMEDOUT ? fail_endpoint : fail)(call, code,
-                                                                           call->status_text);
+    if (code == RF_EUNAVAILABLE || code == -ETIMEDOUT) {
+        fail_endpoint(call, code, call->status_text);
+    } else {
+        fail(call, code, call->status_text);
+    }
 }
 
 static void fail_by_result(struct rf_etcd_call *call)
@@ -553,7 +577,11 @@ static void fail_by_deadline(struct rf_etcd_call *call)
     /* The endpoint is not at fault if the call spent most of its time waiting to be sent. */
     const bool had_time =
         call->state == RUNNING && call->sent_ns + call->timeout_ms * RF_MS / 2 <= call->deadline_ns;
-    (had_time ? fail_endpoint : fail)(call, -ETIMEDOUT, text);
+    if (had_time) {
+        fail_endpoint(call, -ETIMEDOUT, text);
+    } else {
+        fail(call, -ETIMEDOUT, text);
+    }
 }
 
 /* Runs a call's callbacks. A call ends as soon as its gRPC status arrives, without waiting for
@@ -568,6 +596,8 @@ static void deliver(struct rf_etcd_call *call, uint64_t now_ns)
         fail_endpoint(call, RF_EUNAVAILABLE, "the stream has ended");
     } else if (call->state == RUNNING && call->status != GRPC_NONE) {
         fail_by_status(call);
+    } else if (call->state == RUNNING && call->transfer.is_done && call->needs_connection) {
+        set_state(call, WAITING);
     } else if (call->state == RUNNING && call->transfer.is_done) {
         fail_by_result(call);
     } else if (call->state <= RUNNING && now_ns >= call->deadline_ns) {

@@ -59,6 +59,7 @@ struct rf_etcd_call;
  *   RF_EAUTH         the credentials are missing, unreadable or wrong
  *   RF_EDENIED       the user lacks a permission
  *   RF_ENOTFOUND     there is no such etcd lease
+ *   -EINVAL          etcd has refused the request, for example because of its size
  *   -ERANGE          the revision is compacted, or in the future
  *   -ENOSPC          etcd's quota is full, or it has too many requests
  *   RF_ELIMIT        a response exceeds RF_ETCD_MESSAGE_SIZE_MAX

@@ -136,6 +136,7 @@ class Gate:
         self.drops = None  # a pattern; a connection whose client sends it carries nothing more
         self.latency_s = 0  # added to each request
         self.lists_count = 0
+        self.breaks = None  # a pattern; the next request that has it reaches etcd, and then its connection breaks
         self._clients = []
         self._listener = socket.create_server((cluster.ip, 0))
         self.url = f"http://{cluster.ip}:{self._listener.getsockname()[1]}"
@@ -208,6 +209,11 @@ class Gate:
                         if not (data := ready.fileobj.recv(65536)) or (ready.fileobj is client and self._is_dropped(client, data)):
                             return
                         if ready.fileobj is client:
+                            self.lists_count += bool(re.search(self.LIST.removeprefix(b"^"), data, re.DOTALL))
                             time.sleep(self.latency_s)
                         if not (is_held and self.is_frozen):
                             ready.data.sendall(data)
+                        if ready.fileobj is client and (pattern := self.breaks) and re.search(pattern, data):
+                            self.breaks = None
+                            time.sleep(0.2)
+                            return
