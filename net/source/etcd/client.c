@@ -622,7 +622,10 @@ static uint64_t send_calls(struct rf_etcd_client *client, uint64_t now_ns)
             authenticate(client, &err) < 0) {
             fail_waiting_calls(client, &err);
         }
-        const bool has_room = call->method->is_stream || client->unary_count < RF_ETCD_CALLS_MAX;
+        /* Revocations come in bursts, and must not delay the calls that clients wait for. */
+        const size_t count_max =
+            call->method == &methods[RF_ETCD_REVOKE] ? RF_ETCD_CALLS_MAX / 2 : RF_ETCD_CALLS_MAX;
+        const bool has_room = call->method->is_stream || client->unary_count < count_max;
         if (call->state == WAITING && (call->method == &methods[RF_ETCD_AUTHENTICATE] ||
                                        (has_room && !client->needs_token))) {
             send_call(call, now_ns);

@@ -13,10 +13,12 @@
 
 #include "core/base/alloc.h"
 #include "core/base/clock.h"
+#include "core/base/map.h"
 #include "core/base/text.h"
 #include "core/os/loop.h"
 #include "net/source/driver.h"
 #include "net/source/etcd/follower.h"
+#include "net/source/etcd/lease/batch.h"
 #include "net/source/etcd/lease/leases.h"
 #include "net/source/etcd/options.h"
 #include "net/source/etcd/seals.h"
@@ -26,7 +28,7 @@
 enum {
     FDS_MAX = 96,
     STORE_SIZE_MAX = 512 << 20,
-    SEAL_CALLS_MAX = 8,
+    SEALS_UNDER_WAY_MAX = 2 * RF_ETCD_OPERATIONS_MAX,
     SEAL_TIMEOUT_MS = 5000,
     SEAL_WARNING_INTERVAL_S = 60,
     /* The loop runs at least once per TURN_MS. If a turn takes PAUSE_MS, the process was paused. */
@@ -51,7 +53,9 @@ struct rf_etcd_source {
     uint64_t confirmed_ns; /* the time last passed to rf_mirror_confirm */
     uint64_t stale_at_ns;  /* when the last proof that the store is current runs out */
     uint64_t turn_ns;      /* when run_seals was last called */
-    size_t seal_calls_count;
+    /* Seals share no transaction with leases, because all registries compete to write them. */
+    struct rf_etcd_batcher seal_batcher;
+    size_t seals_under_way;
     uint64_t seal_pause_ns; /* after a failed seal write, no seal is sent before this time */
     /* Rate-limits warnings about failed seal writes. The limit is reset when the error code differs
      * from the previous code, `seal_log_code`. */
@@ -144,7 +148,7 @@ static void on_sealed(void *context, const void *response, const struct rf_error
 {
     (void)response;
     struct rf_etcd_source *source = context;
-    source->seal_calls_count--;
+    source->seals_under_way--;
     if (failure == NULL) {
         return;
     }
@@ -182,9 +186,9 @@ static void send_seal(struct rf_etcd_source *source, const struct rf_etcd_propos
     request.n_compare = request.n_success = 1;
     request.compare = (Etcd__Compare *[]){&compare};
     request.success = (Etcd__Operation *[]){&operation};
-    source->seal_calls_count++;
-    (void)rf_etcd_call_start(source->client, RF_ETCD_TXN, &request.base, SEAL_TIMEOUT_MS, on_sealed,
-                             source);
+    source->seals_under_way++;
+    rf_etcd_batcher_add(&source->seal_batcher, &request, rf_map_hash(0, proposal->group, NULL),
+                        on_sealed, source);
     free(text);
 }
 
@@ -202,10 +206,11 @@ static uint64_t run_seals(struct rf_etcd_source *source)
     next_ns = rf_earlier(next_ns, rf_etcd_silence_detector_run(&source->detector, now.ns));
     rf_mirror_set_partial(source->mirror, rf_etcd_seals_status(source->seals).lacks_groups);
     struct rf_etcd_proposal proposal;
-    while (now.ns >= source->seal_pause_ns && source->seal_calls_count < SEAL_CALLS_MAX &&
+    while (now.ns >= source->seal_pause_ns && source->seals_under_way < SEALS_UNDER_WAY_MAX &&
            rf_etcd_seals_propose(source->seals, now, &proposal)) {
         send_seal(source, &proposal);
     }
+    next_ns = rf_earlier(next_ns, rf_etcd_batcher_run(&source->seal_batcher, now.ns));
     /* `proven_ns` is the last time when the copy of etcd's keys was known to be current.
      * rf_mirror_confirm declares the mirror current as of that time, so call it only after all
      * groups in etcd are published or held. Otherwise a group that still waits for its seal would
@@ -288,6 +293,8 @@ static int open_parts(struct rf_etcd_source *source, struct rf_error *err)
         options->prefix, STORE_SIZE_MAX, source, on_changed, on_committed, .skipped = on_skipped}));
     source->seals = RF_MUST(rf_etcd_seals_new(&(struct rf_etcd_seals_config){
         source->config.placement, source, publish, highest_token, find_published, on_kept}));
+    source->seal_batcher =
+        (struct rf_etcd_batcher){.client = source->client, .timeout_ms = SEAL_TIMEOUT_MS};
     source->detector = (struct rf_etcd_silence_detector){
         .client = source->client, .store = source->store, .seals = source->seals};
     source->leases =
@@ -342,6 +349,7 @@ static void free_source(void *state)
     rf_etcd_leases_free(source->leases);
     rf_loop_close(&source->loop);
     rf_etcd_client_free(source->client);
+    rf_etcd_batcher_fini(&source->seal_batcher);
     rf_etcd_seals_free(source->seals);
     rf_etcd_store_free(source->store);
     rf_mirror_free(source->mirror);

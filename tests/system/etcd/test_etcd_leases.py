@@ -112,6 +112,42 @@ def test_a_put_at_a_registry_that_lags_is_not_taken_for_a_renewal(cluster):
     assert '"weight":1' in etcd.get(key("it"))[key("it")]
 
 
+@pytest.mark.both_etcds
+@pytest.mark.parametrize("operations_max", [128, 10])
+def test_writes_that_share_a_transaction_fail_separately(cluster, operations_max):
+    """The registry's watch lags, so it plans to create keys that services have put."""
+    etcd = cluster.etcd(1, "--max-txn-ops", operations_max)
+    gate = Gate(cluster, etcd.nodes[0], Gate.WATCH)
+    gate.release()
+    registry = current(cluster, gate.url)
+    names = [f"m{number}" for number in range(24)]
+    taken = {key(name): json.dumps(endpoint()) for name in names[::5]}
+    gate.is_frozen = True
+    etcd.put_all(taken)
+    with concurrent.futures.ThreadPoolExecutor(len(names)) as pool:
+        def settle(name):
+            return until(lambda: (status := put(registry, name, instance=1)) != 503 and status)
+        statuses = pool.map(settle, names)
+        until(lambda: len(etcd.get("regfast/members/")) > len(taken))
+        gate.disconnect_and_hold_again()
+        gate.is_frozen = False
+        gate.release()
+        assert list(statuses) == [409 if key(name) in taken else 200 for name in names]
+    assert taken.items() <= etcd.get("regfast/members/").items()
+    await_token(registry, *names)
+
+
+def test_a_write_whose_reply_is_lost_keeps_its_lease(cluster):
+    etcd = cluster.etcd()
+    gate = Gate(cluster, etcd.nodes[0], Gate.WATCH)
+    gate.release()
+    registry = current(cluster, gate.url)
+    gate.breaks = rb"regfast/members/web/it"
+    until(lambda: put(registry, "it", instance=1) == 200)
+    assert put(registry, "other") == 200
+    await_token(registry, "it", "other")
+
+
 def test_a_key_that_a_service_has_put_is_never_harmed(store):
     registry, etcd = store.registry(), store.etcd
     lease = etcd.call("lease/grant", {"TTL": 600})["ID"]
@@ -212,8 +248,8 @@ def test_crashes_wait_for_a_slow_etcd_longer_than_a_request_would(cluster):
     gate.release()
     registry = current(cluster, gate.url)
     with concurrent.futures.ThreadPoolExecutor(8) as pool:
-        connections = list(pool.map(lambda number: registry.hold("web", f"m{number}", close_grace=number % 2), range(200)))
-    gate.latency_s = 0.3  # 16 writes run at a time, so the last ones wait for much longer than 4 s
+        connections = list(pool.map(lambda number: registry.hold("web", f"m{number}", close_grace=number % 2), range(120)))
+    gate.latency_s = 0.3  # 24 leases are requested at a time, so the last ones wait for much longer than 4 s
     for connection in connections:
         connection.close()
     until(lambda: not registry.alive("web"), "all have crashed")

@@ -68,8 +68,8 @@ static void set_operation(struct part *part, enum rf_etcd_kind kind,
 }
 
 void rf_etcd_commit(const struct rf_etcd_view *view, const struct rf_etcd_plan *plan,
-                    const int64_t granted[RF_ETCD_GRANTS_COUNT], uint64_t timeout_ms,
-                    rf_etcd_callback *callback, void *context)
+                    const int64_t granted[RF_ETCD_GRANTS_COUNT], struct rf_etcd_batcher *batcher,
+                    uint64_t subject, rf_etcd_callback *callback, void *context)
 {
     struct part parts[RF_ETCD_KINDS_COUNT];
     Etcd__Compare *compares[RF_ETCD_KINDS_COUNT + 1];
@@ -100,8 +100,7 @@ void rf_etcd_commit(const struct rf_etcd_view *view, const struct rf_etcd_plan *
         marks = compare_marks(view, plan->group, range);
         compares[request.n_compare++] = &marks;
     }
-    (void)rf_etcd_call_start(view->client, RF_ETCD_TXN, &request.base, timeout_ms, callback,
-                             context);
+    rf_etcd_batcher_add(batcher, &request, subject, callback, context);
     for (int kind = 0; kind < RF_ETCD_KINDS_COUNT; kind++) {
         free(parts[kind].value);
     }

@@ -6,15 +6,15 @@
 #ifndef RF_NET_SOURCE_ETCD_LEASE_COMMIT_H
 #define RF_NET_SOURCE_ETCD_LEASE_COMMIT_H
 
-#include "net/source/etcd/client.h"
+#include "net/source/etcd/lease/batch.h"
 #include "net/source/etcd/lease/plan.h"
 #include "net/source/etcd/view.h"
 
-/* Starts the transaction. `granted` holds the ids of the new etcd leases that the plan asks for. If
+/* Queues the transaction. `granted` holds the ids of the new etcd leases that the plan asks for. If
  * the plan has no writes, the transaction only checks that the keys which the plan has read are
- * unchanged. `callback` gets an Etcd__TxnResponse. */
+ * unchanged. The last four arguments are those of rf_etcd_batcher_add. */
 void rf_etcd_commit(const struct rf_etcd_view *view, const struct rf_etcd_plan *plan,
-                    const int64_t granted[RF_ETCD_GRANTS_COUNT], uint64_t timeout_ms,
-                    rf_etcd_callback *callback, void *context);
+                    const int64_t granted[RF_ETCD_GRANTS_COUNT], struct rf_etcd_batcher *batcher,
+                    uint64_t subject, rf_etcd_callback *callback, void *context);
 
 #endif

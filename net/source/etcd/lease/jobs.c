@@ -32,6 +32,9 @@ enum {
     /* If the watch on etcd goes down, jobs wait this long for it to recover before they fail. */
     AWAY_WAIT_MS = 1000,
     FAILURES_MAX = 8,
+    /* No job becomes active while this many etcd leases are being requested or revoked. That leaves
+     * calls for the transactions of jobs and of seals. */
+    LEASE_CALLS_MAX = RF_ETCD_CALLS_MAX - 2 * RF_ETCD_BATCH_CALLS_MAX,
     /* At most this many unused etcd leases are being revoked at a time. Further unused etcd leases
      * are left to expire. */
     REVOCATIONS_MAX = 1024,
@@ -69,6 +72,7 @@ static void move(struct rf_etcd_job *job, enum rf_etcd_job_state state)
 void rf_etcd_jobs_add(struct rf_etcd_jobs *jobs, struct rf_etcd_job *job, uint64_t hash)
 {
     job->jobs = jobs;
+    job->hash = hash;
     job->state = RF_ETCD_JOB_READY;
     struct rf_hash_table_link *last = rf_hash_table_find(&jobs->last_by_name, hash);
     if (last != NULL) {
@@ -83,18 +87,25 @@ void rf_etcd_jobs_add(struct rf_etcd_jobs *jobs, struct rf_etcd_job *job, uint64
     rf_list_append(&jobs->lists[job->state], &job->link);
 }
 
-static bool activate(struct rf_etcd_job *job)
+/* Activates the oldest job in RF_ETCD_JOB_QUEUED, if there is room for it. */
+static void activate_next(struct rf_etcd_jobs *jobs)
 {
-    struct rf_etcd_jobs *jobs = job->jobs;
-    if (!job->is_active && jobs->active_count < RF_ETCD_JOBS_ACTIVE_MAX) {
-        jobs->active[jobs->active_count++] = job;
-        job->is_active = true;
+    struct rf_etcd_job *job = first(jobs, RF_ETCD_JOB_QUEUED);
+    if (job == NULL || jobs->active_count == RF_ETCD_JOBS_ACTIVE_MAX ||
+        jobs->grants_count + jobs->revocations_count >= LEASE_CALLS_MAX) {
+        return;
     }
-    return job->is_active;
+    jobs->active[jobs->active_count++] = job;
+    job->is_active = true;
+    if (job->order.write == NULL) {
+        /* No client waits for this job or would repeat it, so its time in the queue does not
+         * count. Otherwise, when many members crash at once, some would stay for their TTL. */
+        job->deadline_ns = rf_clock_ns() + JOB_TIMEOUT_MS * RF_MS;
+    }
+    move(job, RF_ETCD_JOB_READY);
 }
 
-/* Unblocks the jobs that wait for `job`. The next job of the same member becomes ready. If `job`
- * was active, the oldest job in RF_ETCD_JOB_QUEUED becomes active in its place. */
+/* Unblocks the jobs that wait for `job`: the next job of the same member, and the queued ones. */
 static void make_way(struct rf_etcd_job *job)
 {
     struct rf_etcd_jobs *jobs = job->jobs;
@@ -110,15 +121,6 @@ static void make_way(struct rf_etcd_job *job)
             jobs->active[i] = jobs->active[--jobs->active_count];
             job->is_active = false;
         }
-    }
-    struct rf_etcd_job *oldest = first(jobs, RF_ETCD_JOB_QUEUED);
-    if (oldest != NULL && activate(oldest)) {
-        if (oldest->order.write == NULL) {
-            /* No client waits for this job or would repeat it, so its time in the queue does not
-             * count. Otherwise, when many members crash at once, some would stay for their TTL. */
-            oldest->deadline_ns = rf_clock_ns() + JOB_TIMEOUT_MS * RF_MS;
-        }
-        move(oldest, RF_ETCD_JOB_READY);
     }
 }
 
@@ -156,6 +158,9 @@ static void finish(struct rf_etcd_job *job)
 static void fail(struct rf_etcd_job *job, const char *reason, const char *remedy)
 {
     struct rf_etcd_jobs *jobs = job->jobs;
+    if (job->had_conflict) { /* keys may use the etcd leases: see forget_used_leases */
+        memset(job->granted, 0, sizeof(job->granted));
+    }
     job->result = (struct rf_lease_result){0};
     (void)rf_error_set(&job->outcome, RF_EUNAVAILABLE, "cannot write to etcd: %s; %s", reason,
                        remedy);
@@ -226,6 +231,7 @@ static void on_granted(void *context, const void *response, const struct rf_erro
 {
     (void)response;
     struct rf_etcd_job *job = context;
+    job->jobs->grants_count--;
     if (failure != NULL) {
         job->granted[job->granting] = 0;
         take_failure(job, failure);
@@ -239,6 +245,7 @@ static void on_committed(void *context, const void *message, const struct rf_err
     struct rf_etcd_job *job = context;
     const Etcd__TxnResponse *response = message;
     if (failure == NULL && !response->succeeded) {
+        job->had_conflict = true;
         sync_to(job, job->revision + 1);
         return;
     }
@@ -301,6 +308,7 @@ static bool grant_next(struct rf_etcd_job *job, const struct rf_etcd_plan *plan)
             job->granting = grant;
             job->deadline_ns += job->is_extended ? 0 : EXTENSION_MS * RF_MS;
             job->is_extended = true;
+            jobs->grants_count++;
             call(job, RF_ETCD_GRANT, &request.base, on_granted);
             return true;
         }
@@ -327,6 +335,21 @@ static void advance_without_room(struct rf_etcd_job *job, const struct rf_etcd_p
     }
 }
 
+/* libcurl repeats a call whose reused connection has broken. If the first attempt took effect, the
+ * job sees only a conflict, although a key has its new etcd lease. That lease must not be revoked.
+ */
+static void forget_used_leases(struct rf_etcd_job *job, const struct rf_etcd_plan *plan)
+{
+    for (int kind = 0; kind < RF_ETCD_KINDS_COUNT; kind++) {
+        const struct rf_etcd_entry *read = plan->steps[kind].before;
+        for (int grant = 0; read != NULL && grant < RF_ETCD_GRANTS_COUNT; grant++) {
+            if (job->granted[grant] == read->lease) {
+                job->granted[grant] = 0;
+            }
+        }
+    }
+}
+
 /* Plans the job from the current store. Returns false if the job must end at once, with the error
  * in `job->outcome`. */
 static bool make_plan(struct rf_etcd_job *job, struct rf_etcd_plan *plan)
@@ -342,6 +365,7 @@ static bool make_plan(struct rf_etcd_job *job, struct rf_etcd_plan *plan)
     plan->kept = kept != NULL && kept->lease.member.instance != 0 ? &kept->lease : NULL;
     plan->has_unknown_members = hold != NULL && hold->unknown_count > 0;
     job->outcome.code = jobs->plan(jobs, job, plan);
+    forget_used_leases(job, plan);
     job->result.instance = plan->result.instance;
     job->result.ttl_s = plan->result.ttl_s;
     job->writes = rf_etcd_plan_writes(plan);
@@ -372,13 +396,14 @@ static void advance(struct rf_etcd_job *job)
     } else if (!job->writes &&
                (job->is_verified || plan.follows || job->task != RF_ETCD_TASK_ORDER)) {
         succeed(job);
-    } else if (!activate(job)) {
+    } else if (!job->is_active) {
         move(job, RF_ETCD_JOB_QUEUED);
     } else if (job->is_etcd_full) {
         advance_without_room(job, &plan);
     } else if (!grant_next(job, &plan)) {
         job->unused_count = rf_etcd_plan_unused_leases(&plan, job->unused);
-        rf_etcd_commit(jobs->view, &plan, job->granted, CALL_TIMEOUT_MS, on_committed, job);
+        rf_etcd_commit(jobs->view, &plan, job->granted, &jobs->batcher, job->hash, on_committed,
+                       job);
         move(job, RF_ETCD_JOB_CALLING);
     }
 }
@@ -413,6 +438,15 @@ static uint64_t review(struct rf_etcd_jobs *jobs, enum rf_etcd_job_state state, 
     return next_ns;
 }
 
+/* Queued jobs come last, because the others may still request etcd leases. */
+static struct rf_etcd_job *next_ready(struct rf_etcd_jobs *jobs)
+{
+    if (first(jobs, RF_ETCD_JOB_READY) == NULL) {
+        activate_next(jobs);
+    }
+    return first(jobs, RF_ETCD_JOB_READY);
+}
+
 uint64_t rf_etcd_jobs_run(struct rf_etcd_jobs *jobs, const struct rf_etcd_view *view)
 {
     const uint64_t now_ns = rf_clock_ns();
@@ -421,12 +455,14 @@ uint64_t rf_etcd_jobs_run(struct rf_etcd_jobs *jobs, const struct rf_etcd_view *
         jobs->random.state = rf_random_seed();
         jobs->renewals = (struct rf_etcd_renewals){
             .client = view->client, .callback = on_renewed, .context = jobs};
+        jobs->batcher =
+            (struct rf_etcd_batcher){.client = view->client, .timeout_ms = CALL_TIMEOUT_MS};
     }
     jobs->away_ns = view->is_current ? 0 : jobs->away_ns != 0 ? jobs->away_ns : now_ns;
     const uint64_t give_up_ns = jobs->away_ns + AWAY_WAIT_MS * RF_MS;
     const bool is_waiting = !view->is_current && now_ns < give_up_ns;
     uint64_t next_ns = review(jobs, RF_ETCD_JOB_SYNCING, now_ns);
-    for (struct rf_etcd_job *job; !is_waiting && (job = first(jobs, RF_ETCD_JOB_READY)) != NULL;) {
+    for (struct rf_etcd_job *job; !is_waiting && (job = next_ready(jobs)) != NULL;) {
         if (job->order.write != NULL && !job->is_active && !job->is_renewed &&
             rf_pending_write_is_abandoned(job->order.write)) {
             job->result = (struct rf_lease_result){0};
@@ -442,6 +478,7 @@ uint64_t rf_etcd_jobs_run(struct rf_etcd_jobs *jobs, const struct rf_etcd_view *
     }
     next_ns = rf_earlier(next_ns, review(jobs, RF_ETCD_JOB_SHOWING, now_ns));
     next_ns = rf_earlier(next_ns, rf_etcd_renewals_run(&jobs->renewals, now_ns));
+    next_ns = rf_earlier(next_ns, rf_etcd_batcher_run(&jobs->batcher, now_ns));
     return rf_earlier(next_ns, is_waiting ? give_up_ns : UINT64_MAX);
 }
 
@@ -455,5 +492,6 @@ void rf_etcd_jobs_fini(struct rf_etcd_jobs *jobs)
             jobs->finish(jobs, job);
         }
     }
+    rf_etcd_batcher_fini(&jobs->batcher);
     rf_hash_table_fini(&jobs->last_by_name);
 }

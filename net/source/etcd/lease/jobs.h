@@ -5,7 +5,7 @@
  * requests etcd leases, sends the plan as a transaction, and waits until lookups show the write.
  *
  * The jobs of one member run in the order in which they were added. Only a limited number of jobs,
- * the "active" ones, may request etcd leases and send transactions.
+ * the "active" ones, may request etcd leases and send transactions, which they share (batch.h).
  *
  * Threads: the etcd thread, except for rf_etcd_job_new.
  */
@@ -16,13 +16,12 @@
 #include "core/base/log.h"
 #include "core/base/random.h"
 #include "net/lease/backend.h"
+#include "net/source/etcd/lease/batch.h"
 #include "net/source/etcd/lease/plan.h"
 #include "net/source/etcd/lease/renewals.h"
 #include "net/source/etcd/view.h"
 
-/* The limit on active jobs. It leaves half of the etcd client's concurrent calls for other
- * requests, such as the writes of fencing tokens (seals.h). */
-enum { RF_ETCD_JOBS_ACTIVE_MAX = RF_ETCD_CALLS_MAX / 2 };
+enum { RF_ETCD_JOBS_ACTIVE_MAX = 128 };
 
 enum rf_etcd_task {
     /* Performs a client's write, which the lease source has submitted. */
@@ -66,6 +65,7 @@ struct rf_etcd_job {
     struct rf_list_link link;
     /* Links the job into `last_by_name` while it is the newest job of its member. */
     struct rf_hash_table_link by_name;
+    uint64_t hash;
     struct rf_etcd_job *successor;
     uint64_t deadline_ns;
     unsigned failures_count;
@@ -82,6 +82,7 @@ struct rf_etcd_job {
      * result of a renewal makes that transaction unnecessary. */
     bool is_verified;
     bool is_committed;
+    bool had_conflict;
     bool is_etcd_full;
     int64_t dead_lease;
     int64_t granted[RF_ETCD_GRANTS_COUNT]; /* ids of new, still unused etcd leases; 0: none */
@@ -114,8 +115,10 @@ struct rf_etcd_jobs {
     struct rf_hash_table last_by_name;
     struct rf_etcd_job *active[RF_ETCD_JOBS_ACTIVE_MAX];
     size_t active_count;
+    size_t grants_count;      /* how many etcd leases are being requested now */
     size_t revocations_count; /* how many unused etcd leases are being revoked now */
     struct rf_etcd_renewals renewals;
+    struct rf_etcd_batcher batcher;
     struct rf_random random;
     uint64_t away_ns; /* when the watch on etcd went down; 0: the watch is running */
     struct rf_log_limit failure_log;

@@ -23,7 +23,7 @@ enum {
     /* Limits the concurrent jobs of type RF_ETCD_TASK_RECORD, which make writes that no client asks
      * for, such as storing check results. Without the limit, many failing checks could occupy all
      * active jobs and delay the writes of clients. */
-    RECORD_JOBS_MAX = RF_ETCD_JOBS_ACTIVE_MAX / 2,
+    RECORD_JOBS_MAX = RF_ETCD_JOBS_ACTIVE_MAX / 4,
     RECORD_RETRY_MS = 1000,
     /* Each registry that runs health checks announces that in an etcd key with this TTL. When the
      * key expires, other registries take over the checks. */
