@@ -104,7 +104,7 @@ static void watch(struct rf_slice bytes)
 /* Returns NULL if the value is malformed. */
 static char *rewrite(enum rf_etcd_kind kind, struct rf_slice text)
 {
-    struct rf_etcd_value *value;
+    union rf_etcd_value *value;
     size_t size;
     if (rf_etcd_value_parse(kind, text, &value, &size, NULL) < 0) {
         return NULL;
@@ -122,10 +122,10 @@ static void import(struct rf_slice input)
     if (rf_etcd_import_parse_key(&any, input, &name, NULL) == 0) {
         RF_ASSERT(name.group[0] != '\0' && rf_etcd_last_segment(name.id)[0] != '\0');
     }
-    struct rf_etcd_value *value;
+    union rf_etcd_value *value;
     size_t size;
     if (rf_etcd_import_parse_value(&any, "id", input, &value, &size, NULL) == 0) {
-        RF_ASSERT(strchr(value->fields.member.addr, ':') != NULL);
+        RF_ASSERT(strchr(value->lease.member.addr, ':') != NULL);
         free(value);
     }
 }

@@ -127,7 +127,7 @@ static bool is_generated(const char *id)
 }
 
 int rf_etcd_import_parse_value(const struct rf_etcd_import *import, const char *id,
-                               struct rf_slice text, struct rf_etcd_value **ret_value,
+                               struct rf_slice text, union rf_etcd_value **ret_value,
                                size_t *ret_size, struct rf_error *err)
 {
     json_t *root = NULL;
@@ -140,7 +140,7 @@ int rf_etcd_import_parse_value(const struct rf_etcd_import *import, const char *
                                       follow(root, format->meta), ret_value, ret_size);
         }
         if (code == 0) {
-            struct rf_member *member = &(*ret_value)->fields.member;
+            struct rf_member *member = &(*ret_value)->lease.member;
             member->id = is_plain || is_generated(id) ? member->addr : NULL;
             if (format->weight_default != 0) {
                 read_weight(format, follow(root, format->weight), member);

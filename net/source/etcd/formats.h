@@ -27,7 +27,7 @@ RF_NODISCARD int rf_etcd_import_parse_key(const struct rf_etcd_import *import, s
 /* As rf_etcd_value_parse. It also sets the member's id, if that is its address. `id` is from
  * rf_etcd_import_parse_key. */
 RF_NODISCARD int rf_etcd_import_parse_value(const struct rf_etcd_import *import, const char *id,
-                                            struct rf_slice text, struct rf_etcd_value **ret_value,
+                                            struct rf_slice text, union rf_etcd_value **ret_value,
                                             size_t *ret_size, struct rf_error *err);
 
 #endif

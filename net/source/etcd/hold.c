@@ -16,13 +16,12 @@ static_assert(offsetof(struct rf_etcd_kept, lease.member.id) == 0, "an item star
 struct rf_member rf_etcd_member_of(const struct rf_etcd_keys *keys,
                                    const struct rf_etcd_entry *entry)
 {
-    struct rf_member member = entry->value->fields.member;
-    if (entry->value->fields.check == NULL) {
+    struct rf_member member = entry->value->lease.member;
+    if (entry->value->lease.check == NULL) {
         return member;
     }
-    const struct rf_etcd_value *check =
-        rf_etcd_value_for(rf_etcd_keys_find(keys, RF_ETCD_CHECK, member.id), member.instance);
-    const struct rf_member *result = check != NULL ? &check->fields.member : NULL;
+    const struct rf_etcd_verdict *result =
+        rf_etcd_verdict_of(rf_etcd_keys_find(keys, RF_ETCD_CHECK, member.id), member.instance);
     if (result != NULL && !member.is_unhealthy &&
         (result->is_unhealthy || result->since_ms > member.since_ms)) {
         member.since_ms = result->since_ms;
@@ -49,14 +48,13 @@ static bool is_ready_key(const struct rf_etcd_keys *keys, const struct rf_etcd_e
     return entry != NULL && entry->value != NULL && is_ready(rf_etcd_member_of(keys, entry));
 }
 
-struct rf_etcd_value rf_etcd_count_leases(const struct rf_etcd_keys *keys)
+struct rf_etcd_seal rf_etcd_count_leases(const struct rf_etcd_keys *keys)
 {
-    struct rf_etcd_value seal = {0};
+    struct rf_etcd_seal seal = {0};
     RF_TREE_EACH(struct rf_etcd_entry, entry, keys->trees[RF_ETCD_MEMBER]) {
-        if (is_ready_key(keys, entry) && entry->value->fields.member.ttl_s != 0) {
+        if (is_ready_key(keys, entry) && entry->value->lease.member.ttl_s != 0) {
             seal.leases_count++;
-            seal.fields.member.ttl_s =
-                MAX(seal.fields.member.ttl_s, entry->value->fields.member.ttl_s);
+            seal.ttl_s = MAX(seal.ttl_s, entry->value->lease.member.ttl_s);
         }
     }
     return seal;
@@ -68,7 +66,7 @@ static bool is_missing(const struct rf_etcd_keys *keys, const struct rf_member *
 {
     const struct rf_etcd_entry *ended = rf_etcd_keys_find(keys, RF_ETCD_ENDED, member->id);
     return !is_ready_key(keys, rf_etcd_keys_find(keys, RF_ETCD_MEMBER, member->id)) &&
-           (ended == NULL || rf_etcd_tombstone_find(ended->value, member->instance) == NULL);
+           rf_etcd_tombstone_find(rf_etcd_ended_of(ended), member->instance) == NULL;
 }
 
 /* ---- time ---- */
@@ -186,7 +184,7 @@ static bool may_keep(const struct rf_etcd_hold *hold, const struct rf_etcd_entry
     if (!is_ready_key(&hold->keys, entry)) {
         return false;
     }
-    return entry->value->fields.member.ttl_s != 0 ||
+    return entry->value->lease.member.ttl_s != 0 ||
            (entry->lease != 0 && rf_etcd_may_return(hold->gaps->outage_ns, now_ns));
 }
 
@@ -202,7 +200,7 @@ static bool keep_expired(struct rf_etcd_hold *hold, const struct rf_etcd_keys *k
             (after != NULL && after->create_revision == before->create_revision)) {
             continue;
         }
-        struct rf_lease lease = before->value->fields;
+        struct rf_lease lease = before->value->lease;
         lease.member = rf_etcd_member_of(&hold->keys, before);
         if (is_missing(keys, &lease.member) && !keep(hold, &lease, before, now_ns)) {
             return false;
@@ -265,7 +263,7 @@ bool rf_etcd_hold_update(struct rf_etcd_hold *hold, const struct rf_etcd_keys *k
 }
 
 bool rf_etcd_hold_restore(struct rf_etcd_hold *hold, const struct rf_etcd_keys *keys,
-                          const struct rf_source_group *saved, const struct rf_etcd_value *seal,
+                          const struct rf_source_group *saved, const struct rf_etcd_seal *seal,
                           uint64_t now_ns)
 {
     for (size_t i = 0; saved != NULL && i < saved->count; i++) {
@@ -278,7 +276,7 @@ bool rf_etcd_hold_restore(struct rf_etcd_hold *hold, const struct rf_etcd_keys *
     }
     if (seal != NULL && (saved == NULL || saved->fencing_token != seal->token)) {
         hold->expected_count = seal->leases_count;
-        hold->expected_wait_s = rf_freshness_wait_s(seal->fields.member.ttl_s);
+        hold->expected_wait_s = rf_freshness_wait_s(seal->ttl_s);
     }
     return true;
 }

@@ -68,7 +68,7 @@ struct rf_member rf_etcd_member_of(const struct rf_etcd_keys *keys,
 
 /* Returns a seal that has only the number of ready leases and their longest TTL. A lease is ready
  * if it has no check, or has ever passed its check. */
-struct rf_etcd_value rf_etcd_count_leases(const struct rf_etcd_keys *keys);
+struct rf_etcd_seal rf_etcd_count_leases(const struct rf_etcd_keys *keys);
 
 /* Ends the hold, because `keys` are published as they are. Empty `keys` free all memory. */
 void rf_etcd_hold_reset(struct rf_etcd_hold *hold, const struct rf_etcd_keys *keys);
@@ -78,7 +78,7 @@ void rf_etcd_hold_reset(struct rf_etcd_hold *hold, const struct rf_etcd_keys *ke
  * rf_etcd_hold_update next. Returns false if out of memory. */
 RF_NODISCARD bool rf_etcd_hold_restore(struct rf_etcd_hold *hold, const struct rf_etcd_keys *keys,
                                        const struct rf_source_group *saved,
-                                       const struct rf_etcd_value *seal, uint64_t now_ns);
+                                       const struct rf_etcd_seal *seal, uint64_t now_ns);
 
 /* Keeps the members that have expired since the last call, and drops those that are back or have a
  * tombstone. Returns false if out of memory; call it again later. Cost: O(changed keys). */

@@ -65,7 +65,7 @@ static int compare(const void *left, const void *right)
 {
     const struct rf_etcd_entry *a = left;
     const struct rf_etcd_entry *b = right;
-    int order = strcmp(a->value->fields.member.id, b->value->fields.member.id);
+    int order = strcmp(a->value->lease.member.id, b->value->lease.member.id);
     if (order == 0) {
         order = (a->mod_revision < b->mod_revision) - (a->mod_revision > b->mod_revision);
     }
@@ -163,7 +163,7 @@ static bool put_group(struct source *source, const char *name)
         /* After a crash and a restart, a member has two keys until its old lease expires. */
         struct rf_source_group group = {.name = name, .is_claimed = count > 0, .members = members};
         for (size_t i = 0; i < count; i++) {
-            const struct rf_member *member = &entries[i].value->fields.member;
+            const struct rf_member *member = &entries[i].value->lease.member;
             group.can_expire |= entries[i].lease != 0;
             if (group.count == 0 || strcmp(members[group.count - 1].id, member->id) != 0) {
                 members[group.count++] = *member;

@@ -129,47 +129,56 @@ int rf_etcd_key_parse(const char *prefix, struct rf_slice key, struct rf_etcd_na
 
 /* ---- our fields ---- */
 
-/* Each constant is a set of enum rf_etcd_kind values, as a bit mask. In other_fields below, `.uses`
- * is the set of kinds whose JSON value has the field. */
-enum {
-    MEMBER = 1 << RF_ETCD_MEMBER | 1 << RF_ETCD_STANDBY,
-    STANDBY = 1 << RF_ETCD_STANDBY,
-    SEQUENCE = 1 << RF_ETCD_SEQUENCE,
-    DRAIN = 1 << RF_ETCD_DRAIN,
-    CHECK = 1 << RF_ETCD_CHECK,
-    ENDED = 1 << RF_ETCD_ENDED,
-    VOTES = 1 << RF_ETCD_VOTES,
-    SEAL = 1 << RF_ETCD_SEAL,
-};
-
-#define FIELD(name_, field, type_, ...)                                   \
-    {                                                                     \
-        .name = (name_), .offset = offsetof(struct rf_etcd_value, field), \
-        .type = RF_FIELD_##type_, __VA_ARGS__                             \
+#define FIELD(name_, field, type_, ...)                                                            \
+    {                                                                                              \
+        .name = (name_), .offset = offsetof(union rf_etcd_value, field), .type = RF_FIELD_##type_, \
+        __VA_ARGS__                                                                                \
     }
+#define REASON(field)                                                \
+    FIELD("reason", field, ENUM, .max = RF_MEMBER_REASONS_COUNT - 1, \
+          .names = rf_member_reason_names)
 
-static_assert(offsetof(struct rf_etcd_value, fields) == 0, "rf_lease_fields applies to a value");
-
-/* The scalar JSON fields that are stored in addition to those of rf_lease_fields. A field that is
- * 0, false or NULL is not written. Unknown fields are ignored when reading. */
-static const struct rf_field other_fields[] = {
-    FIELD("instance", fields.member.instance, U64, .uses = CHECK | SEQUENCE | VOTES),
-    FIELD("sequence", fields.sequence, U64, .uses = STANDBY | SEQUENCE),
-    FIELD("awaits_check", fields.awaits_check, FLAG, .uses = STANDBY),
-    FIELD("ttl", fields.member.ttl_s, U32, .uses = ENDED),
-    FIELD("unhealthy", fields.member.is_unhealthy, FLAG, .uses = CHECK),
-    FIELD("failure", fields.member.failure, ENUM, .uses = CHECK, .max = RF_FAILURES_COUNT - 1,
-          .names = rf_failure_names),
-    FIELD("output", fields.member.output, TEXT, .uses = CHECK),
-    FIELD("reason", fields.member.reason, ENUM, .uses = MEMBER | CHECK,
-          .max = RF_MEMBER_REASONS_COUNT - 1, .names = rf_member_reason_names),
-    FIELD("reason", fields.member.output, TEXT, .uses = DRAIN),
-    FIELD("since_ms", fields.member.since_ms, TIME, .uses = MEMBER | DRAIN | CHECK),
-    FIELD("token", token, U64, .uses = SEAL),
-    FIELD("leases", leases_count, U32, .uses = SEAL),
-    FIELD("ttl", fields.member.ttl_s, U32, .uses = SEAL),
-    {0},
+/* The scalar JSON fields of each kind. A member and a standby also have the stored fields of
+ * rf_lease_fields. A field that is 0, false or NULL is not written. Unknown fields are ignored. */
+/* clang-format off */
+static const struct rf_field *const fields_of[RF_ETCD_KINDS_COUNT] = {
+    [RF_ETCD_MEMBER] = (const struct rf_field[]){
+        REASON(lease.member.reason),
+        FIELD("since_ms", lease.member.since_ms, TIME),
+        {0}},
+    [RF_ETCD_STANDBY] = (const struct rf_field[]){
+        FIELD("sequence", lease.sequence, U64),
+        FIELD("awaits_check", lease.awaits_check, FLAG),
+        REASON(lease.member.reason),
+        FIELD("since_ms", lease.member.since_ms, TIME),
+        {0}},
+    [RF_ETCD_DRAIN] = (const struct rf_field[]){
+        FIELD("reason", mark.reason, TEXT),
+        FIELD("since_ms", mark.since_ms, TIME),
+        {0}},
+    [RF_ETCD_CHECK] = (const struct rf_field[]){
+        FIELD("instance", verdict.instance, U64),
+        FIELD("unhealthy", verdict.is_unhealthy, FLAG),
+        FIELD("failure", verdict.failure, ENUM, .max = RF_FAILURES_COUNT - 1,
+              .names = rf_failure_names),
+        FIELD("output", verdict.output, TEXT),
+        REASON(verdict.reason),
+        FIELD("since_ms", verdict.since_ms, TIME),
+        {0}},
+    [RF_ETCD_ENDED] = (const struct rf_field[]){FIELD("ttl", ended.ttl_s, U32), {0}},
+    [RF_ETCD_SEQUENCE] = (const struct rf_field[]){
+        FIELD("instance", sequence.instance, U64),
+        FIELD("sequence", sequence.number, U64),
+        {0}},
+    [RF_ETCD_VOTES] = (const struct rf_field[]){FIELD("instance", votes.instance, U64), {0}},
+    [RF_ETCD_REGISTRY] = (const struct rf_field[]){{0}},
+    [RF_ETCD_SEAL] = (const struct rf_field[]){
+        FIELD("token", seal.token, U64),
+        FIELD("leases", seal.leases_count, U32),
+        FIELD("ttl", seal.ttl_s, U32),
+        {0}},
 };
+/* clang-format on */
 
 #define AT(field) .offset = offsetof(struct rf_etcd_tombstone, field)
 
@@ -345,18 +354,18 @@ static const char *parse_meta(json_t *metadata, char buffer[RF_META_TEXT_SIZE])
     return rf_meta_build(pairs, count, buffer, &meta, NULL) == 0 ? meta : NULL;
 }
 
-static int parse_member(const char *addr, json_t *metadata, unsigned uses,
-                        struct rf_etcd_value *value, char meta[RF_META_TEXT_SIZE],
+static int parse_member(const char *addr, json_t *metadata, enum rf_etcd_kind kind,
+                        union rf_etcd_value *value, char meta[RF_META_TEXT_SIZE],
                         struct rf_error *err)
 {
-    struct rf_member *member = &value->fields.member;
+    struct rf_member *member = &value->lease.member;
     const json_t *ours = json_object_get(metadata, OURS);
     member->addr = addr;
     if (member->addr == NULL) {
         return rf_error_set(err, -EINVAL, "expected a value such as {\"Addr\":\"10.0.0.5:8081\"}");
     }
     if (parse_fields(ours, rf_lease_fields, RF_FIELD_STORED, value, err) < 0 ||
-        parse_fields(ours, other_fields, uses, value, err) < 0) {
+        parse_fields(ours, fields_of[kind], 0, value, err) < 0) {
         return -EINVAL;
     }
     const json_t *weight = json_object_get(ours, "weight");
@@ -364,14 +373,14 @@ static int parse_member(const char *addr, json_t *metadata, unsigned uses,
     if (weight != NULL && !parse_number(weight, RF_REPLICAS_MAX, &number)) {
         return rf_error_set(err, -EINVAL, "field weight: expected 0..%d", RF_REPLICAS_MAX);
     }
-    if (value->fields.check != NULL && member->instance == 0) {
+    if (value->lease.check != NULL && member->instance == 0) {
         return rf_error_set(err, -EINVAL, "field check: register through a registry to get checks");
     }
     member->has_weight = weight != NULL;
     member->weight = (uint32_t)number;
     member->meta = parse_meta(metadata, meta);
 
-    struct rf_lease_request put = {.op = RF_LEASE_PUT, .lease = value->fields};
+    struct rf_lease_request put = {.op = RF_LEASE_PUT, .lease = value->lease};
     put.lease.member.group = put.lease.member.id = "-";
     put.lease.member.ttl_s = member->ttl_s != 0 ? member->ttl_s : RF_LEASE_TTL_S_DEFAULT;
     return rf_lease_request_check(&put, err);
@@ -379,7 +388,7 @@ static int parse_member(const char *addr, json_t *metadata, unsigned uses,
 
 /* ---- seals ---- */
 
-static bool format_seal(json_t *object, const struct rf_etcd_value *seal)
+static bool format_seal(json_t *object, const struct rf_etcd_seal *seal)
 {
     char digest[DIGEST_TEXT_SIZE];
     (void)snprintf(digest, sizeof(digest), "%016" PRIx64 "%016" PRIx64,
@@ -388,7 +397,7 @@ static bool format_seal(json_t *object, const struct rf_etcd_value *seal)
            set_text(object, "placement", RF_PLACEMENT_SPEC_TEXT(seal->placement));
 }
 
-static int parse_seal(const json_t *root, struct rf_etcd_value *seal, struct rf_error *err)
+static int parse_seal(const json_t *root, struct rf_etcd_seal *seal, struct rf_error *err)
 {
     static const char digits[] = "0123456789abcdef";
     const char *digest = text_of(json_object_get(root, "digest"));
@@ -409,59 +418,75 @@ static int parse_seal(const json_t *root, struct rf_etcd_value *seal, struct rf_
 
 /* ---- lists of votes and of tombstones ---- */
 
-static const char *const list_names[RF_ETCD_KINDS_COUNT] = {
-    [RF_ETCD_ENDED] = "instances",
-    [RF_ETCD_VOTES] = "votes",
+/* Storage for the items of a value that is being parsed. */
+union items {
+    struct rf_etcd_tombstone tombstones[RF_ETCD_NUMBERS_MAX];
+    uint64_t numbers[RF_ETCD_NUMBERS_MAX];
 };
 
-static bool format_list(json_t *object, const char *name, const struct rf_etcd_value *value)
+static bool format_votes(json_t *object, const struct rf_etcd_votes *votes)
 {
     json_t *list = json_array();
-    bool is_complete = json_object_set_new(object, name, list) == 0;
-    for (size_t i = 0; is_complete && i < value->numbers_count; i++) {
-        is_complete = json_array_append_new(list, json_integer((json_int_t)value->numbers[i])) == 0;
-    }
-    for (size_t i = 0; is_complete && i < value->tombstones_count; i++) {
-        json_t *item = json_object();
-        is_complete = json_array_append_new(list, item) == 0 &&
-                      format_fields(item, tombstone_fields, 0, &value->tombstones[i]);
+    bool is_complete = json_object_set_new(object, "votes", list) == 0;
+    for (size_t i = 0; is_complete && i < votes->count; i++) {
+        is_complete = json_array_append_new(list, json_integer((json_int_t)votes->numbers[i])) == 0;
     }
     return is_complete;
 }
 
-struct lists {
-    uint64_t numbers[RF_ETCD_NUMBERS_MAX];
-    struct rf_etcd_tombstone tombstones[RF_ETCD_NUMBERS_MAX];
-};
-
-/* Stores the items in `lists`, which must be zeroed, and their number in `value`. */
-static int parse_list(const json_t *object, enum rf_etcd_kind kind, struct rf_etcd_value *value,
-                      struct lists *lists, struct rf_error *err)
+static bool format_tombstones(json_t *object, const struct rf_etcd_ended *ended)
 {
-    const json_t *list = json_object_get(object, list_names[kind]);
-    bool is_valid = json_array_size(list) <= RF_ETCD_NUMBERS_MAX;
-    for (size_t i = 0; is_valid && i < json_array_size(list); i++) {
-        const json_t *item = json_array_get(list, i);
-        if (kind == RF_ETCD_ENDED) {
-            is_valid = parse_fields(item, tombstone_fields, 0, &lists->tombstones[i], err) == 0 &&
-                       lists->tombstones[i].instance != 0;
-            value->tombstones_count++;
-        } else {
-            is_valid = parse_number(item, RF_LEASE_INSTANCE_MAX, &lists->numbers[i]) &&
-                       lists->numbers[i] != 0;
-            value->numbers_count++;
-        }
+    json_t *list = json_array();
+    bool is_complete = json_object_set_new(object, "instances", list) == 0;
+    for (size_t i = 0; is_complete && i < ended->count; i++) {
+        json_t *item = json_object();
+        is_complete = json_array_append_new(list, item) == 0 &&
+                      format_fields(item, tombstone_fields, 0, &ended->tombstones[i]);
     }
-    return is_valid
-               ? 0
-               : rf_error_set(err, -EINVAL, "field %s is invalid; only registries may write it",
-                              list_names[kind]);
+    return is_complete;
 }
 
-const struct rf_etcd_tombstone *rf_etcd_tombstone_find(const struct rf_etcd_value *ended,
+static int fail_list(const char *name, struct rf_error *err)
+{
+    return rf_error_set(err, -EINVAL, "field %s is invalid; only registries may write it", name);
+}
+
+static int parse_votes(const json_t *object, struct rf_etcd_votes *votes, union items *items,
+                       struct rf_error *err)
+{
+    const json_t *list = json_object_get(object, "votes");
+    votes->count = json_array_size(list);
+    for (size_t i = 0; i < votes->count; i++) {
+        if (i == RF_ETCD_NUMBERS_MAX ||
+            !parse_number(json_array_get(list, i), RF_LEASE_INSTANCE_MAX, &items->numbers[i]) ||
+            items->numbers[i] == 0) {
+            return fail_list("votes", err);
+        }
+    }
+    return 0;
+}
+
+/* `items` must be zeroed. */
+static int parse_tombstones(const json_t *object, struct rf_etcd_ended *ended, union items *items,
+                            struct rf_error *err)
+{
+    const json_t *list = json_object_get(object, "instances");
+    ended->count = json_array_size(list);
+    for (size_t i = 0; i < ended->count; i++) {
+        if (i == RF_ETCD_NUMBERS_MAX ||
+            parse_fields(json_array_get(list, i), tombstone_fields, 0, &items->tombstones[i], err) <
+                0 ||
+            items->tombstones[i].instance == 0) {
+            return fail_list("instances", err);
+        }
+    }
+    return 0;
+}
+
+const struct rf_etcd_tombstone *rf_etcd_tombstone_find(const struct rf_etcd_ended *ended,
                                                        uint64_t instance)
 {
-    for (size_t i = 0; ended != NULL && i < ended->tombstones_count; i++) {
+    for (size_t i = 0; ended != NULL && i < ended->count; i++) {
         if (ended->tombstones[i].instance == instance) {
             return &ended->tombstones[i];
         }
@@ -471,24 +496,33 @@ const struct rf_etcd_tombstone *rf_etcd_tombstone_find(const struct rf_etcd_valu
 
 /* ---- values ---- */
 
-static bool is_endpoint(enum rf_etcd_kind kind)
+/* Adds the value's fields to `ours`. Returns false if out of memory. */
+static bool format_ours(json_t *ours, enum rf_etcd_kind kind, const union rf_etcd_value *value)
 {
-    return (MEMBER & (1U << kind)) != 0;
+    if ((rf_etcd_kind_is_lease(kind) &&
+         !format_fields(ours, rf_lease_fields, RF_FIELD_STORED, value)) ||
+        !format_fields(ours, fields_of[kind], 0, value)) {
+        return false;
+    }
+    switch (kind) {
+    case RF_ETCD_ENDED:
+        return format_tombstones(ours, &value->ended);
+    case RF_ETCD_VOTES:
+        return format_votes(ours, &value->votes);
+    case RF_ETCD_SEAL:
+        return format_seal(ours, &value->seal);
+    default:
+        return true;
+    }
 }
 
-char *rf_etcd_value_format(enum rf_etcd_kind kind, const struct rf_etcd_value *value)
+char *rf_etcd_value_format(enum rf_etcd_kind kind, const union rf_etcd_value *value)
 {
     json_t *ours = json_object();
-    bool is_complete =
-        ours != NULL &&
-        (!is_endpoint(kind) || format_fields(ours, rf_lease_fields, RF_FIELD_STORED, value)) &&
-        format_fields(ours, other_fields, 1U << kind, value);
-    if (list_names[kind] != NULL) {
-        is_complete = is_complete && format_list(ours, list_names[kind], value);
-    }
     json_t *root = NULL;
-    if (is_complete && (kind != RF_ETCD_SEAL || format_seal(ours, value))) {
-        root = is_endpoint(kind) ? format_member(&value->fields.member, ours) : json_incref(ours);
+    if (ours != NULL && format_ours(ours, kind, value)) {
+        root = rf_etcd_kind_is_lease(kind) ? format_member(&value->lease.member, ours)
+                                           : json_incref(ours);
     }
     char *text = root != NULL ? json_dumps(root, JSON_COMPACT) : NULL;
     json_decref(root);
@@ -496,44 +530,53 @@ char *rf_etcd_value_format(enum rf_etcd_kind kind, const struct rf_etcd_value *v
     return text;
 }
 
-static struct rf_etcd_value *copy_value(struct rf_etcd_value value, struct lists *lists,
-                                        size_t *ret_size)
+/* Copies a parsed value, its items and all strings into one allocation. `items` may be NULL for a
+ * kind without them. Returns NULL if out of memory. */
+static union rf_etcd_value *copy_value(enum rf_etcd_kind kind, const union rf_etcd_value *value,
+                                       const union items *items, size_t *ret_size)
 {
-    const size_t numbers_size = value.numbers_count * sizeof(value.numbers[0]);
-    const size_t tombstones_size = value.tombstones_count * sizeof(value.tombstones[0]);
-    const size_t list_size = numbers_size + tombstones_size; /* one of them is 0 */
-    *ret_size = sizeof(value) + list_size + rf_fields_size(rf_lease_fields, &value.fields);
-    for (size_t i = 0; i < value.tombstones_count; i++) {
-        *ret_size += rf_fields_size(tombstone_fields, &lists->tombstones[i]);
+    const struct rf_field *table = rf_etcd_kind_is_lease(kind) ? rf_lease_fields : fields_of[kind];
+    const size_t votes_count = kind == RF_ETCD_VOTES ? value->votes.count : 0;
+    const size_t tombstones_count = kind == RF_ETCD_ENDED ? value->ended.count : 0;
+    const size_t items_size =
+        votes_count * sizeof(uint64_t) + tombstones_count * sizeof(struct rf_etcd_tombstone);
+    *ret_size = sizeof(*value) + items_size + rf_fields_size(table, value);
+    for (size_t i = 0; i < tombstones_count; i++) {
+        *ret_size += rf_fields_size(tombstone_fields, &items->tombstones[i]);
     }
-    struct rf_etcd_value *copy = malloc(*ret_size);
-    if (copy != NULL) {
-        char *at = (char *)(copy + 1) + list_size;
-        for (size_t i = 0; i < value.tombstones_count; i++) {
-            rf_fields_put(tombstone_fields, &lists->tombstones[i], &at);
+    union rf_etcd_value *copy = malloc(*ret_size);
+    if (copy == NULL) {
+        return NULL;
+    }
+    *copy = *value;
+    char *at = (char *)(copy + 1) + items_size;
+    rf_fields_put(table, copy, &at);
+    if (kind == RF_ETCD_VOTES) {
+        copy->votes.numbers = memcpy(copy + 1, items, items_size);
+    } else if (kind == RF_ETCD_ENDED) {
+        struct rf_etcd_tombstone *tombstones = memcpy(copy + 1, items, items_size);
+        for (size_t i = 0; i < tombstones_count; i++) {
+            rf_fields_put(tombstone_fields, &tombstones[i], &at);
         }
-        value.numbers = memcpy(copy + 1, lists->numbers, numbers_size);
-        value.tombstones = memcpy(copy + 1, lists->tombstones, tombstones_size);
-        rf_fields_put(rf_lease_fields, &value.fields, &at);
-        *copy = value;
+        copy->ended.tombstones = tombstones;
     }
     return copy;
 }
 
-int rf_etcd_member_new(struct rf_slice addr, json_t *metadata, struct rf_etcd_value **ret_value,
+int rf_etcd_member_new(struct rf_slice addr, json_t *metadata, union rf_etcd_value **ret_value,
                        size_t *ret_size)
 {
     char text[RF_NAME_SIZE_MAX + 1] = "";
     if (addr.size > 0 && addr.size < sizeof(text)) {
         memcpy(text, addr.data, addr.size);
     }
-    struct rf_etcd_value value = {0};
+    union rf_etcd_value value = {0};
     char meta[RF_META_TEXT_SIZE];
     if (!is_name(text, addr.size) ||
-        parse_member(text, metadata, 1U << RF_ETCD_MEMBER, &value, meta, NULL) < 0) {
+        parse_member(text, metadata, RF_ETCD_MEMBER, &value, meta, NULL) < 0) {
         return -EINVAL;
     }
-    *ret_value = copy_value(value, &(struct lists){0}, ret_size);
+    *ret_value = copy_value(RF_ETCD_MEMBER, &value, NULL, ret_size);
     return *ret_value != NULL ? 0 : -ENOMEM;
 }
 
@@ -550,35 +593,55 @@ int rf_etcd_json_load(struct rf_slice text, json_t **ret_root, struct rf_error *
                                      : rf_error_set(err, -EINVAL, "the value is not a JSON object");
 }
 
+/* Parses the value of a kind that is not a lease. It borrows from `root`. */
+static int parse_other(const json_t *root, enum rf_etcd_kind kind, union rf_etcd_value *value,
+                       union items *items, struct rf_error *err)
+{
+    if (parse_fields(root, fields_of[kind], 0, value, err) < 0) {
+        return -EINVAL;
+    }
+    switch (kind) {
+    case RF_ETCD_ENDED:
+        return parse_tombstones(root, &value->ended, items, err);
+    case RF_ETCD_VOTES:
+        return parse_votes(root, &value->votes, items, err);
+    case RF_ETCD_SEAL:
+        return parse_seal(root, &value->seal, err);
+    default:
+        return 0;
+    }
+}
+
 int rf_etcd_value_parse(enum rf_etcd_kind kind, struct rf_slice text,
-                        struct rf_etcd_value **ret_value, size_t *ret_size, struct rf_error *err)
+                        union rf_etcd_value **ret_value, size_t *ret_size, struct rf_error *err)
 {
     if (text.size > RF_ETCD_VALUE_SIZE_MAX) {
         return rf_error_set(err, -EINVAL, "the value has %zu bytes, allowed %d", text.size,
                             RF_ETCD_VALUE_SIZE_MAX);
     }
     json_t *root = NULL;
-    struct rf_etcd_value value = {0};
+    union rf_etcd_value value = {0};
     char meta[RF_META_TEXT_SIZE];
-    struct lists lists = {0};
+    union items items = {0};
     int code = rf_etcd_json_load(text, &root, err);
-    if (code == 0) {
+    if (code < 0) {
+        goto done;
+    }
+    if (rf_etcd_kind_is_lease(kind)) {
         /* The JSON field "Op" is ignored, because etcd's naming package ignores it too. */
-        code = is_endpoint(kind)
-                   ? parse_member(text_of(rf_etcd_json_get(root, "Addr")),
-                                  rf_etcd_json_get(root, "Metadata"), 1U << kind, &value, meta, err)
-                   : parse_fields(root, other_fields, 1U << kind, &value, err);
+        code = parse_member(text_of(rf_etcd_json_get(root, "Addr")),
+                            rf_etcd_json_get(root, "Metadata"), kind, &value, meta, err);
+    } else {
+        code = parse_other(root, kind, &value, &items, err);
     }
-    if (code == 0 && list_names[kind] != NULL) {
-        code = parse_list(root, kind, &value, &lists, err);
+    if (code < 0) {
+        goto done;
     }
-    if (code == 0 && kind == RF_ETCD_SEAL) {
-        code = parse_seal(root, &value, err);
+    *ret_value = copy_value(kind, &value, &items, ret_size);
+    if (*ret_value == NULL) {
+        code = rf_error_set(err, -ENOMEM, "out of memory");
     }
-    if (code == 0) {
-        *ret_value = copy_value(value, &lists, ret_size);
-        code = *ret_value != NULL ? 0 : rf_error_set(err, -ENOMEM, "out of memory");
-    }
+done:
     json_decref(root);
     return code;
 }

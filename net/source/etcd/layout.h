@@ -65,36 +65,68 @@ struct rf_etcd_tombstone {
     enum rf_member_reason reason; /* stopped or crashed; expired if its token was revoked */
 };
 
-/* The parsed value of a key. The comments say which kinds use a field. Unused fields are 0. */
-struct rf_etcd_value {
-    /*
-     * RF_ETCD_MEMBER: the member's registration, without `group` and `id`. If a service wrote the
-     *     key directly to etcd, `instance` and `ttl_s` are 0, and there is no `check`.
-     * RF_ETCD_DRAIN: `since_ms`, and `output` as the reason for the drain.
-     * RF_ETCD_CHECK: `is_unhealthy`, `failure`, `output`, `reason`, `since_ms` and `instance`. The
-     *     key is ignored unless `instance` is the member's current instance.
-     * RF_ETCD_STANDBY: as RF_ETCD_MEMBER, and also `sequence` and `awaits_check`.
-     * RF_ETCD_ENDED: `ttl_s` is the longest TTL of the ended instances.
-     * RF_ETCD_SEQUENCE: `instance` and `sequence`.
-     * RF_ETCD_VOTES: `instance` is the instance that was checked.
-     */
-    struct rf_lease fields;
+/* The values of the kinds. A key with an `instance` is ignored unless that is the listed one. */
 
-    const struct rf_etcd_tombstone *tombstones; /* for RF_ETCD_ENDED, oldest first */
-    size_t tombstones_count;                    /* at most RF_ETCD_NUMBERS_MAX */
-    /* For RF_ETCD_VOTES, one check result for each registry, encoded as in lease/votes.c. */
-    const uint64_t *numbers;
-    size_t numbers_count; /* at most RF_ETCD_NUMBERS_MAX */
+struct rf_etcd_mark {
+    const char *reason; /* optional */
+    uint64_t since_ms;
+};
 
-    /* Only RF_ETCD_SEAL uses the remaining fields. */
+/* A member's health. The fields have the meanings of those in struct rf_member. */
+struct rf_etcd_verdict {
+    uint64_t instance;
+    bool is_unhealthy;
+    enum rf_failure failure;
+    const char *output;
+    enum rf_member_reason reason;
+    uint64_t since_ms;
+};
+
+struct rf_etcd_ended {
+    uint32_t ttl_s;                             /* the longest TTL of the ended instances */
+    const struct rf_etcd_tombstone *tombstones; /* oldest first */
+    size_t count;                               /* at most RF_ETCD_NUMBERS_MAX */
+};
+
+struct rf_etcd_sequence {
+    uint64_t instance;
+    uint64_t number;
+};
+
+struct rf_etcd_votes {
+    uint64_t instance;
+    const uint64_t *numbers; /* one check result for each registry, encoded as in lease/votes.c */
+    size_t count;            /* at most RF_ETCD_NUMBERS_MAX */
+};
+
+struct rf_etcd_seal {
     uint64_t token; /* the fencing token, 1..RF_FENCING_TOKEN_MAX */
     rf_etcd_digest digest;
-    uint32_t leases_count;              /* the ready leases; `fields` has their longest TTL */
+    uint32_t leases_count;              /* the ready leases */
+    uint32_t ttl_s;                     /* their longest TTL */
     struct rf_placement_spec placement; /* the default, for members that request no placement */
 };
 
+/* The key's kind selects the field. RF_ETCD_REGISTRY has none. */
+union rf_etcd_value {
+    /* RF_ETCD_MEMBER and RF_ETCD_STANDBY. Only a standby stores `sequence` and `awaits_check`. If a
+     * service wrote the key, `instance` and `ttl_s` are 0, and there is no `check`. */
+    struct rf_lease lease;
+    struct rf_etcd_mark mark;       /* RF_ETCD_DRAIN */
+    struct rf_etcd_verdict verdict; /* RF_ETCD_CHECK */
+    struct rf_etcd_ended ended;
+    struct rf_etcd_sequence sequence;
+    struct rf_etcd_votes votes;
+    struct rf_etcd_seal seal;
+};
+
+static inline bool rf_etcd_kind_is_lease(enum rf_etcd_kind kind)
+{
+    return kind == RF_ETCD_MEMBER || kind == RF_ETCD_STANDBY;
+}
+
 /* Returns the tombstone of an instance, or NULL. `ended` may be NULL. */
-const struct rf_etcd_tombstone *rf_etcd_tombstone_find(const struct rf_etcd_value *ended,
+const struct rf_etcd_tombstone *rf_etcd_tombstone_find(const struct rf_etcd_ended *ended,
                                                        uint64_t instance);
 
 /* Returns the text after the last '/', or all of `path` if it has none. */
@@ -115,7 +147,7 @@ RF_NODISCARD int rf_etcd_key_parse(const char *prefix, struct rf_slice key,
 
 /* Encodes a value as JSON. Equal values give equal texts. The caller frees the text. Returns NULL
  * if out of memory. */
-char *rf_etcd_value_format(enum rf_etcd_kind kind, const struct rf_etcd_value *value);
+char *rf_etcd_value_format(enum rf_etcd_kind kind, const union rf_etcd_value *value);
 
 /*
  * Parses and validates a value. The result depends on nothing but `kind` and `text`.
@@ -123,12 +155,12 @@ char *rf_etcd_value_format(enum rf_etcd_kind kind, const struct rf_etcd_value *v
  * includes the strings. Errors: -EINVAL, -ENOMEM.
  */
 RF_NODISCARD int rf_etcd_value_parse(enum rf_etcd_kind kind, struct rf_slice text,
-                                     struct rf_etcd_value **ret_value, size_t *ret_size,
+                                     union rf_etcd_value **ret_value, size_t *ret_size,
                                      struct rf_error *err);
 
 /* The same for a member whose value has this "Addr" and this "Metadata", which may be NULL. */
 RF_NODISCARD int rf_etcd_member_new(struct rf_slice addr, json_t *metadata,
-                                    struct rf_etcd_value **ret_value, size_t *ret_size);
+                                    union rf_etcd_value **ret_value, size_t *ret_size);
 
 /* Parses a JSON object. The caller releases *ret_root, also after an error. Errors: -EINVAL;
  * -ENOMEM, after which the key must not be skipped, because other registries list its member. */

@@ -145,16 +145,16 @@ static void add_candidate(struct group *group, bool is_proposed)
 }
 
 /* Returns NULL if the seal is missing or malformed. */
-static const struct rf_etcd_value *seal_of(const struct group *group)
+static const struct rf_etcd_seal *seal_of(const struct group *group)
 {
     const struct rf_etcd_entry *entry = rf_etcd_keys_find(&group->latest.keys, RF_ETCD_SEAL, "");
-    return entry != NULL ? entry->value : NULL;
+    return rf_etcd_entry_is_valid(entry) ? &entry->value->seal : NULL;
 }
 
 /* Returns false if the seal is NULL, if its fencing token is below the highest one published, or if
  * it reuses that highest fencing token with a different digest or placement. The last two cases can
  * occur after etcd is restored from a backup. */
-static bool is_acceptable(const struct group *group, const struct rf_etcd_value *seal)
+static bool is_acceptable(const struct group *group, const struct rf_etcd_seal *seal)
 {
     if (seal == NULL || seal->token != group->highest_token) {
         return seal != NULL && seal->token > group->highest_token;
@@ -179,7 +179,7 @@ static void choose(struct group *group, const struct version *version, uint64_t 
 
 static void follow_seal(struct group *group, bool is_new)
 {
-    const struct rf_etcd_value *seal = seal_of(group);
+    const struct rf_etcd_seal *seal = seal_of(group);
     if (!is_acceptable(group, seal)) {
         return;
     }
@@ -199,7 +199,7 @@ static void follow_seal(struct group *group, bool is_new)
 
 static bool is_sealed(const struct group *group)
 {
-    const struct rf_etcd_value *seal = seal_of(group);
+    const struct rf_etcd_seal *seal = seal_of(group);
     return is_acceptable(group, seal) && seal->digest == group->latest.keys.digest;
 }
 
@@ -213,7 +213,7 @@ static bool is_behind(const struct group *group)
 static struct rf_placement_spec next_placement(const struct rf_etcd_seals *seals,
                                                const struct group *group)
 {
-    const struct rf_etcd_value *seal = seal_of(group);
+    const struct rf_etcd_seal *seal = seal_of(group);
     if (seal != NULL && seal->digest != 0) {
         return seal->placement;
     }
@@ -272,7 +272,7 @@ static void free_group(struct group *group)
 static bool is_blank(const struct rf_etcd_keys *keys)
 {
     const struct rf_etcd_entry *seal = rf_etcd_keys_find(keys, RF_ETCD_SEAL, "");
-    return keys->digest == 0 && (seal == NULL || seal->value == NULL || seal->value->digest == 0);
+    return keys->digest == 0 && (!rf_etcd_entry_is_valid(seal) || seal->value->seal.digest == 0);
 }
 
 struct rf_etcd_seals *rf_etcd_seals_new(const struct rf_etcd_seals_config *config)
@@ -314,7 +314,7 @@ void rf_etcd_seals_begin_list(struct rf_etcd_seals *seals)
 static bool take_reason(struct departed *departed, const struct rf_etcd_entry *ended)
 {
     const struct rf_etcd_tombstone *tombstone = rf_etcd_tombstone_find(
-        ended != NULL ? ended->value : NULL, departed->entry->value->fields.member.instance);
+        rf_etcd_ended_of(ended), departed->entry->value->lease.member.instance);
     const enum rf_member_reason before = departed->reason;
     if (tombstone != NULL) {
         const enum rf_member_reason reason = tombstone->reason;
@@ -394,18 +394,13 @@ static void add_departed(struct rf_etcd_seals *seals, struct group *group,
     *departed =
         (struct departed){.id = member->id, .entry = rf_etcd_entry_retain(member), .since = now};
     departed->reason =
-        member->value->fields.member.instance != 0 ? RF_REASON_EXPIRED : RF_REASON_STOPPED;
+        member->value->lease.member.instance != 0 ? RF_REASON_EXPIRED : RF_REASON_STOPPED;
     (void)take_reason(departed, rf_etcd_keys_find(&group->latest.keys, RF_ETCD_ENDED, member->id));
     if (rf_tree_put(&group->departed, NULL, departed, 1) < 0) {
         free_departed(departed);
         return;
     }
     seals->departed_count++;
-}
-
-static bool is_valid(const struct rf_etcd_entry *entry)
-{
-    return entry != NULL && entry->value != NULL;
 }
 
 /* A kept member departs when it is given up, not when its key has expired. */
@@ -419,8 +414,8 @@ static void on_kept(struct rf_etcd_hold *hold, const struct rf_etcd_kept *kept, 
     if (seals->config.kept != NULL) {
         seals->config.kept(seals->config.context, kept->entry, is_kept);
     }
-    if (!is_kept &&
-        !is_valid(rf_etcd_keys_find(&group->latest.keys, RF_ETCD_MEMBER, kept->entry->id))) {
+    if (!is_kept && !rf_etcd_entry_is_valid(
+                        rf_etcd_keys_find(&group->latest.keys, RF_ETCD_MEMBER, kept->entry->id))) {
         forget_departed(seals, group, kept->entry->id);
         add_departed(seals, group, kept->entry, seals->now);
     }
@@ -433,10 +428,10 @@ static void follow_departures(struct rf_etcd_seals *seals, struct group *group,
         rf_tree_compare(group->published.trees[RF_ETCD_MEMBER], keys->trees[RF_ETCD_MEMBER]);
     while (rf_tree_diff_next(&diff)) {
         const struct rf_etcd_entry *member = diff.before != NULL ? diff.before : diff.after;
-        if (is_valid(diff.before) || is_valid(diff.after)) {
+        if (rf_etcd_entry_is_valid(diff.before) || rf_etcd_entry_is_valid(diff.after)) {
             forget_departed(seals, group, member->id);
         }
-        if (is_valid(diff.before) && !is_valid(diff.after)) {
+        if (rf_etcd_entry_is_valid(diff.before) && !rf_etcd_entry_is_valid(diff.after)) {
             add_departed(seals, group, member, now);
         }
     }
@@ -503,10 +498,10 @@ static void describe_members(const struct group *group, const struct rf_etcd_key
         if (rf_etcd_hold_find(&group->hold, entry != NULL ? entry->id : departed->id) != NULL) {
             continue;
         }
-        if (is_valid(entry)) {
+        if (rf_etcd_entry_is_valid(entry)) {
             add_member(report, rf_etcd_member_of(keys, entry))->is_kept = group->is_stale;
         } else if (departed != NULL) {
-            describe_departed(departed, add_member(report, departed->entry->value->fields.member));
+            describe_departed(departed, add_member(report, departed->entry->value->lease.member));
         }
     }
     RF_TREE_EACH(struct rf_etcd_kept, kept, group->hold.kept) {
@@ -521,11 +516,11 @@ static size_t describe_drains(const struct rf_tree *marks, struct rf_drain *drai
 {
     size_t count = 0;
     RF_TREE_EACH(struct rf_etcd_entry, entry, marks) {
-        if (is_valid(entry)) {
+        if (rf_etcd_entry_is_valid(entry)) {
             drains[count++] = (struct rf_drain){.group = entry->group,
                                                 .id = entry->id,
-                                                .reason = entry->value->fields.member.output,
-                                                .since_ms = entry->value->fields.member.since_ms};
+                                                .reason = entry->value->mark.reason,
+                                                .since_ms = entry->value->mark.since_ms};
         }
     }
     return count;
@@ -691,7 +686,7 @@ bool rf_etcd_seals_propose(struct rf_etcd_seals *seals, struct rf_etcd_time now,
         if (now.ns < group->retry_ns || group->hold_state != RF_ETCD_RELEASED || is_sealed(group)) {
             continue;
         }
-        const struct rf_etcd_value *seal = seal_of(group);
+        const struct rf_etcd_seal *seal = seal_of(group);
         const uint64_t token =
             MAX(MAX(seal != NULL ? seal->token : 0, group->highest_token) + 1, now.unix_ms);
         if (token > RF_FENCING_TOKEN_MAX) {

@@ -48,7 +48,7 @@ struct rf_etcd_seals_config {
 struct rf_etcd_proposal {
     const char *group; /* valid until the next call of an rf_etcd_seals_* function */
     int64_t mod_revision;
-    struct rf_etcd_value seal;
+    struct rf_etcd_seal seal;
 };
 
 struct rf_etcd_seals;

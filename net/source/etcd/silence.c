@@ -30,7 +30,7 @@ static void draw(struct rf_etcd_sample *sample, const struct rf_etcd_keys *keys,
             struct rf_etcd_sampled *sampled = &sample->leases[sample->count++];
             sampled->lease = entry->lease;
             (void)snprintf(sampled->addr, sizeof(sampled->addr), "%s",
-                           entry->value->fields.member.addr);
+                           entry->value->lease.member.addr);
         }
         ++*index;
     }

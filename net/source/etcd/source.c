@@ -168,7 +168,8 @@ static void on_sealed(void *context, const void *response, const struct rf_error
 
 static void send_seal(struct rf_etcd_source *source, const struct rf_etcd_proposal *proposal)
 {
-    char *text = RF_MUST(rf_etcd_value_format(RF_ETCD_SEAL, &proposal->seal));
+    char *text =
+        RF_MUST(rf_etcd_value_format(RF_ETCD_SEAL, &(union rf_etcd_value){.seal = proposal->seal}));
     char buffer[RF_ETCD_KEY_SIZE];
     Etcd__PutRequest put = ETCD__PUT_REQUEST__INIT;
     put.key = rf_etcd_bytes(

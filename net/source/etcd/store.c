@@ -15,7 +15,7 @@ enum { OVERHEAD_SIZE = 64 };
 
 struct entry {
     struct rf_etcd_entry public;
-    struct rf_etcd_value *value;
+    union rf_etcd_value *value;
     rf_etcd_digest hash;
     size_t size;
     size_t references;
@@ -175,7 +175,7 @@ static const struct entry *make_entry(struct rf_etcd_store *store, const struct 
         retain_entry(known);
         return known;
     }
-    struct rf_etcd_value *value = NULL;
+    union rf_etcd_value *value = NULL;
     size_t value_size = 0;
     const struct rf_etcd_import *import = store->config.import;
     const struct rf_slice text = rf_etcd_slice(pair->value);
@@ -203,12 +203,12 @@ static const struct entry *make_entry(struct rf_etcd_store *store, const struct 
     char *at = entry->texts;
     entry->public.group = rf_text_put(&at, name->group);
     entry->public.id = rf_text_put(&at, name->id);
-    if (value != NULL) {
-        value->fields.member.group = entry->public.group;
+    if (value != NULL && rf_etcd_kind_is_lease(name->kind)) {
+        value->lease.member.group = entry->public.group;
         if (import == NULL) {
-            value->fields.member.id = entry->public.id;
-        } else if (value->fields.member.id == NULL) {
-            value->fields.member.id = rf_etcd_last_segment(entry->public.id);
+            value->lease.member.id = entry->public.id;
+        } else if (value->lease.member.id == NULL) {
+            value->lease.member.id = rf_etcd_last_segment(entry->public.id);
         }
     }
     return entry;

@@ -22,21 +22,40 @@ struct rf_etcd_entry {
     const char *id;
     const char *group;
     enum rf_etcd_kind kind;
-    /* NULL if the value is malformed. Otherwise `value->fields.member` also has the key's `group`
-     * and `id`. */
-    const struct rf_etcd_value *value;
+    /* NULL if the value is malformed. A lease also has the key's `group` and `id`. */
+    const union rf_etcd_value *value;
     int64_t lease; /* the id of the key's etcd lease, or 0 if the key has none */
     int64_t create_revision;
     int64_t mod_revision;
 };
 
-/* Returns the value of a key, or NULL if it is missing, malformed, or about another instance. */
-static inline const struct rf_etcd_value *rf_etcd_value_for(const struct rf_etcd_entry *entry,
-                                                            uint64_t instance)
+static inline bool rf_etcd_entry_is_valid(const struct rf_etcd_entry *entry)
 {
-    return entry != NULL && entry->value != NULL && entry->value->fields.member.instance == instance
-               ? entry->value
+    return entry != NULL && entry->value != NULL;
+}
+
+/* Each returns the value of a key of its kind, or NULL if the key is missing, malformed, or about
+ * another instance. */
+
+static inline const struct rf_etcd_verdict *rf_etcd_verdict_of(const struct rf_etcd_entry *entry,
+                                                               uint64_t instance)
+{
+    return rf_etcd_entry_is_valid(entry) && entry->value->verdict.instance == instance
+               ? &entry->value->verdict
                : NULL;
+}
+
+static inline const struct rf_etcd_votes *rf_etcd_votes_of(const struct rf_etcd_entry *entry,
+                                                           uint64_t instance)
+{
+    return rf_etcd_entry_is_valid(entry) && entry->value->votes.instance == instance
+               ? &entry->value->votes
+               : NULL;
+}
+
+static inline const struct rf_etcd_ended *rf_etcd_ended_of(const struct rf_etcd_entry *entry)
+{
+    return rf_etcd_entry_is_valid(entry) ? &entry->value->ended : NULL;
 }
 
 /* Keeps an entry valid until it is released. */

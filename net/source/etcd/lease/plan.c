@@ -31,12 +31,12 @@ const struct rf_etcd_entry *rf_etcd_plan_read(struct rf_etcd_plan *plan, enum rf
 }
 
 void rf_etcd_plan_set(struct rf_etcd_plan *plan, enum rf_etcd_kind kind,
-                      const struct rf_etcd_value *value, int64_t lease)
+                      const union rf_etcd_value *value, int64_t lease)
 {
     struct rf_etcd_step *step = &plan->steps[kind];
     const bool exists = rf_etcd_plan_read(plan, kind) != NULL;
     step->action = value != NULL ? RF_ETCD_PUT : exists ? RF_ETCD_DELETE : RF_ETCD_KEEP;
-    step->value = value != NULL ? *value : (struct rf_etcd_value){0};
+    step->value = value != NULL ? *value : (union rf_etcd_value){0};
     step->lease = value != NULL ? lease : 0;
 }
 
@@ -76,7 +76,7 @@ static int64_t grant(struct rf_etcd_plan *plan, enum rf_etcd_grant which, uint32
     return RF_ETCD_NEW_LEASE(which);
 }
 
-static const struct rf_etcd_value *read_value(struct rf_etcd_plan *plan, enum rf_etcd_kind kind)
+static const union rf_etcd_value *read_value(struct rf_etcd_plan *plan, enum rf_etcd_kind kind)
 {
     const struct rf_etcd_entry *entry = rf_etcd_plan_read(plan, kind);
     return entry != NULL ? entry->value : NULL;
@@ -87,8 +87,8 @@ static const struct rf_etcd_value *read_value(struct rf_etcd_plan *plan, enum rf
 struct instance {
     struct rf_lease fields;
     int64_t lease;
-    const struct rf_etcd_entry *stored; /* NULL if the instance is new */
-    const struct rf_etcd_value *check;  /* its "checks" key, or NULL */
+    const struct rf_etcd_entry *stored;  /* NULL if the instance is new */
+    const struct rf_etcd_verdict *check; /* its "checks" key, or NULL */
 };
 
 /* A third instance exists only during planning, and is not stored. */
@@ -105,20 +105,20 @@ static struct instances read_instances(struct rf_etcd_plan *plan)
     const struct rf_etcd_entry *standby = rf_etcd_plan_read(plan, RF_ETCD_STANDBY);
     struct instances all = {.is_foreign = member != NULL && !rf_etcd_entry_is_ours(member)};
     if (rf_etcd_entry_is_ours(member)) {
-        struct rf_lease fields = member->value->fields;
-        const struct rf_etcd_value *check =
-            rf_etcd_value_for(rf_etcd_plan_read(plan, RF_ETCD_CHECK), fields.member.instance);
-        const struct rf_etcd_value *sequence =
-            rf_etcd_value_for(rf_etcd_plan_read(plan, RF_ETCD_SEQUENCE), fields.member.instance);
-        fields.sequence = sequence != NULL ? sequence->fields.sequence : 0;
+        struct rf_lease fields = member->value->lease;
+        const struct rf_etcd_verdict *check =
+            rf_etcd_verdict_of(rf_etcd_plan_read(plan, RF_ETCD_CHECK), fields.member.instance);
+        const union rf_etcd_value *stored = read_value(plan, RF_ETCD_SEQUENCE);
+        if (stored != NULL && stored->sequence.instance == fields.member.instance) {
+            fields.sequence = stored->sequence.number;
+        }
         fields.awaits_check =
-            fields.check != NULL &&
-            (check == NULL || check->fields.member.failure == RF_FAILURE_NEVER_PASSED);
+            fields.check != NULL && (check == NULL || check->failure == RF_FAILURE_NEVER_PASSED);
         all.at[all.count++] = (struct instance){fields, member->lease, member, check};
     }
     if (rf_etcd_entry_is_ours(standby)) {
         all.at[all.count++] =
-            (struct instance){standby->value->fields, standby->lease, standby, NULL};
+            (struct instance){standby->value->lease, standby->lease, standby, NULL};
     }
     return all;
 }
@@ -139,19 +139,47 @@ static const struct instance *choose_listed(const struct instances *all)
     return listed;
 }
 
-/* Plans to store `fields` under the etcd lease `lease`, unless the key has both already. Deletes
- * the key if `lease` is 0. */
-static void update(struct rf_etcd_plan *plan, enum rf_etcd_kind kind, struct rf_lease fields,
-                   int64_t lease)
+/* Plans to store `value` under the etcd lease `lease`, unless the key has both already. `is_same`
+ * says that it has the value. Deletes the key if `lease` is 0. */
+static void update(struct rf_etcd_plan *plan, enum rf_etcd_kind kind, union rf_etcd_value value,
+                   bool is_same, int64_t lease)
 {
-    const struct rf_etcd_value *before = read_value(plan, kind);
-    if (lease == 0 || before == NULL || plan->steps[kind].lease != lease ||
-        !rf_lease_has_same_fields(&before->fields, &fields) ||
-        (kind != RF_ETCD_MEMBER && (before->fields.sequence != fields.sequence ||
-                                    before->fields.awaits_check != fields.awaits_check))) {
-        rf_etcd_plan_set(plan, kind, lease != 0 ? &(struct rf_etcd_value){.fields = fields} : NULL,
-                         lease);
+    if (lease == 0 || !is_same || plan->steps[kind].lease != lease) {
+        rf_etcd_plan_set(plan, kind, lease != 0 ? &value : NULL, lease);
     }
+}
+
+static void update_instance(struct rf_etcd_plan *plan, enum rf_etcd_kind kind,
+                            const struct instance *instance)
+{
+    const struct rf_lease *fields = &instance->fields;
+    const union rf_etcd_value *before = read_value(plan, kind);
+    const bool is_same =
+        before != NULL && rf_lease_has_same_fields(&before->lease, fields) &&
+        (kind == RF_ETCD_MEMBER || (before->lease.sequence == fields->sequence &&
+                                    before->lease.awaits_check == fields->awaits_check));
+    update(plan, kind, (union rf_etcd_value){.lease = *fields}, is_same, instance->lease);
+}
+
+static void update_verdict(struct rf_etcd_plan *plan, struct rf_etcd_verdict verdict, int64_t lease)
+{
+    const struct rf_etcd_verdict *before =
+        rf_etcd_verdict_of(rf_etcd_plan_read(plan, RF_ETCD_CHECK), verdict.instance);
+    const bool is_same = before != NULL && before->is_unhealthy == verdict.is_unhealthy &&
+                         before->failure == verdict.failure &&
+                         rf_text_is_equal(before->output, verdict.output);
+    update(plan, RF_ETCD_CHECK, (union rf_etcd_value){.verdict = verdict}, is_same, lease);
+}
+
+static void update_sequence(struct rf_etcd_plan *plan, const struct instance *listed)
+{
+    const struct rf_etcd_sequence sequence = {listed->fields.member.instance,
+                                              listed->fields.sequence};
+    const union rf_etcd_value *before = read_value(plan, RF_ETCD_SEQUENCE);
+    const bool is_same = before != NULL && before->sequence.instance == sequence.instance &&
+                         before->sequence.number == sequence.number;
+    update(plan, RF_ETCD_SEQUENCE, (union rf_etcd_value){.sequence = sequence}, is_same,
+           sequence.number != 0 ? listed->lease : 0);
 }
 
 /* Stores the listed instance, which is zeroed if there is none. Its other keys share its etcd
@@ -161,23 +189,21 @@ static void update(struct rf_etcd_plan *plan, enum rf_etcd_kind kind, struct rf_
 static void write_listed(struct rf_etcd_plan *plan, const struct instance *listed)
 {
     const struct rf_lease *fields = &listed->fields;
-    struct rf_lease about = {.member.instance = fields->member.instance};
-    update(plan, RF_ETCD_MEMBER, *fields, listed->lease);
+    update_instance(plan, RF_ETCD_MEMBER, listed);
     if (plan->steps[RF_ETCD_MEMBER].action != RF_ETCD_KEEP) {
-        const struct rf_etcd_value *before = read_value(plan, RF_ETCD_MEMBER);
+        const union rf_etcd_value *before = read_value(plan, RF_ETCD_MEMBER);
         const bool continues = fields->check != NULL && before != NULL &&
-                               rf_lease_is_same_target(&before->fields, fields);
-        const struct rf_etcd_value *votes = read_value(plan, RF_ETCD_VOTES);
+                               rf_lease_is_same_target(&before->lease, fields);
+        const union rf_etcd_value *votes = read_value(plan, RF_ETCD_VOTES);
         rf_etcd_plan_set(plan, RF_ETCD_VOTES, continues ? votes : NULL, listed->lease);
         if (continues && listed->check != NULL) {
-            update(plan, RF_ETCD_CHECK, listed->check->fields, listed->lease);
+            update_verdict(plan, *listed->check, listed->lease);
         } else {
-            update(plan, RF_ETCD_CHECK, about,
-                   fields->check != NULL && !fields->awaits_check ? listed->lease : 0);
+            update_verdict(plan, (struct rf_etcd_verdict){.instance = fields->member.instance},
+                           fields->check != NULL && !fields->awaits_check ? listed->lease : 0);
         }
     }
-    about.sequence = fields->sequence;
-    update(plan, RF_ETCD_SEQUENCE, about, about.sequence != 0 ? listed->lease : 0);
+    update_sequence(plan, listed);
 }
 
 /* The standby is the greatest instance that is not listed, so that a successor always gets its
@@ -189,11 +215,11 @@ static void write_instances(struct rf_etcd_plan *plan, const struct instances *a
     for (const struct instance *at = all->at; at < all->at + all->count; at++) {
         if (at != listed && at->fields.member.instance > standby.fields.member.instance) {
             standby = *at;
-            standby.fields.awaits_check |= at->fields.check != NULL && at->check != NULL &&
-                                           at->check->fields.member.is_unhealthy;
+            standby.fields.awaits_check |=
+                at->fields.check != NULL && at->check != NULL && at->check->is_unhealthy;
         }
     }
-    update(plan, RF_ETCD_STANDBY, standby.fields, standby.lease);
+    update_instance(plan, RF_ETCD_STANDBY, &standby);
     if (!all->is_foreign) {
         write_listed(plan, listed != NULL ? listed : &(struct instance){0});
     }
@@ -208,7 +234,8 @@ static bool is_deletion(const struct rf_etcd_tombstone *tombstone)
 
 static const struct rf_etcd_tombstone *find_tombstone(struct rf_etcd_plan *plan, uint64_t instance)
 {
-    return rf_etcd_tombstone_find(read_value(plan, RF_ETCD_ENDED), instance);
+    return rf_etcd_tombstone_find(rf_etcd_ended_of(rf_etcd_plan_read(plan, RF_ETCD_ENDED)),
+                                  instance);
 }
 
 /* Replaces the tombstone of `instance`, or removes it if `added` is NULL. If the list is full, the
@@ -217,11 +244,12 @@ static void set_tombstone(struct rf_etcd_plan *plan, uint64_t instance,
                           const struct rf_etcd_tombstone *added, uint32_t ttl_s)
 {
     const struct rf_etcd_step *step = &plan->steps[RF_ETCD_ENDED];
-    const struct rf_etcd_value *before =
-        step->action >= RF_ETCD_PUT ? &step->value : read_value(plan, RF_ETCD_ENDED);
+    const struct rf_etcd_ended *before =
+        step->action >= RF_ETCD_PUT ? &step->value.ended
+                                    : rf_etcd_ended_of(rf_etcd_plan_read(plan, RF_ETCD_ENDED));
     struct rf_etcd_tombstone *list = plan->tombstones;
     size_t count = 0;
-    for (size_t i = 0; before != NULL && i < before->tombstones_count; i++) {
+    for (size_t i = 0; before != NULL && i < before->count; i++) {
         if (before->tombstones[i].instance != instance) {
             list[count++] = before->tombstones[i];
         }
@@ -232,9 +260,9 @@ static void set_tombstone(struct rf_etcd_plan *plan, uint64_t instance,
         }
         list[count++] = *added;
     }
-    ttl_s = before != NULL ? MAX(ttl_s, before->fields.member.ttl_s) : ttl_s;
-    const struct rf_etcd_value after = {
-        .fields.member.ttl_s = ttl_s, .tombstones = list, .tombstones_count = count};
+    ttl_s = before != NULL ? MAX(ttl_s, before->ttl_s) : ttl_s;
+    const union rf_etcd_value after = {
+        .ended = {.ttl_s = ttl_s, .tombstones = list, .count = count}};
     rf_etcd_plan_set(plan, RF_ETCD_ENDED, count > 0 ? &after : NULL,
                      grant(plan, RF_ETCD_GRANT_ENDED, count > 0 ? rf_lease_tombstone_s(ttl_s) : 0));
 }
@@ -355,8 +383,7 @@ int rf_etcd_plan_put(struct rf_etcd_plan *plan, const struct rf_lease_request *r
         own->fields.sequence = decision.lease.sequence;
     }
     all.count += own->stored == NULL;
-    if (own->stored == NULL ||
-        !rf_lease_is_same_target(&own->stored->value->fields, &own->fields)) {
+    if (own->stored == NULL || !rf_lease_is_same_target(&own->stored->value->lease, &own->fields)) {
         own = drop_superseded(&all, own);
     }
     write_instances(plan, &all);
@@ -364,7 +391,7 @@ int rf_etcd_plan_put(struct rf_etcd_plan *plan, const struct rf_lease_request *r
                                plan->steps[RF_ETCD_STANDBY].lease == own->lease)) {
         (void)grant(plan, RF_ETCD_GRANT_MAIN, member->ttl_s);
     }
-    plan->known = own->stored != NULL ? &own->stored->value->fields : NULL;
+    plan->known = own->stored != NULL ? &own->stored->value->lease : NULL;
     plan->follows = received_sequence != 0 && !decision.skips_sequence;
     plan->needs_admission = decision.needs_admission;
     plan->result = (struct rf_lease_result){.instance = member->instance, .ttl_s = member->ttl_s};
@@ -432,8 +459,8 @@ static bool is_revoked(const struct rf_map *revoked, const char *token)
 void rf_etcd_plan_tidy(struct rf_etcd_plan *plan, const struct rf_map *revoked,
                        const struct rf_lease *passed)
 {
-    const struct rf_etcd_value *ended = read_value(plan, RF_ETCD_ENDED);
-    for (size_t i = 0; ended != NULL && i < ended->tombstones_count; i++) {
+    const struct rf_etcd_ended *ended = rf_etcd_ended_of(rf_etcd_plan_read(plan, RF_ETCD_ENDED));
+    for (size_t i = 0; ended != NULL && i < ended->count; i++) {
         if (is_revoked(revoked, ended->tombstones[i].token)) {
             set_tombstone(plan, ended->tombstones[i].instance, NULL, 0);
         }
@@ -457,18 +484,17 @@ void rf_etcd_plan_tidy(struct rf_etcd_plan *plan, const struct rf_map *revoked,
 
 void rf_etcd_plan_drain(struct rf_etcd_plan *plan, const struct rf_lease_request *request)
 {
-    const struct rf_etcd_value *before = read_value(plan, RF_ETCD_DRAIN);
+    const union rf_etcd_value *before = read_value(plan, RF_ETCD_DRAIN);
     const int64_t lease = plan->steps[RF_ETCD_DRAIN].lease;
     if (request->op == RF_LEASE_UNDRAIN) {
         plan->revocable = rf_etcd_lease_is_ours(lease) ? lease : 0;
         rf_etcd_plan_set(plan, RF_ETCD_DRAIN, NULL, 0);
     } else if (before == NULL ||
                (request->lease.member.output != NULL &&
-                !rf_text_is_equal(request->lease.member.output, before->fields.member.output))) {
-        const struct rf_etcd_value mark = {
-            .fields.member.output = request->lease.member.output,
-            .fields.member.since_ms =
-                before != NULL ? before->fields.member.since_ms : plan->now_ms,
+                !rf_text_is_equal(request->lease.member.output, before->mark.reason))) {
+        const union rf_etcd_value mark = {
+            .mark.reason = request->lease.member.output,
+            .mark.since_ms = before != NULL ? before->mark.since_ms : plan->now_ms,
         };
         rf_etcd_plan_set(plan, RF_ETCD_DRAIN, &mark, grant(plan, RF_ETCD_GRANT_MAIN, MARK_TTL_S));
         plan->reads_all_marks = !request->is_forced;
@@ -481,7 +507,7 @@ void rf_etcd_plan_keep_alive(struct rf_etcd_plan *plan, enum rf_etcd_kind kind, 
     if (entry != NULL && rf_etcd_lease_is_ours(entry->lease) && entry->lease != plan->dead_lease) {
         plan->renewal = entry->lease;
     } else if (ttl_s > 0) {
-        rf_etcd_plan_set(plan, kind, &(struct rf_etcd_value){0},
+        rf_etcd_plan_set(plan, kind, &(union rf_etcd_value){0},
                          grant(plan, RF_ETCD_GRANT_MAIN, ttl_s));
     }
 }

@@ -35,14 +35,14 @@ static inline bool rf_etcd_lease_is_ours(int64_t lease)
  * wrote directly to etcd, and for NULL. */
 static inline bool rf_etcd_entry_is_ours(const struct rf_etcd_entry *entry)
 {
-    return entry != NULL && entry->value != NULL && entry->value->fields.member.instance != 0 &&
+    return entry != NULL && entry->value != NULL && entry->value->lease.member.instance != 0 &&
            rf_etcd_lease_is_ours(entry->lease);
 }
 
 struct rf_etcd_step {
     enum { RF_ETCD_UNREAD, RF_ETCD_KEEP, RF_ETCD_PUT, RF_ETCD_DELETE } action;
     const struct rf_etcd_entry *before; /* NULL: the key does not exist */
-    struct rf_etcd_value value;         /* the value to write, for RF_ETCD_PUT */
+    union rf_etcd_value value;          /* the value to write, for RF_ETCD_PUT */
     int64_t lease;                      /* the key's etcd lease after the plan; 0: none */
 };
 
@@ -66,8 +66,8 @@ struct rf_etcd_plan {
     /* Makes the transaction fail if any drain mark of the group was written after the store's
      * revision. */
     bool reads_all_marks;
-    uint64_t numbers[RF_ETCD_NUMBERS_MAX]; /* storage for `numbers` in a step's value */
-    struct rf_etcd_tombstone tombstones[RF_ETCD_NUMBERS_MAX]; /* the same for `tombstones` */
+    uint64_t numbers[RF_ETCD_NUMBERS_MAX];                    /* storage for the votes in a step */
+    struct rf_etcd_tombstone tombstones[RF_ETCD_NUMBERS_MAX]; /* the same for tombstones */
 
     /* The remaining fields are results of rf_etcd_plan_put. The other rf_etcd_plan_* functions do
      * not set them. */
@@ -84,7 +84,7 @@ const struct rf_etcd_entry *rf_etcd_plan_read(struct rf_etcd_plan *plan, enum rf
 
 /* Plans to put a key with the etcd lease `lease`, or to delete the key if `value` is NULL. */
 void rf_etcd_plan_set(struct rf_etcd_plan *plan, enum rf_etcd_kind kind,
-                      const struct rf_etcd_value *value, int64_t lease);
+                      const union rf_etcd_value *value, int64_t lease);
 
 bool rf_etcd_plan_writes(const struct rf_etcd_plan *plan);
 

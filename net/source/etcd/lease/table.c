@@ -39,7 +39,7 @@ struct rf_etcd_record *rf_etcd_table_find(const struct rf_etcd_table *table, con
 
 static const struct rf_lease *lease_of(const struct rf_etcd_instance *instance)
 {
-    return instance->entry != NULL ? &instance->entry->value->fields : NULL;
+    return instance->entry != NULL ? &instance->entry->value->lease : NULL;
 }
 
 struct rf_etcd_instance *rf_etcd_table_instance(const struct rf_etcd_table *table,
@@ -48,7 +48,8 @@ struct rf_etcd_instance *rf_etcd_table_instance(const struct rf_etcd_table *tabl
     struct rf_etcd_record *record =
         rf_etcd_table_find(table, lease->member.group, lease->member.id);
     for (size_t i = 0; record != NULL && i < 2; i++) {
-        if (rf_etcd_value_for(record->instances[i].entry, lease->member.instance) != NULL) {
+        const struct rf_lease *stored = lease_of(&record->instances[i]);
+        if (stored != NULL && stored->member.instance == lease->member.instance) {
             return &record->instances[i];
         }
     }
@@ -122,8 +123,7 @@ static struct rf_etcd_record *add_record(struct rf_etcd_table *table, const char
 
 static bool is_lease(const struct rf_etcd_entry *entry)
 {
-    return rf_etcd_entry_is_ours(entry) &&
-           (entry->kind == RF_ETCD_MEMBER || entry->kind == RF_ETCD_STANDBY);
+    return entry != NULL && rf_etcd_kind_is_lease(entry->kind) && rf_etcd_entry_is_ours(entry);
 }
 
 static void mark_dirty(struct rf_etcd_table *table, const struct rf_etcd_entry *entry)
@@ -169,11 +169,11 @@ static const char *token_at(const struct rf_etcd_record *record, size_t index)
     if (index < INSTANCE_TOKENS_COUNT) {
         const struct rf_etcd_entry *entry =
             index < 2 ? record->instances[index].entry : record->kept;
-        return entry != NULL ? entry->value->fields.token : NULL;
+        return entry != NULL ? entry->value->lease.token : NULL;
     }
     index -= INSTANCE_TOKENS_COUNT;
-    const struct rf_etcd_value *ended = record->ended != NULL ? record->ended->value : NULL;
-    return ended != NULL && index < ended->tombstones_count ? ended->tombstones[index].token : NULL;
+    const struct rf_etcd_ended *ended = rf_etcd_ended_of(record->ended);
+    return ended != NULL && index < ended->count ? ended->tombstones[index].token : NULL;
 }
 
 /* A revocation is forgotten once it is done, because the name may return with a new secret. */
@@ -224,11 +224,11 @@ static struct rf_etcd_instance read_instance(const struct rf_etcd_table *table,
     for (const struct rf_etcd_instance *old = record->instances; old < record->instances + 2;
          old++) {
         if (old->entry != NULL && old->entry->lease == entry->lease &&
-            rf_text_is_equal(lease_of(old)->token, entry->value->fields.token)) {
+            rf_text_is_equal(lease_of(old)->token, entry->value->lease.token)) {
             instance.received_sequence = old->received_sequence;
         }
     }
-    const struct rf_lease *lease = &entry->value->fields;
+    const struct rf_lease *lease = &entry->value->lease;
     if (lease->check != NULL && (index == 0 || lease->awaits_check)) {
         const struct rf_etcd_instance *old = &record->instances[index];
         const struct rf_etcd_assignment assignment =
@@ -373,7 +373,7 @@ void rf_etcd_table_visit_checks(const struct rf_etcd_table *table, rf_leases_vis
             if (check != NULL &&
                 (check->assignment.is_assigned || check->own.state != RF_LEASE_CHECK_PASSES)) {
                 const struct rf_lease_check_result own = own_result(check);
-                struct rf_lease lease = record->instances[i].entry->value->fields;
+                struct rf_lease lease = record->instances[i].entry->value->lease;
                 lease.member.group = record->group;
                 lease.member.id = record->id;
                 visit(context, &lease, &own, check->assignment.is_suspect);

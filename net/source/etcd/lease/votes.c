@@ -45,9 +45,9 @@ static struct checkers find_checkers(const struct rf_etcd_store *store)
 }
 
 /* Returns 0 if the registry has not voted. */
-static uint64_t find_vote(const struct rf_etcd_value *votes, const char *registry)
+static uint64_t find_vote(const struct rf_etcd_votes *votes, const char *registry)
 {
-    for (size_t i = 0; votes != NULL && i < votes->numbers_count; i++) {
+    for (size_t i = 0; votes != NULL && i < votes->count; i++) {
         if (votes->numbers[i] >> VOTER_SHIFT == voter_of(registry)) {
             return votes->numbers[i];
         }
@@ -55,13 +55,13 @@ static uint64_t find_vote(const struct rf_etcd_value *votes, const char *registr
     return 0;
 }
 
-static struct rf_lease_check_result result_of(const struct rf_etcd_value *verdict)
+static struct rf_lease_check_result result_of(const struct rf_etcd_verdict *verdict)
 {
-    const bool is_failing = verdict != NULL && verdict->fields.member.is_unhealthy;
+    const bool is_failing = verdict != NULL && verdict->is_unhealthy;
     return (struct rf_lease_check_result){
         .state = is_failing ? RF_LEASE_CHECK_FAILS : RF_LEASE_CHECK_PASSES,
-        .is_timeout = is_failing && verdict->fields.member.failure == RF_FAILURE_TIMEOUT,
-        .has_passed = verdict != NULL && verdict->fields.member.failure != RF_FAILURE_NEVER_PASSED,
+        .is_timeout = is_failing && verdict->failure == RF_FAILURE_TIMEOUT,
+        .has_passed = verdict != NULL && verdict->failure != RF_FAILURE_NEVER_PASSED,
     };
 }
 
@@ -69,11 +69,11 @@ struct rf_etcd_assignment rf_etcd_assignment_of(const struct rf_etcd_store *stor
                                                 const struct rf_etcd_entry *member,
                                                 const char *registry)
 {
-    const uint64_t instance = member->value->fields.member.instance;
-    const struct rf_etcd_value *votes = rf_etcd_value_for(
+    const uint64_t instance = member->value->lease.member.instance;
+    const struct rf_etcd_votes *votes = rf_etcd_votes_of(
         rf_etcd_store_find(store, RF_ETCD_VOTES, member->group, member->id), instance);
     struct rf_etcd_assignment assignment = {
-        .verdict = result_of(rf_etcd_value_for(
+        .verdict = result_of(rf_etcd_verdict_of(
             rf_etcd_store_find(store, RF_ETCD_CHECK, member->group, member->id), instance)),
     };
     assignment.is_suspect = assignment.verdict.state == RF_LEASE_CHECK_FAILS;
@@ -102,33 +102,30 @@ static bool plan_verdict(struct rf_etcd_plan *plan, const struct rf_etcd_entry *
                          const struct tally *tally, size_t checkers_count,
                          const struct rf_lease_check_result *own)
 {
-    const uint64_t instance = member->value->fields.member.instance;
-    const struct rf_etcd_value *before =
-        rf_etcd_value_for(rf_etcd_plan_read(plan, RF_ETCD_CHECK), instance);
+    const uint64_t instance = member->value->lease.member.instance;
+    const struct rf_etcd_verdict *before =
+        rf_etcd_verdict_of(rf_etcd_plan_read(plan, RF_ETCD_CHECK), instance);
     const struct rf_lease_check_result old = result_of(before);
     const bool was_failing = old.state == RF_LEASE_CHECK_FAILS;
     const bool is_failing =
         rf_lease_is_failing(was_failing, tally->failures, tally->passes, checkers_count);
-    struct rf_etcd_value after = {
-        .fields = {.member.instance = instance, .member.is_unhealthy = is_failing}};
+    struct rf_etcd_verdict after = {.instance = instance, .is_unhealthy = is_failing};
     if (is_failing) {
         const bool is_timeout =
             tally->failures > 0 ? tally->timeouts == tally->failures : old.is_timeout;
-        after.fields.member.failure = !old.has_passed ? RF_FAILURE_NEVER_PASSED
-                                      : is_timeout    ? RF_FAILURE_TIMEOUT
-                                                      : RF_FAILURE_ERROR;
-        after.fields.member.output =
-            own->output != NULL || !was_failing ? own->output : before->fields.member.output;
+        after.failure = !old.has_passed ? RF_FAILURE_NEVER_PASSED
+                        : is_timeout    ? RF_FAILURE_TIMEOUT
+                                        : RF_FAILURE_ERROR;
+        after.output = own->output != NULL || !was_failing ? own->output : before->output;
     }
     if (is_failing || was_failing) {
-        after.fields.member.reason = is_failing ? RF_REASON_CHECK_FAILED : RF_REASON_RECOVERED;
-        after.fields.member.since_ms =
-            is_failing && was_failing ? before->fields.member.since_ms : plan->now_ms;
+        after.reason = is_failing ? RF_REASON_CHECK_FAILED : RF_REASON_RECOVERED;
+        after.since_ms = is_failing && was_failing ? before->since_ms : plan->now_ms;
     }
     if (before == NULL ? is_failing || (own->has_passed && own->state == RF_LEASE_CHECK_PASSES)
-                       : is_failing != was_failing ||
-                             after.fields.member.failure != before->fields.member.failure) {
-        rf_etcd_plan_set(plan, RF_ETCD_CHECK, &after, member->lease);
+                       : is_failing != was_failing || after.failure != before->failure) {
+        rf_etcd_plan_set(plan, RF_ETCD_CHECK, &(union rf_etcd_value){.verdict = after},
+                         member->lease);
     }
     return is_failing;
 }
@@ -138,22 +135,21 @@ static bool plan_verdict(struct rf_etcd_plan *plan, const struct rf_etcd_entry *
 static void plan_votes(struct rf_etcd_plan *plan, const struct rf_etcd_entry *member,
                        const uint64_t *votes, size_t count, bool is_failing)
 {
-    const uint64_t instance = member->value->fields.member.instance;
-    const struct rf_etcd_value *before =
-        rf_etcd_value_for(rf_etcd_plan_read(plan, RF_ETCD_VOTES), instance);
-    struct rf_etcd_value after = {.fields = {.member.instance = instance},
-                                  .numbers = plan->numbers};
+    const uint64_t instance = member->value->lease.member.instance;
+    const struct rf_etcd_votes *before =
+        rf_etcd_votes_of(rf_etcd_plan_read(plan, RF_ETCD_VOTES), instance);
+    struct rf_etcd_votes after = {.instance = instance, .numbers = plan->numbers};
     for (size_t i = 0; i < count; i++) {
         if (votes[i] != 0 && (is_failing || (votes[i] & STATE_MASK) != RF_LEASE_CHECK_PASSES)) {
-            plan->numbers[after.numbers_count++] = votes[i];
+            plan->numbers[after.count++] = votes[i];
         }
     }
-    if (after.numbers_count == 0) {
+    if (after.count == 0) {
         rf_etcd_plan_set(plan, RF_ETCD_VOTES, NULL, 0);
-    } else if (before == NULL || before->numbers_count != after.numbers_count ||
-               memcmp(before->numbers, after.numbers, after.numbers_count * sizeof(uint64_t)) !=
-                   0) {
-        rf_etcd_plan_set(plan, RF_ETCD_VOTES, &after, member->lease);
+    } else if (before == NULL || before->count != after.count ||
+               memcmp(before->numbers, after.numbers, after.count * sizeof(uint64_t)) != 0) {
+        rf_etcd_plan_set(plan, RF_ETCD_VOTES, &(union rf_etcd_value){.votes = after},
+                         member->lease);
     }
 }
 
@@ -161,12 +157,12 @@ void rf_etcd_plan_vote(struct rf_etcd_plan *plan, const struct rf_lease *checked
                        const char *registry, const struct rf_lease_check_result *own)
 {
     const struct rf_etcd_entry *member = rf_etcd_plan_read(plan, RF_ETCD_MEMBER);
-    if (!rf_etcd_entry_is_ours(member) || member->value->fields.check == NULL ||
-        !rf_lease_is_same_target(&member->value->fields, checked)) {
+    if (!rf_etcd_entry_is_ours(member) || member->value->lease.check == NULL ||
+        !rf_lease_is_same_target(&member->value->lease, checked)) {
         return;
     }
-    const struct rf_etcd_value *stored =
-        rf_etcd_value_for(rf_etcd_plan_read(plan, RF_ETCD_VOTES), checked->member.instance);
+    const struct rf_etcd_votes *stored =
+        rf_etcd_votes_of(rf_etcd_plan_read(plan, RF_ETCD_VOTES), checked->member.instance);
     const struct checkers checkers = find_checkers(plan->store);
     uint64_t votes[RF_ETCD_NUMBERS_MAX];
     struct tally tally = {0};

@@ -215,7 +215,8 @@ static void turn(struct registry *registry, uint64_t count)
 static void write_seal(struct registry *registry)
 {
     if (registry->is_proposing && registry->proposal.mod_revision == history[head].sealed) {
-        char *text = rf_etcd_value_format(RF_ETCD_SEAL, &registry->proposal.seal);
+        char *text = rf_etcd_value_format(RF_ETCD_SEAL,
+                                          &(union rf_etcd_value){.seal = registry->proposal.seal});
         struct revision *revision = append(SEAL);
         revision->sealed = head;
         strcpy(revision->seal, text);

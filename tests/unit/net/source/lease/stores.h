@@ -331,7 +331,7 @@ static void etcd_settle(void)
     const struct rf_etcd_time seal_time = {now.now_ns, now.wall_us / 1000};
     for (struct rf_etcd_proposal next; rf_etcd_seals_propose(etcd.seals, seal_time, &next);) {
         struct rf_etcd_plan plan = new_plan(next.group, "");
-        rf_etcd_plan_set(&plan, RF_ETCD_SEAL, &next.seal, 0);
+        rf_etcd_plan_set(&plan, RF_ETCD_SEAL, &(union rf_etcd_value){.seal = next.seal}, 0);
         (void)execute(&plan);
     }
     (void)rf_etcd_seals_run(etcd.seals, seal_time);

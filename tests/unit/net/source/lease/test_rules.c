@@ -395,7 +395,7 @@ static void a_key_that_a_service_wrote_is_never_changed(void **state)
     (void)state;
     const struct rf_lease_request request = request_of(&(struct step){0});
     struct rf_etcd_plan plan = new_plan("web", "a");
-    rf_etcd_plan_set(&plan, RF_ETCD_MEMBER, &(struct rf_etcd_value){.fields = request.lease}, 0);
+    rf_etcd_plan_set(&plan, RF_ETCD_MEMBER, &(union rf_etcd_value){.lease = request.lease}, 0);
     assert_true(execute(&plan));
     plan = new_plan("web", "a");
     assert_int_equal(rf_etcd_plan_put(&plan, &request, 0, &err), -EEXIST);
