@@ -247,11 +247,9 @@ static int open_source(const struct rf_driver_config *config, struct rf_external
                                             .scope = options->imports_text,
                                             .data_dir_fd = config->data_dir_fd,
                                             .log = config->log};
-    int code = rf_etcd_client_new(options, config->log, &source->client, err);
-    code = code < 0 ? code : rf_mirror_new(&mirror, &source->mirror, err);
-    code = code < 0 ? code : rf_loop_open(&source->loop, err);
-    if (code < 0) {
-        return rf_error_prefix(err, code, "option -etcd-import");
+    if (rf_etcd_client_new(options, config->log, &source->client, err) < 0 ||
+        rf_mirror_new(&mirror, &source->mirror, err) < 0 || rf_loop_open(&source->loop, err) < 0) {
+        return rf_error_prefix(err, err->code, "option -etcd-import");
     }
     for (size_t i = 0; i < options->imports_count; i++) {
         struct prefix *prefix = &source->prefixes[i];

@@ -166,8 +166,14 @@ int rf_etcd_options_parse(struct rf_etcd_options *options, struct rf_error *err)
         return rf_error_prefix(err, -EINVAL, "option -etcd");
     }
     code = check_prefix(options->prefix, err);
-    code = code < 0 || options->imports_text == NULL ? code : parse_imports(options, err);
-    return code < 0 ? code : check_combination(options, err);
+    if (code < 0) {
+        return code;
+    }
+    code = options->imports_text != NULL ? parse_imports(options, err) : 0;
+    if (code < 0) {
+        return code;
+    }
+    return check_combination(options, err);
 }
 
 int rf_etcd_options_check_files(const struct rf_etcd_options *options, struct rf_error *err)

@@ -286,7 +286,10 @@ static int open_parts(struct rf_etcd_source *source, struct rf_error *err)
         .log = source->config.log,
     };
     int code = rf_etcd_client_new(options, source->config.log, &source->client, err);
-    code = code < 0 ? code : rf_mirror_new(&mirror, &source->mirror, err);
+    if (code < 0) {
+        return code;
+    }
+    code = rf_mirror_new(&mirror, &source->mirror, err);
     if (code < 0) {
         return code;
     }

@@ -196,8 +196,12 @@ int rf_kubernetes_options_check(const struct rf_kubernetes_options *options, str
     struct rf_slice token;
     int code = rf_kubernetes_read_token(options, &token, err);
     rf_secret_file_free(token);
-    if (code == 0 && options->ca_file != NULL) {
-        code = check_ca(options->ca_file, err);
+    if (code < 0) {
+        return code;
     }
-    return code < 0 ? code : rf_curl_load(err);
+    code = options->ca_file != NULL ? check_ca(options->ca_file, err) : 0;
+    if (code < 0) {
+        return code;
+    }
+    return rf_curl_load(err);
 }

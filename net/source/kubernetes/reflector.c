@@ -304,7 +304,10 @@ static int apply_change(struct rf_reflector *reflector, struct channel *channel,
     } else if (slice != NULL) {
         code = rf_kubernetes_groups_put(&reflector->groups, slice, now_ns, err);
     }
-    return code < 0 ? code : flush(reflector, now_ns, err);
+    if (code < 0) {
+        return code;
+    }
+    return flush(reflector, now_ns, err);
 }
 
 static int apply_event(struct rf_reflector *reflector, struct channel *channel, const json_t *event,
@@ -437,7 +440,9 @@ static int end_page(struct rf_reflector *reflector, struct channel *channel, uin
             rf_list_append(&channel->listed, &slice->link);
         }
     }
-    code = code < 0 ? code : read_continue(channel, page, err);
+    if (code == 0) {
+        code = read_continue(channel, page, err);
+    }
     if (code == 0 && channel->next_page[0] == '\0') {
         code = apply_list(reflector, channel, rf_kubernetes_version(page), now_ns, err);
     }

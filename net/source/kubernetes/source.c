@@ -302,7 +302,10 @@ static int start_thread(struct rf_kubernetes_source *source, struct rf_error *er
     }
     source->multi = RF_MUST(rf_curl.multi_init());
     const int code = rf_loop_open(&source->loop, err);
-    return code < 0 ? code : rf_loop_start(&source->loop, "kubernetes", run, source, err);
+    if (code < 0) {
+        return code;
+    }
+    return rf_loop_start(&source->loop, "kubernetes", run, source, err);
 }
 
 static int open_source(const struct rf_driver_config *config, struct rf_external *ret,
@@ -323,11 +326,9 @@ static int open_source(const struct rf_driver_config *config, struct rf_external
     source->tls_files = (struct rf_tls_files){
         .user = "kubernetes", .paths[RF_TLS_CA] = options->ca_file, .log = &source->log};
     rf_tls_files_init(&source->tls_files);
-    int code = rf_curl_load(err);
-    code = code < 0 ? code : open_mirror(source, config->data_dir_fd, &config->log, err);
-    code = code < 0 ? code : start_thread(source, err);
-    if (code < 0) {
-        return rf_error_prefix(err, code, "option -kubernetes");
+    if (rf_curl_load(err) < 0 || open_mirror(source, config->data_dir_fd, &config->log, err) < 0 ||
+        start_thread(source, err) < 0) {
+        return rf_error_prefix(err, err->code, "option -kubernetes");
     }
     rf_log(&config->log, RF_LOG_INFO, "kubernetes url=%s namespaces=%s family=%s", options->url,
            options->namespaces_count > 0 ? options->namespaces_text : "*",
