@@ -27,6 +27,9 @@
 #include "core/value/member.h"
 #include "core/wire/wire.h"
 
+/* For trees whose items are records (core/value/record.h). */
+extern const struct rf_tree_owner rf_record_owner;
+
 enum {
     /* Limits for new leases. The members include left and failed ones. */
     RF_GROUPS_MAX = 65536,

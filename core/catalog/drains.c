@@ -55,8 +55,7 @@ bool rf_drains_put(struct rf_tree **drains, const struct rf_drain *drain, bool i
     return code == 0;
 }
 
-bool rf_drains_put_fenced(struct rf_tree **drains, const char *group, const struct rf_drain *marks,
-                          size_t count)
+bool rf_drains_put_fenced(struct rf_tree **drains, const char *group, const struct rf_tree *marks)
 {
     bool is_complete = true;
     struct rf_tree *before = rf_tree_retain(*drains); /* the cursor needs an unchanging tree */
@@ -67,8 +66,8 @@ bool rf_drains_put_fenced(struct rf_tree **drains, const char *group, const stru
             !mark->is_fenced || rf_tree_remove(drains, &rf_drain_mark_owner, mark->key) == 0;
     }
     rf_tree_release(before, &rf_drain_mark_owner);
-    for (size_t i = 0; i < count; i++) {
-        is_complete &= rf_drains_put(drains, &marks[i], true);
+    RF_TREE_EACH(struct rf_drain_mark, added, marks) {
+        is_complete &= rf_drains_put(drains, &added->drain, true);
     }
     return is_complete;
 }

@@ -27,10 +27,10 @@ extern const struct rf_tree_owner rf_drain_mark_owner;
 RF_NODISCARD bool rf_drains_put(struct rf_tree **drains, const struct rf_drain *drain,
                                 bool is_fenced);
 
-/* Replaces the fenced marks of a group. If out of memory, it returns false and has replaced only
- * some. */
+/* Replaces the fenced marks of a group with copies of those in another tree. If out of memory, it
+ * returns false and has replaced only some. */
 RF_NODISCARD bool rf_drains_put_fenced(struct rf_tree **drains, const char *group,
-                                       const struct rf_drain *marks, size_t count);
+                                       const struct rf_tree *marks);
 
 /* If `member` is running and has a mark, makes it draining and returns true. `member->output` then
  * points into the mark. */

@@ -488,10 +488,10 @@ bool rf_member_table_put_drain(struct rf_member_table *table, const struct rf_dr
 }
 
 bool rf_member_table_put_fenced_drains(struct rf_member_table *table, const char *group,
-                                       const struct rf_drain *drains, size_t count)
+                                       const struct rf_tree *drains)
 {
-    table->has_built |= count > 0 || table->catalog->drains != NULL;
-    return rf_drains_put_fenced(&table->catalog->drains, group, drains, count);
+    table->has_built |= rf_tree_count(drains) > 0 || table->catalog->drains != NULL;
+    return rf_drains_put_fenced(&table->catalog->drains, group, drains);
 }
 
 bool rf_member_table_is_drained(const struct rf_member_table *table, const struct rf_member *member)

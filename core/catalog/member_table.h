@@ -87,10 +87,10 @@ void rf_member_table_set_origin(struct rf_member_table *table, const char *group
 RF_NODISCARD bool rf_member_table_put_drain(struct rf_member_table *table,
                                             const struct rf_drain *drain);
 
-/* As rf_drains_put_fenced. The caller must then put all members of the group again. */
+/* As rf_drains_put_fenced. The caller must then put again each member whose mark has changed. */
 RF_NODISCARD bool rf_member_table_put_fenced_drains(struct rf_member_table *table,
                                                     const char *group,
-                                                    const struct rf_drain *drains, size_t count);
+                                                    const struct rf_tree *drains);
 
 /* Whether a drain mark would apply to `member` if it were put. */
 bool rf_member_table_is_drained(const struct rf_member_table *table,

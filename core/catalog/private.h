@@ -11,8 +11,6 @@
 
 /* ---- catalog.c ---- */
 
-extern const struct rf_tree_owner rf_record_owner; /* for trees of members */
-
 /* The member's id, or "" for NULL. */
 static inline const char *rf_record_id(const struct rf_member *record)
 {

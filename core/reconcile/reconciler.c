@@ -16,7 +16,6 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
-#include "core/reconcile/group_change.h"
 #include "core/ring/arcs.h"
 #include "core/value/record.h"
 
@@ -585,13 +584,15 @@ static bool take_groups(struct rf_reconciler *reconciler, const struct rf_source
 /* Lets an external source take or give up the group that it reports. Returns false if out of
  * memory. */
 static bool claim_group(struct rf_reconciler *reconciler, uint8_t source,
-                        const struct rf_source_group *group)
+                        const struct rf_group_event *group)
 {
     const enum rf_member_source external = external_of(reconciler, source);
-    const bool is_reserved = group->is_claimed && group->count == 0;
+    const bool is_reserved = group->is_claimed && rf_tree_count(group->members) == 0;
     enum rf_standing standing = is_reserved ? RF_STANDING_HEALTHY : RF_STANDING_ABSENT;
-    for (size_t i = 0; i < group->count && standing != RF_STANDING_HEALTHY; i++) {
-        const enum rf_standing own = standing_of(reconciler, &group->members[i], NULL);
+    struct rf_tree_cursor cursor = rf_tree_select(group->members, rf_slice("", 0), 0);
+    for (const struct rf_member *member;
+         standing != RF_STANDING_HEALTHY && (member = rf_tree_next(&cursor)) != NULL;) {
+        const enum rf_standing own = standing_of(reconciler, member, NULL);
         standing = MAX(standing, own);
     }
     rf_claims_forget(&reconciler->claims, source, group->name, NULL);
@@ -607,42 +608,69 @@ static bool claim_group(struct rf_reconciler *reconciler, uint8_t source,
     return !is_reserved || rf_claims_displace(&reconciler->claims, source, &reservation, false);
 }
 
-/* Applies an external source's report of one group. `previous` is that source's previous report, or
- * NULL. If an allocation fails, returns false and does not store the reported fencing token,
- * because the group may lack members. */
-static bool put_group(struct rf_reconciler *reconciler, uint8_t source,
-                      const struct rf_source_group *previous, const struct rf_source_group *group)
+/* Applies the changes to a group that the source owns. Returns false if out of memory. */
+static bool put_changes(struct rf_reconciler *reconciler, uint8_t source,
+                        const struct rf_group_event *group)
 {
-    const enum rf_member_source external = external_of(reconciler, source);
-    struct rf_group_change change = {.put = {.members = group->members, .count = group->count}};
-    const bool is_small =
-        previous != NULL && rf_claims_owner(&reconciler->claims, group->name) == external &&
-        rf_member_table_sums(reconciler->table, group->name).members_count == previous->count &&
-        rf_group_change_find(previous, group, &change);
-    bool complete = is_small || !rf_source_kinds[external].has_fencing_tokens ||
-                    rf_member_table_put_fenced_drains(reconciler->table, group->name, group->drains,
-                                                      group->drains_count);
+    bool complete = true;
+    for (size_t i = 0; i < group->changed_count; i++) {
+        const struct rf_member *record =
+            rf_tree_find(group->members, rf_slice_text(group->changed[i]), NULL);
+        if (record != NULL) {
+            complete &= put(reconciler, source, record, NULL);
+        } else {
+            (void)rf_member_table_remove(reconciler->table, group->name, group->changed[i]);
+        }
+    }
+    return complete;
+}
+
+/* Stores or displaces all members of a group. Returns false if out of memory. */
+static bool put_whole_group(struct rf_reconciler *reconciler, uint8_t source,
+                            const struct rf_group_event *group)
+{
     if (!claim_group(reconciler, source, group)) {
         return false;
     }
-    const enum rf_member_source owner = rf_claims_owner(&reconciler->claims, group->name);
+    bool complete = true;
     rf_member_table_mark(reconciler->table);
-    for (size_t i = 0; i < change.put.count; i++) {
-        const struct rf_member *record = rf_record_new(&change.put.members[i]);
-        complete = record != NULL && put(reconciler, source, record, NULL) && complete;
-        rf_record_release(record);
+    RF_TREE_EACH(struct rf_member, record, group->members) {
+        complete &= put(reconciler, source, record, NULL);
     }
-    for (size_t i = 0; i < change.removed_count; i++) {
-        (void)rf_member_table_remove(reconciler->table, group->name, change.removed[i]);
+    if (complete &&
+        rf_claims_owner(&reconciler->claims, group->name) == external_of(reconciler, source)) {
+        rf_member_table_sweep_group(reconciler->table, group->name, NULL, NULL);
     }
-    if (owner == external) {
-        if (!is_small && complete) {
-            rf_member_table_sweep_group(reconciler->table, group->name, NULL, NULL);
-        }
+    return complete;
+}
+
+/* If an allocation fails, returns false and withholds the fencing token, because the group may lack
+ * a part of the change. */
+static bool put_group(struct rf_reconciler *reconciler, uint8_t source,
+                      const struct rf_group_event *group)
+{
+    struct rf_reconciler_source *state = &reconciler->sources[source];
+    const enum rf_member_source external = external_of(reconciler, source);
+    const bool is_difference = !group->is_whole && !state->has_lost_event &&
+                               rf_claims_owner(&reconciler->claims, group->name) == external;
+    bool complete = true;
+    if (rf_source_kinds[external].has_fencing_tokens &&
+        (!is_difference || group->has_changed_drains)) {
+        complete = rf_member_table_put_fenced_drains(reconciler->table, group->name, group->drains);
+    }
+    if (is_difference) {
+        complete &= put_changes(reconciler, source, group);
+    }
+    /* A source whose last member has gone may give up the group. */
+    if (!is_difference || rf_member_table_sums(reconciler->table, group->name).members_count == 0) {
+        complete &= put_whole_group(reconciler, source, group);
+    }
+    if (rf_claims_owner(&reconciler->claims, group->name) == external) {
         rf_member_table_set_origin(
             reconciler->table, group->name,
             (struct rf_group_origin){external, complete ? group->fencing_token : 0});
     }
+    state->has_lost_event |= !complete;
     return complete;
 }
 
@@ -694,7 +722,7 @@ bool rf_reconciler_apply(struct rf_reconciler *reconciler, uint8_t source,
         rf_claims_note_drain(&reconciler->claims, &event->drain);
         return rf_member_table_put_drain(reconciler->table, &event->drain);
     case RF_SOURCE_GROUP:
-        return put_group(reconciler, source, event->before, event->group);
+        return put_group(reconciler, source, event->group);
     case RF_SOURCE_REMOVE:
         for (size_t i = 0; i < event->count; i++) {
             remove_member(reconciler, source, event->members[i]);

@@ -63,6 +63,9 @@ struct rf_reconciler_source {
     /* The caller must fetch a snapshot of this source. The source has taken over a group, or
      * should take one over. */
     bool needs_snapshot;
+    /* A group event could not be applied, so the table may differ from what the source assumes.
+     * Applying a snapshot clears the flag. */
+    bool has_lost_event;
 };
 
 /*

@@ -10,7 +10,7 @@
  *
  * To add a source, embed a struct rf_source in the source's own struct. Add its address to the
  * array that tools/registry/registry.c passes to rf_reconciler_thread_start. net/source/gossip.c is
- * an example. A source that reports whole groups uses net/source/mirror.h.
+ * an example. An external source uses net/source/mirror.h.
  */
 #ifndef RF_CORE_RECONCILE_SOURCE_H
 #define RF_CORE_RECONCILE_SOURCE_H
@@ -30,21 +30,28 @@ struct rf_tag_notes {
     const char *default_placement; /* only nodes that are registries have this tag */
 };
 
-/* Everything that an external source, Kubernetes or etcd, reports for one group. */
-struct rf_source_group {
+/* A change of one group of an external source, Kubernetes or etcd. It takes effect in one commit.
+ */
+struct rf_group_event {
     const char *name;
-    /* If true, this source claims the group for itself, even if `members` is empty. claims.h says
-     * which of several sources gets a group. If false, `members` is empty. */
+    /* If true, this source claims the group for itself, even if it has no members. claims.h says
+     * which of several sources gets a group. If false, it has none. */
     bool is_claimed;
-    const struct rf_member *members; /* ids are unique; mirror.c sets `group` and `source` */
-    size_t count;
-    /* The group's drain marks, with which an operator takes members out of the ring. Only etcd sets
-     * them. The drain marks that the registries store themselves do not apply to members from
-     * etcd. */
-    const struct rf_drain *drains;
-    size_t drains_count;
     uint64_t fencing_token; /* 0: none; at most RF_FENCING_TOKEN_MAX */
-    bool can_expire;        /* imported keys with etcd leases; only the source reads this again */
+
+    /* What the source has changed since its previous event for this group: the ids of the members
+     * that are new, changed or removed, or whose drain mark is. */
+    const char *const *changed;
+    size_t changed_count;
+    bool has_changed_drains;
+    bool is_whole; /* those three fields are not set; so in the first event after a snapshot */
+
+    /* The group after the change. The reconciler reads all members only if `is_whole`, after a lost
+     * event, or if the source does not own the group. */
+    const struct rf_tree *members; /* records */
+    /* Its items are struct rf_drain_mark. Only etcd has drain marks. Those that the registries
+     * store themselves do not apply to members from etcd. */
+    const struct rf_tree *drains;
 };
 
 enum rf_source_event_kind {
@@ -56,7 +63,7 @@ enum rf_source_event_kind {
     RF_SOURCE_DRAIN,
     /* Sets the threshold of rf_member_table_set_panic_threshold. At most one source sends it. */
     RF_SOURCE_PANIC_THRESHOLD,
-    /* Replaces one group. If a source sends these events, its RF_SOURCE_SNAPSHOT event has no
+    /* Changes one group. If a source sends these events, its RF_SOURCE_SNAPSHOT event has no
      * members. The source follows that event with an RF_SOURCE_GROUP event for each group. */
     RF_SOURCE_GROUP,
 };
@@ -80,13 +87,9 @@ struct rf_source_event {
     const struct rf_member *const *members; /* records; in RF_SOURCE_REMOVE, any members */
     const struct rf_tag_notes *notes;       /* gossip only: one for each member */
     size_t count;
-    unsigned panic_threshold;            /* set for RF_SOURCE_PANIC_THRESHOLD, in percent */
-    struct rf_drain drain;               /* set for RF_SOURCE_DRAIN, which has no members */
-    const struct rf_source_group *group; /* set for RF_SOURCE_GROUP */
-    /* Optional. The `group` of the source's previous RF_SOURCE_GROUP event for the same group name.
-     * The reconciler uses it to skip unchanged members. It must be NULL if the source has sent a
-     * snapshot since that event. */
-    const struct rf_source_group *before;
+    unsigned panic_threshold;           /* set for RF_SOURCE_PANIC_THRESHOLD, in percent */
+    struct rf_drain drain;              /* set for RF_SOURCE_DRAIN, which has no members */
+    const struct rf_group_event *group; /* set for RF_SOURCE_GROUP, which has no `members` */
 };
 
 /* Threads: the functions are called on the reconciler thread only. */

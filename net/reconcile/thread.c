@@ -104,14 +104,7 @@ struct rf_reconciler_thread {
 static void apply_event(struct rf_reconciler_thread *thread, uint8_t index,
                         const struct rf_source_event *event)
 {
-    struct rf_source_event applied = *event;
-    if (thread->inputs[index].is_incomplete) {
-        /* `before` is the group's value from the previous event, and lets the reconciler skip
-         * unchanged members. The previous event may have been lost, so make the reconciler process
-         * all members. */
-        applied.before = NULL;
-    }
-    if (!rf_reconciler_apply(&thread->reconciler, index, &applied)) {
+    if (!rf_reconciler_apply(&thread->reconciler, index, event)) {
         thread->inputs[index].is_incomplete = true;
     } else if (event->kind == RF_SOURCE_SNAPSHOT) {
         thread->inputs[index].is_incomplete = false;

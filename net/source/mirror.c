@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
- * A "put" replaces one group (rf_mirror_put), and gets the next sequence number. A "confirmation"
+ * A "put" changes one group (rf_mirror_put), and gets the next sequence number. A "confirmation"
  * says that the groups matched the data of the source's server at some time (rf_mirror_confirm). In
  * this file, "token" always means a fencing token. mirror.h has the details.
+ *
+ * The reconciler and the file each get the difference between a group's latest version and the
+ * version that they took last. So several puts merge, and no queue of changes can overflow.
  */
 #include "net/source/mirror.h"
 
@@ -16,10 +19,11 @@
 
 #include "core/base/alloc.h"
 #include "core/base/clock.h"
+#include "core/base/grow.h"
 #include "core/base/list.h"
 #include "core/base/map.h"
 #include "core/base/text.h"
-#include "net/source/group_copy.h"
+#include "net/source/group_file.h"
 #include "net/store/log_file.h"
 
 enum {
@@ -32,27 +36,30 @@ enum {
     LINES_PER_MINUTE = 60,
 };
 
-/* Each queue holds the changed groups that wait for one step: being reported, published or saved. A
- * group can be in several queues at once. */
+/* A changed group waits in a queue for each step: being reported, published and saved. */
 enum queue {
     UNREPORTED,  /* the reconciler has not taken the change yet */
     UNPUBLISHED, /* the reconciler has taken the change, but lookups do not show it yet */
     UNSAVED,     /* the change is not saved in the data directory yet */
+    SAVING,      /* the file's thread is reading the entry without the lock */
     QUEUES_COUNT,
+};
+
+/* The version of a group that the reconciler or the file has. */
+struct base {
+    struct rf_group_state group;
+    bool is_valid; /* otherwise it needs the whole group */
 };
 
 struct entry {
     struct rf_map_key key;
     struct rf_list_link links[QUEUES_COUNT];
-    /* For each queue, the sequence number of this group's oldest waiting put, or 0 if the entry is
-     * not in that queue. */
+    /* For each queue, the sequence number of this group's oldest put in it; 0: it has none. */
     uint64_t sequences[QUEUES_COUNT];
-    /* The group's value from the latest put. If that put removed the group (see is_empty), the
-     * entry is freed as soon as it is in no queue. */
-    const struct rf_source_group *group;
-    /* The group as it was last reported to the reconciler. It is NULL if the group has not been
-     * reported yet, or not since the reconciler asked for a snapshot of all groups. */
-    const struct rf_source_group *reported;
+    /* The latest version. If it is empty, the entry is freed as soon as it is in no queue. */
+    struct rf_group_state group;
+    struct base in_catalog, in_file;
+    bool has_saved_difference; /* since the whole group was last saved */
     uint64_t highest_token;
     /* The number of the last listing (rf_mirror_begin_list) that included this group.
      * rf_mirror_end_list removes the groups that have an older number. */
@@ -86,7 +93,8 @@ struct rf_mirror {
     struct rf_log_file *file; /* NULL without a data directory */
     struct rf_counter save_failing;
 
-    pthread_mutex_t lock; /* guards the fields up to the next blank line */
+    pthread_mutex_t
+        lock; /* guards the fields up to the next blank line, and all reference counts of trees */
     struct rf_map entries;
     struct rf_list queues[QUEUES_COUNT];
     uint64_t sequence; /* the sequence number of the last put */
@@ -104,13 +112,15 @@ struct rf_mirror {
      * save the first confirmation even if no group has changed. */
     bool is_list_saved;
 
-    /* Only the reconciler thread uses the next four fields. */
-    const struct rf_source_group *event;
-    const struct rf_source_group *before_event;
+    /* Only the reconciler thread uses the fields up to the next blank line. */
+    struct rf_group_event event;
+    const char **changed; /* for `event` */
+    size_t changed_capacity;
+    struct base replaced; /* has the removed ids of `event` */
     /* A copy of `confirmed`, made whenever the reconciler has taken all changes. Freshness is
      * computed from this copy, so that groups are not called current while changes are still
      * queued. */
-    struct confirmation reported;
+    struct confirmation applied;
     enum rf_cluster_state logged_state;
 
     /* These two fields are used only while the saved groups are being loaded. */
@@ -140,16 +150,12 @@ static void raise_token(uint64_t *highest, uint64_t token)
     *highest = token > *highest ? token : *highest;
 }
 
-static bool is_empty(const struct rf_source_group *group)
-{
-    return !group->is_claimed && group->drains_count == 0;
-}
-
 static void free_entry(struct rf_mirror *mirror, struct entry *entry)
 {
     raise_token(&mirror->removed_token, entry->highest_token);
-    rf_group_copy_release(entry->group);
-    rf_group_copy_release(entry->reported);
+    rf_group_state_release(&entry->group);
+    rf_group_state_release(&entry->in_catalog.group);
+    rf_group_state_release(&entry->in_file.group);
     rf_map_delete(&mirror->entries, entry);
 }
 
@@ -172,56 +178,71 @@ static struct entry *first_of(const struct rf_mirror *mirror, enum queue queue)
     return entry_of(mirror->queues[queue].first, queue);
 }
 
-/* Removes the entry from a queue. Frees the entry if its group was removed (is_empty) and the entry
- * is in no other queue. */
-static void dequeue(struct rf_mirror *mirror, enum queue queue, struct entry *entry)
+static void free_if_unused(struct rf_mirror *mirror, struct entry *entry)
 {
-    entry->sequences[queue] = 0;
-    rf_list_remove(&mirror->queues[queue], &entry->links[queue]);
-    const uint64_t *sequences = entry->sequences;
-    if (is_empty(entry->group) &&
-        (sequences[UNREPORTED] | sequences[UNPUBLISHED] | sequences[UNSAVED]) == 0) {
+    for (int queue = 0; queue < QUEUES_COUNT; queue++) {
+        if (entry->sequences[queue] != 0) {
+            return;
+        }
+    }
+    if (rf_group_state_is_empty(&entry->group)) {
         free_entry(mirror, entry);
     }
 }
 
-/* Makes `copy` the entry's group, and queues the change. Takes over the caller's reference to
- * `copy`. */
-static void replace(struct rf_mirror *mirror, struct entry *entry,
-                    const struct rf_source_group *copy)
+/* May free the entry. */
+static void dequeue(struct rf_mirror *mirror, enum queue queue, struct entry *entry)
 {
-    mirror->status.groups_count += copy->is_claimed;
-    mirror->status.groups_count -= entry->group != NULL && entry->group->is_claimed;
-    rf_group_copy_release(entry->group);
-    entry->group = copy;
-    raise_token(&entry->highest_token, copy->fencing_token);
+    entry->sequences[queue] = 0;
+    rf_list_remove(&mirror->queues[queue], &entry->links[queue]);
+    free_if_unused(mirror, entry);
+}
+
+/* Moves `base` to the latest version, and returns what it was. The caller releases that. */
+static struct base advance(struct base *base, const struct entry *entry)
+{
+    const struct base before = *base;
+    *base = (struct base){rf_group_state_retain(&entry->group), true};
+    return before;
+}
+
+/* Applies a report, and queues the change. Returns false if out of memory. */
+static bool apply(struct rf_mirror *mirror, struct entry *entry,
+                  const struct rf_source_group *report)
+{
+    const bool was_claimed = entry->group.is_claimed;
+    if (!rf_group_state_apply(&entry->group, report, mirror->config.source)) {
+        free_if_unused(mirror, entry);
+        return false;
+    }
+    mirror->status.groups_count += entry->group.is_claimed;
+    mirror->status.groups_count -= was_claimed;
+    raise_token(&entry->highest_token, entry->group.fencing_token);
     entry->list_number = mirror->list_number;
     enqueue(mirror, UNREPORTED, entry, ++mirror->sequence);
     if (mirror->config.data_dir_fd >= 0) {
         enqueue(mirror, UNSAVED, entry, mirror->sequence);
     }
+    return true;
+}
+
+static void save_whole(struct rf_mirror *mirror, struct entry *entry)
+{
+    entry->in_file.is_valid = false;
+    enqueue(mirror, UNSAVED, entry, UINT64_MAX);
 }
 
 /* ---- the source's thread ---- */
 
 uint64_t rf_mirror_put(struct rf_mirror *mirror, const struct rf_source_group *group)
 {
-    const struct rf_source_group *copy = rf_group_copy(group, mirror->config.source);
-    if (copy == NULL) {
-        return 0;
-    }
     (void)pthread_mutex_lock(&mirror->lock);
     struct entry *entry = rf_map_find(&mirror->entries, group->name, NULL);
     if (entry == NULL &&
         (entry = rf_map_add(&mirror->entries, sizeof(*entry), group->name, NULL)) != NULL) {
         entry->highest_token = mirror->removed_token;
     }
-    if (entry != NULL) {
-        replace(mirror, entry, copy);
-    } else {
-        rf_group_copy_release(copy);
-    }
-    const uint64_t sequence = entry != NULL ? mirror->sequence : 0;
+    const uint64_t sequence = entry != NULL && apply(mirror, entry, group) ? mirror->sequence : 0;
     (void)pthread_mutex_unlock(&mirror->lock);
     wake(mirror->source.fd);
     return sequence;
@@ -248,14 +269,10 @@ void rf_mirror_keep(struct rf_mirror *mirror, const char *group)
 static void remove_unlisted(struct rf_mirror *mirror, const char *namespace)
 {
     RF_MAP_EACH(entry, &mirror->entries, struct entry) {
-        if (entry->list_number != mirror->list_number && !is_empty(entry->group) &&
-            rf_is_in_namespace(rf_slice_text(entry->group->name), namespace)) {
-            const struct rf_source_group *empty = rf_group_copy(
-                &(struct rf_source_group){.name = entry->group->name}, mirror->config.source);
-            /* If memory is short, the group is not removed until the next call. */
-            if (empty != NULL) {
-                replace(mirror, entry, empty);
-            }
+        if (entry->list_number != mirror->list_number && !rf_group_state_is_empty(&entry->group) &&
+            rf_is_in_namespace(rf_slice_text(entry->key.name), namespace)) {
+            /* An empty report needs no memory. */
+            (void)apply(mirror, entry, &(struct rf_source_group){.name = entry->key.name});
         }
     }
 }
@@ -373,12 +390,12 @@ void rf_mirror_sweep_skipped(struct rf_mirror *mirror, const char *list, uint64_
     (void)pthread_mutex_unlock(&mirror->lock);
 }
 
-const struct rf_source_group *rf_mirror_find(struct rf_mirror *mirror, const char *group)
+const struct rf_group_state *rf_mirror_find(struct rf_mirror *mirror, const char *group)
 {
     (void)pthread_mutex_lock(&mirror->lock);
     const struct entry *entry = rf_map_find(&mirror->entries, group, NULL);
-    const struct rf_source_group *found =
-        entry != NULL && entry->group->is_claimed ? entry->group : NULL;
+    const struct rf_group_state *found =
+        entry != NULL && entry->group.is_claimed ? &entry->group : NULL;
     (void)pthread_mutex_unlock(&mirror->lock);
     return found;
 }
@@ -388,8 +405,8 @@ void rf_mirror_visit(struct rf_mirror *mirror, void (*visit)(void *context, cons
 {
     (void)pthread_mutex_lock(&mirror->lock);
     RF_MAP_EACH(entry, &mirror->entries, struct entry) {
-        if (entry->group->is_claimed) {
-            visit(context, entry->group->name);
+        if (entry->group.is_claimed) {
+            visit(context, entry->key.name);
         }
     }
     (void)pthread_mutex_unlock(&mirror->lock);
@@ -424,18 +441,51 @@ static struct rf_mirror *mirror_of(const struct rf_source *source)
     return RF_CONTAINER(source, struct rf_mirror, source);
 }
 
+static void add_changed(struct rf_mirror *mirror, const char *id)
+{
+    struct rf_group_event *event = &mirror->event;
+    if (RF_GROW(mirror->changed, event->changed_count, mirror->changed_capacity)) {
+        mirror->changed[event->changed_count++] = id;
+        event->changed = mirror->changed;
+    } else {
+        event->is_whole = true;
+    }
+}
+
+/* Sets `event`. It borrows from the entry, which stays until its change has been published. */
+static void make_event(struct rf_mirror *mirror, const struct entry *entry)
+{
+    const struct rf_group_state *before = &mirror->replaced.group;
+    const struct rf_group_state *after = &entry->in_catalog.group;
+    struct rf_group_event *event = &mirror->event;
+    *event = (struct rf_group_event){.name = entry->key.name,
+                                     .is_claimed = after->is_claimed,
+                                     .fencing_token = after->fencing_token,
+                                     .is_whole = !mirror->replaced.is_valid,
+                                     .members = after->members,
+                                     .drains = after->drains};
+    struct rf_tree_diff diff = rf_tree_compare(before->members, after->members);
+    while (!event->is_whole && rf_tree_diff_next(&diff)) {
+        const struct rf_member *member = diff.after != NULL ? diff.after : diff.before;
+        add_changed(mirror, member->id);
+    }
+    diff = rf_tree_compare(before->drains, after->drains);
+    while (!event->is_whole && rf_tree_diff_next(&diff)) {
+        const struct rf_drain_mark *mark = diff.after != NULL ? diff.after : diff.before;
+        add_changed(mirror, mark->drain.id);
+        event->has_changed_drains = true;
+    }
+}
+
 static int next(struct rf_source *source, struct rf_source_event *ret_event)
 {
     struct rf_mirror *mirror = mirror_of(source);
-    rf_group_copy_release(mirror->event);
-    rf_group_copy_release(mirror->before_event);
-    mirror->event = mirror->before_event = NULL;
     (void)pthread_mutex_lock(&mirror->lock);
+    rf_group_state_release(&mirror->replaced.group);
     struct entry *entry = first_of(mirror, UNREPORTED);
     if (entry != NULL) {
-        mirror->event = rf_group_copy_retain(entry->group);
-        mirror->before_event = entry->reported;
-        entry->reported = rf_group_copy_retain(entry->group);
+        mirror->replaced = advance(&entry->in_catalog, entry);
+        make_event(mirror, entry);
         entry->wait = (struct rf_ring_wait){0};
         enqueue(mirror, UNPUBLISHED, entry, entry->sequences[UNREPORTED]);
         dequeue(mirror, UNREPORTED, entry);
@@ -444,12 +494,11 @@ static int next(struct rf_source *source, struct rf_source_event *ret_event)
          * lock first, and signals the eventfd afterwards. */
         eventfd_t count;
         (void)eventfd_read(source->fd, &count);
-        mirror->reported = mirror->confirmed;
+        mirror->applied = mirror->confirmed;
     }
     (void)pthread_mutex_unlock(&mirror->lock);
-    *ret_event = (struct rf_source_event){
-        .kind = RF_SOURCE_GROUP, .group = mirror->event, .before = mirror->before_event};
-    return mirror->event != NULL;
+    *ret_event = (struct rf_source_event){.kind = RF_SOURCE_GROUP, .group = &mirror->event};
+    return entry != NULL;
 }
 
 static int snapshot(struct rf_source *source, struct rf_source_event *ret_event)
@@ -457,8 +506,7 @@ static int snapshot(struct rf_source *source, struct rf_source_event *ret_event)
     struct rf_mirror *mirror = mirror_of(source);
     (void)pthread_mutex_lock(&mirror->lock);
     RF_MAP_EACH(entry, &mirror->entries, struct entry) {
-        rf_group_copy_release(entry->reported);
-        entry->reported = NULL;
+        entry->in_catalog.is_valid = false;
         enqueue(mirror, UNREPORTED, entry, mirror->sequence + 1);
     }
     (void)pthread_mutex_unlock(&mirror->lock);
@@ -469,8 +517,8 @@ static int snapshot(struct rf_source *source, struct rf_source_event *ret_event)
 
 static uint64_t stale_at_ns(const struct rf_mirror *mirror)
 {
-    return mirror->reported.is_set && !mirror->reported.is_restored
-               ? (uint64_t)mirror->reported.at_ns + mirror->config.stale_after_ms * RF_MS
+    return mirror->applied.is_set && !mirror->applied.is_restored
+               ? (uint64_t)mirror->applied.at_ns + mirror->config.stale_after_ms * RF_MS
                : 0;
 }
 
@@ -481,14 +529,14 @@ static struct rf_freshness freshness(const struct rf_source *source)
     const uint64_t now_ns = rf_clock_ns();
     uint64_t stale = 0;
     for (size_t i = 0; i < mirror->config.namespaces_count; i++) {
-        stale |= (uint64_t)(now_ns >= mirror->reported.namespace_stale_ns[i]) << i;
+        stale |= (uint64_t)(now_ns >= mirror->applied.namespace_stale_ns[i]) << i;
     }
-    result.awaits_hold = mirror->reported.is_partial;
+    result.awaits_hold = mirror->applied.is_partial;
     result.namespaces[source->external] = mirror->config.namespaces;
     result.stale_namespaces[source->external] = stale;
     if (stale != 0 || now_ns >= stale_at_ns(mirror)) {
         result.external[source->external] =
-            mirror->reported.is_set ? RF_CLUSTER_STALE : RF_CLUSTER_UNAVAILABLE;
+            mirror->applied.is_set ? RF_CLUSTER_STALE : RF_CLUSTER_UNAVAILABLE;
     }
     return result;
 }
@@ -517,7 +565,7 @@ static uint64_t published(struct rf_source *source, const struct rf_catalog *cat
     uint64_t sequence = entry != NULL ? entry->sequences[UNREPORTED] - 1 : mirror->sequence;
     for (struct entry *later = first_of(mirror, UNPUBLISHED); (entry = later) != NULL;) {
         later = entry_of(entry->links[UNPUBLISHED].next, UNPUBLISHED);
-        if (is_complete && rf_catalog_shows(catalog, entry->group->name, &entry->wait, now_ns)) {
+        if (is_complete && rf_catalog_shows(catalog, entry->key.name, &entry->wait, now_ns)) {
             dequeue(mirror, UNPUBLISHED, entry);
         } else {
             sequence = rf_earlier(sequence, entry->sequences[UNPUBLISHED] - 1);
@@ -534,8 +582,7 @@ static uint64_t published(struct rf_source *source, const struct rf_catalog *cat
     return next_ns;
 }
 
-/* Starts saving the changed groups. Even a small change writes the whole group to the file. So
- * saving happens once a second, instead of after each put. */
+/* Starts saving the changed groups. Doing that only once a second merges their changes. */
 static void tick(struct rf_source *source)
 {
     struct rf_mirror *mirror = mirror_of(source);
@@ -564,10 +611,10 @@ static void describe(struct rf_source *source, struct rf_external_status *ret_st
     }
     (void)pthread_mutex_unlock(&mirror->lock);
     const int64_t since_ns =
-        mirror->reported.is_set ? mirror->reported.at_ns : (int64_t)mirror->started_ns;
+        mirror->applied.is_set ? mirror->applied.at_ns : (int64_t)mirror->started_ns;
     ret_status->is_on = true;
     ret_status->age_ms = (uint64_t)((int64_t)now_ns - since_ns) / RF_MS;
-    ret_status->version = mirror->reported.version;
+    ret_status->version = mirror->applied.version;
     ret_status->is_save_failing = rf_counter_get(&mirror->save_failing) != 0;
 }
 
@@ -578,7 +625,24 @@ struct rf_source *rf_mirror_source(struct rf_mirror *mirror)
 
 /* ---- the file ---- */
 
-/* Writes the unsaved groups to `out`, or all groups if *version is 0. The lock is released while
+/* Needs the lock, and releases it meanwhile. May free the entry. */
+static void encode_entry(struct rf_mirror *mirror, struct entry *entry, struct rf_log_output *out)
+{
+    struct base before = advance(&entry->in_file, entry);
+    const uint64_t highest_token = entry->highest_token;
+    const bool is_difference = before.is_valid && !rf_group_state_is_empty(&entry->group);
+    entry->has_saved_difference = is_difference;
+    enqueue(mirror, SAVING, entry, UINT64_MAX);
+    dequeue(mirror, UNSAVED, entry);
+    (void)pthread_mutex_unlock(&mirror->lock);
+    rf_group_encode(entry->key.name, is_difference ? &before.group : NULL, &entry->in_file.group,
+                    highest_token, out);
+    (void)pthread_mutex_lock(&mirror->lock);
+    rf_group_state_release(&before.group);
+    dequeue(mirror, SAVING, entry);
+}
+
+/* Writes the unsaved changes to `out`, or all groups if *version is 0. The lock is released while
  * each group is encoded. A group that enters the UNSAVED queue during that time is saved by the
  * next call. */
 static void encode(void *context, uint64_t *version, struct rf_log_output *out)
@@ -588,7 +652,7 @@ static void encode(void *context, uint64_t *version, struct rf_log_output *out)
     (void)pthread_mutex_lock(&mirror->lock);
     if (*version == 0) {
         RF_MAP_EACH(entry, &mirror->entries, struct entry) {
-            enqueue(mirror, UNSAVED, entry, UINT64_MAX);
+            save_whole(mirror, entry);
         }
     }
     *version = 1;
@@ -602,14 +666,8 @@ static void encode(void *context, uint64_t *version, struct rf_log_output *out)
     const struct entry *last = entry_of(mirror->queues[UNSAVED].last, UNSAVED);
     struct entry *entry;
     for (bool is_done = false; !is_done && (entry = first_of(mirror, UNSAVED)) != NULL;) {
-        const struct rf_source_group *group = rf_group_copy_retain(entry->group);
-        const uint64_t highest_token = entry->highest_token;
         is_done = entry == last;
-        dequeue(mirror, UNSAVED, entry);
-        (void)pthread_mutex_unlock(&mirror->lock);
-        rf_group_encode(group, highest_token, out);
-        rf_group_copy_release(group);
-        (void)pthread_mutex_lock(&mirror->lock);
+        encode_entry(mirror, entry, out);
     }
     (void)pthread_mutex_unlock(&mirror->lock);
     if (confirmed.is_set) {
@@ -644,12 +702,13 @@ static bool load(void *context, const void *message)
                                   .version = saved->confirmation->version};
     }
     const int code = rf_group_decode(&mirror->decoder, saved);
-    if (code == 1 && rf_mirror_put(mirror, &mirror->decoder.group) != 0) {
+    const struct rf_source_group *report = &mirror->decoder.report.group;
+    if (code == 1 && rf_mirror_put(mirror, report) != 0) {
         /* Restore the group's saved `highest_token`, because rf_mirror_put may have chosen a higher
          * value. With a higher value, the etcd source would reject the group's fencing token as too
          * low, and issue a new token after every restart. */
-        struct entry *entry = rf_map_find(&mirror->entries, saved->group->name, NULL);
-        entry->highest_token = saved->group->highest_token;
+        struct entry *entry = rf_map_find(&mirror->entries, report->name, NULL);
+        entry->highest_token = mirror->decoder.highest_token;
         return true;
     }
     return code == 0;
@@ -668,6 +727,20 @@ static int open_file(struct rf_mirror *mirror, struct rf_error *err)
     const int code = rf_log_file_open(&config, &mirror->file, err);
     rf_group_decoder_fini(&mirror->decoder);
     return code;
+}
+
+/* Release 0.1.0 ignores the differences in the file. So the last write replaces the groups that
+ * have any, for a downgrade. */
+static void close_file(struct rf_mirror *mirror)
+{
+    (void)pthread_mutex_lock(&mirror->lock);
+    RF_MAP_EACH(entry, &mirror->entries, struct entry) {
+        if (entry->has_saved_difference || entry->sequences[UNSAVED] != 0) {
+            save_whole(mirror, entry);
+        }
+    }
+    (void)pthread_mutex_unlock(&mirror->lock);
+    rf_log_file_close(mirror->file);
 }
 
 /* ---- start and end ---- */
@@ -710,9 +783,9 @@ void rf_mirror_free(struct rf_mirror *mirror)
     if (mirror == NULL) {
         return;
     }
-    rf_log_file_close(mirror->file);
-    rf_group_copy_release(mirror->event);
-    rf_group_copy_release(mirror->before_event);
+    close_file(mirror);
+    rf_group_state_release(&mirror->replaced.group);
+    free((void *)mirror->changed);
     RF_MAP_EACH(entry, &mirror->entries, struct entry) {
         free_entry(mirror, entry);
     }

@@ -2,10 +2,10 @@
  *
  * mirror.h - the registry's copy of what an external source, Kubernetes or etcd, has reported.
  *
- * The source's thread replaces whole groups, which is called a "put", and reports whether its
- * server answers. The mirror passes this information to the reconciler. It also saves the groups in
- * the data directory, and restores them as stale after a restart. It never removes a group by
- * itself.
+ * The source's thread reports what has changed in a group, which is called a "put", and reports
+ * whether its server answers. The mirror passes this information to the reconciler. It also saves
+ * the groups in the data directory, and restores them as stale after a restart. It never removes a
+ * group by itself.
  *
  * A fencing token is an increasing number that identifies a group's membership
  * (docs/guides/fencing.md). A group's members and its fencing token always change together, in one
@@ -17,6 +17,7 @@
 
 #include "core/base/log.h"
 #include "core/reconcile/source.h"
+#include "net/source/group.h"
 
 enum { RF_MIRROR_NAMESPACES_MAX = 64 };
 
@@ -54,12 +55,13 @@ struct rf_source *rf_mirror_source(struct rf_mirror *mirror);
 /* ---- for the source's thread. No function waits for the disk or for a publication. ---- */
 
 /*
- * Replaces a group with a copy of `group`. To remove a group, put it with `is_claimed` set to false
- * and with no drain marks. If a member's `since_ms` is 0, the reconciler sets the member's
+ * Applies a report to its group. A group without members and drain marks is removed, unless it is
+ * claimed. If a member's `since_ms` is 0, the reconciler sets the member's
  * `since_ms` and `reason`.
  *
  * Returns a positive sequence number, to compare with rf_mirror_published. Returns 0 if out of
- * memory, and leaves the group unchanged. Cost: O(members), here and on the reconciler thread.
+ * memory, and leaves the group unchanged. Cost: O(log members) for each item of the report, here,
+ * on the reconciler thread and for the file.
  */
 RF_NODISCARD uint64_t rf_mirror_put(struct rf_mirror *mirror, const struct rf_source_group *group);
 
@@ -105,8 +107,8 @@ void rf_mirror_skip(struct rf_mirror *mirror, const char *list, const char *obje
 void rf_mirror_sweep_skipped(struct rf_mirror *mirror, const char *list, uint64_t since_ns);
 
 /* Returns a claimed group as it was last put or restored, or NULL. It is valid until this thread
- * replaces or removes the group. */
-const struct rf_source_group *rf_mirror_find(struct rf_mirror *mirror, const char *group);
+ * changes or removes the group. */
+const struct rf_group_state *rf_mirror_find(struct rf_mirror *mirror, const char *group);
 
 /* Calls `visit` with the name of each claimed group. `visit` must not use the mirror. */
 void rf_mirror_visit(struct rf_mirror *mirror, void (*visit)(void *context, const char *group),

@@ -21,7 +21,7 @@ static bool publish(void *context, const struct rf_source_group *group)
     (void)context;
     RF_ASSERT(strcmp(group->name, RF_REGISTRY_GROUP) != 0);
     RF_ASSERT(group->fencing_token <= RF_FENCING_TOKEN_MAX);
-    if (strcmp(group->name, "web") == 0 && group->fencing_token != 0) {
+    if (strcmp(group->name, "web") == 0 && group->fencing_token != 0 && !group->keeps_token) {
         RF_ASSERT(group->fencing_token >= highest);
         highest = group->fencing_token;
     }
@@ -34,7 +34,8 @@ static bool publish(void *context, const struct rf_source_group *group)
         RF_ASSERT(rf_placement_spec_parse(reported->placement, &spec, NULL) == 0);
         RF_ASSERT(rf_member_check(&member, NULL) == 0);
         for (size_t j = 0; j < i; j++) {
-            RF_ASSERT(strcmp(group->members[j].id, reported->id) != 0);
+            RF_ASSERT(strcmp(group->members[j].id, reported->id) != 0 ||
+                      rf_member_is_equal(&group->members[j], reported));
         }
     }
     return true;

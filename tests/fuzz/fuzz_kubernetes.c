@@ -16,7 +16,9 @@ static bool put(struct rf_kubernetes_context *context, const struct rf_source_gr
     RF_ASSERT(context->size <= context->size_max && (group->is_claimed || group->count == 0));
     for (size_t i = 0; i < group->count; i++) {
         const struct rf_member *reported = &group->members[i];
-        RF_ASSERT(i == 0 || strcmp(reported[-1].id, reported->id) < 0);
+        for (size_t j = 0; j < i; j++) {
+            RF_ASSERT(strcmp(group->members[j].id, reported->id) != 0);
+        }
         struct rf_member member = *reported;
         member.group = group->name;
         member.placement = NULL; /* the reconciler ignores a bad one, and caps the weight */
@@ -32,7 +34,7 @@ static void skip(struct rf_kubernetes_context *context, const char *object, cons
     RF_ASSERT(strlen(object) > 0 && (reason == NULL || strlen(reason) > 0));
 }
 
-static const struct rf_source_group *find(struct rf_kubernetes_context *context, const char *group)
+static const struct rf_group_state *find(struct rf_kubernetes_context *context, const char *group)
 {
     (void)context;
     (void)group;

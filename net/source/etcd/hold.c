@@ -13,59 +13,12 @@ static_assert(offsetof(struct rf_etcd_kept, lease.member.id) == 0, "an item star
 
 /* ---- members ---- */
 
-struct rf_member rf_etcd_member_of(const struct rf_etcd_keys *keys,
-                                   const struct rf_etcd_entry *entry)
-{
-    struct rf_member member = entry->value->lease.member;
-    if (entry->value->lease.check == NULL) {
-        return member;
-    }
-    const struct rf_etcd_verdict *result =
-        rf_etcd_verdict_of(rf_etcd_keys_find(keys, RF_ETCD_CHECK, member.id), member.instance);
-    if (result != NULL && !member.is_unhealthy &&
-        (result->is_unhealthy || result->since_ms > member.since_ms)) {
-        member.since_ms = result->since_ms;
-        member.reason = result->reason;
-    }
-    const bool is_failing = result != NULL && result->is_unhealthy;
-    rf_lease_add_check(
-        &member,
-        is_failing
-            ? &(struct rf_lease_check_result){.is_timeout = result->failure == RF_FAILURE_TIMEOUT,
-                                              .output = result->output}
-            : NULL,
-        result == NULL || result->failure == RF_FAILURE_NEVER_PASSED);
-    return member;
-}
-
-static bool is_ready(struct rf_member member)
-{
-    return !member.is_unhealthy || member.failure != RF_FAILURE_NEVER_PASSED;
-}
-
-static bool is_ready_key(const struct rf_etcd_keys *keys, const struct rf_etcd_entry *entry)
-{
-    return entry != NULL && entry->value != NULL && is_ready(rf_etcd_member_of(keys, entry));
-}
-
-struct rf_etcd_seal rf_etcd_count_leases(const struct rf_etcd_keys *keys)
-{
-    struct rf_etcd_seal seal = {0};
-    RF_TREE_EACH(struct rf_etcd_entry, entry, keys->trees[RF_ETCD_MEMBER]) {
-        if (is_ready_key(keys, entry) && entry->value->lease.member.ttl_s != 0) {
-            seal.leases_count++;
-            seal.ttl_s = MAX(seal.ttl_s, entry->value->lease.member.ttl_s);
-        }
-    }
-    return seal;
-}
-
 /* Whether `keys` tell nothing about a member that was listed. A lease that is back counts as
  * missing until it has passed its check again. */
 static bool is_missing(const struct rf_etcd_keys *keys, const struct rf_member *member)
 {
     const struct rf_etcd_entry *ended = rf_etcd_keys_find(keys, RF_ETCD_ENDED, member->id);
-    return !is_ready_key(keys, rf_etcd_keys_find(keys, RF_ETCD_MEMBER, member->id)) &&
+    return !rf_etcd_entry_is_ready(keys, rf_etcd_keys_find(keys, RF_ETCD_MEMBER, member->id)) &&
            rf_etcd_tombstone_find(rf_etcd_ended_of(ended), member->instance) == NULL;
 }
 
@@ -181,7 +134,7 @@ static bool keep(struct rf_etcd_hold *hold, const struct rf_lease *lease,
 static bool may_keep(const struct rf_etcd_hold *hold, const struct rf_etcd_entry *entry,
                      uint64_t now_ns)
 {
-    if (!is_ready_key(&hold->keys, entry)) {
+    if (!rf_etcd_entry_is_ready(&hold->keys, entry)) {
         return false;
     }
     return entry->value->lease.member.ttl_s != 0 ||
@@ -232,7 +185,7 @@ static bool drop_found(struct rf_etcd_hold *hold, const struct rf_etcd_keys *key
 
 static void count_unknown(struct rf_etcd_hold *hold, uint64_t now_ns)
 {
-    const size_t known_count = rf_etcd_count_leases(&hold->keys).leases_count + hold->leases_count;
+    const size_t known_count = hold->keys.ready_count + hold->leases_count;
     const size_t count = hold->expected_count - MIN(hold->expected_count, known_count);
     if (count > hold->unknown_count) {
         start(hold, now_ns);
@@ -263,13 +216,12 @@ bool rf_etcd_hold_update(struct rf_etcd_hold *hold, const struct rf_etcd_keys *k
 }
 
 bool rf_etcd_hold_restore(struct rf_etcd_hold *hold, const struct rf_etcd_keys *keys,
-                          const struct rf_source_group *saved, const struct rf_etcd_seal *seal,
+                          const struct rf_group_state *saved, const struct rf_etcd_seal *seal,
                           uint64_t now_ns)
 {
-    for (size_t i = 0; saved != NULL && i < saved->count; i++) {
-        const struct rf_member *member = &saved->members[i];
-        if (member->ttl_s != 0 && rf_member_state_is_running(member->state) && is_ready(*member) &&
-            is_missing(keys, member) &&
+    RF_TREE_EACH(struct rf_member, member, saved != NULL ? saved->members : NULL) {
+        if (member->ttl_s != 0 && rf_member_state_is_running(member->state) &&
+            rf_etcd_member_is_ready(member) && is_missing(keys, member) &&
             !keep(hold, &(struct rf_lease){.member = *member}, NULL, now_ns)) {
             return false;
         }

@@ -10,8 +10,8 @@
 #define RF_NET_SOURCE_ETCD_HOLD_H
 
 #include "core/base/clock.h"
-#include "core/reconcile/source.h"
 #include "net/source/etcd/store.h"
+#include "net/source/group.h"
 
 /* Services with etcd leases of their own need time to reconnect after an outage of etcd. A key of
  * theirs that disappears within this time after the outage is kept, also for this time. */
@@ -62,14 +62,6 @@ struct rf_etcd_hold {
     uint64_t unjudged_ns; /* when the first expiry since rf_etcd_hold_judge was seen; 0: none */
 };
 
-/* Returns a valid "members" key as it is listed, with the result of the registries' check. */
-struct rf_member rf_etcd_member_of(const struct rf_etcd_keys *keys,
-                                   const struct rf_etcd_entry *entry);
-
-/* Returns a seal that has only the number of ready leases and their longest TTL. A lease is ready
- * if it has no check, or has ever passed its check. */
-struct rf_etcd_seal rf_etcd_count_leases(const struct rf_etcd_keys *keys);
-
 /* Ends the hold, because `keys` are published as they are. Empty `keys` free all memory. */
 void rf_etcd_hold_reset(struct rf_etcd_hold *hold, const struct rf_etcd_keys *keys);
 
@@ -77,7 +69,7 @@ void rf_etcd_hold_reset(struct rf_etcd_hold *hold, const struct rf_etcd_keys *ke
  * that `keys` lack, and expects as many leases as `seal` has counted. Either may be NULL. Call
  * rf_etcd_hold_update next. Returns false if out of memory. */
 RF_NODISCARD bool rf_etcd_hold_restore(struct rf_etcd_hold *hold, const struct rf_etcd_keys *keys,
-                                       const struct rf_source_group *saved,
+                                       const struct rf_group_state *saved,
                                        const struct rf_etcd_seal *seal, uint64_t now_ns);
 
 /* Keeps the members that have expired since the last call, and drops those that are back or have a

@@ -13,6 +13,7 @@
 
 #include "core/base/alloc.h"
 #include "core/base/clock.h"
+#include "core/base/list.h"
 #include "core/base/map.h"
 #include "core/os/loop.h"
 #include "net/source/driver.h"
@@ -21,14 +22,23 @@
 
 enum { STORE_SIZE_MAX = 64 << 20, FDS_OF_SOURCE = 16, FDS_OF_PREFIX = 4 };
 
-struct changed_group {
+/* A key, under the id of its member. After a crash and a restart, a member has two keys until its
+ * old lease expires. */
+struct indexed_key {
     struct rf_map_key key;
+    const struct rf_etcd_entry *entry;
 };
 
-struct held_group {
+struct group {
     struct rf_map_key key;
-    size_t count;    /* the members that it had in etcd at its last change */
-    uint64_t end_ns; /* when the missing ones are given up */
+    struct rf_list_link in_changed, in_held;
+    struct rf_etcd_keys keys; /* those in `index` */
+    struct rf_map index;
+    size_t members_count; /* the different ids in `index` */
+    size_t leases_count;  /* the keys that have an etcd lease */
+    bool is_reported;     /* the mirror has the members of `keys` */
+    size_t held_count;    /* during a hold: `members_count` at the last change */
+    uint64_t end_ns;      /* when the missing members are given up */
 };
 
 struct source {
@@ -40,19 +50,28 @@ struct source {
         struct rf_etcd_store *store;
         struct rf_etcd_follower follower;
     } prefixes[RF_ETCD_IMPORTS_MAX];
-    struct rf_map changed; /* the groups that must be put into the mirror again */
-    struct rf_map held;
+    struct rf_map groups;
+    struct rf_list changed; /* the groups that must be put into the mirror again */
+    struct rf_list held;
     uint64_t confirmed_ns; /* 0 until all prefixes have been listed */
     struct rf_loop loop;
     _Atomic(bool) is_settled; /* each prefix has been current, or has failed */
 };
 
+/* Returns NULL if out of memory. */
+static struct group *touch_group(struct source *source, const char *name)
+{
+    struct group *group = rf_map_get(&source->groups, sizeof(*group), name, NULL);
+    if (group != NULL) {
+        rf_list_set(&source->changed, &group->in_changed, true);
+    }
+    return group;
+}
+
 static int on_committed(void *context, const struct rf_etcd_group *group, int64_t revision)
 {
     (void)revision;
-    struct rf_map *changed = &((struct prefix *)context)->source->changed;
-    return rf_map_get(changed, sizeof(struct changed_group), group->name, NULL) != NULL ? 0
-                                                                                        : -ENOMEM;
+    return touch_group(((struct prefix *)context)->source, group->name) != NULL ? 0 : -ENOMEM;
 }
 
 static void on_skipped(void *context, struct rf_slice key, const char *reason)
@@ -60,28 +79,85 @@ static void on_skipped(void *context, struct rf_slice key, const char *reason)
     rf_etcd_follower_skip(&((struct prefix *)context)->follower, key, reason);
 }
 
-/* Orders keys by their member's id, and then the newest first. */
-static int compare(const void *left, const void *right)
+/* ---- the index ---- */
+
+static const char *member_id_of(const struct rf_etcd_entry *entry)
 {
-    const struct rf_etcd_entry *a = left;
-    const struct rf_etcd_entry *b = right;
-    int order = strcmp(a->value->lease.member.id, b->value->lease.member.id);
-    if (order == 0) {
-        order = (a->mod_revision < b->mod_revision) - (a->mod_revision > b->mod_revision);
-    }
-    return order != 0 ? order : strcmp(a->id, b->id);
+    return entry->value->lease.member.id;
 }
 
-/* Returns the group's keys under the first prefix that has members for it, or NULL. */
-static const struct rf_tree *find_keys(const struct source *source, const char *name)
+static void clear_index(struct group *group)
 {
-    const struct rf_tree *first = NULL;
+    rf_map_fini(&group->index);
+    rf_etcd_keys_release(&group->keys);
+    group->members_count = group->leases_count = 0;
+    group->is_reported = false;
+}
+
+static void unindex(struct group *group, const struct rf_etcd_entry *entry)
+{
+    struct indexed_key *item = rf_map_find(&group->index, member_id_of(entry), NULL);
+    while (item->entry != entry) {
+        item = rf_map_find_next(item);
+    }
+    rf_map_delete(&group->index, item);
+    group->members_count -= rf_map_find(&group->index, member_id_of(entry), NULL) == NULL;
+    group->leases_count -= entry->lease != 0;
+}
+
+/* Applies the difference between `before` and `group->keys`. Returns false if out of memory. */
+static bool update_index(struct group *group, const struct rf_tree *before)
+{
+    struct rf_tree_diff diff = rf_tree_compare(before, group->keys.trees[RF_ETCD_MEMBER]);
+    while (rf_tree_diff_next(&diff)) {
+        const struct rf_etcd_entry *entry = diff.after;
+        if (diff.before != NULL) {
+            unindex(group, diff.before);
+        }
+        if (entry == NULL) {
+            continue;
+        }
+        group->members_count += rf_map_find(&group->index, member_id_of(entry), NULL) == NULL;
+        group->leases_count += entry->lease != 0;
+        struct indexed_key *item =
+            rf_map_add(&group->index, sizeof(*item), member_id_of(entry), NULL);
+        if (item == NULL) {
+            clear_index(group);
+            return false;
+        }
+        item->entry = entry;
+    }
+    return true;
+}
+
+/* Returns the newest key of a member, or NULL. */
+static const struct rf_etcd_entry *find_newest(const struct group *group, const char *id)
+{
+    const struct rf_etcd_entry *newest = NULL;
+    for (const struct indexed_key *item = rf_map_find(&group->index, id, NULL); item != NULL;
+         item = rf_map_find_next(item)) {
+        const struct rf_etcd_entry *entry = item->entry;
+        if (newest == NULL || entry->mod_revision > newest->mod_revision ||
+            (entry->mod_revision == newest->mod_revision && strcmp(entry->id, newest->id) < 0)) {
+            newest = entry;
+        }
+    }
+    return newest;
+}
+
+/* ---- reports ---- */
+
+/* Returns the group's keys under the first prefix that has members for it. They may be empty. */
+static const struct rf_etcd_keys *find_keys(const struct source *source, const char *name)
+{
+    static const struct rf_etcd_keys none;
+    const struct rf_etcd_keys *first = &none;
     const char *problem = NULL;
     for (size_t i = 0; i < source->options->imports_count; i++) {
         const struct rf_etcd_group *group = rf_etcd_store_group(source->prefixes[i].store, name);
         const struct rf_tree *keys = group != NULL ? group->keys.trees[RF_ETCD_MEMBER] : NULL;
-        if (first == NULL && rf_tree_count(keys) > 0) {
-            first = keys;
+        if (first == &none && rf_tree_count(keys) > 0) {
+            first = &group->keys;
         } else if (rf_tree_count(keys) > 0) {
             problem = "several prefixes of -etcd-import have this service, and only the first is "
                       "used; rename one service, or use a shorter prefix";
@@ -102,84 +178,102 @@ static uint64_t outage_ns(const struct source *source, uint64_t now_ns)
     return least_ns;
 }
 
-/* Puts `last` again, marked stale. Returns false if out of memory. */
-static bool put_kept(const struct source *source, const struct rf_source_group *last)
+/* Puts and frees a report. Returns false if out of memory. */
+static bool put(const struct source *source, struct rf_group_builder *report)
 {
-    struct rf_member *members = calloc(last->count, sizeof(*members));
-    if (members == NULL) {
-        return false;
-    }
-    for (size_t i = 0; i < last->count; i++) {
-        members[i] = last->members[i];
-        members[i].is_kept = true;
-    }
-    struct rf_source_group kept = *last;
-    kept.members = members;
-    const bool is_put = rf_mirror_put(source->mirror, &kept) != 0;
-    free(members);
+    const bool is_put = !report->has_failed && rf_mirror_put(source->mirror, &report->group) != 0;
+    rf_group_builder_fini(report);
     return is_put;
 }
 
-/* Puts `group`, unless it is held. Returns false if out of memory. */
-static bool put_or_hold(struct source *source, const struct rf_source_group *group)
+/* Marks the members of `last` as kept, unless they are. Returns false if out of memory. */
+static bool put_kept(const struct source *source, const char *name,
+                     const struct rf_group_state *last)
 {
-    const uint64_t now_ns = rf_clock_ns();
-    const struct rf_source_group *last = rf_mirror_find(source->mirror, group->name);
-    struct held_group *held = rf_map_find(&source->held, group->name, NULL);
-    const bool is_short = last != NULL && last->can_expire && group->count < last->count;
-    /* The first list counts too, because an outage may have ended just before the start. */
-    const uint64_t away_ns = atomic_load(&source->is_settled) ? outage_ns(source, now_ns) : now_ns;
-    if (is_short && rf_etcd_may_return(away_ns, now_ns) &&
-        (held == NULL || group->count < held->count)) {
-        held = rf_map_get(&source->held, sizeof(*held), group->name, NULL);
-        if (held == NULL) {
-            return false;
-        }
-        held->end_ns = now_ns + RF_ETCD_RETURN_S * RF_S;
+    if (((const struct rf_member *)rf_tree_at(last->members, 0))->is_kept) {
+        return true;
     }
-    if (is_short && held != NULL && now_ns < held->end_ns) {
-        held->count = group->count;
-        return last->members[0].is_kept || put_kept(source, last);
+    struct rf_group_builder report = {.group = {.name = name, .can_expire = true}};
+    RF_TREE_EACH(struct rf_member, record, last->members) {
+        struct rf_member member = *record;
+        member.is_kept = true;
+        rf_group_builder_put(&report, &member);
     }
-    if (held != NULL) {
-        rf_map_delete(&source->held, held);
+    return put(source, &report);
+}
+
+/* Reports the member of a key that has come or gone. Accepts NULL. */
+static void report_member(const struct group *group, const struct rf_etcd_entry *entry,
+                          struct rf_group_builder *report)
+{
+    if (entry == NULL) {
+        return;
     }
-    return rf_mirror_put(source->mirror, group) != 0;
+    const struct rf_etcd_entry *newest = find_newest(group, member_id_of(entry));
+    if (newest != NULL) {
+        rf_group_builder_put(report, &newest->value->lease.member);
+    } else {
+        rf_group_builder_remove(report, member_id_of(entry));
+    }
 }
 
 /* Returns false if out of memory. */
-static bool put_group(struct source *source, const char *name)
+static bool put_changes(const struct source *source, const struct group *group,
+                        const struct rf_tree *before)
 {
-    const struct rf_tree *keys = find_keys(source, name);
-    const size_t count = rf_tree_count(keys);
-    struct rf_etcd_entry *entries = calloc(count + 1, sizeof(*entries));
-    struct rf_member *members = calloc(count + 1, sizeof(*members));
-    bool is_put = entries != NULL && members != NULL;
-    if (is_put) {
-        for (size_t i = 0; i < count; i++) {
-            entries[i] = *(const struct rf_etcd_entry *)rf_tree_at(keys, i);
-        }
-        qsort(entries, count, sizeof(*entries), compare);
-        /* After a crash and a restart, a member has two keys until its old lease expires. */
-        struct rf_source_group group = {.name = name, .is_claimed = count > 0, .members = members};
-        for (size_t i = 0; i < count; i++) {
-            const struct rf_member *member = &entries[i].value->lease.member;
-            group.can_expire |= entries[i].lease != 0;
-            if (group.count == 0 || strcmp(members[group.count - 1].id, member->id) != 0) {
-                members[group.count++] = *member;
-            }
-        }
-        is_put = put_or_hold(source, &group);
+    struct rf_group_builder report = {.group = {.name = group->key.name,
+                                                .is_difference = group->is_reported,
+                                                .can_expire = group->leases_count > 0}};
+    struct rf_tree_diff diff =
+        rf_tree_compare(group->is_reported ? before : NULL, group->keys.trees[RF_ETCD_MEMBER]);
+    while (rf_tree_diff_next(&diff)) {
+        report_member(group, diff.before, &report);
+        report_member(group, diff.after, &report);
     }
-    free(entries);
-    free(members);
+    return put(source, &report);
+}
+
+/* Starts, extends or ends the group's hold. `last` is its state in the mirror, or NULL. */
+static void review_hold(struct source *source, struct group *group,
+                        const struct rf_group_state *last)
+{
+    const uint64_t now_ns = rf_clock_ns();
+    const bool is_short =
+        last != NULL && last->can_expire && group->members_count < rf_tree_count(last->members);
+    /* The first list counts too, because an outage may have ended just before the start. */
+    const uint64_t away_ns = atomic_load(&source->is_settled) ? outage_ns(source, now_ns) : now_ns;
+    if (is_short && rf_etcd_may_return(away_ns, now_ns) &&
+        (group->end_ns == 0 || group->members_count < group->held_count)) {
+        group->end_ns = now_ns + RF_ETCD_RETURN_S * RF_S;
+    }
+    if (!is_short || now_ns >= group->end_ns) {
+        group->end_ns = 0;
+    }
+    group->held_count = group->members_count;
+    rf_list_set(&source->held, &group->in_held, group->end_ns != 0);
+}
+
+/* Returns false if out of memory. */
+static bool put_group(struct source *source, struct group *group)
+{
+    struct rf_etcd_keys before = group->keys;
+    group->keys = rf_etcd_keys_retain(find_keys(source, group->key.name));
+    bool is_put = update_index(group, before.trees[RF_ETCD_MEMBER]);
+    if (is_put) {
+        const struct rf_group_state *last = rf_mirror_find(source->mirror, group->key.name);
+        review_hold(source, group, last);
+        const bool is_held = last != NULL && group->end_ns != 0;
+        is_put = is_held ? put_kept(source, group->key.name, last)
+                         : put_changes(source, group, before.trees[RF_ETCD_MEMBER]);
+        group->is_reported = is_put && !is_held;
+    }
+    rf_etcd_keys_release(&before);
     return is_put;
 }
 
-static void add_changed(void *context, const char *group)
+static void add_changed(void *source, const char *group)
 {
-    struct source *source = context;
-    (void)RF_MUST(rf_map_get(&source->changed, sizeof(struct changed_group), group, NULL));
+    (void)RF_MUST(touch_group(source, group));
 }
 
 /* The source is as fresh as its least fresh prefix. */
@@ -201,18 +295,23 @@ static void report(struct source *source)
         rf_mirror_visit(source->mirror, add_changed, source); /* etcd may no longer have them */
     }
     const uint64_t now_ns = rf_clock_ns();
-    RF_MAP_EACH(held, &source->held, struct held_group) {
+    RF_LIST_EACH(held, &source->held, struct group, in_held) {
         if (outage_ns(source, now_ns) == now_ns) {
             held->end_ns = now_ns + RF_ETCD_RETURN_S * RF_S;
         } else if (now_ns >= held->end_ns) {
-            add_changed(source, held->key.name);
+            rf_list_set(&source->changed, &held->in_changed, true);
         }
     }
-    RF_MAP_EACH(group, &source->changed, struct changed_group) {
-        if (!put_group(source, group->key.name)) {
+    struct group *group;
+    while ((group = RF_LIST_FIRST(&source->changed, struct group, in_changed)) != NULL) {
+        if (!put_group(source, group)) {
             return; /* the next turn of the loop tries again */
         }
-        rf_map_delete(&source->changed, group);
+        rf_list_remove(&source->changed, &group->in_changed);
+        if (group->members_count == 0 && group->end_ns == 0) {
+            clear_index(group);
+            rf_map_delete(&source->groups, group);
+        }
     }
     if (proven_ns > source->confirmed_ns) {
         source->confirmed_ns = proven_ns;
@@ -220,6 +319,8 @@ static void report(struct source *source)
     }
     atomic_store(&source->is_settled, true);
 }
+
+/* ---- the thread ---- */
 
 static void *run(void *context)
 {
@@ -274,8 +375,10 @@ static void free_source(void *state)
     for (size_t i = 0; i < RF_ETCD_IMPORTS_MAX; i++) {
         rf_etcd_store_free(source->prefixes[i].store);
     }
-    rf_map_fini(&source->changed);
-    rf_map_fini(&source->held);
+    RF_MAP_EACH(group, &source->groups, struct group) {
+        clear_index(group);
+    }
+    rf_map_fini(&source->groups);
     rf_mirror_free(source->mirror);
     free(source);
 }

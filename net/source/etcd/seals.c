@@ -15,8 +15,8 @@
 #include "core/base/clock.h"
 #include "core/base/grow.h"
 #include "core/base/list.h"
+#include "core/base/map.h"
 #include "core/base/text.h"
-#include "core/reconcile/group_change.h"
 
 enum {
     CANDIDATES_MAX = 64,
@@ -79,6 +79,10 @@ struct group {
     bool is_highest_known;
 
     struct rf_etcd_keys published;
+    struct rf_map changed;    /* the ids of the members that may differ from the last report */
+    bool is_changed_complete; /* otherwise the whole group must be published */
+    bool was_stale;           /* in the last report */
+    struct rf_placement_spec published_placement;
     struct rf_tree *departed; /* the tree does not own its items; free_group frees them */
 
     /* If no matching seal arrives by this time, `latest` is published without a fencing token. The
@@ -227,6 +231,13 @@ static struct group *find_group(const struct rf_etcd_seals *seals, const char *n
     return (struct group *)rf_tree_find(seals->groups, rf_slice_text(name), NULL);
 }
 
+static void note_change(struct group *group, const char *id)
+{
+    if (rf_map_get(&group->changed, sizeof(struct rf_map_key), id, NULL) == NULL) {
+        group->is_changed_complete = false;
+    }
+}
+
 static void on_kept(struct rf_etcd_hold *hold, const struct rf_etcd_kept *kept, bool is_kept);
 
 static struct group *add_group(struct rf_etcd_seals *seals, const char *name)
@@ -264,6 +275,7 @@ static void free_group(struct group *group)
     rf_etcd_keys_release(&group->latest.keys);
     rf_etcd_keys_release(&group->chosen.keys);
     rf_etcd_keys_release(&group->published);
+    rf_map_fini(&group->changed);
     free(group);
 }
 
@@ -336,7 +348,10 @@ static void revise_departed(struct group *group, const struct rf_etcd_keys *next
         const struct rf_etcd_entry *ended = diff.after;
         const void *departed =
             ended != NULL ? rf_tree_find(group->departed, rf_slice_text(ended->id), NULL) : NULL;
-        group->is_due |= departed != NULL && take_reason((struct departed *)departed, ended);
+        if (departed != NULL && take_reason((struct departed *)departed, ended)) {
+            note_change(group, ended->id);
+            group->is_due = true;
+        }
     }
 }
 
@@ -408,6 +423,7 @@ static void on_kept(struct rf_etcd_hold *hold, const struct rf_etcd_kept *kept, 
 {
     struct group *group = RF_CONTAINER(hold, struct group, hold);
     struct rf_etcd_seals *seals = group->seals;
+    note_change(group, kept->lease.member.id);
     if (kept->entry == NULL) {
         return;
     }
@@ -435,8 +451,6 @@ static void follow_departures(struct rf_etcd_seals *seals, struct group *group,
             add_departed(seals, group, member, now);
         }
     }
-    rf_etcd_keys_release(&group->published);
-    group->published = rf_etcd_keys_retain(keys);
 }
 
 static void sweep_departed(struct rf_etcd_seals *seals, uint64_t now_ns)
@@ -446,6 +460,7 @@ static void sweep_departed(struct rf_etcd_seals *seals, uint64_t now_ns)
         for (size_t i = rf_tree_count(group->departed); i-- > 0;) {
             const struct departed *departed = rf_tree_at(group->departed, i);
             if (now_ns - departed->since.ns >= RF_ETCD_DEPARTED_S * RF_S) {
+                note_change(group, departed->id);
                 forget_departed(seals, group, departed->id);
                 group->is_due = true;
                 rf_list_set(&seals->active, &group->link, true);
@@ -455,22 +470,6 @@ static void sweep_departed(struct rf_etcd_seals *seals, uint64_t now_ns)
 }
 
 /* ---- publishing ---- */
-
-struct report {
-    struct rf_member *members;
-    size_t count;
-    char placement[RF_PLACEMENT_SPEC_TEXT_SIZE];
-};
-
-/* Appends a member to the report. A member that requests no placement gets the one from the group's
- * seal, because the registries' own defaults may differ. */
-static struct rf_member *add_member(struct report *report, struct rf_member added)
-{
-    struct rf_member *member = &report->members[report->count++];
-    *member = added;
-    member->placement = member->placement != NULL ? member->placement : report->placement;
-    return member;
-}
 
 static void describe_departed(const struct departed *departed, struct rf_member *member)
 {
@@ -482,51 +481,105 @@ static void describe_departed(const struct departed *departed, struct rf_member 
     member->since_ms = departed->since.unix_ms;
 }
 
-static int compare_ids(const void *a, const void *b)
+/* Adds a member to the report, or its removal. A member that requests no placement gets
+ * `placement`, which is from the group's seal, because the registries' own defaults may differ. */
+static void report_member(const struct group *group, const char *id, const char *placement,
+                          struct rf_group_builder *report)
 {
-    return strcmp(((const struct rf_member *)a)->id, ((const struct rf_member *)b)->id);
+    const struct rf_etcd_kept *kept = rf_etcd_hold_find(&group->hold, id);
+    const struct rf_etcd_entry *entry = rf_etcd_keys_find(&group->published, RF_ETCD_MEMBER, id);
+    const struct departed *departed = rf_tree_find(group->departed, rf_slice_text(id), NULL);
+    struct rf_member member;
+    if (kept != NULL) {
+        member = kept->lease.member;
+        member.is_kept = true;
+    } else if (rf_etcd_entry_is_valid(entry)) {
+        member = rf_etcd_member_of(&group->published, entry);
+        member.is_kept = group->is_stale;
+    } else if (departed != NULL) {
+        member = departed->entry->value->lease.member;
+        describe_departed(departed, &member);
+    } else {
+        rf_group_builder_remove(report, id);
+        return;
+    }
+    member.placement = member.placement != NULL ? member.placement : placement;
+    rf_group_builder_put(report, &member);
 }
 
-/* Lists the members in order of id, so that the reconciler finds a change quickly. */
-static void describe_members(const struct group *group, const struct rf_etcd_keys *keys,
-                             struct report *report)
+static void report_all_members(const struct group *group, const char *placement,
+                               struct rf_group_builder *report)
 {
-    struct rf_tree_diff both = rf_tree_compare(keys->trees[RF_ETCD_MEMBER], group->departed);
-    while (rf_tree_diff_next(&both)) {
-        const struct rf_etcd_entry *entry = both.before;
-        const struct departed *departed = both.after;
-        if (rf_etcd_hold_find(&group->hold, entry != NULL ? entry->id : departed->id) != NULL) {
-            continue;
-        }
-        if (rf_etcd_entry_is_valid(entry)) {
-            add_member(report, rf_etcd_member_of(keys, entry))->is_kept = group->is_stale;
-        } else if (departed != NULL) {
-            describe_departed(departed, add_member(report, departed->entry->value->lease.member));
-        }
+    RF_TREE_EACH(struct rf_etcd_entry, entry, group->published.trees[RF_ETCD_MEMBER]) {
+        report_member(group, entry->id, placement, report);
+    }
+    RF_TREE_EACH(struct departed, departed, group->departed) {
+        report_member(group, departed->id, placement, report);
     }
     RF_TREE_EACH(struct rf_etcd_kept, kept, group->hold.kept) {
-        add_member(report, kept->lease.member)->is_kept = true;
-    }
-    if (group->is_stale) {
-        qsort(report->members, report->count, sizeof(report->members[0]), compare_ids);
+        report_member(group, kept->lease.member.id, placement, report);
     }
 }
 
-static size_t describe_drains(const struct rf_tree *marks, struct rf_drain *drains)
+static void report_drains(const struct rf_tree *before, const struct rf_tree *after,
+                          struct rf_group_builder *report)
 {
-    size_t count = 0;
-    RF_TREE_EACH(struct rf_etcd_entry, entry, marks) {
-        if (rf_etcd_entry_is_valid(entry)) {
-            drains[count++] = (struct rf_drain){.group = entry->group,
-                                                .id = entry->id,
-                                                .reason = entry->value->mark.reason,
-                                                .since_ms = entry->value->mark.since_ms};
+    for (struct rf_tree_diff diff = rf_tree_compare(before, after); rf_tree_diff_next(&diff);) {
+        const struct rf_etcd_entry *entry = diff.after != NULL ? diff.after : diff.before;
+        struct rf_drain drain = {.id = entry->id, .is_lifted = !rf_etcd_entry_is_valid(diff.after)};
+        if (!drain.is_lifted) {
+            drain.reason = entry->value->mark.reason;
+            drain.since_ms = entry->value->mark.since_ms;
         }
+        rf_group_builder_drain(report, &drain);
     }
-    return count;
 }
 
-static const struct rf_source_group *find_published(const struct group *group)
+static void note_changed_keys(struct group *group, const struct rf_etcd_keys *keys,
+                              enum rf_etcd_kind kind)
+{
+    struct rf_tree_diff diff = rf_tree_compare(group->published.trees[kind], keys->trees[kind]);
+    while (group->is_changed_complete && rf_tree_diff_next(&diff)) {
+        const struct rf_etcd_entry *entry = diff.after != NULL ? diff.after : diff.before;
+        note_change(group, entry->id);
+    }
+}
+
+/* Reports the difference between `before` and `published`. Returns false if out of memory. */
+static bool send_report(struct group *group, const struct rf_etcd_keys *before)
+{
+    const struct rf_etcd_seals_config *config = &group->seals->config;
+    const struct rf_placement_spec spec =
+        group->is_stale ? next_placement(group->seals, group) : group->placement;
+    char placement[RF_PLACEMENT_SPEC_TEXT_SIZE];
+    (void)rf_placement_spec_format(spec, placement);
+    /* A new default placement changes all members, and so do the start and the end of a hold. */
+    const bool is_difference = group->is_changed_complete && group->is_stale == group->was_stale &&
+                               rf_placement_spec_compare(spec, group->published_placement) == 0;
+    /* No seal covers the list of a held group, so it can only keep the token that it has. */
+    struct rf_group_builder report = {.group = {.name = group->name,
+                                                .is_difference = is_difference,
+                                                .fencing_token = group->token,
+                                                .keeps_token = group->is_stale}};
+    if (is_difference) {
+        RF_HASH_TABLE_EACH(id, &group->changed.table, struct rf_map_key, link) {
+            report_member(group, id->name, placement, &report);
+        }
+    } else {
+        report_all_members(group, placement, &report);
+    }
+    report_drains(is_difference ? before->trees[RF_ETCD_DRAIN] : NULL,
+                  group->published.trees[RF_ETCD_DRAIN], &report);
+    const bool is_sent = !report.has_failed && config->publish(config->context, &report.group);
+    rf_group_builder_fini(&report);
+    rf_map_fini(&group->changed);
+    group->is_changed_complete = is_sent;
+    group->was_stale = group->is_stale;
+    group->published_placement = spec;
+    return is_sent;
+}
+
+static const struct rf_group_state *find_published(const struct group *group)
 {
     const struct rf_etcd_seals_config *config = &group->seals->config;
     return config->find_published != NULL ? config->find_published(config->context, group->name)
@@ -542,35 +595,12 @@ static bool publish(struct rf_etcd_seals *seals, struct group *group, struct rf_
         group->is_hold_behind = true;
     }
     follow_departures(seals, group, keys, now);
-    const size_t count = rf_tree_count(keys->trees[RF_ETCD_MEMBER]) +
-                         rf_tree_count(group->departed) + rf_tree_count(group->hold.kept);
-    struct report report = {.members = calloc(count + 1, sizeof(report.members[0]))};
-    struct rf_drain *drains =
-        calloc(rf_tree_count(keys->trees[RF_ETCD_DRAIN]) + 1, sizeof(drains[0]));
-    bool is_published = report.members != NULL && drains != NULL;
-    if (is_published) {
-        (void)rf_placement_spec_format(
-            group->is_stale ? next_placement(seals, group) : group->placement, report.placement);
-        describe_members(group, keys, &report);
-        struct rf_source_group whole = {
-            .name = group->name,
-            .is_claimed = report.count > 0,
-            .members = report.members,
-            .count = report.count,
-            .drains = drains,
-            .drains_count = describe_drains(keys->trees[RF_ETCD_DRAIN], drains),
-            .fencing_token = report.count > 0 ? group->token : 0,
-        };
-        if (group->is_stale) {
-            /* No seal covers this list. It has a token only while it equals the previous one. */
-            const struct rf_source_group *last = find_published(group);
-            whole.fencing_token =
-                last != NULL && rf_group_has_same_owners(last, &whole) ? last->fencing_token : 0;
-        }
-        is_published = seals->config.publish(seals->config.context, &whole);
-    }
-    free(report.members);
-    free(drains);
+    note_changed_keys(group, keys, RF_ETCD_MEMBER);
+    note_changed_keys(group, keys, RF_ETCD_CHECK);
+    struct rf_etcd_keys before = group->published;
+    group->published = rf_etcd_keys_retain(keys);
+    const bool is_published = send_report(group, &before);
+    rf_etcd_keys_release(&before);
     group->is_due = !is_published;
     group->was_published |= is_published;
     return is_published;
@@ -695,11 +725,12 @@ bool rf_etcd_seals_propose(struct rf_etcd_seals *seals, struct rf_etcd_time now,
         *ret_proposal = (struct rf_etcd_proposal){
             .group = group->name,
             .mod_revision = group->seal_revision,
-            .seal = rf_etcd_count_leases(&group->latest.keys),
+            .seal = {.token = token,
+                     .digest = group->latest.keys.digest,
+                     .leases_count = group->latest.keys.ready_count,
+                     .ttl_s = rf_etcd_keys_longest_ttl_s(&group->latest.keys),
+                     .placement = next_placement(seals, group)},
         };
-        ret_proposal->seal.token = token;
-        ret_proposal->seal.digest = group->latest.keys.digest;
-        ret_proposal->seal.placement = next_placement(seals, group);
         add_candidate(group, true);
         group->retry_ns = now.ns + RF_ETCD_SEAL_RETRY_MS * RF_MS;
         /* Move the group to the end of `active`, so that the next calls propose seals for the other

@@ -32,13 +32,13 @@ struct rf_etcd_seals_config {
     /* This registry's default placement. It is written into the seal of a new group. */
     struct rf_placement_spec placement;
     void *context;
-    /* Passes the whole group on to the reconciler. Returns false if out of memory. */
+    /* As rf_mirror_put. Returns false if out of memory. */
     bool (*publish)(void *context, const struct rf_source_group *group);
     /* Returns a number that is at least as high as every fencing token that this registry has ever
      * published for the group. */
     uint64_t (*highest_token)(void *context, const char *group);
     /* Optional. Returns the group as it was last published, perhaps before a restart, or NULL. */
-    const struct rf_source_group *(*find_published)(void *context, const char *group);
+    const struct rf_group_state *(*find_published)(void *context, const char *group);
     /* Optional. Called when the member of an expired key becomes kept (hold.h), or ceases to be. */
     void (*kept)(void *context, const struct rf_etcd_entry *entry, bool is_kept);
 };

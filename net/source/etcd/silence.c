@@ -5,7 +5,6 @@
 #include <sys/param.h>
 
 #include "core/base/clock.h"
-#include "net/source/etcd/lease/plan.h"
 
 enum {
     CALLS_MAX = 8,
@@ -17,22 +16,28 @@ enum {
 
 /* ---- the sample ---- */
 
-/* Counts the leases of a group in `*index`, and draws those at equal distances among the
- * sample's `leases_count`. Registries with the same keys therefore draw the same sample. */
-static void draw(struct rf_etcd_sample *sample, const struct rf_etcd_keys *keys, size_t *index)
+/* Draws the leases at equal distances among the sample's `leases_count`, so that registries with
+ * the same keys draw the same sample. `first` is the position of the group's first lease. */
+static void draw(struct rf_etcd_sample *sample, const struct rf_etcd_keys *keys, size_t first)
 {
+    const struct rf_tree *members = keys->trees[RF_ETCD_MEMBER];
     const size_t size = MIN(sample->leases_count, RF_ETCD_SAMPLE_MAX);
-    RF_TREE_EACH(struct rf_etcd_entry, entry, keys->trees[RF_ETCD_MEMBER]) {
-        if (!rf_etcd_entry_is_ours(entry)) {
-            continue;
+    struct rf_tree_cursor cursor = rf_tree_select(members, rf_slice("", 0), 0);
+    size_t passed_count = 0;
+    while (sample->count < size) {
+        const size_t index = sample->count * sample->leases_count / size - first;
+        if (index >= keys->ours_count) {
+            return;
         }
-        if (sample->count < size && *index == sample->count * sample->leases_count / size) {
-            struct rf_etcd_sampled *sampled = &sample->leases[sample->count++];
-            sampled->lease = entry->lease;
-            (void)snprintf(sampled->addr, sizeof(sampled->addr), "%s",
-                           entry->value->lease.member.addr);
+        const struct rf_etcd_entry *entry = rf_tree_at(members, index);
+        /* Only a group that also has keys of services must be searched. */
+        while (keys->ours_count < rf_tree_count(members) && passed_count <= index) {
+            entry = rf_tree_next(&cursor);
+            passed_count += rf_etcd_entry_is_ours(entry);
         }
-        ++*index;
+        struct rf_etcd_sampled *sampled = &sample->leases[sample->count++];
+        sampled->lease = entry->lease;
+        (void)snprintf(sampled->addr, sizeof(sampled->addr), "%s", entry->value->lease.member.addr);
     }
 }
 
@@ -58,12 +63,13 @@ static void sample_cluster(struct rf_etcd_silence_detector *detector)
          hold != NULL; hold = rf_etcd_seals_next_hold(detector->seals, hold->group)) {
         add_missing(sample, hold);
     }
-    for (int pass = 0; pass < 2; pass++) { /* the first pass only counts */
-        size_t index = 0;
-        RF_TREE_EACH(struct rf_etcd_group, group, rf_etcd_store_groups(detector->store)) {
-            draw(sample, &group->keys, &index);
-        }
-        sample->leases_count = index;
+    RF_TREE_EACH(struct rf_etcd_group, group, rf_etcd_store_groups(detector->store)) {
+        sample->leases_count += group->keys.ours_count;
+    }
+    size_t first = 0;
+    RF_TREE_EACH(struct rf_etcd_group, group, rf_etcd_store_groups(detector->store)) {
+        draw(sample, &group->keys, first);
+        first += group->keys.ours_count;
     }
 }
 
@@ -72,11 +78,8 @@ static void sample_group(struct rf_etcd_silence_detector *detector, const struct
     struct rf_etcd_sample *sample = memset(&detector->sample, 0, sizeof(*sample));
     (void)snprintf(detector->group, sizeof(detector->group), "%s", hold->group);
     add_missing(sample, hold);
-    for (int pass = 0; pass < 2; pass++) {
-        size_t index = 0;
-        draw(sample, &hold->keys, &index);
-        sample->leases_count = index;
-    }
+    sample->leases_count = hold->keys.ours_count;
+    draw(sample, &hold->keys, 0);
 }
 
 /* ---- asking etcd ---- */

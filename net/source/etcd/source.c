@@ -3,7 +3,7 @@
  * source.c - the driver for the members that are in etcd. docs/internals/etcd.md has the design.
  *
  * The etcd thread watches the keys, and writes leases and seals. A seal is the etcd key that holds
- * a group's fencing token (seals.h). The thread passes whole groups to the reconciler through a
+ * a group's fencing token (seals.h). The thread passes changes to the reconciler through a
  * mirror (net/source/mirror.h).
  */
 #include <inttypes.h>
@@ -124,7 +124,7 @@ static uint64_t highest_token(void *context, const char *group)
     return rf_mirror_token(source->mirror, group);
 }
 
-static const struct rf_source_group *find_published(void *context, const char *group)
+static const struct rf_group_state *find_published(void *context, const char *group)
 {
     const struct rf_etcd_source *source = context;
     return rf_mirror_find(source->mirror, group);

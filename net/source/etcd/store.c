@@ -8,6 +8,7 @@
 
 #include "core/base/list.h"
 #include "core/base/text.h"
+#include "core/lease/rules.h"
 #include "net/source/etcd/client.h"
 
 /* The estimated number of bytes that the allocator and the trees add to each item. */
@@ -71,7 +72,7 @@ void rf_etcd_entry_release(const struct rf_etcd_entry *entry)
 
 struct rf_etcd_keys rf_etcd_keys_retain(const struct rf_etcd_keys *keys)
 {
-    struct rf_etcd_keys copy = {.digest = keys->digest};
+    struct rf_etcd_keys copy = *keys;
     for (size_t kind = 0; kind < RF_ETCD_KINDS_COUNT; kind++) {
         copy.trees[kind] = rf_tree_retain(keys->trees[kind]);
     }
@@ -90,6 +91,95 @@ const struct rf_etcd_entry *rf_etcd_keys_find(const struct rf_etcd_keys *keys,
                                               enum rf_etcd_kind kind, const char *id)
 {
     return rf_tree_find(keys->trees[kind], rf_slice_text(id), NULL);
+}
+
+struct rf_member rf_etcd_member_of(const struct rf_etcd_keys *keys,
+                                   const struct rf_etcd_entry *entry)
+{
+    struct rf_member member = entry->value->lease.member;
+    if (entry->value->lease.check == NULL) {
+        return member;
+    }
+    const struct rf_etcd_verdict *result =
+        rf_etcd_verdict_of(rf_etcd_keys_find(keys, RF_ETCD_CHECK, member.id), member.instance);
+    if (result != NULL && !member.is_unhealthy &&
+        (result->is_unhealthy || result->since_ms > member.since_ms)) {
+        member.since_ms = result->since_ms;
+        member.reason = result->reason;
+    }
+    const bool is_failing = result != NULL && result->is_unhealthy;
+    rf_lease_add_check(
+        &member,
+        is_failing
+            ? &(struct rf_lease_check_result){.is_timeout = result->failure == RF_FAILURE_TIMEOUT,
+                                              .output = result->output}
+            : NULL,
+        result == NULL || result->failure == RF_FAILURE_NEVER_PASSED);
+    return member;
+}
+
+bool rf_etcd_member_is_ready(const struct rf_member *member)
+{
+    return !member->is_unhealthy || member->failure != RF_FAILURE_NEVER_PASSED;
+}
+
+bool rf_etcd_entry_is_ready(const struct rf_etcd_keys *keys, const struct rf_etcd_entry *entry)
+{
+    if (!rf_etcd_entry_is_valid(entry)) {
+        return false;
+    }
+    const struct rf_member member = rf_etcd_member_of(keys, entry);
+    return rf_etcd_member_is_ready(&member);
+}
+
+/* The value of a member in its tree is its TTL + 1 if it is ready, and otherwise 1. The tree finds
+ * the greatest value without a search through all members. */
+static uint64_t tree_value_of(const struct rf_etcd_keys *keys, const struct rf_etcd_entry *member)
+{
+    return rf_etcd_entry_is_ready(keys, member) ? UINT64_C(1) + member->value->lease.member.ttl_s
+                                                : 1;
+}
+
+uint32_t rf_etcd_keys_longest_ttl_s(const struct rf_etcd_keys *keys)
+{
+    for (uint64_t greatest = 1;;) {
+        struct rf_tree_cursor cursor =
+            rf_tree_select(keys->trees[RF_ETCD_MEMBER], rf_slice("", 0), greatest);
+        if (rf_tree_next(&cursor) == NULL) {
+            return (uint32_t)(greatest - 1);
+        }
+        greatest = cursor.value;
+    }
+}
+
+/* Puts a "members" key, or removes it if `after` is NULL. Errors: -ENOMEM. */
+static int set_member(struct rf_etcd_keys *keys, const char *id, const struct rf_etcd_entry *after)
+{
+    struct rf_tree **tree = &keys->trees[RF_ETCD_MEMBER];
+    uint64_t old_value = 0;
+    const struct rf_etcd_entry *before = rf_tree_find(*tree, rf_slice_text(id), &old_value);
+    const bool was_ready = before != NULL && old_value > 1;
+    const bool was_ours = rf_etcd_entry_is_ours(before);
+    const uint64_t value = tree_value_of(keys, after);
+    const int code = after != NULL ? rf_tree_put(tree, &entries, after, value)
+                                   : rf_tree_remove(tree, &entries, id);
+    if (code == 0) {
+        keys->ready_count += (uint32_t)(value > 1) - (uint32_t)was_ready;
+        keys->ours_count += (uint32_t)rf_etcd_entry_is_ours(after) - (uint32_t)was_ours;
+    }
+    return code;
+}
+
+/* Puts a key, or removes it if `after` is NULL. If out of memory, it changes nothing. */
+static int set_key(struct rf_etcd_keys *keys, const struct rf_etcd_name *name,
+                   const struct rf_etcd_entry *after)
+{
+    if (name->kind == RF_ETCD_MEMBER) {
+        return set_member(keys, name->id, after);
+    }
+    struct rf_tree **tree = &keys->trees[name->kind];
+    return after != NULL ? rf_tree_put(tree, &entries, after, 1)
+                         : rf_tree_remove(tree, &entries, name->id);
 }
 
 static void clear_table(struct table *table)
@@ -230,8 +320,7 @@ static int replace(struct rf_etcd_store *store, struct table *table,
     if (before != NULL) {
         retain_entry(before);
     }
-    const int code = after != NULL ? rf_tree_put(&keys->trees[name->kind], &entries, after, 1)
-                                   : rf_tree_remove(&keys->trees[name->kind], &entries, name->id);
+    int code = set_key(keys, name, (const struct rf_etcd_entry *)after);
     if (code == 0 && before != after) {
         table->size += (after != NULL ? after->size : 0) - (before != NULL ? before->size : 0);
         if (rf_etcd_kind_is_sealed(name->kind)) {
@@ -243,6 +332,9 @@ static int replace(struct rf_etcd_store *store, struct table *table,
         }
     }
     release_entry(before);
+    if (code == 0 && name->kind == RF_ETCD_CHECK) { /* it decides whether its member is ready */
+        code = set_member(keys, name->id, rf_etcd_keys_find(keys, RF_ETCD_MEMBER, name->id));
+    }
     return code;
 }
 

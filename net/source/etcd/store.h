@@ -58,6 +58,23 @@ static inline const struct rf_etcd_ended *rf_etcd_ended_of(const struct rf_etcd_
     return rf_etcd_entry_is_valid(entry) ? &entry->value->ended : NULL;
 }
 
+/* Builds the id of a new etcd lease. Its two highest bytes are "rf", which shows that a registry
+ * requested the etcd lease. Registries never revoke an etcd lease whose id lacks these bytes. */
+#define RF_ETCD_LEASE_ID(random) ((int64_t)(UINT64_C(0x7266) << 48 | (uint64_t)(random) >> 16))
+
+static inline bool rf_etcd_lease_is_ours(int64_t lease)
+{
+    return (uint64_t)lease >> 48 == (uint64_t)RF_ETCD_LEASE_ID(0) >> 48;
+}
+
+/* Whether a registry wrote this "members" or "standbys" key. Returns false for a key that a service
+ * wrote directly to etcd, and for NULL. */
+static inline bool rf_etcd_entry_is_ours(const struct rf_etcd_entry *entry)
+{
+    return rf_etcd_entry_is_valid(entry) && entry->value->lease.member.instance != 0 &&
+           rf_etcd_lease_is_ours(entry->lease);
+}
+
 /* Keeps an entry valid until it is released. */
 const struct rf_etcd_entry *rf_etcd_entry_retain(const struct rf_etcd_entry *entry);
 void rf_etcd_entry_release(const struct rf_etcd_entry *entry);
@@ -66,6 +83,8 @@ void rf_etcd_entry_release(const struct rf_etcd_entry *entry);
 struct rf_etcd_keys {
     struct rf_tree *trees[RF_ETCD_KINDS_COUNT];
     rf_etcd_digest digest;
+    uint32_t ours_count;  /* the "members" keys for which rf_etcd_entry_is_ours */
+    uint32_t ready_count; /* those that are ready and have a TTL */
 };
 
 struct rf_etcd_group {
@@ -80,6 +99,17 @@ void rf_etcd_keys_release(struct rf_etcd_keys *keys);
 /* Returns NULL if there is no such key. */
 const struct rf_etcd_entry *rf_etcd_keys_find(const struct rf_etcd_keys *keys,
                                               enum rf_etcd_kind kind, const char *id);
+
+/* Returns a valid "members" key as it is listed, with the result of the registries' check. */
+struct rf_member rf_etcd_member_of(const struct rf_etcd_keys *keys,
+                                   const struct rf_etcd_entry *entry);
+
+/* A member is ready if it has no check, or has ever passed its check. `entry` may be NULL. */
+bool rf_etcd_member_is_ready(const struct rf_member *member);
+bool rf_etcd_entry_is_ready(const struct rf_etcd_keys *keys, const struct rf_etcd_entry *entry);
+
+/* The longest TTL of the ready members, or 0. Cost: O(log members) for each different TTL. */
+uint32_t rf_etcd_keys_longest_ttl_s(const struct rf_etcd_keys *keys);
 
 struct rf_etcd_store_config {
     const char *prefix; /* borrowed */

@@ -9,6 +9,14 @@
 #include "core/base/clock.h"
 #include "core/base/text.h"
 
+/* The endpoints that have one id. While pods move between slices, there can be several. */
+struct rf_kubernetes_pod {
+    struct rf_map_key key;
+    struct rf_list_link in_changed;
+    struct rf_list endpoints;
+    bool is_ready; /* counted in `ready_count` */
+};
+
 struct rf_kubernetes_group {
     struct rf_map_key key;
     struct rf_list_link in_changed;
@@ -16,6 +24,11 @@ struct rf_kubernetes_group {
     uint64_t hold_end_ns; /* 0: not holding */
     bool is_settled;      /* its hold has just ended */
     struct rf_list slices;
+    struct rf_map pods;
+    struct rf_list changed_pods; /* since the last put */
+    size_t ready_count;
+    bool is_put;    /* at least once */
+    bool had_ready; /* at the last put */
     char name[];
 };
 
@@ -68,8 +81,30 @@ static void restart_hold(struct rf_kubernetes_groups *groups, struct rf_kubernet
     rf_list_append(&groups->holding, &group->in_holding);
 }
 
+static void touch_pods(const struct rf_endpoint_slice *slice)
+{
+    for (size_t i = 0; i < slice->count; i++) {
+        struct rf_kubernetes_pod *pod = slice->endpoints[i].pod;
+        if (pod != NULL) {
+            rf_list_set(&slice->owner->changed_pods, &pod->in_changed, true);
+        }
+    }
+}
+
+static void detach(struct rf_endpoint *endpoint)
+{
+    if (endpoint->pod != NULL) {
+        rf_list_remove(&endpoint->pod->endpoints, &endpoint->link);
+        endpoint->pod = NULL;
+    }
+}
+
 static void drop(struct rf_kubernetes_groups *groups, struct rf_endpoint_slice *slice)
 {
+    touch_pods(slice);
+    for (size_t i = 0; i < slice->count; i++) {
+        detach(&slice->endpoints[i]);
+    }
     rf_list_remove(&slice->owner->slices, &slice->link);
     rf_endpoint_slice_free(groups->context, slice);
 }
@@ -89,6 +124,7 @@ static void retire(struct rf_kubernetes_groups *groups, struct rf_endpoint_slice
         drop(groups, slice);
     } else {
         slice->is_held = true;
+        touch_pods(slice);
         restart_hold(groups, slice->owner, now_ns);
     }
 }
@@ -224,59 +260,41 @@ uint64_t rf_kubernetes_groups_expire(struct rf_kubernetes_groups *groups, uint64
 
 /* ---- joining ---- */
 
-struct candidate {
-    struct rf_endpoint *endpoint;
-    const struct rf_endpoint_slice *slice;
-};
-
 /*
- * By id, and then the winner first. Between Services the name decides, not the version: otherwise a
- * pod that two of them select would alternate between their weights.
+ * Orders the endpoints of a pod, the winner first. Between Services the name decides, not the
+ * version: otherwise a pod that two of them select would alternate between their weights.
  */
-static int compare(const void *left, const void *right)
+static int compare(const struct rf_endpoint *a, const struct rf_endpoint *b)
 {
-    const struct candidate *a = left;
-    const struct candidate *b = right;
-    int order = strcmp(a->endpoint->id, b->endpoint->id);
-    if (order == 0) {
-        order = a->slice->is_held - b->slice->is_held;
-    }
+    int order = a->slice->is_held - b->slice->is_held;
     if (order == 0) {
         order = strcmp(a->slice->service, b->slice->service);
     }
     if (order == 0) {
         order = (a->slice->version < b->slice->version) - (a->slice->version > b->slice->version);
     }
-    return order != 0 ? order : strcmp(a->endpoint->addr, b->endpoint->addr);
-}
-
-static int compare_id(const void *id, const void *member)
-{
-    return strcmp(id, ((const struct rf_member *)member)->id);
+    return order != 0 ? order : strcmp(a->addr, b->addr);
 }
 
 /* Whether this registry has seen the pod ready, which a slice does not say. Only such pods keep
  * their keys in panic mode. `before` is the group as it was last put, or NULL. */
-static bool was_ready(const struct rf_source_group *before, const struct rf_endpoint *endpoint)
+static bool was_ready(const struct rf_group_state *before, const struct rf_endpoint *endpoint)
 {
     const struct rf_member *member =
-        before != NULL
-            ? bsearch(endpoint->id, before->members, before->count, sizeof(*member), compare_id)
-            : NULL;
+        before != NULL ? rf_tree_find(before->members, rf_slice_text(endpoint->id), NULL) : NULL;
     return member != NULL && member->state == RF_MEMBER_ALIVE &&
            strcmp(member->addr, endpoint->addr) == 0 && member->failure != RF_FAILURE_NEVER_PASSED;
 }
 
 /* While the group has no ready pod, those that terminate but still serve keep their keys, as they
  * keep their traffic with kube-proxy (KEP-1669). */
-static struct rf_member describe(const struct candidate *candidate, bool has_ready,
-                                 const struct rf_source_group *before)
+static struct rf_member describe(const struct rf_endpoint *endpoint, bool has_ready,
+                                 const struct rf_group_state *before)
 {
-    const struct rf_endpoint *endpoint = candidate->endpoint;
     /* When the last pod has ended, its slice loses its ports, and so is held. */
     const bool is_drained = endpoint->is_terminating &&
-                            (has_ready || !endpoint->is_serving || candidate->slice->is_held);
-    const uint32_t weight = is_drained ? 0 : candidate->slice->weight;
+                            (has_ready || !endpoint->is_serving || endpoint->slice->is_held);
+    const uint32_t weight = is_drained ? 0 : endpoint->slice->weight;
     const enum rf_member_state state =
         endpoint->is_terminating ? RF_MEMBER_LEAVING : RF_MEMBER_ALIVE;
     return (struct rf_member){
@@ -286,70 +304,116 @@ static struct rf_member describe(const struct candidate *candidate, bool has_rea
         .state = weight == 0 ? RF_MEMBER_DRAINING : state,
         /* A pod that shuts down as planned is no failure. */
         .is_unhealthy =
-            !endpoint->is_serving && !endpoint->is_terminating && !candidate->slice->keeps_unready,
+            !endpoint->is_serving && !endpoint->is_terminating && !endpoint->slice->keeps_unready,
         .failure = endpoint->is_serving || was_ready(before, endpoint) ? RF_FAILURE_ERROR
                                                                        : RF_FAILURE_NEVER_PASSED,
         .output = "the pod is not ready",
         .weight = weight,
-        .has_weight = weight > 0 && candidate->slice->has_weight,
-        .placement = candidate->slice->placement,
+        .has_weight = weight > 0 && endpoint->slice->has_weight,
+        .placement = endpoint->slice->placement,
     };
 }
 
-/* Both arrays have room for all endpoints. Returns the number of members. */
-static size_t join(struct rf_kubernetes_group *group, const struct rf_source_group *before,
-                   struct candidate *candidates, struct rf_member *members)
+/* Adds the endpoints of new slices to their pods. Returns false if out of memory. */
+static bool index_slices(struct rf_kubernetes_group *group)
 {
-    size_t candidates_count = 0;
     EACH_SLICE(slice, group)
     {
-        for (size_t i = 0; i < slice->count; i++) {
-            if (slice->endpoints[i].id != NULL) {
-                candidates[candidates_count++] = (struct candidate){&slice->endpoints[i], slice};
+        for (size_t i = 0; !slice->is_indexed && i < slice->count; i++) {
+            struct rf_endpoint *endpoint = &slice->endpoints[i];
+            if (endpoint->pod != NULL) {
+                continue; /* an earlier call has failed */
             }
+            endpoint->slice = slice;
+            endpoint->pod = rf_map_get(&group->pods, sizeof(*endpoint->pod), endpoint->id, NULL);
+            if (endpoint->pod == NULL) {
+                return false;
+            }
+            rf_list_append(&endpoint->pod->endpoints, &endpoint->link);
+            rf_list_set(&group->changed_pods, &endpoint->pod->in_changed, true);
         }
+        slice->is_indexed = true;
     }
-    qsort(candidates, candidates_count, sizeof(candidates[0]), compare);
-    size_t count = 0;
-    bool has_ready = false;
-    for (size_t i = 0; i < candidates_count; i++) {
-        const struct rf_endpoint *endpoint = candidates[i].endpoint;
-        if (count == 0 || strcmp(candidates[count - 1].endpoint->id, endpoint->id) != 0) {
-            has_ready |= endpoint->is_serving && !endpoint->is_terminating &&
-                         candidates[i].slice->weight > 0;
-            candidates[count++] = candidates[i];
-        } else if (candidates[i].slice->is_held) {
-            /* The pod has reappeared. If it ends during the hold, this copy must not revive it. */
-            candidates[i].endpoint->id = NULL;
-        }
-    }
-    for (size_t i = 0; i < count; i++) {
-        members[i] = describe(&candidates[i], has_ready, before);
-    }
-    return count;
+    return true;
 }
 
+/* Returns the endpoint that counts, or NULL if the pod has gone. */
+static const struct rf_endpoint *find_winner(const struct rf_kubernetes_pod *pod)
+{
+    const struct rf_endpoint *winner = NULL;
+    RF_LIST_EACH(endpoint, &pod->endpoints, struct rf_endpoint, link) {
+        winner = winner == NULL || compare(endpoint, winner) < 0 ? endpoint : winner;
+    }
+    return winner;
+}
+
+static void review_pod(struct rf_kubernetes_group *group, struct rf_kubernetes_pod *pod)
+{
+    const struct rf_endpoint *winner = find_winner(pod);
+    group->ready_count -= pod->is_ready;
+    pod->is_ready = winner != NULL && winner->is_serving && !winner->is_terminating &&
+                    winner->slice->weight > 0;
+    group->ready_count += pod->is_ready;
+    struct rf_endpoint *next = RF_LIST_FIRST(&pod->endpoints, struct rf_endpoint, link);
+    for (struct rf_endpoint *endpoint; (endpoint = next) != NULL;) {
+        next = RF_LIST_NEXT(endpoint, struct rf_endpoint, link);
+        if (endpoint != winner && endpoint->slice->is_held) {
+            /* The pod has reappeared. If it ends during the hold, this copy must not revive it. */
+            detach(endpoint);
+        }
+    }
+}
+
+/* Returns false if out of memory. */
+static bool report_changes(struct rf_kubernetes_context *context,
+                           const struct rf_kubernetes_group *group)
+{
+    const struct rf_group_state *before = context->find(context, group->name);
+    struct rf_group_builder report = {.group = {.name = group->name,
+                                                .is_difference = group->is_put,
+                                                .is_claimed = group->slices.first != NULL}};
+    RF_LIST_EACH(pod, &group->changed_pods, struct rf_kubernetes_pod, in_changed) {
+        const struct rf_endpoint *winner = find_winner(pod);
+        if (winner != NULL) {
+            const struct rf_member member = describe(winner, group->ready_count > 0, before);
+            rf_group_builder_put(&report, &member);
+        } else {
+            rf_group_builder_remove(&report, pod->key.name);
+        }
+    }
+    const bool is_put = !report.has_failed && context->put(context, &report.group);
+    rf_group_builder_fini(&report);
+    return is_put;
+}
+
+/* Returns false if out of memory. */
 static bool put_group(struct rf_kubernetes_context *context, struct rf_kubernetes_group *group)
 {
-    size_t capacity = 1;
-    EACH_SLICE(slice, group)
-    {
-        capacity += slice->count;
+    if (!index_slices(group)) {
+        return false;
     }
-    struct candidate *candidates = malloc(capacity * sizeof(*candidates));
-    struct rf_member *members = malloc(capacity * sizeof(*members));
-    bool is_put = false;
-    if (candidates != NULL && members != NULL) {
-        const struct rf_source_group joined = {
-            .name = group->name,
-            .is_claimed = group->slices.first != NULL,
-            .members = members,
-            .count = join(group, context->find(context, group->name), candidates, members)};
-        is_put = context->put(context, &joined);
+    RF_LIST_EACH(pod, &group->changed_pods, struct rf_kubernetes_pod, in_changed) {
+        review_pod(group, pod);
     }
-    free(candidates);
-    free(members);
-    return is_put;
+    if ((group->ready_count > 0) != group->had_ready) {
+        EACH_SLICE(slice, group)
+        {
+            touch_pods(slice);
+        }
+    }
+    if (!report_changes(context, group)) {
+        return false;
+    }
+    group->is_put = true;
+    group->had_ready = group->ready_count > 0;
+    struct rf_kubernetes_pod *pod;
+    while ((pod = RF_LIST_POP(&group->changed_pods, struct rf_kubernetes_pod, in_changed)) !=
+           NULL) {
+        if (pod->endpoints.first == NULL) {
+            rf_map_delete(&group->pods, pod);
+        }
+    }
+    return true;
 }
 
 int rf_kubernetes_groups_flush(struct rf_kubernetes_groups *groups, uint64_t now_ns,
@@ -365,6 +429,7 @@ int rf_kubernetes_groups_flush(struct rf_kubernetes_groups *groups, uint64_t now
         rf_list_remove(&groups->changed, &group->in_changed);
         if (group->slices.first == NULL) {
             end_hold(groups, group);
+            rf_map_fini(&group->pods);
             rf_map_delete(&groups->groups, group);
         }
     }
@@ -375,6 +440,7 @@ void rf_kubernetes_groups_fini(struct rf_kubernetes_groups *groups)
 {
     RF_MAP_EACH(group, &groups->groups, struct rf_kubernetes_group) {
         drop_slices(groups, group, false);
+        rf_map_fini(&group->pods);
     }
     rf_map_fini(&groups->groups);
     rf_hash_table_fini(&groups->slices);

@@ -55,8 +55,10 @@ void rf_kubernetes_groups_sweep(struct rf_kubernetes_groups *groups, enum rf_kub
 uint64_t rf_kubernetes_groups_expire(struct rf_kubernetes_groups *groups, uint64_t now_ns);
 
 /*
- * Passes the groups that the calls above have touched to context->put.
- * Errors: -ENOMEM; the next call repeats the rest. Cost: O(n log n) for a group of n members.
+ * Passes the members that the calls above have touched to context->put.
+ * Errors: -ENOMEM; the next call repeats the rest. Cost: O(slices of the changed groups), plus O(1)
+ * for each endpoint of a changed slice. If a group gains its first or loses its last ready pod, all
+ * its members change.
  */
 RF_NODISCARD int rf_kubernetes_groups_flush(struct rf_kubernetes_groups *groups, uint64_t now_ns,
                                             struct rf_error *err);

@@ -10,7 +10,7 @@
 
 #include "core/base/hash_table.h"
 #include "core/base/list.h"
-#include "core/reconcile/source.h"
+#include "net/source/group.h"
 
 #define RF_KUBERNETES_GROUP_LABEL "regfast/group"
 #define RF_KUBERNETES_SERVICE_LABEL "kubernetes.io/service-name"
@@ -33,10 +33,10 @@ struct rf_kubernetes_context {
     size_t size_max; /* bytes of all slices and all incomplete responses */
     size_t size;
 
-    /* Replaces a group; see rf_mirror_put. Returns false if out of memory. */
+    /* Changes a group; see rf_mirror_put. Returns false if out of memory. */
     bool (*put)(struct rf_kubernetes_context *context, const struct rf_source_group *group);
     /* Returns a group as it was last put, also before a restart, or NULL; see rf_mirror_find. */
-    const struct rf_source_group *(*find)(struct rf_kubernetes_context *context, const char *group);
+    const struct rf_group_state *(*find)(struct rf_kubernetes_context *context, const char *group);
     /* Reports why something is left out, or with NULL that nothing is. Reports may be repeated. */
     void (*skip)(struct rf_kubernetes_context *context, const char *object, const char *reason);
 };
@@ -51,6 +51,11 @@ struct rf_endpoint {
     const char *meta; /* may be NULL */
     bool is_terminating;
     bool is_serving;
+
+    /* For groups.c. */
+    struct rf_kubernetes_pod *pod; /* NULL unless `link` is in its list */
+    struct rf_list_link link;
+    const struct rf_endpoint_slice *slice;
 };
 
 /* One allocation, with its strings. */
@@ -76,6 +81,7 @@ struct rf_endpoint_slice {
     struct rf_list_link link;
     struct rf_kubernetes_group *owner;
     uint64_t generation;
+    bool is_indexed; /* its endpoints have been added to their pods */
     bool is_held;
     bool is_outdated; /* its newer version is malformed */
 

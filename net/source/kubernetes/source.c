@@ -25,7 +25,7 @@ enum {
     STALE_AFTER_MS = 3 * RF_REFLECTOR_PROBE_INTERVAL_MS, /* one probe may fail */
     CONNECT_TIMEOUT_MS = 8 * 1000,                       /* allows one DNS timeout of 5 s */
     POLL_MS_MAX = 1000,
-    MEMORY_SIZE_MAX = 256 << 20, /* a pod takes about 150 bytes, and twice that during a list */
+    MEMORY_SIZE_MAX = 256 << 20, /* a pod takes about 180 bytes, and twice that during a list */
     FDS_OF_SOURCE = 8,
     FDS_OF_REQUEST = 3, /* while it resolves a name */
     STATUS_OK = 200,
@@ -188,8 +188,8 @@ static bool put_group(struct rf_kubernetes_context *context, const struct rf_sou
     return rf_mirror_put(mirror_of(context), group) != 0;
 }
 
-static const struct rf_source_group *find_group(struct rf_kubernetes_context *context,
-                                                const char *group)
+static const struct rf_group_state *find_group(struct rf_kubernetes_context *context,
+                                               const char *group)
 {
     return rf_mirror_find(mirror_of(context), group);
 }

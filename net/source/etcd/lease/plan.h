@@ -22,23 +22,6 @@ enum rf_etcd_grant { RF_ETCD_GRANT_MAIN, RF_ETCD_GRANT_ENDED, RF_ETCD_GRANTS_COU
 /* A placeholder in a step for the id of an etcd lease that is not granted yet. */
 #define RF_ETCD_NEW_LEASE(grant) (-1 - (int64_t)(grant))
 
-/* Builds the id of a new etcd lease. Its two highest bytes are "rf", which shows that a registry
- * requested the etcd lease. Registries never revoke an etcd lease whose id lacks these bytes. */
-#define RF_ETCD_LEASE_ID(random) ((int64_t)(UINT64_C(0x7266) << 48 | (uint64_t)(random) >> 16))
-
-static inline bool rf_etcd_lease_is_ours(int64_t lease)
-{
-    return (uint64_t)lease >> 48 == (uint64_t)RF_ETCD_LEASE_ID(0) >> 48;
-}
-
-/* Whether a registry wrote this "members" or "standbys" key. Returns false for a key that a service
- * wrote directly to etcd, and for NULL. */
-static inline bool rf_etcd_entry_is_ours(const struct rf_etcd_entry *entry)
-{
-    return entry != NULL && entry->value != NULL && entry->value->lease.member.instance != 0 &&
-           rf_etcd_lease_is_ours(entry->lease);
-}
-
 struct rf_etcd_step {
     enum { RF_ETCD_UNREAD, RF_ETCD_KEEP, RF_ETCD_PUT, RF_ETCD_DELETE } action;
     const struct rf_etcd_entry *before; /* NULL: the key does not exist */

@@ -350,6 +350,82 @@ static void a_token_never_comes_with_part_of_its_members(void **state)
     }
 }
 
+/* Changes the members of etcd's group from those in `before` to those in `after`. */
+static void put_difference(unsigned before, unsigned after, uint64_t token)
+{
+    struct rf_member members[MEMBERS_COUNT];
+    const char *removed[MEMBERS_COUNT];
+    struct rf_source_group group = {.name = "web",
+                                    .is_difference = true,
+                                    .members = members,
+                                    .count = fill(members, after & ~before),
+                                    .removed = removed,
+                                    .fencing_token = token};
+    for (int i = 0; i < MEMBERS_COUNT; i++) {
+        if (((before & ~after) >> i & 1) != 0) {
+            removed[group.removed_count++] = ids[i];
+        }
+    }
+    while (rf_mirror_put(mirrors[ETCD], &group) == 0) {
+    }
+}
+
+/* The token encodes the members. After a lost event, further ones arrive before the snapshot. */
+static void a_token_never_comes_with_part_of_a_difference(void **state)
+{
+    (void)state;
+    enum { MASKS_COUNT = 1 << MEMBERS_COUNT };
+    unsigned seed = 1;
+    unsigned mask = 0;
+    size_t losses_count = 0;
+    for (uint64_t step = 1; step < 20000; step++) {
+        const unsigned before = mask;
+        mask = (unsigned)rand_r(&seed) % MASKS_COUNT;
+        failing_alloc_in = (size_t)rand_r(&seed) % 24;
+        put_difference(before, mask, step * MASKS_COUNT + mask);
+        if (rand_r(&seed) % 3 != 0) {
+            take_events();
+        }
+        failing_alloc_in = 0;
+        losses_count += is_incomplete[ETCD];
+        const struct rf_group *group = commit();
+        if (group != NULL && group->fencing_token != 0) {
+            assert_group(group, RF_MEMBER_ETCD, group->fencing_token % MASKS_COUNT,
+                         group->fencing_token);
+        }
+        if (rand_r(&seed) % 5 == 0) {
+            assert_group(publish(), RF_MEMBER_ETCD, mask, step * MASKS_COUNT + mask);
+        }
+    }
+    assert_true(losses_count > 100);
+    (void)publish();
+}
+
+static void an_event_names_only_what_has_changed(void **state)
+{
+    (void)state;
+    assert_true(put(ETCD, true, 7, 5) > 0);
+    (void)publish();
+    put_difference(7, 15, 6);
+    put_difference(15, 6, 7);
+    struct rf_source *source = rf_mirror_source(mirrors[ETCD]);
+    struct rf_source_event event;
+    assert_int_equal(source->next(source, &event), 1);
+    assert_false(event.group->is_whole);
+    assert_int_equal(event.group->changed_count, 1);
+    assert_string_equal(event.group->changed[0], "a");
+    assert_true(rf_reconciler_apply(reconciler, ETCD, &event));
+    assert_group(publish(), RF_MEMBER_ETCD, 6, 7);
+
+    struct rf_drain drain = {.id = "b"};
+    for (int i = 0; i < 2; i++, drain.is_lifted = true) {
+        const struct rf_source_group group = {
+            .name = "web", .is_difference = true, .drains = &drain, .drains_count = 1};
+        assert_true(rf_mirror_put(mirrors[ETCD], &group) > 0);
+        assert_int_equal(publish()->in_ring_count, drain.is_lifted ? 2 : 1);
+    }
+}
+
 static void a_new_token_alone_is_a_new_version(void **state)
 {
     (void)state;
@@ -518,6 +594,55 @@ static void a_truncated_file_restores_no_part_of_a_group(void **state)
     }
 }
 
+static ssize_t read_file(char *bytes, size_t size)
+{
+    const int fd = openat(dir_fd, "etcd.log", O_RDONLY);
+    const ssize_t count = read(fd, bytes, size);
+    (void)close(fd);
+    return count;
+}
+
+/* Adds a group with this name after the last put, and waits until the file has it. */
+static void await_save(const char *name)
+{
+    assert_true(rf_mirror_put(mirrors[ETCD],
+                              &(struct rf_source_group){.name = name, .is_claimed = true}) > 0);
+    struct rf_source *source = rf_mirror_source(mirrors[ETCD]);
+    source->tick(source);
+    char bytes[4096];
+    for (ssize_t size = 0; size <= 0 || memmem(bytes, (size_t)size, name, strlen(name)) == NULL;
+         size = read_file(bytes, sizeof(bytes))) {
+        rf_clock_sleep(RF_MS);
+    }
+}
+
+static void a_crash_leaves_whole_differences_in_the_file(void **state)
+{
+    (void)state;
+    static const unsigned masks[] = {0, 7, 14, 9};
+    static const char *const markers[] = {"", "first", "second", "third"};
+    restart("");
+    for (uint64_t token = 1; token < 4; token++) {
+        put_difference(masks[token - 1], masks[token], token);
+        await_save(markers[token]);
+    }
+    char bytes[4096];
+    const ssize_t size = read_file(bytes, sizeof(bytes));
+    uint64_t highest = 3;
+    for (ssize_t cut = size; cut > 0; cut -= 29) {
+        open_mirror(ETCD, "", -1);
+        const int fd = openat(dir_fd, "etcd.log", O_WRONLY | O_TRUNC);
+        assert_int_equal(write(fd, bytes, (size_t)cut), cut);
+        (void)close(fd);
+        restart("");
+        const struct rf_group *group = publish();
+        const uint64_t token = group != NULL ? group->fencing_token : 0;
+        assert_uint_in_range(token, cut == size ? highest : highest - (highest > 0), highest);
+        assert_group(group, RF_MEMBER_ETCD, masks[token], token);
+        highest = token;
+    }
+}
+
 static void a_malformed_object_counts_once(void **state)
 {
     (void)state;
@@ -539,6 +664,8 @@ int main(void)
         TEST(a_member_without_keys_displaces_no_other_source_after_any_history),
         TEST(departed_members_keep_nobody_out),
         TEST(a_token_never_comes_with_part_of_its_members),
+        TEST(a_token_never_comes_with_part_of_a_difference),
+        TEST(an_event_names_only_what_has_changed),
         TEST(a_new_token_alone_is_a_new_version),
         TEST(a_failed_commit_publishes_no_put),
         TEST(settings_of_the_registries_change_no_owner_in_etcd),
@@ -546,6 +673,7 @@ int main(void)
         TEST(only_the_groups_of_a_source_that_is_away_are_stale),
         TEST(saved_groups_are_stale_until_a_list_replaces_them),
         TEST(a_truncated_file_restores_no_part_of_a_group),
+        TEST(a_crash_leaves_whole_differences_in_the_file),
         TEST(a_malformed_object_counts_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -27,8 +27,11 @@ static void on_changed(struct rf_etcd_hold *changed, const struct rf_etcd_kept *
 static void expire(const char *id)
 {
     const struct rf_member member = {.id = id, .addr = "10.0.0.1:80", .ttl_s = TTL_S};
-    const struct rf_source_group saved = {.members = &member, .count = 1};
+    const struct rf_source_group report = {.members = &member, .count = 1};
+    struct rf_group_state saved = {0};
+    assert_true(rf_group_state_apply(&saved, &report, RF_MEMBER_ETCD));
     assert_true(rf_etcd_hold_restore(&hold, &no_keys, &saved, NULL, now_ns));
+    rf_group_state_release(&saved);
 }
 
 static int set_up(void **state)

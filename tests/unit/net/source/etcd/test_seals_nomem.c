@@ -34,7 +34,9 @@ static struct registry {
     int64_t revision; /* 0: it must list */
     struct rf_etcd_proposal proposal;
     bool is_proposing;
-    int running; /* as published: a bit for each member */
+    struct rf_group_state published;
+    size_t reported_count; /* the members and removed ids of the last report */
+    int running;           /* as published: a bit for each member */
     size_t listed_count;
     uint64_t token, highest_token;
 } registries[REGISTRIES];
@@ -45,19 +47,20 @@ static struct {
 } sealed[REVISIONS_MAX];
 static size_t sealed_count;
 
-static bool publish(void *context, const struct rf_source_group *group)
+static bool publish(void *context, const struct rf_source_group *report)
 {
     struct registry *registry = context;
-    if (failing_alloc_is_now()) {
+    const struct rf_group_state *group = &registry->published;
+    if (!rf_group_state_apply(&registry->published, report, RF_MEMBER_ETCD)) {
         return false;
     }
     registry->running = 0;
-    for (size_t i = 0; i < group->count; i++) {
-        const struct rf_member *member = &group->members[i];
+    registry->reported_count = report->count + report->removed_count;
+    RF_TREE_EACH(struct rf_member, member, group->members) {
         registry->running |= rf_member_state_is_running(member->state) << (member->id[0] - 'a');
         assert_non_null(member->placement);
     }
-    registry->listed_count = group->count;
+    registry->listed_count = rf_tree_count(group->members);
     registry->token = group->fencing_token;
     if (registry->token == 0) {
         return true;
@@ -108,6 +111,7 @@ static void start(struct registry *registry, size_t size_max)
 {
     rf_etcd_seals_free(registry->seals);
     rf_etcd_store_free(registry->store);
+    rf_group_state_release(&registry->published);
     *registry = (struct registry){
         .store = rf_etcd_store_new(&(struct rf_etcd_store_config){
             "p", size_max, registry, on_changed, on_committed, .skipped = on_skipped}),
@@ -258,6 +262,16 @@ static void test_a_change_waits_for_its_seal(void **state)
     assert_int_equal(registry->token, 1000);
     assert_true(rf_etcd_seals_is_settled(registry->seals));
     assert_true(rf_etcd_seals_is_published(registry->seals, "web", 2));
+}
+
+static void test_only_the_changed_member_is_reported(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 2 * MEMBERS - 1; i++) {
+        toggle(i % MEMBERS);
+        settle();
+        assert_int_equal(registries[0].reported_count, 1);
+    }
 }
 
 static void test_no_seal_is_starved_by_changes_that_overtake_each(void **state)
@@ -418,6 +432,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(test_a_change_waits_for_its_seal, set_up),
+        cmocka_unit_test_setup(test_only_the_changed_member_is_reported, set_up),
         cmocka_unit_test_setup(test_no_seal_is_starved_by_changes_that_overtake_each, set_up),
         cmocka_unit_test_setup(test_without_a_seal_a_change_has_no_token_and_is_not_undone, set_up),
         cmocka_unit_test_setup(test_a_departed_member_is_listed_for_a_minute, set_up),

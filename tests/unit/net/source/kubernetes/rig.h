@@ -14,7 +14,6 @@
 #include <cmocka.h>
 
 #include "core/base/clock.h"
-#include "net/source/group_copy.h"
 #include "net/source/kubernetes/groups.h"
 #include "net/source/kubernetes/reflector.h"
 
@@ -38,13 +37,19 @@
     "{'kind':'EndpointSliceList','metadata':{'resourceVersion':'" #version "'" more \
     "},'items':[" items "]}"
 
+struct rig_group {
+    struct rf_map_key key;
+    struct rf_group_state state;
+};
+
 static struct rig {
     struct rf_kubernetes_context context;
     struct rf_reflector *reflector;
     uint64_t now_ns;
     struct rf_reflector_request request;
-    void (*on_put)(const struct rf_source_group *group);
-    const struct rf_source_group *last; /* a copy of the last put */
+    void (*on_put)(const struct rf_group_state *group);
+    struct rf_map groups;
+    size_t reported_count; /* the members and removed ids of the last put */
     unsigned puts_count;
     unsigned failing_puts;
     char web[512];   /* the group web.ns: "ID[:STATE][:unready][*WEIGHT] ...", or "-" */
@@ -53,25 +58,29 @@ static struct rig {
     char skipped[512];
 } rig;
 
-static bool rig_put(struct rf_kubernetes_context *context, const struct rf_source_group *group)
+static bool rig_put(struct rf_kubernetes_context *context, const struct rf_source_group *report)
 {
     (void)context;
     if (rig.failing_puts > 0) {
         rig.failing_puts--;
         return false;
     }
+    struct rig_group *known = rf_map_get(&rig.groups, sizeof(*known), report->name, NULL);
+    if (known == NULL || !rf_group_state_apply(&known->state, report, RF_MEMBER_KUBERNETES)) {
+        return false;
+    }
+    const struct rf_group_state *group = &known->state;
     rig.puts_count++;
-    rf_group_copy_release(rig.last);
-    rig.last = rf_group_copy(group, RF_MEMBER_KUBERNETES);
+    rig.reported_count = report->count + report->removed_count;
     if (rig.on_put != NULL) {
         rig.on_put(group);
     }
-    if (strcmp(group->name, "web.ns") != 0) {
+    if (strcmp(report->name, "web.ns") != 0) {
         return true;
     }
     char *at = stpcpy(rig.web, group->is_claimed ? "" : "-");
-    for (size_t i = 0; i < group->count; i++) {
-        const struct rf_member *member = &group->members[i];
+    for (size_t i = 0; i < rf_tree_count(group->members); i++) {
+        const struct rf_member *member = rf_tree_at(group->members, i);
         char weight[16];
         (void)snprintf(weight, sizeof(weight), "%u", member->weight);
         at += sprintf(at, "%s%s%s%s%s%s%s", i > 0 ? " " : "", member->id,
@@ -80,8 +89,8 @@ static bool rig_put(struct rf_kubernetes_context *context, const struct rf_sourc
                       member->is_unhealthy ? ":unready" : "", member->has_weight ? "*" : "",
                       member->has_weight ? weight : "");
     }
-    if (group->count > 0) {
-        const struct rf_member *first = group->members;
+    if (rf_tree_count(group->members) > 0) {
+        const struct rf_member *first = rf_tree_at(group->members, 0);
         (void)snprintf(rig.first, sizeof(rig.first), "%s %s %s", first->addr,
                        first->placement != NULL ? first->placement : "-",
                        first->meta != NULL ? first->meta : "-");
@@ -89,11 +98,12 @@ static bool rig_put(struct rf_kubernetes_context *context, const struct rf_sourc
     return true;
 }
 
-static const struct rf_source_group *rig_find(struct rf_kubernetes_context *context,
-                                              const char *group)
+static const struct rf_group_state *rig_find(struct rf_kubernetes_context *context,
+                                             const char *group)
 {
     (void)context;
-    return rig.last != NULL && strcmp(rig.last->name, group) == 0 ? rig.last : NULL;
+    const struct rig_group *known = rf_map_find(&rig.groups, group, NULL);
+    return known != NULL ? &known->state : NULL;
 }
 
 static void rig_skip(struct rf_kubernetes_context *context, const char *object, const char *reason)
@@ -109,7 +119,10 @@ static void rig_skip(struct rf_kubernetes_context *context, const char *object, 
 static inline void rig_fini(void)
 {
     rf_reflector_free(rig.reflector);
-    rf_group_copy_release(rig.last);
+    RF_MAP_EACH(group, &rig.groups, struct rig_group) {
+        rf_group_state_release(&group->state);
+    }
+    rf_map_fini(&rig.groups);
     assert_int_equal(rig.context.size, 0);
 }
 

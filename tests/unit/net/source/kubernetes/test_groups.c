@@ -40,6 +40,17 @@ static void test_a_group_is_all_its_slices_and_is_claimed_without_pods(void **st
     assert_int_equal(rig.skips_count, 0);
 }
 
+static void test_only_the_pods_of_a_changed_slice_are_reported(void **state)
+{
+    (void)state;
+    PUT(SLICE("s", 2, POD_WITH("a", TERMINATING) "," POD_WITH("b", TERMINATING)),
+        "a:leaving b:leaving");
+    PUT(SLICE("t", 3, POD("c")), "a:draining b:draining c"); /* the first ready pod changes all */
+    PUT(SLICE("t", 4, POD("d")), "a:draining b:draining d");
+    assert_int_equal(rig.reported_count, 2);
+    PUT(SLICE("t", 5, ""), "a:leaving b:leaving");
+}
+
 static void test_conditions(void **state)
 {
     (void)state;
@@ -204,6 +215,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
     const struct CMUnitTest tests[] = {
         TEST(test_a_group_is_all_its_slices_and_is_claimed_without_pods),
+        TEST(test_only_the_pods_of_a_changed_slice_are_reported),
         TEST(test_conditions),
         TEST(test_unready_pods_can_keep_their_keys),
         TEST(test_weight_placement_and_metadata),

@@ -15,13 +15,11 @@ static struct rf_member_table *table;
 static json_t *rings; /* the successive lists of pods with keys */
 static json_t *last;  /* their addresses */
 
-static void record_ring(const struct rf_source_group *group)
+static void record_ring(const struct rf_group_state *group)
 {
     rf_member_table_mark(table);
-    for (size_t i = 0; i < group->count; i++) {
-        const struct rf_member *reported = &group->members[i];
+    RF_TREE_EACH(struct rf_member, reported, group->members) {
         struct rf_member member = *reported;
-        member.group = group->name;
         member.output = NULL;
         assert_true(rf_member_table_put(table, &member, NULL) >= 0);
     }
@@ -30,8 +28,8 @@ static void record_ring(const struct rf_source_group *group)
 
     json_t *ring = json_array();
     json_object_clear(last);
-    for (size_t i = 0; i < group->count; i++) {
-        struct rf_member member = *rf_member_table_find(table, group->name, group->members[i].id);
+    RF_TREE_EACH(struct rf_member, reported, group->members) {
+        struct rf_member member = *rf_member_table_find(table, reported->group, reported->id);
         if (rf_member_is_in_ring(&member)) {
             json_array_append_new(ring, json_string(member.id));
             json_object_set_new(last, member.id, json_string(member.addr));

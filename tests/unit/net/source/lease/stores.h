@@ -149,14 +149,13 @@ static const struct store embedded_store = {embedded_open,   embedded_close,  em
 
 /* ---- leases in etcd ---- */
 
-enum { ETCD_LEASES_MAX = 4096, MEMBERS_MAX = 4, PRESENCE_TTL_S = 5 };
+enum { ETCD_LEASES_MAX = 4096, PRESENCE_TTL_S = 5 };
 
 static struct {
     struct rf_etcd_store *keys; /* stands for etcd itself, and for each registry's copy */
     struct rf_etcd_table tables[REGISTRIES_COUNT];
     struct rf_etcd_seals *seals;
-    struct rf_member published[MEMBERS_MAX];
-    size_t published_count;
+    struct rf_group_state published;
     struct etcd_lease {
         uint64_t renewed_ns;
         uint32_t ttl_s; /* 0: revoked */
@@ -193,14 +192,10 @@ static void on_skipped(void *context, struct rf_slice key, const char *reason)
     }
 }
 
-/* `etcd.seals` retains the keys that hold the members' strings until the next publication. */
 static bool on_published(void *context, const struct rf_source_group *group)
 {
     (void)context;
-    assert_uint_in_range(group->count, 0, MEMBERS_MAX);
-    memcpy(etcd.published, group->members, group->count * sizeof(group->members[0]));
-    etcd.published_count = group->count;
-    return true;
+    return rf_group_state_apply(&etcd.published, group, RF_MEMBER_ETCD);
 }
 
 static uint64_t no_fencing_token(void *context, const char *group)
@@ -228,6 +223,7 @@ static void etcd_close(void)
     }
     rf_etcd_seals_free(etcd.seals);
     rf_etcd_store_free(etcd.keys);
+    rf_group_state_release(&etcd.published);
 }
 
 static struct rf_etcd_plan new_plan(const char *group, const char *id)
@@ -389,9 +385,9 @@ static void etcd_report(int at, const struct rf_lease *lease,
 static struct rf_member etcd_find(int at, const char *id)
 {
     (void)at;
-    for (size_t i = 0; i < etcd.published_count; i++) {
-        if (strcmp(etcd.published[i].id, id) == 0) {
-            return etcd.published[i];
+    RF_TREE_EACH(struct rf_member, member, etcd.published.members) {
+        if (strcmp(member->id, id) == 0) {
+            return *member;
         }
     }
     return (struct rf_member){0};

@@ -1,0 +1,159 @@
+/* SPDX-License-Identifier: MIT */
+#include "net/source/group.h"
+
+#include <stdlib.h>
+
+#include "core/base/grow.h"
+#include "core/base/text.h"
+#include "core/value/record.h"
+
+/* ---- reports ---- */
+
+void rf_group_builder_put(struct rf_group_builder *builder, const struct rf_member *member)
+{
+    if (!RF_GROW(builder->members, builder->group.count, builder->members_capacity)) {
+        builder->has_failed = true;
+        return;
+    }
+    builder->members[builder->group.count++] = *member;
+    builder->group.members = builder->members;
+}
+
+void rf_group_builder_remove(struct rf_group_builder *builder, const char *id)
+{
+    if (!RF_GROW(builder->removed, builder->group.removed_count, builder->removed_capacity)) {
+        builder->has_failed = true;
+        return;
+    }
+    builder->removed[builder->group.removed_count++] = id;
+    builder->group.removed = builder->removed;
+}
+
+void rf_group_builder_drain(struct rf_group_builder *builder, const struct rf_drain *drain)
+{
+    if (!RF_GROW(builder->drains, builder->group.drains_count, builder->drains_capacity)) {
+        builder->has_failed = true;
+        return;
+    }
+    builder->drains[builder->group.drains_count++] = *drain;
+    builder->group.drains = builder->drains;
+}
+
+void rf_group_builder_fini(struct rf_group_builder *builder)
+{
+    free(builder->members);
+    free((void *)builder->removed);
+    free(builder->drains);
+    *builder = (struct rf_group_builder){0};
+}
+
+/* ---- states ---- */
+
+struct rf_group_state rf_group_state_retain(const struct rf_group_state *state)
+{
+    (void)rf_tree_retain(state->members);
+    (void)rf_tree_retain(state->drains);
+    return *state;
+}
+
+void rf_group_state_release(struct rf_group_state *state)
+{
+    rf_tree_release(state->members, &rf_record_owner);
+    rf_tree_release(state->drains, &rf_drain_mark_owner);
+    *state = (struct rf_group_state){0};
+}
+
+static bool is_running(const struct rf_member *member)
+{
+    return member != NULL && rf_member_state_is_running(member->state);
+}
+
+static bool has_same_owners(const struct rf_group_state *before, const struct rf_group_state *after)
+{
+    struct rf_tree_diff diff = rf_tree_compare(before->members, after->members);
+    while (rf_tree_diff_next(&diff)) {
+        if (is_running(diff.before) && is_running(diff.after)) {
+            struct rf_member member = *(const struct rf_member *)diff.before;
+            member.is_kept = ((const struct rf_member *)diff.after)->is_kept;
+            if (!rf_member_is_equal(&member, diff.after)) {
+                return false;
+            }
+        } else if (is_running(diff.before) || is_running(diff.after)) {
+            return false;
+        }
+    }
+    diff = rf_tree_compare(before->drains, after->drains);
+    while (rf_tree_diff_next(&diff)) {
+        const struct rf_drain_mark *a = diff.before;
+        const struct rf_drain_mark *b = diff.after;
+        if (a == NULL || b == NULL || a->drain.since_ms != b->drain.since_ms ||
+            !rf_text_is_equal(a->drain.reason, b->drain.reason)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Returns false if out of memory. */
+static bool put_member(const struct rf_group_state *before, struct rf_group_state *after,
+                       const struct rf_member *member)
+{
+    const struct rf_member *known = rf_tree_find(before->members, rf_slice_text(member->id), NULL);
+    const bool is_same = known != NULL && rf_member_is_equal(known, member);
+    const struct rf_member *record = is_same ? rf_record_retain(known) : rf_record_new(member);
+    const bool is_put =
+        record != NULL && rf_tree_put(&after->members, &rf_record_owner, record, 1) == 0;
+    rf_record_release(record);
+    return is_put;
+}
+
+/* Returns false if out of memory. */
+static bool apply_items(const struct rf_group_state *before, struct rf_group_state *after,
+                        const struct rf_source_group *report, enum rf_member_source source)
+{
+    for (size_t i = 0; i < report->removed_count; i++) {
+        if (rf_tree_remove(&after->members, &rf_record_owner, report->removed[i]) < 0) {
+            return false;
+        }
+    }
+    for (size_t i = 0; i < report->count; i++) {
+        struct rf_member member = report->members[i];
+        member.group = report->name;
+        member.source = source;
+        if (!put_member(before, after, &member)) {
+            return false;
+        }
+    }
+    for (size_t i = 0; i < report->drains_count; i++) {
+        struct rf_drain drain = report->drains[i];
+        drain.group = report->name;
+        if (!rf_drains_put(&after->drains, &drain, true)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool rf_group_state_apply(struct rf_group_state *state, const struct rf_source_group *report,
+                          enum rf_member_source source)
+{
+    struct rf_group_state after = {0};
+    if (report->is_difference) {
+        after = rf_group_state_retain(state);
+    }
+    if (!apply_items(state, &after, report, source)) {
+        rf_group_state_release(&after);
+        return false;
+    }
+    const bool has_members = rf_tree_count(after.members) > 0;
+    after.is_claimed = report->is_claimed || has_members;
+    after.can_expire = report->can_expire;
+    if (!has_members || (report->keeps_token && !has_same_owners(state, &after))) {
+        after.fencing_token = 0;
+    } else {
+        after.fencing_token = report->keeps_token ? state->fencing_token : report->fencing_token;
+    }
+    rf_group_state_release(state);
+    *state = after;
+    return true;
+}
