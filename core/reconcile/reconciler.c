@@ -16,18 +16,11 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
-#include "core/ring/arcs.h"
 #include "core/value/record.h"
 
 RF_COUNTERS_INFO(rf_reconciler_counters_info, RF_RECONCILER_COUNTERS);
 
-/* In the placements v2 and crc32, the weight is a number of ring points. A weight below this was
- * probably meant as a relative weight, so it causes a warning. */
-enum { POINTS_LIKELY_MIN = 10 };
-
-/* Returns true if `reason` was not yet logged for `id`, and the rate limit allows a line. The pair
- * then counts as logged. `id` is a member id or a group name. */
-static bool should_log(struct rf_reconciler *reconciler, const char *id, const char *reason)
+bool rf_reconciler_should_log(struct rf_reconciler *reconciler, const char *id, const char *reason)
 {
     uint64_t hash = XXH3_64bits_withSeed(reason, strlen(reason), XXH3_64bits(id, strlen(id)));
     uint64_t *logged = &reconciler->logged[hash % RF_RECONCILER_LOGGED_COUNT];
@@ -43,7 +36,7 @@ static void log_refused(struct rf_reconciler *reconciler, const char *id,
                         const struct rf_error *err)
 {
     rf_counter_add(&reconciler->counters.members_refused, 1);
-    if (should_log(reconciler, id, err->text)) {
+    if (rf_reconciler_should_log(reconciler, id, err->text)) {
         char quoted[RF_QUOTE_SIZE];
         rf_log(&reconciler->log, RF_LOG_WARN,
                "member_refused id=%s refused_count=%llu reason=\"%s\" text=\"the member is left "
@@ -57,25 +50,11 @@ static void log_refused(struct rf_reconciler *reconciler, const char *id,
 static void log_capped(struct rf_reconciler *reconciler, const char *id, uint32_t weight)
 {
     rf_counter_add(&reconciler->counters.members_capped, 1);
-    if (should_log(reconciler, id, "capped")) {
+    if (rf_reconciler_should_log(reconciler, id, "capped")) {
         rf_log(&reconciler->log, RF_LOG_WARN,
                "member_capped id=%s weight=%u used=%d text=\"the weight exceeds the maximum\"",
                RF_QUOTED(id), weight, RF_REPLICAS_MAX);
     }
-}
-
-/* Returns the id of a registry that runs the legacy Go implementation, or NULL. Only the registries
- * in the ring of RF_REGISTRY_GROUP are considered. */
-static const char *find_go_registry(const struct rf_catalog *catalog)
-{
-    const struct rf_group *group =
-        rf_catalog_group(catalog, RF_REGISTRY_GROUP, strlen(RF_REGISTRY_GROUP));
-    RF_TREE_EACH(struct rf_member, member, group != NULL ? group->members : NULL) {
-        if (rf_member_is_in_ring(member) && member->is_go_registry) {
-            return member->id;
-        }
-    }
-    return NULL;
 }
 
 /* Warns about a registry whose default placement differs from ours. */
@@ -86,7 +65,7 @@ static void log_default_placement(struct rf_reconciler *reconciler,
     const char *theirs = is_go ? rf_placement_name(RF_PLACEMENT_CRC32) : announced;
     const char *ours = RF_PLACEMENT_SPEC_TEXT(reconciler->default_spec);
     if (theirs != NULL && strcmp(theirs, ours) != 0 &&
-        should_log(reconciler, registry->id, theirs)) {
+        rf_reconciler_should_log(reconciler, registry->id, theirs)) {
         rf_log(&reconciler->log, RF_LOG_WARN,
                "placement_differs id=%s theirs=%s ours=%s text=\"clients get different owners for "
                "the same key: %s\"",
@@ -116,7 +95,7 @@ static void log_panic(void *context, const char *group, bool is_panic)
 static void log_ignored(struct rf_reconciler *reconciler, const char *id,
                         const struct rf_error *err)
 {
-    if (should_log(reconciler, id, err->text)) {
+    if (rf_reconciler_should_log(reconciler, id, err->text)) {
         rf_log(&reconciler->log, RF_LOG_WARN,
                "tag_ignored id=%s reason=\"%s\" text=\"the invalid tag is ignored\"", RF_QUOTED(id),
                err->text);
@@ -135,7 +114,7 @@ static void log_excess_weight(struct rf_reconciler *reconciler, const struct rf_
                                               {.weight = member->weight - 1}};
     uint32_t points[2];
     if (rf_placement_spec_count_points(spec, pair, 2, points, NULL) == 0 &&
-        points[0] == points[1] && should_log(reconciler, member->id, "heavy")) {
+        points[0] == points[1] && rf_reconciler_should_log(reconciler, member->id, "heavy")) {
         rf_log(&reconciler->log, RF_LOG_WARN,
                "member_capped id=%s weight=%u points=%u text=\"this is the maximum number of "
                "points in placement %s: use smaller weights\"",
@@ -438,7 +417,7 @@ static bool displace(struct rf_reconciler *reconciler, uint8_t source,
     }
     const enum rf_member_source owner = rf_claims_owner(&reconciler->claims, member->group);
     rf_counter_add(&reconciler->counters.members_displaced, 1);
-    if (should_log(reconciler, member->id, member->group)) {
+    if (rf_reconciler_should_log(reconciler, member->id, member->group)) {
         rf_log(&reconciler->log, RF_LOG_WARN,
                "member_displaced id=%s group=%s source=%s group_source=%s text=\"a group has one "
                "source, so the member is left out: register it there, or in another group\"",
@@ -735,136 +714,4 @@ bool rf_reconciler_apply(struct rf_reconciler *reconciler, uint8_t source,
 void rf_reconciler_fini(struct rf_reconciler *reconciler)
 {
     rf_claims_fini(&reconciler->claims);
-}
-
-/* Logs that the group's placement has changed, or that its members have begun to request different
- * placements. `before` is NULL for a new group. These lines are not rate-limited, because each is
- * logged only at the moment of the change, and a suppressed line would be lost. */
-static void log_placement_change(const struct rf_reconciler *reconciler,
-                                 const struct rf_group *before, const struct rf_group *group)
-{
-    if (group->spec_conflicts_count > 0 && (before == NULL || before->spec_conflicts_count == 0)) {
-        rf_log(
-            &reconciler->log, RF_LOG_WARN,
-            "placement_disputed group=%s used=%s spec_conflicts_count=%zu text=\"its members "
-            "request different placements, and the majority wins: give all the same -placement\"",
-            RF_QUOTED(group->name), group->spec_text, group->spec_conflicts_count);
-    }
-    if (before != NULL && before->in_ring_count > 0 &&
-        rf_placement_spec_compare(before->spec, group->spec) != 0) {
-        rf_log(&reconciler->log, RF_LOG_INFO,
-               "placement_changed group=%s from=%s to=%s text=\"its keys get new owners\"",
-               RF_QUOTED(group->name), before->spec_text, group->spec_text);
-    }
-}
-
-/* Warns that `go_id`, a registry of the legacy Go implementation, ignores the group's placement.
- * Groups that use `default_spec` are skipped, because log_default_placement warns about those. */
-static void log_go_mismatch(struct rf_reconciler *reconciler, const struct rf_group *group,
-                            const char *go_id)
-{
-    if (group->in_ring_count > 0 && group->spec.placement != RF_PLACEMENT_CRC32 &&
-        rf_placement_spec_compare(group->spec, reconciler->default_spec) != 0 &&
-        should_log(reconciler, group->name, group->spec_text)) {
-        rf_log(&reconciler->log, RF_LOG_WARN,
-               "placement_differs id=%s group=%s theirs='crc32' ours=%s text=\"clients get "
-               "different owners for the same key: a Go registry ignores the tag placement, so do "
-               "not query it for this group\"",
-               RF_QUOTED(go_id), RF_QUOTED(group->name), group->spec_text);
-    }
-}
-
-/* Returns a member with too few ring points for a fair share of the keys, or NULL. If the placement
- * hashes member ids, that is a member with a weight below POINTS_LIKELY_MIN. Otherwise it is a
- * member that owns no keys. `before` is the group's previous version, or NULL. Members that have
- * not changed since that version may be skipped. */
-static const struct rf_member *find_light(const struct rf_group *before,
-                                          const struct rf_group *group)
-{
-    const bool is_by_id = rf_placement_is_by_id(group->spec.placement);
-    if (group->in_ring_count < 2 ||
-        (!is_by_id && (group->ring == NULL || (before != NULL && before->ring == group->ring)))) {
-        return NULL;
-    }
-    if (!is_by_id && rf_ring_members_count(group->ring) == group->in_ring_count) {
-        for (size_t i = 0; i < rf_ring_slots_count(group->ring); i++) {
-            if (rf_ring_share(group->ring, (uint16_t)i) == 0 &&
-                rf_group_slot(group, (uint16_t)i) != NULL) {
-                return rf_group_slot(group, (uint16_t)i);
-            }
-        }
-        return NULL;
-    }
-    const bool is_delta = is_by_id && before != NULL && before->in_ring_count > 1;
-    struct rf_tree_cursor cursor =
-        rf_group_members(group, rf_slice("", 0), is_delta ? before->version : 0);
-    for (const struct rf_member *member; (member = rf_group_next(&cursor)) != NULL;) {
-        if (rf_member_is_in_ring(member) &&
-            (is_by_id ? member->weight < POINTS_LIKELY_MIN : rf_group_share(group, member) == 0)) {
-            return member;
-        }
-    }
-    return NULL;
-}
-
-/* Warns about a member that gets too few keys. Only one member is named, because a wrong weight
- * setting usually affects the entire group. */
-static void log_low_weight(struct rf_reconciler *reconciler, const struct rf_group *before,
-                           const struct rf_group *group)
-{
-    const bool is_by_id = rf_placement_is_by_id(group->spec.placement);
-    const struct rf_member *member = find_light(before, group);
-    if (member != NULL &&
-        should_log(reconciler, group->name, is_by_id ? "few points" : "no keys")) {
-        rf_log(&reconciler->log, RF_LOG_WARN,
-               "member_light id=%s group=%s placement=%s weight=%u text=\"%s\"",
-               RF_QUOTED(member->id), RF_QUOTED(group->name), group->spec_text, member->weight,
-               is_by_id ? "this weight is a number of points, too few for a fair share: the "
-                          "default is 1000, and 2000 gets twice the keys"
-                        : "it has no keys: give it a hash key or address that no other member "
-                          "has, and a weight nearer to theirs");
-    }
-}
-
-static void log_omitted(struct rf_reconciler *reconciler, const struct rf_group *before,
-                        const struct rf_group *group)
-{
-    const size_t old_count = before != NULL ? before->omitted_count : 0;
-    if (group->omitted_count > old_count) {
-        rf_counter_add(&reconciler->counters.members_refused, group->omitted_count - old_count);
-    }
-    if (group->omitted_count > 0 && old_count == 0) {
-        rf_log(&reconciler->log, RF_LOG_WARN,
-               "group_too_large group=%s omitted_count=%zu text=\"%s "
-               "until the ring fits: use smaller weights%s\"",
-               RF_QUOTED(group->name), group->omitted_count,
-               rf_group_is_partial(group) ? "it is unavailable here"
-                                          : "its heaviest members are left out",
-               group->spec.placement == RF_PLACEMENT_V2
-                   ? ""
-                   : ", or raise -max-ring-memory on all registries");
-    } else if (group->omitted_count == 0 && old_count > 0) {
-        rf_log(&reconciler->log, RF_LOG_INFO, "group_fits group=%s", RF_QUOTED(group->name));
-    }
-}
-
-void rf_reconciler_log_groups(struct rf_reconciler *reconciler, const struct rf_catalog_diff *diff)
-{
-    const char *go_id = find_go_registry(diff->after);
-    const bool is_go_new = go_id != NULL && find_go_registry(diff->before) == NULL;
-    for (size_t i = 0; i < diff->groups_count; i++) {
-        const struct rf_group_diff *group = &diff->groups[i];
-        if (group->after == NULL) {
-            continue;
-        }
-        log_placement_change(reconciler, group->before, group->after);
-        log_low_weight(reconciler, group->before, group->after);
-        log_omitted(reconciler, group->before, group->after);
-        if (go_id != NULL) {
-            log_go_mismatch(reconciler, group->after, go_id);
-        }
-    }
-    RF_TREE_EACH(struct rf_group, group, is_go_new ? diff->after->groups : NULL) {
-        log_go_mismatch(reconciler, group, go_id);
-    }
 }

@@ -107,6 +107,10 @@ RF_NODISCARD int rf_reconciler_admit(struct rf_reconciler *reconciler,
  * the ring. Call it before each commit of the table. Returns false if out of memory. */
 bool rf_reconciler_update_panic(struct rf_reconciler *reconciler);
 
+/* Returns true if `reason` was not yet logged for `id`, and the rate limit allows a line. The pair
+ * then counts as logged. `id` is a member id or a group name. */
+bool rf_reconciler_should_log(struct rf_reconciler *reconciler, const char *id, const char *reason);
+
 /* Logs the placement changes and conflicts in the new catalog. If a registry of the legacy
  * Go implementation is in the cluster, warns about the groups whose placement that registry would
  * ignore. Also warns about members that get almost no keys, and about members that are left out
