@@ -54,7 +54,7 @@ struct rf_gossip_config {
     const char *bind;
     /* Address announced to peers: "HOST:PORT", "HOST" or ":PORT". NULL: the bind address. A missing
      * or zero port means the bound port. An empty or wildcard host is replaced by this host's
-     * address (core/value/own_address.h), which is logged and tracked when it changes. */
+     * address (core/os/own_address.h), which is logged and tracked when it changes. */
     const char *advertise;
     /* Unique names; at most RF_GOSSIP_META_SIZE_MAX bytes when encoded. An empty or wildcard host
      * in the tag `addr` is replaced by this host's address, as in `advertise`. */

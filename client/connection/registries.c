@@ -7,8 +7,8 @@
 #include "core/base/assert.h"
 #include "core/base/backoff.h"
 #include "core/base/clock.h"
+#include "core/base/entries.h"
 #include "core/base/text.h"
-#include "core/value/entries.h"
 
 enum {
     SERVER_PORT_DEFAULT = 9800, /* the registry's default client port */

@@ -15,8 +15,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "core/base/duration.h"
 #include "core/base/error.h"
-#include "core/value/duration.h"
 
 /* How a registry detects its isolation (swim/isolation.c). With both false it never is isolated. */
 struct rf_gossip_isolation {

@@ -16,8 +16,8 @@
 #include "core/base/error.h"
 #include "core/base/log.h"
 #include "core/base/slice.h"
+#include "core/os/own_address.h"
 #include "core/value/address.h"
-#include "core/value/own_address.h"
 #include "gossip/codec/message.h"
 
 /* An address whose host part is detected automatically. */

@@ -23,7 +23,7 @@
 #include <unistd.h>
 
 #include "core/base/random.h"
-#include "core/value/own_address.h"
+#include "core/os/own_address.h"
 #include "fixture.h"
 #include "gossip/codec/message.h"
 #include "gossip/envelope/keyring.h"

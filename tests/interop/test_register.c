@@ -23,9 +23,9 @@
 #include <unistd.h>
 
 #include "client/regfast.h"
+#include "core/os/own_address.h"
 #include "core/value/address.h"
 #include "core/value/member.h"
-#include "core/value/own_address.h"
 #include "fixture.h"
 #include "nodes.h"
 

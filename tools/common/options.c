@@ -11,10 +11,10 @@
 #include "core/base/alloc.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/base/duration.h"
+#include "core/base/entries.h"
 #include "core/base/text.h"
 #include "core/value/address.h"
-#include "core/value/duration.h"
-#include "core/value/entries.h"
 #include "tools/common/suggest.h"
 #include "tools/common/table.h"
 

@@ -6,10 +6,10 @@
 #include <stdlib.h>
 
 #include "core/base/alloc.h"
+#include "core/base/entries.h"
 #include "core/base/text.h"
 #include "core/security/secret_file.h"
 #include "core/value/address.h"
-#include "core/value/entries.h"
 
 enum {
     PORT_DEFAULT = 2379,

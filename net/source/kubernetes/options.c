@@ -6,10 +6,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/base/entries.h"
 #include "core/base/text.h"
 #include "core/security/secret_file.h"
 #include "core/value/address.h"
-#include "core/value/entries.h"
 #include "net/outbound/curl.h"
 #include "net/source/kubernetes/slice.h"
 

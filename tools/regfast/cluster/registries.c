@@ -8,8 +8,8 @@
 #include "client/connection/tls.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/base/entries.h"
 #include "core/base/thread.h"
-#include "core/value/entries.h"
 #include "tools/regfast/print/failure.h"
 
 /* ---- the list ---- */

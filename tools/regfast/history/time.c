@@ -5,7 +5,7 @@
 #include <time.h>
 
 #include "core/base/clock.h"
-#include "core/value/duration.h"
+#include "core/base/duration.h"
 
 /* Reads HH:MM[:SS[.FRACTION]]. Returns the rest, or NULL. */
 static const char *parse_clock(const char *text, struct tm *time, unsigned *ret_ms)

@@ -4,8 +4,8 @@
 #include <errno.h>
 #include <string.h>
 
+#include "core/base/entries.h"
 #include "core/base/text.h"
-#include "core/value/entries.h"
 #include "tools/common/suggest.h"
 #include "tools/regfast/print/gossip_port.h"
 

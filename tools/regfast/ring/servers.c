@@ -7,8 +7,8 @@
 #include <string.h>
 
 #include "core/base/alloc.h"
+#include "core/base/entries.h"
 #include "core/base/text.h"
-#include "core/value/entries.h"
 #include "core/value/member.h"
 #include "tools/common/options.h"
 

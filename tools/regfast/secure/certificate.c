@@ -6,11 +6,11 @@
 #include <openssl/err.h>
 #include <stdio.h>
 
+#include "core/base/entries.h"
 #include "core/base/random.h"
 #include "core/base/text.h"
 #include "core/security/secure_dir.h"
 #include "core/value/address.h"
-#include "core/value/entries.h"
 
 enum {
     BACKDATE_S = 3600, /* for clients whose clock is behind */

@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "core/base/clock.h"
-#include "core/value/entries.h"
-#include "core/value/own_address.h"
+#include "core/base/entries.h"
+#include "core/os/own_address.h"
 
 enum { PROBE_MS = 250, REGISTRIES_MAX = 64 /* as in regfast.h */ };
 

@@ -7,8 +7,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "core/base/entries.h"
 #include "core/base/text.h"
-#include "core/value/entries.h"
 
 enum { DRAIN_MS = 2000 }; /* twice the time that clients need to see a change */
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "core/value/own_address.h"
+#include "core/os/own_address.h"
 
 #include <arpa/inet.h>
 #include <ifaddrs.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "core/value/duration.h"
+#include "core/base/duration.h"
 
 #include <errno.h>
 #include <setjmp.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "core/value/entries.h"
+#include "core/base/entries.h"
 
 #include <errno.h>
 #include <string.h>

@@ -3,8 +3,8 @@
  * entries.h - parses comma-separated option values. Spaces around an entry are trimmed. Empty
  * entries are skipped, because generated lists often have an extra comma.
  */
-#ifndef RF_CORE_VALUE_ENTRIES_H
-#define RF_CORE_VALUE_ENTRIES_H
+#ifndef RF_CORE_BASE_ENTRIES_H
+#define RF_CORE_BASE_ENTRIES_H
 
 #include <stdbool.h>
 #include <stddef.h>

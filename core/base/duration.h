@@ -2,8 +2,8 @@
  *
  * duration.h - durations as text: "500ms", "1.5s", "1m30s".
  */
-#ifndef RF_CORE_VALUE_DURATION_H
-#define RF_CORE_VALUE_DURATION_H
+#ifndef RF_CORE_BASE_DURATION_H
+#define RF_CORE_BASE_DURATION_H
 
 #include <stdint.h>
 

@@ -2,8 +2,8 @@
  *
  * own_address.h - detects this host's address, for programs that were not given one.
  */
-#ifndef RF_CORE_VALUE_OWN_ADDRESS_H
-#define RF_CORE_VALUE_OWN_ADDRESS_H
+#ifndef RF_CORE_OS_OWN_ADDRESS_H
+#define RF_CORE_OS_OWN_ADDRESS_H
 
 #include <stdbool.h>
 

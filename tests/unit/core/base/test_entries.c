@@ -10,7 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "core/value/entries.h"
+#include "core/base/entries.h"
 
 /* "[a][b]", or the error's text. */
 static const char *trace(const char *list)

@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "core/value/own_address.h"
+#include "core/os/own_address.h"
 #include "tests/support/own_network.h"
 
 static void assert_own(const char *peer, bool ipv4_only, enum rf_own_source source,
