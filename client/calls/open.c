@@ -41,7 +41,7 @@ const char *regfast_version(void)
 
 const char *regfast_member_state_name(enum regfast_member_state state)
 {
-    return rf_member_state_name((enum rf_member_state)state);
+    return rf_member_state_name(state);
 }
 
 const char *regfast_health_name(enum regfast_health health)

@@ -116,17 +116,17 @@ void regfast_member_list_free(struct regfast_member_list *list)
 
 const char *regfast_failure_name(enum regfast_failure failure)
 {
-    return rf_failure_name((enum rf_failure)failure);
+    return rf_failure_name(failure);
 }
 
 const char *regfast_source_name(enum regfast_source source)
 {
-    return rf_member_source_name((enum rf_member_source)source);
+    return rf_member_source_name(source);
 }
 
 const char *regfast_reason_name(enum regfast_reason reason)
 {
-    return rf_member_reason_name((enum rf_member_reason)reason);
+    return rf_member_reason_name(reason);
 }
 
 const char *rf_public_meta_zone(const struct regfast_meta *meta, size_t count)

@@ -38,7 +38,7 @@ enum {
 };
 
 /* These values are sent to peers. */
-enum rf_lease_kind {
+enum RF_ONE_BYTE rf_lease_kind {
     RF_RECORD_LEASE,
     RF_RECORD_CHECK,
     /* The other kinds are tombstones. */
@@ -77,8 +77,8 @@ struct rf_lease_value {
     uint64_t known_instance;
     /* In a tombstone or an ended lease: when and why the member departed. */
     uint64_t departed_ms;
-    enum rf_member_reason reason : 8;
-    enum rf_lease_kind kind : 8;
+    enum rf_member_reason reason;
+    enum rf_lease_kind kind;
     /* The lease or check result no longer applies. The record remains for a while, so that peers
      * learn of its end, and so that a lease's member can be listed as left or failed. */
     bool is_ended;
@@ -241,8 +241,8 @@ struct rf_lease_member {
     bool is_late;    /* all its leases are late, or are in the tables of unheard registries */
     bool is_expired; /* it has no live lease, not even as a standby */
     bool has_stayed; /* it has sent another PUT some time after `visited_ns` */
-    enum rf_member_state state : 8;
-    enum rf_member_reason reason : 8;
+    enum rf_member_state state;
+    enum rf_member_reason reason;
     uint64_t since_ms;
 
     uint64_t visited_ns; /* see struct rf_lease_visitors */

@@ -446,7 +446,9 @@ static bool put(struct rf_reconciler *reconciler, uint8_t source, const struct r
         (code == 0 && !takes_precedence(reconciler, source, &candidate.member))) {
         return true;
     }
-    code = code < 0 ? code : store(reconciler, source, &candidate, &err);
+    if (code == 0) {
+        code = store(reconciler, source, &candidate, &err);
+    }
     if (code == -ENOMEM) {
         return false;
     }

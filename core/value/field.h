@@ -14,6 +14,9 @@
 
 #include "core/base/slice.h"
 
+/* For the enumerations in a member, of which a registry holds very many. */
+#define RF_ONE_BYTE __attribute__((packed))
+
 enum rf_field_type {
     RF_FIELD_TEXT, /* const char *: 1..255 bytes, or NULL */
     RF_FIELD_META, /* const char *: see meta.h */
@@ -21,7 +24,7 @@ enum rf_field_type {
     RF_FIELD_U32,
     RF_FIELD_U64,
     RF_FIELD_TIME, /* uint64_t: Unix time in milliseconds. The field's name ends with "_ms". */
-    RF_FIELD_ENUM, /* an enumeration from 0 to `max` */
+    RF_FIELD_ENUM, /* an RF_ONE_BYTE enumeration from 0 to `max` */
 };
 
 struct rf_field {
@@ -56,6 +59,9 @@ static inline uint64_t rf_field_number(const struct rf_field *field, const void 
     if (field->type == RF_FIELD_FLAG) {
         return *(const bool *)at;
     }
+    if (field->type == RF_FIELD_ENUM) {
+        return *(const uint8_t *)at;
+    }
     return rf_field_is_wide(field) ? *(const uint64_t *)at : *(const uint32_t *)at;
 }
 
@@ -64,6 +70,8 @@ static inline void rf_field_set_number(const struct rf_field *field, void *objec
     void *at = (char *)object + field->offset;
     if (field->type == RF_FIELD_FLAG) {
         *(bool *)at = number != 0;
+    } else if (field->type == RF_FIELD_ENUM) {
+        *(uint8_t *)at = (uint8_t)number;
     } else if (rf_field_is_wide(field)) {
         *(uint64_t *)at = number;
     } else {

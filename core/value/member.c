@@ -16,19 +16,19 @@ const char *const rf_member_reason_names[] = {"registered", "replaced",     "rec
                                               "expired",    "check_failed", "drained"};
 const char *const rf_failure_names[] = {"error", "timeout", "never_passed"};
 
-const char *rf_member_state_name(enum rf_member_state state)
+const char *rf_member_state_name(unsigned state)
 {
-    return (unsigned)state < RF_MEMBER_STATES_COUNT ? rf_member_state_names[state] : "unknown";
+    return state < RF_MEMBER_STATES_COUNT ? rf_member_state_names[state] : "unknown";
 }
 
-const char *rf_member_reason_name(enum rf_member_reason reason)
+const char *rf_member_reason_name(unsigned reason)
 {
-    return (unsigned)reason < RF_MEMBER_REASONS_COUNT ? rf_member_reason_names[reason] : "unknown";
+    return reason < RF_MEMBER_REASONS_COUNT ? rf_member_reason_names[reason] : "unknown";
 }
 
-const char *rf_failure_name(enum rf_failure failure)
+const char *rf_failure_name(unsigned failure)
 {
-    return (unsigned)failure < RF_FAILURES_COUNT ? rf_failure_names[failure] : "unknown";
+    return failure < RF_FAILURES_COUNT ? rf_failure_names[failure] : "unknown";
 }
 
 bool rf_failure_parse(struct rf_slice name, enum rf_failure *ret_failure)

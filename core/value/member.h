@@ -40,7 +40,7 @@ enum {
 };
 
 /* The values are those of the binary protocol. */
-enum rf_member_state {
+enum RF_ONE_BYTE rf_member_state {
     RF_MEMBER_ALIVE,
     RF_MEMBER_LEAVING,  /* has announced that it will leave, and still serves its keys */
     RF_MEMBER_LEFT,     /* has left gracefully; still listed for a while */
@@ -55,7 +55,7 @@ enum { RF_MEMBER_STATES_COUNT = RF_MEMBER_DRAINING + 1 };
 #define RF_LEASE_INSTANCE_MAX RF_FENCING_TOKEN_MAX
 
 /* Why a member has its state and health. The values are those of the binary protocol. */
-enum rf_member_reason {
+enum RF_ONE_BYTE rf_member_reason {
     RF_REASON_REGISTERED,
     RF_REASON_REPLACED,  /* it took over from another instance */
     RF_REASON_RECOVERED, /* its check passes again */
@@ -71,7 +71,7 @@ enum { RF_MEMBER_REASONS_COUNT = RF_REASON_DRAINED + 1 };
 
 /* How the check of an unhealthy member fails, which decides whether panic mode applies to it. The
  * values are those of the binary and the peer protocol. */
-enum rf_failure {
+enum RF_ONE_BYTE rf_failure {
     RF_FAILURE_ERROR,        /* a refusal, a bad answer, or not stated */
     RF_FAILURE_TIMEOUT,      /* its latest checks have only timed out */
     RF_FAILURE_NEVER_PASSED, /* it has not passed a check yet, and has perhaps not had one */
@@ -171,14 +171,14 @@ extern const char *const rf_failure_names[RF_FAILURES_COUNT];
 bool rf_member_shows(const struct rf_member *member, const struct rf_field *field);
 
 /* "alive", "leaving", "left", "failed" or "draining". */
-const char *rf_member_state_name(enum rf_member_state state);
+const char *rf_member_state_name(unsigned state);
 
 /* "registered", "replaced", "recovered", "draining", "stopped", "crashed", "expired",
  * "check_failed" or "drained". */
-const char *rf_member_reason_name(enum rf_member_reason reason);
+const char *rf_member_reason_name(unsigned reason);
 
 /* "error", "timeout" or "never_passed". */
-const char *rf_failure_name(enum rf_failure failure);
+const char *rf_failure_name(unsigned failure);
 
 /* The inverse of rf_failure_name. Returns false for another text. */
 bool rf_failure_parse(struct rf_slice name, enum rf_failure *ret_failure);

@@ -12,7 +12,7 @@ enum { HEALTHY = RF_MEMBER_STATES_COUNT, UNHEALTHY, DRAINED, NAMES_COUNT };
 static const char *name_of(unsigned bit)
 {
     if (bit < RF_MEMBER_STATES_COUNT) {
-        return rf_member_state_name((enum rf_member_state)bit);
+        return rf_member_state_name(bit);
     }
     return bit == DRAINED ? rf_member_reason_name(RF_REASON_DRAINED)
                           : rf_member_health_name(bit == UNHEALTHY);

@@ -8,7 +8,7 @@ const struct rf_source_kind rf_source_kinds[RF_MEMBER_SOURCES_COUNT] = {RF_EXTER
 #define NAME(value, name, ...) [value] = #name,
 const char *const rf_member_source_names[] = {"gossip", "lease", RF_EXTERNAL_SOURCES(NAME)};
 
-const char *rf_member_source_name(enum rf_member_source source)
+const char *rf_member_source_name(unsigned source)
 {
-    return (unsigned)source < RF_MEMBER_SOURCES_COUNT ? rf_member_source_names[source] : "unknown";
+    return source < RF_MEMBER_SOURCES_COUNT ? rf_member_source_names[source] : "unknown";
 }

@@ -12,8 +12,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "core/value/field.h"
+
 /* How a member has registered. The values are those of the binary protocol. */
-enum rf_member_source {
+enum RF_ONE_BYTE rf_member_source {
     RF_MEMBER_GOSSIP,
     RF_MEMBER_LEASE,
     RF_MEMBER_ETCD, /* by a lease that is stored in etcd, or by a key of its own */
@@ -50,7 +52,7 @@ extern const struct rf_source_kind rf_source_kinds[RF_MEMBER_SOURCES_COUNT];
 extern const char *const rf_member_source_names[RF_MEMBER_SOURCES_COUNT];
 
 /* "gossip", "lease", the name of an external source, or "unknown". */
-const char *rf_member_source_name(enum rf_member_source source);
+const char *rf_member_source_name(unsigned source);
 
 /* Also true for a source of a later release. */
 static inline bool rf_source_is_external(enum rf_member_source source)

@@ -487,7 +487,10 @@ int rf_lease_source_start(struct rf_lease_source *source, struct rf_gossip_sourc
 {
     source->gossip = gossip;
     const int code = rf_checks_start(&source->checks, &source->shared, err);
-    return code < 0 ? code : rf_peer_streams_start(source->streams, gossip->gossip, err);
+    if (code < 0) {
+        return code;
+    }
+    return rf_peer_streams_start(source->streams, gossip->gossip, err);
 }
 
 void rf_lease_source_stop(struct rf_lease_source *source)
