@@ -71,7 +71,7 @@ static inline bool rf_etcd_lease_is_ours(int64_t lease)
  * wrote directly to etcd, and for NULL. */
 static inline bool rf_etcd_entry_is_ours(const struct rf_etcd_entry *entry)
 {
-    return rf_etcd_entry_is_valid(entry) && entry->value->lease.member.instance != 0 &&
+    return entry != NULL && entry->value != NULL && entry->value->lease.member.instance != 0 &&
            rf_etcd_lease_is_ours(entry->lease);
 }
 

@@ -194,9 +194,9 @@ static void test_a_put_that_may_have_taken_effect_is_not_repeated(void **state)
 static void test_a_call_that_hangs_delays_other_parts_only_briefly(void **state)
 {
     (void)state;
-    for (uint8_t key = 0; key <= RF_ETCD_BATCH_CALLS_MAX; key++) {
+    for (size_t key = 0; key <= RF_ETCD_BATCH_CALLS_MAX; key++) {
         now_ns = 0;
-        add(key, key, 1);
+        add((uint8_t)key, key, 1);
         run(key > 0 ? key : 1);
         now_ns = rf_clock_ns() + 100 * RF_MS;
         run(key < RF_ETCD_BATCH_CALLS_MAX ? key + 1U : key);
