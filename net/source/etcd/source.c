@@ -297,8 +297,9 @@ static int open_parts(struct rf_etcd_source *source, struct rf_error *err)
         options->prefix, STORE_SIZE_MAX, source, on_changed, on_committed, .skipped = on_skipped}));
     source->seals = RF_MUST(rf_etcd_seals_new(&(struct rf_etcd_seals_config){
         source->config.placement, source, publish, highest_token, find_published, on_kept}));
-    source->seal_batcher =
-        (struct rf_etcd_batcher){.client = source->client, .timeout_ms = SEAL_TIMEOUT_MS};
+    source->seal_batcher = (struct rf_etcd_batcher){.client = source->client,
+                                                    .timeout_ms = SEAL_TIMEOUT_MS,
+                                                    .operations_max = RF_ETCD_OPERATIONS_MAX};
     source->detector = (struct rf_etcd_silence_detector){
         .client = source->client, .store = source->store, .seals = source->seals};
     source->leases =

@@ -8,6 +8,7 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "core/base/alloc.h"
 #include "core/base/clock.h"
@@ -24,6 +25,9 @@ struct part {
     size_t size;
     uint64_t subject;
     uint64_t added_ns;
+    /* Only parts with the same count share a call. New parts bring new conflicts, and could make a
+     * repeated part fail forever. */
+    unsigned repeats_count;
     bool is_alone; /* it must not share a call */
     rf_etcd_callback *callback;
     void *context;
@@ -113,22 +117,30 @@ static void on_response(void *context, const void *message, const struct rf_erro
     struct rf_etcd_batch *batch = context;
     const Etcd__TxnResponse *response = message;
     const bool is_shared = batch->parts.first != batch->parts.last;
+    const bool is_too_long =
+        failure != NULL && strstr(failure->text, "too many operations") != NULL;
     struct rf_list repeated = {0};
     size_t offset = 0;
     struct part *part;
     while ((part = RF_LIST_POP(&batch->parts, struct part, link)) != NULL) {
         bool is_repeated = false;
-        if (is_shared && failure != NULL) {
+        if (is_shared && is_too_long) {
+            is_repeated = true;
+        } else if (is_shared && failure != NULL) {
             is_repeated = part->is_alone = may_succeed_alone(part, failure);
         } else if (is_shared && !response->succeeded) {
             is_repeated = !has_conflict(part, response, offset);
         }
         offset += part->request->n_compare;
         if (is_repeated) {
+            part->repeats_count++;
             rf_list_append(&repeated, &part->link);
         } else {
             finish(part, response, failure);
         }
+    }
+    if (is_shared && is_too_long && offset / 2 < batch->batcher->operations_max) {
+        batch->batcher->operations_max = offset / 2;
     }
     struct rf_list *waiting = &batch->batcher->waiting;
     while ((part = RF_LIST_POP(waiting, struct part, link)) != NULL) {
@@ -140,8 +152,9 @@ static void on_response(void *context, const void *message, const struct rf_erro
 /* ---- calls ---- */
 
 /* Returns the oldest part that does not fit into one batch with those before it, or NULL. */
-static const struct part *find_end(const struct rf_list *waiting)
+static const struct part *find_end(const struct rf_etcd_batcher *batcher)
 {
+    const struct rf_list *waiting = &batcher->waiting;
     size_t count = 0;
     size_t size = 0;
     RF_LIST_EACH(part, waiting, struct part, link) {
@@ -149,8 +162,9 @@ static const struct part *find_end(const struct rf_list *waiting)
         size += part->size;
         for (const struct part *other = first(waiting); other != part;
              other = RF_LIST_NEXT(other, struct part, link)) {
-            if (count > RF_ETCD_OPERATIONS_MAX || size > BATCH_SIZE_MAX || part->is_alone ||
-                other->is_alone || other->subject == part->subject) {
+            if (count > batcher->operations_max || size > BATCH_SIZE_MAX || part->is_alone ||
+                other->is_alone || other->subject == part->subject ||
+                other->repeats_count != part->repeats_count) {
                 return part;
             }
         }
@@ -223,7 +237,7 @@ uint64_t rf_etcd_batcher_run(struct rf_etcd_batcher *batcher, uint64_t now_ns)
         if (batch == NULL) {
             return rf_earlier(next_ns, oldest->added_ns + batcher->timeout_ms / 2 * RF_MS);
         }
-        const struct part *end = find_end(&batcher->waiting);
+        const struct part *end = find_end(batcher);
         if (!is_idle && end == NULL && !oldest->is_alone && waited_ms < LINGER_MS) {
             return rf_earlier(next_ns, oldest->added_ns + LINGER_MS * RF_MS);
         }

@@ -18,10 +18,12 @@ enum {
     RF_ETCD_OPERATIONS_MAX = 128, /* the default of etcd's --max-txn-ops */
 };
 
-/* To initialize this struct, set the first two fields and zero the rest. */
+/* To initialize this struct, set the first three fields and zero the rest. */
 struct rf_etcd_batcher {
     struct rf_etcd_client *client;
     uint64_t timeout_ms; /* for a part, including its time in the queue */
+    /* RF_ETCD_OPERATIONS_MAX at first. It is halved when etcd refuses a batch as too long. */
+    size_t operations_max;
 
     struct rf_list waiting; /* the oldest part is first */
     struct rf_etcd_batch {

@@ -455,8 +455,9 @@ uint64_t rf_etcd_jobs_run(struct rf_etcd_jobs *jobs, const struct rf_etcd_view *
         jobs->random.state = rf_random_seed();
         jobs->renewals = (struct rf_etcd_renewals){
             .client = view->client, .callback = on_renewed, .context = jobs};
-        jobs->batcher =
-            (struct rf_etcd_batcher){.client = view->client, .timeout_ms = CALL_TIMEOUT_MS};
+        jobs->batcher = (struct rf_etcd_batcher){.client = view->client,
+                                                 .timeout_ms = CALL_TIMEOUT_MS,
+                                                 .operations_max = RF_ETCD_OPERATIONS_MAX};
     }
     jobs->away_ns = view->is_current ? 0 : jobs->away_ns != 0 ? jobs->away_ns : now_ns;
     const uint64_t give_up_ns = jobs->away_ns + AWAY_WAIT_MS * RF_MS;

@@ -112,7 +112,8 @@ static void refuse(size_t index, int code)
 static int set_up(void **state)
 {
     (void)state;
-    batcher = (struct rf_etcd_batcher){.timeout_ms = TIMEOUT_MS};
+    batcher = (struct rf_etcd_batcher){.timeout_ms = TIMEOUT_MS,
+                                       .operations_max = RF_ETCD_OPERATIONS_MAX};
     now_ns = rf_clock_ns();
     memset(revisions, 0, sizeof(revisions));
     return 0;
@@ -143,6 +144,41 @@ static void test_a_conflict_fails_only_its_own_part(void **state)
         assert_int_equal(results[key], key % 3 == 1 ? CONFLICT : 0);
         assert_int_equal(revisions[key], key % 3 == 1 ? 7 : 1);
     }
+}
+
+static void test_new_conflicts_do_not_fail_a_repeated_part(void **state)
+{
+    (void)state;
+    revisions[1] = revisions[2] = 7;
+    add(0, 0, 1);
+    add(1, 1, 1);
+    run(1);
+    add(2, 2, 1);
+    answer(0);
+    (void)rf_etcd_batcher_run(&batcher, now_ns);
+    answer(1);
+    assert_int_equal(results[0], 0);
+}
+
+static void test_batches_shrink_to_the_limit_of_etcd(void **state)
+{
+    (void)state;
+    for (uint8_t key = 0; key < 20; key++) {
+        add(key, key, 1);
+    }
+    run(1);
+    calls[0].callback(calls[0].context, NULL,
+                      &(struct rf_error){-EINVAL, "too many operations in txn request"});
+    now_ns = rf_clock_ns() + 100 * RF_MS;
+    run(3);
+    answer(1);
+    answer(2);
+    assert_memory_equal(results, (int[20]){0}, 20 * sizeof(int));
+    for (uint8_t key = 20; key < 40; key++) {
+        add(key, key, 1);
+    }
+    (void)rf_etcd_batcher_run(&batcher, now_ns);
+    assert_int_equal(calls[3].request->n_compare, 10);
 }
 
 static void test_a_batch_has_limits_and_one_part_of_a_subject(void **state)
@@ -211,6 +247,8 @@ int main(void)
 #define TEST(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
     const struct CMUnitTest tests[] = {
         TEST(test_a_conflict_fails_only_its_own_part),
+        TEST(test_new_conflicts_do_not_fail_a_repeated_part),
+        TEST(test_batches_shrink_to_the_limit_of_etcd),
         TEST(test_a_batch_has_limits_and_one_part_of_a_subject),
         TEST(test_after_a_refusal_each_part_goes_alone),
         TEST(test_a_put_that_may_have_taken_effect_is_not_repeated),
