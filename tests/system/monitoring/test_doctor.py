@@ -1,9 +1,12 @@
 # SPDX-License-Identifier: MIT
 """regfast doctor names each fault of a real cluster and nothing else, and is content once it is repaired."""
 import concurrent.futures
+import contextlib
 import itertools
 import json
 import resource
+import socket
+import ssl
 import threading
 import time
 
@@ -207,14 +210,39 @@ def test_a_certificate_for_each_host(cluster, trust):
                                            "-addr", f"127.0.0.{len(registries) + 1}:0", join=registries[0] if registries else None))
     addrs = [f"{host}:{registry.port}" for host, registry in zip(hosts, registries)]
     env = {"REGFAST_CA": ca.cert} if trust == "file" else {"REGFAST_CA": "system", "SSL_CERT_FILE": ca.cert}
-    for seeds in addrs, addrs[:1]:
-        until(lambda: cluster.regfast("doctor", "-s", ",".join(seeds), env=env, code=None).stdout.startswith(
-            "No problems found. Registries that answer: 3 of 3."))
-    until(lambda: "list all registries by those names" in cluster.regfast(
-        "doctor", "-s", addrs[1], "-wait", "0", env=env, code=None).stdout)
+    until(lambda: cluster.regfast("doctor", "-s", ",".join(addrs), env=env, code=None).stdout.startswith(
+        "No problems found. Registries that answer: 3 of 3."))
+    for addr in addrs[:2]:
+        until(lambda addr=addr: "list all registries by those names" in cluster.regfast(
+            "doctor", "-s", addr, "-wait", "0", env=env, code=None).stdout)
     for addr in addrs:  # this command uses libcurl
         cluster.regfast("history", "registry-group", "-s", addr, "-ca", ca.cert, "-timeout", "20s")
     cluster.regfast("history", "registry-group", "-s", registries[0].addr, "-ca", ca.cert, "-timeout", "20s", code=5)
+
+
+@pytest.mark.parametrize("trust", ["file", "system"])
+@pytest.mark.parametrize("command", ["doctor -wait 0", "doctor -agreement -wait 0", "hot registry-group"])
+def test_a_host_that_was_only_learned_gets_no_request(cluster, trust, command):
+    """Its certificate is from the same CA, but only for its own address."""
+    def listen():
+        while True:
+            connection, _ = listener.accept()
+            with connection, contextlib.suppress(OSError):
+                first = connection.recv(1, socket.MSG_PEEK)
+                attempts.append(first)
+                received.append((context.wrap_socket(connection, server_side=True) if first == b"\x16" else connection).recv(4096))
+
+    ca, attempts, received = Certificate(cluster, "ca"), [], []
+    other = Certificate(cluster, "other", ca, "127.0.0.2")
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(other.cert, other.key)
+    with socket.create_server(("127.0.0.2", 0)) as listener:
+        threading.Thread(target=listen, daemon=True).start()
+        options = Certificate(cluster, "leaf", ca, "localhost").options
+        registry = cluster.registry(*FAST, *options, "-advertise", f"127.0.0.2:{listener.getsockname()[1]}")
+        env = {"REGFAST_CA": ca.cert} if trust == "file" else {"REGFAST_CA": "system", "SSL_CERT_FILE": ca.cert}
+        until(lambda: cluster.regfast(*command.split(), "-s", f"localhost:{registry.port}", env=env, code=None) and attempts)
+    assert set(attempts) == {b"\x16"} and not any(received)
 
 
 def test_an_address_that_the_certificate_lacks(cluster):

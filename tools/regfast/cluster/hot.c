@@ -129,6 +129,8 @@ static size_t list_sources(const struct cli_cluster *cluster, const char *path,
         if ((seed == NULL || seed->list != NULL) &&
             rf_host_port_parse(addr, CLI_PORT_DEFAULT, &api.address, NULL) == 0) {
             (void)rf_host_port_format(&api.address, api.name);
+            (void)snprintf(api.trusted_host, sizeof(api.trusted_host), "%s",
+                           rf_cli_trusted_host(cluster, addr));
             ret_sources[count++] = (struct source){.api = api, .path = path};
         }
     }

@@ -14,15 +14,12 @@
 
 /* ---- the list ---- */
 
-/* Opens a client for one address, with the TLS, token and timeout of the command line.
- * `server_name` may be NULL. */
+/* Opens a client for one address, with the TLS, token and timeout of the command line. */
 static int open_registry(const struct cli_options *options, const char *addr,
-                         const char *server_name, struct regfast_client **ret_client,
-                         char error[REGFAST_ERROR_SIZE])
+                         struct regfast_client **ret_client, char error[REGFAST_ERROR_SIZE])
 {
     struct regfast_options client_options = options->connection;
     client_options.call_timeout_ms = (uint32_t)options->timeout_ms;
-    client_options.server_name = server_name != NULL ? server_name : client_options.server_name;
     *ret_client = NULL;
     client_options.no_discovery = 1;
     return regfast_open(addr, &client_options, ret_client, error, REGFAST_ERROR_SIZE);
@@ -38,6 +35,37 @@ bool rf_cli_cluster_has(const struct cli_cluster *cluster, const char *id)
     return false;
 }
 
+const char *rf_cli_trusted_host(const struct cli_cluster *cluster, const char *addr)
+{
+    struct rf_host_port address = {0};
+    const char *first = NULL;
+    const bool is_valid = rf_host_port_parse(addr, CLI_PORT_DEFAULT, &address, NULL) == 0;
+    for (size_t i = 0; i < cluster->seeds_count; i++) {
+        const struct cli_seed *seed = &cluster->seeds[i];
+        if (is_valid && strcmp(seed->address.host, address.host) == 0) {
+            return seed->trusted_host;
+        }
+        if (first == NULL && seed->list != NULL) {
+            first = seed->trusted_host;
+        }
+    }
+    return first != NULL ? first : cluster->seeds[0].trusted_host;
+}
+
+/* Replaces the registry's client. Its address was only learned, so its certificate must have the
+ * server name or `trusted_host`. Otherwise anyone with a certificate of the same CA could advertise
+ * an address, and receive the token. */
+static void connect_as(struct cli_registry *registry, const char *trusted_host)
+{
+    regfast_close(registry->client);
+    registry->trusted_host = trusted_host;
+    registry->code = open_registry(registry->cluster->options, registry->addr, &registry->client,
+                                   registry->error);
+    if (registry->code == 0) {
+        registry->client->registries.entries[0].trusted_host = trusted_host;
+    }
+}
+
 static void add(struct cli_cluster *cluster, const char *id, const char *addr,
                 enum regfast_member_state state, const char *listed_by)
 {
@@ -49,8 +77,7 @@ static void add(struct cli_cluster *cluster, const char *id, const char *addr,
     *registry = (struct cli_registry){.cluster = cluster, .state = state, .listed_by = listed_by};
     (void)snprintf(registry->id, sizeof(registry->id), "%s", id); /* names fit */
     (void)snprintf(registry->addr, sizeof(registry->addr), "%.*s", REGFAST_NAME_SIZE - 1, addr);
-    registry->code =
-        open_registry(cluster->options, addr, NULL, &registry->client, registry->error);
+    connect_as(registry, rf_cli_trusted_host(cluster, addr));
 }
 
 static void read_seeds(struct cli_cluster *cluster)
@@ -82,9 +109,11 @@ static void *ask_seed(void *context)
 {
     struct cli_seed *seed = context;
     struct regfast_client *client;
-    seed->code = open_registry(seed->options, seed->addr, NULL, &client, seed->error);
+    seed->code = open_registry(seed->options, seed->addr, &client, seed->error);
     if (seed->code == 0) {
         seed->address = client->registries.entries[0].host_port;
+        (void)snprintf(seed->trusted_host, sizeof(seed->trusted_host), "%s",
+                       client->registries.entries[0].trusted_host);
         seed->code = regfast_members(client, CLI_REGISTRY_GROUP, &seed->list, seed->error,
                                      sizeof(seed->error));
         identify_unjoined(seed, client);
@@ -214,12 +243,14 @@ static void *query(void *context)
     }
     ask(registry);
     const size_t count = registry->client->credentials.accepts_host ? cluster->seeds_count : 0;
-    for (size_t i = 0; i < count && registry->has_wrong_name; i++) {
-        const char *name = cluster->seeds[i].address.host;
-        struct regfast_client *client;
-        if (open_registry(cluster->options, registry->addr, name, &client, registry->error) == 0) {
-            regfast_close(registry->client);
-            registry->client = client;
+    const char *tried = registry->trusted_host;
+    for (size_t i = 0; i < count && registry->has_wrong_name && registry->client != NULL; i++) {
+        const char *host = cluster->seeds[i].trusted_host;
+        if (host[0] == '\0' || host == tried) {
+            continue;
+        }
+        connect_as(registry, host);
+        if (registry->client != NULL) {
             ask(registry);
         }
     }

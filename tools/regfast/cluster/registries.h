@@ -19,6 +19,7 @@ struct cli_registry {
     const char
         *listed_by; /* borrowed: where that list came from; newer registries lack failed ones */
     struct regfast_client *client; /* NULL if `addr` is invalid */
+    const char *trusted_host;      /* of the seed for whose name its certificate is verified */
     /* NULL if it did not answer, or is not synchronized. Then `code` and `error` are set. */
     struct regfast_group_list *groups;
     /* NULL if it did not answer; with `groups`, if the token lacks the grant monitor. */
@@ -35,9 +36,10 @@ struct cli_registry {
 struct cli_seed {
     const struct cli_options *options;
     char addr[2 * REGFAST_NAME_SIZE];
-    struct rf_host_port address;         /* `addr`, parsed */
-    char unjoined_id[REGFAST_NAME_SIZE]; /* of a registry there that has not joined, or "" */
-    struct regfast_member_list *list;    /* of registry-group; NULL: see `code` and `error` */
+    struct rf_host_port address;             /* `addr`, parsed */
+    char trusted_host[RF_HOST_SIZE_MAX + 1]; /* as in struct rf_registry; "" if `addr` is invalid */
+    char unjoined_id[REGFAST_NAME_SIZE];     /* of a registry there that has not joined, or "" */
+    struct regfast_member_list *list;        /* of registry-group; NULL: see `code` and `error` */
     char error[REGFAST_ERROR_SIZE];
     int code;
 };
@@ -55,6 +57,10 @@ struct cli_cluster {
     size_t differ_count;
     size_t unavailable_count; /* without `groups` */
 };
+
+/* The host of -registries that the certificate at a learned address may have instead of the server
+ * name: the address's own if it is among them, or else the first that has answered. */
+const char *rf_cli_trusted_host(const struct cli_cluster *cluster, const char *addr);
 
 /*
  * Replaces the registries by those that any entry of -registries lists, because each side of a

@@ -9,6 +9,7 @@
 #include <sys/un.h>
 
 #include "client/connection/client.h"
+#include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "net/outbound/http.h"
 
@@ -84,6 +85,7 @@ static int call_port(const struct cli_api *api, struct rf_http_call call, char *
     call.token = credentials->token[0] != '\0' ? credentials->token : NULL;
     call.timeout_ms = api->options->timeout_ms;
     if (credentials->tls != NULL) {
+        RF_ASSERT(api->trusted_host[0] != '\0');
         call.server_name =
             credentials->server_name[0] != '\0' ? credentials->server_name : api->trusted_host;
     }
@@ -187,7 +189,7 @@ int rf_cli_api_try(const struct cli_options *options, bool may_use_admin, cli_at
     for (size_t i = 0; i < registries->count; i++) {
         struct rf_registry *registry = rf_registries_next(registries);
         api.address = registry->host_port;
-        api.trusted_host = registry->trusted_host;
+        (void)snprintf(api.trusted_host, sizeof(api.trusted_host), "%s", registry->trusted_host);
         (void)rf_host_port_format(&api.address, api.name);
         const int code = attempt(&api, context, err);
         if (code != REGFAST_EUNAVAILABLE && !rf_is_refusal(code)) {

@@ -16,8 +16,8 @@ struct cli_api {
     const struct cli_options *options;
     const struct rf_credentials *credentials; /* NULL: the admin socket */
     struct rf_host_port address;
-    const char *trusted_host;          /* as in struct rf_registry */
-    char name[RF_HOST_PORT_TEXT_SIZE]; /* for messages */
+    char trusted_host[RF_HOST_SIZE_MAX + 1]; /* as in struct rf_registry */
+    char name[RF_HOST_PORT_TEXT_SIZE];       /* for messages */
 };
 
 /*
