@@ -177,6 +177,9 @@ static void count_registries(struct rf_leases *leases)
         if (is_heard != table->is_heard) { /* the leases of an unheard registry count as late */
             rf_lease_table_mark(leases, table);
         }
+        if (table->is_heard && !is_heard) {
+            rf_lease_finish_revocation(leases, table);
+        }
         table->is_responsive = is_responsive;
         table->is_heard = is_heard;
         table->is_connected = is_heard && is_direct(leases, table);

@@ -213,9 +213,9 @@ struct rf_lease_usage rf_leases_usage(const struct rf_leases *leases,
 typedef bool rf_leases_is_revoked(void *context, const char *token, const char *group);
 
 /* Ends each lease, and undoes each deletion, that has an access token for which `is_revoked`
- * returns true. The table of a peer with a recent heartbeat is skipped, because that peer revokes
- * its records itself. Returns the number of members that have lost a lease.
- * Cost: O(records). */
+ * returns true. A peer with a recent heartbeat revokes its records itself, so those are revoked
+ * here only if it falls silent within a minute. Returns the number of members that have lost a
+ * lease. Cost: O(records). */
 size_t rf_leases_revoke(struct rf_leases *leases, rf_leases_is_revoked *is_revoked, void *context);
 
 struct rf_lease_confirmation {

@@ -131,6 +131,9 @@ struct rf_lease_record {
     /* The member's address refused a connection, so this local lease expires as crashed. The merge
      * then writes a tombstone. */
     bool is_refused;
+    /* Its token was revoked here while its registry was heard, which revokes it if it is reloaded.
+     */
+    bool is_revoked;
     /* The merge sets these two. */
     bool is_newest;  /* it is the newest live lease of its instance */
     bool is_waiting; /* it has `awaits_check`, and no record has shown a pass since it arrived */
@@ -330,6 +333,7 @@ struct rf_leases {
     struct rf_list kept;    /* members that are listed as running without a live lease */
     struct rf_list checked; /* members that have a live lease with a health check */
     uint64_t checks_version;
+    uint64_t revoked_ns; /* when `is_revoked` was last set in a record; 0: never */
     size_t running_count;
     struct rf_lease_lateness lateness; /* of all running leased members */
     struct rf_lease_visitors visitors;
@@ -460,6 +464,12 @@ void rf_lease_tables_age(struct rf_leases *leases);
 
 /* Recalls the member's delegations. That must precede every decision about it. */
 void rf_lease_member_recall(struct rf_leases *leases, const struct rf_lease_member *member);
+
+/* ---- write.c ---- */
+
+/* Call it when a table's registry is no longer heard. Applies the recent revocations that were left
+ * to that registry. */
+void rf_lease_finish_revocation(struct rf_leases *leases, const struct rf_lease_table *table);
 
 /* ---- merge.c: the view ---- */
 

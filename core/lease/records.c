@@ -364,6 +364,7 @@ struct rf_lease_record *rf_lease_record_put(struct rf_leases *leases, struct rf_
     /* The old record is removed only now, because `value` may borrow from it. */
     struct rf_lease_record *old = rf_lease_record_find(member, table, &record->value);
     if (old != NULL) {
+        record->is_revoked = old->is_revoked && old->value.stamp == record->value.stamp;
         rf_lease_record_remove(leases, old);
     }
     rf_list_set(&leases->dirty, &member->dirty, true);

@@ -271,6 +271,10 @@ void rf_leases_refused(struct rf_leases *leases, const struct rf_lease_request *
 
 /* ---- revocation ---- */
 
+/* A peer that is still heard this long after a revocation has either applied it, or has reasons
+ * not to: it may have had a token's new secret first, and its leases may use that. */
+enum { REVOCATION_S = 60 };
+
 /* Revokes a record, and the earlier ones of its token, by writing a tombstone. Merely ending a
  * lease would not be enough: a stale registry keeps listing members whose lease has expired, and
  * only a tombstone reaches the records in the tables of stopped registries. */
@@ -292,22 +296,45 @@ static void revoke_record(struct rf_leases *leases, struct rf_lease_record *reco
     }
 }
 
+static bool has_recent_revocation(const struct rf_leases *leases)
+{
+    return leases->revoked_ns != 0 &&
+           leases->time.now_ns - leases->revoked_ns < REVOCATION_S * RF_S;
+}
+
+void rf_lease_finish_revocation(struct rf_leases *leases, const struct rf_lease_table *table)
+{
+    for (size_t i = 0; has_recent_revocation(leases) && i < table->log_count; i++) {
+        struct rf_lease_record *record = table->log[i].record;
+        if (record != NULL && record->is_revoked) {
+            revoke_record(leases, record);
+        }
+    }
+}
+
 size_t rf_leases_revoke(struct rf_leases *leases, rf_leases_is_revoked *is_revoked, void *context)
 {
+    const bool is_recent = has_recent_revocation(leases);
     size_t count = 0;
     RF_LEASE_MEMBER_EACH(member, leases)
     {
         bool is_affected = false;
         RF_LEASE_RECORD_EACH(at, member) {
+            at->is_revoked &= is_recent;
             const struct rf_lease_value *value = &at->value;
             const char *token = rf_lease_token(value);
-            if (token != NULL && value->kind != RF_RECORD_REVOCATION &&
-                (!value->is_ended ||
-                 (at == member->listed && rf_lease_member_is_running(member))) &&
-                (at->table == leases->own || !at->table->is_heard) &&
-                is_revoked(context, token, member->group->name)) {
+            if (token == NULL || value->kind == RF_RECORD_REVOCATION ||
+                (value->is_ended &&
+                 !(at == member->listed && rf_lease_member_is_running(member))) ||
+                !is_revoked(context, token, member->group->name)) {
+                continue;
+            }
+            if (at->table == leases->own || !at->table->is_heard) {
                 revoke_record(leases, at);
                 is_affected |= at->is_newest;
+            } else {
+                at->is_revoked = true;
+                leases->revoked_ns = leases->time.now_ns;
             }
         }
         count += is_affected;

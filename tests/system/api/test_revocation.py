@@ -226,6 +226,22 @@ def test_revocation_ends_the_leases_of_a_registry_that_is_gone(cluster, event):
         registry.await_alive("base", "moved", "kept", "plain", "numbered", group="web")
 
 
+@pytest.mark.parametrize("is_reloaded_first", [False, True])
+def test_one_reload_ends_the_leases_of_a_registry_that_crashes_at_that_time(cluster, is_reloaded_first):
+    gone, *others = start(cluster, count=3, leaked="register:web", other="register:web")
+    until(lambda: put(gone, "leaked", "web", "planted").status == put(gone, "other", "web", "kept").status == 200)
+    for registry in others:
+        registry.await_alive("base", "kept", "planted", group="web")
+    gone.secure.run("revoke", "leaked")
+    if not is_reloaded_first:
+        gone.kill()
+    for registry in others:
+        registry.reload()
+    gone.kill()
+    for registry in others:
+        registry.await_alive("base", "kept", group="web")
+
+
 @pytest.mark.embedded_only("with etcd, a restarted registry is current at once")
 def test_revocation_ends_leases_at_a_registry_that_is_stale(cluster):
     registry = start(cluster, "-data-dir", cluster.dir / "data", leaked="register:web")
