@@ -102,28 +102,49 @@ static int check_file(const struct rf_tls_files *files, enum rf_tls_file file, s
 static bool read_files(const struct rf_tls_files *files, struct rf_slice *contents,
                        struct rf_error *err)
 {
-    bool has_changed = false;
+    bool is_new = false;
     for (int i = 0; i < RF_TLS_FILES_COUNT; i++) {
         struct rf_slice text = {0};
         if (files->paths[i] != NULL &&
             rf_secret_file_read(files->paths[i], FILE_SIZE_MAX, &text, err) < 0) {
             (void)rf_error_prefix(err, err->code, "'%s'", files->paths[i]);
         }
-        has_changed |= !rf_slice_equal(text, contents[i]);
+        is_new |= !rf_slice_equal(text, contents[i]);
         rf_secret_file_free(contents[i]);
         contents[i] = text;
     }
-    return has_changed;
+    return is_new;
+}
+
+static bool has_changed(const struct rf_tls_files *files)
+{
+    for (int i = 0; i < RF_TLS_FILES_COUNT; i++) {
+        if (!rf_slice_equal(files->polled[i], files->contents[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static int check_files(const struct rf_tls_files *files, struct rf_error *err)
+{
+    const int code = check_file(files, RF_TLS_CA, err);
+    return code < 0 ? code : check_file(files, RF_TLS_CERT, err);
+}
+
+int rf_tls_files_check(struct rf_tls_files *files, struct rf_error *err)
+{
+    struct rf_error unread = {0};
+    (void)read_files(files, files->polled, &unread);
+    if (unread.code < 0) {
+        return rf_error_set(err, unread.code, "%s", unread.text);
+    }
+    return has_changed(files) ? check_files(files, err) : 0;
 }
 
 static void load_if_changed(struct rf_tls_files *files, struct rf_error *err)
 {
-    bool has_changed = false;
-    for (int i = 0; i < RF_TLS_FILES_COUNT; i++) {
-        has_changed |= !rf_slice_equal(files->polled[i], files->contents[i]);
-    }
-    if (!has_changed || check_file(files, RF_TLS_CA, err) < 0 ||
-        check_file(files, RF_TLS_CERT, err) < 0 ||
+    if (!has_changed(files) || check_files(files, err) < 0 ||
         (files->apply != NULL && files->apply(files->context, err) < 0)) {
         return;
     }

@@ -44,6 +44,10 @@ struct rf_tls_files {
 void rf_tls_files_init(struct rf_tls_files *files);
 void rf_tls_files_fini(struct rf_tls_files *files);
 
+/* For a reload by other means: makes the checks of rf_tls_files_poll, if the files have changed.
+ * Errors: -EINVAL; those of rf_secret_file_read. */
+RF_NODISCARD int rf_tls_files_check(struct rf_tls_files *files, struct rf_error *err);
+
 /*
  * Call it at least once a second. Changed files take effect together, once they have stayed the
  * same for a second, and only if they are complete, the key matches, and the certificate is valid

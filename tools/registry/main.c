@@ -176,6 +176,10 @@ static int reload_all(struct rf_registry *registry, struct rf_error *err)
     if (code < 0) {
         goto fail;
     }
+    code = rf_tls_files_check(&registry->tls_files, err);
+    if (code < 0) {
+        goto fail;
+    }
     code = reload_keys(registry, err);
     if (code < 0) {
         goto fail;

@@ -59,10 +59,12 @@ def test_unusable_files_change_nothing_and_are_reported(cluster):
         registry.wait_for(f"error tls_files_refused for=clients error=\"'{re.escape(str(volume / 'cert'))}': .*{reason}")
         until(lambda: has_failed(registry))
         until(lambda: "failed to reload" in registry.regfast("doctor", "-wait", "0", code=None).stdout)
+        assert "nothing was reloaded" in registry.reload()
         assert old.is_served_by(registry)
         volume.swap(**good)
     for registry in registries:
-        until(lambda: new.is_served_by(registry) and not has_failed(registry))
+        until(lambda: new.is_served_by(registry))
+        assert "reloaded tls=on" in registry.reload() and not has_failed(registry)
         assert registry.log().count("tls_files_refused") == 1
 
 
