@@ -126,15 +126,18 @@ bool rf_request_has_query(const struct rf_request *request, const char *name)
     return rf_request_next_query(request, name, &(size_t){0}, &(struct rf_slice){0});
 }
 
-/* Returns a bit for the position of `name` in a list such as "a, b", or 0 if it is not there. */
-static uint64_t bit_in_list(struct rf_slice list, struct rf_slice name)
+/* Finds `name` in a list such as "a, b...". Sets *ret_bit to a bit for its position, or to 0 if it
+ * may be repeated. */
+static bool find_in_list(struct rf_slice list, struct rf_slice name, uint64_t *ret_bit)
 {
     for (uint64_t bit = 1; list.size > 0; bit <<= 1) {
-        if (rf_slice_equal(rf_scan_trim(rf_scan_until(&list, ',')), name)) {
-            return bit;
+        struct rf_slice dots = rf_scan_trim(rf_scan_until(&list, ','));
+        if (rf_slice_equal(rf_scan_until(&dots, '.'), name)) {
+            *ret_bit = dots.size > 0 ? 0 : bit;
+            return true;
         }
     }
-    return 0;
+    return false;
 }
 
 bool rf_request_check_query(const struct rf_request *request, const char *names)
@@ -146,11 +149,16 @@ bool rf_request_check_query(const struct rf_request *request, const char *names)
         if (pair.size == 0 || !decode_pair(request, pair, &name, &(struct rf_slice){0})) {
             continue;
         }
-        const uint64_t bit = bit_in_list(rf_slice_text(names), name);
-        if (bit == 0 || (seen & bit) != 0) {
+        uint64_t bit = 0;
+        if (!find_in_list(rf_slice_text(names), name, &bit)) {
             rf_rpc_fail(request->call, RF_CODE_INVALID_ARGUMENT,
-                        "the parameter %s is %s; use each of these at most once: %s",
-                        RF_SCAN_QUOTED(name), bit == 0 ? "unknown" : "repeated", names);
+                        "the parameter %s is unknown; %s%s", RF_SCAN_QUOTED(name),
+                        names[0] != '\0' ? "use only these: " : "this request has none", names);
+            return false;
+        }
+        if ((seen & bit) != 0) {
+            rf_rpc_fail(request->call, RF_CODE_INVALID_ARGUMENT,
+                        "the parameter %s is repeated; give it once", RF_SCAN_QUOTED(name));
             return false;
         }
         seen |= bit;

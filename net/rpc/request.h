@@ -59,7 +59,7 @@ bool rf_request_next_query(const struct rf_request *request, const char *name, s
 bool rf_request_has_query(const struct rf_request *request, const char *name);
 
 /* Checks that each query parameter is one of `names`, a list such as "n, wait", and occurs only
- * once. False: the call has failed. */
+ * once, unless it is listed as "name...". False: the call has failed. */
 bool rf_request_check_query(const struct rf_request *request, const char *names);
 
 /* Parses the body as a JSON object, which the caller releases with json_decref. NULL: the call has

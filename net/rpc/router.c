@@ -89,6 +89,10 @@ void rf_router_run(const struct rf_route *route, const struct rf_request *reques
                     RF_SCAN_QUOTED(malformed));
         return;
     }
+    if (request->query.size > 0 && route->parameters != NULL &&
+        !rf_request_check_query(request, route->parameters)) {
+        return;
+    }
     if (!rf_rpc_defer_method(call, request->context)) {
         route->handler(request);
     }

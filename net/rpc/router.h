@@ -34,6 +34,7 @@ struct rf_route {
     enum rf_access access;
     rf_handler *handler;
     unsigned flags;
+    const char *parameters; /* of the query, for rf_request_check_query; NULL: any are accepted */
 };
 
 #define RF_SEE_SCHEMA "see /openapi.json"
@@ -50,8 +51,8 @@ const struct rf_route *rf_router_match(const struct rf_route *routes, size_t cou
 /* Authorizes a call, whose body is not needed for that. False: it has failed. */
 bool rf_router_admit(const struct rf_route *route, const struct rf_request *request);
 
-/* Runs the route's handler, or fails the call if it is not authorized, or if its HTTP method or
- * percent-encoding is invalid. */
+/* Runs the route's handler, or fails the call if it is not authorized, or if its HTTP method,
+ * percent-encoding or query parameters are invalid. */
 void rf_router_run(const struct rf_route *route, const struct rf_request *request);
 
 #endif

@@ -17,8 +17,6 @@ enum {
     TRAEFIK_NAME_SIZE_MAX = 200, /* Traefik reads the reply as YAML, which limits a key's size */
 };
 
-#define ROUTE_SETTINGS "query, header, cookie, segment, missing, allow, zone, spread, cost, across"
-
 /* Percent-encodes all but the unreserved characters of RFC 3986. Returns a pointer to the NUL. */
 static char *escape(const char *name, char *out)
 {
@@ -275,8 +273,7 @@ void rf_v1_route(const struct rf_request *request)
     bool is_key_optional;
     bool is_across;
     struct rf_match_options options;
-    if (!rf_request_check_query(request, ROUTE_SETTINGS) ||
-        !rf_api_get_flag(request, "allow", "stale", &allows_stale) ||
+    if (!rf_api_get_flag(request, "allow", "stale", &allows_stale) ||
         !rf_api_get_flag(request, "missing", "any", &is_key_optional) ||
         !rf_api_get_flag(request, "across", "zones", &is_across) ||
         !rf_api_get_options(request, false, &options)) {

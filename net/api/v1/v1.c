@@ -236,8 +236,7 @@ void rf_v1_match(const struct rf_request *request)
     struct rf_match_options options = {0};
     bool wants_next = false;
     if (request->query.size > 0 &&
-        !(rf_request_check_query(request, "zone, spread, cost, next_owner, without, since, wait") &&
-          read_next_owner(request, &wants_next) &&
+        !(read_next_owner(request, &wants_next) &&
           rf_api_get_options(request, wants_next || rf_request_query(request, "without").size > 0,
                              &options))) {
         return;
@@ -289,7 +288,7 @@ void rf_v1_match_many(const struct rf_request *request)
     const struct rf_group *next = NULL;
     bool wants_next = false;
     if (body != NULL && admit_keys(call, keys) &&
-        rf_request_check_query(request, "next_owner, without") &&
+
         read_next_owner(request, &wants_next)) {
         group = rf_api_find(call, request->context, rf_request_param(request, "group"),
                             need_of(request));
@@ -329,8 +328,7 @@ void rf_v1_owners(const struct rf_request *request)
 {
     uint32_t wanted = RF_OWNERS_DEFAULT;
     bool is_across;
-    if (!rf_request_check_query(request, "n, across, since, wait") ||
-        !rf_api_get_count(request, "n", RF_WIRE_OWNERS_MAX, &wanted) ||
+    if (!rf_api_get_count(request, "n", RF_WIRE_OWNERS_MAX, &wanted) ||
         !rf_api_get_flag(request, "across", "zones", &is_across) ||
         (wanted > RF_LIGHT_OWNERS_MAX && rf_rpc_defer(request->call, request->context))) {
         return;
@@ -379,9 +377,6 @@ void rf_v1_hot_keys(const struct rf_request *request)
 
 void rf_v1_explain(const struct rf_request *request)
 {
-    if (!rf_request_check_query(request, "since, wait")) {
-        return;
-    }
     const struct rf_group *group = rf_api_get_group(request, RF_NEED_OWNER);
     if (group != NULL && !rf_ring_has_shares(group->ring)) {
         group = rf_api_with_shares(request->call, request->context, group, true);

@@ -185,6 +185,24 @@ def test_openapi_has_every_route(registry):
     assert {path: set(methods) for path, methods in registry.get("/openapi.json")["paths"].items()} == routes
 
 
+def test_v1_refuses_exactly_the_parameters_that_openapi_lacks(registry):
+    schema = registry.get("/openapi.json")
+
+    def names_of(*objects):
+        listed = (one for item in objects for one in item.get("parameters", []))
+        resolved = (schema["components"]["parameters"][one["$ref"].rpartition("/")[2]] if "$ref" in one else one for one in listed)
+        return {one["name"] for one in resolved if one["in"] == "query"}
+
+    for pattern, methods in schema["paths"].items():
+        if not pattern.startswith("/v1/") or pattern.startswith("/v1/admin/") or "{uri}" in pattern:
+            continue
+        path = re.sub(r"\{\w+\}", "nobody", pattern)
+        for method in set(methods) & {"get", "post"}:
+            for name in names_of(methods, methods[method]) | {"status"}:
+                reply = registry.request(method.upper(), f"{path}?{name}=", {"keys": []} if method == "post" else None)
+                assert (b"is unknown; " in reply.body and reply.status == 400) == (name == "status"), (method, path, name)
+
+
 def start_curl(cluster, target, *arguments):
     need("curl")
     return [cluster.start("curl", "-qsSN", "--noproxy", "*", version, *arguments, target) for version in VERSIONS]

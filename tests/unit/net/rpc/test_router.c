@@ -14,9 +14,9 @@ static struct rf_rpc call;
 static struct rf_request request;
 
 static const struct rf_route routes[] = {
-    {"/a/{x}/b/{y}", RF_ALLOW_GET, RF_METHOD_MEMBERS, RF_ACCESS_PUBLIC, NULL, 0},
-    {"/a/{x}/{rest...}", RF_ALLOW_GET, RF_METHOD_MATCH, RF_ACCESS_PUBLIC, NULL, 0},
-    {"/a", RF_ALLOW_GET, RF_METHOD_GROUPS, RF_ACCESS_PUBLIC, NULL, 0},
+    {"/a/{x}/b/{y}", RF_ALLOW_GET, RF_METHOD_MEMBERS, RF_ACCESS_PUBLIC, NULL, 0, NULL},
+    {"/a/{x}/{rest...}", RF_ALLOW_GET, RF_METHOD_MATCH, RF_ACCESS_PUBLIC, NULL, 0, NULL},
+    {"/a", RF_ALLOW_GET, RF_METHOD_GROUPS, RF_ACCESS_PUBLIC, NULL, 0, NULL},
 };
 
 #define assert_slice(slice, text) assert_true(rf_slice_equal_text(slice, text))
@@ -57,11 +57,11 @@ static void patterns_match_segments_and_the_rest_of_a_path(void **state)
         int index; /* -1: no route */
         const char *x, *last;
     } cases[] = {
-        {"/a/1/b/2", 0, "1", "2"},   {"/a/1%2F1/b/%2B+", 0, "1/1", "++"},
-        {"/a//b/", 0, "", ""},       {"/a/1/b/2/3", 1, "1", "b/2/3"},
-        {"/a/1/?q=/b/", 1, "1", ""}, {"/a?x=1", 2, NULL, NULL},
-        {"/a/1", -1, NULL, NULL},    {"/ab", -1, NULL, NULL},
-        {"/", -1, NULL, NULL},       {"?", -1, NULL, NULL},
+        {"/a/1/b/2", 0, "1", "2", NULL},   {"/a/1%2F1/b/%2B+", 0, "1/1", "++", NULL},
+        {"/a//b/", 0, "", "", NULL},       {"/a/1/b/2/3", 1, "1", "b/2/3", NULL},
+        {"/a/1/?q=/b/", 1, "1", "", NULL}, {"/a?x=1", 2, NULL, NULL, NULL},
+        {"/a/1", -1, NULL, NULL, NULL},    {"/ab", -1, NULL, NULL, NULL},
+        {"/", -1, NULL, NULL, NULL},       {"?", -1, NULL, NULL},
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         begin();
