@@ -211,7 +211,28 @@ struct rf_slice rf_rpc_header(const struct rf_rpc *call, const char *name)
     return rf_rpc_next_header(call, name, &offset);
 }
 
-bool rf_rpc_accepts(const struct rf_rpc *call, const char *type)
+/* Reads the weight among the parameters of a media range (RFC 9110, section 12.4.2). */
+static unsigned read_quality(struct rf_slice parameters)
+{
+    while (parameters.size > 0) {
+        struct rf_slice value = rf_scan_trim(rf_scan_until(&parameters, ';'));
+        if (!rf_scan_is_nocase(rf_scan_until(&value, '='), "q")) {
+            continue;
+        }
+        if (!rf_scan_is(rf_scan_until(&value, '.'), "0")) {
+            break;
+        }
+        unsigned quality = 0;
+        for (size_t i = 0; i < 3; i++) {
+            const bool is_digit = i < value.size && value.data[i] >= '0' && value.data[i] <= '9';
+            quality = 10 * quality + (is_digit ? value.data[i] - '0' : 0);
+        }
+        return quality;
+    }
+    return 1000;
+}
+
+unsigned rf_rpc_accept_quality(const struct rf_rpc *call, const char *type)
 {
     size_t offset = 0;
     struct rf_slice value;
@@ -220,11 +241,11 @@ bool rf_rpc_accepts(const struct rf_rpc *call, const char *type)
         for (struct rf_slice list = value; list.size > 0;) {
             struct rf_slice range = rf_scan_until(&list, ','); /* such as "text/html;q=1" */
             if (rf_scan_is_nocase(rf_scan_trim(rf_scan_until(&range, ';')), type)) {
-                return true;
+                return read_quality(range);
             }
         }
     } while (value.data != NULL);
-    return false;
+    return 0;
 }
 
 bool rf_rpc_admit_body(struct rf_rpc *call, uint64_t size)

@@ -209,8 +209,8 @@ struct rf_slice rf_rpc_header(const struct rf_rpc *call, const char *name);
 /* The same for a header that may be repeated. *offset starts at 0, and each call advances it. */
 struct rf_slice rf_rpc_next_header(const struct rf_rpc *call, const char *name, size_t *offset);
 
-/* Whether any Accept header lists this media type. */
-bool rf_rpc_accepts(const struct rf_rpc *call, const char *type);
+/* The weight that Accept gives to exactly this media type, in thousandths; 0 if it is not named. */
+unsigned rf_rpc_accept_quality(const struct rf_rpc *call, const char *type);
 
 /*
  * Returns the handler's own state: `size` bytes, zeroed on first use, and kept between runs. When

@@ -517,6 +517,12 @@ static void encode_group(struct rf_writer *out, const struct rf_body_view *view)
     rf_write(out, "]}\n");
 }
 
+static bool prefers_events(const struct rf_rpc *call)
+{
+    const unsigned quality = rf_rpc_accept_quality(call, "text/event-stream");
+    return quality > 0 && quality >= rf_rpc_accept_quality(call, "application/json");
+}
+
 void rf_v1_group(const struct rf_request *request)
 {
     static const struct rf_body_format list = {.encode = encode_group,
@@ -533,8 +539,7 @@ void rf_v1_group(const struct rf_request *request)
         !rf_api_get_flag(request, "delta", "true", &wants_delta)) {
         return;
     }
-    const bool wants_events =
-        call->request.method == RF_HTTP_GET && rf_rpc_accepts(call, "text/event-stream");
+    const bool wants_events = call->request.method == RF_HTTP_GET && prefers_events(call);
     if ((wants_events || wants_delta) && rf_member_filter_is_set(&filter)) {
         rf_rpc_fail(call, RF_CODE_INVALID_ARGUMENT,
                     "state and meta do not apply to %s, which has the changes of all members; use "

@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: MIT
 """Every route by curl, over HTTP/1.1 and HTTP/2, with good and bad input. Answers are compared literally."""
+import contextlib
+import http.client
 import json
 import re
 import time
@@ -201,6 +203,17 @@ def test_v1_refuses_exactly_the_parameters_that_openapi_lacks(registry):
             for name in names_of(methods, methods[method]) | {"status"}:
                 reply = registry.request(method.upper(), f"{path}?{name}=", {"keys": []} if method == "post" else None)
                 assert (b"is unknown; " in reply.body and reply.status == 400) == (name == "status"), (method, path, name)
+
+
+@pytest.mark.parametrize("accept, is_stream", [
+    ("application/json, text/event-stream;q=0", False), ("text/event-stream; Q=0.000", False),
+    ("text/event-stream;q=0.5, application/json", False), ("text/event-stream;q=0.45, application/json;q=0.5", False),
+    ("application/json;q=0.9, text/event-stream;q=1.0", True), ("text/event-stream;charset=utf-8;q=0.001", True),
+    ("application/json, text/event-stream", True)])
+def test_the_weights_in_accept_choose_between_a_list_and_a_stream(registry, accept, is_stream):
+    with contextlib.closing(http.client.HTTPConnection(registry.ip, registry.port)) as connection:
+        connection.request("GET", "/v1/groups/web", headers={"Accept": accept})
+        assert connection.getresponse().headers.get_content_type() == ("text/event-stream" if is_stream else "application/json")
 
 
 def start_curl(cluster, target, *arguments):
