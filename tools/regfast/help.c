@@ -88,6 +88,22 @@ const struct cli_command *rf_cli_find_command(const struct cli_program *program,
 
 int rf_cli_fail_command(const struct cli_program *program, const char *name)
 {
+    /* The names that other programs use. */
+    static const struct {
+        const char *name, *advice;
+    } synonyms[] = {
+        {"status", "regfast doctor checks the cluster, and regfast groups lists its groups"},
+        {"version", "regfast -version prints the release"},
+        {"lookup", "regfast match GROUP KEY prints the owner of a key"},
+        {"list", "regfast groups lists the groups, and regfast members GROUP their members"},
+        {"deregister",
+         "stop the member's process, or take its keys away with regfast drain GROUP ID"},
+    };
+    for (size_t i = 0; i < sizeof(synonyms) / sizeof(synonyms[0]); i++) {
+        if (strcmp(synonyms[i].name, name) == 0) {
+            return rf_cli_fail(-EINVAL, "unknown command '%s'; %s", name, synonyms[i].advice);
+        }
+    }
     const char *meant =
         rf_suggest(name, program->commands, program->commands_count, sizeof(program->commands[0]));
     if (meant != NULL) {

@@ -487,8 +487,8 @@ struct rf_registry_config *const rf_registry_values = &values;
 
 static const char usage[] =
     "usage: registry [OPTION]...\n\n"
-    "Runs a service registry. It tracks the members of each group by gossip, and maps\n"
-    "keys to members by consistent hashing.\n";
+    "Runs a service registry. It tracks the members of each group by gossip or, with\n"
+    "-allow-leases, by leases, and maps keys to members by consistent hashing.\n";
 
 void rf_registry_config_print_help(FILE *stream)
 {

@@ -312,6 +312,24 @@ def test_a_new_cluster_says_that_its_stale_answers_will_pass(cluster):
     until(lambda: "if the cluster is new or has just restarted, this passes" in a.regfast("match", "web", "alice", code=None).stderr)
 
 
+def test_a_loopback_member_matters_once_there_are_two_hosts(cluster):
+    def start(**options):
+        host = cluster.host()
+        return cluster.registry(*FAST, "-allow-leases", "-addr", f"{host.ip}:9800", host=host, **options)
+
+    first = start()
+    put(first, "web", "near", addr="127.0.0.1:80")
+    put(first, "db", "far", addr=f"{first.host.ip}:80")
+    expect(first)
+    start(join=first), start(join=first)
+    assert "'near' at 127.0.0.1:80" in expect(first, "warning loopback_members web")[0]["problem"]
+    put(first, "web", "near", addr=f"{first.host.ip}:80")
+    expect(first)
+    release = first.regfast("-version").stdout.split()[1]
+    until(lambda: first.regfast("doctor", "-agreement", code=None).stdout.count(release) == 3)
+    assert {one["release"] for one in json.loads(first.regfast("doctor", "-agreement", "-json").stdout)["registries"]} == {release}
+
+
 def test_a_forgotten_drain(cluster):
     registry = cluster.registry("-allow-leases", env=shifted_clock("-25h"))
     for name in "ab":

@@ -155,6 +155,8 @@ def test_what_if_at_the_extremes(ask):
 
 @pytest.mark.parametrize("command, code, error", [
     ("mebmers web", 2, "unknown command 'mebmers'; did you mean 'members'?"),
+    ("status", 2, "unknown command 'status'; regfast doctor checks the cluster, and regfast groups lists its groups"),
+    ("version", 2, "unknown command 'version'; regfast -version prints the release"),
     ("frobnicate", 2, "unknown command 'frobnicate'; regfast help lists them"),
     ("help mach", 2, "unknown command 'mach'; did you mean 'match'?"),
     ("-group web", 2, "option -group needs a command; see regfast help"),

@@ -21,10 +21,10 @@ bool rf_cli_all_agree(const struct cli_cluster *cluster)
 
 /* ---- printing ---- */
 
-static const char *placement_of(const struct cli_registry *registry)
+static const char *info_of(const struct cli_registry *registry, const char *name)
 {
-    const char *placement = rf_cli_info_text(registry, "placement");
-    return placement != NULL ? placement : "-"; /* it needs the grant monitor */
+    const char *text = rf_cli_info_text(registry, name);
+    return text != NULL ? text : "-"; /* it needs the grant monitor */
 }
 
 static const char *verdict_of(const struct cli_registry *registry)
@@ -107,7 +107,7 @@ static int print_text(const struct cli_cluster *cluster)
     static const struct rf_column columns[] = {{"REGISTRY", RF_TEXT},      {"ADDR", RF_VERBATIM},
                                                {"STATE", RF_STATE},        {"VERSION", RF_NUMBER},
                                                {"PLACEMENT", RF_VERBATIM}, {"DIGEST", RF_TEXT},
-                                               {"VERDICT", RF_STATE}};
+                                               {"RELEASE", RF_VERBATIM},   {"VERDICT", RF_STATE}};
     struct rf_table table = {RF_TABLE(columns)};
     for (size_t i = 0; i < cluster->count; i++) {
         const struct cli_registry *registry = &cluster->registries[i];
@@ -116,13 +116,14 @@ static int print_text(const struct cli_cluster *cluster)
         rf_table_add(&table, "%s", regfast_member_state_name(registry->state));
         if (registry->groups != NULL) {
             rf_table_add(&table, "%" PRIu64, registry->groups->version);
-            rf_table_add(&table, "%s", placement_of(registry));
+            rf_table_add(&table, "%s", info_of(registry, "placement"));
             rf_table_add(&table, "%016" PRIx64, registry->groups->digest);
         } else {
             rf_table_add(&table, "-");
             rf_table_add(&table, "-");
             rf_table_add(&table, "-");
         }
+        rf_table_add(&table, "%s", info_of(registry, "program_version"));
         rf_table_add(&table, "%s", verdict_of(registry));
     }
     rf_table_print(&table, stdout);
@@ -147,10 +148,13 @@ static json_t *json_registry(const struct cli_registry *registry)
         json_pack("{s:o, s:o, s:s, s:s}", "id", rf_cli_json_name(registry->id), "addr",
                   rf_cli_json_name(registry->addr), "state",
                   regfast_member_state_name(registry->state), "verdict", verdict_of(registry));
+    (void)json_object_set_new(object, "release",
+                              rf_cli_json_name(info_of(registry, "program_version")));
     if (registry->groups != NULL) {
         (void)json_object_set_new(object, "version",
                                   json_integer((json_int_t)registry->groups->version));
-        (void)json_object_set_new(object, "placement", rf_cli_json_name(placement_of(registry)));
+        (void)json_object_set_new(object, "placement",
+                                  rf_cli_json_name(info_of(registry, "placement")));
         (void)json_object_set_new(object, "digest", rf_cli_json_digest(registry->groups->digest));
         for (enum regfast_source k = 0; k < (int)RF_MEMBER_SOURCES_COUNT; k++) {
             const struct source source = source_of(registry, k);

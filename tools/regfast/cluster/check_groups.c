@@ -267,6 +267,57 @@ static void check_members(const struct scan *scan, const char *group,
                              .advice = "Undrain them, or stop them."});
 }
 
+/* ---- addresses ---- */
+
+static bool is_loopback(const struct rf_host_port *address)
+{
+    return rf_host_is_local_ip(address->host) || strcmp(address->host, "localhost") == 0;
+}
+
+static bool is_loopback_member(const struct regfast_member *member)
+{
+    struct rf_host_port address;
+    return member->in_ring && rf_host_port_parse(member->addr, 0, &address, NULL) == 0 &&
+           is_loopback(&address);
+}
+
+/* `first` starts zeroed, and keeps the first host that is not a loopback address. */
+static bool is_second_host(struct rf_host_port *first, const char *addr)
+{
+    struct rf_host_port address;
+    if (rf_host_port_parse(addr, 0, &address, NULL) < 0 || is_loopback(&address)) {
+        return false;
+    }
+    if (first->host[0] == '\0') {
+        *first = address;
+    }
+    return strcmp(first->host, address.host) != 0;
+}
+
+static void check_loopback(const struct scan *scan, const char *group,
+                           const struct regfast_member_list *list)
+{
+    struct rf_host_port first = {0};
+    bool has_several_hosts = false;
+    for (size_t i = 0; i < scan->cluster->count; i++) {
+        has_several_hosts |= is_second_host(&first, scan->cluster->registries[i].addr);
+    }
+    /* Registries at loopback addresses have clients only on their own host. */
+    for (size_t i = 0; first.host[0] != '\0' && !has_several_hosts && i < list->count; i++) {
+        has_several_hosts = is_second_host(&first, list->members[i]->addr);
+    }
+    if (has_several_hosts) {
+        report_members(
+            scan, group, list, is_loopback_member,
+            (struct cli_finding){
+                .severity = CLI_WARNING,
+                .check = CLI_CHECK_LOOPBACK,
+                .problem = "has members at loopback or link-local addresses, which other hosts "
+                           "cannot reach",
+                .advice = "Let them listen on the host's address, and register that address."});
+    }
+}
+
 /* ---- shares ---- */
 
 static int compare_weights(const void *a, const void *b)
@@ -385,8 +436,9 @@ static void check_token(const struct scan *scan, const char *group,
 static bool was_reported(const struct cli_findings *earlier, const char *group)
 {
     static const enum cli_check checks[] = {
-        CLI_CHECK_GROUP_DOWN, CLI_CHECK_PANIC,  CLI_CHECK_FAILED, CLI_CHECK_UNHEALTHY,
-        CLI_CHECK_DRAINED,    CLI_CHECK_SHARES, CLI_CHECK_EMPTY,  CLI_CHECK_FENCING_TOKEN};
+        CLI_CHECK_GROUP_DOWN, CLI_CHECK_PANIC,         CLI_CHECK_FAILED,
+        CLI_CHECK_UNHEALTHY,  CLI_CHECK_DRAINED,       CLI_CHECK_SHARES,
+        CLI_CHECK_EMPTY,      CLI_CHECK_FENCING_TOKEN, CLI_CHECK_LOOPBACK};
     bool is_found = false;
     for (size_t i = 0; i < sizeof(checks) / sizeof(checks[0]) && !is_found; i++) {
         is_found = rf_cli_findings_have(earlier, checks[i], group);
@@ -467,6 +519,7 @@ static void check_each_group(struct scan *scan)
                 : NULL;
         if (list != NULL) {
             check_members(scan, group->name, list);
+            check_loopback(scan, group->name, list);
             check_shares(scan, group->name, list);
             check_zones(scan, group->name, list);
             check_token(scan, group->name, list);

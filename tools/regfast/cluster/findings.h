@@ -42,6 +42,7 @@ enum cli_severity { CLI_CRITICAL, CLI_WARNING, CLI_NOTICE };
     X(FAILED, "failed_members", "RegfastMembersFailed", true)           \
     X(UNHEALTHY, "unhealthy_members", "RegfastMembersUnhealthy", true)  \
     X(DRAINED, "drained_members", "RegfastDrainForgotten", true)        \
+    X(LOOPBACK, "loopback_members", NULL, true)                         \
     X(SHARES, "shares", "RegfastSharesUneven", true)                    \
     X(ZONES, "zones", NULL, true)                                       \
     X(EMPTY, "empty_group", "RegfastRequestsFailing", true)             \

@@ -57,11 +57,11 @@ static void patterns_match_segments_and_the_rest_of_a_path(void **state)
         int index; /* -1: no route */
         const char *x, *last;
     } cases[] = {
-        {"/a/1/b/2", 0, "1", "2", NULL},   {"/a/1%2F1/b/%2B+", 0, "1/1", "++", NULL},
-        {"/a//b/", 0, "", "", NULL},       {"/a/1/b/2/3", 1, "1", "b/2/3", NULL},
-        {"/a/1/?q=/b/", 1, "1", "", NULL}, {"/a?x=1", 2, NULL, NULL, NULL},
-        {"/a/1", -1, NULL, NULL, NULL},    {"/ab", -1, NULL, NULL, NULL},
-        {"/", -1, NULL, NULL, NULL},       {"?", -1, NULL, NULL},
+        {"/a/1/b/2", 0, "1", "2"},   {"/a/1%2F1/b/%2B+", 0, "1/1", "++"},
+        {"/a//b/", 0, "", ""},       {"/a/1/b/2/3", 1, "1", "b/2/3"},
+        {"/a/1/?q=/b/", 1, "1", ""}, {"/a?x=1", 2, NULL, NULL},
+        {"/a/1", -1, NULL, NULL},    {"/ab", -1, NULL, NULL},
+        {"/", -1, NULL, NULL},       {"?", -1, NULL, NULL},
     };
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         begin();
@@ -108,8 +108,8 @@ static void any_header_reaches_the_handler(void **state)
     assert_slice(rf_rpc_header(&call, "authorization"), "Bearer x");
     assert_non_null(rf_rpc_header(&call, "origin").data);
     assert_null(rf_rpc_header(&call, "cookie").data);
-    assert_true(rf_rpc_accepts(&call, "text/event-stream"));
-    assert_false(rf_rpc_accepts(&call, "text/plain"));
+    assert_true((rf_rpc_accept_quality(&call, "text/event-stream") > 0));
+    assert_false((rf_rpc_accept_quality(&call, "text/plain") > 0));
     end();
 }
 
