@@ -68,6 +68,7 @@ struct draft {
     char key[sizeof("Service") + LABEL_SIZE_MAX + 1 + TEXT_SIZE];
     char group[2 * (LABEL_SIZE_MAX + 1)];
     char placement[TEXT_SIZE];
+    char problem[2 * TEXT_SIZE];
     struct rf_endpoint_slice *head;
 };
 
@@ -114,10 +115,40 @@ static uint16_t find_port(const json_t *ports, const char *name)
     return 0;
 }
 
+static bool is_unknown_label(const char *name)
+{
+    static const char *const known[] = {RF_KUBERNETES_GROUP_LABEL, "regfast/port", "regfast/weight",
+                                        "regfast/placement", "regfast/keep-unready"};
+    for (size_t i = 0; i < sizeof(known) / sizeof(known[0]); i++) {
+        if (strcmp(name, known[i]) == 0) {
+            return false;
+        }
+    }
+    return strncmp(name, "regfast/", strlen("regfast/")) == 0;
+}
+
+static void report_unknown_label(struct draft *draft, const json_t *labels)
+{
+    const char *name;
+    const json_t *value;
+    json_object_foreach((json_t *)labels, name, value)
+    {
+        if (is_unknown_label(name)) {
+            (void)snprintf(draft->problem, sizeof(draft->problem),
+                           "the label %s is ignored: expected group, port, weight, placement or "
+                           "keep-unready after regfast/",
+                           RF_QUOTED(name));
+            skip(draft, draft->problem);
+            return;
+        }
+    }
+}
+
 /* An invalid label is ignored, so that a typo does not empty the group. */
 static void read_labels(struct draft *draft, const json_t *labels)
 {
     struct rf_endpoint_slice *head = draft->head;
+    report_unknown_label(draft, labels);
     const char *weight = rf_kubernetes_text(labels, "regfast/weight");
     head->weight = RF_REPLICAS_DEFAULT;
     head->has_weight = weight != NULL && rf_member_parse_number(weight, &head->weight);
@@ -288,7 +319,7 @@ static void measure(const struct draft *draft)
     if (head->count < json_array_size(draft->endpoints)) {
         skip(draft, "an endpoint has no valid address");
     }
-    head->why_empty = head->why_empty != NULL ? head->why_empty : head->problem;
+    head->size += rf_text_size(head->problem);
 }
 
 static void fill(const struct draft *draft, struct rf_endpoint_slice *slice)
@@ -300,6 +331,8 @@ static void fill(const struct draft *draft, struct rf_endpoint_slice *slice)
     slice->service = rf_text_put(&at, slice->service);
     slice->placement = rf_text_put(&at, slice->placement);
     slice->labels = rf_text_put(&at, slice->labels);
+    slice->problem = rf_text_put(&at, slice->problem);
+    slice->why_empty = slice->why_empty != NULL ? slice->why_empty : slice->problem;
     struct rf_endpoint *next = slice->endpoints;
     for (size_t i = 0; i < json_array_size(draft->endpoints); i++) {
         struct endpoint_texts texts;

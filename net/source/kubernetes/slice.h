@@ -63,7 +63,7 @@ struct rf_endpoint_slice {
     enum rf_kubernetes_kind kind;
     const char *key;       /* "NAMESPACE/NAME", or "Service NAMESPACE/NAME" */
     const char *group;     /* "": the object is malformed, or belongs to no group */
-    const char *problem;   /* static: why it is ignored, wholly or in part; may be NULL */
+    const char *problem;   /* why it is ignored, wholly or in part; may be NULL */
     const char *why_empty; /* static: why it has no members */
     const char *labels;    /* those of a Service, as JSON */
     const char *service;   /* "" if it has none */

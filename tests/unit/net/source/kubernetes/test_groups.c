@@ -72,6 +72,9 @@ static void test_unready_pods_can_keep_their_keys(void **state)
         "a b:leaving");
     PUT(LABELLED("'regfast/keep-unready':'yes'", POD_WITH("a", "'serving':false")), "a:unready");
     assert_has(rig.skipped, "ns/s: the label regfast/keep-unready is ignored");
+    PUT(LABELLED("'regfast/keep_unready':'true'", POD_WITH("a", "'serving':false") "," POD("b")),
+        "a:unready b");
+    assert_has(rig.skipped, "ns/s: the label 'regfast/keep_unready' is ignored");
 }
 
 static void test_weight_placement_and_metadata(void **state)
