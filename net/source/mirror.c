@@ -374,7 +374,7 @@ void rf_mirror_skip(struct rf_mirror *mirror, const char *list, const char *obje
     (void)pthread_mutex_unlock(&mirror->lock);
     if (should_log) {
         rf_log(&mirror->config.log, RF_LOG_WARN,
-               "object_skipped source=%s error=\"%s\" text=\"it is left out until this is fixed\"",
+               "object_skipped source=%s error=\"%s\" text=\"correct it in its source\"",
                name_of(mirror), text);
     }
 }

@@ -182,7 +182,7 @@ Options take one dash or two. A DURATION needs a unit: 500ms, 30s, 5m, 1h. Optio
 
 *-etcd-import* FORMAT:PREFIX
 	Make groups of the services that a framework registers under PREFIX, without writing there. FORMAT is grpc, go-zero,
-	kratos, kitex or go-micro. May be repeated.
+	kratos, kratos-http, kratos-grpc, kitex or go-micro. May be repeated.
 
 *-etcd-ca-file* FILE
 	Certificates that verify etcd, in PEM format. Default: the system's.

@@ -14,6 +14,10 @@ enum { GENERATED_DIGITS_MIN = 12 };
 /* The names of nested JSON fields, up to the first NULL. */
 typedef const char *json_path[3];
 
+#define KRATOS                                                                     \
+    .addr = {"endpoints"}, .meta = {"metadata"}, .weight = {"metadata", "weight"}, \
+    .weight_default = 100
+
 static const struct format {
     const char *name;
     json_path addr; /* empty: the value is the address itself, which is also the member's id */
@@ -21,10 +25,12 @@ static const struct format {
     json_path weight;
     uint32_t weight_min;     /* the framework replaces a smaller weight with its default */
     uint32_t weight_default; /* 0: the framework has no weights */
+    const char *scheme; /* how the URL that is taken from a list must begin; NULL: any will do */
 } formats[] = {
     {"grpc", .addr = {"Addr"}, .meta = {"Metadata"}},
-    {"kratos", .addr = {"endpoints"}, .meta = {"metadata"}, .weight = {"metadata", "weight"},
-     .weight_default = 100},
+    {"kratos", KRATOS},
+    {"kratos-http", KRATOS, .scheme = "http"},
+    {"kratos-grpc", KRATOS, .scheme = "grpc"},
     {"kitex", .addr = {"address"}, .meta = {"tags"}, .weight = {"weight"}, .weight_min = 1,
      .weight_default = 10},
     {"go-micro", .addr = {"nodes", "address"}, .meta = {"nodes", "metadata"}},
@@ -90,13 +96,24 @@ static json_t *follow(json_t *json, const json_path path)
     return path[0] != NULL ? json : NULL;
 }
 
-/* Reads an address, or a list of URLs. Of several URLs it prefers the first one for gRPC. */
-static struct rf_slice read_address(const json_t *json)
+/* Returns the first URL of a list that begins with `scheme`, or NULL. */
+static const char *find_url(const json_t *json, const char *scheme)
 {
-    const char *text = json_string_value(json_is_array(json) ? json_array_get(json, 0) : json);
-    for (size_t i = json_array_size(json); i-- > 0;) {
+    for (size_t i = 0; i < json_array_size(json); i++) {
         const char *url = json_string_value(json_array_get(json, i));
-        text = url != NULL && strncmp(url, "grpc", strlen("grpc")) == 0 ? url : text;
+        if (url != NULL && strncmp(url, scheme, strlen(scheme)) == 0) {
+            return url;
+        }
+    }
+    return NULL;
+}
+
+/* Reads an address, or a list of URLs. Without a `scheme` it prefers the first URL for gRPC. */
+static struct rf_slice read_address(const json_t *json, const char *scheme)
+{
+    const char *text = find_url(json, scheme != NULL ? scheme : "grpc");
+    if (text == NULL && scheme == NULL) {
+        text = json_string_value(json_is_array(json) ? json_array_get(json, 0) : json);
     }
     const char *host = text != NULL ? strstr(text, "://") : NULL;
     return host != NULL ? rf_slice(host + 3, strcspn(host + 3, "/?")) : rf_slice_text(text);
@@ -135,12 +152,16 @@ int rf_etcd_import_parse_value(const struct rf_etcd_import *import, const char *
     for (size_t i = 0; i < FORMATS_COUNT && code == -EINVAL; i++) {
         const struct format *format = &formats[i];
         const bool is_plain = format->addr[0] == NULL;
+        const json_t *addr = follow(root, format->addr);
         if ((import->formats >> i & 1) != 0) {
-            code = rf_etcd_member_new(is_plain ? text : read_address(follow(root, format->addr)),
+            code = rf_etcd_member_new(is_plain ? text : read_address(addr, format->scheme),
                                       follow(root, format->meta), ret_value, ret_size);
         }
         if (code == 0) {
             struct rf_member *member = &(*ret_value)->lease.member;
+            (*ret_value)->service.is_grpc = format->scheme != NULL
+                                                ? strcmp(format->scheme, "grpc") == 0
+                                                : find_url(addr, "grpc") != NULL;
             member->id = is_plain || is_generated(id) ? member->addr : NULL;
             if (format->weight_default != 0) {
                 read_weight(format, follow(root, format->weight), member);
@@ -149,9 +170,11 @@ int rf_etcd_import_parse_value(const struct rf_etcd_import *import, const char *
     }
     json_decref(root);
     /* The value is not quoted, because it may be another program's secret. */
-    return code == 0 ? 0
-                     : rf_error_set(err, code,
-                                    "the value is not a service with a valid HOST:PORT in the "
-                                    "format of -etcd-import; check the format and the prefix, and "
-                                    "that the host is not 0.0.0.0 or ::");
+    return code == 0
+               ? 0
+               : rf_error_set(
+                     err, code,
+                     "the value is not a service with a valid HOST:PORT in the "
+                     "format of -etcd-import; check the format, its protocol and the prefix, and "
+                     "that the host is not 0.0.0.0 or ::");
 }

@@ -9,7 +9,7 @@
 
 #include "net/source/etcd/layout.h"
 
-#define RF_ETCD_FORMAT_NAMES "grpc, go-zero, kratos, kitex or go-micro"
+#define RF_ETCD_FORMAT_NAMES "grpc, go-zero, kratos, kratos-http, kratos-grpc, kitex or go-micro"
 
 struct rf_etcd_import {
     char prefix[RF_ETCD_PREFIX_SIZE_MAX + 2]; /* it is empty, or ends in '/' */

@@ -36,6 +36,7 @@ struct group {
     struct rf_map index;
     size_t members_count; /* the different ids in `index` */
     size_t leases_count;  /* the keys that have an etcd lease */
+    size_t grpc_count;    /* the keys whose address is known to be a gRPC endpoint */
     bool is_reported;     /* the mirror has the members of `keys` */
     size_t held_count;    /* during a hold: `members_count` at the last change */
     uint64_t end_ns;      /* when the missing members are given up */
@@ -90,7 +91,7 @@ static void clear_index(struct group *group)
 {
     rf_map_fini(&group->index);
     rf_etcd_keys_release(&group->keys);
-    group->members_count = group->leases_count = 0;
+    group->members_count = group->leases_count = group->grpc_count = 0;
     group->is_reported = false;
 }
 
@@ -103,6 +104,7 @@ static void unindex(struct group *group, const struct rf_etcd_entry *entry)
     rf_map_delete(&group->index, item);
     group->members_count -= rf_map_find(&group->index, member_id_of(entry), NULL) == NULL;
     group->leases_count -= entry->lease != 0;
+    group->grpc_count -= entry->value->service.is_grpc;
 }
 
 /* Applies the difference between `before` and `group->keys`. Returns false if out of memory. */
@@ -119,6 +121,7 @@ static bool update_index(struct group *group, const struct rf_tree *before)
         }
         group->members_count += rf_map_find(&group->index, member_id_of(entry), NULL) == NULL;
         group->leases_count += entry->lease != 0;
+        group->grpc_count += entry->value->service.is_grpc;
         struct indexed_key *item =
             rf_map_add(&group->index, sizeof(*item), member_id_of(entry), NULL);
         if (item == NULL) {
@@ -253,6 +256,15 @@ static void review_hold(struct source *source, struct group *group,
     rf_list_set(&source->held, &group->in_held, group->end_ns != 0);
 }
 
+static void check_protocols(const struct source *source, const struct group *group)
+{
+    const bool is_mixed = group->grpc_count > 0 && group->grpc_count < group->index.table.count;
+    rf_mirror_skip(source->mirror, "protocols", group->key.name,
+                   is_mixed ? "only some instances have a gRPC endpoint, so the group mixes "
+                              "protocols; choose one with the format kratos-http or kratos-grpc"
+                            : NULL);
+}
+
 /* Returns false if out of memory. */
 static bool put_group(struct source *source, struct group *group)
 {
@@ -262,6 +274,7 @@ static bool put_group(struct source *source, struct group *group)
     if (is_put) {
         const struct rf_group_state *last = rf_mirror_find(source->mirror, group->key.name);
         review_hold(source, group, last);
+        check_protocols(source, group);
         const bool is_held = last != NULL && group->end_ns != 0;
         is_put = is_held ? put_kept(source, group->key.name, last)
                          : put_changes(source, group, before.trees[RF_ETCD_MEMBER]);

@@ -107,11 +107,18 @@ struct rf_etcd_seal {
     struct rf_placement_spec placement; /* the default, for members that request no placement */
 };
 
+/* The value of an imported key. */
+struct rf_etcd_service {
+    struct rf_lease lease;
+    bool is_grpc; /* the address was chosen from a list of URLs, and is a gRPC endpoint */
+};
+
 /* The key's kind selects the field. RF_ETCD_REGISTRY has none. */
 union rf_etcd_value {
     /* RF_ETCD_MEMBER and RF_ETCD_STANDBY. Only a standby stores `sequence` and `awaits_check`. If a
      * service wrote the key, `instance` and `ttl_s` are 0, and there is no `check`. */
     struct rf_lease lease;
+    struct rf_etcd_service service; /* RF_ETCD_MEMBER under a prefix of -etcd-import */
     struct rf_etcd_mark mark;       /* RF_ETCD_DRAIN */
     struct rf_etcd_verdict verdict; /* RF_ETCD_CHECK */
     struct rf_etcd_ended ended;

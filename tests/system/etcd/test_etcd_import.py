@@ -89,6 +89,18 @@ def test_a_restart_under_a_new_key_changes_no_member(cluster, etcd, name, old, n
         assert registry.get("/v1/groups/web")["version"] == version
 
 
+def test_a_kratos_group_has_one_protocol_or_is_reported(cluster, etcd):
+    etcd.put("s/web/a", {"endpoints": ["http://10.0.0.1:8000"]})
+    etcd.put("s/web/b", {"endpoints": ["grpc://10.0.0.2:9000", "https://10.0.0.2:8000"]})
+    for name, expected in ("kratos-http", {"10.0.0.1:8000", "10.0.0.2:8000"}), ("kratos-grpc", {"10.0.0.2:9000"}):
+        registry = importing(cluster, etcd, f"{name}:s")
+        until(lambda: {member["addr"] for member in registry.members("web").values()} == expected)
+    registry = importing(cluster, etcd, "kratos:s")
+    until(lambda: "mixes protocols; choose one" in finding(registry, "malformed_objects"))
+    etcd.put("s/web/a", {"endpoints": ["http://10.0.0.1:8000", "grpc://10.0.0.1:9000"]})
+    until(lambda: registry.members("web")["a"]["addr"] == "10.0.0.1:9000" and not finding(registry, "malformed_objects"))
+
+
 def test_prefixes_names_and_weights(cluster, etcd):
     etcd.put_all({
         "web.rpc/1": A, "named/a": {"addr": A}, "dev/api/1": "[::1]:80", key("a", "own"): endpoint(),
