@@ -119,6 +119,12 @@ class Site:
         self.proxy.wait()
 
     def _adapt(self, text, directory, enabled, key):
+        place, name = key.split("&")[0].split("=")
+        if place in ("header", "cookie") and not name.startswith("X-Forwarded-"):  # the proxy itself sets those
+            enabled += (place,)
+            text = text.replace("X-Room", name).replace("x_room", name.lower().replace("-", "_"))
+        if place == "cookie":
+            text = text.replace("header_up -Cookie", "")
         for word in enabled:
             text = text.replace(f"#{word} ", "")
         if self.secure:

@@ -10,6 +10,7 @@ import re
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from urllib.parse import quote, quote_plus
 
 import pytest
@@ -84,11 +85,34 @@ def test_lookups_reuse_their_connections(site, kind):
 def test_a_key_in_a_header_a_cookie_or_the_path(site, kind):
     owners = site.owners([f"Key+{i}%41" for i in range(30)])
     for place, request in {"header=X-Room": lambda key: site.request("/", headers={"x-room": key}),
+                           "header=session_id": lambda key: site.request("/", headers={"session_id": key}),
                            "cookie=room": lambda key: site.request("/", headers={"Cookie": f'a=1; room="{key}"; b=2'}),
                            "segment=2": lambda key: site.request(f"/rooms/{quote(key, safe='+')}/log?a=1")}.items():
         start_proxy(site, kind, key=place)
         assert {key: request(key).member for key in owners} == owners, place
         site.stop_proxy()
+
+
+@each_proxy
+@pytest.mark.parametrize("key, passed", [("query=room", set()), ("header=X-Room", {"x-room"}), ("cookie=room", {"cookie"})])
+def test_a_lookup_uses_http_1_and_gets_only_the_header_of_the_key(cluster, kind, key, passed):
+    site = Site(cluster, secure=True)
+    server = cluster.start("node", Path(__file__).with_name("print_lookups.js"), site.secure.registry_dir, 8090, host=site.host)
+    site.start_proxy(kind, key=key, edit=lambda text: re.sub("|".join(each.addr.replace(":", "(:|, port_value: )") for each in site.registries),
+                                                               lambda found: f"127.0.0.1{found[found.lastindex]}8090", text))
+    headers = dict.fromkeys(("X-Room", "X-Other", "Accept-Language", "User-Agent", "Authorization", "Origin", "Content-Type"), "visitor")
+
+    def has_lookup():
+        site.request("/?room=a", headers=headers | {"Cookie": "room=visitor"})
+        return len(server.output().splitlines()) > count
+
+    count = len(server.output().splitlines()) + 1
+    until(has_lookup)
+    version, seen = json.loads(server.output().splitlines()[-1])
+    assert version == "1.1"
+    if kind.startswith("caddy"):  # 2.6.2 has no allowlist of headers
+        passed = passed | {"x-room", "x-other", "accept-language", "user-agent", "origin"}
+    assert {name for name, value in seen.items() if "visitor" in value} == passed
 
 
 @each_proxy

@@ -29,8 +29,12 @@ static_resources:
             typed_config:
               "@type": type.googleapis.com/envoy.extensions.filters.http.ext_authz.v3.ExtAuthz
               failure_mode_allow: true # continues with the next filter
-              allowed_headers: &all {patterns: [{safe_regex: {regex: ".*"}}]}
-              disallowed_headers: &for-the-member {patterns: [{safe_regex: {regex: "content-type|expect|connection|upgrade"}}]}
+              allowed_headers: &key-headers
+                patterns:
+                - {exact: x-forwarded-for}
+                - {exact: x-forwarded-host}
+                #header - {exact: X-Room, ignore_case: true}
+                #cookie - {exact: cookie}
               http_service:
                 server_uri: &lookups {uri: regfast, cluster: lookups, timeout: 3s}
                 path_prefix: /v1/route/rooms/query=room/uri
@@ -42,8 +46,7 @@ static_resources:
               filter_enabled_metadata:
                 {filter: envoy.filters.http.ext_authz, path: [{key: regfast-addr}], value: {present_match: true}, invert: true}
               status_on_error: {code: ServiceUnavailable}
-              allowed_headers: *all
-              disallowed_headers: *for-the-member
+              allowed_headers: *key-headers
               http_service:
                 server_uri: *lookups
                 path_prefix: /v1/route/rooms/query=room&allow=stale/uri

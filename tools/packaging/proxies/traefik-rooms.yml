@@ -48,12 +48,17 @@ http:
     rooms-owner:
       forwardAuth:
         address: http://127.0.0.1:9797/v1/route/rooms?query=room
+        authRequestHeaders: &key-headers # an empty list would pass all
+          - X-Forwarded-Uri
+          #header - X-Room
+          #cookie - Cookie
         authResponseHeaders: [Regfast-Addr]
         trustForwardHeader: false
         maxResponseBodySize: 4096
     rooms-stale-owner:
       forwardAuth:
         address: http://127.0.0.1:9797/v1/route/rooms?query=room&allow=stale
+        authRequestHeaders: *key-headers
         authResponseHeaders: [Regfast-Addr]
         trustForwardHeader: false
         maxResponseBodySize: 4096
@@ -75,8 +80,6 @@ http:
       headers:
         customRequestHeaders:
           Authorization: 'Bearer {{ env "REGFAST_TOKEN" }}'
-          Content-Type: ""
-          Expect: ""
     lookup-retry:
       retry: {attempts: 6, status: ["502-504"]}
   services:
@@ -103,5 +106,6 @@ http:
   serversTransports:
     registries:
       forwardingTimeouts: {dialTimeout: 500ms, responseHeaderTimeout: 500ms}
+      disableHTTP2: true
       #secure rootCAs: [/etc/regfast/ca.pem]
       #secure serverName: registry-group.regfast
