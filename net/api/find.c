@@ -331,9 +331,7 @@ bool rf_api_admit_keys(struct rf_rpc *call, size_t count)
     return count <= RF_WIRE_KEYS_MAX;
 }
 
-const struct rf_batch *rf_api_match_keys(struct rf_rpc *call,
-                                         const struct rf_service_context *context,
-                                         const struct rf_without *without,
+const struct rf_batch *rf_api_match_keys(struct rf_rpc *call, const struct rf_without *without,
                                          const struct rf_group *next, const struct rf_slice *keys,
                                          size_t count)
 {
@@ -349,9 +347,14 @@ const struct rf_batch *rf_api_match_keys(struct rf_rpc *call,
             return NULL;
         }
     }
-    rf_service_count(context, without->group, count);
-    for (size_t i = 0; i < count; i++) {
-        rf_service_sample(context, without->group, keys[i]);
-    }
     return batches;
+}
+
+void rf_api_count_keys(const struct rf_service_context *context, const struct rf_group *group,
+                       const struct rf_slice *keys, size_t count)
+{
+    rf_service_count(context, group, count);
+    for (size_t i = 0; i < count; i++) {
+        rf_service_sample(context, group, keys[i]);
+    }
 }

@@ -104,11 +104,13 @@ const struct rf_group *rf_api_find_hot_keys(struct rf_rpc *call,
 /* Whether one request may contain `count` keys. */
 bool rf_api_admit_keys(struct rf_rpc *call, size_t count);
 
+/* Counts answered lookups in the metrics and among the hot keys. */
+void rf_api_count_keys(const struct rf_service_context *context, const struct rf_group *group,
+                       const struct rf_slice *keys, size_t count);
+
 /* Looks up admitted keys. Returns two batches, for `without` and for `next` unless that is NULL.
  * NULL: the call has failed, or its handler runs again in the next turn. */
-const struct rf_batch *rf_api_match_keys(struct rf_rpc *call,
-                                         const struct rf_service_context *context,
-                                         const struct rf_without *without,
+const struct rf_batch *rf_api_match_keys(struct rf_rpc *call, const struct rf_without *without,
                                          const struct rf_group *next, const struct rf_slice *keys,
                                          size_t count);
 

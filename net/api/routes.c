@@ -34,7 +34,7 @@ const struct rf_route rf_routes[] = {
      "zone, spread, cost, next_owner, without, since, wait"},
     {"/match", ALLOW_ONLY_GET, RF_METHOD_MATCH, RF_ACCESS_READ, rf_legacy_match, LEGACY, NULL},
     {"/v1/match/{group}", ALLOW_ONLY_POST, RF_METHOD_MATCH_MANY, RF_ACCESS_READ, rf_v1_match_many,
-     0, "next_owner, without"},
+     0, "next_owner, without, simulate"},
     {"/v1/route/{group}", RF_ALLOW_GET, RF_METHOD_ROUTE, RF_ACCESS_READ, rf_v1_route, 0,
      ROUTE_SETTINGS},
     {"/v1/owners/{group}/{key...}", RF_ALLOW_GET, RF_METHOD_OWNERS, RF_ACCESS_READ, rf_v1_owners, 0,
@@ -61,7 +61,7 @@ const struct rf_route rf_routes[] = {
     {"/v1/groups/{group}/history", RF_ALLOW_GET, RF_METHOD_HISTORY, RF_ACCESS_READ,
      rf_v1_group_history, 0, "id, limit"},
     {"/v1/groups/{group}/hot", RF_ALLOW_GET, RF_METHOD_HOT_KEYS, RF_ACCESS_READ, rf_v1_hot_keys, 0,
-     ""},
+     "key"},
     {"/v1/history", RF_ALLOW_GET, RF_METHOD_HISTORY, RF_ACCESS_LIST, rf_v1_history, 0, "id, limit"},
     {"/openapi.json", RF_ALLOW_GET, RF_METHOD_SCHEMA, RF_ACCESS_PUBLIC, rf_v1_openapi, 0, NULL},
 

@@ -203,10 +203,11 @@ void rf_grpc_match_many(struct rf_rpc *call, const struct rf_service_context *co
         texts[i] = rf_protobuf_bytes(keys[i]);
     }
     const struct rf_batch *batches =
-        rf_api_match_keys(call, context, &(struct rf_without){.group = group}, next, texts, count);
+        rf_api_match_keys(call, &(struct rf_without){.group = group}, next, texts, count);
     if (batches == NULL) {
         return;
     }
+    rf_api_count_keys(context, group, texts, count);
     reply_owners(call, group, batches[0].slots, count);
     for (size_t i = 0; next != NULL && i < count; i++) {
         struct names names;

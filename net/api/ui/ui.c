@@ -100,6 +100,22 @@ static void write_sources(struct rf_writer *out, const struct rf_service_context
     rf_write(out, "]");
 }
 
+/* The groups that were removed after their last members had failed. */
+static void write_lost_groups(struct rf_writer *out, const struct rf_service_context *context)
+{
+    enum { LOST_GROUPS_MAX = 20 };
+    const struct rf_exits *exits = context->catalog->exits;
+    rf_write(out, ",\"lost_groups\":[");
+    for (size_t i = 0, count = 0; exits != NULL && i < exits->count && count < LOST_GROUPS_MAX;
+         i++) {
+        const struct rf_group_exits *entry = &exits->groups[i];
+        if (entry->is_lost && rf_group_exits_are_recent(entry, context->now_ns)) {
+            rf_write_json(out, count++ > 0 ? "," : "", entry->group);
+        }
+    }
+    rf_write(out, "]");
+}
+
 void rf_ui_status(const struct rf_request *request)
 {
     const struct rf_info_source *info = request->context->info;
@@ -118,6 +134,7 @@ void rf_ui_status(const struct rf_request *request)
     rf_write_format(out, ",\"instance\":\"%016" PRIx64 "\",\"uptime_ms\":%" PRIu64, info->instance,
                     age_ms(request, info->started_ns));
     write_sources(out, request->context);
+    write_lost_groups(out, request->context);
     write_traffic(out, info);
     request->call->work_size += rf_work_of_statistics(request->context);
     rf_write(out, "}\n");

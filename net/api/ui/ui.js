@@ -250,7 +250,7 @@ async function askMoves(group, id, ownKeys) {
   const lines = ownKeys.split("\n").filter(Boolean);
   const keys = lines.length ? lines.slice(0, KEYS_MAX) : SAMPLE_KEYS;
   const [before, after] = await Promise.all(
-    ["", `?without=${encodeURIComponent(id)}`].map((query) => ask(["match", group], query, { keys })));
+    ["", `&without=${encodeURIComponent(id)}`].map((query) => ask(["match", group], `?simulate=true${query}`, { keys })));
   if (before.message || after.message) return { id, ...(before.message ? before : after) };
   const moves = keys.map((key, i) => ({ key, to: after.owners[i].id })).filter(({ to }, i) => to !== before.owners[i].id);
   const source = !lines.length ? `${keys.length} sample keys`
@@ -273,7 +273,7 @@ async function loadGroup() {
     renew(data.ring, inputs, () => ask(["ring", chosen])),
     key && renew(data.answer, [inputs, key], () => ask(["explain", chosen, key])),
     without && renew(data.preview, [inputs, without, ownKeys], () => askMoves(chosen, without, ownKeys)),
-    ask(["groups", chosen, "hot"]),
+    ask(["groups", chosen, "hot"], key && data.status ? `?${new URLSearchParams({ key })}` : ""),
   ]);
   Object.assign(data, { group, history, ring, answer, preview, hot });
   assignColors(owners().map((member) => member.id));
@@ -381,10 +381,12 @@ function drawAnswer(out) {
   const { owner, next, position, hash } = data.answer;
   const fact = (id, title, value, detail) => html("div", {}, note(title), html("b", { id }, value), note(name(detail)));
   const moves = owner.id === out?.id;
+  const hot = data.hot?.keys?.find(({ matches }) => matches);
   fill("answer",
     fact("owner", moves ? "Owner now" : "Owner", dotted(owner.id), owner.addr),
     fact("next", moves && passesToNext() ? "Would move to" : "Next in line", next ? dotted(next.id) : "none", next?.addr ?? "the owner is alone"),
-    fact("position", "Position on the ring", percent(position), `hash ${hash}`));
+    fact("position", "Position on the ring", percent(position), `hash ${hash}`),
+    hot && fact("hot-share", "A hot key", percent(hot.share), `of the lookups; listed as ${hot.hash}`));
 }
 
 const metaTexts = (meta) => Object.entries(meta).map(([key, value]) => `${key}=${value}`);
@@ -452,8 +454,8 @@ function drawZones() {
 function drawHotKeys() {
   const keys = data.hot?.keys ?? [];
   $("hot-card").hidden = Boolean(view.member) || !keys.length;
-  fill("hot", firstRows("hot", keys, ({ hash, owner, share }) =>
-    row([html("code", {}, hash)], html("div", {}, dotted(owner)), html("span", {}, percent(share)))));
+  fill("hot", firstRows("hot", keys, ({ hash, owner, share, matches }) =>
+    row([html("code", {}, hash), matches && [" ", badge("warn", "your key")]], html("div", {}, dotted(owner)), html("span", {}, percent(share)))));
 }
 
 function moveLists({ moves, source }) {
@@ -594,18 +596,19 @@ function problemRow(member) {
 
 function outageRow(group) {
   return row([bold(link({ group: group.name }, name(group.name))), " ", badge("bad", group.panic ? "panic mode" : "no owner"),
-    note(group.panic ? "Unhealthy members have keys." : "No member has keys, so lookups fail.")]);
+    note(group.panic ? "Unhealthy members have keys." : group.isLost ? "All its members have failed, so lookups fail." : "No member has keys, so lookups fail.")]);
 }
 
 function drawProblems() {
   const members = [...data.problems].flatMap(([group, { members }]) => (members ?? []).map((member) => ({ ...member, group })))
     .filter((member) => member.state !== "draining") // its check is expected to fail
     .sort((a, b) => hasDeparted(a) - hasDeparted(b) || inOrder(a, b));
-  const items = [...groups().filter(isDown), ...members];
+  const lost = (data.status?.lost_groups ?? []).map((name) => ({ name, isLost: true }));
+  const items = [...groups().filter(isDown), ...lost, ...members];
   const troubled = groups().filter(isTroubled);
   const totals = ["unhealthy", "failed"].map((state) => [troubled.reduce((sum, group) => sum + group[state], 0), state]);
   $("problems-card").hidden = !items.length;
-  fill("problems-summary", [...totals.filter(([count]) => count).map((total) => total.join(" ")), counted(troubled.length, "group")].join(" · "),
+  fill("problems-summary", [...totals.filter(([count]) => count).map((total) => total.join(" ")), counted(troubled.length + lost.length, "group")].join(" · "),
     troubled.length > PROBLEM_GROUPS_MAX && `, of which the worst ${PROBLEM_GROUPS_MAX} are shown`);
   fill("problems", firstRows("problems", items, (item) => item.id ? problemRow(item) : outageRow(item)));
 }

@@ -287,8 +287,9 @@ void rf_v1_match_many(const struct rf_request *request)
     const struct rf_group *group = NULL;
     const struct rf_group *next = NULL;
     bool wants_next = false;
+    bool is_simulated = false;
     if (body != NULL && admit_keys(call, keys) &&
-
+        rf_api_get_flag(request, "simulate", "true", &is_simulated) &&
         read_next_owner(request, &wants_next)) {
         group = rf_api_find(call, request->context, rf_request_param(request, "group"),
                             need_of(request));
@@ -301,8 +302,10 @@ void rf_v1_match_many(const struct rf_request *request)
         for (size_t i = 0; i < json_array_size(keys); i++) {
             texts[i] = key_at(keys, i);
         }
-        batches =
-            rf_api_match_keys(call, request->context, &without, next, texts, json_array_size(keys));
+        batches = rf_api_match_keys(call, &without, next, texts, json_array_size(keys));
+        if (batches != NULL && !is_simulated) {
+            rf_api_count_keys(request->context, without.group, texts, json_array_size(keys));
+        }
     }
     if (batches != NULL) {
         call->reply.version =
@@ -353,12 +356,20 @@ void rf_v1_owners(const struct rf_request *request)
 
 void rf_v1_hot_keys(const struct rf_request *request)
 {
+    /* Comparing a key with the list is a cheap way to test guesses, so a reader may not. */
+    const bool has_key = rf_request_has_query(request, "key");
+    if (has_key && !rf_rpc_authorize(request->call, request->context, RF_ACCESS_MONITOR,
+                                     (struct rf_slice){0})) {
+        return;
+    }
     struct rf_hot_list list;
     const struct rf_group *group = rf_api_find_hot_keys(request->call, request->context,
                                                         rf_request_param(request, "group"), &list);
     if (group == NULL) {
         return;
     }
+    const struct rf_slice wanted = rf_request_query(request, "key");
+    const uint64_t position = rf_placement_spec_hash(group->spec, wanted.data, wanted.size);
     rf_rpc_set_reply_header(request->call, "Cache-Control", "no-store");
     struct rf_writer *out = rf_request_reply_json(request);
     rf_write_json(out, "{\"registry\":", request->context->info->node_id);
@@ -370,7 +381,7 @@ void rf_v1_hot_keys(const struct rf_request *request)
         if (list.has_texts) {
             rf_write_json(out, ",\"key\":", key->text);
         }
-        rf_write(out, "}");
+        rf_write(out, has_key && key->position == position ? ",\"matches\":true}" : "}");
     }
     rf_write(out, "]}\n");
 }

@@ -100,7 +100,27 @@ class TestPage:
         regfast(registry, "match", "web", *["alice", "alice", "alice", "bob"] * 100)
         self.see_part("#hot li:first-child", "75.0%")
         self.see("#hot code", *(row[0] for row in regfast(registry, "hot", "web")))
+        self.choose("key")
+        self.browser.press(*"bob")
+        self.see_part("#hot li:nth-child(2)", "your key")
+        self.see_part("#answer", "A hot key")
         self.check("zones")
+        assert self.browser.evaluate("document.querySelector('#members li').getBoundingClientRect().bottom + scrollY") < 768
+
+        lookups = registry.get("/v1/status")["lookups"]
+        self.choose("simulate:web-0")
+        self.see_part("#moved h3", "of 1000 sample keys would move")
+        assert registry.get("/v1/status")["lookups"] - lookups < 10
+
+    def test_a_group_whose_members_have_all_failed_stays_a_problem(self):
+        registry = self.cluster.registry("-allow-leases")
+        until(lambda: registry.request("PUT", "/v1/groups/web/members/a", {"addr": "h:80", "ttl": 600}).status == 200)
+        self.open(registry)
+        registry.request("DELETE", "/v1/groups/web/members/a?reason=crashed")
+        self.see_part("#problems", "No member has keys")
+        until(lambda: registry.request("GET", "/v1/groups/web").status == 404, "the group is removed", seconds=120)
+        self.see_part("#problems", "All its members have failed")
+        self.check("lost")
 
     def test_the_preview_counts_keys_that_move_between_other_members(self):
         registry = self.cluster.registry()
