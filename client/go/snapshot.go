@@ -98,21 +98,30 @@ func nextMembers(members []*Member) []*Member {
 	})
 }
 
+// Match returns the owner of a key in this version of the group, so it is always one of Members. It fails
+// with [ErrNotFound] if the ring is empty, and with [errors.ErrUnsupported] for a placement other than v2
+// and crc32.
+func (s *Snapshot) Match(key string) (*Member, error) { return s.ownerAmong(s.owners, key) }
+
 // NextOwner returns the member that will own a key after the handovers that are announced, or else
-// its present owner. It fails with [ErrNotFound] if that ring is empty, and with
-// [errors.ErrUnsupported] for a placement other than v2 and crc32.
+// its present owner. It fails as Match does.
 func (s *Snapshot) NextOwner(key string) (*Member, error) {
 	next, err := s.nextOwners()
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrLimit, err)
-	case len(next.members) == 0:
+	}
+	return s.ownerAmong(next, key)
+}
+
+func (s *Snapshot) ownerAmong(o *owners, key string) (*Member, error) {
+	switch {
+	case len(o.members) == 0:
 		return nil, s.emptyRing()
-	case next.ring == nil:
-		return nil, fmt.Errorf("regfast: next owner in the placement %q: %w; use v2 or crc32",
+	case o.ring == nil:
+		return nil, fmt.Errorf("regfast: finding an owner in a snapshot with the placement %q: %w; use v2 or crc32",
 			s.Placement, errors.ErrUnsupported)
 	}
-	return s.Member(next.of(key).ID), nil
+	return s.Member(o.of(key).ID), nil // the ring may have an older record of the member
 }
 
 // Member returns the member with an id, or nil.
