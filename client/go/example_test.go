@@ -104,6 +104,28 @@ func ExampleTracker() {
 	// Output: gained: true lost: false
 }
 
+func ExampleMiddleware() {
+	client, err := regfast.NewClient(registries, nil)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer client.Close()
+	member, err := client.Register(regfast.Service{Group: "web", ID: "web-2", Addr: "10.0.0.2:80", StartUnhealthy: true})
+	if err != nil {
+		log.Fatal(err)
+	}
+	handler := http.NotFoundHandler()
+
+	keyOf := func(r *http.Request) string { return r.Header.Get("X-Session") }
+	server := &http.Server{Handler: regfast.Middleware(member, keyOf, handler)}
+
+	request, reply := httptest.NewRequest("GET", "/cart", nil), httptest.NewRecorder()
+	request.Header.Set("X-Session", "alice") // it belongs to web-1
+	server.Handler.ServeHTTP(reply, request)
+	fmt.Println(reply.Code)
+	// Output: 421
+}
+
 func ExampleTransport() {
 	ctx := context.Background()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

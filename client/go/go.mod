@@ -1,7 +1,7 @@
 module regfast
 
-go 1.26.0
+go 1.25.0
 
 require github.com/zeebo/xxh3 v1.2.1
 
-require golang.org/x/sys v0.30.0 // indirect
+require golang.org/x/sys v0.30.0

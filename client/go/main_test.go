@@ -27,6 +27,8 @@ func TestMain(m *testing.M) {
 		m.Run()
 		return
 	}
+	os.Setenv("HTTP_PROXY", "http://proxy.test:3128") // net/http reads these only once
+	os.Setenv("NO_PROXY", "web")
 	registry := Command("registry", "-allow-leases", "-addr", registries, "-bind", NewIP()+":0")
 	Check(registry.Start())
 	ctx, cancel := context.WithTimeout(context.Background(), Timeout)

@@ -5,7 +5,7 @@
 // The members of a group share its keys by consistent hashing. A [Client] asks a registry for the
 // owner of a key. A [Watch] keeps a copy of the group, and gives the same answers without the
 // network. A [Registration] makes this process a member. [Transport] routes HTTP requests by key,
-// and the module regfast/regfastgrpc routes gRPC calls.
+// [Middleware] refuses those for other members, and the module regfast/regfastgrpc routes gRPC calls.
 //
 // A key is a string of any bytes. All methods are safe for concurrent use.
 package regfast
@@ -39,6 +39,11 @@ var (
 	ErrLeaseLost = errors.New("regfast: the lease is lost")
 	// ErrDeleted means that someone has deleted the member, which ends its registration.
 	ErrDeleted = errors.New("regfast: the member was deleted at a registry")
+	// ErrMemberFailed means that a request was ended because its member is listed as failed. The member
+	// may have executed it.
+	ErrMemberFailed = errors.New("regfast: the member has failed")
+	// ErrMisdirected means that another member should serve a key.
+	ErrMisdirected = errors.New("regfast: misdirected request")
 	// ErrClosed means that the value or its client has been closed.
 	ErrClosed = errors.New("regfast: closed")
 )

@@ -258,7 +258,8 @@ func (r *Registration) SetHealth(err error) {
 	if err != nil {
 		output = cleanText(err.Error())
 	}
-	if netErr, ok := errors.AsType[net.Error](err); ok && netErr.Timeout() {
+	var netErr net.Error
+	if errors.As(err, &netErr) && netErr.Timeout() {
 		failure = failureTimeout
 	}
 	r.mu.update(func() {

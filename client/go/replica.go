@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -118,11 +119,13 @@ type replica struct {
 	mu       monitor
 	view     atomic.Pointer[view] // is written with mu held
 	trackers map[*Tracker]bool
+	waiters  map[*failureWaiter]bool
 }
 
 func (c *Client) startReplica(group string) *replica {
 	ctx, cancel := context.WithCancel(c.ctx)
 	r := &replica{client: c, group: group, cancel: cancel, done: make(chan struct{}), trackers: map[*Tracker]bool{}}
+	r.waiters = map[*failureWaiter]bool{}
 	r.view.Store(&view{})
 	r.expiry = time.AfterFunc(c.options.StaleAfter, func() { r.change(func(*view) {}) })
 	c.tasks.Go(func() {
@@ -147,6 +150,7 @@ func (r *replica) change(edit func(*view)) *view {
 	}
 	r.view.Store(&v)
 	if v.snapshot != old.snapshot || v.state != old.state || v.state != old.stateNow() || v.err != old.err {
+		maps.DeleteFunc(r.waiters, func(w *failureWaiter, _ bool) bool { return w.check(&v) })
 		r.mu.broadcast()
 	}
 	return old

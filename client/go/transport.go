@@ -5,9 +5,13 @@ package regfast
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
-	"net"
+	"io"
+	"math/rand/v2"
 	"net/http"
+	"slices"
+	"strconv"
 	"sync"
 	"time"
 )
@@ -42,79 +46,217 @@ func MatchOptionsFromContext(ctx context.Context) MatchOptions {
 // A Transport is an [http.RoundTripper] that sends each request for the host GROUP, as in
 // "http://web/cart", to the owner of its key. The Host header stays the same. Requests for other
 // hosts, as after a redirect, go to [http.DefaultTransport]. Do not change its fields after first use.
+//
+// A request that is still waiting for a connection when its key moves goes to the new owner.
+//
+// When a member is listed as failed, its requests, response bodies and upgraded connections end with
+// [ErrMemberFailed]. A request without a response goes to the new owner instead if net/http considers it
+// idempotent: GET, HEAD, OPTIONS, TRACE, or any method with the header Idempotency-Key. Requests at a
+// member that only drains, leaves or loses the key may finish. See [Watch.AfterFailure].
+//
+// A request that [Middleware] refuses is repeated, whatever its method, for up to the client's StaleAfter.
+// After that, the caller gets the refusal. A body that has been sent is repeated only if the request has
+// GetBody, which [http.NewRequest] sets for a body in memory.
 type Transport struct {
 	// Watch follows the group. It is required.
 	Watch *Watch
 
-	// Key returns the key of a request whose context has none from WithKey. If it is nil, such a
-	// request fails with ErrInvalid.
+	// Key returns the key of a request whose context has none from WithKey. If the result is empty, the
+	// request goes to a random member, by weight. If Key is nil, such a request fails with ErrInvalid.
 	Key func(*http.Request) string
 
 	// Base sends the requests to the members. The default uses no proxy, keeps idle connections to any
-	// number of members, and expects the group's name in their certificates. In an [http.Transport] of
-	// your own, set TLSClientConfig.ServerName, or it expects each member's address there.
+	// number of members, expects the group's name in their certificates, and closes an HTTP/2 connection
+	// that is silent for 30 seconds despite a ping. In an [http.Transport] of your own, set
+	// TLSClientConfig.ServerName and HTTP2.SendPingTimeout for the last two.
+	//
+	// A request fails with ErrInvalid if Base would pass it to a proxy without a tunnel. An
+	// [http.Transport] whose Proxy exempts the group's name, as by NO_PROXY, reaches the members directly.
 	Base http.RoundTripper
 
-	once        sync.Once
-	defaultBase *http.Transport
+	once   sync.Once
+	direct *http.Transport // the default Base, or a copy of Base without its proxy; may be nil
 }
 
 func (t *Transport) base() http.RoundTripper {
+	t.once.Do(t.makeDirect)
 	if t.Base != nil {
 		return t.Base
 	}
-	t.once.Do(func() {
-		t.defaultBase = &http.Transport{
-			DialContext:         (&net.Dialer{Timeout: 30 * time.Second}).DialContext,
+	return t.direct
+}
+
+func (t *Transport) makeDirect() {
+	if base, ok := t.Base.(*http.Transport); ok && base.Proxy != nil {
+		t.direct = base.Clone()
+		t.direct.Proxy = nil
+	} else if t.Base == nil {
+		t.direct = &http.Transport{
+			DialContext:         dialMember,
 			TLSClientConfig:     &tls.Config{ServerName: t.Watch.replica.group},
 			TLSHandshakeTimeout: 10 * time.Second,
 			ForceAttemptHTTP2:   true,
+			HTTP2:               &http.HTTP2Config{SendPingTimeout: 15 * time.Second, PingTimeout: 15 * time.Second},
 			MaxIdleConnsPerHost: 64,
 			IdleConnTimeout:     90 * time.Second,
 		}
-	})
-	return t.defaultBase
+	}
 }
 
-// RoundTrip implements [http.RoundTripper]. It does not repeat a request at another member.
+// maxDeliveries keeps a request that crashes its member from crashing the whole group. A refusal or a dial
+// that ends is no delivery.
+const maxDeliveries = 2
+
+// RoundTrip implements [http.RoundTripper].
 func (t *Transport) RoundTrip(request *http.Request) (*http.Response, error) {
 	if request.URL.Hostname() != t.Watch.replica.group {
 		return http.DefaultTransport.RoundTrip(request)
 	}
-	owner, err := t.match(request)
+	r, err := t.newRoute(request)
 	if err != nil {
-		if request.Body != nil {
-			request.Body.Close()
-		}
+		closeBody(request.Body)
 		return nil, err
 	}
-	// Connections are pooled by URL, so a dialer could not choose the owner.
-	routed := request.Clone(request.Context())
-	if routed.Host == "" {
-		routed.Host = request.URL.Host
+	ctx, body := request.Context(), request.Body
+	var refusals refusals
+	for deliveries := 0; ; {
+		var base http.RoundTripper
+		if r.Choice, err = t.Watch.MatchWith(ctx, r.key, r.options); err == nil {
+			base, err = t.baseFor(request, r.Addr)
+		}
+		if err != nil {
+			closeBody(body)
+			return nil, err
+		}
+		a := newAttempt(ctx, r)
+		response, err := a.send(base, request, body)
+		if err != nil {
+			if !a.isUnsent() {
+				deliveries++
+			}
+			if deliveries == maxDeliveries || !a.mayRepeat(request, err) {
+				if a.body != nil {
+					a.body.release()
+				}
+				return nil, err
+			}
+		} else if !isRefused(response) || a.body != nil || !refusals.wait(ctx, r, response) {
+			return response, nil
+		}
+		if hasBody(request) && request.GetBody != nil {
+			if body, err = request.GetBody(); err != nil {
+				return nil, fmt.Errorf("regfast: cannot repeat the request: GetBody: %w", err)
+			}
+		}
 	}
-	routed.URL.Host = owner.Addr
-	response, err := t.base().RoundTrip(routed)
-	if err == nil {
-		response.Request = request
-	}
-	return response, err
 }
 
-func (t *Transport) match(request *http.Request) (Choice, error) {
-	key, ok := KeyFromContext(request.Context())
-	if !ok {
-		if t.Key == nil {
-			return Choice{}, fmt.Errorf("%w: the request has no key; use WithKey, or set Transport.Key", ErrInvalid)
-		}
-		key = t.Key(request)
+// mayRepeat reports whether a request should go to another member after an error.
+func (a *attempt) mayRepeat(request *http.Request, err error) bool {
+	if request.Context().Err() != nil || a.body != nil && !a.body.isIntact() {
+		return false
 	}
-	return t.Watch.MatchWith(request.Context(), key, MatchOptionsFromContext(request.Context()))
+	isSafe := a.isUnsent() || a.abandoned() != nil && isIdempotent(request)
+	return isSafe && (errors.Is(err, errMoved) || a.hasMoved(request.Context()))
+}
+
+func isIdempotent(request *http.Request) bool {
+	_, hasKey := request.Header["Idempotency-Key"]
+	_, hasOldKey := request.Header["X-Idempotency-Key"]
+	return hasKey || hasOldKey || slices.Contains([]string{"", "GET", "HEAD", "OPTIONS", "TRACE"}, request.Method)
+}
+
+func hasBody(request *http.Request) bool { return request.Body != nil && request.Body != http.NoBody }
+
+func closeBody(body io.Closer) {
+	if body != nil {
+		body.Close()
+	}
+}
+
+// refusals paces the repetitions of one request while its client and a member disagree about the owner.
+type refusals struct {
+	count    int
+	deadline time.Time
+}
+
+// wait discards a refusal, and waits until either copy of the group may have caught up. It returns false,
+// and leaves the response alone, once they have disagreed for longer than a current copy can lag.
+func (f *refusals) wait(ctx context.Context, r route, response *http.Response) bool {
+	if f.count == 0 {
+		f.deadline = time.Now().Add(r.watch.replica.client.options.StaleAfter)
+	}
+	left := time.Until(f.deadline)
+	if left <= 0 {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, min(left, backoff(f.count, 10*time.Millisecond, time.Second)))
+	defer cancel()
+	f.count++
+	_, _ = io.CopyN(io.Discard, response.Body, 4096) // so that the connection can be used again
+	response.Body.Close()
+	r.awaitMove(ctx)
+	return true
+}
+
+// A route has the key of a request, and the member that was last chosen for it.
+type route struct {
+	Choice
+	watch   *Watch
+	key     string
+	options MatchOptions
+}
+
+func (t *Transport) newRoute(request *http.Request) (route, error) {
+	key, ok := KeyFromContext(request.Context())
+	r := route{watch: t.Watch, key: key, options: MatchOptionsFromContext(request.Context())}
+	if ok {
+		return r, nil
+	}
+	if t.Key == nil {
+		return r, fmt.Errorf("%w: the request has no key; use WithKey, or set Transport.Key", ErrInvalid)
+	}
+	if r.key = t.Key(request); r.key == "" {
+		r.key = strconv.FormatUint(rand.Uint64(), 36) // a random key respects weights and zones
+	}
+	return r, nil
+}
+
+// hasMoved reports whether the key no longer leads to the chosen member.
+func (r route) hasMoved(ctx context.Context) bool {
+	if r.IsOwner {
+		owner, err := r.watch.MatchWith(ctx, r.key, MatchOptions{Zone: r.options.Zone})
+		return errors.Is(err, ErrNotFound) || err == nil && owner.Addr != r.Addr
+	}
+	// A hot key has no single member, and looking it up again would count as load.
+	s := r.watch.Snapshot()
+	if s == nil {
+		return false
+	}
+	if m := s.Member(r.ID); m != nil {
+		return !m.InRing || m.Addr != r.Addr
+	}
+	return s.owners.ring != nil // otherwise a registry has chosen the member, and may know more than the copy
+}
+
+// awaitMove reports whether the key has moved before ctx ended.
+func (r route) awaitMove(ctx context.Context) bool {
+	for changed := r.watch.Changed(); !r.hasMoved(ctx); changed = r.watch.Changed() {
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return true
 }
 
 // CloseIdleConnections closes the idle connections to members. [http.Client] calls it.
 func (t *Transport) CloseIdleConnections() {
 	if base, ok := t.base().(interface{ CloseIdleConnections() }); ok {
 		base.CloseIdleConnections()
+	}
+	if t.direct != nil {
+		t.direct.CloseIdleConnections()
 	}
 }

@@ -3,10 +3,14 @@
 package regfast_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"testing"
 
 	"regfast"
@@ -56,4 +60,68 @@ func TestTransport(t *testing.T) {
 	}
 	outside := serve("outside")
 	check(Must(get("key", "http://web/?to=http://"+outside)), "outside "+outside+" http://"+outside)
+}
+
+func TestRequestWithAnEmptyKeyGoesToAnyMember(t *testing.T) {
+	s, served := newSite(t), map[string]bool{}
+	for _, id := range []string{"a", "b", "c"} {
+		s.serve(id, echo(id))
+	}
+	for range 100 {
+		served[s.fetch(s.request("GET", "", nil))] = true
+	}
+	wantPrefix(t, fmt.Sprint(served), "map[a:true b:true c:true]")
+}
+
+// A wrapper hides the type of a transport, as instrumentation does.
+type wrapper struct{ http.RoundTripper }
+
+func TestRequestIsNotPassedToAProxy(t *testing.T) {
+	s := newSite(t)
+	member, proxy := httptest.NewServer(echo("member")), httptest.NewServer(echo("proxy"))
+	defer member.Close()
+	defer proxy.Close()
+	join(s.ctx, s.Client(), regfast.Service{Group: "web", ID: "a", Addr: "member.test:80"}) // loopback has no proxy
+	AwaitRing(t, s.watch, "a")
+	base := func(proxyOf func(*http.Request) (*url.URL, error)) *http.Transport {
+		servers := map[string]*httptest.Server{"member.test:80": member, "proxy.test:3128": proxy}
+		return &http.Transport{Proxy: proxyOf, DialContext: func(_ context.Context, network, addr string) (net.Conn, error) {
+			return net.Dial(network, servers[addr].Listener.Addr().String())
+		}}
+	}
+	check := func(base http.RoundTripper, want string) {
+		t.Helper()
+		s.transport = &regfast.Transport{Watch: s.watch, Key: keyOf, Base: base}
+		for range 20 {
+			wantPrefix(t, s.fetch(s.request("GET", "key", nil)), want)
+		}
+	}
+	const refusal = "regfast: invalid argument: an HTTP proxy cannot reach the owner of a key: " +
+		"Transport.Base sends requests for member.test:80 to proxy.test:3128"
+	check(base(http.ProxyFromEnvironment), "member") // TestMain exempts the group
+	check(base(http.ProxyURL(Must(url.Parse("http://proxy.test:3128")))), refusal)
+	check(wrapper{base(http.ProxyFromEnvironment)}, refusal)
+	check(wrapper{base(nil)}, "member")
+}
+
+func TestSnapshotMatch(t *testing.T) {
+	ctx, client := begin(t), Start(t, 1).Client()
+	watch := Must(client.Watch("web"))
+	a, b := join(ctx, client, service("a")), join(ctx, client, service("b"))
+	AwaitRing(t, watch, "a", "b")
+	both, want := watch.Snapshot(), Must(client.MatchMany(ctx, "web", keys(100)[3:]))
+	Check(errors.Join(a.Close(), b.Close()))
+	AwaitRing(t, watch)
+	for i, key := range keys(100)[3:] {
+		if got := Must(both.Match(key)); got != both.Member(want[i].ID) {
+			t.Fatalf("%s: got %+v, want %+v", key, got, want[i])
+		}
+	}
+	wantError(t, errOf(watch.Snapshot().Match("key")), regfast.ErrNotFound)
+
+	other := service("c")
+	other.Placement = "nginx"
+	join(ctx, client, other)
+	AwaitRing(t, watch, "c")
+	wantError(t, errOf(watch.Snapshot().Match("key")), errors.ErrUnsupported)
 }

@@ -4,6 +4,7 @@ package regfastgrpc
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"sync/atomic"
@@ -24,8 +25,8 @@ type balancerBuilder struct{}
 
 func (balancerBuilder) Name() string { return Name }
 
-func (balancerBuilder) Build(cc balancer.ClientConn, _ balancer.BuildOptions) balancer.Balancer {
-	return &ownerBalancer{cc: cc}
+func (balancerBuilder) Build(cc balancer.ClientConn, options balancer.BuildOptions) balancer.Balancer {
+	return &ownerBalancer{cc: cc, options: options}
 }
 
 // An ownerBalancer has a backend for each member in the ring. The ring never depends on which of them
@@ -33,7 +34,8 @@ func (balancerBuilder) Build(cc balancer.ClientConn, _ balancer.BuildOptions) ba
 //
 // gRPC calls its methods and the listeners of its backends one at a time.
 type ownerBalancer struct {
-	cc balancer.ClientConn
+	cc      balancer.ClientConn
+	options balancer.BuildOptions
 	picker
 }
 
@@ -50,13 +52,13 @@ func (b *backend) serves(m *regfast.Member) bool {
 }
 
 func (b *ownerBalancer) UpdateClientConnState(state balancer.ClientConnState) error {
-	watch, ok := state.ResolverState.Attributes.Value(watchKey{}).(*regfast.Watch)
+	g, ok := state.ResolverState.Attributes.Value(groupKey{}).(group)
 	if !ok {
 		b.ResolverError(errors.New("regfast: this policy needs the target regfast:///GROUP and WithResolver"))
 		return balancer.ErrBadResolverState
 	}
 	old := b.backends
-	b.picker = picker{watch, watch.Snapshot(), map[string]*backend{}}
+	b.picker = picker{g, cmp.Or(g.watch.Snapshot(), g.lastCopy), map[string]*backend{}}
 	if b.snapshot != nil {
 		for _, m := range b.snapshot.Members {
 			if !m.InRing {
@@ -91,8 +93,10 @@ func (b *ownerBalancer) add(m *regfast.Member) (err error) {
 			b.publish()
 		}
 	}
+	//lint:ignore SA1019 The replacement, an attribute of the address, needs credentials that know it.
+	options := balancer.NewSubConnOptions{StateListener: listener, CredsBundle: newBundle(b.options, b.watch, m)}
 	//lint:ignore SA1019 Only the use of several addresses is deprecated.
-	be.conn, err = b.cc.NewSubConn([]resolver.Address{{Addr: m.Addr}}, balancer.NewSubConnOptions{StateListener: listener})
+	be.conn, err = b.cc.NewSubConn([]resolver.Address{{Addr: m.Addr}}, options)
 	if err == nil {
 		b.backends[m.ID] = be
 	}
@@ -136,9 +140,22 @@ func (b *ownerBalancer) Close() {
 
 // A picker never changes once it is published.
 type picker struct {
-	watch    *regfast.Watch
+	group
 	snapshot *regfast.Snapshot   // from which backends was made; may be nil
 	backends map[string]*backend // by id
+}
+
+// match blocks only for a placement that a registry must compute, and then delays only this call.
+func (p *picker) match(ctx context.Context, key string) (regfast.Owner, error) {
+	if p.snapshot != p.lastCopy {
+		choice, err := p.watch.MatchWith(ctx, key, regfast.MatchOptionsFromContext(ctx))
+		return choice.Owner, err
+	}
+	m, err := p.snapshot.Match(key)
+	if err != nil {
+		return regfast.Owner{}, err
+	}
+	return regfast.Owner{ID: m.ID, Addr: m.Addr}, nil
 }
 
 // Pick returns errors without a status where gRPC should retry the call, or let it wait for ready.
@@ -150,8 +167,7 @@ func (p *picker) Pick(info balancer.PickInfo) (result balancer.PickResult, err e
 	if p.snapshot == nil {
 		return result, cmp.Or(p.watch.Err(), balancer.ErrNoSubConnAvailable)
 	}
-	// This blocks only for a placement that a registry must compute, and then delays only this call.
-	owner, err := p.watch.MatchWith(info.Ctx, key, regfast.MatchOptionsFromContext(info.Ctx))
+	owner, err := p.match(info.Ctx, key)
 	if errors.Is(err, regfast.ErrInvalid) {
 		return result, status.Error(codes.Internal, err.Error())
 	}

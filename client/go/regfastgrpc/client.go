@@ -9,8 +9,10 @@ package regfastgrpc
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/attributes"
@@ -31,23 +33,33 @@ const serviceConfig = `{
 	}}]
 }`
 
-// WithResolver lets a channel dial "regfast:///GROUP". The client watches the group from the first
-// call until the client is closed, so a channel that has been idle needs no registry to resume.
+// WithResolver lets a channel dial "regfast:///GROUP". The client watches the group until the channel is
+// closed or becomes idle. If no registry answers when an idle channel resumes, it uses its last copy of the
+// group. To keep that copy up to date, turn idleness off with [grpc.WithIdleTimeout].
 //
 // The channel connects to members on demand, and without a proxy. With TLS it expects the group's name
 // in their certificates; [grpc.WithAuthority] sets another. A call without a key fails with INTERNAL.
 //
+// When a member is listed as failed, its calls and streams end with UNAVAILABLE. Those at a member that
+// only drains, leaves or loses the key may finish. On Linux, a connection also ends if the member's host
+// acknowledges nothing for 30 seconds, unless [grpc.WithKeepaliveParams] sets another limit.
+//
 // A call that fails with UNAVAILABLE is retried four times, and may so run twice if a connection breaks.
 // For other rules, use [grpc.WithDisableServiceConfig] and a default config with the policy [Name].
 func WithResolver(client *regfast.Client) grpc.DialOption {
-	return grpc.WithResolvers(resolverBuilder{client})
+	return grpc.WithResolvers(&resolverBuilder{client: client})
 }
 
-type resolverBuilder struct{ client *regfast.Client }
+// gRPC closes a resolver in the same way whether its channel is closed or idle. So the resolver always
+// ends its watch, and leaves the last copy in the builder, which is freed with the channels.
+type resolverBuilder struct {
+	client     *regfast.Client
+	lastCopies sync.Map // *regfast.Snapshot by group
+}
 
-func (resolverBuilder) Scheme() string { return Name }
+func (*resolverBuilder) Scheme() string { return Name }
 
-func (b resolverBuilder) Build(target resolver.Target, cc resolver.ClientConn, _ resolver.BuildOptions) (resolver.Resolver, error) {
+func (b *resolverBuilder) Build(target resolver.Target, cc resolver.ClientConn, _ resolver.BuildOptions) (resolver.Resolver, error) {
 	if target.URL.Host != "" {
 		return nil, fmt.Errorf("regfast: target %q: expected regfast:///GROUP, with three slashes", &target.URL)
 	}
@@ -57,7 +69,15 @@ func (b resolverBuilder) Build(target resolver.Target, cc resolver.ClientConn, _
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	r := &groupResolver{cancel: cancel}
-	r.running.Go(func() { follow(ctx, watch, cc) })
+	r.running.Go(func() {
+		defer watch.Close()
+		stored, _ := b.lastCopies.Load(target.Endpoint())
+		last, _ := stored.(*regfast.Snapshot)
+		follow(ctx, watch, last, cc)
+		if s := watch.Snapshot(); s != nil {
+			b.lastCopies.Store(target.Endpoint(), s)
+		}
+	})
 	return r, nil
 }
 
@@ -73,17 +93,31 @@ func (r *groupResolver) Close() {
 	r.running.Wait()
 }
 
-type watchKey struct{}
+// resumeTimeout is how long a channel that has been idle waits for a registry before it uses its last copy.
+const resumeTimeout = 500 * time.Millisecond
 
-// follow notifies the balancer of each change. It passes the watch instead of addresses, which gRPC
-// would replace with that of a proxy.
-func follow(ctx context.Context, watch *regfast.Watch, cc resolver.ClientConn) {
-	state := resolver.State{
-		ServiceConfig: cc.ParseServiceConfig(serviceConfig),
-		Attributes:    attributes.New(watchKey{}, watch),
+// A group is what the resolver passes to the balancer. gRPC would replace addresses with that of a proxy.
+type group struct {
+	watch    *regfast.Watch
+	lastCopy *regfast.Snapshot // stands in until the watch has a copy; may be nil
+}
+
+type groupKey struct{}
+
+// follow notifies the balancer of each change.
+func follow(ctx context.Context, watch *regfast.Watch, lastCopy *regfast.Snapshot, cc resolver.ClientConn) {
+	if lastCopy != nil {
+		limited, cancel := context.WithTimeout(ctx, resumeTimeout)
+		_, _ = watch.Next(limited, nil)
+		cancel()
 	}
+	config := cc.ParseServiceConfig(serviceConfig)
 	for ctx.Err() == nil {
 		changed := watch.Changed()
+		if watch.Snapshot() != nil || errors.Is(watch.Err(), regfast.ErrClosed) {
+			lastCopy = nil
+		}
+		state := resolver.State{ServiceConfig: config, Attributes: attributes.New(groupKey{}, group{watch, lastCopy})}
 		_ = cc.UpdateState(state) // the balancer accepts every state
 		select {
 		case <-changed:

@@ -4,7 +4,6 @@ package regfastgrpc
 
 import (
 	"context"
-	"slices"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -27,34 +26,18 @@ type Option int
 
 const (
 	// AcceptZone also accepts the keys that the member owns within its zone.
-	AcceptZone Option = iota + 1
+	AcceptZone = Option(regfast.AcceptZone)
 	// AcceptSpread accepts all keys while the member is in the ring. Only a client knows which are hot.
-	AcceptSpread
+	AcceptSpread = Option(regfast.AcceptSpread)
 )
 
-// isAccepted reports whether an option covers a key that the member does not own.
-func isAccepted(ctx context.Context, member *regfast.Registration, key string, options []Option) bool {
-	self := member.Member()
-	watch, err := member.Watch()
-	switch {
-	case err != nil || self == nil || !self.InRing:
-		return false
-	case slices.Contains(options, AcceptSpread):
-		return true
-	case slices.Contains(options, AcceptZone):
-		choice, err := watch.MatchWith(ctx, key, regfast.MatchOptions{Zone: self.Zone()})
-		return err == nil && choice.ID == self.ID
-	}
-	return false
-}
-
 func checkOwner(ctx context.Context, member *regfast.Registration, key string, options []Option) error {
-	ownership, err := member.Ownership(ctx, key)
-	if err != nil {
-		return status.Error(codes.Unavailable, err.Error())
+	accept := make([]regfast.Accept, len(options))
+	for i, option := range options {
+		accept[i] = regfast.Accept(option)
 	}
-	if !ownership.Mine && !isAccepted(ctx, member, key, options) {
-		return status.Errorf(codes.Unavailable, "regfast: the key belongs to %q at %s; retry", ownership.ID, ownership.Addr)
+	if err := member.CheckOwner(ctx, key, accept...); err != nil {
+		return status.Error(codes.Unavailable, err.Error())
 	}
 	return nil
 }

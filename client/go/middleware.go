@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: MIT
+
+package regfast
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+)
+
+// misdirectedHeader tells a refusal from a 421 of the application, whose handler may have had effects.
+const misdirectedHeader = "Regfast-Misdirected"
+
+// An Accept lets a member serve keys that it does not own, for clients that use [MatchOptions].
+type Accept int
+
+const (
+	// AcceptZone also accepts the keys that the member owns within its zone.
+	AcceptZone Accept = iota + 1
+	// AcceptSpread accepts all keys while the member is in the ring. Only a client knows which are hot.
+	AcceptSpread
+)
+
+// CheckOwner returns nil if this member should serve a key, and [ErrMisdirected] if another one should.
+// Otherwise it fails as [Registration.Ownership] does. While the registries are unreachable, it goes by
+// the last copy of the group. During a handover, a key belongs to the sender.
+func (r *Registration) CheckOwner(ctx context.Context, key string, accept ...Accept) error {
+	ownership, err := r.Ownership(ctx, key)
+	if err != nil || ownership.Mine || r.isAccepted(ctx, key, accept) {
+		return err
+	}
+	return fmt.Errorf("%w: the key belongs to %q at %s; retry", ErrMisdirected, ownership.ID, ownership.Addr)
+}
+
+// isAccepted reports whether an option covers a key that the member does not own.
+func (r *Registration) isAccepted(ctx context.Context, key string, accept []Accept) bool {
+	self := r.Member()
+	watch, err := r.Watch()
+	switch {
+	case err != nil || self == nil || !self.InRing:
+		return false
+	case slices.Contains(accept, AcceptSpread):
+		return true
+	case slices.Contains(accept, AcceptZone):
+		choice, err := watch.MatchWith(ctx, key, MatchOptions{Zone: self.Zone()})
+		return err == nil && choice.ID == self.ID
+	}
+	return false
+}
+
+// Middleware passes a request to next only if [Registration.CheckOwner] accepts its key. keyOf returns
+// the key, or "" for a request that any member may serve, such as a health check or a transfer. The token
+// needs the grant read.
+//
+// Other requests get the status 421 with the header "Regfast-Misdirected: 1", and a [Transport] repeats
+// them at the owner. A member that cannot find the owner, as before its first copy, answers 503.
+// A request that has reached next may finish, even if its key moves.
+func Middleware(member *Registration, keyOf func(*http.Request) string, next http.Handler, accept ...Accept) http.Handler {
+	_, _ = member.Watch() // starts it ahead of the requests, which report any error
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var err error
+		if key := keyOf(r); key != "" {
+			err = member.CheckOwner(r.Context(), key, accept...)
+		}
+		// The replies name no address, since a proxy may pass them to a visitor.
+		switch {
+		case err == nil:
+			next.ServeHTTP(w, r)
+		case isNotOwner(err):
+			w.Header().Set(misdirectedHeader, "1")
+			w.Header().Set("Cache-Control", "no-store")
+			http.Error(w, "regfast: this member does not own the key; retry at its owner", http.StatusMisdirectedRequest)
+		default:
+			http.Error(w, "regfast: this member cannot find the owner of the key; see its log", http.StatusServiceUnavailable)
+		}
+	})
+}
+
+// isNotOwner includes a member whose copy has an empty ring, and one whose registration has ended.
+func isNotOwner(err error) bool {
+	return errors.Is(err, ErrMisdirected) || errors.Is(err, ErrNotFound) ||
+		errors.Is(err, ErrClosed) || errors.Is(err, ErrDeleted)
+}
+
+func isRefused(response *http.Response) bool {
+	return response.StatusCode == http.StatusMisdirectedRequest && response.Header.Get(misdirectedHeader) == "1"
+}

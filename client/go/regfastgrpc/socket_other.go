@@ -1,0 +1,9 @@
+// SPDX-License-Identifier: MIT
+
+//go:build !linux
+
+package regfastgrpc
+
+import "net"
+
+func limitSilence(net.Conn) {}
