@@ -6,10 +6,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -354,4 +356,55 @@ func TestTheGossipPortIsRefusedWithTheRemedy(t *testing.T) {
 			})
 		}
 	}
+}
+
+// holdConnections accepts connections at a new address and never answers. It counts the open ones.
+func holdConnections(t *testing.T) (addr string, open *atomic.Int32) {
+	listener, open := Must(net.Listen("tcp", NewIP()+":0")), new(atomic.Int32)
+	t.Cleanup(func() { listener.Close() })
+	go func() {
+		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+			open.Add(1)
+			go func() {
+				io.Copy(io.Discard, conn)
+				open.Add(-1)
+				conn.Close()
+			}()
+		}
+	}()
+	return listener.Addr().String(), open
+}
+
+func TestRepeatedSearchesDelayNoLookup(t *testing.T) {
+	ctx, cluster := begin(t), Start(t, 2)
+	silent, open := holdConnections(t)
+	cluster.Options.InOrder = true
+	client := cluster.Client(cluster.Addrs[0], silent)
+	cluster.Signal(1, syscall.SIGKILL)
+	Until(t, "the registry is alone", func() bool {
+		owner, _ := client.Match(ctx, "registry-group", "")
+		return owner.State == regfast.Alone
+	})
+	// A caller that waits for a search never sees its connection.
+	Until(t, "the first search has ended", func() bool { return open.Load() == 0 })
+	Until(t, "a search runs between two lookups", func() bool {
+		Must(client.Match(ctx, "registry-group", ""))
+		time.Sleep(50 * time.Millisecond)
+		return open.Load() > 0
+	})
+}
+
+// It is not parallel, because it replaces the resolver.
+func TestSilentNameServerDelaysNoFailover(t *testing.T) {
+	cluster, released := Start(t, 1), make(chan struct{})
+	defer func(resolver *net.Resolver) { net.DefaultResolver = resolver }(net.DefaultResolver)
+	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
+		<-released
+		return nil, net.ErrClosed
+	}}
+	cluster.Options.InOrder = true
+	client := cluster.Client("registry.test", cluster.Addrs[0])
+	defer client.Close()
+	defer close(released)
+	Must(client.Match(t.Context(), "registry-group", ""))
 }

@@ -121,10 +121,11 @@ func (t target) resolve(ctx context.Context) ([]target, error) {
 		return nil, nil
 	}
 	host, port, _ := net.SplitHostPort(t.addr) // parseTarget has checked it
-	ips, err := net.DefaultResolver.LookupHost(ctx, host)
+	// Unlike LookupHost, this returns when ctx is canceled, even if the name server is silent.
+	ips, err := net.DefaultResolver.LookupIPAddr(ctx, host)
 	var targets []target
 	for _, ip := range ips[:min(len(ips), maxGiven)] {
-		t.addr = net.JoinHostPort(ip, port)
+		t.addr = net.JoinHostPort(ip.String(), port)
 		targets = append(targets, t)
 	}
 	return targets, err

@@ -181,6 +181,10 @@ const (
 	otherGroups    = ""
 )
 
+// isRecent reports whether the outage that the search has found may still last. The search is then
+// repeated in the background, because it waits for dead hosts and will probably find nothing better.
+func (s settlement) isRecent() bool { return time.Since(s.until) < time.Minute }
+
 // lookup sends a query on the shared connection. If the answer is late or not current, it has the
 // client search for a better connection, and sends the query again.
 func (c *Client) lookup(ctx context.Context, q query) (answer, error) {
@@ -202,7 +206,14 @@ func (c *Client) lookup(ctx context.Context, q query) (answer, error) {
 			o.value, o.state, o.err = q.send(ctx, cn)
 			hedge.Stop()
 			isBestKnown := settled.rank > rankNoReply && o.rank() >= settled.rank
-			if o.state == Current || isBestKnown && (isSettled || isSearching) {
+			switch {
+			case o.state == Current:
+				c.unsettle(q.group, settled)
+				return o.value, o.failure()
+			case isBestKnown && (isSettled || isSearching):
+				return o.value, o.failure()
+			case isBestKnown && settled.rank >= rankAnswer && settled.isRecent():
+				c.replace(cn, q)
 				return o.value, o.failure()
 			}
 		} else if isSettled && settled.err != nil {
@@ -242,6 +253,16 @@ func (c *Client) replace(old *conn, q query) <-chan struct{} {
 	return c.searching
 }
 
+// unsettle forgets the group's settlement, so that a lookup waits for the first search of a new outage.
+func (c *Client) unsettle(group string, settled settlement) {
+	if settled.until.IsZero() {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.settled, group)
+}
+
 // settle ends a search, and keeps its connection for the following lookups.
 func (c *Client) settle(group string, o outcome[answer]) {
 	c.mu.Lock()
@@ -258,7 +279,7 @@ func (c *Client) settle(group string, o outcome[answer]) {
 	} else if o.conn != nil {
 		period = 2 * time.Second
 	}
-	maps.DeleteFunc(c.settled, func(g string, s settlement) bool { return g == group || now.After(s.until) })
+	maps.DeleteFunc(c.settled, func(g string, s settlement) bool { return g == group || !s.isRecent() })
 	if len(c.settled) >= maxSettlements {
 		group = otherGroups
 	}
