@@ -22,6 +22,7 @@ includes libregfast.so.0; other installations use the system's copy. To use a di
 environment variable REGFAST_LIBRARY to its path.
 """
 
+from ._asgi import ASGIMiddleware
 from ._async_client import AsyncClient
 from ._changes import Change
 from ._client import Client, watch
@@ -35,6 +36,7 @@ from ._values import Owner, Ownership, Reason, Source, WatchState
 from ._watch import Watch, WatchStatus
 
 __all__ = [
+    "ASGIMiddleware",
     "AsyncClient",
     "Change",
     "Choice",

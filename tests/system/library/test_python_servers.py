@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The recipes of docs/guides/python-servers.md, with the real servers."""
+import asyncio
 import collections
 import contextlib
 import http.client
@@ -28,12 +29,73 @@ def get(addr, key):
         return response.read().decode().strip('"')
 
 
-@pytest.mark.parametrize("server", COMMANDS)
-def test_a_rolling_restart_fails_no_request(regfast, cluster, server):
+def write_recipes(cluster):
     for module in "gunicorn", "uvicorn", "fastapi":
         pytest.importorskip(module)
     for name, text in re.findall(r"(?s)```python\n# (\S+)\n(.*?)```", PAGE):
         (cluster.dir / name).write_text(text)
+
+
+def test_the_middleware_refuses_the_keys_of_others_with_and_without_a_registry(regfast, cluster):
+    write_recipes(cluster)
+    registry = cluster.registry("-allow-leases")
+    registry.write("PUT", "/v1/groups/web/members/other", {"addr": "other:1", "ttl": 3600})
+    watch = cluster.enter(regfast.watch("web", registries=registry.addr, timeout=TIMEOUT_S))
+    port = cluster.reserve_port(cluster.ip)
+    cluster.start(sys.executable, "owned.py", "web-1", cluster.ip, port, cwd=cluster.dir,
+                  env={"REGFAST_REGISTRIES": registry.addr, "PYTHONDONTWRITEBYTECODE": 1})
+    until(lambda: watch.status.in_ring_count == 2)
+
+    def reply(key):
+        with contextlib.closing(http.client.HTTPConnection(cluster.ip, port, timeout=TIMEOUT_S)) as connection:
+            connection.request("GET", f"/{key}")
+            response = connection.getresponse()
+            return response.status, response.getheader("Regfast-Misdirected")
+
+    expected = {key: (200, None) if watch.match(key).id == "web-1" else (421, "1") for key in map(str, range(40))}
+    expected[""] = 404, None  # from the application
+    until(lambda: {key: reply(key) for key in expected} == expected)
+    registry.kill()
+    assert {key: reply(key) for key in expected} == expected
+
+
+def test_the_middleware_with_zones_spreading_websockets_and_no_copy(regfast, cluster):
+    registry = cluster.registry("-allow-leases")
+    for name, weight in {"a1": 1000, "a2": 1000, "b1": 1000, "a3": 0}.items():
+        registry.write("PUT", f"/v1/groups/web/members/{name}", {"addr": "h:1", "ttl": 3600, "weight": weight, "meta": {"zone": name[0]}})
+    watch = cluster.enter(regfast.watch("web", registries=registry.addr, timeout=TIMEOUT_S))
+    until(lambda: watch.status.members_count == 4)
+
+    def first_message(member, key, accept=None, watch=watch, **scope):
+        messages = []
+
+        async def send(message):
+            messages.append(message)
+
+        async def app(_scope, _receive, send):
+            await send({"type": "served"})
+
+        middleware = regfast.ASGIMiddleware(app, watch=watch, id=member, key=lambda scope: scope["key"], accept=accept)
+        asyncio.run(middleware({"type": "http", "key": key} | scope, None, send))
+        return messages[0].get("status", messages[0]["type"])
+
+    for key in map(str, range(40)):
+        owners = {watch.match(key).id, watch.match_with(key, zone="a").id}
+        assert first_message("a1", key, "zone") == ("served" if "a1" in owners else 421)
+        assert first_message("a1", key, "spread") == "served"
+        assert first_message("a3", key, "spread") == 421
+    assert first_message("a3", "key", type="websocket") == "websocket.close"
+    assert first_message("a3", "key", type="websocket", extensions={"websocket.http.response": {}}) == 421
+    assert first_message("a3", "key", type="lifespan") == first_message("a3", None) == "served"
+    empty = cluster.enter(regfast.watch("web", registries=f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}", timeout=0))
+    assert first_message("a1", "key", watch=empty) == 503
+    with pytest.raises(ValueError, match="expected 'zone'"):
+        first_message("a1", "key", "zones")
+
+
+@pytest.mark.parametrize("server", COMMANDS)
+def test_a_rolling_restart_fails_no_request(regfast, cluster, server):
+    write_recipes(cluster)
     registry = cluster.registry("-allow-leases")
     # A new registry would wait for 30 s before it confirms that a group is empty.
     registry.write("PUT", "/v1/groups/web/members/spare", {"addr": "spare:1", "weight": 0, "ttl": 3600})

@@ -1,0 +1,98 @@
+# SPDX-License-Identifier: MIT
+"""ASGI middleware that refuses the keys of other members."""
+
+from collections.abc import Awaitable, Callable, MutableMapping
+from typing import Any, Literal
+
+from ._library import Error
+from ._values import Member, WatchState
+from ._watch import Watch
+
+Message = MutableMapping[str, Any]  # also a scope
+Receive = Callable[[], Awaitable[Message]]
+Send = Callable[[Message], Awaitable[None]]
+Application = Callable[[Message, Receive, Send], Awaitable[None]]
+
+MISDIRECTED, UNAVAILABLE = 421, 503
+# The texts name no address, since a proxy may pass them to a visitor.
+TEXTS = {
+    MISDIRECTED: b"regfast: this member does not own the key; retry at its owner\n",
+    UNAVAILABLE: b"regfast: this member cannot find the owner of the key; it has no copy of its group\n",
+}
+
+
+class ASGIMiddleware:
+    """Passes a request or WebSocket to `app` only if the member `id` owns its key:
+
+        app.add_middleware(regfast.ASGIMiddleware, watch=regfast.watch("web"), id="web-1", key=key_of)
+
+    `key` gets the ASGI scope. It returns the key, or None or an empty key for a request that any
+    member may serve, such as a health check or a transfer. The caller closes `watch`.
+
+    Other requests get the status 421 with the header "Regfast-Misdirected: 1", on which the Go
+    module's Transport repeats them at the owner. Before the first copy of the group, the status is
+    503. While the registries are unreachable, the last copy decides. A request that has reached
+    `app` may finish, even if its key moves.
+
+    `accept` is for clients that use `match_with`. With "zone" the member also serves the keys that
+    it owns within its zone. With "spread" it serves all keys while it is in the ring.
+    """
+
+    def __init__(
+        self,
+        app: Application,
+        *,
+        watch: Watch,
+        id: str,
+        key: Callable[[Message], bytes | str | None],
+        accept: Literal["zone", "spread"] | None = None,
+    ) -> None:
+        if accept not in (None, "zone", "spread"):
+            raise ValueError(f"accept {accept!r}: expected 'zone', 'spread' or None")
+        if not callable(key):
+            raise TypeError(f"key {key!r}: expected a function that takes the ASGI scope")
+        self._app, self._watch, self._id, self._key, self._accept = app, watch, id, key, accept
+        self._self: tuple[int, Member | None] = (0, None)  # with the watch's count of updates
+
+    async def __call__(self, scope: Message, receive: Receive, send: Send) -> None:
+        key = self._key(scope) if scope["type"] in ("http", "websocket") else None
+        status = self._refusal(key) if key else None
+        if status is None:
+            await self._app(scope, receive, send)
+        else:
+            await refuse(scope, send, status)
+
+    def _refusal(self, key: bytes | str) -> int | None:
+        """Returns the status of the refusal, or None if this member should serve the key."""
+        try:
+            ownership = self._watch.ownership(self._id, key)
+            if ownership.is_mine or self._is_accepted(key):
+                return None
+            return MISDIRECTED if ownership.owner or self._watch.status.state is not WatchState.EMPTY else UNAVAILABLE
+        except Error:  # a forked child has got no copy
+            return UNAVAILABLE
+
+    def _is_accepted(self, key: bytes | str) -> bool:
+        member = self._member() if self._accept else None
+        if member is None or not member.in_ring:
+            return False
+        return self._accept == "spread" or self._watch.match_with(key, zone=member.meta.get("zone")).id == self._id
+
+    def _member(self) -> Member | None:
+        updates = self._watch.status.updates
+        if updates != self._self[0]:
+            self._self = updates, next((member for member in self._watch.members() if member.id == self._id), None)
+        return self._self[1]
+
+
+async def refuse(scope: Message, send: Send, status: int) -> None:
+    is_websocket = scope["type"] == "websocket"
+    if is_websocket and "websocket.http.response" not in (scope.get("extensions") or {}):
+        await send({"type": "websocket.close"})  # the server then answers 403
+        return
+    prefix = "websocket.http.response" if is_websocket else "http.response"
+    headers = [(b"content-type", b"text/plain"), (b"cache-control", b"no-store")]
+    if status == MISDIRECTED:
+        headers.append((b"regfast-misdirected", b"1"))
+    await send({"type": f"{prefix}.start", "status": status, "headers": headers})
+    await send({"type": f"{prefix}.body", "body": TEXTS[status]})
