@@ -98,6 +98,8 @@ struct rf_gossip_config {
     /* `bind` is a loopback address. Rebind to a free port on all addresses as soon as a member on
      * another host is seen. Do not use rf_gossip_bound with this. */
     bool widens_bind;
+    /* Complete a tag `addr` without a host with an address at which a TCP server listens. */
+    bool finds_server;
     /* On a name conflict, wait until the name is free instead of shutting down with
      * RF_GOSSIP_EVENT_NAME_LOST. A waiting node is not a member; peers keep the other node. */
     bool waits_for_name;

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"slices"
 	"strconv"
 	"time"
@@ -47,6 +46,7 @@ var errNotRegistered = fmt.Errorf("%w: not registered yet", ErrUnavailable)
 
 // fields has the parts of a lease that can change.
 type fields struct {
+	addr               string
 	weight, nextWeight int
 	isUnhealthy        bool
 	failure            uint8
@@ -90,10 +90,12 @@ func (w write) send(ctx context.Context, cn *conn, op uint8, request []byte) (wr
 func (r *Registration) put(ctx context.Context, cn *conn, hold bool) (write, ClusterState, error) {
 	const holdFlag, weightFlag, unhealthyFlag, holdUnconfirmedFlag = 1, 2, 4, 8
 	s := &r.service
+	if r.guess != nil {
+		r.updateAddr(cn)
+	}
 	r.mu.Lock()
-	r.fillHost(cn.socket.LocalAddr().(*net.TCPAddr).IP)
 	r.sequence++
-	w, addr := write{fields: r.fields, sequence: r.sequence, sent: time.Now()}, r.addr
+	w := write{fields: r.fields, sequence: r.sequence, sent: time.Now()}
 	r.mu.Unlock()
 
 	var flags uint8
@@ -109,7 +111,7 @@ func (r *Registration) put(ctx context.Context, cn *conn, hold bool) (write, Clu
 	if w.fields.isUnhealthy {
 		flags |= unhealthyFlag
 	}
-	b := append(le.AppendUint64(r.encodeIdentity(addr), w.sequence), flags)
+	b := append(le.AppendUint64(r.encodeIdentity(w.fields.addr), w.sequence), flags)
 	b = le.AppendUint16(b, uint16(max(w.fields.weight, 0)))
 	b = le.AppendUint16(b, uint16(s.TTL/time.Second))
 	b = le.AppendUint16(b, uint16(s.CloseGrace/time.Second))
@@ -128,23 +130,6 @@ func (r *Registration) put(ctx context.Context, cn *conn, hold bool) (write, Clu
 
 func (r *Registration) encodeIdentity(addr string) []byte {
 	return appendNames(le.AppendUint64(appendNames(nil, r.service.Group, r.service.ID), r.instance), addr)
-}
-
-// fillHost completes an address without a host, and keeps the result while this host still has it.
-func (r *Registration) fillHost(source net.IP) {
-	host, port, _ := net.SplitHostPort(r.service.Addr) // Register has checked it
-	addr := net.JoinHostPort(source.String(), port)
-	if host != "" && !net.ParseIP(host).IsUnspecified() || addr == r.addr {
-		return
-	}
-	if r.addr != r.service.Addr {
-		host, _, _ = net.SplitHostPort(r.addr)
-		if probe, err := net.ListenPacket("udp", net.JoinHostPort(host, "0")); err == nil {
-			probe.Close()
-			return
-		}
-	}
-	r.addr = addr
 }
 
 // newSearch returns a search that starts with the holder, and reaches all registries within a period.

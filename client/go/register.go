@@ -28,7 +28,8 @@ type Service struct {
 	ID string
 
 	// Addr is the HOST:PORT at which clients reach the member. If HOST is empty or unspecified, as in
-	// the address of a listener on all interfaces, the source address toward a registry is used.
+	// the address of a listener on all interfaces, this host's address toward the registries is used,
+	// unless a TCP server listens at PORT only on another address.
 	Addr string
 
 	// Weight is 1 to MaxWeight. With 0 the registry chooses the group's default, usually 1000.
@@ -127,6 +128,7 @@ type Registration struct {
 	cancel   context.CancelFunc
 	tasks    sync.WaitGroup
 	close    func() error
+	guess    *guess                // nil if Addr has a host
 	holder   *conn                 // belongs to renew, and afterwards to leave
 	watch    atomic.Pointer[Watch] // is opened on first use, with mu held
 	endJoin  func()                // ends the slow start, or the handover of the start
@@ -136,13 +138,13 @@ type Registration struct {
 	fields   fields // that the member should have
 	stored   fields // that a registry has last stored
 	tried    fields // that the last round has started with
-	addr     string
 	sequence uint64
 	expiry   time.Time // of the lease; zero until a registry has stored it
 	err      error
 	handover handoverState
 
 	awaitsWeight bool // nothing is sent until slow start has chosen the first weight
+	hasRecovered bool // from a failed check, and updateAddr has not noted that yet
 }
 
 var lastInstance struct {
@@ -177,8 +179,8 @@ func (c *Client) Register(s Service) (*Registration, error) {
 		instance: newInstance(),
 		log:      c.options.Logger.With("group", s.Group, "id", s.ID),
 		weighing: make(chan struct{}, 1),
-		fields:   fields{weight: cmp.Or(s.Weight, unset), nextWeight: unset},
-		addr:     s.Addr,
+		fields:   fields{addr: s.Addr, weight: cmp.Or(s.Weight, unset), nextWeight: unset},
+		guess:    newGuess(s.Addr),
 		err:      errNotRegistered,
 	}
 	if s.StartUnhealthy {
@@ -198,6 +200,9 @@ func (c *Client) Register(s Service) (*Registration, error) {
 		r.startRamp()
 	}
 	r.tasks.Go(r.renew)
+	if r.guess != nil {
+		r.tasks.Go(r.awaitServer)
+	}
 	return r, nil
 }
 
@@ -247,7 +252,7 @@ func (r *Registration) wait(ctx context.Context, isDone func() bool) (err error)
 func (r *Registration) Addr() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.addr
+	return r.fields.addr
 }
 
 // SetHealth reports the result of the service's own check, and returns at once. After an error the
@@ -263,6 +268,7 @@ func (r *Registration) SetHealth(err error) {
 		failure = failureTimeout
 	}
 	r.mu.update(func() {
+		r.hasRecovered = r.hasRecovered || r.fields.isUnhealthy && err == nil
 		r.fields.isUnhealthy, r.fields.output = err != nil, output
 		if err == nil || r.fields.failure != failureNeverPassed {
 			r.fields.failure = failure

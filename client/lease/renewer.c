@@ -6,11 +6,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
-#include <sys/socket.h>
 #include <unistd.h>
 
 #include "client/connection/registries.h"
 #include "client/lease/attempt.h"
+#include "client/lease/guess.h"
 #include "core/base/backoff.h"
 #include "core/base/clock.h"
 #include "core/base/list.h"
@@ -47,8 +47,7 @@ struct rf_lease_renewer {
     char output[NAME_SIZE];
     const char *meta; /* the user's; with a next weight, the request has `next_meta` */
     char next_meta[RF_META_TEXT_SIZE];
-    uint16_t own_port;     /* not 0: the host of `addr` is that of `own` */
-    struct rf_address own; /* empty before the first connection */
+    struct rf_lease_guess guess; /* port 0: `addr` was given with its host */
 
     int state;              /* enum regfast_registration_state */
     struct rf_error status; /* see rf_lease_renewer_status */
@@ -329,33 +328,15 @@ static void on_reply(struct rf_lease_renewer *renewer, struct rf_lease_attempt *
     }
 }
 
-/* Whether the host still has this address. */
-static bool is_own(const struct rf_address *address)
+/* Fills in an empty host. Returns whether the address has changed. */
+static bool update_addr(struct rf_lease_renewer *renewer, uint64_t now_ns)
 {
-    struct sockaddr_storage storage;
-    struct rf_address any_port = *address;
-    any_port.port = 0;
-    const socklen_t size = rf_address_to_sockaddr(&any_port, &storage);
-    const int fd = socket(storage.ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    if (fd < 0) {
-        return true;
+    if (is_leaving(renewer) ||
+        !rf_lease_guess_update(&renewer->guess, &renewer->registries, now_ns)) {
+        return false;
     }
-    const bool is_bound = bind(fd, (struct sockaddr *)&storage, size) == 0;
-    (void)close(fd);
-    return is_bound;
-}
-
-/* Fills in an empty host with the source address of a connection, and keeps it while it exists. */
-static void update_addr(struct rf_lease_renewer *renewer, int fd)
-{
-    struct sockaddr_storage storage;
-    socklen_t size = sizeof(storage);
-    if (renewer->own_port != 0 && (renewer->own.ip_size == 0 || !is_own(&renewer->own)) &&
-        getsockname(fd, (struct sockaddr *)&storage, &size) == 0) {
-        rf_address_from_sockaddr((struct sockaddr *)&storage, &renewer->own);
-        renewer->own.port = renewer->own_port;
-        (void)rf_address_format(&renewer->own, renewer->addr);
-    }
+    (void)rf_address_format(&renewer->guess.server.address, renewer->addr);
+    return true;
 }
 
 static void step_attempt(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
@@ -365,7 +346,10 @@ static void step_attempt(struct rf_lease_renewer *renewer, struct rf_lease_attem
     enum rf_wire_lease_result result = RF_WIRE_LEASE_INVALID;
     int code = rf_lease_attempt_step(attempt, now_ns, &err);
     if (code == 1 && attempt->is_due && !attempt->is_pending) {
-        update_addr(renewer, attempt->link.fd);
+        if (renewer->guess.port != 0) {
+            rf_lease_guess_note(&renewer->guess, attempt->link.fd);
+            (void)update_addr(renewer, now_ns);
+        }
         renewer->request.lease.sequence++;
         attempt->sent_ns = now_ns;
         attempt->deadline_ns = now_ns + ATTEMPT_TIMEOUT_MS * RF_MS;
@@ -432,6 +416,11 @@ static void start_next(struct rf_lease_renewer *renewer, uint64_t now_ns)
     }
 }
 
+static uint64_t guess_due_ns(const struct rf_lease_renewer *renewer)
+{
+    return renewer->guess.due_ns == 0 || is_leaving(renewer) ? UINT64_MAX : renewer->guess.due_ns;
+}
+
 /* Does what is due. Fills `fds` and returns their number. */
 static size_t step(struct rf_lease_renewer *renewer, struct pollfd *fds, uint64_t *ret_deadline_ns)
 {
@@ -445,6 +434,9 @@ static size_t step(struct rf_lease_renewer *renewer, struct pollfd *fds, uint64_
     if (renewer->has_new_output && renewer->holder != NULL) {
         request_changed(renewer);
     }
+    if (now_ns >= guess_due_ns(renewer) && update_addr(renewer, now_ns)) {
+        request_changed(renewer);
+    }
     const bool is_leave_sent = is_leaving(renewer) && renewer->round_left == 0;
     if (renewer->state != REGFAST_REGISTRATION_LEFT && !is_leave_sent && !renewer->awaits_weight &&
         now_ns >= renewer->next_ns) {
@@ -452,6 +444,7 @@ static size_t step(struct rf_lease_renewer *renewer, struct pollfd *fds, uint64_
     }
     const bool is_last_round = is_leaving(renewer) && renewer->round_left == 0;
     *ret_deadline_ns = is_last_round || renewer->awaits_weight ? UINT64_MAX : renewer->next_ns;
+    *ret_deadline_ns = rf_earlier(*ret_deadline_ns, guess_due_ns(renewer));
     if (is_registered(renewer) && now_ns >= renewer->expiry_ns) {
         renewer->state = REGFAST_REGISTRATION_LOST;
         (void)rf_error_set(&renewer->status, -ETIMEDOUT,
@@ -557,7 +550,7 @@ static int set_request(struct rf_lease_renewer *renewer, const struct rf_lease_r
     struct rf_host_port service;
     if (rf_host_port_parse(request->lease.member.addr, 0, &service, NULL) == 0 &&
         service.host[0] == '\0') {
-        renewer->own_port = service.port;
+        renewer->guess.port = service.port;
         own->lease.member.addr = "localhost:1"; /* only for the check */
     }
     const int code = rf_lease_request_check(own, err);
@@ -734,6 +727,8 @@ void rf_lease_renewer_set_health(struct rf_lease_renewer *renewer, bool is_unhea
     request->lease.member.output = text[0] != '\0' ? renewer->output : NULL;
     if (request->lease.member.is_unhealthy != is_unhealthy ||
         request->lease.member.failure != failure) {
+        /* A server that has restarted may listen elsewhere. */
+        renewer->guess.server.is_open &= is_unhealthy;
         request->lease.member.is_unhealthy = is_unhealthy;
         request->lease.member.failure = failure;
         request_changed(renewer);

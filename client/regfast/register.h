@@ -60,9 +60,8 @@ struct regfast_register_options {
                           printable UTF-8; required */
     const char *group; /* name of the group; required */
     const char *addr;  /* HOST:PORT at which clients reach this member; required. If HOST is empty,
-                          the  library uses this host's source address for the first of `registries`,
-                          or else for  the default route, and advertises the new address when it
-                          changes. With `lease` it uses the source address of the connection */
+                          the library uses this host's address toward the registries, unless a TCP
+                          server listens at PORT only on another address. It follows changes */
     /* "HOST:PORT,...": 1 to 64 registries; required. Each may be a client address, usually port
      * 9800, or a gossip address, usually port 7370. A host alone means both. The gossip address
      * of any other member also works. With `lease` they are 1 to 16 client addresses (default port

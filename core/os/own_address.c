@@ -50,24 +50,43 @@ static bool find_by_route(const struct rf_address *peer, struct rf_address *ret_
     return is_found && is_usable(ret_address);
 }
 
-static bool find_by_interface(int family, struct rf_address *ret_address)
+/* Appends the addresses that are not in the list yet, up to `count_max`. Returns the new count. */
+static size_t add_interfaces(int family, struct rf_address *addresses, size_t count,
+                             size_t count_max)
 {
     struct ifaddrs *list = NULL;
-    bool is_found = false;
     if (getifaddrs(&list) != 0) {
-        return false;
+        return count;
     }
-    for (const struct ifaddrs *at = list; at != NULL && !is_found; at = at->ifa_next) {
+    for (const struct ifaddrs *at = list; at != NULL && count < count_max; at = at->ifa_next) {
         /* A bridge without containers is up, but not running. */
         const unsigned wanted = IFF_UP | IFF_RUNNING;
-        if (at->ifa_addr != NULL && at->ifa_addr->sa_family == family &&
-            (at->ifa_flags & wanted) == wanted) {
-            rf_address_from_sockaddr(at->ifa_addr, ret_address);
-            is_found = is_usable(ret_address);
+        if (at->ifa_addr == NULL || at->ifa_addr->sa_family != family ||
+            (at->ifa_flags & wanted) != wanted) {
+            continue;
         }
+        rf_address_from_sockaddr(at->ifa_addr, &addresses[count]);
+        bool is_new = is_usable(&addresses[count]);
+        for (size_t i = 0; i < count; i++) {
+            is_new &= !rf_address_equal(&addresses[i], &addresses[count]);
+        }
+        count += is_new;
     }
     freeifaddrs(list);
-    return is_found;
+    return count;
+}
+
+static bool find_by_interface(int family, struct rf_address *ret_address)
+{
+    return add_interfaces(family, ret_address, 0, 1) == 1;
+}
+
+size_t rf_own_addresses(struct rf_address ret_addresses[RF_OWN_ADDRESSES_MAX])
+{
+    size_t count = find_by_route(&remote_addresses[0], &ret_addresses[0]);
+    count += find_by_route(&remote_addresses[1], &ret_addresses[count]);
+    count = add_interfaces(AF_INET, ret_addresses, count, RF_OWN_ADDRESSES_MAX);
+    return add_interfaces(AF_INET6, ret_addresses, count, RF_OWN_ADDRESSES_MAX);
 }
 
 enum rf_own_source rf_own_address(const struct rf_address *peer, bool ipv4_only,

@@ -28,6 +28,13 @@ enum rf_own_source rf_own_address(const struct rf_address *peer, bool ipv4_only,
                                   struct rf_address *ret_address);
 
 /*
+ * Lists the addresses that other hosts can use, with port 0: those of the default routes, and then
+ * those of the interfaces, with IPv4 first. Returns their number.
+ */
+enum { RF_OWN_ADDRESSES_MAX = 16 };
+size_t rf_own_addresses(struct rf_address ret_addresses[RF_OWN_ADDRESSES_MAX]);
+
+/*
  * Returns the first of `peers` ("HOST:PORT" or "HOST") that is the IP address of another host, or
  * an empty address. Names are skipped, because resolving them may take seconds.
  */

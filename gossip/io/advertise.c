@@ -35,7 +35,9 @@ static void log_gossip(const struct rf_advertise *advertise, const struct rf_log
 
 static void log_clients(const struct rf_advertise *advertise, const struct rf_log *log)
 {
-    log_chosen(&advertise->clients, "clients", "-advertise", log);
+    struct rf_advertise_host host = advertise->clients;
+    host.address = advertise->server.address;
+    log_chosen(&host, "clients", "-advertise", log);
 }
 
 static void choose(struct rf_advertise_host *host, const struct rf_address *peer)
@@ -89,16 +91,28 @@ static struct rf_advertise_host clients_of(const struct rf_advertise *advertise,
     return clients;
 }
 
+/* Returns whether the address of the server has changed. */
+static bool find_server(const struct rf_advertise *advertise,
+                        const struct rf_advertise_host *clients, struct rf_server_address *server)
+{
+    if (advertise->finds_server && clients->is_auto) {
+        return rf_server_address_update(server, &clients->address);
+    }
+    const bool has_changed = !rf_address_equal(&server->address, &clients->address);
+    server->address = clients->address;
+    return has_changed;
+}
+
 /* Copies the tags, with the address in `addr` if it is a detected one. Returns their size. */
-static int complete(struct rf_slice meta, const struct rf_advertise_host *clients,
+static int complete(struct rf_slice meta, const struct rf_address *server,
                     uint8_t ret_meta[RF_META_SIZE_MAX], struct rf_error *err)
 {
-    if (!clients->is_auto) {
+    if (server->ip_size == 0) {
         memcpy(ret_meta, meta.data, meta.size);
         return (int)meta.size;
     }
     char text[RF_ADDRESS_TEXT_SIZE];
-    rf_address_format(&clients->address, text);
+    rf_address_format(server, text);
     struct rf_packer packer = rf_packer(ret_meta, RF_META_SIZE_MAX);
     int size = rf_tags_replace(meta, "addr", rf_slice_text(text), &packer);
     return size >= 0 ? size
@@ -113,12 +127,13 @@ int rf_advertise_set_tags(struct rf_advertise *advertise, struct rf_slice meta,
                           struct rf_error *err)
 {
     const struct rf_advertise_host clients = clients_of(advertise, meta);
-    const int size = complete(meta, &clients, ret_meta, err);
+    struct rf_server_address server = advertise->server;
+    const bool is_changed = find_server(advertise, &clients, &server) && clients.is_auto;
+    const int size = complete(meta, &server.address, ret_meta, err);
     if (size < 0) {
         return size;
     }
-    const bool is_changed =
-        clients.is_auto && !rf_address_equal(&clients.address, &advertise->clients.address);
+    advertise->server = server;
     advertise->clients = clients;
     memcpy(advertise->meta, meta.data, meta.size);
     advertise->meta_size = meta.size;
@@ -182,7 +197,8 @@ bool rf_advertise_poll(struct rf_advertise *advertise, const struct rf_address *
     }
     const struct rf_advertise before = *advertise;
     const bool has_moved = poll_host(&advertise->gossip, &advertise->peer, is_peer_new);
-    const bool has_other_tag = poll_host(&advertise->clients, &advertise->peer, is_peer_new);
+    (void)poll_host(&advertise->clients, &advertise->peer, is_peer_new);
+    const bool has_other_tag = find_server(advertise, &advertise->clients, &advertise->server);
     if (!was_lost && (advertise->gossip.is_lost || advertise->clients.is_lost)) {
         log_lost(advertise, log);
     }
@@ -191,7 +207,7 @@ bool rf_advertise_poll(struct rf_advertise *advertise, const struct rf_address *
     }
     const struct rf_slice meta = rf_slice(advertise->meta, advertise->meta_size);
     struct rf_error err = {0};
-    const int size = complete(meta, &advertise->clients, ret_meta, &err);
+    const int size = complete(meta, &advertise->server.address, ret_meta, &err);
     if (size < 0) { /* the longer address does not fit: keep the old one */
         rf_log(log, RF_LOG_ERROR, "address_refused error=\"%s\"", err.text);
         *advertise = before;

@@ -4,7 +4,7 @@
  * clients.
  *
  * An address without a host is completed with this host's address, and follows its changes. Pure
- * except for rf_own_address, which queries the kernel.
+ * except for rf_own_address and rf_server_address_update, which query the kernel.
  */
 #ifndef RF_GOSSIP_IO_ADVERTISE_H
 #define RF_GOSSIP_IO_ADVERTISE_H
@@ -17,6 +17,7 @@
 #include "core/base/log.h"
 #include "core/base/slice.h"
 #include "core/os/own_address.h"
+#include "core/os/server_address.h"
 #include "core/value/address.h"
 #include "gossip/codec/message.h"
 
@@ -33,7 +34,9 @@ struct rf_advertise {
     struct rf_address peer; /* another host of the cluster, for route lookups; may be empty */
     struct rf_advertise_host gossip;
     struct rf_advertise_host clients;
-    uint8_t meta[RF_META_SIZE_MAX]; /* the tags as configured */
+    bool finds_server;               /* as in struct rf_gossip_config */
+    struct rf_server_address server; /* in the tag: that of `clients`, unless `finds_server` */
+    uint8_t meta[RF_META_SIZE_MAX];  /* the tags as configured */
     size_t meta_size;
 };
 

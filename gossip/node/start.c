@@ -287,6 +287,7 @@ static int start(struct rf_gossip *gossip, const struct rf_gossip_config *config
         return rf_error_prefix(err, code, "gossip");
     }
     strcpy(gossip->name, config->name);
+    gossip->advertise.finds_server = config->finds_server;
     gossip->advertise.peer = rf_first_peer(config->seeds, config->seeds_count);
     const int meta_size = first_tags(gossip, config, meta, err);
     if (meta_size < 0) {

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: MIT
 """Which address the programs advertise if they were given none. Two hosts, each a network namespace."""
 import re
+import socket
+import sys
 import time
 
 import pytest
@@ -74,6 +76,33 @@ def test_a_service_stays_on_loopback_as_long_as_the_cluster_does(cluster, hosts)
         b.wait_for(f"'{name}' address={A}:", 90)
         until(lambda: sees(b, name, f"{A}:80"))
     assert "'late' address=127" not in a.log()
+
+
+@pytest.mark.parametrize("ip, expected", [("::", "[fd00::1]"), ("127.0.0.1", "127.0.0.1")])
+def test_a_gossiping_member_follows_its_server(cluster, hosts, ip, expected):
+    plug(hosts, A, B)
+    plug(hosts, "fd00::1", "fd00::2")
+    registry = start(cluster, hosts[0], "a")
+    register(cluster, hosts[0], "web-1", A)
+    until(lambda: sees(registry, "web-1", f"{A}:80"))
+    server = cluster.enter(hosts[0].socket(socket.AF_INET6 if ":" in ip else socket.AF_INET))
+    if ":" in ip:
+        server.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
+    server.bind((ip, 80))
+    server.listen()
+    until(lambda: sees(registry, "web-1", f"{expected}:80"))
+
+
+@pytest.mark.parametrize("seed, listener, expected", [("[fd00::1]", "('', 80)", A), ("127.0.0.1", "('', 80)", A),
+                                                      ("127.0.0.1", "('::', 80), family=socket.AF_INET6", "[fd00::1]")])
+def test_run_registers_an_address_of_its_program(cluster, hosts, seed, listener, expected):
+    plug(hosts, A, B)
+    plug(hosts, "fd00::1", "fd00::2")
+    registry = start(cluster, hosts[0], "a", "-allow-leases")
+    cluster.start(cluster.build.regfast, "run", "-lease", "-registries", seed, "-group", "web", "-id", "web-1", "-port", 80,
+                  "-drain", "10ms", "--", sys.executable, "-Sc",
+                  f"import socket\nserver = socket.create_server({listener})\nwhile True: server.accept()[0].close()", host=hosts[0])
+    assert until(lambda: registry.members("web").get("web-1"))["addr"] == f"{expected}:80"
 
 
 def test_a_host_name_on_loopback_stands_for_the_host(cluster, hosts):

@@ -24,12 +24,26 @@ static struct rf_address own_address(const char *host, const char *registries)
     return own;
 }
 
+/* A server may listen on only one of IPv4 and IPv6. */
+static void add_other_family(struct cli_port *port)
+{
+    struct rf_address own[RF_OWN_ADDRESSES_MAX];
+    const size_t count = rf_own_addresses(own);
+    for (size_t i = 0; i < count; i++) {
+        if (own[i].ip_size != port->addresses[0].ip_size) {
+            port->addresses[port->count++] = own[i];
+            return;
+        }
+    }
+}
+
 int rf_cli_port_find(const struct rf_host_port *endpoint, const char *registries,
                      struct cli_port *ret_port, struct rf_error *err)
 {
     struct cli_port port = {.endpoint = *endpoint};
     if (rf_host_is_any(endpoint->host)) {
         port.addresses[port.count++] = own_address(endpoint->host, registries);
+        add_other_family(&port);
         port.addresses[port.count++] = (struct rf_address){.ip = {127, 0, 0, 1}, .ip_size = 4};
         port.addresses[port.count++] = (struct rf_address){.ip = {[15] = 1}, .ip_size = 16};
     } else {

@@ -15,8 +15,8 @@ struct cli_port {
 
 /*
  * Resolves `endpoint`, which may block. An empty host means this host: the first address is then
- * the one that libregfast advertises to `registries`, and the others are loopback.
- * Errors: -EHOSTUNREACH, unknown host.
+ * its address toward `registries`. One of the other family may follow, and the last two are
+ * loopback. Errors: -EHOSTUNREACH, unknown host.
  */
 RF_NODISCARD int rf_cli_port_find(const struct rf_host_port *endpoint, const char *registries,
                                   struct cli_port *ret_port, struct rf_error *err);

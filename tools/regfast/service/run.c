@@ -183,7 +183,8 @@ static bool is_port_open(struct run *run)
 {
     const struct cli_port *port = &run->config.port;
     const struct rf_address *open = rf_cli_port_probe(port);
-    if (open == NULL || open == &port->addresses[0] || !run->config.may_announce_loopback) {
+    if (open == NULL || open == &port->addresses[0] || !rf_address_is_loopback(open) ||
+        !run->config.may_announce_loopback) {
         return open != NULL;
     }
     if (rf_cli_port_probe(port) != open) {

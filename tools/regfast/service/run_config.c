@@ -97,7 +97,7 @@ int rf_cli_run_config_find_port(struct cli_run_config *config, struct rf_error *
     if (code == 0 && rf_host_is_any(config->port.endpoint.host) && !is_forwarded) {
         config->may_announce_loopback = rf_entry_is_loopback(registration->registries);
         if (!config->may_announce_loopback) {
-            config->port.count = 1; /* only the advertised address */
+            config->port.count -= 2; /* the loopback addresses */
         }
     }
     return code;
