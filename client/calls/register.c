@@ -748,6 +748,7 @@ static int set_health(struct regfast_registration *registration, struct rf_gossi
     if (code < 0) {
         return rf_client_report(code, &err, errbuf, errbuf_size);
     }
+    rf_slow_start_set_health(registration->slow_start, !health.is_unhealthy);
     atomic_store(&registration->is_healthy, !health.is_unhealthy);
     registration->was_healthy |= !health.is_unhealthy;
     health.failure = registration->was_healthy ? health.failure : RF_FAILURE_NEVER_PASSED;

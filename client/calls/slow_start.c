@@ -20,13 +20,14 @@ enum {
     TICK_MS = 50,
     READ_INTERVAL_MS = 1000, /* and 1 ms for each member, which bounds the traffic */
     FIRST_READ_MS = 5000,    /* without a member list by then, the member takes its full weight */
+    FAILED_READ_FACTOR = 10, /* a member that is listed as unhealthy reads that much less often */
     REGISTRIES_TEXT_SIZE = 1024,
 };
 
 struct rf_slow_start {
     pthread_t thread;
-    pthread_mutex_t lock; /* the thread releases it only to wait, and to read the group */
-    pthread_cond_t has_ended;
+    pthread_mutex_t lock; /* the thread releases it only to wait, and for calls of its client */
+    pthread_cond_t has_changed;
     bool is_ended;
     struct rf_error status;
     struct rf_slow_start_member member;
@@ -35,19 +36,25 @@ struct rf_slow_start {
     char zone[RF_ZONE_SIZE]; /* empty: none */
     uint32_t weight;         /* as configured; 0: the default */
     uint32_t full_weight;
-    bool gossips; /* then its credentials come only from the environment */
+    const char
+        *registries; /* NULL: it gossips, and its credentials come only from the environment */
+    struct regfast_lease_options lease;
     uint64_t step_ns;
 
-    struct regfast_client *client;
+    struct regfast_client *client;     /* NULL between two slow starts */
     uint64_t read_ns;                  /* when to read the group next */
     uint64_t give_up_ns;               /* 0: no read has failed yet */
     struct regfast_member_list *first; /* the group before this member had keys */
     bool *is_established;              /* for each member of `first` */
-    bool is_drained;                   /* by an operator */
-    bool is_skipped;                   /* the next step is the last */
-    unsigned step;                     /* 1..STEPS; 0: the member has no weight yet */
+    bool needs_first; /* `first` is missing, or from before the last failed check */
+    bool is_failing;  /* the member's check */
+    bool is_spared;   /* as last read while it was failing, its recovery needs no slow start */
+    bool is_drained;  /* by an operator */
+    bool is_skipped;  /* the next step is the last */
+    unsigned step;    /* 1..STEPS; 0: the member has no weight yet */
     unsigned accepted_step;
     uint64_t served_ns; /* in this step */
+    char strings[];     /* of `registries` and `lease` */
 };
 
 /* `placement` is NULL if it is not known yet. */
@@ -95,6 +102,21 @@ static uint32_t weight_at(const struct rf_slow_start *ramp, unsigned step)
 
 /* ---- the group ---- */
 
+/* Panic mode also keeps members in the ring that cannot take more load. */
+static bool serves(const struct regfast_member *member)
+{
+    return member->in_ring && member->health != REGFAST_UNHEALTHY;
+}
+
+static void drop_first(struct rf_slow_start *ramp)
+{
+    regfast_member_list_free(ramp->first);
+    free(ramp->is_established);
+    ramp->first = NULL;
+    ramp->is_established = NULL;
+    ramp->needs_first = true;
+}
+
 /* `since_ms` alone proves no restart, because it can also change with the registry. */
 static bool has_started_again(const struct rf_slow_start *ramp, const struct regfast_member *before,
                               const struct regfast_member *now)
@@ -103,7 +125,7 @@ static bool has_started_again(const struct rf_slow_start *ramp, const struct reg
            (now->since_ms != before->since_ms && now->weight <= weight_at(ramp, ramp->step));
 }
 
-/* Takes ownership of `list` on success. */
+/* Takes ownership of `list` on success. Returns 1 if the member may hold back, otherwise 0. */
 static int take_first(struct rf_slow_start *ramp, struct regfast_member_list *list,
                       struct rf_error *err)
 {
@@ -111,7 +133,7 @@ static int take_first(struct rf_slow_start *ramp, struct regfast_member_list *li
     size_t go_count = 0;
     for (size_t i = 0; i < list->count; i++) {
         const struct regfast_member *member = list->members[i];
-        if (member->in_ring && strcmp(member->id, ramp->id) != 0) {
+        if (serves(member) && strcmp(member->id, ramp->id) != 0) {
             owners_count++;
             go_count += member->weight == RF_REPLICAS_GO;
         }
@@ -119,17 +141,20 @@ static int take_first(struct rf_slow_start *ramp, struct regfast_member_list *li
     if (owners_count > 0 && check_placement(list->placement, ramp->weight, err) < 0) {
         return -EINVAL;
     }
-    ramp->is_established = calloc(list->count + 1, sizeof(bool));
-    if (ramp->is_established == NULL) {
+    bool *is_established = calloc(list->count + 1, sizeof(bool));
+    if (is_established == NULL) {
         return rf_error_set(err, -ENOMEM, "no memory for the list of members");
     }
+    drop_first(ramp);
     ramp->first = list;
+    ramp->is_established = is_established;
+    ramp->needs_first = false;
     /* This default holds only while most members have it, so lower weights would change it. */
     if (ramp->weight == 0 && 2 * go_count > owners_count) {
-        ramp->full_weight = RF_REPLICAS_GO;
-        ramp->is_skipped = true;
+        ramp->full_weight = ramp->step == 0 ? RF_REPLICAS_GO : ramp->full_weight;
+        return 0;
     }
-    return 0;
+    return 1;
 }
 
 struct member_counts {
@@ -159,11 +184,11 @@ static bool are_most_established(struct rf_slow_start *ramp, const struct regfas
         bool is_newer = false;
         if (strcmp(member->id, ramp->id) == 0) {
             ramp->is_drained = member->reason == REGFAST_REASON_DRAINED;
-        } else if (before != NULL && before->in_ring && strcmp(before->id, member->id) == 0) {
-            ramp->is_established[at] = member->in_ring && !has_started_again(ramp, before, member);
-            is_newer = member->in_ring && !ramp->is_established[at];
+        } else if (before != NULL && serves(before) && strcmp(before->id, member->id) == 0) {
+            ramp->is_established[at] = serves(member) && !has_started_again(ramp, before, member);
+            is_newer = serves(member) && !ramp->is_established[at];
         } else {
-            is_newer = member->in_ring != 0;
+            is_newer = serves(member);
         }
         if (is_newer) {
             count_member(ramp, member, &newer);
@@ -175,13 +200,15 @@ static bool are_most_established(struct rf_slow_start *ramp, const struct regfas
             count_member(ramp, first->members[i], &established);
         }
     }
-    return established.in_group > newer.in_group &&
-           (newer.in_zone == 0 || established.in_zone > newer.in_zone);
+    if (established.in_zone + newer.in_zone > 0) {
+        return established.in_zone > newer.in_zone;
+    }
+    return established.in_group > newer.in_group;
 }
 
-static int open_client(struct rf_slow_start *ramp, const char *registries,
-                       const struct regfast_lease_options *lease, struct rf_error *err)
+static int open_client(struct rf_slow_start *ramp, const char *registries, struct rf_error *err)
 {
+    const struct regfast_lease_options *lease = &ramp->lease;
     const struct regfast_options options = {
         .size = sizeof(options),
         .background = 1, /* which makes TLS safe while another thread forks */
@@ -193,15 +220,22 @@ static int open_client(struct rf_slow_start *ramp, const char *registries,
     return regfast_open(registries, &options, &ramp->client, err->text, sizeof(err->text));
 }
 
+static int connect_client(struct rf_slow_start *ramp, struct rf_error *err)
+{
+    if (ramp->registries != NULL) {
+        return open_client(ramp, ramp->registries, err);
+    }
+    char registries[REGISTRIES_TEXT_SIZE];
+    const int code =
+        ramp->member.find_registries(ramp->member.context, registries, sizeof(registries));
+    return code < 0 ? code : open_client(ramp, registries, err);
+}
+
 static int list_members(struct rf_slow_start *ramp, struct regfast_member_list **ret_list,
                         struct rf_error *err)
 {
-    int code;
-    char registries[REGISTRIES_TEXT_SIZE];
-    if (ramp->client == NULL &&
-        ((code = ramp->member.find_registries(ramp->member.context, registries,
-                                              sizeof(registries))) < 0 ||
-         (code = open_client(ramp, registries, &(struct regfast_lease_options){0}, err)) < 0)) {
+    int code = ramp->client == NULL ? connect_client(ramp, err) : 0;
+    if (code < 0) {
         return code;
     }
     (void)pthread_mutex_unlock(&ramp->lock);
@@ -214,11 +248,14 @@ static int list_members(struct rf_slow_start *ramp, struct regfast_member_list *
 static void on_first_read_failed(struct rf_slow_start *ramp, int code, const char *text)
 {
     const uint64_t now_ns = rf_clock_ns();
-    if (code == -EINVAL) {
+    if (ramp->step > 0 && (code == -EINVAL || rf_is_refusal(code))) {
+        ramp->is_skipped = true; /* after a recovery, the member is in the ring already */
+    } else if (code == -EINVAL) {
         (void)rf_error_set(&ramp->status, code, "%s", text);
     } else if (rf_is_refusal(code)) {
-        (void)rf_error_set(&ramp->status, code, "slow start must read the group%s: %s",
-                           ramp->gossips ? " with REGFAST_CA and REGFAST_TOKEN_FILE" : "", text);
+        (void)rf_error_set(
+            &ramp->status, code, "slow start must read the group%s: %s",
+            ramp->registries == NULL ? " with REGFAST_CA and REGFAST_TOKEN_FILE" : "", text);
     } else if (code == -EAGAIN && ramp->client == NULL) {
         ramp->read_ns = now_ns;
     } else {
@@ -229,19 +266,41 @@ static void on_first_read_failed(struct rf_slow_start *ramp, int code, const cha
     }
 }
 
+/* Returns this member if `list` shows it as unhealthy, otherwise NULL. */
+static const struct regfast_member *find_failing(const struct rf_slow_start *ramp,
+                                                 const struct regfast_member_list *list)
+{
+    for (size_t i = 0; i < list->count; i++) {
+        const struct regfast_member *member = list->members[i];
+        if (member->health == REGFAST_UNHEALTHY && strcmp(member->id, ramp->id) == 0) {
+            return member;
+        }
+    }
+    return NULL;
+}
+
+/* While its check fails, a member reads ahead, so that it knows its weight when the check passes.
+ */
 static void read_group(struct rf_slow_start *ramp)
 {
     struct regfast_member_list *list = NULL;
     struct rf_error err = {0};
     int code = list_members(ramp, &list, &err);
-    ramp->read_ns = rf_clock_ns() + (READ_INTERVAL_MS + (code == 0 ? list->count : 0)) * RF_MS;
+    const struct regfast_member *failing =
+        code == 0 && ramp->is_failing ? find_failing(ramp, list) : NULL;
+    const uint64_t pause_ms = READ_INTERVAL_MS + (code == 0 ? list->count : 0);
+    ramp->read_ns = rf_clock_ns() + pause_ms * (failing != NULL ? FAILED_READ_FACTOR : 1) * RF_MS;
     ramp->is_drained = false;
-    if (code == 0 && ramp->first == NULL) {
-        code = take_first(ramp, list, &err);
-    }
     if (code == 0) {
-        ramp->is_skipped |= !are_most_established(ramp, list);
-    } else if (ramp->first == NULL) {
+        code = ramp->needs_first || ramp->is_failing ? take_first(ramp, list, &err) : 1;
+    }
+    const bool holds_back = code == 1 && are_most_established(ramp, list);
+    if (ramp->is_failing && ramp->step > 0) {
+        /* A member that panic mode keeps in the ring stays warm. */
+        ramp->is_spared = !holds_back || (failing != NULL && failing->in_ring);
+    } else if (code >= 0) {
+        ramp->is_skipped |= !holds_back;
+    } else if (ramp->needs_first) {
         on_first_read_failed(ramp, code, err.text);
     }
     if (list != ramp->first) {
@@ -273,10 +332,9 @@ static void advance(struct rf_slow_start *ramp, uint64_t elapsed_ns)
         }
     } else if (member->is_ready(member->context)) {
         ramp->accepted_step = ramp->step;
-        ramp->is_ended = ramp->step == STEPS;
         /* The limit keeps a process that was paused from taking several steps at once. */
         ramp->served_ns += ramp->is_drained ? 0 : rf_earlier(elapsed_ns, ramp->step_ns);
-        if (!ramp->is_ended && ramp->served_ns >= ramp->step_ns) {
+        if (ramp->step < STEPS && ramp->served_ns >= ramp->step_ns) {
             ramp->served_ns -= ramp->step_ns;
             take_step(ramp, ramp->step + 1);
         }
@@ -285,42 +343,88 @@ static void advance(struct rf_slow_start *ramp, uint64_t elapsed_ns)
     }
 }
 
-static void *run(void *context)
+static bool is_idle(const struct rf_slow_start *ramp)
 {
-    struct rf_slow_start *ramp = context;
-    (void)pthread_setname_np(pthread_self(), "rf-slow-start"); /* cosmetic */
-    (void)pthread_mutex_lock(&ramp->lock);
-    for (uint64_t last_ns = rf_clock_ns(); !ramp->is_ended;) {
+    return ramp->is_ended || (ramp->accepted_step == STEPS && !ramp->is_failing);
+}
+
+static void run_until_idle(struct rf_slow_start *ramp)
+{
+    for (uint64_t last_ns = rf_clock_ns(); !is_idle(ramp);) {
         const uint64_t now_ns = rf_clock_ns();
-        if (now_ns >= ramp->read_ns && ramp->step < STEPS) {
+        if (now_ns >= ramp->read_ns && (ramp->step < STEPS || ramp->is_failing)) {
             read_group(ramp);
         }
         if (!ramp->is_ended) {
             advance(ramp, now_ns - last_ns);
             last_ns = now_ns;
             const struct timespec end = rf_clock_timespec(rf_clock_ns() + TICK_MS * RF_MS);
-            (void)pthread_cond_timedwait(&ramp->has_ended, &ramp->lock, &end);
+            (void)pthread_cond_timedwait(&ramp->has_changed, &ramp->lock, &end);
         }
     }
+}
+
+static void *run(void *context)
+{
+    struct rf_slow_start *ramp = context;
+    (void)pthread_setname_np(pthread_self(), "rf-slow-start"); /* cosmetic */
+    (void)pthread_mutex_lock(&ramp->lock);
+    do {
+        run_until_idle(ramp);
+        drop_first(ramp);
+        (void)pthread_mutex_unlock(&ramp->lock);
+        regfast_close(ramp->client);
+        (void)pthread_mutex_lock(&ramp->lock);
+        ramp->client = NULL;
+        while (is_idle(ramp) && !ramp->is_ended) {
+            (void)pthread_cond_wait(&ramp->has_changed, &ramp->lock);
+        }
+    } while (!ramp->is_ended);
     (void)pthread_mutex_unlock(&ramp->lock);
-    regfast_close(ramp->client);
-    regfast_member_list_free(ramp->first);
-    free(ramp->is_established);
     return NULL;
 }
 
 static void destroy(struct rf_slow_start *ramp)
 {
-    (void)pthread_cond_destroy(&ramp->has_ended);
+    (void)pthread_cond_destroy(&ramp->has_changed);
     (void)pthread_mutex_destroy(&ramp->lock);
+    if (ramp->lease.token != NULL) {
+        explicit_bzero((char *)ramp->lease.token, strlen(ramp->lease.token));
+    }
     free(ramp);
+}
+
+/* Copies what a later client needs to `to`, unless that is NULL. Returns the size of the strings.
+ */
+static size_t copy_access(const struct regfast_register_options *options, struct rf_slow_start *to)
+{
+    if (options->lease == NULL) {
+        return 0;
+    }
+    struct regfast_lease_options lease = *options->lease;
+    const char *registries = options->registries;
+    const char **texts[] = {&registries, &lease.ca_file, &lease.server_name, &lease.token_file,
+                            &lease.token};
+    size_t size = 0;
+    for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+        const char *text = *texts[i];
+        if (text != NULL && to != NULL) {
+            *texts[i] = strcpy(to->strings + size, text);
+        }
+        size += text != NULL ? strlen(text) + 1 : 0;
+    }
+    if (to != NULL) {
+        to->registries = registries;
+        to->lease = lease;
+    }
+    return size;
 }
 
 int rf_slow_start_new(const struct regfast_register_options *options,
                       struct rf_slow_start_member member, struct rf_slow_start **ret_ramp,
                       struct rf_error *err)
 {
-    struct rf_slow_start *ramp = malloc(sizeof(*ramp));
+    struct rf_slow_start *ramp = malloc(sizeof(*ramp) + copy_access(options, NULL));
     if (ramp == NULL) {
         return rf_error_set(err, -ENOMEM, "no memory for a registration");
     }
@@ -328,18 +432,19 @@ int rf_slow_start_new(const struct regfast_register_options *options,
         .lock = PTHREAD_MUTEX_INITIALIZER,
         .status = {-ETIMEDOUT, "not registered yet: slow start waits for the list of members"},
         .member = member,
-        .gossips = options->lease == NULL,
+        .needs_first = true,
+        .is_failing = options->starts_unhealthy != 0,
         .weight = options->weight,
         .full_weight = options->weight != 0 ? options->weight : RF_REPLICAS_DEFAULT,
         .step_ns = options->slow_start_ms * RF_MS / (STEPS - 1),
     };
-    rf_cond_init(&ramp->has_ended);
+    rf_cond_init(&ramp->has_changed);
+    (void)copy_access(options, ramp);
     (void)snprintf(ramp->group, sizeof(ramp->group), "%s", options->group);
     (void)snprintf(ramp->id, sizeof(ramp->id), "%s", options->id);
     (void)snprintf(ramp->zone, sizeof(ramp->zone), "%s",
                    rf_public_meta_zone(options->meta, options->meta_count));
-    int code =
-        options->lease != NULL ? open_client(ramp, options->registries, options->lease, err) : 0;
+    int code = ramp->registries != NULL ? open_client(ramp, ramp->registries, err) : 0;
     if (code >= 0) {
         code = rf_thread_start(&ramp->thread, run, ramp);
     }
@@ -363,15 +468,44 @@ int rf_slow_start_status(struct rf_slow_start *ramp, struct rf_error *err)
     return status.code == 0 ? 0 : rf_error_set(err, status.code, "%s", status.text);
 }
 
+static void start_again(struct rf_slow_start *ramp)
+{
+    ramp->is_skipped = false;
+    ramp->accepted_step = 0;
+    ramp->served_ns = 0;
+    ramp->give_up_ns = 0;
+    take_step(ramp, 1);
+}
+
+void rf_slow_start_set_health(struct rf_slow_start *ramp, bool is_healthy)
+{
+    if (ramp == NULL) {
+        return;
+    }
+    (void)pthread_mutex_lock(&ramp->lock);
+    const bool has_go_default = ramp->weight == 0 && ramp->full_weight == RF_REPLICAS_GO;
+    if (ramp->is_failing == is_healthy && !ramp->is_ended) {
+        if (is_healthy && ramp->step > 0 && !ramp->is_spared && !has_go_default) {
+            start_again(ramp);
+        }
+        ramp->is_failing = !is_healthy;
+        ramp->needs_first |= !is_healthy;
+        ramp->is_spared = false;
+        ramp->read_ns = 0;
+        (void)pthread_cond_signal(&ramp->has_changed);
+    }
+    (void)pthread_mutex_unlock(&ramp->lock);
+}
+
 void rf_slow_start_end(struct rf_slow_start *ramp, bool takes_full)
 {
     if (ramp != NULL) {
         (void)pthread_mutex_lock(&ramp->lock);
-        if (takes_full && !ramp->is_ended) {
+        if (takes_full && !ramp->is_ended && ramp->step < STEPS) {
             take_step(ramp, STEPS);
         }
         ramp->is_ended = true;
-        (void)pthread_cond_signal(&ramp->has_ended);
+        (void)pthread_cond_signal(&ramp->has_changed);
         (void)pthread_mutex_unlock(&ramp->lock);
     }
 }

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: MIT
  *
- * slow_start.h - a thread that raises the weight of a new member in steps.
+ * slow_start.h - a thread that raises the weight of a new or recovered member in steps.
  *
  * Weights are relative, so a member that holds back shifts load to the others. It may do so only
  * while most other members of the ring are established: they had keys when it first read the group,
  * and have not restarted since. At least half of a group then has its full weight, also when all
- * members start together or restart in quick succession. The same holds within its zone, because
- * lookups may stay there. client/go/slowstart.go has the same rules.
+ * members start together or restart in quick succession. A member with others in its zone counts
+ * only those, because lookups may stay there. client/go/slowstart.go has the same rules.
  */
 #ifndef RF_CLIENT_CALLS_SLOW_START_H
 #define RF_CLIENT_CALLS_SLOW_START_H
@@ -50,6 +50,9 @@ RF_NODISCARD int rf_slow_start_new(const struct regfast_register_options *option
 /* Returns 0 once the member has a weight.
  * Errors: -ETIMEDOUT not yet; -EINVAL the group is unsuitable; a refusal to read the group. */
 RF_NODISCARD int rf_slow_start_status(struct rf_slow_start *ramp, struct rf_error *err);
+
+/* Call it before the health is announced: a member that recovers gets its first weight again. */
+void rf_slow_start_set_health(struct rf_slow_start *ramp, bool is_healthy);
 
 /* From now on the application alone sets the weight. Without `takes_full` it must do so next. */
 void rf_slow_start_end(struct rf_slow_start *ramp, bool takes_full);

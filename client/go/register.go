@@ -54,9 +54,10 @@ type Service struct {
 	StartUnhealthy bool
 
 	// SlowStart, up to an hour, is the time in which the weight rises from a tenth to its full value, while
-	// the member is healthy and not drained. The member takes its full weight as soon as half of the others
-	// in its group or zone are newer than it. It needs the grant read, and is invalid with Handover, the
-	// weight 1, and the placements ketama and ring_hash. SetWeight ends it.
+	// the member is healthy and not drained. It starts again when the member becomes healthy again. The
+	// member takes its full weight as soon as half of the others in its zone, or without any those in its
+	// group, are newer than it. It needs the grant read, and is invalid with Handover, the weight 1, and the
+	// placements ketama and ring_hash. SetWeight turns it off.
 	SlowStart time.Duration
 
 	// DrainDelay is how long Shutdown waits for clients to notice. The default is 2 seconds.
@@ -142,6 +143,7 @@ type Registration struct {
 	expiry   time.Time // of the lease; zero until a registry has stored it
 	err      error
 	handover handoverState
+	ramp     *ramp // nil without a slow start, and after SetWeight
 
 	awaitsWeight bool // nothing is sent until slow start has chosen the first weight
 	hasRecovered bool // from a failed check, and updateAddr has not noted that yet
@@ -268,6 +270,9 @@ func (r *Registration) SetHealth(err error) {
 		failure = failureTimeout
 	}
 	r.mu.update(func() {
+		if r.ramp != nil && r.fields.isUnhealthy != (err != nil) {
+			r.ramp.changeHealth(err == nil)
+		}
 		r.hasRecovered = r.hasRecovered || r.fields.isUnhealthy && err == nil
 		r.fields.isUnhealthy, r.fields.output = err != nil, output
 		if err == nil || r.fields.failure != failureNeverPassed {

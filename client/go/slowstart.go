@@ -17,6 +17,7 @@ const (
 	rampSteps        = 10
 	rampTick         = 50 * time.Millisecond
 	rampRetryDelay   = time.Second
+	failedReadFactor = 10              // a member that is listed as unhealthy reads that much less often
 	firstCopyTimeout = 5 * time.Second // without a copy of the group by then, the member takes its full weight
 )
 
@@ -38,79 +39,97 @@ func (s *Service) checkSlowStart(placement string) error {
 	return fmt.Errorf("%w: SlowStart with %s", ErrInvalid, problem)
 }
 
-// A ramp raises the weight of a new member in steps.
+// A ramp raises the weight of a new or recovered member in steps.
 //
 // Weights are relative, so a member that holds back shifts load to the others. It may do so only while
 // most other members of the ring are established: they had keys when it first read the group, and have
-// not restarted since. At least half of a group then has its full weight. The same holds within its zone,
-// because lookups may stay there.
+// not restarted since. At least half of a group then has its full weight. A member with others in its zone
+// counts only those, because lookups may stay there.
+//
+// The registration's mu guards a ramp. The caller of its methods holds mu, except for run and read.
 type ramp struct {
 	*Registration
-	weight      int                // of the present step
-	first       map[string]*Member // the other members that had keys
-	established map[string]bool
-	isDrained   bool // by an operator
+	step, accepted int                // 1 to rampSteps; 0 if there is none yet
+	served         time.Duration      // in this step
+	first          map[string]*Member // the other members that had keys; nil if they are yet to be read
+	established    map[string]bool
+	nextRead       time.Time
+	giveUp         time.Time // zero until a first read has failed
+	isDrained      bool      // by an operator
+	isSkipped      bool      // the next step is the last
+	isSpared       bool      // as last read while its check was failing, its recovery needs no slow start
+	hasGoDefault   bool      // it has joined with the default weight of the Go registry
 }
 
 func (r *Registration) startRamp() {
 	ctx, cancel := context.WithCancel(r.ctx)
 	ended := make(chan struct{})
-	r.awaitsWeight = true
+	p := &ramp{Registration: r}
+	r.awaitsWeight, r.ramp = true, p
 	r.endJoin = func() {
 		cancel()
 		<-ended
+		r.mu.update(func() { r.ramp = nil })
 	}
 	r.tasks.Go(func() {
 		defer close(ended)
-		p := ramp{Registration: r, established: map[string]bool{}}
-		if first := p.readFirst(ctx); first != nil {
-			p.run(ctx, first)
-		} else if ctx.Err() == nil {
-			p.takeStep(rampSteps)
+		for r.mu.await(ctx, func() bool { return !p.isIdle() }) == nil && ctx.Err() == nil {
+			p.run(ctx)
 		}
 	})
 }
 
-// readFirst returns the group, or nil if the member is to take its full weight at once. An error in the
-// configuration keeps the member out. An outage only costs the slow start.
-func (p *ramp) readFirst(ctx context.Context) *Snapshot {
-	for deadline := time.Now().Add(firstCopyTimeout); ; {
-		group, err := p.client.snapshot(ctx, p.service.Group)
-		if err != nil {
-			err = fmt.Errorf("slow start must read the group: %w", err)
-		} else if !p.takeFirst(group) {
-			return nil
-		} else if err = p.service.checkSlowStart(group.Placement); err == nil {
-			return group
-		}
-		if errors.Is(err, ErrNotFound) || !isRefusal(err) && time.Now().After(deadline) {
-			return nil
-		}
-		p.mu.update(func() {
-			if isRefusal(err) && !p.hasEnded() {
-				p.err = err
-			}
-		})
-		if !sleep(ctx, rampRetryDelay) {
-			return nil
-		}
+func (p *ramp) isIdle() bool { return p.accepted == rampSteps && !p.fields.isUnhealthy }
+
+// changeHealth gives a member that recovers its first weight again.
+func (p *ramp) changeHealth(isHealthy bool) {
+	if !isHealthy {
+		p.first = nil
+	} else if p.step > 0 && !p.isSpared && !p.hasGoDefault {
+		p.accepted, p.served, p.giveUp, p.isSkipped = 0, 0, time.Time{}, false
+		p.takeStep(1)
 	}
+	p.isSpared, p.nextRead = false, time.Time{}
 }
 
+// serves is false for the members that only panic mode keeps in the ring, which cannot take more load.
+func serves(m *Member) bool { return m.InRing && m.Healthy }
+
 // takeFirst notes the other owners, and reports whether the member can hold back beside them.
-func (p *ramp) takeFirst(group *Snapshot) bool {
-	p.first = map[string]*Member{}
-	migrated := 0
+func (p *ramp) takeFirst(group *Snapshot) (bool, error) {
+	first, migrated := map[string]*Member{}, 0
 	for _, m := range group.Members {
-		if m.InRing && m.ID != p.service.ID {
-			p.first[m.ID] = m
+		if serves(m) && m.ID != p.service.ID {
+			first[m.ID] = m
 			if m.Weight == migratedWeight {
 				migrated++
 			}
 		}
 	}
 	// That default holds only while most members have it, so lower weights would change it.
-	return len(p.first) > 0 && (p.service.Weight != 0 || 2*migrated <= len(p.first))
+	hasGoDefault := p.service.Weight == 0 && 2*migrated > len(first)
+	canHoldBack := len(first) > 0 && !hasGoDefault
+	if err := p.service.checkSlowStart(group.Placement); err != nil && canHoldBack {
+		return false, err
+	}
+	p.first, p.established = first, map[string]bool{}
+	p.hasGoDefault = p.hasGoDefault || hasGoDefault && p.step == 0
+	return canHoldBack, nil
+}
+
+// onFirstReadFailed keeps a new member out after an error in the configuration. An outage only costs the
+// slow start.
+func (p *ramp) onFirstReadFailed(err error) {
+	switch {
+	case errors.Is(err, ErrNotFound) || isRefusal(err) && p.step > 0:
+		p.isSkipped = true
+	case isRefusal(err) && !p.hasEnded():
+		p.err = err
+	case p.giveUp.IsZero():
+		p.giveUp = time.Now().Add(firstCopyTimeout)
+	default:
+		p.isSkipped = time.Now().After(p.giveUp)
+	}
 }
 
 // areMostEstablished counts a member that the group lacks as it did before: a restarted registry may not
@@ -122,9 +141,9 @@ func (p *ramp) areMostEstablished(group *Snapshot) bool {
 		switch before, hadKeys := p.first[m.ID]; {
 		case m.ID == p.service.ID:
 			p.isDrained = m.Reason == "drained"
-		case m.InRing && hadKeys && !p.hasStartedAgain(before, m):
+		case serves(m) && hadKeys && !p.hasStartedAgain(before, m):
 			p.established[m.ID] = true
-		case m.InRing:
+		case serves(m):
 			newcomers++
 			if p.sharesZone(m) {
 				zoneNewcomers++
@@ -136,60 +155,109 @@ func (p *ramp) areMostEstablished(group *Snapshot) bool {
 			zoneEstablished++
 		}
 	}
-	return len(p.established) > newcomers && (zoneNewcomers == 0 || zoneEstablished > zoneNewcomers)
+	if zoneEstablished+zoneNewcomers > 0 {
+		return zoneEstablished > zoneNewcomers
+	}
+	return len(p.established) > newcomers
 }
 
 func (p *ramp) sharesZone(m *Member) bool { return m.zone != "" && m.zone == p.service.Meta["zone"] }
 
 // hasStartedAgain does not rely on Since alone, because that can also change with the registry.
 func (p *ramp) hasStartedAgain(before, now *Member) bool {
-	return now.Weight < before.Weight || !now.Since.Equal(before.Since) && now.Weight <= p.weight
+	return now.Weight < before.Weight || !now.Since.Equal(before.Since) && now.Weight <= p.weightAt(p.step)
+}
+
+func (p *ramp) weightAt(step int) int {
+	return (cmp.Or(p.service.Weight, usualWeight)*step + rampSteps - 1) / rampSteps
 }
 
 func (p *ramp) takeStep(step int) {
-	p.weight = cmp.Or(p.service.Weight, unset)
-	if step < rampSteps {
-		p.weight = (cmp.Or(p.service.Weight, usualWeight)*step + rampSteps - 1) / rampSteps
+	p.step, p.fields.weight, p.awaitsWeight = step, p.weightAt(step), false
+	if step == rampSteps {
+		p.fields.weight = cmp.Or(p.service.Weight, unset)
 	}
-	p.takeWeight(p.weight)
+	p.mu.broadcast()
 }
 
-func (p *ramp) run(ctx context.Context, first *Snapshot) {
-	p.areMostEstablished(first)
+// read also runs while the check fails, so that the member knows its weight when the check passes.
+func (p *ramp) read(ctx context.Context) {
+	group, err := p.client.snapshot(ctx, p.service.Group)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	defer p.mu.broadcast()
+	isFailing, holdsBack, isKept := p.fields.isUnhealthy, false, false
+	pause := rampRetryDelay
+	p.isDrained = false
+	if err != nil {
+		err = fmt.Errorf("slow start must read the group: %w", err)
+	} else {
+		pause += time.Duration(len(group.Members)) * time.Millisecond // bounds the traffic
+		if self := group.Member(p.service.ID); isFailing && self != nil && !self.Healthy {
+			pause, isKept = pause*failedReadFactor, self.InRing
+		}
+		if holdsBack = true; p.first == nil || isFailing {
+			holdsBack, err = p.takeFirst(group)
+		}
+		holdsBack = holdsBack && p.areMostEstablished(group)
+	}
+	p.nextRead = time.Now().Add(pause)
+	switch {
+	case isFailing && p.step > 0:
+		p.isSpared = !holdsBack || isKept // a member that panic mode keeps in the ring stays warm
+	case err == nil:
+		p.isSkipped = p.isSkipped || !holdsBack
+	case p.first == nil:
+		p.onFirstReadFailed(err)
+	}
+}
+
+func (p *ramp) advance(elapsed time.Duration) {
 	stepTime := p.service.SlowStart / (rampSteps - 1)
-	readInterval := time.Second + time.Duration(len(first.Members))*time.Millisecond // bounds the traffic
-	step, accepted := 1, 0
-	var served time.Duration // in this step
-	p.takeStep(step)
-	for last, lastRead := time.Now(), time.Now(); sleep(ctx, rampTick); {
-		before := step
-		// The limit keeps a process that was paused from taking several steps at once.
-		elapsed := min(time.Since(last), stepTime)
-		last = time.Now()
+	switch {
+	case p.isSkipped && p.step < rampSteps:
+		p.takeStep(rampSteps)
+	case p.step == 0:
+		if p.first != nil {
+			p.takeStep(1)
+		}
+	case p.isReady() && p.stored == p.fields:
+		p.accepted = p.step
+		if !p.isDrained {
+			// The limit keeps a process that was paused from taking several steps at once.
+			p.served += min(elapsed, stepTime)
+		}
+		if p.step < rampSteps && p.served >= stepTime {
+			p.served -= stepTime
+			p.takeStep(p.step + 1)
+		}
+	case p.accepted > 0 && errors.Is(p.err, ErrLimit):
+		p.isSkipped = false
+		p.takeStep(p.accepted) // or the lease would expire
+	}
+}
+
+// run returns when the ramp is idle, or ctx ends.
+func (p *ramp) run(ctx context.Context) {
+	for last := time.Now(); ; {
 		p.mu.Lock()
-		isReady := p.isReady() && p.stored == p.fields
-		isRefused := errors.Is(p.err, ErrLimit)
+		isDue := time.Until(p.nextRead) <= 0 && (p.step < rampSteps || p.fields.isUnhealthy)
 		p.mu.Unlock()
-		switch {
-		case isReady && step == rampSteps:
+		if isDue {
+			p.read(ctx)
+		}
+		if ctx.Err() != nil {
 			return
-		case isReady && !p.isDrained:
-			accepted = step
-			if served += elapsed; served >= stepTime {
-				step, served = step+1, served-stepTime
-			}
-		case isRefused && accepted > 0:
-			step = accepted // or the lease would expire
 		}
-		if step == before && step < rampSteps && time.Since(lastRead) >= readInterval {
-			group, err := p.client.snapshot(ctx, p.service.Group)
-			lastRead, p.isDrained = time.Now(), false
-			if err == nil && !p.areMostEstablished(group) {
-				step = rampSteps
-			}
+		p.mu.Lock()
+		p.advance(time.Since(last))
+		isIdle := p.isIdle()
+		if isIdle {
+			p.first, p.established = nil, nil
 		}
-		if step != before {
-			p.takeStep(step)
+		p.mu.Unlock()
+		if last = time.Now(); isIdle || !sleep(ctx, rampTick) {
+			return
 		}
 	}
 }

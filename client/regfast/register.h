@@ -126,8 +126,9 @@ struct regfast_register_options {
  *
  * With `slow_start_ms`, the member reads its group at a registry's client address before it takes
  * keys, so a token needs the grant read. Its weight rises only while it is healthy and not drained.
- * It takes its full weight once half of the others in its group or zone are newer. Slow start is
- * off beside a Go registry, and invalid with handover, weight 1, "ketama" and "ring_hash".
+ * It starts again when the member becomes healthy again. It takes its full weight once half of the
+ * others in its zone, or without any those in its group, are newer. Slow start is off beside a Go
+ * registry, and invalid with handover, weight 1, "ketama" and "ring_hash".
  *
  * The process may fork workers. They do not inherit the registration's sockets, so its id becomes
  * free even if they outlive it.
@@ -202,7 +203,8 @@ REGFAST_API int regfast_set_weight(struct regfast_registration *registration, ui
 /*
  * Sets this member's health, and returns at once. With `is_healthy` 0 the member is removed from
  * the ring and listed as REGFAST_UNHEALTHY. It keeps its weight, and gets the same keys back when
- * it recovers. You may call this after every check: only changes are sent.
+ * it recovers, with slow start in steps. You may call this after every check: only changes are
+ * sent.
  *
  * If the ring would have no healthy member, the group enters panic mode, and its unhealthy members
  * stay in the ring if they have ever been healthy. A Go registry treats every member as healthy.

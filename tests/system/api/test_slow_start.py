@@ -104,6 +104,21 @@ def test_a_successor_with_the_same_id(registry, method, others, weight):
     until(lambda: weights(registry).get("m") == weight)
 
 
+@pytest.mark.threads
+@each_method
+def test_a_service_that_restarts_under_register_starts_slowly_again(cluster, registry, method):
+    put(registry, "a", "b")
+    running = cluster.dir / "running"
+    running.touch()
+    start(registry, method, "new", "3s", "-check", f"test -e {running}", "-check-interval", "100ms")
+    until(lambda: weights(registry).get("new") == 1000)
+    running.unlink()
+    until(lambda: "new" not in weights(registry))
+    running.touch()
+    assert first_weight(registry, "new") < 1000
+    until(lambda: weights(registry).get("new") == 1000)
+
+
 def test_it_is_off_beside_a_go_registry(cluster, registry):
     registry.service("web", "a", "a:80")
     start(registry, "gossip", "early", "45s")

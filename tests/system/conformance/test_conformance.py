@@ -495,6 +495,40 @@ def test_slow_start_pauses_without_keys_and_ends_with_a_new_weight(start, regist
     assert_weight_stays(registry)
 
 
+@pytest.mark.realtime  # a slow start follows the clock
+def test_slow_start_repeats_after_each_failed_check(start, registry):
+    put(registry, "old")
+    driver = joined(start(registry), slow_start=2)
+    for _ in range(2):
+        await_member(registry, "a", weight=1000)
+        driver.do("healthy", 0)
+        await_member(registry, "a", health="unhealthy", weight=1000)
+        driver.do("healthy", 1)
+        until(lambda: registry.members("web")["a"].get("in_ring"))
+        assert weight_of(registry) < 1000
+
+
+@pytest.mark.realtime  # a slow start follows the clock
+def test_slow_start_spares_a_member_that_panic_mode_has_kept(start, registry):
+    driver = joined(start(registry), slow_start=3600)
+    put(registry, "other", healthy=False)
+    driver.do("healthy", 0)
+    await_member(registry, "a", health="unhealthy", in_ring=True)
+    time.sleep(1.3)  # it reads the group
+    driver.do("healthy", 1)
+    await_member(registry, "a", health="healthy")
+    assert weight_of(registry) == 1000
+
+
+@pytest.mark.realtime  # a slow start follows the clock
+def test_slow_start_goes_on_in_an_established_zone_while_another_zone_starts(start, registry):
+    put(registry, "old", meta={"zone": "home"})
+    joined(start(registry), slow_start=3600)
+    for name in "far-1", "far-2":
+        put(registry, name, meta={"zone": "away"})
+    assert_weight_stays(registry)
+
+
 @pytest.mark.parametrize("weight_before", [0, 1000, 100], ids=["joined", "restarted", "restarted-in-its-slow-start"])
 @pytest.mark.realtime  # a slow start follows the clock
 def test_slow_start_ends_when_half_of_the_others_are_newer(start, registry, weight_before):
