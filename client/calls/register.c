@@ -367,9 +367,8 @@ static int start_lease(struct regfast_registration *registration,
         (code = rf_register_read_meta(options, meta, &member->meta, err)) < 0) {
         return code;
     }
-    const struct rf_credentials_options credentials = RF_CREDENTIALS_OPTIONS(options->lease);
     return rf_lease_renewer_start(&request, options->slow_start_ms > 0, options->registries,
-                                  &credentials, state_changed, registration, &registration->lease,
+                                  options->lease, state_changed, registration, &registration->lease,
                                   err);
 }
 
@@ -564,6 +563,10 @@ static int read_options(const struct regfast_register_options *options,
     }
     if (options->gossip != NULL && options->lease != NULL) {
         return rf_error_set(err, -EINVAL, "both `gossip` and `lease` are set: choose one method");
+    }
+    if (ret_lease->no_discovery > 1) {
+        return rf_error_set(err, -EINVAL, "lease option no_discovery %llu: allowed 0, 1",
+                            (unsigned long long)ret_lease->no_discovery);
     }
     ret_known->gossip = options->lease == NULL ? ret_gossip : NULL;
     ret_known->lease = options->lease == NULL ? NULL : ret_lease;

@@ -212,6 +212,7 @@ static int open_client(struct rf_slow_start *ramp, const char *registries, struc
     const struct regfast_options options = {
         .size = sizeof(options),
         .background = 1, /* which makes TLS safe while another thread forks */
+        .no_discovery = (uint32_t)lease->no_discovery,
         .ca_file = lease->ca_file,
         .server_name = lease->server_name,
         .token_file = lease->token_file,

@@ -82,7 +82,8 @@ int rf_lease_attempt_step(struct rf_lease_attempt *attempt, uint64_t now_ns, str
             return code;
         }
         code = authenticate(attempt, err);
-        if (code == 0 && rf_credentials_allow_discovery(attempt->credentials)) {
+        if (code == 0 && attempt->registries != NULL &&
+            rf_credentials_allow_discovery(attempt->credentials)) {
             code = rf_session_discover(&attempt->session, err);
         }
         return code < 0 ? code : 1;
@@ -174,7 +175,7 @@ int rf_lease_attempt_receive(struct rf_lease_attempt *attempt,
                 return code;
             }
         }
-        if (event.type == RF_SESSION_REGISTRIES) {
+        if (event.type == RF_SESSION_REGISTRIES && attempt->registries != NULL) {
             rf_registries_discover(attempt->registries, attempt->registry,
                                    rf_slice(event.payload, event.header.payload_size),
                                    event.header.status == RF_WIRE_OK);

@@ -10,7 +10,7 @@
 /* The caller sets the first three fields, which are borrowed, and zeroes the rest. */
 struct rf_lease_attempt {
     struct rf_registry *registry;
-    struct rf_registries *registries; /* gets those that the registry lists */
+    struct rf_registries *registries; /* gets those that the registry lists; NULL: no discovery */
     struct rf_credentials *credentials;
     bool is_open;
     bool is_due;          /* a request is to be sent, once none is pending */

@@ -58,6 +58,7 @@ struct rf_lease_renewer {
     bool is_stopping;
 
     struct rf_registries registries;
+    bool discovers;
     struct rf_lease_attempt attempts[RF_REGISTRIES_MAX]; /* one for each entry of `registries` */
     struct rf_lease_attempt *holder;                     /* NULL: rounds are running */
     uint64_t outdated; /* requests up to this sequence number lack the last change */
@@ -394,7 +395,7 @@ static void start_next(struct rf_lease_renewer *renewer, uint64_t now_ns)
     renewer->last_holder = NULL;
     struct rf_lease_attempt *attempt = &renewer->attempts[registry - renewer->registries.entries];
     attempt->registry = registry;
-    attempt->registries = &renewer->registries;
+    attempt->registries = renewer->discovers ? &renewer->registries : NULL;
     attempt->credentials = &renewer->credentials;
     if (attempt->is_unconfirmed && !attempt->is_pending && !registry->is_discovered) {
         /* This may be a load balancer, behind which another registry has a majority. */
@@ -587,7 +588,7 @@ static void destroy(struct rf_lease_renewer *renewer)
 }
 
 int rf_lease_renewer_start(const struct rf_lease_request *request, bool awaits_weight,
-                           const char *registries, const struct rf_credentials_options *credentials,
+                           const char *registries, const struct regfast_lease_options *options,
                            rf_lease_state_callback *on_state, void *context,
                            struct rf_lease_renewer **ret_renewer, struct rf_error *err)
 {
@@ -599,14 +600,16 @@ int rf_lease_renewer_start(const struct rf_lease_request *request, bool awaits_w
     rf_cond_init(&renewer->has_stepped);
     renewer->wake_fd = -1;
     renewer->awaits_weight = awaits_weight;
+    renewer->discovers = options->no_discovery == 0;
     renewer->on_state = on_state;
     renewer->context = context;
     (void)rf_error_set(&renewer->status, -ETIMEDOUT, "not registered yet: no registry has replied");
+    const struct rf_credentials_options credentials = RF_CREDENTIALS_OPTIONS(options);
     int code;
     if ((code = set_request(renewer, request, err)) < 0 ||
         (code = rf_registries_init(&renewer->registries, registries, false, rf_random_seed(),
                                    err)) < 0 ||
-        (code = rf_credentials_init(&renewer->credentials, credentials, err)) < 0 ||
+        (code = rf_credentials_init(&renewer->credentials, &credentials, err)) < 0 ||
         (code = start_thread(renewer, err)) < 0) {
         destroy(renewer);
         return code;

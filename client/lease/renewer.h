@@ -31,12 +31,12 @@ typedef void rf_lease_state_callback(void *context, int state);
 /*
  * Starts the thread. `request` is a PUT without `instance`, `check` and `output`; it is copied. An
  * empty host in its `addr` is filled in. `registries` is "HOST:PORT,...". If it `awaits_weight`,
- * it sends nothing before the first rf_lease_renewer_set_weight.
- * Errors: -EINVAL, -ENOMEM, -EMFILE, -EAGAIN; those of rf_credentials_init.
+ * it sends nothing before the first rf_lease_renewer_set_weight. `options` has the credentials and
+ * `no_discovery`. Errors: -EINVAL, -ENOMEM, -EMFILE, -EAGAIN; those of rf_credentials_init.
  */
 RF_NODISCARD int rf_lease_renewer_start(const struct rf_lease_request *request, bool awaits_weight,
                                         const char *registries,
-                                        const struct rf_credentials_options *credentials,
+                                        const struct regfast_lease_options *options,
                                         rf_lease_state_callback *on_state, void *context,
                                         struct rf_lease_renewer **ret_renewer,
                                         struct rf_error *err);

@@ -50,6 +50,7 @@ struct regfast_lease_options {
     const char *server_name; /* as in struct regfast_options */
     const char *token_file;  /* as in struct regfast_options */
     const char *token;       /* as in struct regfast_options */
+    uint64_t no_discovery;   /* as in struct regfast_options */
 };
 
 /* The options of any member. They alone choose between gossip and a lease: the environment does

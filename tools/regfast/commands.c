@@ -119,7 +119,7 @@ static const struct cli_command commands[] = {
         .arguments_min = 1,
         .arguments_max = 1,
         .section = CLI_SECTION_QUERY,
-        .scope = CLI_SCOPE_QUERY | CLI_SCOPE_FILTER,
+        .scope = CLI_SCOPE_QUERY | CLI_SCOPE_FILTER | CLI_SCOPE_WATCH,
     },
     {
         .name = "run",
@@ -588,6 +588,10 @@ static const struct rf_option table[] = {
      "With -lease: time that the member stays listed after a crash, in whole seconds. Default: 0.",
      RF_OPTION_DURATION, .max = 3600 * 1000, .scope = CLI_SCOPE_REGISTER,
      .number32 = &rf_cli_values.close_grace_ms},
+    {"no-discovery", NULL,
+     "For a watch or a lease: use only the given registries, and not those that they advertise.",
+     RF_OPTION_FLAG, .scope = CLI_SCOPE_REGISTER | CLI_SCOPE_WATCH,
+     .flag = &rf_cli_values.no_discovery},
     {"bind", "HOST:PORT",
      "Listen address for gossip, UDP and TCP. Default: any free port on all addresses, or on "
      "127.0.0.1 if the cluster is on loopback.",

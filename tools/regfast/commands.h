@@ -30,6 +30,7 @@ enum {
     CLI_SCOPE_SECURE = 32768,
     CLI_SCOPE_DRAIN = 1 << 20,
     CLI_SCOPE_HISTORY = 1 << 21,
+    CLI_SCOPE_WATCH = 1 << 22,
 };
 
 /* Sections of the command list. */

@@ -90,6 +90,10 @@ static int read_lease(void)
     if (!values->lease && (values->ttl_ms > 0 || values->close_grace_ms > 0)) {
         return rf_cli_fail(-EINVAL, "-ttl and -close-grace need -lease");
     }
+    if (!values->lease && values->no_discovery) {
+        return rf_cli_fail(-EINVAL,
+                           "-no-discovery needs -lease: gossip always finds the whole cluster");
+    }
     if (values->ttl_ms % 1000 != 0 || values->close_grace_ms % 1000 != 0) {
         const bool is_ttl = values->ttl_ms % 1000 != 0;
         return rf_cli_fail(-EINVAL, "-%s %ums: expected whole seconds",
@@ -102,7 +106,8 @@ static int read_lease(void)
                                            .close_grace_s = values->close_grace_ms / 1000,
                                            .ca_file = credentials.ca_file,
                                            .server_name = credentials.server_name,
-                                           .token_file = credentials.token_file};
+                                           .token_file = credentials.token_file,
+                                           .no_discovery = values->no_discovery};
     values->registration.lease = values->lease ? &lease : NULL;
     values->registration.gossip = values->lease ? NULL : &values->gossip;
     return values->lease ? check_credentials() : CLI_OK;
@@ -234,7 +239,7 @@ static int run_command(const struct cli_command *command, int arguments_count, c
         struct regfast_options client_options = rf_cli_values.connection;
         client_options.call_timeout_ms = (uint32_t)rf_cli_values.timeout_ms;
         client_options.in_order = 1; /* so that the user knows which registry answers */
-        client_options.no_discovery = command->run != rf_cli_watch;
+        client_options.no_discovery = command->run != rf_cli_watch || rf_cli_values.no_discovery;
         int code = regfast_open(rf_cli_values.server, &client_options, &rf_cli_values.client, error,
                                 sizeof(error));
         if (code < 0) {

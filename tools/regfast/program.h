@@ -57,6 +57,7 @@ struct cli_options {
     struct regfast_gossip_options gossip;
     struct rf_option_list meta; /* KEY=VALUE */
     bool lease;
+    bool no_discovery; /* also for watch */
     uint32_t ttl_ms, close_grace_ms;
     uint32_t drain_ms;
     bool has_drain;

@@ -209,6 +209,7 @@ class LeaseOptions(Structure):
         ("server_name", c_char_p),
         ("token_file", c_char_p),
         ("token", c_char_p),
+        ("no_discovery", c_uint64),
     ]
 
 

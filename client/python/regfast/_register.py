@@ -297,6 +297,7 @@ def register(
     lease: bool = False,
     ttl: int | None = None,
     close_grace: int = 0,
+    discover: bool = True,
     ca_file: FilePath | None = None,
     server_name: str | None = None,
     token_file: FilePath | None = None,
@@ -323,8 +324,8 @@ def register(
     needs the grant read. The other options are those of regfast_register(3).
 
     With `lease` it registers by lease instead of gossip, at client addresses of registries with
-    tokens or -allow-leases. `ttl` (default 30) and `close_grace` are whole seconds. `ca_file`,
-    `server_name`, `token_file` and `token` are as in Client.
+    tokens or -allow-leases. `ttl` (default 30) and `close_grace` are whole seconds. `discover`,
+    `ca_file`, `server_name`, `token_file` and `token` are as in Client.
 
     `on_state` is called with each new RegistrationState, usually by a thread of the library. It must
     not block or use this registration. A lost lease is also a warning of the logger "regfast".
@@ -368,6 +369,8 @@ def register(
         raise ValueError(f"{', '.join(gossip) or 'encrypt'}: only for gossip, so not with lease=True")
     if not lease and (ttl is not None or close_grace):
         raise ValueError("ttl and close_grace need lease=True")
+    if not lease and not discover:
+        raise ValueError("discover=False needs lease=True: gossip always finds the whole cluster")
     if not lease and handover is None and (credentials or token is not None):
         raise ValueError(f"{', '.join(credentials) or 'token'}: gossip has no TLS or tokens; add lease=True")
 
@@ -388,6 +391,7 @@ def register(
             size=ctypes.sizeof(_library.LeaseOptions),
             ttl_s=ttl or 0,
             close_grace_s=close_grace,
+            no_discovery=not discover,
             token=secret_of(token, "token"),
             **credentials,
         )
@@ -397,7 +401,9 @@ def register(
         )
     sender = None
     if handover is not None:
-        client = Client(registries, ca_file=ca_file, server_name=server_name, token_file=token_file, token=token)
+        client = Client(
+            registries, discover=discover, ca_file=ca_file, server_name=server_name, token_file=token_file, token=token
+        )
         sender = Sender(handover, client, group)
     reporter = StateReporter(id, on_state) if lease or on_state is not None else None
     return Registration(options, reporter, sender, drain, math.inf if timeout is None else timeout)

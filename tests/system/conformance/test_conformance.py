@@ -229,6 +229,19 @@ def test_failover(start, cluster, fault):
     assert all(change["after"]["in_ring"] for change in second.get("/v1/groups/web/history")["changes"] if change["id"] == "a")
 
 
+def test_without_discovery_nothing_reaches_an_advertised_address(start, cluster, registry):
+    """That address leads to another cluster."""
+    given = cluster.registry(*OPTIONS, "-advertise", registry.addr)
+    put(registry, "foreign")
+    put(given, "old")
+    driver = watching(joined(start(given, env={"RF_NO_DISCOVERY": "1"}), addr="h:80", ttl=2, slow_start=3600))
+    given.kill()
+    driver.reaches("lost", "state")
+    driver.reaches("stale", "status")
+    assert driver.ask("remote", 1, KEY) == "error unavailable"
+    assert list(registry.members("web")) == ["foreign"]
+
+
 class DyingPort(socketserver.BaseRequestHandler):
     """Relays to a registry, but ends each connection that asks for the key "last"."""
 

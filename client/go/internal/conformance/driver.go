@@ -176,7 +176,8 @@ func run(name string, args []string) (reply string, err error) {
 
 func main() {
 	heartbeat := time.Duration(number(cmp.Or(os.Getenv("RF_HEARTBEAT_MS"), "500"))) * time.Millisecond
-	client = must(regfast.NewClient(os.Args[1], &regfast.Options{InOrder: true, StaleAfter: 2 * heartbeat}))
+	options := regfast.Options{InOrder: true, StaleAfter: 2 * heartbeat, NoDiscovery: os.Getenv("RF_NO_DISCOVERY") != ""}
+	client = must(regfast.NewClient(os.Args[1], &options))
 	defer client.Close()
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		words := strings.Split(lines.Text(), " ")

@@ -187,7 +187,8 @@ static int send_transfer(void *context, const struct regfast_transfer *transfer)
 
 static int run_register(void)
 {
-    struct regfast_lease_options lease = {.size = sizeof(lease)};
+    struct regfast_lease_options lease = {.size = sizeof(lease),
+                                          .no_discovery = getenv("RF_NO_DISCOVERY") != NULL};
     struct regfast_register_options options = {
         .size = sizeof(options), .group = group, .registries = registries, .lease = &lease};
     options.id = word();
@@ -281,6 +282,7 @@ int main(int argc, char **argv)
         .size = sizeof(options),
         .background = 1,
         .in_order = 1,
+        .no_discovery = getenv("RF_NO_DISCOVERY") != NULL,
         .heartbeat_ms = heartbeat != NULL ? (uint32_t)strtoul(heartbeat, NULL, 10) : 500};
     if (argc != 3 || regfast_open(argv[1], &options, &client, NULL, 0) < 0) {
         return 2;

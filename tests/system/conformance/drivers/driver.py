@@ -9,6 +9,7 @@ import regfast
 SAMPLE = [bytes([number]) for number in range(100)]
 ERRORS = {regfast.NotFoundError: "not_found", regfast.UnavailableError: "unavailable", regfast.DeniedError: "denied",
           regfast.UnauthenticatedError: "unauthenticated", regfast.TLSError: "tls"}
+DISCOVER = "RF_NO_DISCOVERY" not in os.environ
 
 
 def describe(owners):
@@ -24,7 +25,8 @@ class Driver:
 
     def __init__(self, registries, group):
         self.registries, self.group = registries, group
-        self.client = regfast.Client(registries, in_order=True, heartbeat=int(os.environ.get("RF_HEARTBEAT_MS", 500)) / 1000)
+        self.client = regfast.Client(registries, in_order=True, discover=DISCOVER,
+                                     heartbeat=int(os.environ.get("RF_HEARTBEAT_MS", 500)) / 1000)
         self.gaps_count = 0
 
     def remote(self, count, key):
@@ -78,7 +80,7 @@ class Driver:
         handover = {"handover": send, "handover_timeout": int(limit)} if limit != "0" else {}
         self.registration = regfast.register(self.group, id=member, addr=addr, registries=self.registries, lease=True,
                                              ttl=int(ttl), drain=0.1, slow_start=int(slow_start), meta={"zone": "home"},
-                                             **handover)
+                                             discover=DISCOVER, **handover)
 
     def state(self):
         return [self.registration.state]
