@@ -104,7 +104,15 @@ static int take_page(struct rf_call *call, const uint8_t *payload, size_t size,
     if (page.count > (uint32_t)RF_MEMBERS_MAX - pages->count) {
         return rf_error_set(err, RF_EMALFORMED, "more than %u entries", (unsigned)RF_MEMBERS_MAX);
     }
-    code = append(pages, page.entries.at, (size_t)(payload + size - page.entries.at));
+    const size_t entries_size = (size_t)(payload + size - page.entries.at);
+    if (pages->size + entries_size > page_call->client->max_copy_memory) {
+        return rf_error_set(
+            err, RF_ELIMIT,
+            "the list of %s takes at least %zu bytes, allowed %llu; raise max_copy_memory",
+            page_call->kind->name, pages->size + entries_size,
+            (unsigned long long)page_call->client->max_copy_memory);
+    }
+    code = append(pages, page.entries.at, entries_size);
     if (code < 0) {
         return rf_error_set(err, code, "no memory for a list of %zu bytes", pages->size);
     }

@@ -79,6 +79,9 @@ static int read_options(const struct regfast_options *options, struct regfast_op
     if (known.heartbeat_ms == 0) {
         known.heartbeat_ms = HEARTBEAT_MS_DEFAULT;
     }
+    if (known.max_copy_memory == 0) {
+        known.max_copy_memory = RF_REPLICA_SIZE_MAX_DEFAULT;
+    }
     *ret = known;
     return 0;
 }
@@ -94,6 +97,7 @@ static int client_init(struct regfast_client *client, const char *registries,
         code = rf_registries_init(&client->registries, registries, options->in_order == 1,
                                   rf_random_seed(), err);
     }
+    client->max_copy_memory = options->max_copy_memory;
     client->discovers = options->no_discovery == 0;
     if (code == 0 && options->background == 1) {
         code = rf_client_start_thread(client, err);

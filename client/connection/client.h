@@ -59,6 +59,7 @@ struct regfast_client {
     struct rf_link link;
     struct rf_session session;
     struct rf_registries registries;
+    uint64_t max_copy_memory;
     bool discovers;
     bool stays_connected;         /* even while idle, to follow the list of registries */
     struct rf_registry *registry; /* NULL while the link is closed */

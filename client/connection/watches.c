@@ -7,6 +7,7 @@
 
 #include "client/replica/tracker.h"
 #include "core/base/assert.h"
+#include "core/base/backoff.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
 
@@ -165,6 +166,7 @@ static int begin(struct regfast_watch *watch, uint64_t now_ns, struct rf_error *
     }
     watch->is_begun = true;
     watch->is_denied = false;
+    watch->retry_ns = 0;
     watch->state = RF_CLUSTER_CURRENT;
     rf_replica_connected(watch->replica, client->registry->text);
     return 0;
@@ -221,12 +223,23 @@ static int apply_page(struct regfast_watch *watch, const struct rf_wire_watch_re
     return rf_replica_page(watch->replica, page, now_ns, err);
 }
 
+/* The connection stays open, so that the client's calls and other watches go on. */
+static void on_oversized(struct regfast_watch *watch, uint64_t now_ns)
+{
+    watch->retry_ns =
+        now_ns + rf_backoff_ns(watch->oversized_count++, RF_OVERSIZED_MS_MIN * RF_MS,
+                               RF_OVERSIZED_MS_MAX * RF_MS, &watch->client->registries.random);
+}
+
 static int on_page(struct regfast_watch *watch, const struct rf_session_event *event,
                    uint64_t now_ns, struct rf_error *err)
 {
     struct regfast_client *client = watch->client;
     struct rf_wire_watch_reply page;
     RF_ASSERT(watch->is_begun);
+    if (watch->retry_ns != 0) {
+        return 0;
+    }
     if (!rf_wire_is_answer(event->header.status)) {
         const int code = rf_session_read_error(&event->header, event->payload, err);
         return rf_is_refusal(code) ? on_denied(watch, now_ns, err) : code;
@@ -259,11 +272,16 @@ static int on_page(struct regfast_watch *watch, const struct rf_session_event *e
     code = apply_page(watch, &page, now_ns, err);
     if (code == 1) {
         client->is_changed = true;
+        watch->oversized_count = 0;
     }
     if (code >= 0) {
         return 0;
     }
     client->is_changed = true;
+    if (code == RF_ELIMIT) {
+        on_oversized(watch, now_ns);
+        return 0;
+    }
     if (code == RF_EUNAVAILABLE && watch->state != RF_CLUSTER_CURRENT) {
         return 0; /* on_state has tried the other registries */
     }
@@ -285,6 +303,10 @@ static int on_heartbeat(struct regfast_client *client, uint64_t now_ns, struct r
         rf_replica_heartbeat(watch->replica, now_ns);
         has_waited |= rf_replica_wait_for_members(watch->replica, client->session.heartbeat_ns / 2);
         renew(watch);
+        if (watch->retry_ns != 0 && now_ns >= watch->retry_ns) { /* at the next registry */
+            return rf_error_set(err, RF_EUNAVAILABLE, "group %s was too large here",
+                                RF_QUOTED(watch->group));
+        }
         const int code = watch->is_denied ? begin(watch, now_ns, err) : 0;
         if (code < 0) {
             return code;
@@ -340,6 +362,9 @@ int rf_client_watch_new(struct regfast_client *client, const char *group,
         return rf_error_set(err, -ENOMEM, "no memory for a watch");
     }
     int code = rf_replica_new(group, &watch->replica, err);
+    if (code == 0) {
+        rf_replica_set_size_max(watch->replica, client->max_copy_memory);
+    }
     if (code == 0 && inherited != NULL) {
         code = rf_replica_copy_inherited(watch->replica, inherited->replica, err);
     }

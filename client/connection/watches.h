@@ -18,6 +18,8 @@
 enum {
     /* The copy becomes stale after this many heartbeat intervals, which allows for a late reply. */
     RF_STALE_HEARTBEATS = 2,
+    RF_OVERSIZED_MS_MIN = 1000, /* until a group that was too large is requested again */
+    RF_OVERSIZED_MS_MAX = 30 * 1000,
     RF_TIDY_FIRST_MS = 20, /* see rf_client_watches_tidy */
 };
 
@@ -30,6 +32,9 @@ struct regfast_watch {
     bool is_deferred;            /* its replica may have updates to publish */
     uint64_t ready_ns;           /* earliest time of that, from rf_pace_ns */
     char group[RF_NAME_SIZE_MAX + 1];
+
+    uint64_t retry_ns; /* not 0: the group is too large, and its pages are ignored until then */
+    unsigned oversized_count; /* updates in a row that were too large */
 
     struct rf_error refusal; /* the last one since a registry accepted the watch; code 0: none */
     size_t misses_left;      /* connections that this round may still try */

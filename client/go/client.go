@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -45,6 +46,10 @@ type Options struct {
 	// NoDiscovery uses only the given registries. By default the client learns the others from them.
 	NoDiscovery bool
 
+	// MaxCopyMemory is the number of bytes that the members of a watched group may take. Its ring may take
+	// as much again. A watch refuses a larger update with [ErrLimit], and keeps its copy. The default is 256 MiB.
+	MaxCopyMemory int64
+
 	// Logger gets the failures of watches, leases and transfers. The default is [slog.Default].
 	Logger *slog.Logger
 }
@@ -76,10 +81,12 @@ func NewClient(registries string, options *Options) (*Client, error) {
 	o := *cmp.Or(options, &Options{})
 	o.Timeout = cmp.Or(o.Timeout, 3*time.Second)
 	o.StaleAfter = cmp.Or(o.StaleAfter, 4*time.Second)
+	o.MaxCopyMemory = cmp.Or(o.MaxCopyMemory, defaultCopyMemory)
 	o.Logger = cmp.Or(o.Logger, slog.Default())
 	addrs := strings.Split(registries, ",")
 	err := errors.Join(
 		checkRange("the number of registries", len(addrs), 1, maxGiven),
+		checkRange("MaxCopyMemory", o.MaxCopyMemory, 1, math.MaxInt64),
 		checkRange("Timeout", o.Timeout, time.Millisecond, time.Hour),
 		checkRange("StaleAfter", o.StaleAfter, 10*time.Millisecond, time.Hour))
 	if err != nil {

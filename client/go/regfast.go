@@ -111,6 +111,7 @@ type Member struct {
 	TTL        time.Duration // of its lease, or 0
 
 	zone   string
+	size   int64  // in a copy
 	digest uint64 // its term of the group's digest
 }
 

@@ -38,7 +38,7 @@ func (c *Client) subscribe(ctx context.Context, known *Snapshot, previous *conn)
 	s := search[*subscription]{client: c, previous: previous, stagger: hedgeDelay, timeout: snapshotTimeout}
 	s.try = func(ctx context.Context, cn *conn) (*subscription, ClusterState, error) {
 		sub := &subscription{conn: cn, frames: make(chan frame, 16), confirmed: time.Now()}
-		sub.received = known
+		sub.received, sub.maxSize = known, c.options.MaxCopyMemory
 		_, err := cn.send(ctx, opWatch, request, cn.into(sub.frames))
 		for isComplete := false; err == nil && !isComplete; {
 			var f frame
@@ -47,6 +47,9 @@ func (c *Client) subscribe(ctx context.Context, known *Snapshot, previous *conn)
 				isComplete, err = sub.take(f, known)
 			}
 			cancel()
+		}
+		if err != nil {
+			sub.stream = stream{received: known} // the search keeps its best failure
 		}
 		return sub, sub.state, err
 	}
@@ -180,6 +183,9 @@ func (r *replica) run(ctx context.Context) {
 			err = r.follow(ctx, o.value)
 			r.client.options.Logger.Debug("regfast: a watch leaves its registry",
 				"group", r.group, "registry", o.addr, "reason", err)
+			if errors.Is(err, ErrLimit) {
+				r.report(err)
+			}
 			if time.Since(started) > time.Second {
 				failures = 0
 			}
@@ -187,7 +193,11 @@ func (r *replica) run(ctx context.Context) {
 			r.report(err)
 		}
 		previous.close()
-		if ctx.Err() != nil || failures > 0 && !sleep(ctx, backoff(failures, 10*time.Millisecond, 2*time.Second)) {
+		pause := backoff(failures, 10*time.Millisecond, 2*time.Second)
+		if errors.Is(err, ErrLimit) { // each attempt downloads the group
+			pause = backoff(failures, 500*time.Millisecond, 30*time.Second)
+		}
+		if ctx.Err() != nil || failures > 0 && !sleep(ctx, pause) {
 			return
 		}
 	}
@@ -196,11 +206,11 @@ func (r *replica) run(ctx context.Context) {
 // report records why no registry can be followed.
 func (r *replica) report(err error) {
 	old := r.change(func(v *view) {
-		if v.err = err; isRefusal(err) {
+		if v.err = err; isRefusal(err) || errors.Is(err, ErrLimit) {
 			v.state, v.source = min(v.state, Stale), nil
 		}
 	})
-	if old.err == nil || isRefusal(err) != isRefusal(old.err) {
+	if old.err == nil || isRefusal(err) != isRefusal(old.err) || errors.Is(err, ErrLimit) != errors.Is(old.err, ErrLimit) {
 		r.client.options.Logger.Warn("regfast: cannot watch the group", "group", r.group, "error", err)
 	}
 }

@@ -21,6 +21,7 @@ type Snapshot struct {
 	FencingToken uint64    // as in Owner
 
 	instance, version uint64 // of the registry that has sent it
+	maxSize           int64  // see stream
 	owners            *owners
 	nextOwners        func() (*owners, error) // those of the next ring, computed on first use
 }
@@ -62,12 +63,19 @@ func isSameOwner(a, b *Member) bool {
 // of returns the owner of a key. There must be a ring.
 func (o *owners) of(key string) *Member { return o.members[o.ring.Owner(o.ring.Hash(key))] }
 
+func (s *Snapshot) inRing() []*Member {
+	return slices.DeleteFunc(slices.Clone(s.Members), func(m *Member) bool { return !m.InRing })
+}
+
 // prepare makes a received snapshot ready for lookups. previous may be nil.
 func (s *Snapshot) prepare(previous *owners) (err error) {
-	inRing := slices.DeleteFunc(slices.Clone(s.Members), func(m *Member) bool { return !m.InRing })
-	s.owners, err = newOwners(s.Placement, inRing, previous)
+	s.owners, err = newOwners(s.Placement, s.inRing(), previous)
 	s.nextOwners = sync.OnceValues(func() (*owners, error) {
-		return newOwners(s.Placement, nextMembers(s.Members), s.owners)
+		next := nextMembers(s.Members)
+		if err := s.checkRing(next); err != nil {
+			return nil, err
+		}
+		return newOwners(s.Placement, next, s.owners)
 	})
 	return err
 }
@@ -108,7 +116,7 @@ func (s *Snapshot) Match(key string) (*Member, error) { return s.ownerAmong(s.ow
 func (s *Snapshot) NextOwner(key string) (*Member, error) {
 	next, err := s.nextOwners()
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrLimit, err)
+		return nil, err
 	}
 	return s.ownerAmong(next, key)
 }

@@ -13,14 +13,25 @@ import (
 	"regfast/internal/ring"
 )
 
-// maxMembers is the limit of a registry. It bounds the memory that a faulty peer can use.
-const maxMembers = 1 << 21
+// defaultCopyMemory admits every ring that a registry admits with its own default.
+const defaultCopyMemory = 256 << 20
+
+// The approximate bytes that a copy needs beside the texts.
+const (
+	changeOverhead = 64
+	memberOverhead = 320
+	metaOverhead   = 320 // for the smallest map
+	pairOverhead   = 80
+	pointSize      = 13
+)
 
 // A stream assembles the pages of a WATCH into snapshots. It does no I/O.
 type stream struct {
 	received *Snapshot          // the last complete update; at first only its Group is set
 	base     *Snapshot          // to which the changes apply; nil between updates
 	changes  map[string]*Member // by id; nil removes a member
+	size     int64              // of the changes
+	maxSize  int64              // of the members, and of their ring; 0: the default
 }
 
 // apply takes one page, and reports whether it has completed an update. An error ends the stream.
@@ -28,31 +39,42 @@ func (s *stream) apply(page []byte) (isComplete bool, err error) {
 	d := decoder{rest: page}
 	next := &Snapshot{Group: s.received.Group, instance: d.u64(), version: d.u64(), Digest: d.u64()}
 	isSnapshot, hasMore, count := d.flag(), d.flag(), d.u16()
+	next.maxSize = cmp.Or(s.maxSize, defaultCopyMemory)
 	next.Placement, next.FencingToken = d.name(), fencingToken(next.version)
 	if isSnapshot {
-		s.base, s.changes = next, map[string]*Member{}
+		s.base, s.changes, s.size = next, map[string]*Member{}, 0
 	} else if s.base == nil {
-		s.base, s.changes = s.received, map[string]*Member{}
+		s.base, s.changes, s.size = s.received, map[string]*Member{}, 0
 	}
 	d.require(next.instance == s.base.instance && next.Placement == s.base.Placement)
 	for ; count > 0 && d.err == nil; count-- {
+		if s.size > next.maxSize {
+			return false, next.tooLarge(s.size, "members", "less metadata")
+		}
 		if isRemoval := d.flag(); isRemoval {
-			s.changes[d.name()] = nil
+			id := d.name()
+			s.changes[id] = nil
+			s.size += changeOverhead + int64(len(id))
 			continue
 		}
-		m, err := decodeMember(d.take(d.u16()))
+		record := d.take(d.u16())
+		m, err := decodeMember(record)
 		if err != nil {
 			return false, err
 		}
 		m.zone = m.Meta["zone"]
 		m.digest = next.digestOf(m)
+		m.size = int64(memberOverhead + len(record) + min(len(m.Meta), 1)*metaOverhead + len(m.Meta)*pairOverhead)
 		s.changes[m.ID] = m
+		s.size += m.size
 	}
-	d.require(len(s.changes) <= maxMembers && len(s.base.Members) <= maxMembers)
 	if err := d.end(); err != nil || hasMore {
 		return false, err
 	}
 	next.Members = merge(s.base.Members, s.changes)
+	if err := next.checkSize(); err != nil {
+		return false, err
+	}
 	if digest := next.computeDigest(); digest != next.Digest {
 		return false, fmt.Errorf("group %q has the digest %016x, but its members give %016x",
 			next.Group, next.Digest, digest)
@@ -63,6 +85,38 @@ func (s *stream) apply(page []byte) (isComplete bool, err error) {
 	}
 	s.base, s.changes = nil, nil
 	return true, nil
+}
+
+func (s *Snapshot) tooLarge(size int64, part, remedy string) error {
+	return fmt.Errorf("%w: group %q is too large: it needs at least %d bytes for its %s, allowed %d; use %s, or raise MaxCopyMemory",
+		ErrLimit, s.Group, size, part, s.maxSize, remedy)
+}
+
+func (s *Snapshot) checkSize() error {
+	var size int64
+	for _, m := range s.Members {
+		size += m.size
+	}
+	if size > s.maxSize {
+		return s.tooLarge(size, "members", "less metadata")
+	}
+	return s.checkRing(s.inRing())
+}
+
+// checkRing reports whether the ring of these members may be built.
+func (s *Snapshot) checkRing(members []*Member) error {
+	var weight int64
+	for _, m := range members {
+		weight += int64(m.Weight)
+	}
+	switch {
+	case s.Placement == "crc32" && weight*pointSize > s.maxSize:
+		return s.tooLarge(weight*pointSize, "ring", "smaller weights")
+	case ring.Supports(s.Placement) && (weight > ring.MaxWeight || len(members) > ring.MaxMembers):
+		return fmt.Errorf("%w: group %q is too large: its ring has %d members with a weight of %d, allowed %d and %d; check the registry",
+			ErrLimit, s.Group, len(members), weight, ring.MaxMembers, ring.MaxWeight)
+	}
+	return nil
 }
 
 func merge(members []*Member, changes map[string]*Member) []*Member {

@@ -4,7 +4,10 @@ package regfast
 
 import (
 	"bytes"
+	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -27,7 +30,7 @@ func page(placement string, isSnapshot, hasMore byte, changes ...[]byte) []byte 
 // applySealed corrects the digest of a page, which a fuzzer could not guess.
 func applySealed(s *stream, page []byte) (bool, error) {
 	isComplete, err := s.apply(page)
-	if err != nil && err != errMalformed {
+	if err != nil && err != errMalformed && !errors.Is(err, ErrLimit) {
 		want := Snapshot{Placement: s.base.Placement, Members: merge(s.base.Members, s.changes)}
 		le.PutUint64(page[16:], want.computeDigest())
 		return s.apply(page)
@@ -65,11 +68,38 @@ func TestStreamRejects(t *testing.T) {
 		"extra bytes":                append(page("v2", 1, 0), 0),
 		"a truncated record":         page("v2", 1, 1, record("a", 0, "")[:20]),
 		"a healthy member in panic":  page("v2", 1, 1, record("a", 0x20, "")),
+		"too much metadata":          page("v2", 1, 1, record("a", 0, "k="+strings.Repeat("v", maxMetaSize-2)+"\n")),
+		"too many pairs":             page("v2", 1, 1, record("a", 0, strings.Repeat("k=v\n", maxMetaPairs+1))),
 		"a control character":        page("v2", 1, 1, record("\n", 0, "")),
 	} {
 		s := stream{received: &Snapshot{Group: "web"}}
 		if _, err := s.apply(page); err == nil {
 			t.Error("accepted", name)
+		}
+	}
+}
+
+func TestStreamHasABudget(t *testing.T) {
+	s := stream{received: &Snapshot{Group: "web"}, maxSize: 1 << 20}
+	var err error
+	for i := 0; err == nil && i < 1000; i++ {
+		_, err = s.apply(page("v2", byte(1-min(i, 1)), 1, record(fmt.Sprint(i), 0, "k="+strings.Repeat("v", 4000)+"\n")))
+	}
+	if !errors.Is(err, ErrLimit) || !strings.Contains(err.Error(), `"web"`) || !strings.Contains(err.Error(), "MaxCopyMemory") {
+		t.Errorf("endless pages: got %v", err)
+	}
+}
+
+func TestTheDefaultBudgetAdmitsTheRingsOfARegistry(t *testing.T) {
+	for _, c := range []struct {
+		placement     string
+		count, weight int
+		fits          bool
+	}{{"v2", 65535, 1000, true}, {"v2", 1515, 65535, true}, {"crc32", 20250, 1000, true}, {"crc32", 400, 65535, false}, {"v2", 3000, 65535, false}} {
+		members := slices.Repeat([]*Member{{Weight: c.weight, InRing: true, size: 4000}}, c.count)
+		s := Snapshot{Placement: c.placement, Members: members, maxSize: defaultCopyMemory}
+		if err := s.checkSize(); (err == nil) != c.fits {
+			t.Errorf("%v: got %v", c, err)
 		}
 	}
 }

@@ -20,6 +20,8 @@ const (
 	headerSize    = 12
 	maxReplySize  = 1<<20 - headerSize
 	maxNameSize   = 255
+	maxMetaPairs  = 256
+	maxMetaSize   = 4096 + 2*maxMetaPairs // with "=" and a newline for each pair
 	maxBatchKeys  = 1024
 	nextWeightKey = "next-weight"
 )
@@ -209,7 +211,11 @@ func decodeMember(record []byte) (*Member, error) {
 	m.Since = time.UnixMilli(int64(d.u64()))
 	m.Instance = d.u64()
 	m.Output = d.text()
-	for line := range strings.Lines(string(d.take(d.u16()))) {
+	meta := string(d.take(d.u16()))
+	if len(meta) > maxMetaSize || strings.Count(meta, "\n") > maxMetaPairs {
+		return nil, errMalformed
+	}
+	for line := range strings.Lines(meta) {
 		key, value, ok := strings.Cut(strings.TrimSuffix(line, "\n"), "=")
 		d.require(ok)
 		m.addMeta(key, value)

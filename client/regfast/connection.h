@@ -28,6 +28,9 @@ struct regfast_options {
     /* File with the token. NULL: `token`, or else the variable REGFAST_TOKEN_FILE, or else none */
     const char *token_file;
     const char *token; /* the token itself, instead of `token_file`; NULL: none */
+    /* Bytes that the members of one group may take in a local copy or a list. Its ring may take as
+     * much again. A watch refuses a larger update, and keeps its copy as stale. 0: 256 MiB */
+    uint64_t max_copy_memory;
 };
 
 /*

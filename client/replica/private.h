@@ -24,6 +24,7 @@ struct rf_replica {
 
     /* Writer only. */
     uint64_t scans_since_ns;
+    uint64_t size_max;
     char group[RF_NAME_SIZE_MAX + 1];
     char server[sizeof(
         ((struct regfast_watch_status *)NULL)->registry)]; /* the connected registry */

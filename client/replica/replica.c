@@ -14,7 +14,7 @@
 
 enum {
     SCANS_WINDOW_MS = 2000, /* a table is built if it pays for itself within this time */
-    TABLE_POINTS_MAX = 20 * 1024 * 1024, /* about 256 MiB; a larger v2 ring is always scanned */
+    MEMBER_OVERHEAD = 256,  /* bytes beside its record: in the table, the catalog and the view */
 };
 
 /* ---- fork ---- */
@@ -71,12 +71,18 @@ int rf_replica_new(const char *group, struct rf_replica **ret_replica, struct rf
     rf_hazard_init(&replica->hazard, &view->hazard);
     strcpy(replica->group, group);
     replica->is_disconnected = true;
+    replica->size_max = RF_REPLICA_SIZE_MAX_DEFAULT;
     (void)pthread_mutex_init(&replica->mutex, NULL); /* cannot fail without attributes */
     lock_replicas();
     rf_list_append(&replicas, &replica->link);
     unlock_replicas();
     *ret_replica = replica;
     return 0;
+}
+
+void rf_replica_set_size_max(struct rf_replica *replica, uint64_t size_max)
+{
+    replica->size_max = size_max;
 }
 
 void rf_replica_free(struct rf_replica *replica)
@@ -203,6 +209,23 @@ static int begin_update(struct rf_replica *replica, const struct rf_wire_watch_h
     return 0;
 }
 
+/* The ring is not built yet, so its size follows from its points. */
+static int check_size(const struct rf_replica *replica, struct rf_error *err)
+{
+    const struct rf_member_table_sums sums = rf_member_table_sums(replica->table, replica->group);
+    const uint64_t members_size = sums.records_size + sums.members_count * MEMBER_OVERHEAD;
+    const uint64_t ring_size = rf_group_ring_size_bound(sums.points_count, sums.in_ring_count);
+    if (members_size <= replica->size_max && ring_size <= replica->size_max) {
+        return 0;
+    }
+    const bool is_ring = ring_size > members_size;
+    return rf_error_set(
+        err, RF_ELIMIT,
+        "it needs at least %llu bytes for its %s, allowed %llu; use %s, or raise max_copy_memory",
+        (unsigned long long)(is_ring ? ring_size : members_size), is_ring ? "ring" : "members",
+        (unsigned long long)replica->size_max, is_ring ? "smaller weights" : "less metadata");
+}
+
 static int apply_change(struct rf_replica *replica, const struct rf_wire_member *change,
                         struct rf_error *err)
 {
@@ -223,7 +246,14 @@ static int apply_change(struct rf_replica *replica, const struct rf_wire_member 
     if (code >= 0) {
         code = rf_member_table_put(replica->table, &member, err);
     }
-    return code == -EINVAL ? RF_EMALFORMED : code;
+    if (code < 0) {
+        return code == -EINVAL ? RF_EMALFORMED : code;
+    }
+    code = check_size(replica, err);
+    if (code < 0 && replica->is_snapshot && rf_member_table_sweep(replica->table) > 0) {
+        code = check_size(replica, err);
+    }
+    return code;
 }
 
 /* ---- published state ---- */
@@ -266,7 +296,8 @@ static int swap_view(struct rf_replica *replica, uint64_t instance, uint64_t ver
                                           .instance = instance,
                                           .version = version,
                                           .catalog = replica->committed,
-                                          .before = rf_replica_view(replica)};
+                                          .before = rf_replica_view(replica),
+                                          .ring_size_max = replica->size_max};
     struct rf_view *view = NULL;
     const int code = rf_view_new(&source, &view);
     if (code < 0) {
@@ -293,7 +324,8 @@ static int swap_view(struct rf_replica *replica, uint64_t instance, uint64_t ver
 /* Whether the readers' recent scans have cost as much as building a table. */
 static bool table_pays(struct rf_replica *replica, const struct rf_ring *ring, uint64_t now_ns)
 {
-    if (ring == NULL || rf_ring_has_table(ring) || rf_ring_points_count(ring) > TABLE_POINTS_MAX) {
+    if (ring == NULL || rf_ring_has_table(ring) ||
+        rf_group_ring_size_bound(rf_ring_points_count(ring), 0) > replica->size_max) {
         return false;
     }
     const bool pays = atomic_load(&replica->scans_count) >= rf_ring_break_even(ring);
@@ -501,9 +533,19 @@ int rf_replica_page(struct rf_replica *replica, const struct rf_wire_watch_reply
                     uint64_t now_ns, struct rf_error *err)
 {
     replica->has_skipped = false;
+    struct rf_error unread;
+    err = err != NULL ? err : &unread;
     int code = take_page(replica, page, now_ns, err);
     if (code < 0 && code != RF_EUNAVAILABLE) {
         rf_replica_disconnected(replica);
+    }
+    if (code == RF_ELIMIT) {
+        reset_received(replica);
+        (void)rf_error_prefix(err, code, "%s: group %s is too large", replica->server,
+                              RF_QUOTED(replica->group));
+        (void)pthread_mutex_lock(&replica->mutex);
+        strcpy(replica->refusal, err->text);
+        (void)pthread_mutex_unlock(&replica->mutex);
     }
     return code;
 }

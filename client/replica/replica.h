@@ -9,8 +9,7 @@
  * registry that is not current has lost leased members: see rf_replica_wait_for_members.
  *
  * Threads: one writer at a time handles connections and pages. Status, members and readers are
- * thread-safe. Memory is bounded by the limits in core/catalog/catalog.h, twice over during a
- * publication.
+ * thread-safe. Memory is bounded by rf_replica_set_size_max, twice over during an update.
  */
 #ifndef RF_CLIENT_REPLICA_REPLICA_H
 #define RF_CLIENT_REPLICA_REPLICA_H
@@ -28,6 +27,11 @@ struct rf_replica;
 /* `group` has 1..RF_NAME_SIZE_MAX bytes, and is copied. Errors: -ENOMEM. */
 RF_NODISCARD int rf_replica_new(const char *group, struct rf_replica **ret_replica,
                                 struct rf_error *err);
+
+/* Limits the bytes of the members, and separately those of the ring. Call it before any page. The
+ * default admits every ring that a registry admits with its own default. */
+enum { RF_REPLICA_SIZE_MAX_DEFAULT = 256 * 1024 * 1024 };
+void rf_replica_set_size_max(struct rf_replica *replica, uint64_t size_max);
 
 /* All readers must have been freed. NULL is allowed. */
 void rf_replica_free(struct rf_replica *replica);
@@ -60,8 +64,8 @@ void rf_replica_resume(const struct rf_replica *replica, uint64_t *ret_instance,
  * Errors: RF_EUNAVAILABLE the update was refused because the registry is missing members; the
  * connection is still usable, but another registry may be better. All other errors make the
  * connection unusable: RF_EMALFORMED a protocol violation or an unknown placement; RF_EDIGEST a
- * digest mismatch, after which a snapshot is requested; RF_ELIMIT too many members or points;
- * -ENOMEM.
+ * digest mismatch, after which a snapshot is requested; RF_ELIMIT the group is too large, and the
+ * copy is stale; -ENOMEM.
  */
 RF_NODISCARD int rf_replica_page(struct rf_replica *replica, const struct rf_wire_watch_reply *page,
                                  uint64_t now_ns, struct rf_error *err);

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "core/base/assert.h"
+#include "core/catalog/totals.h"
 
 static_assert(offsetof(struct rf_view, hazard) == 0, "a view is what is published");
 static_assert(offsetof(struct rf_view, kind) + sizeof(enum rf_view_kind) <= 64,
@@ -37,6 +38,16 @@ static void free_next(struct rf_weighted_ring *next)
     }
 }
 
+static bool fits(const struct rf_view *view, const struct rf_weighted_member *members, size_t count)
+{
+    uint64_t points_count = 0;
+    for (size_t i = 0; i < count; i++) {
+        const struct rf_member member = {.weight = members[i].weight, .has_weight = true};
+        points_count += rf_member_points(view->spec.placement, &member);
+    }
+    return rf_group_ring_size_bound(points_count, count) <= view->ring_size_max;
+}
+
 /* Threads that race each build a ring, and one is kept. A lock would not survive a fork. */
 int rf_view_next_ring(const struct rf_view *view, const struct rf_ring **ret_ring)
 {
@@ -47,6 +58,9 @@ int rf_view_next_ring(const struct rf_view *view, const struct rf_ring **ret_rin
         size_t count = 0;
         struct rf_weighted_ring *built = calloc(1, sizeof(*built));
         int code = built == NULL ? -ENOMEM : rf_group_next_members(view->group, &members, &count);
+        if (code == 0 && !fits(view, members, count)) {
+            code = -ERANGE;
+        }
         if (code == 0) {
             code = rf_weighted_ring_init(view->spec, members, count, built, NULL);
         }
@@ -174,6 +188,7 @@ int rf_view_new(const struct rf_view_source *source, struct rf_view **ret_view)
     view->group = group;
     view->instance = source->instance;
     view->shared = shared;
+    view->ring_size_max = source->ring_size_max;
     *ret_view = view;
     return 0;
 }

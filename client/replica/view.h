@@ -48,6 +48,7 @@ struct rf_view {
     uint64_t instance;
     struct rf_shared_catalog *shared;
     _Atomic(struct rf_weighted_ring *) next; /* see rf_view_next_ring */
+    uint64_t ring_size_max;                  /* bytes of the next ring */
     size_t size;                             /* of the allocation */
 };
 
@@ -79,6 +80,7 @@ struct rf_view *rf_view_new_unknown(void);
 
 /* The inputs of a view. */
 struct rf_view_source {
+    uint64_t ring_size_max;
     const char *group;
     uint64_t instance;
     uint64_t version; /* as on the wire */

@@ -388,4 +388,10 @@ void rf_catalog_free(struct rf_catalog *catalog);
 void rf_catalog_check(const struct rf_catalog *catalog);
 void rf_group_check(const struct rf_group *group);
 
+/* An upper bound for the bytes of a ring at rest. */
+static inline uint64_t rf_group_ring_size_bound(uint64_t points_count, size_t members_count)
+{
+    return 13 * points_count + 256 * members_count;
+}
+
 #endif

@@ -180,6 +180,8 @@ struct rf_member_table_sums rf_member_table_sums(const struct rf_member_table *t
         .healthy_count = totals->healthy_count,
         .failing_count = totals->unhealthy_counts[RF_FAILURE_ERROR] +
                          totals->unhealthy_counts[RF_FAILURE_TIMEOUT],
+        .records_size = found->records_size,
+        .points_count = totals->points[totals->spec.placement],
         .is_departed = found->running.first == NULL && found->departed.first != NULL,
     };
 }
@@ -363,6 +365,8 @@ static bool count_change(struct rf_member_table *table, struct rf_member_table_e
     if (!rf_totals_replace(&group->totals, entry->record, member)) {
         return false;
     }
+    group->records_size += member != NULL ? rf_record_size(member) : 0;
+    group->records_size -= entry->record != NULL ? rf_record_size(entry->record) : 0;
     table->groups_used = table->groups_used + (group->totals.members_count > 0) - was_used;
     table->is_dirty = true;
     rf_groups_add(table, RF_GROUPS_DIRTY, group);

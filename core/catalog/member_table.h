@@ -117,9 +117,11 @@ struct rf_member_table_sums {
     uint64_t digest;
     size_t members_count;
     size_t in_ring_count;
-    size_t healthy_count; /* active members that are healthy */
-    size_t failing_count; /* active members that are unhealthy, but have once passed their check */
-    bool is_departed;     /* it has members, and all have left or failed */
+    size_t healthy_count;  /* active members that are healthy */
+    size_t failing_count;  /* active members that are unhealthy, but have once passed their check */
+    size_t records_size;   /* bytes */
+    uint64_t points_count; /* as rf_member_points counts them */
+    bool is_departed;      /* it has members, and all have left or failed */
 };
 
 struct rf_member_table_sums rf_member_table_sums(const struct rf_member_table *table,

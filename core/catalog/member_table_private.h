@@ -64,6 +64,7 @@ struct rf_member_table_group {
     struct rf_list_link links[RF_GROUP_QUEUES_COUNT];
 
     struct rf_totals totals;
+    size_t records_size;                     /* bytes of its members' records */
     struct rf_list running, departed, dirty; /* entries */
     bool is_panic;                           /* as of the last rf_member_table_update_panic */
     bool has_omitted;                        /* some entry may be omitted */

@@ -135,12 +135,6 @@ struct rf_group_ring {
 
 void rf_group_ring_release(struct rf_group_ring *ring);
 
-/* An upper bound for the bytes of a ring at rest. */
-static inline uint64_t rf_group_ring_size_bound(uint64_t points_count, size_t members_count)
-{
-    return 13 * points_count + 256 * members_count;
-}
-
 /*
  * Builds the ring and table of a group that has members in it. `from` is NULL, or another version
  * with a ring, which saves visiting the departed members. Threads: without `from`, any, while the

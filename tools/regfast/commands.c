@@ -592,6 +592,10 @@ static const struct rf_option table[] = {
      "For a watch or a lease: use only the given registries, and not those that they advertise.",
      RF_OPTION_FLAG, .scope = CLI_SCOPE_REGISTER | CLI_SCOPE_WATCH,
      .flag = &rf_cli_values.no_discovery},
+    {"max-copy-memory", "SIZE",
+     "Memory for the members of the group, and as much for its ring. Default: 256MiB.",
+     RF_OPTION_SIZE, .min = 1024, .max = (uint64_t)1024 * 1024 * 1024 * 1024,
+     .scope = CLI_SCOPE_WATCH, .number = &rf_cli_values.connection.max_copy_memory},
     {"bind", "HOST:PORT",
      "Listen address for gossip, UDP and TCP. Default: any free port on all addresses, or on "
      "127.0.0.1 if the cluster is on loopback.",

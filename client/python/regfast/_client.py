@@ -35,6 +35,7 @@ class Client:
     discover         learn the other registries from the given ones, and use them too
     background       False: start no thread, and update watches only during calls
     heartbeat        a watch leaves a registry that takes longer to answer a heartbeat
+    max_copy_memory  bytes for the members of a watched group, and as much for its ring (256 MiB)
 
     For a registry with TLS and tokens; None selects the environment variable:
 
@@ -61,11 +62,14 @@ class Client:
         discover: bool = True,
         background: bool = True,
         heartbeat: float | None = None,
+        max_copy_memory: int | None = None,
         ca_file: FilePath | None = None,
         server_name: str | None = None,
         token_file: FilePath | None = None,
         token: str | None = None,
     ) -> None:
+        if max_copy_memory is not None and not 1 <= max_copy_memory < 2**63:
+            raise ValueError(f"max_copy_memory {max_copy_memory}: expected a positive number of bytes")
         self._handle = ctypes.c_void_p()
         self._guard = Guard("the client", is_exclusive=not background)
         self._is_background = background
@@ -82,6 +86,7 @@ class Client:
             no_discovery=not discover,
             background=background,
             heartbeat_ms=milliseconds(heartbeat, "heartbeat"),
+            max_copy_memory=max_copy_memory or 0,
             token=secret_of(token, "token"),
             **strings_of(ca_file=ca_file, server_name=server_name, token_file=token_file),
         )
@@ -285,6 +290,7 @@ def watch(
     in_order: bool = False,
     discover: bool = True,
     heartbeat: float | None = None,
+    max_copy_memory: int | None = None,
     ca_file: FilePath | None = None,
     server_name: str | None = None,
     token_file: FilePath | None = None,
@@ -299,6 +305,7 @@ def watch(
         in_order=in_order,
         discover=discover,
         heartbeat=heartbeat,
+        max_copy_memory=max_copy_memory,
         ca_file=ca_file,
         server_name=server_name,
         token_file=token_file,

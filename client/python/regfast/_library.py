@@ -47,6 +47,7 @@ class Options(Structure):
         ("server_name", c_char_p),
         ("token_file", c_char_p),
         ("token", c_char_p),
+        ("max_copy_memory", c_uint64),
     ]
 
 

@@ -121,6 +121,25 @@ def test_a_snapshot_of_several_pages(start, registry):
     assert watching(start(registry)).ask("local", 16, KEY) == listed(*owners(registry, KEY, 16))
 
 
+@pytest.mark.parametrize("placement, fields", [("v2", {"meta": {f"key{i}": "v" * 240 for i in range(16)}}), ("crc32", {"weight": 2000})],
+                         ids=["members", "ring"])
+def test_a_group_above_the_budget_is_refused_until_it_shrinks(start, registry, placement, fields):
+    names = [f"m{number}" for number in range(20)]
+    put(registry, "a", placement=placement, weight=10)
+    driver = watching(start(registry, env={"RF_MAX_COPY_MEMORY": "60000"}))
+    for name in names:
+        put(registry, name, placement=placement, **fields)
+    put(registry, "a", placement=placement, weight=10, addr="new:80")
+    until(lambda: driver.ask("status") == "stale")
+    driver.reaches("current " + listed(*owners(registry, KEY, 1)), "remote", 1, KEY)
+    time.sleep(1)  # it tries again
+    assert "a=h:80" in driver.ask("local", 16, KEY) and driver.ask("status") == "stale"
+    for name in names:
+        put(registry, name, placement=placement, weight=0)
+    driver.reaches("0 a=new:80", "local", 16, KEY)
+    driver.reaches("current", "status")
+
+
 def test_ownership_and_its_events(start, registry):
     def await_moves(expected):
         seen = set()

@@ -27,7 +27,13 @@ func crcPoints(members []Member, previous *Ring) []uint64 {
 		oldIndex[m] = i
 	}
 	newIndex := slices.Repeat([]int{-1}, len(previous.members))
-	var added []uint64
+	count := 0
+	for _, m := range members {
+		if _, ok := oldIndex[m]; !ok {
+			count += m.Weight
+		}
+	}
+	added := make([]uint64, 0, count)
 	var text []byte
 	for i, m := range members {
 		if old, ok := oldIndex[m]; ok {
@@ -40,6 +46,9 @@ func crcPoints(members []Member, previous *Ring) []uint64 {
 		}
 	}
 	slices.Sort(added)
+	if previous.points == nil {
+		return added
+	}
 
 	points := make([]uint64, 0, len(previous.points)+len(added))
 	for _, point := range previous.points {

@@ -21,10 +21,12 @@ const (
 	sectorShift = 54
 	offsetShift = 22
 	memberMask  = 1<<offsetShift - 1
+)
 
-	// A registry's own limits are lower. These only bound the memory that a faulty peer can use.
-	maxMembers = 1 << 20
-	maxWeight  = 1 << 27
+// The limits of one ring. A registry's own limits are lower.
+const (
+	MaxMembers = 1 << 20
+	MaxWeight  = 1 << 27
 )
 
 // A Member has a weight of 1 to 65535.
@@ -52,7 +54,7 @@ func Supports(placement string) bool { return placement == "v2" || placement == 
 func New(placement string, members []Member, previous *Ring) (*Ring, error) {
 	r := &Ring{members: members}
 	for _, m := range members {
-		if r.weight += m.Weight; r.weight > maxWeight || len(members) > maxMembers {
+		if r.weight += m.Weight; r.weight > MaxWeight || len(members) > MaxMembers {
 			return nil, errors.New("the ring is larger than a registry allows")
 		}
 	}

@@ -278,10 +278,12 @@ static const char *error_name(int code)
 int main(int argc, char **argv)
 {
     const char *heartbeat = getenv("RF_HEARTBEAT_MS");
+    const char *memory = getenv("RF_MAX_COPY_MEMORY");
     const struct regfast_options options = {
         .size = sizeof(options),
         .background = 1,
         .in_order = 1,
+        .max_copy_memory = memory != NULL ? strtoull(memory, NULL, 10) : 0,
         .no_discovery = getenv("RF_NO_DISCOVERY") != NULL,
         .heartbeat_ms = heartbeat != NULL ? (uint32_t)strtoul(heartbeat, NULL, 10) : 500};
     if (argc != 3 || regfast_open(argv[1], &options, &client, NULL, 0) < 0) {

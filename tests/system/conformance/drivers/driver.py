@@ -26,6 +26,7 @@ class Driver:
     def __init__(self, registries, group):
         self.registries, self.group = registries, group
         self.client = regfast.Client(registries, in_order=True, discover=DISCOVER,
+                                     max_copy_memory=int(os.environ.get("RF_MAX_COPY_MEMORY", 0)) or None,
                                      heartbeat=int(os.environ.get("RF_HEARTBEAT_MS", 500)) / 1000)
         self.gaps_count = 0
 
