@@ -48,7 +48,7 @@ type Options struct {
 
 	// MaxCopyMemory is the number of bytes that the members of a watched group may take. Its ring may take
 	// as much again. A watch refuses a larger update with [ErrLimit], and keeps its copy. The default is 256 MiB.
-	MaxCopyMemory int64
+	MaxCopyMemory int
 
 	// Logger gets the failures of watches, leases and transfers. The default is [slog.Default].
 	Logger *slog.Logger
@@ -86,7 +86,7 @@ func NewClient(registries string, options *Options) (*Client, error) {
 	addrs := strings.Split(registries, ",")
 	err := errors.Join(
 		checkRange("the number of registries", len(addrs), 1, maxGiven),
-		checkRange("MaxCopyMemory", o.MaxCopyMemory, 1, math.MaxInt64),
+		checkRange("MaxCopyMemory", o.MaxCopyMemory, 1, math.MaxInt),
 		checkRange("Timeout", o.Timeout, time.Millisecond, time.Hour),
 		checkRange("StaleAfter", o.StaleAfter, 10*time.Millisecond, time.Hour))
 	if err != nil {

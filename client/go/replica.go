@@ -38,7 +38,7 @@ func (c *Client) subscribe(ctx context.Context, known *Snapshot, previous *conn)
 	s := search[*subscription]{client: c, previous: previous, stagger: hedgeDelay, timeout: snapshotTimeout}
 	s.try = func(ctx context.Context, cn *conn) (*subscription, ClusterState, error) {
 		sub := &subscription{conn: cn, frames: make(chan frame, 16), confirmed: time.Now()}
-		sub.received, sub.maxSize = known, c.options.MaxCopyMemory
+		sub.received, sub.maxSize = known, int64(c.options.MaxCopyMemory)
 		_, err := cn.send(ctx, opWatch, request, cn.into(sub.frames))
 		for isComplete := false; err == nil && !isComplete; {
 			var f frame

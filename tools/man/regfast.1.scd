@@ -296,6 +296,16 @@ Options take one dash or two, before or after the command. *--* ends the options
 *-all*
 	Do not shorten lists.
 
+## Options of watch and run and register
+
+*-no-discovery*
+	For a watch or a lease: use only the given registries, and not those that they advertise.
+
+## Options of watch
+
+*-max-copy-memory* SIZE
+	Memory for the members of the group, and as much for its ring. Default: 256MiB.
+
 ## Options of run and register
 
 *-group* GROUP

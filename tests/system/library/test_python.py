@@ -1064,3 +1064,22 @@ def test_repeated_calls_keep_no_memory(regfast, cluster):
             for _ in range(1000):
                 call()
             assert sys.getallocatedblocks() - before < 500
+
+
+def test_a_group_above_the_budget_is_named_with_its_size_and_the_remedy(regfast, cluster):
+    registry = cluster.registry("-allow-leases")
+    for name, fields in ("a", {"weight": 10, "next_weight": 60000}), ("b", {"weight": 10}):
+        body = {"addr": "h:80", "ttl": 600, "placement": "crc32", "meta": {"text": "x" * 200}, **fields}
+        assert registry.write("PUT", f"/v1/groups/web/members/{name}", body).status == 200
+    until(lambda: len(registry.members("web")) == 2)
+    with regfast.Client(registry.addr, max_copy_memory=300) as client:
+        with pytest.raises(regfast.Error, match=r"group 'web' is too large: .* \d+ bytes .* allowed 300; .* max_copy_memory"):
+            client.watch("web").wait(timeout=3)
+        with pytest.raises(regfast.Error, match="allowed 300; raise max_copy_memory"):
+            client.members("web")
+    with regfast.watch("web", registries=registry.addr, max_copy_memory=10000) as watch:
+        assert watch.match("alice").id in "ab"
+        with pytest.raises(regfast.Error, match="limit"):
+            watch.next_owner("alice")
+    watcher = cluster.start(cluster.build.regfast, "watch", "web", "-registries", registry.addr, "-max-copy-memory", "1KiB")
+    watcher.wait_for("is too large")
