@@ -15,6 +15,10 @@ int rf_client_read_options(const char *name, const void *options, size_t size_mi
         return rf_error_set(err, -EINVAL, "%s of size %zu: expected at least %zu; was `size` set?",
                             name, size, size_min);
     }
+    if (size < known_size && size % sizeof(size_t) != 0) {
+        return rf_error_set(err, -EINVAL, "%s of size %zu ends within a field; was `size` set?",
+                            name, size);
+    }
     const uint8_t *bytes = options;
     for (size_t i = known_size; i < size; i++) {
         if (bytes[i] != 0) {
