@@ -1066,6 +1066,7 @@ def test_repeated_calls_keep_no_memory(regfast, cluster):
             assert sys.getallocatedblocks() - before < 500
 
 
+@pytest.mark.realtime  # the update must arrive within the timeout of a wait
 def test_a_group_above_the_budget_is_named_with_its_size_and_the_remedy(regfast, cluster):
     registry = cluster.registry("-allow-leases")
     for name, fields in ("a", {"weight": 10, "next_weight": 60000}), ("b", {"weight": 10}):

@@ -98,6 +98,7 @@ def test_a_gossiping_member_follows_its_server(cluster, hosts, ip, expected):
 def test_run_registers_an_address_of_its_program(cluster, hosts, seed, listener, expected):
     plug(hosts, A, B)
     plug(hosts, "fd00::1", "fd00::2")
+    until(lambda: "state UP" in hosts[0].run("ip", "link", "show", "eth0").stdout)
     registry = start(cluster, hosts[0], "a", "-allow-leases")
     cluster.start(cluster.build.regfast, "run", "-lease", "-registries", seed, "-group", "web", "-id", "web-1", "-port", 80,
                   "-drain", "10ms", "--", sys.executable, "-Sc",
