@@ -24,18 +24,24 @@ func TestDialFollowsItsKey(t *testing.T) {
 			s := newSite(t)
 			dead := s.serveAs(regfast.Service{ID: "dead", Placement: placement}, echo("dead"))
 			dead.DropAll()
-			dialEnded := make(chan error, 1)
-			trace := &httptrace.ClientTrace{ConnectDone: func(_, addr string, err error) {
-				if addr == dead.Registration.Addr() {
-					dialEnded <- err
-				}
-			}}
+			dialStarted, dialEnded := make(chan bool, 8), make(chan error, 1)
+			trace := &httptrace.ClientTrace{
+				ConnectStart: func(string, string) { dialStarted <- true },
+				ConnectDone: func(_, addr string, err error) {
+					if addr == dead.Registration.Addr() {
+						dialEnded <- err
+					}
+				},
+			}
 			results := []<-chan string{
 				s.start(s.request("POST", "key", strings.NewReader(" body")).WithContext(httptrace.WithClientTrace(s.ctx, trace))),
 				s.start(s.request("POST", "key", streamed(" body"))),
 				s.start(s.request("POST", "", streamed(" body"))),
 			}
-			s.serveAs(regfast.Service{ID: "a", Placement: placement}, echo("a"))
+			<-dialStarted
+			a := httptest.NewServer(echo("a")) // without the middleware, whose refusal would use up a body
+			defer a.Close()
+			join(s.ctx, s.Client(), regfast.Service{Group: "web", ID: "a", Addr: a.Listener.Addr().String(), Placement: placement})
 			Check(dead.Registration.Close())
 			for _, result := range results {
 				wantPrefix(t, <-result, "a body")
@@ -68,8 +74,8 @@ func (m slowMember) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // occupy starts a slowMember, with a GET and a POST that have no reply yet, and with two open streams.
-func (s *site) occupy() (m httpMember, finish chan bool, get, post <-chan string, streams []io.ReadCloser) {
-	slow := slowMember{make(chan bool, 8), make(chan bool)}
+func (s *site) occupy() (m httpMember, slow slowMember, get, post <-chan string, streams []io.ReadCloser) {
+	slow = slowMember{make(chan bool, 8), make(chan bool)}
 	m = s.serve("slow", slow)
 	get, post = s.start(s.request("GET", "key", nil)), s.start(s.request("POST", "key", strings.NewReader("body")))
 	for _, begin := range []string{"body", "upgrade"} {
@@ -80,7 +86,7 @@ func (s *site) occupy() (m httpMember, finish chan bool, get, post <-chan string
 	for range 4 {
 		<-slow.arrived
 	}
-	return m, slow.finish, get, post, streams
+	return m, slow, get, post, streams
 }
 
 func (s *site) awaitNoWaiters() {
@@ -89,13 +95,11 @@ func (s *site) awaitNoWaiters() {
 
 func TestRequestsEndWhenTheirMemberFails(t *testing.T) {
 	s := newSite(t)
-	slow, finish, get, post, streams := s.occupy()
-	defer close(finish)
+	slow, handler, get, post, streams := s.occupy()
+	defer close(handler.finish)
 	endless, _ := io.Pipe()
-	connected := make(chan bool, 1)
-	trace := &httptrace.ClientTrace{WroteHeaders: func() { connected <- true }}
-	upload := s.start(s.request("PUT", "key", endless).WithContext(httptrace.WithClientTrace(s.ctx, trace)))
-	<-connected
+	upload := s.start(s.request("PUT", "key", endless))
+	<-handler.arrived
 	slow.DropAll()
 	s.serve("a", echo("a"))
 	s.Fail("slow")
@@ -134,10 +138,10 @@ func TestRequestsAtARunningMemberFinish(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSite(t)
-			slow, finish, get, post, streams := s.occupy()
+			slow, handler, get, post, streams := s.occupy()
 			change(s, slow)
 			time.Sleep(300 * time.Millisecond) // gives a wrong cancellation its chance
-			close(finish)
+			close(handler.finish)
 			wantPrefix(t, <-get, "slow")
 			wantPrefix(t, <-post, "slow")
 			for _, stream := range streams {

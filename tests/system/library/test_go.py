@@ -1,17 +1,19 @@
 # SPDX-License-Identifier: MIT
 """The modules in client/go: their own tests, which start real registries, the Go tools, and the guide."""
+import os
 import re
 import shutil
 import textwrap
 
 import pytest
-from harness import TOP, run, until
+from harness import TOP, need, run, until
 from harness.go import MODULE, go
 
 pytestmark = pytest.mark.unsanitized  # once is enough
 
 GRPC = MODULE / "regfastgrpc"
 BENCH = MODULE / "bench"  # it requires the other modules, and staticcheck
+RECIPES = MODULE / "recipes"
 GUIDE = (TOP / "docs/guides/go.md").read_text()
 COUNTER = (GRPC / "examples/counter/main.go").read_text()
 
@@ -50,6 +52,43 @@ def test_it_builds_for_other_systems(system, architecture):
 @pytest.mark.full
 def test_the_benchmarks_run(build):
     assert go("test", "-bench=.", "-benchtime=1x", cwd=BENCH, env={"RF_BUILD_DIR": build.dir}).stdout.count(" ratio") == 7
+
+
+@pytest.mark.full
+@pytest.mark.realtime
+def test_grpc_replaces_a_silent_connection(build):
+    go("test", "-count=1", "-run=SilentConnection", ".", "-slow", cwd=GRPC, env={"RF_BUILD_DIR": build.dir})
+
+
+def test_the_core_module_asks_for_go_1_25():
+    """The compiler and go vet then refuse newer features."""
+    assert go("list", "-m", "-f", "{{.GoVersion}}").stdout == "1.25.0\n"
+
+
+@pytest.mark.full
+@pytest.mark.realtime
+def test_the_core_module_with_go_1_25(build):
+    root = TOP / "build/go/oldest"
+    if not (root / "bin/go").exists():
+        need("micromamba")
+        run("micromamba", "create", "-q", "-y", "-p", root, "-c", "conda-forge", "go-nocgo=1.25", timeout=1800)
+    env = {"PATH": f"{root}/bin:{os.environ['PATH']}", "GOROOT": "", "GOTOOLCHAIN": "local", "RF_BUILD_DIR": build.dir}
+    assert go("env", "GOVERSION", env=env).stdout.startswith("go1.25.")
+    go("test", "-count=1", "-parallel=8", "./...", env=env)
+
+
+@pytest.mark.full
+def test_the_recipes_with_the_real_caches(build):
+    need("redis-server", "memcached")
+    go("test", "-race", "-vet=all", "-count=1", cwd=RECIPES, env={"RF_BUILD_DIR": build.dir})
+
+
+def test_the_page_of_recipes_shows_their_files():
+    page = (TOP / "docs/reference/go-caches.md").read_text()
+    files = [(RECIPES / name).read_text() for name in ("redis.go", "memcache.go", "groupcache.go")]
+    assert blocks(page, "go") == [text.split("\n)\n\n", 1)[1] for text in files]  # all that follows the imports
+    for module, version in re.findall(r"(?m)^\t(github\S+) (\S+)$", (RECIPES / "go.mod").read_text()):
+        assert f"`{module}` | {version} |" in page
 
 
 def test_the_pages_show_code_that_is_run():
