@@ -36,8 +36,7 @@ struct rf_slow_start {
     char zone[RF_ZONE_SIZE]; /* empty: none */
     uint32_t weight;         /* as configured; 0: the default */
     uint32_t full_weight;
-    const char
-        *registries; /* NULL: it gossips, and its credentials come only from the environment */
+    const char *registries; /* NULL: it gossips, with credentials only from the environment */
     struct regfast_lease_options lease;
     uint64_t step_ns;
 
@@ -280,8 +279,7 @@ static const struct regfast_member *find_failing(const struct rf_slow_start *ram
     return NULL;
 }
 
-/* While its check fails, a member reads ahead, so that it knows its weight when the check passes.
- */
+/* While its check fails, a member reads ahead, to know its weight when the check passes. */
 static void read_group(struct rf_slow_start *ramp)
 {
     struct regfast_member_list *list = NULL;
@@ -395,8 +393,7 @@ static void destroy(struct rf_slow_start *ramp)
     free(ramp);
 }
 
-/* Copies what a later client needs to `to`, unless that is NULL. Returns the size of the strings.
- */
+/* Copies what a later client needs to `to`, which may be NULL. Returns the strings' size. */
 static size_t copy_access(const struct regfast_register_options *options, struct rf_slow_start *to)
 {
     if (options->lease == NULL) {

@@ -131,8 +131,7 @@ struct rf_lease_record {
     /* The member's address refused a connection, so this local lease expires as crashed. The merge
      * then writes a tombstone. */
     bool is_refused;
-    /* Its token was revoked here while its registry was heard, which revokes it if it is reloaded.
-     */
+    /* Its token was revoked here, and its registry is expected to do the same. */
     bool is_revoked;
     /* The merge sets these two. */
     bool is_newest;  /* it is the newest live lease of its instance */
@@ -444,6 +443,15 @@ void rf_lease_record_end(struct rf_leases *leases, struct rf_lease_record *recor
 bool rf_lease_put_tombstone(struct rf_leases *leases, struct rf_lease_member *member,
                             struct rf_lease_value tombstone);
 
+void rf_lease_record_revoke(struct rf_leases *leases, struct rf_lease_record *record);
+
+/* Whether the records' `is_revoked` still counts. */
+bool rf_lease_has_recent_revocation(const struct rf_leases *leases);
+
+/* Call it when a table's registry is no longer heard. Applies the recent revocations that were left
+ * to that registry. */
+void rf_lease_finish_revocation(struct rf_leases *leases, const struct rf_lease_table *table);
+
 /* Queues the members that have a record in `table` for merging. */
 void rf_lease_table_mark(struct rf_leases *leases, const struct rf_lease_table *table);
 
@@ -464,12 +472,6 @@ void rf_lease_tables_age(struct rf_leases *leases);
 
 /* Recalls the member's delegations. That must precede every decision about it. */
 void rf_lease_member_recall(struct rf_leases *leases, const struct rf_lease_member *member);
-
-/* ---- write.c ---- */
-
-/* Call it when a table's registry is no longer heard. Applies the recent revocations that were left
- * to that registry. */
-void rf_lease_finish_revocation(struct rf_leases *leases, const struct rf_lease_table *table);
 
 /* ---- merge.c: the view ---- */
 

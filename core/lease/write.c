@@ -271,50 +271,9 @@ void rf_leases_refused(struct rf_leases *leases, const struct rf_lease_request *
 
 /* ---- revocation ---- */
 
-/* A peer that is still heard this long after a revocation has either applied it, or has reasons
- * not to: it may have had a token's new secret first, and its leases may use that. */
-enum { REVOCATION_S = 60 };
-
-/* Revokes a record, and the earlier ones of its token, by writing a tombstone. Merely ending a
- * lease would not be enough: a stale registry keeps listing members whose lease has expired, and
- * only a tombstone reaches the records in the tables of stopped registries. */
-static void revoke_record(struct rf_leases *leases, struct rf_lease_record *record)
-{
-    const struct rf_lease_value tombstone = {
-        .kind = RF_RECORD_REVOCATION,
-        .tombstone = &(struct rf_lease_tombstone){.token = rf_lease_token(&record->value)},
-        .reason = RF_REASON_EXPIRED,
-        .stamp = record->value.stamp,
-    };
-    const struct rf_lease_record *old =
-        rf_lease_record_find(record->member, leases->own, &tombstone);
-    if ((old == NULL || old->value.stamp < tombstone.stamp) &&
-        !rf_lease_put_tombstone(leases, record->member, tombstone) &&
-        record->table == leases->own && record->value.kind == RF_RECORD_LEASE &&
-        !record->value.is_ended) {
-        rf_lease_record_end(leases, record, RF_REASON_EXPIRED, leases->time.wall_us / 1000);
-    }
-}
-
-static bool has_recent_revocation(const struct rf_leases *leases)
-{
-    return leases->revoked_ns != 0 &&
-           leases->time.now_ns - leases->revoked_ns < REVOCATION_S * RF_S;
-}
-
-void rf_lease_finish_revocation(struct rf_leases *leases, const struct rf_lease_table *table)
-{
-    for (size_t i = 0; has_recent_revocation(leases) && i < table->log_count; i++) {
-        struct rf_lease_record *record = table->log[i].record;
-        if (record != NULL && record->is_revoked) {
-            revoke_record(leases, record);
-        }
-    }
-}
-
 size_t rf_leases_revoke(struct rf_leases *leases, rf_leases_is_revoked *is_revoked, void *context)
 {
-    const bool is_recent = has_recent_revocation(leases);
+    const bool is_recent = rf_lease_has_recent_revocation(leases);
     size_t count = 0;
     RF_LEASE_MEMBER_EACH(member, leases)
     {
@@ -330,7 +289,7 @@ size_t rf_leases_revoke(struct rf_leases *leases, rf_leases_is_revoked *is_revok
                 continue;
             }
             if (at->table == leases->own || !at->table->is_heard) {
-                revoke_record(leases, at);
+                rf_lease_record_revoke(leases, at);
                 is_affected |= at->is_newest;
             } else {
                 at->is_revoked = true;
