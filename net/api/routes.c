@@ -48,7 +48,7 @@ const struct rf_route rf_routes[] = {
     {"/v1/groups/{group}", RF_ALLOW_GET, RF_METHOD_MEMBERS, RF_ACCESS_READ, rf_v1_group, 0,
      "state..., meta..., all, shares, delta, since, wait"},
     {MEMBER, ALLOW_PUT, RF_METHOD_REGISTER, RF_ACCESS_REGISTER, rf_v1_registration, RF_ROUTE_SHARED,
-     ""},
+     "instance"}, /* the manual's script has one URL for PUT and DELETE */
     {MEMBER, ALLOW_DELETE, RF_METHOD_DEREGISTER, RF_ACCESS_REGISTER, rf_v1_registration,
      RF_ROUTE_SHARED, "instance, addr, reason"},
     {MEMBER, ALLOW_GET_BESIDE_WRITES, RF_METHOD_MEMBERS, RF_ACCESS_READ, rf_v1_member, 0,
