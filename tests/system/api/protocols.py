@@ -147,7 +147,7 @@ def reads(group, member="m"):
         f"/v1/explain/{group}/k", f"/v1/groups/{group}", f"/v1/groups/{group}?delta=true",
         f"/v1/groups/{group}/members/{member}", f"/v1/ring/{group}", f"/v1/groups/{group}/history",
         f"/v1/sd/prometheus?group={group}", f"/v1/sd/traefik?group={group}",
-        f"/v1/groups/{group}?group=registry-group", f"/match?group={group}&group=registry-group&key=k",
+        f"/match?group={group}&group=registry-group&key=k",
         f"/match/?group={escaped}&key=k", f"/members?group={group}", f"/members/?group={group}")))
     yield from over_http(("HEAD", f"/v1/groups/{group}"), ("POST", f"/v1/match/{group}", body),
                          ("POST", "/R/Match", body), ("POST", "/R/Members?group=registry-group", body))

@@ -135,6 +135,12 @@ def test_plaintext_gets_only_health_checks(registry, name):
     check(client, protocols.health(), "ok")
 
 
+def test_a_parameter_cannot_replace_the_group_in_the_path(registry):
+    client = client_of(registry, "reader")
+    assert client.http1("GET", "/v1/groups/shophidden?group=shop").code == "denied"
+    assert client.http1("GET", "/v1/groups/shop?group=shophidden").code == "400"
+
+
 def test_a_hash_or_a_name_from_the_file_is_not_a_token(registry):
     line = re.search(r"^root sha256:(\w+)", registry.secure.tokens.read_text(), re.MULTILINE)
     for text in line[1], "sha256:" + line[1], "root", "anonymous", registry.secure.token()[:-1], "x" * 300:

@@ -206,7 +206,7 @@ class TestFewBuffers(Hostile):
         self.assert_some_are_refused()
 
     def test_http1_long_polls_with_ballast(self):
-        self.crowd(300, request(target=self.long_poll() + b"&" + b"a" * 30000))
+        self.crowd(300, request(target=self.long_poll() + b"&" * 30000))
         self.assert_some_are_refused()
 
     def test_http1_clients_that_do_not_read(self):

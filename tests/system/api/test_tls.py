@@ -408,13 +408,16 @@ def test_a_chain_of_another_issuer_is_served_with_an_rsa_key_from_the_same_file(
     assert "certificate_" not in registry.log()
 
 
-def test_an_expired_certificate_is_served_with_an_error_in_the_log(cluster):
+def test_an_expired_certificate_is_refused_by_a_reload_but_served_after_a_start(cluster):
     server = Server(cluster)
     need("openssl")
     signing_request = run("openssl", "req", "-new", "-key", server.key, "-subj", f"/CN={SERVER_NAME}").stdout
     run("openssl", "x509", "-req", "-CA", server.secure.ca, "-CAkey", server.secure.dir / "ca.key", "-days", 0,
         "-out", server.cert, input=signing_request)
-    assert "reloaded tls=on" in server.registry.reload()
+    assert "it has expired" in server.registry.reload()
+    server.connect()
+    server.registry.stop()
+    server.registry = cluster.registry("-tls-cert", server.cert, "-tls-key", server.key)
     server.registry.wait_for(r"error certificate_expired not_after=\S+ text=.*regfast secure renew")
     with pytest.raises(ssl.SSLError, match="expired"):
         server.connect()
