@@ -414,6 +414,7 @@ def test_an_expired_certificate_is_refused_by_a_reload_but_served_after_a_start(
     signing_request = run("openssl", "req", "-new", "-key", server.key, "-subj", f"/CN={SERVER_NAME}").stdout
     run("openssl", "x509", "-req", "-CA", server.secure.ca, "-CAkey", server.secure.dir / "ca.key", "-days", 0,
         "-out", server.cert, input=signing_request)
+    until(lambda: run("openssl", "verify", "-CAfile", server.secure.ca, server.cert, code=None).returncode)
     assert "it has expired" in server.registry.reload()
     server.connect()
     server.registry.stop()

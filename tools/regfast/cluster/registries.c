@@ -61,7 +61,7 @@ static void connect_as(struct cli_registry *registry, const char *trusted_host)
     registry->trusted_host = trusted_host;
     registry->code = open_registry(registry->cluster->options, registry->addr, &registry->client,
                                    registry->error);
-    if (registry->code == 0) {
+    if (registry->client != NULL) {
         registry->client->registries.entries[0].trusted_host = trusted_host;
     }
 }
