@@ -105,7 +105,7 @@ class TestPage:
         self.see_part("#hot li:nth-child(2)", "your key")
         self.see_part("#answer", "A hot key")
         self.check("zones")
-        assert self.browser.evaluate("document.querySelector('#members li').getBoundingClientRect().bottom + scrollY") < 768
+        assert self.browser.evaluate("document.querySelector('#members li').getBoundingClientRect().bottom + scrollY < innerHeight")
 
         lookups = registry.get("/v1/status")["lookups"]
         self.choose("simulate:web-0")
