@@ -18,6 +18,7 @@ struct rf_member rf_member_resolve(struct rf_placement_spec spec, struct rf_memb
         member.has_weight = true;
     }
     member.weight = member.weight > 0 ? weight : 0; /* 0 means draining in every placement */
+    member.pins = spec.placement == RF_PLACEMENT_V2 ? member.pins : NULL;
     member.replicas_tag = 0;
     member.placement = NULL;
     return member;

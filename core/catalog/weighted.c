@@ -99,7 +99,8 @@ int rf_group_next_members(const struct rf_group *group, struct rf_weighted_membe
     }
     size_t count = 0;
     RF_GROUP_EACH(member, group) {
-        const int32_t next_weight = rf_member_next_weight(member);
+        const int32_t next_weight =
+            rf_next_weight_with_mark(rf_member_next_weight(member), member->marked_weight);
         if (next_weight >= 0 || rf_member_state_is_active(member->state)) {
             candidates[count++] = (struct rf_ring_candidate){
                 .member = {member->id, member->hash_key,

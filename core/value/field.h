@@ -20,6 +20,7 @@
 enum rf_field_type {
     RF_FIELD_TEXT, /* const char *: 1..255 bytes, or NULL */
     RF_FIELD_META, /* const char *: see meta.h */
+    RF_FIELD_PINS, /* const char *: see pins.h */
     RF_FIELD_FLAG, /* bool */
     RF_FIELD_U32,
     RF_FIELD_U64,
@@ -44,7 +45,8 @@ struct rf_field {
 
 static inline bool rf_field_is_string(const struct rf_field *field)
 {
-    return field->type == RF_FIELD_TEXT || field->type == RF_FIELD_META;
+    return field->type == RF_FIELD_TEXT || field->type == RF_FIELD_META ||
+           field->type == RF_FIELD_PINS;
 }
 
 static inline bool rf_field_is_wide(const struct rf_field *field)

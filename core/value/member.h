@@ -110,6 +110,11 @@ struct rf_member {
     enum rf_member_source source; /* also ranks the member's vote */
     enum rf_member_reason reason;
     uint64_t since_ms; /* Unix time at which it got its present state and health */
+
+    /* What an operator's marks add to a running member. */
+    const char *pins;        /* see pins.h; only in the placement v2 */
+    uint32_t marked_weight;  /* 0: none. `weight` already follows it. */
+    bool is_rebalancing_off; /* in the member's whole group */
 };
 
 /* Where a field of a member or a lease appears under its name, without code of its own. */
@@ -143,6 +148,9 @@ enum {
     RF_MEMBER_FIELD("in_panic", in_panic, FLAG, .uses = 0),                                        \
     RF_MEMBER_FIELD("is_kept", is_kept, FLAG, .uses = 0),                                          \
     RF_MEMBER_FIELD("go_registry", is_go_registry, FLAG, .uses = 0),                               \
+    RF_MEMBER_FIELD("pins", pins, PINS, .uses = 0),                                                \
+    RF_MEMBER_FIELD("marked_weight", marked_weight, U32, .uses = 0),                               \
+    RF_MEMBER_FIELD("rebalancing_off", is_rebalancing_off, FLAG, .uses = 0),                       \
     RF_MEMBER_FIELD("state", state, ENUM, .max = RF_MEMBER_STATES_COUNT - 1,                       \
                     .names = rf_member_state_names),                                               \
     RF_MEMBER_FIELD("reason", reason, ENUM, .uses = RF_FIELD_LISTED,                               \
@@ -159,7 +167,7 @@ enum {
                     .max = RF_LEASE_INSTANCE_MAX)
 /* clang-format on */
 
-enum { RF_FIELDS_MAX = 40 }; /* rows of rf_member_fields or rf_lease_fields */
+enum { RF_FIELDS_MAX = 48 }; /* rows of rf_member_fields or rf_lease_fields */
 
 extern const struct rf_field rf_member_fields[];
 extern const char *const rf_member_state_names[RF_MEMBER_STATES_COUNT];
@@ -224,6 +232,12 @@ static inline bool rf_member_is_in_ring(const struct rf_member *member)
  * it.
  */
 int32_t rf_member_next_weight(const struct rf_member *member);
+
+/* The weight that results from a next weight. A weight mark replaces any but 0. */
+static inline int32_t rf_next_weight_with_mark(int32_t next_weight, uint32_t marked_weight)
+{
+    return next_weight > 0 && marked_weight != 0 ? (int32_t)marked_weight : next_weight;
+}
 
 /* Parses a tag or label, which must have decimal digits only. Larger numbers become UINT32_MAX. */
 bool rf_member_parse_number(const char *text, uint32_t *ret_number);

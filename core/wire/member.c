@@ -6,6 +6,7 @@ enum {
     STATUS_STATE = 0x0f,
     STATUS_UNHEALTHY = 0x10,
     STATUS_IN_PANIC = 0x20,
+    STATUS_REBALANCING_OFF = 0x40,
 
     /* The flags of REGISTER. */
     FLAG_HOLD = 1,
@@ -81,10 +82,37 @@ static uint8_t *put_text(uint8_t *at, const char *text, size_t length_size)
 
 /* ---- the member record ---- */
 
+static uint8_t *put_marks(uint8_t *at, const struct rf_member *member)
+{
+    const size_t count = rf_pins_count(member->pins);
+    RF_ASSERT(count <= RF_PINS_MAX);
+    at = put_number(at, member->marked_weight, 2);
+    at = put_number(at, count, 2);
+    for (size_t i = 0; i < count; i++) {
+        at = put_number(at, rf_pins_at(member->pins, i), 8);
+    }
+    return at;
+}
+
+static void take_marks(struct reader *reader, struct rf_wire_member *ret)
+{
+    ret->member.marked_weight = (uint32_t)take_number(reader, 2);
+    const size_t count = take_number(reader, 2);
+    reader->has_failed |= count > RF_PINS_MAX;
+    uint64_t previous = 0;
+    for (size_t i = 0; i < count && !reader->has_failed; i++) {
+        const uint64_t position = take_number(reader, 8);
+        reader->has_failed |= i > 0 && position <= previous;
+        ret->member.pins = rf_pins_set_last(ret->pins, i, position);
+        previous = position;
+    }
+}
+
 size_t rf_wire_member_encode(uint8_t out[RF_WIRE_MEMBER_SIZE_MAX], const struct rf_member *member)
 {
     const unsigned status = member->state | (member->is_unhealthy ? STATUS_UNHEALTHY : 0) |
-                            (member->in_panic ? STATUS_IN_PANIC : 0);
+                            (member->in_panic ? STATUS_IN_PANIC : 0) |
+                            (member->is_rebalancing_off ? STATUS_REBALANCING_OFF : 0);
     uint8_t *at = put_text(out + RF_WIRE_MEMBER_HEAD_SIZE, member->id, 1);
     at = put_text(at, member->addr, 1);
     at = put_number(at, member->weight, 2);
@@ -98,6 +126,9 @@ size_t rf_wire_member_encode(uint8_t out[RF_WIRE_MEMBER_SIZE_MAX], const struct 
     at = put_text(at, member->output, 1);
     at = put_text(at, member->meta, 2);
     at = put_number(at, member->failure, 1);
+    if (member->marked_weight != 0 || member->pins != NULL) {
+        at = put_marks(at, member);
+    }
     rf_store_le16(out, (uint16_t)(at - out - RF_WIRE_MEMBER_HEAD_SIZE));
     return (size_t)(at - out);
 }
@@ -121,6 +152,7 @@ size_t rf_wire_member_decode(struct rf_slice bytes, struct rf_wire_member *ret)
     member->state = is_known ? (enum rf_member_state)(status & STATUS_STATE) : RF_MEMBER_DRAINING;
     member->is_unhealthy = (status & STATUS_UNHEALTHY) != 0;
     member->in_panic = is_known && (status & STATUS_IN_PANIC) != 0;
+    member->is_rebalancing_off = (status & STATUS_REBALANCING_OFF) != 0;
     member->hash_key = take_name(&reader);
     member->source = (enum rf_member_source)take_number(&reader, 1);
     member->reason = (enum rf_member_reason)take_number(&reader, 1);
@@ -131,6 +163,9 @@ size_t rf_wire_member_decode(struct rf_slice bytes, struct rf_wire_member *ret)
     member->meta = take_meta(&reader, take_number(&reader, 2));
     const uint64_t failure = take_number(&reader, 1);
     member->failure = failure < RF_FAILURES_COUNT ? (enum rf_failure)failure : RF_FAILURE_ERROR;
+    if (reader.rest.size > 0) {
+        take_marks(&reader, ret);
+    }
     return reader.has_failed ? 0 : RF_WIRE_MEMBER_HEAD_SIZE + size;
 }
 

@@ -28,6 +28,7 @@
 #include "core/value/bytes.h"
 #include "core/value/member.h"
 #include "core/value/meta.h"
+#include "core/value/pins.h"
 
 enum {
     RF_WIRE_VERSION = 1,
@@ -404,15 +405,17 @@ struct rf_wire_owner {
 
 /* The strings of a member record or a REGISTER, with room for further fields. */
 enum { RF_WIRE_MEMBER_TEXTS_SIZE = 10 * (1 + RF_NAME_SIZE_MAX) + RF_META_TEXT_SIZE };
-enum { RF_WIRE_MEMBER_SIZE_MAX = RF_WIRE_MEMBER_TEXTS_SIZE + 64 }; /* with the numbers */
+/* With the numbers and the pins. */
+enum { RF_WIRE_MEMBER_SIZE_MAX = RF_WIRE_MEMBER_TEXTS_SIZE + 64 + RF_PINS_MAX * 8 };
 
-/* A decoded member record. Do not copy it: the member's strings point into `texts`. */
+/* A decoded member record. Do not copy it: the member's strings point into it. */
 struct rf_wire_member {
     /* Resolved for its group's placement, and without `group`. Its `source` and
      * `reason` may have values of a later release. */
     struct rf_member member;
     bool is_removed; /* only in a watch; the member then has only its id */
     char texts[RF_WIRE_MEMBER_TEXTS_SIZE];
+    char pins[RF_PINS_TEXT_SIZE];
 };
 
 struct rf_wire_group {

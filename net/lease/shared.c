@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/lease/shared.h"
 
+#include <errno.h>
+
 #include "core/base/clock.h"
+#include "core/base/text.h"
 
 RF_COUNTERS_INFO(rf_lease_counters_info, RF_LEASE_COUNTERS);
 
@@ -32,6 +35,24 @@ void rf_lease_renew_catalog(const struct rf_lease_shared *shared, uint64_t now_n
     if (atomic_load(&shared->catalogs->expires_ns) != expires_ns) {
         atomic_store(&shared->catalogs->expires_ns, expires_ns);
     }
+}
+
+int rf_lease_check_features(const struct rf_lease_shared *shared, const char *feature,
+                            struct rf_error *err)
+{
+    if (shared->has_go_registry) {
+        return rf_error_set(err, -EISCONN,
+                            "%s needs release 0.2 on every registry, but a Go registry is alive; "
+                            "replace it first",
+                            feature);
+    }
+    if (shared->older_registry[0] != '\0') {
+        return rf_error_set(err, -EISCONN,
+                            "%s needs release 0.2 on every registry, but %s is older; upgrade it, "
+                            "or use regfast force-leave if it is gone",
+                            feature, RF_QUOTED(shared->older_registry));
+    }
+    return 0;
 }
 
 void rf_lease_wake(const struct rf_lease_shared *shared, enum rf_lease_thread thread)

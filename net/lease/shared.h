@@ -62,7 +62,8 @@ struct rf_lease_shared {
     struct rf_probes *probes;
     struct rf_lease_drains *drains;
     bool has_go_registry;
-    struct rf_publisher *catalogs; /* borrowed */
+    char older_registry[RF_NAME_SIZE_MAX + 1]; /* the name of one of release 0.1, or empty */
+    struct rf_publisher *catalogs;             /* borrowed */
     struct rf_log log;
     /* One event loop for each enum rf_lease_thread. The reconciler thread has its own loop
      * (net/reconcile/thread.c), and uses only the `wake_fd` of the entry RF_THREAD_RECONCILER. */
@@ -88,6 +89,12 @@ void rf_lease_renew_catalog(const struct rf_lease_shared *shared, uint64_t now_n
  * the end of the last are logged, and shown in the metrics. Threads: the one that writes
  * `lease_holds`. */
 void rf_lease_report_holds(struct rf_lease_shared *shared, size_t count);
+
+/* Checks that every registry knows weight marks, pins and rebalancing. An older one would ignore
+ * them, and name other owners. `feature` begins the error's text. The caller holds the lock.
+ * Errors: -EISCONN. */
+RF_NODISCARD int rf_lease_check_features(const struct rf_lease_shared *shared, const char *feature,
+                                         struct rf_error *err);
 
 /* Threads: any. */
 void rf_lease_wake(const struct rf_lease_shared *shared, enum rf_lease_thread thread);

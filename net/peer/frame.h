@@ -19,10 +19,11 @@
 #include "gossip/envelope/crypt.h"
 
 /* A registry announces its protocol version with this text, in the gossip tag RF_PEER_TAG. */
-#define RF_PEER_VERSION_TEXT "2"
+#define RF_PEER_VERSION_TEXT "3"
 
 enum {
-    RF_PEER_VERSION = 2,
+    RF_PEER_VERSION = 3,
+    RF_PEER_VERSION_MARKS = 3, /* the first that has weight marks, pins and rebalancing */
     RF_PEER_PREFACE_SIZE = 20,
     RF_PEER_HEADER_SIZE = 5,
     RF_PEER_OVERHEAD = RF_PEER_HEADER_SIZE + RF_CRYPT_OVERHEAD,

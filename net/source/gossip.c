@@ -10,6 +10,7 @@
 #include "core/base/container.h"
 #include "core/base/text.h"
 #include "core/value/record.h"
+#include "net/peer/frame.h"
 
 /* Events lack a node's previous values, so they are kept here. */
 struct known_node {
@@ -19,6 +20,7 @@ struct known_node {
     struct rf_address address;
     enum rf_node_kind kind;
     enum rf_member_state state;
+    uint32_t peer_version; /* of a registry; 0 if its tag is no number */
     char group[];
 };
 
@@ -124,6 +126,7 @@ static void classify(struct rf_gossip_source *self, const struct rf_gossip_membe
         known->kind = RF_NODE_GO_REGISTRY;
     } else {
         known->kind = RF_NODE_REGISTRY;
+        (void)rf_member_parse_number(rf_gossip_member_tag(node, RF_PEER_TAG), &known->peer_version);
         rf_list_append(&self->registries, &known->in_registries);
         self->summary.registries_version++;
     }
@@ -151,6 +154,16 @@ void rf_gossip_source_registries(const struct rf_gossip_source *source,
     ret_registries->count = 0;
     list_registries(source, true, ret_registries);
     list_registries(source, false, ret_registries);
+}
+
+const char *rf_gossip_source_older_registry(const struct rf_gossip_source *source)
+{
+    RF_LIST_EACH(known, &source->registries, struct known_node, in_registries) {
+        if (known->peer_version < RF_PEER_VERSION_MARKS && known->state != RF_MEMBER_LEFT) {
+            return known->key.name;
+        }
+    }
+    return NULL;
 }
 
 /* Records a node that has a group, and notes a replacement in its member. Returns 0 or -ENOMEM. */

@@ -201,8 +201,15 @@ static inline bool wire_member_is_later(const uint8_t *at, const uint8_t *end)
     at += 1 + *at + 22;         /* hash key, numbers */
     at += 1 + *at;              /* output */
     at += 2 + rf_load_le16(at); /* metadata */
-    return status > 0x3f || (status & 0x0f) >= RF_MEMBER_STATES_COUNT || *at >= RF_FAILURES_COUNT ||
-           at + 1 != end;
+    if (status > 0x7f || (status & 0x0f) >= RF_MEMBER_STATES_COUNT || *at++ >= RF_FAILURES_COUNT) {
+        return true;
+    }
+    if (at == end) {
+        return false;
+    }
+    const bool has_marks = rf_load_le32(at) != 0; /* this release leaves out empty ones */
+    at += 4 + 8 * (size_t)rf_load_le16(at + 2);
+    return !has_marks || at != end;
 }
 
 static inline long wire_members_again(const struct rf_wire_header *header, const uint8_t *payload,

@@ -64,7 +64,7 @@ def test_a_service_announces_10000_or_is_never_seen(cluster, ours, go):
 def test_registries_announce_their_placement_and_warn_once_of_another(cluster, ours, go):
     assert until(lambda: go.heard("app_registry_1"), "ours is heard") == [
         {"group": "registry-group", "addr": ours.addr, "replicas": "10000", "default-placement": "crc32",
-         "peer-version": "2"}]
+         "peer-version": "3"}]
     other = cluster.registry(join=ours, name="other")
     until(lambda: len(warnings(other)) >= 2 and warnings(ours), "both warn")
     other.stop()  # "leaving" is a second announcement

@@ -304,6 +304,49 @@ static void wire_document_members_is_read_and_written(void **state)
     assert_false(rf_wire_members_next(&reply.members, &member));
 }
 
+static void wire_document_marks_are_read_and_written(void **state)
+{
+    (void)state;
+    size_t size;
+    struct rf_wire_members_reply reply;
+    struct rf_wire_member read;
+    const uint8_t *payload =
+        open_frame("members.marks.reply", RF_WIRE_MEMBERS, RF_WIRE_OK, 4, &size);
+    assert_int_equal(rf_wire_members_reply_decode(payload, size, &reply, NULL), 0);
+    assert_true(rf_wire_members_next(&reply.members, &read));
+    assert_true(read.member.is_rebalancing_off && rf_member_is_in_ring(&read.member));
+    assert_int_equal(read.member.marked_weight, 500);
+    assert_int_equal(rf_pins_count(read.member.pins), 2);
+    assert_int_equal(rf_pins_at(read.member.pins, 0), 7);
+    assert_int_equal(rf_pins_at(read.member.pins, 1), 0xfedcba9876543210);
+}
+
+static void pins_are_ascending_and_limited(void **state)
+{
+    (void)state;
+    static char pins[RF_PINS_TEXT_SIZE];
+    static uint8_t record[RF_WIRE_MEMBER_SIZE_MAX + 8];
+    for (size_t i = 0; i < RF_PINS_MAX; i++) {
+        (void)rf_pins_set_last(pins, i, i);
+    }
+    const struct rf_member member = {.id = "a", .addr = "h:1", .has_weight = true, .pins = pins};
+    const size_t size = rf_wire_member_encode(record, &member);
+    struct rf_wire_member read;
+    assert_int_equal(rf_wire_member_decode(rf_slice(record, size), &read), size);
+    assert_true(rf_member_is_equal(&read.member, &member));
+
+    uint8_t *first = memmem(record, size, "\xe8\x03\0\0\0\0\0\0\0\0\x01", 11);
+    assert_non_null(first);
+    first += 2;
+    rf_store_le64(first, 1);
+    assert_int_equal(rf_wire_member_decode(rf_slice(record, size), &read), 0);
+    rf_store_le64(first, 0);
+    rf_store_le16(first - 2, RF_PINS_MAX + 1);
+    rf_store_le64(first + 8 * (size_t)RF_PINS_MAX, RF_PINS_MAX);
+    rf_store_le16(record, (uint16_t)(size + 8 - RF_WIRE_MEMBER_HEAD_SIZE));
+    assert_int_equal(rf_wire_member_decode(rf_slice(record, size + 8), &read), 0);
+}
+
 static void a_weight_of_nothing_is_taken_of_members_out_of_the_ring_only(void **state)
 {
     (void)state;
@@ -387,9 +430,11 @@ static void a_member_record_may_be_longer_but_not_shorter(void **state)
     for (size_t size = RF_WIRE_MEMBER_HEAD_SIZE; size <= sizeof(record); size++) {
         rf_store_le16(record, (uint16_t)(size - RF_WIRE_MEMBER_HEAD_SIZE));
         assert_int_equal(rf_wire_member_decode(rf_slice(record, size - 1), &read), 0);
+        const bool ends_in_field =
+            size < known_size || (size > known_size && size < known_size + 4);
         assert_int_equal(rf_wire_member_decode(rf_slice(record, sizeof(record)), &read),
-                         size < known_size ? 0 : size);
-        assert_true(size < known_size || rf_member_is_equal(&read.member, &member));
+                         ends_in_field ? 0 : size);
+        assert_true(ends_in_field || rf_member_is_equal(&read.member, &member));
     }
     record[known_size - 1] = RF_FAILURES_COUNT;
     struct rf_wire_cursor cursor = {record, 1};
@@ -925,6 +970,8 @@ int main(void)
         cmocka_unit_test(wire_document_owners_is_read_and_written),
         cmocka_unit_test(wire_document_match_with_is_read_and_written),
         cmocka_unit_test(wire_document_members_is_read_and_written),
+        cmocka_unit_test(wire_document_marks_are_read_and_written),
+        cmocka_unit_test(pins_are_ascending_and_limited),
         cmocka_unit_test(wire_document_groups_is_read_and_written),
         cmocka_unit_test(a_weight_of_nothing_is_taken_of_members_out_of_the_ring_only),
         cmocka_unit_test(unknown_states_are_draining_and_unknown_flags_are_ignored),
