@@ -17,9 +17,9 @@
 #include <stdint.h>
 
 #include "core/base/error.h"
-#include "core/catalog/drains.h"
 #include "core/catalog/freshness.h"
 #include "core/catalog/journal.h"
+#include "core/catalog/marks.h"
 #include "core/catalog/tree.h"
 #include "core/metrics/exits.h"
 #include "core/ring/ring.h"

@@ -82,7 +82,7 @@ struct rf_group_origin {
 void rf_member_table_set_origin(struct rf_member_table *table, const char *group,
                                 struct rf_group_origin origin);
 
-/* Sets or lifts one of the registries' own drain marks (drains.h). Returns false if out of memory;
+/* Sets or lifts one of the registries' own drain marks (marks.h). Returns false if out of memory;
  * call it again later. */
 RF_NODISCARD bool rf_member_table_put_drain(struct rf_member_table *table,
                                             const struct rf_drain *drain);

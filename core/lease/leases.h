@@ -34,8 +34,8 @@
 #include "core/base/random.h"
 #include "core/base/slice.h"
 #include "core/catalog/freshness.h"
-#include "core/value/drain.h"
 #include "core/value/lease.h"
+#include "core/value/mark.h"
 #include "core/value/renewals.h"
 
 enum {
@@ -98,7 +98,7 @@ struct rf_lease_panic_threshold {
     uint64_t stamp; /* the setting with the greatest stamp wins; 0: not set */
 };
 
-/* A drain mark as it is copied to peers. The mark takes a member out of its ring (drains.h). */
+/* A drain mark as it is copied to peers. The mark takes a member out of its ring (marks.h). */
 struct rf_drain_record {
     struct rf_drain drain;
     uint64_t stamp; /* the record with the greatest stamp wins */

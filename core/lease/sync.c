@@ -14,8 +14,8 @@
 #include "core/base/search.h"
 #include "core/base/text.h"
 #include "core/lease/codec.h"
-#include "core/lease/drains.h"
 #include "core/lease/field.h"
+#include "core/lease/marks.h"
 #include "core/lease/private.h"
 #include "core/lease/request.h"
 

@@ -20,7 +20,7 @@
 #include <stdint.h>
 
 #include "core/catalog/diff.h"
-#include "core/value/drain.h"
+#include "core/value/mark.h"
 #include "core/value/source.h"
 
 /* Tag values of a gossip node that struct rf_member cannot hold. Each may be NULL. */

@@ -29,7 +29,7 @@ enum rf_lease_op {
     /* The client has closed a held connection. This repeats its last PUT, and ends the instance if
      * `addr` refuses a connection. */
     RF_LEASE_CLOSED,
-    /* For an operator, and a member of any source (drain.h). These use only `is_forced`, and
+    /* For an operator, and a member of any source (mark.h). These use only `is_forced`, and
      * the member's `group`, its `id`, and its `output` as the reason. */
     RF_LEASE_DRAIN,
     RF_LEASE_UNDRAIN,

@@ -64,7 +64,7 @@ enum RF_ONE_BYTE rf_member_reason {
     RF_REASON_CRASHED,
     RF_REASON_EXPIRED, /* its lease was not renewed */
     RF_REASON_CHECK_FAILED,
-    RF_REASON_DRAINED, /* by an operator: see drain.h */
+    RF_REASON_DRAINED, /* by an operator: see mark.h */
 };
 
 enum { RF_MEMBER_REASONS_COUNT = RF_REASON_DRAINED + 1 };

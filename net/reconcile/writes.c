@@ -15,8 +15,8 @@
 #include "core/base/alloc.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
-#include "core/lease/drains.h"
-#include "net/lease/drains.h"
+#include "core/lease/marks.h"
+#include "net/lease/marks.h"
 #include "net/lease/probes.h"
 
 enum {

@@ -15,7 +15,7 @@
 #include "net/service/code.h"
 #include "net/service/context.h"
 #include "net/service/encode/encoder.h"
-#include "net/service/mark.h"
+#include "net/service/reply_mark.h"
 #include "net/service/version.h"
 #include "net/service/work.h"
 

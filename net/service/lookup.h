@@ -22,7 +22,7 @@
 #include "core/base/slice.h"
 #include "net/service/code.h"
 #include "net/service/context.h"
-#include "net/service/mark.h"
+#include "net/service/reply_mark.h"
 #include "net/service/version.h"
 
 enum { RF_OWNERS_DEFAULT = 2 }; /* primary and backup */

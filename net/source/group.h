@@ -7,7 +7,7 @@
 #define RF_NET_SOURCE_GROUP_H
 
 #include "core/catalog/catalog.h"
-#include "core/catalog/drains.h"
+#include "core/catalog/marks.h"
 
 /* A report takes effect as a whole. It borrows all strings. */
 struct rf_source_group {

@@ -11,7 +11,7 @@
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
-#include "core/lease/drains.h"
+#include "core/lease/marks.h"
 #include "core/lease/request.h"
 #include "net/peer/frame.h"
 

@@ -7,7 +7,7 @@
 
 #include "core/wire/wire.h"
 #include "net/service/code.h"
-#include "net/service/mark.h"
+#include "net/service/reply_mark.h"
 
 /* The status of a successful reply with this mark. */
 static inline enum rf_wire_status rf_binary_status_of(enum rf_mark mark)

@@ -19,10 +19,10 @@
 #include "core/base/grow.h"
 #include "core/base/random.h"
 #include "core/base/text.h"
-#include "core/lease/drains.h"
+#include "core/lease/marks.h"
 #include "core/value/record.h"
-#include "net/lease/drains.h"
 #include "net/lease/embedded.h"
+#include "net/lease/marks.h"
 #include "net/source/lease/snapshot.h"
 
 enum {

@@ -15,7 +15,7 @@
 #include "core/base/clock.h"
 #include "core/base/text.h"
 #include "core/lease/rules.h"
-#include "net/lease/drains.h"
+#include "net/lease/marks.h"
 #include "net/source/etcd/lease/jobs.h"
 #include "net/source/etcd/lease/table.h"
 

@@ -10,7 +10,7 @@
 
 #include "core/base/text.h"
 #include "core/lease/rules.h"
-#include "core/value/drain.h"
+#include "core/value/mark.h"
 
 /* The TTL of a drain mark's etcd lease. A mark must last RF_DRAIN_ABSENT_DAYS_MAX after its member
  * has gone. The etcd lease is renewed only once an hour while the member exists, so the TTL

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * drains.h - executes drain and undrain requests, and saves the drain marks in "drains.log".
+ * marks.h - executes drain and undrain requests, and saves the drain marks in "drains.log".
  *
  * A drain mark records that an operator has taken a member out of its group's ring. An undrain
  * "lifts" the mark.
@@ -8,8 +8,8 @@
  * Threads: the reconciler thread, with the lock of struct rf_lease_shared held, unless noted
  * otherwise.
  */
-#ifndef RF_NET_LEASE_DRAINS_H
-#define RF_NET_LEASE_DRAINS_H
+#ifndef RF_NET_LEASE_MARKS_H
+#define RF_NET_LEASE_MARKS_H
 
 #include "core/catalog/catalog.h"
 #include "net/lease/shared.h"

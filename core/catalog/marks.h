@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: MIT
  *
- * drains.h - the drain marks of a catalog, as a tree that is sorted by group and id.
+ * marks.h - the drain marks of a catalog, as a tree that is sorted by group and id.
  *
  * A source with fencing tokens stores the marks of its members itself, because the token must cover
  * them. Such a mark is "fenced". The registries' own marks apply to the members of all other
  * sources.
  */
-#ifndef RF_CORE_CATALOG_DRAINS_H
-#define RF_CORE_CATALOG_DRAINS_H
+#ifndef RF_CORE_CATALOG_MARKS_H
+#define RF_CORE_CATALOG_MARKS_H
 
 #include "core/catalog/tree.h"
-#include "core/value/drain.h"
+#include "core/value/mark.h"
 
 /* An item of the tree. All fields but `drain` are private. */
 struct rf_drain_mark {

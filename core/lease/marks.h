@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * drains.h - the drain marks, a part of the lease state machine. An operator sets a drain mark to
+ * marks.h - the drain marks, a part of the lease state machine. An operator sets a drain mark to
  * take a member out of its ring, and lifts the mark to undo that.
  *
  * Every registry keeps all marks in a last-writer-wins map. A lifted mark stays in the map for a
@@ -9,8 +9,8 @@
  * that they have seen, and fetch only later changes.
  * docs/internals/leases.md has the rules.
  */
-#ifndef RF_CORE_LEASE_DRAINS_H
-#define RF_CORE_LEASE_DRAINS_H
+#ifndef RF_CORE_LEASE_MARKS_H
+#define RF_CORE_LEASE_MARKS_H
 
 #include "core/lease/leases.h"
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * test_drains_nomem.c - replication, expiry, limits and failed allocations of the drain marks.
+ * test_marks_nomem.c - replication, expiry, limits and failed allocations of the drain marks.
  */
 #include <errno.h>
 #include <setjmp.h>
@@ -12,7 +12,7 @@
 #include <cmocka.h>
 
 #include "core/base/clock.h"
-#include "core/lease/drains.h"
+#include "core/lease/marks.h"
 #include "tests/support/failing_alloc.h"
 
 enum { COUNT = 3, HOUR_S = 3600, DAY_S = 24 * HOUR_S };

@@ -2,9 +2,9 @@
  *
  * A drain "mark" takes a member out of its group's ring, and an undrain "lifts" the mark. A lifted
  * mark is kept for some time as a "tombstone", so that it overrides older copies of the mark at
- * other registries. core/lease/drains.h has the details.
+ * other registries. core/lease/marks.h has the details.
  */
-#include "net/lease/drains.h"
+#include "net/lease/marks.h"
 
 #include <errno.h>
 #include <string.h>
@@ -12,7 +12,7 @@
 #include "core/base/clock.h"
 #include "core/base/text.h"
 #include "core/lease/codec.h"
-#include "core/lease/drains.h"
+#include "core/lease/marks.h"
 
 enum { AGE_INTERVAL_S = 60 };
 

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
- * drains.c - the replicated map of drain marks (drains.h).
+ * marks.c - the replicated map of drain marks (marks.h).
  *
  * A "mark" takes a member out of its ring. A "tombstone" is a mark that was lifted. If two records
  * name the same member, the record with the greater "stamp" (hybrid logical clock value) wins.
  */
-#include "core/lease/drains.h"
+#include "core/lease/marks.h"
 
 #include <errno.h>
 #include <stdlib.h>

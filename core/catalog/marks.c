@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "core/catalog/drains.h"
+#include "core/catalog/marks.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: MIT
  *
- * mark.h - how a reply is marked in each cluster state. An API only encodes the mark.
+ * reply_mark.h - how a reply is marked in each cluster state. An API only encodes the mark.
  */
-#ifndef RF_NET_SERVICE_MARK_H
-#define RF_NET_SERVICE_MARK_H
+#ifndef RF_NET_SERVICE_REPLY_MARK_H
+#define RF_NET_SERVICE_REPLY_MARK_H
 
 #include "core/catalog/freshness.h"
 

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: MIT
  *
- * drain.h - an operator's mark that keeps a member out of its group's ring.
+ * mark.h - an operator's mark that keeps a member out of its group's ring.
  *
  * The mark belongs to a group and id, not to a process, so it outlives the member's restarts.
  */
-#ifndef RF_CORE_VALUE_DRAIN_H
-#define RF_CORE_VALUE_DRAIN_H
+#ifndef RF_CORE_VALUE_MARK_H
+#define RF_CORE_VALUE_MARK_H
 
 #include "core/value/member.h"
 
