@@ -225,7 +225,7 @@ void rf_api_reply_discovery(const struct rf_request *request, const struct rf_bo
     const struct rf_result result =
         name.size == 0 ? rf_service_list(catalog) : rf_service_find(catalog, name, RF_NEED_MEMBERS);
     if (result.code == RF_CODE_UNAVAILABLE ||
-        (name.size == 0 && rf_mark_of(result.state) == RF_MARK_STALE)) {
+        (name.size == 0 && rf_reply_mark_of(result.state) == RF_REPLY_MARK_STALE)) {
         rf_rpc_fail(request->call, RF_CODE_UNAVAILABLE, "%s", result.message);
         return;
     }

@@ -27,7 +27,8 @@ void rf_monitor_ready(const struct rf_request *request)
     }
     const char *reason = rf_service_unready_reason(request->context);
     if (reason == NULL && needs_current &&
-        rf_mark_of(rf_catalog_state(request->context->catalog, NULL)) == RF_MARK_ALONE) {
+        rf_reply_mark_of(rf_catalog_state(request->context->catalog, NULL)) ==
+            RF_REPLY_MARK_ALONE) {
         reason = "this registry is alone; use another registry, or run regfast doctor";
     }
     if (reason == NULL) {

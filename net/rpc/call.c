@@ -369,9 +369,10 @@ void rf_rpc_fields(const struct rf_rpc *call, struct rf_rpc_fields *ret_fields)
         *next++ = (struct rf_rpc_field){"ETag", ret_fields->etag};
         *next++ = (struct rf_rpc_field){"Cache-Control", "no-cache"};
     }
-    const enum rf_mark mark = rf_mark_of_lookup(reply->state);
-    if (mark != RF_MARK_NONE) {
-        *next++ = (struct rf_rpc_field){"regfast-stale", mark == RF_MARK_ALONE ? "alone" : "1"};
+    const enum rf_reply_mark mark = rf_reply_mark_of_lookup(reply->state);
+    if (mark != RF_REPLY_MARK_NONE) {
+        *next++ =
+            (struct rf_rpc_field){"regfast-stale", mark == RF_REPLY_MARK_ALONE ? "alone" : "1"};
     }
     size_t extra_size = 0;
     for (size_t i = 0; i < RF_RPC_EXTRA_FIELDS_MAX && reply->extra[i].name != NULL; i++) {

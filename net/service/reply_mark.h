@@ -7,24 +7,24 @@
 
 #include "core/catalog/freshness.h"
 
-enum rf_mark {
-    RF_MARK_NONE,
-    RF_MARK_ALONE,
-    RF_MARK_STALE, /* also for what an unavailable registry still answers, such as a ping */
+enum rf_reply_mark {
+    RF_REPLY_MARK_NONE,
+    RF_REPLY_MARK_ALONE,
+    RF_REPLY_MARK_STALE, /* also for what an unavailable registry still answers, such as a ping */
 };
 
-static inline enum rf_mark rf_mark_of(enum rf_cluster_state state)
+static inline enum rf_reply_mark rf_reply_mark_of(enum rf_cluster_state state)
 {
     if (state == RF_CLUSTER_CURRENT) {
-        return RF_MARK_NONE;
+        return RF_REPLY_MARK_NONE;
     }
-    return state == RF_CLUSTER_ALONE ? RF_MARK_ALONE : RF_MARK_STALE;
+    return state == RF_CLUSTER_ALONE ? RF_REPLY_MARK_ALONE : RF_REPLY_MARK_STALE;
 }
 
 /* The mark of a lookup's reply. An unavailable registry refuses lookups, which needs no mark. */
-static inline enum rf_mark rf_mark_of_lookup(enum rf_cluster_state state)
+static inline enum rf_reply_mark rf_reply_mark_of_lookup(enum rf_cluster_state state)
 {
-    return state == RF_CLUSTER_UNAVAILABLE ? RF_MARK_NONE : rf_mark_of(state);
+    return state == RF_CLUSTER_UNAVAILABLE ? RF_REPLY_MARK_NONE : rf_reply_mark_of(state);
 }
 
 #endif

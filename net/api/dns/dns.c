@@ -92,9 +92,9 @@ static struct outcome answer_group(const struct rf_dns_context *context,
         return failure(catalog, &result, matches_count);
     }
     struct outcome outcome = add_records(context, name, result.group, reply);
-    if (outcome.why == NULL && rf_mark_of(result.state) == RF_MARK_STALE) {
+    if (outcome.why == NULL && rf_reply_mark_of(result.state) == RF_REPLY_MARK_STALE) {
         outcome.why = "stale: this registry is not synchronized with the cluster";
-    } else if (outcome.why == NULL && rf_mark_of(result.state) == RF_MARK_ALONE) {
+    } else if (outcome.why == NULL && rf_reply_mark_of(result.state) == RF_REPLY_MARK_ALONE) {
         outcome.why = "alone: this registry has no contact with a majority of the registries";
     }
     return outcome;

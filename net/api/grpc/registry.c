@@ -426,7 +426,7 @@ static void end_page(struct rf_writer *out, const struct rf_body_view *view, siz
 {
     Regfast__V1__WatchResponse flags = REGFAST__V1__WATCH_RESPONSE__INIT;
     flags.snapshot = start == 0 && view->base == 0;
-    flags.stale = !more && rf_mark_of(view->state) == RF_MARK_STALE;
+    flags.stale = !more && rf_reply_mark_of(view->state) == RF_REPLY_MARK_STALE;
     flags.more = more;
     rf_protobuf_write(out, &flags.base);
     rf_protobuf_end(out, start);

@@ -185,8 +185,8 @@ static const struct rf_group *find_group(const struct rf_request *request, bool 
     struct rf_rpc *call = request->call;
     const struct rf_slice name = rf_request_param(request, "group");
     const struct rf_result result = rf_service_find(request->context->catalog, name, RF_NEED_OWNER);
-    const bool is_refused =
-        !allows_stale && result.code == RF_CODE_OK && rf_mark_of(result.state) != RF_MARK_NONE;
+    const bool is_refused = !allows_stale && result.code == RF_CODE_OK &&
+                            rf_reply_mark_of(result.state) != RF_REPLY_MARK_NONE;
     if (result.code != RF_CODE_NOT_FOUND && !is_refused) {
         return rf_api_find(call, request->context, name, RF_NEED_OWNER);
     }

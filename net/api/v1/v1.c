@@ -468,7 +468,7 @@ static void encode_update(struct rf_writer *out, const struct rf_body_view *view
     write_state(out, view->state);
     rf_write_format(out, ",\"snapshot\":%s,\"stale\":%s,\"removed\":[",
                     view->base == 0 ? "true" : "false",
-                    rf_mark_of(view->state) == RF_MARK_STALE ? "true" : "false");
+                    rf_reply_mark_of(view->state) == RF_REPLY_MARK_STALE ? "true" : "false");
     for (size_t i = 0; view->base > 0 && i < group->tombstones_count; i++) {
         if (group->tombstones[i].version > view->base) {
             rf_write_comma(out);

@@ -31,7 +31,7 @@ static enum answer end_turn(struct run *run)
 }
 
 /* Marks the replies from `offset` on as not current. Patching them keeps this off the fast path. */
-static void mark_replies(const struct run *run, size_t offset, enum rf_mark mark)
+static void mark_replies(const struct run *run, size_t offset, enum rf_reply_mark mark)
 {
     for (uint8_t *frame = run->out + offset; frame < out_at(run);) {
         const struct rf_wire_header header = rf_wire_header_load(frame);
@@ -84,7 +84,7 @@ static const struct rf_group *find_group(struct run *run, struct rf_slice name)
         }
         watcher->awaits_ring = run->found.unbuilt != NULL;
     }
-    run->mark = rf_mark_of(run->found.state);
+    run->mark = rf_reply_mark_of(run->found.state);
     return run->found.group;
 }
 
@@ -319,7 +319,7 @@ static enum answer answer_matches(struct run *run, const struct request *first, 
     const enum answer answer = group != NULL && owner == NULL
                                    ? reply_owners(run, &answered)
                                    : reply_one(run, first, owner, &answered);
-    if (RF_UNLIKELY(run->mark != RF_MARK_NONE)) {
+    if (RF_UNLIKELY(run->mark != RF_REPLY_MARK_NONE)) {
         mark_replies(run, offset, run->mark);
     }
     run->answered += answered;
@@ -590,7 +590,7 @@ static enum answer answer_one(struct run *run, const struct request *request)
         &operations[op < RF_BINARY_OPERATIONS_COUNT ? op : RF_WIRE_NONE];
     const size_t offset = run->written;
     run->code = RF_CODE_OK;
-    run->mark = RF_MARK_NONE;
+    run->mark = RF_REPLY_MARK_NONE;
     enum answer answer = NO_SPACE;
     if (admit(run, request, operation->access, &answer)) {
         RF_ASSERT(operation->answer != NULL);
@@ -598,7 +598,7 @@ static enum answer answer_one(struct run *run, const struct request *request)
         rf_count_insecure(run->context, run->peer->token, operation->access, answer != NO_SPACE);
     }
     run->work_size += REQUEST_WORK_SIZE + (run->written - offset) / 32;
-    if (run->mark != RF_MARK_NONE) {
+    if (run->mark != RF_REPLY_MARK_NONE) {
         mark_replies(run, offset, run->mark);
     }
     count_requests(run, operation->method, run->code, answer != NO_SPACE && answer != STARTED);

@@ -40,7 +40,7 @@ enum answer rf_binary_answer_members(struct run *run, const struct request *requ
     const struct rf_result found =
         rf_service_find(run->context->catalog, members.group, RF_NEED_MEMBERS);
     const struct rf_group *group = found.group;
-    run->mark = rf_mark_of(found.state);
+    run->mark = rf_reply_mark_of(found.state);
     if (group == NULL) {
         return reply_result(run, &request->header, &found);
     }
@@ -71,7 +71,7 @@ enum answer rf_binary_answer_groups(struct run *run, const struct request *reque
     if (result.code != RF_CODE_OK) {
         return reply_result(run, &request->header, &result);
     }
-    run->mark = rf_mark_of(result.state);
+    run->mark = rf_reply_mark_of(result.state);
     struct rf_wire_list list;
     if (rf_wire_groups_reply_begin(&list, out_at(run), page_space(run), request->header.request_id,
                                    catalog->version, catalog->digest) < 0) {
@@ -119,7 +119,7 @@ enum answer rf_binary_answer_ping(struct run *run, const struct request *request
         return reply_refused(run, &request->header, code, &err);
     }
     /* Clients use PING to find a registry that is current. */
-    run->mark = rf_mark_of(rf_catalog_state(run->context->catalog, NULL));
+    run->mark = rf_reply_mark_of(rf_catalog_state(run->context->catalog, NULL));
     size_t size =
         rf_wire_frame_encode(out_at(run), out_space(run), RF_WIRE_PING, RF_WIRE_OK,
                              request->header.request_id, rf_slice(request->payload, payload_size));

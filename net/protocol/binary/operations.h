@@ -32,7 +32,7 @@ struct run {
     struct rf_slice group_name; /* of the last lookup, points into `in`; empty: none yet */
     struct rf_result found;     /* the result of that lookup */
     enum rf_code code;          /* of the reply that is being written */
-    enum rf_mark mark;          /* of that reply */
+    enum rf_reply_mark mark;    /* of that reply */
 };
 
 enum answer {

@@ -10,12 +10,12 @@
 #include "net/service/reply_mark.h"
 
 /* The status of a successful reply with this mark. */
-static inline enum rf_wire_status rf_binary_status_of(enum rf_mark mark)
+static inline enum rf_wire_status rf_binary_status_of(enum rf_reply_mark mark)
 {
-    if (mark == RF_MARK_NONE) {
+    if (mark == RF_REPLY_MARK_NONE) {
         return RF_WIRE_OK;
     }
-    return mark == RF_MARK_ALONE ? RF_WIRE_ALONE : RF_WIRE_STALE;
+    return mark == RF_REPLY_MARK_ALONE ? RF_WIRE_ALONE : RF_WIRE_STALE;
 }
 
 static inline enum rf_wire_status rf_binary_error_status(enum rf_code code)

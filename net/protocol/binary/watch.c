@@ -137,7 +137,7 @@ enum rf_protocol_status rf_binary_notify(struct rf_peer *peer,
     /* The client keeps its copy, so a stream is never ended as unavailable. */
     const enum rf_cluster_state state =
         rf_watched_state(binary->watch.group, context->catalog, group);
-    const enum rf_wire_status status = rf_binary_status_of(rf_mark_of(state));
+    const enum rf_wire_status status = rf_binary_status_of(rf_reply_mark_of(state));
     rf_watch_observed_state(&binary->watch, state);
     if (status != binary->status) {
         binary->cursor.has_sent = false; /* forces a page, even an empty one */
