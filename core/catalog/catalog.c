@@ -424,7 +424,7 @@ struct rf_catalog *rf_catalog_copy(const struct rf_catalog *catalog)
     *copy = *catalog;
     copy->published = (struct rf_published){.free = free_published};
     (void)rf_tree_retain(copy->groups);
-    (void)rf_tree_retain(copy->drains);
+    (void)rf_tree_retain(copy->marks);
     (void)rf_exits_retain(copy->exits);
     for (size_t i = 0; i < RF_CATALOG_SHARDS; i++) {
         if (copy->shards[i] != NULL) {
@@ -440,7 +440,7 @@ void rf_catalog_free(struct rf_catalog *catalog)
         return;
     }
     rf_tree_release(catalog->groups, &group_owner);
-    rf_tree_release(catalog->drains, &rf_drain_mark_owner);
+    rf_tree_release(catalog->marks, &rf_mark_owner);
     rf_exits_release(catalog->exits);
     for (size_t i = 0; i < RF_CATALOG_SHARDS; i++) {
         release_shard(catalog->shards[i]);

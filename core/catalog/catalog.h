@@ -113,7 +113,7 @@ struct rf_catalog {
     uint8_t panic_threshold; /* percent; 0: off */
     uint64_t ring_built_ns;  /* when the ring cache last got a new ring */
     uint64_t hash_seed;      /* private: secret, because names are untrusted */
-    struct rf_tree *drains;  /* items are struct rf_drain_mark; `version` does not cover them */
+    struct rf_tree *marks;   /* items are struct rf_mark_item; `version` does not cover them */
     struct rf_tree *groups;  /* items are struct rf_group, and their values are their versions */
     size_t groups_count;
     size_t members_count; /* in all groups, including left and failed members */
@@ -195,7 +195,7 @@ static inline enum rf_cluster_state rf_catalog_state(const struct rf_catalog *ca
     if (rf_source_kinds[group->source].has_fencing_tokens) {
         return RF_CLUSTER_CURRENT;
     }
-    /* The group's drain marks come from the other registries. */
+    /* The group's marks come from the other registries. */
     const enum rf_cluster_state own = rf_freshness_state(*freshness, RF_WAIT_S_MIN);
     return own < RF_CLUSTER_STALE ? own : RF_CLUSTER_STALE;
 }

@@ -6,87 +6,181 @@
 #include <string.h>
 
 #include "core/base/text.h"
+#include "core/value/meta.h"
 #include "core/value/source.h"
 
-enum { KEY_SIZE = 2 * (RF_NAME_SIZE_MAX + 1) + 2 };
+enum { KEY_SIZE = 2 * (RF_NAME_SIZE_MAX + 1) + 4 };
 
 /* The names of a mark are printable, so the tab sorts before all of their characters. */
-static void format_key(const char *group, const char *id, bool is_fenced, char key[KEY_SIZE])
+static void format_key(const struct rf_mark *mark, bool is_fenced, char key[KEY_SIZE])
 {
-    (void)snprintf(key, KEY_SIZE, "%s\t%s\t%d", group, id, is_fenced);
+    char buffer[RF_PIN_DIGITS + 1];
+    (void)snprintf(key, KEY_SIZE, "%s\t%c\t%s\t%d", mark->group, '0' + mark->kind,
+                   rf_mark_subject(mark, buffer), is_fenced);
 }
 
 static void retain(const void *item)
 {
-    ((struct rf_drain_mark *)item)->refs++;
+    ((struct rf_mark_item *)item)->refs++;
 }
 
 static void release(const void *item)
 {
-    struct rf_drain_mark *mark = (struct rf_drain_mark *)item;
+    struct rf_mark_item *mark = (struct rf_mark_item *)item;
     if (--mark->refs == 0) {
         free(mark);
     }
 }
 
-const struct rf_tree_owner rf_drain_mark_owner = {retain, release};
+const struct rf_tree_owner rf_mark_owner = {retain, release};
 
-bool rf_drains_put(struct rf_tree **drains, const struct rf_drain *drain, bool is_fenced)
+bool rf_marks_put(struct rf_tree **marks, const struct rf_mark *mark, bool is_fenced)
 {
     char key[KEY_SIZE];
-    format_key(drain->group, drain->id, is_fenced, key);
-    if (drain->is_lifted) {
-        return rf_tree_remove(drains, &rf_drain_mark_owner, key) == 0;
+    format_key(mark, is_fenced, key);
+    if (mark->is_lifted) {
+        return rf_tree_remove(marks, &rf_mark_owner, key) == 0;
     }
-    struct rf_drain_mark *mark =
-        malloc(sizeof(*mark) + rf_text_size(key) + rf_text_size(drain->group) +
-               rf_text_size(drain->id) + rf_text_size(drain->reason));
-    if (mark == NULL) {
+    struct rf_mark_item *item =
+        malloc(sizeof(*item) + rf_text_size(key) + rf_mark_texts_size(mark));
+    if (item == NULL) {
         return false;
     }
-    *mark = (struct rf_drain_mark){.drain = *drain, .is_fenced = is_fenced, .refs = 1};
-    char *at = mark->texts;
-    mark->key = rf_text_put(&at, key);
-    mark->drain.group = rf_text_put(&at, drain->group);
-    mark->drain.id = rf_text_put(&at, drain->id);
-    mark->drain.reason = rf_text_put(&at, drain->reason);
-    const int code = rf_tree_put(drains, &rf_drain_mark_owner, mark, 1);
-    release(mark);
+    *item = (struct rf_mark_item){.is_fenced = is_fenced, .refs = 1};
+    char *at = item->texts;
+    item->key = rf_text_put(&at, key);
+    item->mark = rf_mark_put(&at, mark);
+    const int code = rf_tree_put(marks, &rf_mark_owner, item, 1);
+    release(item);
     return code == 0;
 }
 
-bool rf_drains_put_fenced(struct rf_tree **drains, const char *group, const struct rf_tree *marks)
+bool rf_marks_put_fenced(struct rf_tree **marks, const char *group, const struct rf_tree *fenced)
 {
     bool is_complete = true;
-    struct rf_tree *before = rf_tree_retain(*drains); /* the cursor needs an unchanging tree */
+    struct rf_tree *before = rf_tree_retain(*marks); /* the cursor needs an unchanging tree */
     struct rf_tree_cursor cursor = rf_tree_select(before, rf_slice_text(group), 0);
-    const struct rf_drain_mark *mark;
-    while ((mark = rf_tree_next(&cursor)) != NULL && strcmp(mark->drain.group, group) == 0) {
-        is_complete &=
-            !mark->is_fenced || rf_tree_remove(drains, &rf_drain_mark_owner, mark->key) == 0;
+    const struct rf_mark_item *item;
+    while ((item = rf_tree_next(&cursor)) != NULL && strcmp(item->mark.group, group) == 0) {
+        is_complete &= !item->is_fenced || rf_tree_remove(marks, &rf_mark_owner, item->key) == 0;
     }
-    rf_tree_release(before, &rf_drain_mark_owner);
-    RF_TREE_EACH(struct rf_drain_mark, added, marks) {
-        is_complete &= rf_drains_put(drains, &added->drain, true);
+    rf_tree_release(before, &rf_mark_owner);
+    RF_TREE_EACH(struct rf_mark_item, added, fenced) {
+        is_complete &= rf_marks_put(marks, &added->mark, true);
     }
     return is_complete;
 }
 
-bool rf_drains_apply(const struct rf_tree *drains, struct rf_member *member)
+const struct rf_mark *rf_marks_find(const struct rf_tree *marks, const struct rf_mark *named,
+                                    bool is_fenced)
 {
-    if (drains == NULL || !rf_member_state_is_running(member->state)) {
-        return false;
+    if (marks == NULL) {
+        return NULL;
     }
     char key[KEY_SIZE];
-    format_key(member->group, member->id, rf_source_kinds[member->source].has_fencing_tokens, key);
-    const struct rf_drain_mark *mark = rf_tree_find(drains, rf_slice_text(key), NULL);
-    if (mark != NULL) {
-        member->state = RF_MEMBER_DRAINING;
-        member->reason = RF_REASON_DRAINED;
-        member->weight = 0;
-        member->in_panic = false;
-        member->since_ms = mark->drain.since_ms;
-        member->output = mark->drain.reason;
+    format_key(named, is_fenced, key);
+    const struct rf_mark_item *item = rf_tree_find(marks, rf_slice_text(key), NULL);
+    return item != NULL ? &item->mark : NULL;
+}
+
+/* ---- pins ---- */
+
+static struct rf_tree_cursor select_pins(const struct rf_tree *marks, const char *group)
+{
+    char start[KEY_SIZE];
+    (void)snprintf(start, sizeof(start), "%s\t%c", group, '0' + RF_MARK_PIN);
+    return rf_tree_select(marks, rf_slice_text(start), 0);
+}
+
+/* Returns the group's pins by ascending position, and then NULL. */
+static const struct rf_mark *next_pin(struct rf_tree_cursor *cursor, const char *group,
+                                      bool is_fenced)
+{
+    const struct rf_mark_item *item;
+    while ((item = rf_tree_next(cursor)) != NULL && item->mark.kind == RF_MARK_PIN &&
+           strcmp(item->mark.group, group) == 0) {
+        if (item->is_fenced == is_fenced) {
+            return &item->mark;
+        }
     }
-    return mark != NULL;
+    return NULL;
+}
+
+size_t rf_marks_count_pins(const struct rf_tree *marks, const char *group, bool is_fenced)
+{
+    struct rf_tree_cursor cursor = select_pins(marks, group);
+    size_t count = 0;
+    while (next_pin(&cursor, group, is_fenced) != NULL) {
+        count++;
+    }
+    return count;
+}
+
+/* Returns `pins`, or NULL if the member has none. */
+static const char *collect_pins(const struct rf_tree *marks, const struct rf_member *member,
+                                bool is_fenced, char pins[RF_PINS_TEXT_SIZE])
+{
+    struct rf_tree_cursor cursor = select_pins(marks, member->group);
+    const struct rf_mark *pin;
+    size_t count = 0;
+    for (size_t i = 0;
+         i < RF_PINS_MAX && (pin = next_pin(&cursor, member->group, is_fenced)) != NULL; i++) {
+        if (strcmp(pin->id, member->id) == 0) {
+            (void)rf_pins_set_last(pins, count++, pin->position);
+        }
+    }
+    return count > 0 ? pins : NULL;
+}
+
+/* ---- the effect on a member ---- */
+
+static void apply_weight(const struct rf_mark *mark, struct rf_member *member)
+{
+    member->marked_weight = mark->weight;
+    if (member->weight > 0) { /* otherwise the member could never leave */
+        member->weight = (mark->weight * rf_meta_slow_start_percent(member->meta) + 99) / 100;
+        member->has_weight = true;
+        member->replicas_tag = 0;
+    }
+}
+
+static void apply_drain(const struct rf_mark *mark, struct rf_member *member)
+{
+    member->state = RF_MEMBER_DRAINING;
+    member->reason = RF_REASON_DRAINED;
+    member->weight = 0;
+    member->in_panic = false;
+    member->since_ms = mark->since_ms;
+    member->output = mark->reason;
+}
+
+static bool has_marks(const struct rf_tree *marks, const char *group)
+{
+    struct rf_tree_cursor cursor = rf_tree_select(marks, rf_slice_text(group), 0);
+    const struct rf_mark_item *first = rf_tree_next(&cursor);
+    return first != NULL && strcmp(first->mark.group, group) == 0;
+}
+
+bool rf_marks_apply(const struct rf_tree *marks, struct rf_member *member,
+                    char pins[RF_PINS_TEXT_SIZE])
+{
+    if (marks == NULL || !rf_member_state_is_running(member->state) ||
+        !has_marks(marks, member->group)) {
+        return false;
+    }
+    const bool is_fenced = rf_source_kinds[member->source].has_fencing_tokens;
+    struct rf_mark named = {.group = member->group, .id = member->id, .kind = RF_MARK_WEIGHT};
+    const struct rf_mark *weight = rf_marks_find(marks, &named, is_fenced);
+    if (weight != NULL) {
+        apply_weight(weight, member);
+    }
+    named.kind = RF_MARK_DRAIN;
+    const struct rf_mark *drain = rf_marks_find(marks, &named, is_fenced);
+    if (drain != NULL) {
+        apply_drain(drain, member);
+    }
+    named.kind = RF_MARK_REBALANCING_OFF;
+    member->is_rebalancing_off = rf_marks_find(marks, &named, is_fenced) != NULL;
+    member->pins = collect_pins(marks, member, is_fenced, pins);
+    return weight != NULL || drain != NULL || member->is_rebalancing_off || member->pins != NULL;
 }

@@ -2,6 +2,7 @@
 #include "core/catalog/member_table.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -398,19 +399,20 @@ static int set_record(struct rf_member_table *table, struct rf_member_table_entr
     return 1;
 }
 
-/* As set_record, but applies the member's drain mark. */
+/* As set_record, but applies the member's marks. */
 static int set_member(struct rf_member_table *table, struct rf_member_table_entry *entry,
                       const struct rf_member *put)
 {
-    struct rf_member drained = *put;
-    const bool is_drained = rf_drains_apply(table->catalog->drains, &drained);
+    char pins[RF_PINS_TEXT_SIZE];
+    struct rf_member marked = *put;
+    const bool is_marked = rf_marks_apply(table->catalog->marks, &marked, pins);
     const struct rf_member *record =
-        is_drained ? rf_record_derive(put, &drained) : rf_record_retain(put);
+        is_marked ? rf_record_derive(put, &marked) : rf_record_retain(put);
     const int code = record != NULL ? set_record(table, entry, record) : -ENOMEM;
     if (code >= 0) {
         /* If the entry has kept an equal record, it does not need a second one. */
         const struct rf_member *old = entry->put;
-        entry->put = rf_record_retain(is_drained ? put : entry->record);
+        entry->put = rf_record_retain(is_marked ? put : entry->record);
         rf_record_release(old);
     }
     rf_record_release(record);
@@ -480,28 +482,62 @@ int rf_member_table_put(struct rf_member_table *table, const struct rf_member *m
     return code;
 }
 
-bool rf_member_table_put_drain(struct rf_member_table *table, const struct rf_drain *drain)
+/* These two apply the marks again, to one member and to a group. False: out of memory. */
+
+static bool refresh_member(struct rf_member_table *table, const char *group, const char *id)
 {
-    table->has_built = true;
-    const bool is_put = rf_drains_put(&table->catalog->drains, drain, false);
-    struct rf_member_table_entry *entry = find_entry(table, drain->group, drain->id);
-    if (!is_put || entry == NULL) {
-        return is_put;
-    }
-    return set_member(table, entry, entry->put) >= 0;
+    struct rf_member_table_entry *entry = find_entry(table, group, id);
+    return entry == NULL || set_member(table, entry, entry->put) >= 0;
 }
 
-bool rf_member_table_put_fenced_drains(struct rf_member_table *table, const char *group,
-                                       const struct rf_tree *drains)
+static bool refresh_group(struct rf_member_table *table, const char *name)
 {
-    table->has_built |= rf_tree_count(drains) > 0 || table->catalog->drains != NULL;
-    return rf_drains_put_fenced(&table->catalog->drains, group, drains);
+    const struct rf_member_table_group *group = rf_member_table_find_group(table, name);
+    if (group == NULL) {
+        return true;
+    }
+    RF_LIST_EACH(entry, &group->running, struct rf_member_table_entry, in_group) {
+        if (set_member(table, entry, entry->put) < 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool rf_member_table_put_mark(struct rf_member_table *table, const struct rf_mark *mark)
+{
+    struct rf_tree **marks = &table->catalog->marks;
+    const struct rf_mark *old = rf_marks_find(*marks, mark, false);
+    char old_id[RF_NAME_SIZE_MAX + 1]; /* a pin may move to another member */
+    (void)snprintf(old_id, sizeof(old_id), "%s", old != NULL ? old->id : "");
+    /* Beyond the limit, one pin decides whether another applies. */
+    const bool displaces =
+        mark->kind == RF_MARK_PIN && (old == NULL) != mark->is_lifted &&
+        rf_marks_count_pins(*marks, mark->group, false) + (old == NULL) > RF_PINS_MAX;
+    table->has_built = true;
+    if (!rf_marks_put(marks, mark, false)) {
+        return false;
+    }
+    if (mark->kind == RF_MARK_REBALANCING_OFF || displaces) {
+        return refresh_group(table, mark->group);
+    }
+    return refresh_member(table, mark->group, old_id) &&
+           refresh_member(table, mark->group, mark->id);
+}
+
+bool rf_member_table_put_fenced_marks(struct rf_member_table *table, const char *group,
+                                      const struct rf_tree *marks)
+{
+    table->has_built |= rf_tree_count(marks) > 0 || table->catalog->marks != NULL;
+    return rf_marks_put_fenced(&table->catalog->marks, group, marks);
 }
 
 bool rf_member_table_is_drained(const struct rf_member_table *table, const struct rf_member *member)
 {
-    struct rf_member drained = *member;
-    return rf_drains_apply(table->catalog->drains, &drained);
+    const struct rf_mark drain = {.group = member->group, .id = member->id, .kind = RF_MARK_DRAIN};
+    return rf_member_state_is_running(member->state) &&
+           rf_marks_find(table->catalog->marks, &drain,
+                         rf_source_kinds[member->source].has_fencing_tokens) != NULL;
 }
 
 int rf_member_table_remove(struct rf_member_table *table, const char *group, const char *id)
@@ -549,11 +585,12 @@ static bool apply_panic(struct rf_member_table *table, const struct rf_member_ta
                         struct panic panic)
 {
     RF_LIST_EACH(entry, &group->running, struct rf_member_table_entry, in_group) {
-        struct rf_member member = *entry->record;
-        if (member.is_unhealthy && rf_member_state_is_active(member.state) &&
-            member.in_panic != panic.keeps[member.failure]) {
-            member.in_panic = !member.in_panic;
-            const struct rf_member *record = rf_record_derive(entry->record, &member);
+        const struct rf_member *marked = entry->record;
+        if (marked->is_unhealthy && rf_member_state_is_active(marked->state) &&
+            marked->in_panic != panic.keeps[marked->failure]) {
+            struct rf_member member = *entry->put;
+            member.in_panic = !marked->in_panic;
+            const struct rf_member *record = rf_record_derive(entry->put, &member);
             const bool is_set = record != NULL && set_member(table, entry, record) >= 0;
             rf_record_release(record);
             if (!is_set) {

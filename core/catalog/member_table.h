@@ -22,7 +22,7 @@ void rf_member_table_free(struct rf_member_table *table);
 
 /*
  * Inserts a record (core/value/record.h), or replaces the member with the same group and id. The
- * table retains the record. Catalogs list that same record, unless a drain mark, panic mode or the
+ * table retains the record. Catalogs list that same record, unless a mark, panic mode or the
  * group's placement changes a field. For `source`, see rf_member_table_sweep_from.
  * Returns 1 if anything changed, otherwise 0.
  *
@@ -82,17 +82,16 @@ struct rf_group_origin {
 void rf_member_table_set_origin(struct rf_member_table *table, const char *group,
                                 struct rf_group_origin origin);
 
-/* Sets or lifts one of the registries' own drain marks (marks.h). Returns false if out of memory;
+/* Sets or lifts one of the registries' own marks (marks.h). Returns false if out of memory;
  * call it again later. */
-RF_NODISCARD bool rf_member_table_put_drain(struct rf_member_table *table,
-                                            const struct rf_drain *drain);
+RF_NODISCARD bool rf_member_table_put_mark(struct rf_member_table *table,
+                                           const struct rf_mark *mark);
 
-/* As rf_drains_put_fenced. The caller must then put again each member whose mark has changed. */
-RF_NODISCARD bool rf_member_table_put_fenced_drains(struct rf_member_table *table,
-                                                    const char *group,
-                                                    const struct rf_tree *drains);
+/* As rf_marks_put_fenced. The caller must then put again each member whose mark has changed. */
+RF_NODISCARD bool rf_member_table_put_fenced_marks(struct rf_member_table *table, const char *group,
+                                                   const struct rf_tree *marks);
 
-/* Whether a drain mark would apply to `member` if it were put. */
+/* Whether a drain would apply to `member` if it were put. */
 bool rf_member_table_is_drained(const struct rf_member_table *table,
                                 const struct rf_member *member);
 
@@ -106,7 +105,7 @@ bool rf_member_table_has_changes(const struct rf_member_table *table);
 size_t rf_member_table_members_count(const struct rf_member_table *table);
 
 /*
- * Finds a member's record in any state, as it was put: without the effect of a drain mark. Returns
+ * Finds a member's record in any state, as it was put: without the effect of its marks. Returns
  * NULL if there is none. Lifetime: until the table changes.
  */
 const struct rf_member *rf_member_table_find(const struct rf_member_table *table, const char *group,

@@ -23,7 +23,7 @@ struct rf_member_table_entry {
     struct rf_list_link dirty;
     struct rf_member_table_group *group;
     const struct rf_member *put;    /* as it was put, or with another `in_panic` */
-    const struct rf_member *record; /* the same record, unless a drain mark applies */
+    const struct rf_member *record; /* the same record, unless a mark applies */
     uint32_t generation;            /* the mark generation of its last put */
     uint8_t source;                 /* see rf_member_table_put_record */
     bool is_listed;  /* in the current block of its group, resolved for the placement */
@@ -92,7 +92,7 @@ struct rf_member_table {
     size_t groups_used; /* groups with members */
     uint32_t generation;
     bool is_dirty;  /* the next catalog gets a new version */
-    bool has_built; /* it differs from the last one in its rings or drain marks */
+    bool has_built; /* it differs from the last one in its rings or marks */
 
     struct rf_catalog *catalog; /* never published; its version is that of the last commit */
     uint64_t groups_sum;        /* of the digests of its groups */

@@ -475,7 +475,7 @@ struct rf_leases_status rf_leases_status(const struct rf_leases *leases)
         .own_count = leases->own_leases_count,
         .holds_count = leases->holds.count,
         .tables_count = leases->tables_count,
-        .drains_version = leases->drains.version,
+        .drains_version = leases->marks.version,
         .settings = leases->settings,
     };
 }
@@ -580,6 +580,6 @@ void rf_leases_free(struct rf_leases *leases)
     rf_hash_table_fini(&leases->members);
     rf_map_fini(&leases->groups);
     rf_map_fini(&leases->accounts.by_token);
-    rf_map_fini(&leases->drains.by_name);
+    rf_map_fini(&leases->marks.by_name);
     free(leases);
 }

@@ -3,6 +3,7 @@
 
 #include <pthread.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "core/base/text.h"
 #include "core/lease/field.h"
@@ -100,26 +101,37 @@ rf_lease_panic_threshold_decode(const RfPeer__PanicThreshold *message)
                : (struct rf_lease_panic_threshold){message->percent, message->stamp};
 }
 
-RfPeer__Drain rf_drain_record_encode(const struct rf_drain_record *record)
+RfPeer__Drain rf_mark_record_encode(const struct rf_mark_record *record)
 {
     RfPeer__Drain message = RF_PEER__DRAIN__INIT;
-    message.group = rf_to_field(record->drain.group);
-    message.id = rf_to_field(record->drain.id);
-    message.reason = rf_to_field(record->drain.reason);
-    message.since_ms = record->drain.since_ms;
-    message.is_lifted = record->drain.is_lifted;
+    message.group = rf_to_field(record->mark.group);
+    *(record->mark.kind == RF_MARK_DRAIN ? &message.id : &message.member) =
+        rf_to_field(record->mark.id);
+    message.kind = record->mark.kind;
+    message.weight = record->mark.weight;
+    message.position = record->mark.position;
+    message.key = rf_to_field(record->mark.key);
+    message.reason = rf_to_field(record->mark.reason);
+    message.since_ms = record->mark.since_ms;
+    message.is_lifted = record->mark.is_lifted;
     message.stamp = record->stamp;
     message.remaining_ms = record->remaining_ms;
     return message;
 }
 
-struct rf_drain_record rf_drain_record_decode(const RfPeer__Drain *message)
+struct rf_mark_record rf_mark_record_decode(const RfPeer__Drain *message)
 {
-    return (struct rf_drain_record){.drain = {.group = message->group,
-                                              .id = message->id,
-                                              .reason = rf_from_field(message->reason),
-                                              .since_ms = message->since_ms,
-                                              .is_lifted = message->is_lifted},
-                                    .stamp = message->stamp,
-                                    .remaining_ms = message->remaining_ms};
+    const struct rf_mark mark = {
+        /* The kind of a later release makes the mark invalid. */
+        .kind = (enum rf_mark_kind)MIN(message->kind, RF_MARK_KINDS_COUNT),
+        .group = message->group,
+        .id = message->kind == RF_MARK_DRAIN ? message->id : message->member,
+        .reason = rf_from_field(message->reason),
+        .since_ms = message->since_ms,
+        .is_lifted = message->is_lifted,
+        .weight = message->weight,
+        .position = message->position,
+        .key = rf_from_field(message->key),
+    };
+    return (struct rf_mark_record){mark, message->stamp, message->remaining_ms};
 }

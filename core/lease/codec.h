@@ -32,8 +32,8 @@ struct rf_lease_panic_threshold
 rf_lease_panic_threshold_decode(const RfPeer__PanicThreshold *message);
 
 /* Each result borrows the strings of the argument. A decoded record is not validated. */
-RfPeer__Drain rf_drain_record_encode(const struct rf_drain_record *record);
-struct rf_drain_record rf_drain_record_decode(const RfPeer__Drain *message);
+RfPeer__Drain rf_mark_record_encode(const struct rf_mark_record *record);
+struct rf_mark_record rf_mark_record_decode(const RfPeer__Drain *message);
 
 /* Untrusted clock values and version numbers must be below this, so that sums cannot overflow. */
 #define RF_LEASE_NUMBER_MAX (UINT64_C(1) << 62)

@@ -98,9 +98,9 @@ struct rf_lease_panic_threshold {
     uint64_t stamp; /* the setting with the greatest stamp wins; 0: not set */
 };
 
-/* A drain mark as it is copied to peers. The mark takes a member out of its ring (marks.h). */
-struct rf_drain_record {
-    struct rf_drain drain;
+/* An operator's mark as it is copied to peers (marks.h). */
+struct rf_mark_record {
+    struct rf_mark mark;
     uint64_t stamp; /* the record with the greatest stamp wins */
     /* The time until the mark expires. For a lifted mark, it is the time until the record is
      * purged. */
@@ -330,7 +330,7 @@ struct rf_leases_status {
     size_t own_count;         /* leases in the local table that have not ended */
     size_t holds_count;       /* silent groups whose expired members stay listed (rules.h) */
     size_t tables_count;
-    uint64_t drains_version; /* increases with every change of a drain mark */
+    uint64_t drains_version; /* increases with every change of a mark */
     struct rf_lease_settings settings;
 };
 

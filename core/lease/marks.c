@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: MIT
  *
- * marks.c - the replicated map of drain marks (marks.h).
+ * marks.c - the replicated map of marks (marks.h).
  *
- * A "mark" takes a member out of its ring. A "tombstone" is a mark that was lifted. If two records
- * name the same member, the record with the greater "stamp" (hybrid logical clock value) wins.
+ * A "tombstone" is a mark that was lifted. If two records have the same group, kind and subject,
+ * the record with the greater "stamp" (hybrid logical clock value) wins.
  */
 #include "core/lease/marks.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -17,7 +18,7 @@
 #include "core/lease/rules.h"
 
 #define HOUR_NS (3600 * RF_S)
-#define ABSENT_NS (24 * HOUR_NS * RF_DRAIN_ABSENT_DAYS_MAX)
+#define ABSENT_NS (24 * HOUR_NS * RF_MARK_ABSENT_DAYS_MAX)
 /* While a member runs, the deadline of its mark is extended in steps of about this length. The
  * steps are long because each extension is sent to the peers and saved to disk. */
 #define STEP_NS HOUR_NS
@@ -28,99 +29,121 @@
 struct entry {
     struct rf_map_key key;
     struct rf_list_link by_version;
-    struct rf_drain drain;
+    struct rf_mark mark;
     uint64_t stamp;
     uint64_t version;
     uint64_t deadline_ns;
     char texts[];
 };
 
-static struct entry *find(const struct rf_leases *leases, const char *group, const char *id)
+enum { NAME_SIZE = 1 + RF_NAME_SIZE_MAX + 1 };
+
+/* The name of a mark within its group. Returns `name`. */
+static const char *format_name(const struct rf_mark *mark, char name[NAME_SIZE])
 {
-    return rf_map_find(&leases->drains.by_name, id, group);
+    char buffer[RF_PIN_DIGITS + 1];
+    (void)snprintf(name, NAME_SIZE, "%c%s", '0' + mark->kind, rf_mark_subject(mark, buffer));
+    return name;
 }
 
-const struct rf_drain *rf_leases_find_drain(const struct rf_leases *leases, const char *group,
-                                            const char *id)
+static struct entry *find(const struct rf_leases *leases, const struct rf_mark *named)
 {
-    const struct entry *entry = find(leases, group, id);
-    return entry != NULL ? &entry->drain : NULL;
+    char name[NAME_SIZE];
+    return rf_map_find(&leases->marks.by_name, format_name(named, name), named->group);
 }
 
-static void remove_entry(struct rf_drain_map *map, struct entry *entry)
+const struct rf_mark *rf_leases_find_mark(const struct rf_leases *leases,
+                                          const struct rf_mark *named)
+{
+    const struct entry *entry = find(leases, named);
+    return entry != NULL ? &entry->mark : NULL;
+}
+
+static void count(struct rf_mark_map *map, const struct rf_mark *mark, size_t sign)
+{
+    *(mark->is_lifted ? &map->tombstones_count : &map->counts[mark->kind]) += sign;
+}
+
+static void remove_entry(struct rf_mark_map *map, struct entry *entry)
 {
     rf_list_remove(&map->by_version, &entry->by_version);
-    map->marks_count -= !entry->drain.is_lifted;
+    count(map, &entry->mark, (size_t)-1);
     rf_map_delete(&map->by_name, entry);
 }
 
-static void append(struct rf_drain_map *map, struct entry *entry, uint64_t deadline_ns)
+static void append(struct rf_mark_map *map, struct entry *entry, uint64_t deadline_ns)
 {
     entry->version = ++map->version;
     entry->deadline_ns = deadline_ns;
     rf_list_append(&map->by_version, &entry->by_version);
 }
 
-static void prolong(struct rf_drain_map *map, struct entry *entry, uint64_t deadline_ns)
+static void prolong(struct rf_mark_map *map, struct entry *entry, uint64_t deadline_ns)
 {
     rf_list_remove(&map->by_version, &entry->by_version);
     append(map, entry, deadline_ns);
 }
 
-static void purge_oldest_tombstone(struct rf_drain_map *map)
+static void purge_oldest_tombstone(struct rf_mark_map *map)
 {
     RF_LIST_EACH(entry, &map->by_version, struct entry, by_version) {
-        if (entry->drain.is_lifted) {
+        if (entry->mark.is_lifted) {
             remove_entry(map, entry);
             return;
         }
     }
 }
 
-/* Adds or replaces the entry of the member that `drain` names. Returns false if out of memory. */
-static bool put(struct rf_leases *leases, const struct rf_drain *drain, uint64_t stamp,
+/* Adds or replaces the entry of a mark. Returns false if out of memory. */
+static bool put(struct rf_leases *leases, const struct rf_mark *mark, uint64_t stamp,
                 uint64_t remaining_ns)
 {
-    struct rf_drain_map *map = &leases->drains;
-    struct entry *old = find(leases, drain->group, drain->id);
-    struct entry *entry = rf_map_add(&map->by_name, sizeof(*entry) + rf_text_size(drain->reason),
-                                     drain->id, drain->group);
+    struct rf_mark_map *map = &leases->marks;
+    char name[NAME_SIZE];
+    struct entry *old = find(leases, mark);
+    struct entry *entry = rf_map_add(&map->by_name, sizeof(*entry) + rf_mark_texts_size(mark),
+                                     format_name(mark, name), mark->group);
     if (entry == NULL) {
         return false;
     }
     char *at = entry->texts;
     entry->stamp = stamp;
-    entry->drain = *drain;
-    entry->drain.group = entry->key.group;
-    entry->drain.id = entry->key.name;
-    entry->drain.reason = rf_text_put(&at, drain->reason);
+    entry->mark = rf_mark_put(&at, mark);
     if (old != NULL) {
         remove_entry(map, old);
     }
-    map->marks_count += !entry->drain.is_lifted;
+    count(map, &entry->mark, 1);
     append(map, entry, leases->time.now_ns + remaining_ns);
-    if (map->by_name.table.count - map->marks_count > RF_DRAIN_TOMBSTONES_MAX) {
+    if (map->tombstones_count > RF_MARK_TOMBSTONES_MAX) {
         purge_oldest_tombstone(map);
     }
     return true;
 }
 
-int rf_leases_drain(struct rf_leases *leases, const struct rf_drain *drain, uint64_t *ret_version,
-                    struct rf_error *err)
+static size_t count_pins(const struct rf_mark_map *map, const char *group)
+{
+    size_t pins_count = 0;
+    RF_LIST_EACH(entry, &map->by_version, struct entry, by_version) {
+        pins_count += entry->mark.kind == RF_MARK_PIN && !entry->mark.is_lifted &&
+                      strcmp(entry->mark.group, group) == 0;
+    }
+    return pins_count;
+}
+
+int rf_leases_set_mark(struct rf_leases *leases, const struct rf_mark *mark, uint64_t *ret_version,
+                       struct rf_error *err)
 {
     if (leases->own->has_left) {
         return rf_error_set(err, -ESHUTDOWN, "this registry is leaving; retry on another registry");
     }
-    const struct rf_drain *old = rf_leases_find_drain(leases, drain->group, drain->id);
-    const bool was_drained = old != NULL && !old->is_lifted;
-    if (!drain->is_lifted && !was_drained && leases->drains.marks_count >= RF_DRAINS_MAX) {
-        return rf_lease_fail_drains(err);
+    const struct rf_mark *old = rf_leases_find_mark(leases, mark);
+    if (!mark->is_lifted && (old == NULL || old->is_lifted) &&
+        rf_lease_check_new_mark(
+            mark, leases->marks.counts[mark->kind],
+            mark->kind == RF_MARK_PIN ? count_pins(&leases->marks, mark->group) : 0, err) < 0) {
+        return RF_ELIMIT;
     }
-    struct rf_drain next = *drain;
-    next.since_ms = was_drained ? old->since_ms : leases->time.wall_us / 1000;
-    if (was_drained && !next.is_lifted && next.reason == NULL) {
-        next.reason = old->reason;
-    }
+    const struct rf_mark next = rf_mark_update(old, mark, leases->time.wall_us / 1000);
     if (!put(leases, &next, rf_lease_stamp(leases),
              next.is_lifted ? TOMBSTONE_NS : ABSENT_NS + STEP_NS)) {
         return rf_error_set(err, -ENOMEM,
@@ -133,52 +156,46 @@ int rf_leases_drain(struct rf_leases *leases, const struct rf_drain *drain, uint
     return 0;
 }
 
-/* Compares two records of one member. The result is positive if `a` wins. Every registry chooses
+/* Compares two records of one subject. The result is positive if `a` wins. Every registry chooses
  * the same winner, even if the stamps are equal. */
-static int compare(const struct rf_drain_record *a, const struct entry *b)
+static int compare(const struct rf_mark_record *a, const struct entry *b)
 {
     if (a->stamp != b->stamp) {
         return a->stamp > b->stamp ? 1 : -1;
     }
-    if (a->drain.is_lifted != b->drain.is_lifted) {
-        return a->drain.is_lifted ? -1 : 1;
-    }
-    return strcmp(a->drain.reason != NULL ? a->drain.reason : "",
-                  b->drain.reason != NULL ? b->drain.reason : "");
+    return rf_mark_compare(&a->mark, &b->mark);
 }
 
-bool rf_leases_merge_drain(struct rf_leases *leases, const struct rf_drain_record *record)
+bool rf_leases_merge_mark(struct rf_leases *leases, const struct rf_mark_record *record)
 {
-    const struct rf_drain *drain = &record->drain;
-    if (!rf_lease_is_name(drain->group) || !rf_lease_is_name(drain->id) ||
-        (drain->reason != NULL && !rf_lease_is_name(drain->reason)) ||
-        record->stamp >= RF_LEASE_NUMBER_MAX) {
+    const struct rf_mark *mark = &record->mark;
+    if (!rf_mark_is_valid(mark) || record->stamp >= RF_LEASE_NUMBER_MAX) {
         return true;
     }
     leases->stamp = record->stamp > leases->stamp ? record->stamp : leases->stamp;
     const uint64_t remaining_ns = rf_earlier(record->remaining_ms, TOMBSTONE_NS / RF_MS) * RF_MS;
-    struct entry *entry = find(leases, drain->group, drain->id);
+    struct entry *entry = find(leases, mark);
     const int order = entry != NULL ? compare(record, entry) : 1;
     /* If a peer sends a record that is already stored, adopt the peer's deadline only if it is more
      * than STEP_NS / 2 later. Records carry their remaining time, so each transfer adds its delay
      * to the deadline. Without the margin, peers would keep extending each other's deadlines. */
     if (order == 0 && leases->time.now_ns + remaining_ns > entry->deadline_ns + STEP_NS / 2) {
-        prolong(&leases->drains, entry, leases->time.now_ns + remaining_ns);
+        prolong(&leases->marks, entry, leases->time.now_ns + remaining_ns);
     }
-    return order <= 0 || put(leases, drain, record->stamp, remaining_ns);
+    return order <= 0 || put(leases, mark, record->stamp, remaining_ns);
 }
 
-uint64_t rf_leases_drains_version(const struct rf_leases *leases)
+uint64_t rf_leases_marks_version(const struct rf_leases *leases)
 {
-    return leases->drains.version;
+    return leases->marks.version;
 }
 
-void rf_leases_visit_drains(const struct rf_leases *leases, uint64_t *version,
-                            bool (*visit)(void *context, const struct rf_drain_record *record),
-                            void *context)
+void rf_leases_visit_marks(const struct rf_leases *leases, uint64_t *version,
+                           bool (*visit)(void *context, const struct rf_mark_record *record),
+                           void *context)
 {
     const struct rf_list_link *first = NULL;
-    for (const struct rf_list_link *link = leases->drains.by_version.last;
+    for (const struct rf_list_link *link = leases->marks.by_version.last;
          link != NULL && RF_CONTAINER(link, struct entry, by_version)->version > *version;
          link = link->previous) {
         first = link;
@@ -186,21 +203,21 @@ void rf_leases_visit_drains(const struct rf_leases *leases, uint64_t *version,
     for (const struct rf_list_link *link = first; link != NULL; link = link->next) {
         const struct entry *entry = RF_CONTAINER(link, struct entry, by_version);
         const uint64_t now_ns = rf_earlier(leases->time.now_ns, entry->deadline_ns);
-        const struct rf_drain_record record = {entry->drain, entry->stamp,
-                                               (entry->deadline_ns - now_ns) / RF_MS};
+        const struct rf_mark_record record = {entry->mark, entry->stamp,
+                                              (entry->deadline_ns - now_ns) / RF_MS};
         *version = entry->version;
         if (!visit(context, &record)) {
             return;
         }
     }
-    *version = leases->drains.version;
+    *version = leases->marks.version;
 }
 
-void rf_leases_age_drains(struct rf_leases *leases,
-                          bool (*is_running)(void *context, const struct rf_drain *drain),
-                          void *context)
+void rf_leases_age_marks(struct rf_leases *leases,
+                         bool (*is_running)(void *context, const struct rf_mark *mark),
+                         void *context)
 {
-    struct rf_drain_map *map = &leases->drains;
+    struct rf_mark_map *map = &leases->marks;
     const uint64_t now_ns = leases->time.now_ns;
     /* A mark expires when its member has been absent for ABSENT_NS. But a registry that is cut off,
      * or has just started, cannot tell whether a member is absent. So this registry lifts expired
@@ -211,20 +228,21 @@ void rf_leases_age_drains(struct rf_leases *leases,
     while (next != NULL && next->version <= last) {
         struct entry *entry = next;
         next = RF_LIST_NEXT(entry, struct entry, by_version);
-        if (entry->drain.is_lifted) {
+        if (entry->mark.is_lifted) {
             if (entry->deadline_ns <= now_ns) {
                 remove_entry(map, entry);
             }
-        } else if (is_running(context, &entry->drain)) {
+        } else if (is_running(context, &entry->mark)) {
             if (entry->deadline_ns < now_ns + ABSENT_NS + STEP_NS / 4) {
                 prolong(map, entry, now_ns + ABSENT_NS + STEP_NS);
             }
         } else if (entry->deadline_ns <= now_ns && is_informed) {
             /* The tombstone gets the mark's stamp plus one, rather than the current time. So if an
-             * operator has drained the member again on another registry, that newer mark wins. */
+             * operator has set the mark again on another registry, that newer mark wins. */
             entry->stamp++;
-            entry->drain.is_lifted = true;
-            map->marks_count--;
+            count(map, &entry->mark, (size_t)-1);
+            entry->mark.is_lifted = true;
+            count(map, &entry->mark, 1);
             prolong(map, entry, now_ns + TOMBSTONE_NS);
         }
     }

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * marks.h - the drain marks, a part of the lease state machine. An operator sets a drain mark to
- * take a member out of its ring, and lifts the mark to undo that.
+ * marks.h - the operators' marks (core/value/mark.h), a part of the lease state machine.
  *
  * Every registry keeps all marks in a last-writer-wins map. A lifted mark stays in the map for a
  * while as a "tombstone". A "record" is a mark or a tombstone. Each change gets a local version
@@ -14,40 +13,42 @@
 
 #include "core/lease/leases.h"
 
-enum { RF_DRAIN_TOMBSTONES_MAX = 50000 }; /* beyond this, the oldest tombstones are purged early */
+enum { RF_MARK_TOMBSTONES_MAX = 50000 }; /* beyond this, the oldest tombstones are purged early */
 
-/* Sets or lifts a mark; `drain->since_ms` is ignored. To learn whether the peers have the change,
+/* Sets or lifts a mark; `mark->since_ms` is ignored. To learn whether the peers have the change,
  * pass *ret_version to rf_leases_confirmation. Errors: RF_ELIMIT, -ENOMEM, -ESHUTDOWN. */
-RF_NODISCARD int rf_leases_drain(struct rf_leases *leases, const struct rf_drain *drain,
-                                 uint64_t *ret_version, struct rf_error *err);
+RF_NODISCARD int rf_leases_set_mark(struct rf_leases *leases, const struct rf_mark *mark,
+                                    uint64_t *ret_version, struct rf_error *err);
 
 /* Merges a record from a peer or from disk. An invalid record is skipped.
  * Returns false if out of memory. */
-RF_NODISCARD bool rf_leases_merge_drain(struct rf_leases *leases,
-                                        const struct rf_drain_record *record);
+RF_NODISCARD bool rf_leases_merge_mark(struct rf_leases *leases,
+                                       const struct rf_mark_record *record);
 
-/* Returns a member's mark or tombstone, or NULL. It is valid until `leases` is next modified. */
-const struct rf_drain *rf_leases_find_drain(const struct rf_leases *leases, const char *group,
-                                            const char *id);
+/* Returns the mark or tombstone with the group, kind and subject of `named`, or NULL. It is valid
+ * until `leases` is next modified. */
+const struct rf_mark *rf_leases_find_mark(const struct rf_leases *leases,
+                                          const struct rf_mark *named);
 
 /* Increases with every change of a mark. */
-uint64_t rf_leases_drains_version(const struct rf_leases *leases);
+uint64_t rf_leases_marks_version(const struct rf_leases *leases);
 
 /*
  * Visits the records that have changed after *version, oldest first, and advances *version. Stops
  * after the first record for which `visit` returns false. Cost: O(changed records).
  */
-void rf_leases_visit_drains(const struct rf_leases *leases, uint64_t *version,
-                            bool (*visit)(void *context, const struct rf_drain_record *record),
-                            void *context);
+void rf_leases_visit_marks(const struct rf_leases *leases, uint64_t *version,
+                           bool (*visit)(void *context, const struct rf_mark_record *record),
+                           void *context);
 
 /*
- * A mark expires once its member has not run for RF_DRAIN_ABSENT_DAYS_MAX days. This function
+ * A mark expires once its member has not run for RF_MARK_ABSENT_DAYS_MAX days. This function
  * postpones the expiry if the member is running, lifts expired marks, and purges expired
- * tombstones. Call it about once a minute. Cost: O(records).
+ * tombstones. A group's mark counts as running while any member is. Call it about once a minute.
+ * Cost: O(records).
  */
-void rf_leases_age_drains(struct rf_leases *leases,
-                          bool (*is_running)(void *context, const struct rf_drain *drain),
-                          void *context);
+void rf_leases_age_marks(struct rf_leases *leases,
+                         bool (*is_running)(void *context, const struct rf_mark *mark),
+                         void *context);
 
 #endif

@@ -210,7 +210,7 @@ struct rf_lease_table {
     /* The last time at which the peer's catalog digest (`digest`) equalled the local one. It is
      * reset to the current time when the first stream to the peer opens. */
     uint64_t agreed_ns;
-    uint64_t drains_version; /* the latest version of the peer's drain marks received here */
+    uint64_t drains_version; /* the latest version of the peer's marks received here */
     uint64_t hold_ns;        /* the peer's `left_ns` of struct rf_lease_holds */
     bool keeps_restored;     /* as in the peer's status message */
 
@@ -270,19 +270,20 @@ struct rf_lease_stream {
     struct rf_lease_table *table; /* the peer's table; NULL: the stream is closed */
     uint64_t received_ns;
     uint64_t status_ns;      /* when the last status was sent */
-    uint64_t drains_version; /* the version of the local drain marks sent to the peer */
+    uint64_t drains_version; /* the version of the local marks sent to the peer */
     bool has_status;         /* the peer has sent its table versions */
     bool wants_status;
     /* The last status message told the peer that all pending changes had been sent. */
     bool was_caught_up;
 };
 
-struct rf_drain_map {
-    /* Holds the drain marks, including lifted marks that are not yet purged. */
+struct rf_mark_map {
+    /* Holds the marks, including lifted marks that are not yet purged. */
     struct rf_map by_name;
     struct rf_list by_version;
     uint64_t version;
-    size_t marks_count;
+    size_t counts[RF_MARK_KINDS_COUNT]; /* without the lifted marks */
+    size_t tombstones_count;
 };
 
 /* The running members that have sent a PUT to this registry since it last started, paused or lost
@@ -344,7 +345,7 @@ struct rf_leases {
     uint64_t timers_step; /* the last step of the wheel that was processed */
 
     struct rf_renewals *renewals; /* may be NULL */
-    struct rf_drain_map drains;
+    struct rf_mark_map marks;
     struct rf_leases_gossip gossip;
     struct rf_lease_settings settings;
     uint32_t size_estimate; /* the cluster size as estimated from -registries and gossip */

@@ -98,20 +98,41 @@ static int check_fields(const struct rf_lease *lease, struct rf_error *err)
                : rf_check_target_parse_untrusted(lease->check, &service, &target, err);
 }
 
+static int check_mark(const struct rf_mark *mark, struct rf_error *err)
+{
+    const bool names_member = rf_mark_names_member(mark->kind, mark->is_lifted);
+    if ((names_member && check_text("id", mark->id == NULL ? "" : mark->id, err) < 0) ||
+        check_text("reason", mark->reason, err) < 0) {
+        return -EINVAL;
+    }
+    if (strcmp(mark->group, RF_REGISTRY_GROUP) == 0) {
+        return rf_error_set(err, -EINVAL,
+                            "a registry cannot be %s; stop it with SIGTERM, and its clients move "
+                            "to the others",
+                            mark->kind == RF_MARK_DRAIN ? "drained" : "marked");
+    }
+    if (mark->kind == RF_MARK_WEIGHT && !mark->is_lifted &&
+        (mark->weight == 0 || mark->weight > RF_REPLICAS_MAX)) {
+        return rf_error_set(err, -EINVAL,
+                            "weight %u: expected 1..%d; a drain takes a member out of the ring",
+                            mark->weight, RF_REPLICAS_MAX);
+    }
+    return 0;
+}
+
 int rf_lease_request_check(const struct rf_lease_request *request, struct rf_error *err)
 {
     const struct rf_member *member = &request->lease.member;
-    if (check_text("group", member->group == NULL ? "" : member->group, err) < 0 ||
-        check_text("id", member->id == NULL ? "" : member->id, err) < 0 ||
-        check_text("addr", member->addr, err) < 0) {
+    if (check_text("group", member->group == NULL ? "" : member->group, err) < 0) {
         return -EINVAL;
     }
-    if (rf_lease_op_is_drain(request->op)) {
-        return strcmp(member->group, RF_REGISTRY_GROUP) != 0
-                   ? check_text("reason", member->output, err)
-                   : rf_error_set(err, -EINVAL,
-                                  "a registry cannot be drained; stop it with SIGTERM, and its "
-                                  "clients move to the others");
+    if (rf_lease_op_is_mark(request->op)) {
+        const struct rf_mark mark = rf_lease_request_mark(request);
+        return check_mark(&mark, err);
+    }
+    if (check_text("id", member->id == NULL ? "" : member->id, err) < 0 ||
+        check_text("addr", member->addr, err) < 0) {
+        return -EINVAL;
     }
     if (strcmp(member->group, RF_REGISTRY_GROUP) == 0) {
         return rf_error_set(err, -EINVAL,

@@ -246,10 +246,29 @@ int rf_lease_fail_tombstones(const struct rf_lease_request *request, struct rf_e
                         RF_QUOTED(request->lease.member.id), RF_LEASES_TOMBSTONES_MAX);
 }
 
-int rf_lease_fail_drains(struct rf_error *err)
+int rf_lease_check_new_mark(const struct rf_mark *mark, size_t kind_count, size_t group_count,
+                            struct rf_error *err)
 {
-    return rf_error_set(err, RF_ELIMIT,
-                        "the cluster has reached the limit of %d drained members; list them "
-                        "with regfast drain, and undrain some",
-                        RF_DRAINS_MAX);
+    static const struct {
+        const char *what, *list, *lift;
+    } texts[RF_MARK_KINDS_COUNT] = {
+        [RF_MARK_DRAIN] = {"drained members", "drain", "undrain some"},
+        [RF_MARK_WEIGHT] = {"weight marks", "weight", "unweight some"},
+        [RF_MARK_PIN] = {"pins", "pin", "unpin some"},
+        [RF_MARK_REBALANCING_OFF] = {"groups without rebalancing", "rebalancing", "turn some on"},
+    };
+    if (kind_count >= RF_MARKS_MAX) {
+        return rf_error_set(err, RF_ELIMIT,
+                            "the cluster has reached the limit of %d %s; list them with regfast "
+                            "%s, and %s",
+                            RF_MARKS_MAX, texts[mark->kind].what, texts[mark->kind].list,
+                            texts[mark->kind].lift);
+    }
+    if (mark->kind == RF_MARK_PIN && group_count >= RF_PINS_MAX) {
+        return rf_error_set(err, RF_ELIMIT,
+                            "group %s has reached the limit of %d pins; list them with regfast "
+                            "pin, and unpin some",
+                            RF_QUOTED(mark->group), RF_PINS_MAX);
+    }
+    return 0;
 }

@@ -118,10 +118,14 @@ uint32_t rf_lease_tombstone_s(uint32_t ttl_s);
 uint64_t rf_lease_checker_score(const char *group, const char *id, const char *registry);
 
 /* Each of these functions writes one error to `err`, and returns the error code. In order, they
- * report a standby (-EEXIST), too many tombstones (RF_ELIMIT), and too many drain marks
- * (RF_ELIMIT). They show only what the client has sent, because it may not be allowed to read. */
+ * report a standby (-EEXIST) and too many tombstones (RF_ELIMIT). They show only what the client
+ * has sent, because it may not be allowed to read. */
 int rf_lease_fail_standby(const struct rf_lease *standby, struct rf_error *err);
 int rf_lease_fail_tombstones(const struct rf_lease_request *request, struct rf_error *err);
-int rf_lease_fail_drains(struct rf_error *err);
+
+/* Checks the limits for a mark whose subject has none. The counts are of the marks of its kind, in
+ * the cluster and, for a pin, in its group. Errors: RF_ELIMIT. */
+RF_NODISCARD int rf_lease_check_new_mark(const struct rf_mark *mark, size_t kind_count,
+                                         size_t group_count, struct rf_error *err);
 
 #endif

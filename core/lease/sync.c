@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * sync.c - copies lease tables and drain marks between registries (peer.proto).
+ * sync.c - copies lease tables and marks between registries (peer.proto).
  *
  * Each registry process writes one lease table, its "local" table, and numbers the changes with
  * versions. A peer gets a table directly from that registry, or "relayed" by a third registry. A
@@ -24,8 +24,8 @@ enum {
     /* No more records are added to a message once its records take this many bytes. The last record
      * may exceed the limit by a few KiB. */
     BATCH_SIZE = RF_LEASES_MESSAGE_SIZE_MAX / 2,
-    /* This many drain marks fit in one message, because each takes less than 1 KiB. */
-    BATCH_DRAINS_MAX = 128,
+    /* This many marks fit in one message, because each takes less than 2 KiB. */
+    BATCH_MARKS_MAX = 64,
     /* A peer sends each tombstone or ended record with the time until it is purged. That time is
      * capped at this value, which is more than a correct peer ever sends (rf_lease_tombstone_s). */
     REMAINING_MS_MAX = 3 * RF_LEASE_TTL_S_MAX * 1000,
@@ -209,25 +209,25 @@ static size_t send_changes(struct rf_leases *leases, int stream, struct rf_lease
     return rf_peer__message__pack(&message, out);
 }
 
-struct drain_batch {
-    RfPeer__Drain drains[BATCH_DRAINS_MAX];
-    RfPeer__Drain *pointers[BATCH_DRAINS_MAX];
+struct mark_batch {
+    RfPeer__Drain drains[BATCH_MARKS_MAX];
+    RfPeer__Drain *pointers[BATCH_MARKS_MAX];
     size_t count;
 };
 
-static bool add_drain(void *context, const struct rf_drain_record *record)
+static bool add_mark(void *context, const struct rf_mark_record *record)
 {
-    struct drain_batch *batch = context;
-    batch->drains[batch->count] = rf_drain_record_encode(record);
+    struct mark_batch *batch = context;
+    batch->drains[batch->count] = rf_mark_record_encode(record);
     batch->pointers[batch->count] = &batch->drains[batch->count];
-    return ++batch->count < BATCH_DRAINS_MAX;
+    return ++batch->count < BATCH_MARKS_MAX;
 }
 
-static size_t send_drains(const struct rf_leases *leases, struct rf_lease_stream *stream,
-                          uint8_t *out)
+static size_t send_marks(const struct rf_leases *leases, struct rf_lease_stream *stream,
+                         uint8_t *out)
 {
-    struct drain_batch batch = {0};
-    rf_leases_visit_drains(leases, &stream->drains_version, add_drain, &batch);
+    struct mark_batch batch = {0};
+    rf_leases_visit_marks(leases, &stream->drains_version, add_mark, &batch);
     RfPeer__Drains drains = RF_PEER__DRAINS__INIT;
     drains.version = stream->drains_version;
     drains.n_drains = batch.count;
@@ -297,8 +297,8 @@ size_t rf_leases_send(struct rf_leases *leases, int number, uint8_t out[RF_LEASE
 {
     struct rf_lease_stream *stream = &leases->streams[number];
     struct rf_lease_table *table = next_table(leases, number);
-    const bool has_drains = stream->has_status && stream->drains_version < leases->drains.version;
-    const bool is_caught_up = table == NULL && stream->has_status && !has_drains;
+    const bool has_marks = stream->has_status && stream->drains_version < leases->marks.version;
+    const bool is_caught_up = table == NULL && stream->has_status && !has_marks;
     /* The first status message must precede the first heartbeat. The status carries the cluster
      * size, which the peer must know before the heartbeat makes it count this registry towards a
      * majority. */
@@ -306,11 +306,11 @@ size_t rf_leases_send(struct rf_leases *leases, int number, uint8_t out[RF_LEASE
         leases->time.now_ns - stream->status_ns >= RF_LEASES_OVERDUE_MS * RF_MS) {
         return send_status(leases, stream, is_caught_up, out);
     }
-    /* Drain marks are sent before table changes, which include the heartbeats. So the peer already
+    /* Marks are sent before table changes, which include the heartbeats. So the peer already
      * has the marks when it gets the first heartbeat, and when it acknowledges a version of the
      * local table. */
-    if (has_drains) {
-        return send_drains(leases, stream, out);
+    if (has_marks) {
+        return send_marks(leases, stream, out);
     }
     return table != NULL ? send_changes(leases, number, table, out) : 0;
 }
@@ -361,13 +361,13 @@ static void adopt_panic_threshold(struct rf_leases *leases, struct rf_lease_pani
     }
 }
 
-static int receive_drains(struct rf_leases *leases, struct rf_lease_table *peer,
-                          const RfPeer__Drains *drains, struct rf_error *err)
+static int receive_marks(struct rf_leases *leases, struct rf_lease_table *peer,
+                         const RfPeer__Drains *drains, struct rf_error *err)
 {
     for (size_t i = 0; i < drains->n_drains; i++) {
-        const struct rf_drain_record record = rf_drain_record_decode(drains->drains[i]);
-        if (!rf_leases_merge_drain(leases, &record)) {
-            return rf_error_set(err, -ENOMEM, "out of memory for a peer's drain mark");
+        const struct rf_mark_record record = rf_mark_record_decode(drains->drains[i]);
+        if (!rf_leases_merge_mark(leases, &record)) {
+            return rf_error_set(err, -ENOMEM, "out of memory for a peer's mark");
         }
     }
     peer->drains_version =
@@ -387,7 +387,7 @@ static int receive_status(struct rf_leases *leases, int stream, const RfPeer__St
     struct rf_lease_table *peer = leases->streams[stream].table;
     if (!leases->streams[stream].has_status) {
         leases->streams[stream].drains_version =
-            rf_earlier(status->drains_version, leases->drains.version);
+            rf_earlier(status->drains_version, leases->marks.version);
     }
     leases->streams[stream].has_status = true;
     adopt_panic_threshold(leases, rf_lease_panic_threshold_decode(status->panic_threshold));
@@ -615,7 +615,7 @@ int rf_leases_receive(struct rf_leases *leases, int stream, struct rf_slice byte
     } else if (message->changes != NULL) {
         code = receive_changes(leases, &leases->streams[stream], message->changes, err);
     } else if (message->drains != NULL) {
-        code = receive_drains(leases, leases->streams[stream].table, message->drains, err);
+        code = receive_marks(leases, leases->streams[stream].table, message->drains, err);
     }
     rf_peer__message__free_unpacked(message, NULL);
     rf_lease_update(leases);

@@ -201,12 +201,15 @@ bool rf_claims_displace(struct rf_claims *claims, uint8_t index, const struct rf
     return true;
 }
 
-void rf_claims_note_drain(struct rf_claims *claims, const struct rf_drain *drain)
+void rf_claims_note_mark(struct rf_claims *claims, const struct rf_mark *mark)
 {
-    for (struct entry *entry = rf_map_find(&claims->displaced, drain->id, drain->group);
+    if (mark->kind != RF_MARK_DRAIN) {
+        return;
+    }
+    for (struct entry *entry = rf_map_find(&claims->displaced, mark->id, mark->group);
          entry != NULL; entry = rf_map_find_next(entry)) {
         if (!rf_source_kinds[entry->source].has_fencing_tokens) {
-            set_standing(entry, drain->is_lifted ? entry->undrained : RF_STANDING_NO_KEYS);
+            set_standing(entry, mark->is_lifted ? entry->undrained : RF_STANDING_NO_KEYS);
         }
     }
 }

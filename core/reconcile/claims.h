@@ -72,8 +72,8 @@ RF_NODISCARD int rf_claims_admit(const struct rf_claims *claims, const char *gro
 RF_NODISCARD bool rf_claims_displace(struct rf_claims *claims, uint8_t index,
                                      const struct rf_member *member, bool is_drained);
 
-/* Applies one of the registries' own drain marks to the displaced members with its name. */
-void rf_claims_note_drain(struct rf_claims *claims, const struct rf_drain *drain);
+/* Applies one of the registries' own marks to the displaced members with its name. */
+void rf_claims_note_mark(struct rf_claims *claims, const struct rf_mark *mark);
 
 /* Forgets the displaced member `id` in `group`, of the source with this `index`. If `id` is NULL,
  * forgets all of that source's displaced members in `group`, or in all groups if `group` is NULL

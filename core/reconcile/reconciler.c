@@ -636,8 +636,8 @@ static bool put_group(struct rf_reconciler *reconciler, uint8_t source,
                                rf_claims_owner(&reconciler->claims, group->name) == external;
     bool complete = true;
     if (rf_source_kinds[external].has_fencing_tokens &&
-        (!is_difference || group->has_changed_drains)) {
-        complete = rf_member_table_put_fenced_drains(reconciler->table, group->name, group->drains);
+        (!is_difference || group->has_changed_marks)) {
+        complete = rf_member_table_put_fenced_marks(reconciler->table, group->name, group->marks);
     }
     if (is_difference) {
         complete &= put_changes(reconciler, source, group);
@@ -699,9 +699,9 @@ bool rf_reconciler_apply(struct rf_reconciler *reconciler, uint8_t source,
     case RF_SOURCE_PANIC_THRESHOLD:
         (void)rf_member_table_set_panic_threshold(reconciler->table, event->panic_threshold);
         break;
-    case RF_SOURCE_DRAIN:
-        rf_claims_note_drain(&reconciler->claims, &event->drain);
-        return rf_member_table_put_drain(reconciler->table, &event->drain);
+    case RF_SOURCE_MARK:
+        rf_claims_note_mark(&reconciler->claims, &event->mark);
+        return rf_member_table_put_mark(reconciler->table, &event->mark);
     case RF_SOURCE_GROUP:
         return put_group(reconciler, source, event->group);
     case RF_SOURCE_REMOVE:

@@ -40,27 +40,27 @@ struct rf_group_event {
     uint64_t fencing_token; /* 0: none; at most RF_FENCING_TOKEN_MAX */
 
     /* What the source has changed since its previous event for this group: the ids of the members
-     * that are new, changed or removed, or whose drain mark is. */
+     * that are new, changed or removed, or whose marks are. */
     const char *const *changed;
     size_t changed_count;
-    bool has_changed_drains;
+    bool has_changed_marks;
     bool is_whole; /* those three fields are not set; so in the first event after a snapshot */
 
     /* The group after the change. The reconciler reads all members only if `is_whole`, after a lost
      * event, or if the source does not own the group. */
     const struct rf_tree *members; /* records */
-    /* Its items are struct rf_drain_mark. Only etcd has drain marks. Those that the registries
+    /* Its items are struct rf_mark_item. Only etcd has marks. Those that the registries
      * store themselves do not apply to members from etcd. */
-    const struct rf_tree *drains;
+    const struct rf_tree *marks;
 };
 
 enum rf_source_event_kind {
     RF_SOURCE_UPSERT,   /* these members are new or have changed */
     RF_SOURCE_REMOVE,   /* these members are gone; only `group` and `id` are read */
     RF_SOURCE_SNAPSHOT, /* all members of this source; replaces its earlier events */
-    /* Sets or lifts a drain mark, which takes a member out of its ring. After an RF_SOURCE_SNAPSHOT
+    /* Sets or lifts an operator's mark. After an RF_SOURCE_SNAPSHOT
      * event, the source sends all marks again. */
-    RF_SOURCE_DRAIN,
+    RF_SOURCE_MARK,
     /* Sets the threshold of rf_member_table_set_panic_threshold. At most one source sends it. */
     RF_SOURCE_PANIC_THRESHOLD,
     /* Changes one group. If a source sends these events, its RF_SOURCE_SNAPSHOT event has no
@@ -88,7 +88,7 @@ struct rf_source_event {
     const struct rf_tag_notes *notes;       /* gossip only: one for each member */
     size_t count;
     unsigned panic_threshold;           /* set for RF_SOURCE_PANIC_THRESHOLD, in percent */
-    struct rf_drain drain;              /* set for RF_SOURCE_DRAIN, which has no members */
+    struct rf_mark mark;                /* set for RF_SOURCE_MARK, which has no members */
     const struct rf_group_event *group; /* set for RF_SOURCE_GROUP, which has no `members` */
 };
 

@@ -9,6 +9,7 @@
 #define RF_CORE_VALUE_LEASE_H
 
 #include "core/value/check_target.h"
+#include "core/value/mark.h"
 #include "core/value/member.h"
 
 enum {
@@ -29,15 +30,14 @@ enum rf_lease_op {
     /* The client has closed a held connection. This repeats its last PUT, and ends the instance if
      * `addr` refuses a connection. */
     RF_LEASE_CLOSED,
-    /* For an operator, and a member of any source (mark.h). These use only `is_forced`, and
-     * the member's `group`, its `id`, and its `output` as the reason. */
-    RF_LEASE_DRAIN,
-    RF_LEASE_UNDRAIN,
+    /* An operator sets or lifts a mark, for members of any source: see rf_lease_request_mark. */
+    RF_LEASE_MARK,
+    RF_LEASE_UNMARK,
 };
 
-static inline bool rf_lease_op_is_drain(enum rf_lease_op op)
+static inline bool rf_lease_op_is_mark(enum rf_lease_op op)
 {
-    return op == RF_LEASE_DRAIN || op == RF_LEASE_UNDRAIN;
+    return op == RF_LEASE_MARK || op == RF_LEASE_UNMARK;
 }
 
 /* A lease, as a client asks for it and a registry stores it. The strings are borrowed. */
@@ -70,10 +70,26 @@ struct rf_lease_request {
      * `addr`. */
     struct rf_lease lease;
     bool has_crashed; /* for RF_LEASE_DELETE: list the member as failed instead of left */
-    bool is_forced;   /* drain even the last member, an unknown one, or without a majority */
+    bool is_forced;   /* mark even an unknown member or without a majority; drain the last one */
     bool is_held;     /* for RF_LEASE_PUT: RF_LEASE_CLOSED follows if the client disconnects */
     bool holds_unconfirmed; /* with `is_held`: even if no majority has confirmed the PUT */
+    enum rf_mark_kind mark_kind;
+    uint64_t position; /* of a pin */
 };
+
+/* The mark of an RF_LEASE_MARK or RF_LEASE_UNMARK. The request's member carries its strings. */
+static inline struct rf_mark rf_lease_request_mark(const struct rf_lease_request *request)
+{
+    const struct rf_member *member = &request->lease.member;
+    return (struct rf_mark){.kind = request->mark_kind,
+                            .is_lifted = request->op == RF_LEASE_UNMARK,
+                            .group = member->group,
+                            .id = member->id,
+                            .reason = member->output,
+                            .weight = member->weight,
+                            .position = request->position,
+                            .key = member->hash_key};
+}
 
 /*
  * A request ends with 0 or one of these errors:
@@ -85,9 +101,10 @@ struct rf_lease_request {
  *   RF_ELIMIT  a limit or quota, which the text names; nothing is stored
  *   RF_EUNAVAILABLE  etcd has not taken the write, or has not said so
  *   -ENOMEM, -ESHUTDOWN
- * A drain or undrain can also end with:
- *   RF_ENOTFOUND  the member is unknown
- *   -EISCONN   it is the last one in its ring, or some registry could not see the mark
+ * A request about a mark can also end with:
+ *   RF_ENOTFOUND  the member, the group or the pin is unknown
+ *   -EISCONN   a drain would empty the ring, the placement has no pins, or some registry could not
+ *              see the mark
  *   -EAGAIN    this registry has no majority
  *   -EIO       the change is in effect, but could not be saved
  */

@@ -168,20 +168,30 @@ const char *rf_meta_zone(const char *meta, char zone[RF_ZONE_SIZE])
     return zone;
 }
 
-static int32_t next_weight_of(struct rf_meta_pair pair)
+/* Returns the value, 0..65535, or -1 if the pair has another key or value. */
+static int32_t number_of(struct rf_meta_pair pair, const char *key)
 {
-    if (!rf_slice_equal_text(pair.key, RF_NEXT_WEIGHT_KEY) || pair.value.size == 0) {
-        return RF_NO_NEXT_WEIGHT;
+    if (!rf_slice_equal_text(pair.key, key) || pair.value.size == 0) {
+        return -1;
     }
-    int32_t weight = 0;
+    int32_t number = 0;
     for (size_t i = 0; i < pair.value.size; i++) {
         const int digit = pair.value.data[i] - '0';
-        weight = weight * 10 + digit;
-        if (digit < 0 || digit > 9 || weight > UINT16_MAX) {
-            return RF_NO_NEXT_WEIGHT;
+        number = number * 10 + digit;
+        if (digit < 0 || digit > 9 || number > UINT16_MAX) {
+            return -1;
         }
     }
-    return weight;
+    return number;
+}
+
+static int32_t find_number(const char *meta, const char *key)
+{
+    int32_t number = -1;
+    for (struct rf_meta_pair pair; number < 0 && rf_meta_next(&meta, &pair);) {
+        number = number_of(pair, key);
+    }
+    return number;
 }
 
 void rf_meta_split(const char *meta, struct rf_meta_strings *ret_strings)
@@ -189,7 +199,7 @@ void rf_meta_split(const char *meta, struct rf_meta_strings *ret_strings)
     char *at = ret_strings->text;
     size_t count = 0;
     for (struct rf_meta_pair pair; rf_meta_next(&meta, &pair);) {
-        if (next_weight_of(pair) == RF_NO_NEXT_WEIGHT) {
+        if (number_of(pair, RF_NEXT_WEIGHT_KEY) < 0) {
             ret_strings->keys[count] = at;
             ret_strings->values[count] = append(at, pair.key, '\0');
             at = append(ret_strings->values[count++], pair.value, '\0');
@@ -200,11 +210,14 @@ void rf_meta_split(const char *meta, struct rf_meta_strings *ret_strings)
 
 int32_t rf_meta_next_weight(const char *meta)
 {
-    int32_t weight = RF_NO_NEXT_WEIGHT;
-    for (struct rf_meta_pair pair; weight < 0 && rf_meta_next(&meta, &pair);) {
-        weight = next_weight_of(pair);
-    }
-    return weight;
+    const int32_t weight = find_number(meta, RF_NEXT_WEIGHT_KEY);
+    return weight >= 0 ? weight : RF_NO_NEXT_WEIGHT;
+}
+
+uint32_t rf_meta_slow_start_percent(const char *meta)
+{
+    const int32_t percent = find_number(meta, RF_SLOW_START_KEY);
+    return percent > 0 && percent < 100 ? (uint32_t)percent : 100;
 }
 
 int rf_meta_add_next_weight(const char *meta, int32_t next_weight, char buffer[RF_META_TEXT_SIZE],

@@ -16,6 +16,7 @@
 #include "core/base/slice.h"
 
 #define RF_NEXT_WEIGHT_KEY "next-weight"
+#define RF_SLOW_START_KEY "slow-start-percent"
 #define RF_ZONE_KEY "zone"
 
 enum {
@@ -77,6 +78,9 @@ RF_NODISCARD int rf_zone_check(struct rf_slice zone, struct rf_error *err);
 
 /* The next weight, 0..65535, or RF_NO_NEXT_WEIGHT if its pair is absent or has another value. */
 int32_t rf_meta_next_weight(const char *meta);
+
+/* The percentage of its weight that a member has during a slow start, 1..99, or else 100. */
+uint32_t rf_meta_slow_start_percent(const char *meta);
 
 /*
  * Adds a next weight, which may be RF_NO_NEXT_WEIGHT, to a user's valid metadata. `meta` may be in

@@ -4,7 +4,7 @@
  *
  * There are two backends: the embedded one (embedded.h), and etcd. A backend stores the leases and
  * the results of their health checks. It gets each authorized write as an "order", and its members
- * reach the reconciler through a source. etcd also stores the drain marks of its groups.
+ * reach the reconciler through a source. etcd also stores the marks of its groups.
  *
  * Threads: any thread that holds the lock of struct rf_lease_shared. No function blocks.
  */

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * A drain "mark" takes a member out of its group's ring, and an undrain "lifts" the mark. A lifted
- * mark is kept for some time as a "tombstone", so that it overrides older copies of the mark at
- * other registries. core/lease/marks.h has the details.
+ * A lifted mark is kept for some time as a "tombstone", so that it overrides older copies of the
+ * mark at other registries. core/lease/marks.h has the details.
  */
 #include "net/lease/marks.h"
 
@@ -28,163 +27,187 @@ static const struct rf_member *find_member(const struct rf_group *group, const c
     return group != NULL ? rf_group_member(group, rf_slice_text(id)) : NULL;
 }
 
-static bool is_marked_here(const void *leases, const char *group, const char *id)
+static bool is_marked_here(const void *leases, const struct rf_mark *named)
 {
-    const struct rf_drain *drain = rf_leases_find_drain(leases, group, id);
-    return drain != NULL && !drain->is_lifted;
+    const struct rf_mark *mark = rf_leases_find_mark(leases, named);
+    return mark != NULL && !mark->is_lifted;
 }
 
-/* Returns whether the member is in the ring and is not drained. It consults `marks` because the
- * catalog may not show the latest drain marks yet. */
-static bool keeps_keys(const struct rf_drain_marks *marks, const struct rf_member *member)
+/* Returns whether the member is in the ring and is not drained. It consults `store` because the
+ * catalog may not show the latest marks yet. */
+static bool keeps_keys(const struct rf_mark_store *store, const struct rf_member *member)
 {
-    return rf_member_is_in_ring(member) && !marks->has(marks->context, member->group, member->id);
+    const struct rf_mark drain = {.kind = RF_MARK_DRAIN, .group = member->group, .id = member->id};
+    return rf_member_is_in_ring(member) && !store->has(store->context, &drain);
 }
 
-static bool is_last(const struct rf_drain_marks *marks, const struct rf_group *group,
+static bool is_last(const struct rf_mark_store *store, const struct rf_group *group,
                     const struct rf_member *member)
 {
-    if (!keeps_keys(marks, member)) {
+    if (!keeps_keys(store, member)) {
         return false;
     }
     RF_GROUP_EACH(other, group) {
-        if (other != member && keeps_keys(marks, other)) {
+        if (other != member && keeps_keys(store, other)) {
             return false;
         }
     }
     return true;
 }
 
-static int fail_unknown(const struct rf_lease_request *request, struct rf_error *err)
+/* Whether the catalog has the mark's member, or the group for a mark of the group. */
+static bool is_known(const struct rf_group *group, const struct rf_mark *mark)
 {
-    return rf_error_set(err, RF_ENOTFOUND, "group %s has no member %s; %s",
-                        RF_QUOTED(request->lease.member.group), RF_QUOTED(request->lease.member.id),
-                        request->op == RF_LEASE_DRAIN
-                            ? "check the id, or use -force to drain it before it joins"
-                            : "regfast drain lists the drained members");
+    return mark->kind == RF_MARK_REBALANCING_OFF ? group != NULL
+                                                 : find_member(group, mark->id) != NULL;
 }
 
-int rf_lease_drains_check(const struct rf_catalog *catalog, const struct rf_drain_marks *marks,
-                          const struct rf_lease_request *request, struct rf_error *err)
+static int fail_unknown(const struct rf_mark *mark, struct rf_error *err)
 {
-    const struct rf_group *group = find_group(catalog, request->lease.member.group);
-    const struct rf_member *member = find_member(group, request->lease.member.id);
-    if (member == NULL) {
-        return marks->has(marks->context, request->lease.member.group, request->lease.member.id)
-                   ? 0
-                   : fail_unknown(request, err);
+    static const char *const remedies[][2] = {
+        [RF_MARK_DRAIN] = {"check the id, or use -force to drain it before it joins",
+                           "regfast drain lists the drained members"},
+        [RF_MARK_WEIGHT] = {"check the id, or use -force to set its weight before it joins",
+                            "regfast weight lists the weight marks"},
+        [RF_MARK_PIN] = {"check the id, or use -force to pin the key before it joins"},
+    };
+    if (mark->kind == RF_MARK_REBALANCING_OFF) {
+        return rf_error_set(err, RF_ENOTFOUND, "there is no group %s; check the name%s",
+                            RF_QUOTED(mark->group), mark->is_lifted ? "" : ", or use -force");
     }
-    return request->op == RF_LEASE_UNDRAIN || !is_last(marks, group, member)
-               ? 0
-               : rf_error_set(err, -EISCONN,
-                              "%s is the last member in the ring of group %s; add or undrain "
-                              "another one, or use -force",
-                              RF_QUOTED(request->lease.member.id),
-                              RF_QUOTED(request->lease.member.group));
+    if (mark->kind == RF_MARK_PIN && mark->is_lifted) {
+        return rf_error_set(err, RF_ENOTFOUND,
+                            "group %s has no pin for this key; regfast pin lists the pins",
+                            RF_QUOTED(mark->group));
+    }
+    return rf_error_set(err, RF_ENOTFOUND, "group %s has no member %s; %s", RF_QUOTED(mark->group),
+                        RF_QUOTED(mark->id), remedies[mark->kind][mark->is_lifted]);
 }
 
-static int check_drain(const struct rf_lease_drains *drains, const struct rf_catalog *catalog,
-                       const struct rf_lease_request *request, struct rf_error *err)
+int rf_lease_marks_check(const struct rf_catalog *catalog, const struct rf_mark_store *store,
+                         const struct rf_mark *mark, struct rf_error *err)
 {
-    const struct rf_leases *leases = drains->shared->leases;
-    if (drains->shared->has_go_registry) {
+    const struct rf_group *group = find_group(catalog, mark->group);
+    if (!is_known(group, mark)) {
+        /* That a key is pinned already says nothing about the member that it is to move to. */
+        const bool may_exist = mark->kind != RF_MARK_PIN || mark->is_lifted;
+        return may_exist && store->has(store->context, mark) ? 0 : fail_unknown(mark, err);
+    }
+    if (mark->kind == RF_MARK_DRAIN && !mark->is_lifted &&
+        is_last(store, group, find_member(group, mark->id))) {
+        return rf_error_set(err, -EISCONN,
+                            "%s is the last member in the ring of group %s; add or undrain another "
+                            "one, or use -force",
+                            RF_QUOTED(mark->id), RF_QUOTED(mark->group));
+    }
+    return 0;
+}
+
+static int check_set(const struct rf_lease_marks *marks, const struct rf_catalog *catalog,
+                     const struct rf_mark *mark, bool is_forced, struct rf_error *err)
+{
+    const struct rf_leases *leases = marks->shared->leases;
+    if (marks->shared->has_go_registry) {
         return rf_error_set(
             err, -EISCONN,
             "a Go registry is alive in this cluster, and would keep giving keys to %s; "
             "replace that registry first, or stop the member",
-            RF_QUOTED(request->lease.member.id));
+            RF_QUOTED(mark->id));
     }
-    if (request->is_forced) {
+    if (is_forced) {
         return 0;
     }
     if (!rf_leases_status(leases).has_majority) {
         return rf_error_set(err, -EAGAIN,
                             "this registry hears no majority, so it cannot tell which members "
-                            "would be left; retry on another registry, or use -force");
+                            "%s; retry on another registry, or use -force",
+                            mark->kind == RF_MARK_DRAIN ? "would be left" : "and marks exist");
     }
-    return rf_lease_drains_check(catalog, &(struct rf_drain_marks){is_marked_here, leases}, request,
-                                 err);
+    return rf_lease_marks_check(catalog, &(struct rf_mark_store){is_marked_here, leases}, mark,
+                                err);
 }
 
-/* Rejects an undrain if both the member and its drain mark are unknown. If this registry cannot
- * reach a majority of the registries, it accepts every undrain, because the mark may exist at the
- * others. */
-static int check_undrain(const struct rf_leases *leases, const struct rf_group *group,
-                         const struct rf_lease_request *request, struct rf_error *err)
+/* Refuses to lift a mark if both it and its member are unknown. If this registry cannot reach a
+ * majority of the registries, it lifts every mark, because the mark may exist at the others. */
+static int check_lift(const struct rf_leases *leases, const struct rf_catalog *catalog,
+                      const struct rf_mark *mark, struct rf_error *err)
 {
-    return find_member(group, request->lease.member.id) == NULL &&
-                   rf_leases_status(leases).has_majority &&
-                   rf_leases_find_drain(leases, request->lease.member.group,
-                                        request->lease.member.id) == NULL
-               ? fail_unknown(request, err)
-               : 0;
+    if (is_known(find_group(catalog, mark->group), mark) ||
+        !rf_leases_status(leases).has_majority || rf_leases_find_mark(leases, mark) != NULL) {
+        return 0;
+    }
+    return fail_unknown(mark, err);
 }
 
-int rf_lease_drains_execute(struct rf_lease_drains *drains, const struct rf_catalog *catalog,
-                            const struct rf_lease_request *request, uint64_t *ret_version,
-                            struct rf_error *err)
+int rf_lease_marks_execute(struct rf_lease_marks *marks, const struct rf_catalog *catalog,
+                           const struct rf_lease_request *request, uint64_t *ret_version,
+                           struct rf_error *err)
 {
-    struct rf_leases *leases = drains->shared->leases;
-    const struct rf_group *group = find_group(catalog, request->lease.member.group);
-    const struct rf_drain drain = {.group = request->lease.member.group,
-                                   .id = request->lease.member.id,
-                                   .reason = request->lease.member.output,
-                                   .is_lifted = request->op == RF_LEASE_UNDRAIN};
-    const int code = drain.is_lifted ? check_undrain(leases, group, request, err)
-                                     : check_drain(drains, catalog, request, err);
-    return code < 0 ? code : rf_leases_drain(leases, &drain, ret_version, err);
+    struct rf_leases *leases = marks->shared->leases;
+    const struct rf_mark mark = rf_lease_request_mark(request);
+    const int code = mark.is_lifted ? check_lift(leases, catalog, &mark, err)
+                                    : check_set(marks, catalog, &mark, request->is_forced, err);
+    if (code < 0) {
+        return code;
+    }
+    return rf_leases_set_mark(leases, &mark, ret_version, err);
 }
 
 /* ---- time ---- */
 
-static bool is_running(void *catalog, const struct rf_drain *drain)
+static bool is_running(void *catalog, const struct rf_mark *mark)
 {
-    const struct rf_member *member = find_member(find_group(catalog, drain->group), drain->id);
+    const struct rf_group *group = find_group(catalog, mark->group);
+    if (mark->kind == RF_MARK_REBALANCING_OFF) {
+        return group != NULL && group->members_count > group->state_counts[RF_MEMBER_LEFT] +
+                                                           group->state_counts[RF_MEMBER_FAILED];
+    }
+    const struct rf_member *member = find_member(group, mark->id);
     return member != NULL && rf_member_state_is_running(member->state);
 }
 
-bool rf_lease_drains_are_saved(const struct rf_lease_drains *drains)
+bool rf_lease_marks_are_saved(const struct rf_lease_marks *marks)
 {
-    return drains->file == NULL ||
-           atomic_load(&drains->saved_version) == rf_leases_drains_version(drains->shared->leases);
+    return marks->file == NULL ||
+           atomic_load(&marks->saved_version) == rf_leases_marks_version(marks->shared->leases);
 }
 
-void rf_lease_drains_tick(struct rf_lease_drains *drains, const struct rf_catalog *catalog)
+void rf_lease_marks_tick(struct rf_lease_marks *marks, const struct rf_catalog *catalog)
 {
     const uint64_t now_ns = rf_clock_ns();
-    if (now_ns >= drains->age_at_ns) {
-        drains->age_at_ns = now_ns + AGE_INTERVAL_S * RF_S;
-        rf_leases_age_drains(drains->shared->leases, is_running, (void *)catalog);
+    if (now_ns >= marks->age_at_ns) {
+        marks->age_at_ns = now_ns + AGE_INTERVAL_S * RF_S;
+        rf_leases_age_marks(marks->shared->leases, is_running, (void *)catalog);
     }
-    if (!rf_lease_drains_are_saved(drains)) {
-        rf_log_file_wake(drains->file);
-        rf_log_file_check(drains->file);
+    if (!rf_lease_marks_are_saved(marks)) {
+        rf_log_file_wake(marks->file);
+        rf_log_file_check(marks->file);
     }
 }
 
 /* ---- the file ---- */
 
-/* Restores one drain mark, and deducts this registry's downtime from the mark's remaining lifetime.
+/* Restores one mark, and deducts this registry's downtime from the mark's remaining lifetime.
  * Otherwise this registry could bring back a mark that the other registries lifted so long ago that
  * they have purged its tombstone. */
 static bool load(void *context, const void *message)
 {
-    const struct rf_lease_drains *drains = context;
+    const struct rf_lease_marks *marks = context;
     const RfPeer__Drain *saved = message;
-    struct rf_drain_record record = rf_drain_record_decode(saved);
+    struct rf_mark_record record = rf_mark_record_decode(saved);
     const uint64_t now_ms = rf_clock_wall_ns() / RF_MS;
     record.remaining_ms = saved->expires_ms - rf_earlier(saved->expires_ms, now_ms);
     if (record.remaining_ms == 0) {
         return true;
     }
-    const bool is_merged = rf_leases_merge_drain(rf_lease_lock(drains->shared), &record);
-    rf_lease_unlock(drains->shared);
+    const bool is_merged = rf_leases_merge_mark(rf_lease_lock(marks->shared), &record);
+    rf_lease_unlock(marks->shared);
     return is_merged;
 }
 
-static bool put_record(void *out, const struct rf_drain_record *record)
+static bool put_record(void *out, const struct rf_mark_record *record)
 {
-    RfPeer__Drain saved = rf_drain_record_encode(record);
+    RfPeer__Drain saved = rf_mark_record_encode(record);
     saved.expires_ms = rf_clock_wall_ns() / RF_MS + saved.remaining_ms;
     saved.remaining_ms = 0;
     rf_log_file_put(out, &saved.base);
@@ -193,30 +216,30 @@ static bool put_record(void *out, const struct rf_drain_record *record)
 
 static void encode(void *context, uint64_t *version, struct rf_log_output *out)
 {
-    const struct rf_lease_drains *drains = context;
-    rf_leases_visit_drains(rf_lease_lock(drains->shared), version, put_record, out);
-    rf_lease_unlock(drains->shared);
+    const struct rf_lease_marks *marks = context;
+    rf_leases_visit_marks(rf_lease_lock(marks->shared), version, put_record, out);
+    rf_lease_unlock(marks->shared);
 }
 
 static void on_written(void *context, uint64_t version)
 {
-    struct rf_lease_drains *drains = context;
-    if (atomic_exchange(&drains->saved_version, version) != version) {
-        rf_lease_wake(drains->shared, RF_THREAD_RECONCILER);
+    struct rf_lease_marks *marks = context;
+    if (atomic_exchange(&marks->saved_version, version) != version) {
+        rf_lease_wake(marks->shared, RF_THREAD_RECONCILER);
     }
 }
 
-int rf_lease_drains_open(struct rf_lease_drains *drains, int dir_fd, struct rf_error *err)
+int rf_lease_marks_open(struct rf_lease_marks *marks, int dir_fd, struct rf_error *err)
 {
     const struct rf_log_file_config config = {.dir_fd = dir_fd,
                                               .name = "drains.log",
                                               .type = &rf_peer__drain__descriptor,
                                               .is_synced = true,
-                                              .log = drains->shared->log,
-                                              .failing = &drains->shared->counters.drains_failing,
+                                              .log = marks->shared->log,
+                                              .failing = &marks->shared->counters.drains_failing,
                                               .load = load,
                                               .encode = encode,
                                               .on_written = on_written,
-                                              .context = drains};
-    return dir_fd < 0 ? 0 : rf_log_file_open(&config, &drains->file, err);
+                                              .context = marks};
+    return dir_fd < 0 ? 0 : rf_log_file_open(&config, &marks->file, err);
 }

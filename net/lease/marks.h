@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
- * marks.h - executes drain and undrain requests, and saves the drain marks in "drains.log".
- *
- * A drain mark records that an operator has taken a member out of its group's ring. An undrain
- * "lifts" the mark.
+ * marks.h - executes the requests that set and lift an operator's marks (core/value/mark.h), and
+ * saves the marks. Their file has the name "drains.log" from release 0.1.0, which reads its drains.
  *
  * Threads: the reconciler thread, with the lock of struct rf_lease_shared held, unless noted
  * otherwise.
@@ -16,48 +14,48 @@
 #include "net/store/log_file.h"
 
 /* The caller zeroes this struct and sets `shared`. */
-struct rf_lease_drains {
+struct rf_lease_marks {
     struct rf_lease_shared *shared;
 
     struct rf_log_file *file; /* NULL without a data directory */
-    /* The version of the marks (rf_leases_drains_version) that was last written to the file. */
+    /* The version of the marks (rf_leases_marks_version) that was last written to the file. */
     _Atomic(uint64_t) saved_version;
     uint64_t age_at_ns;
 };
 
 /* Restores the marks from the file. Call it without the lock. Errors: see rf_log_file_open. */
-RF_NODISCARD int rf_lease_drains_open(struct rf_lease_drains *drains, int dir_fd,
-                                      struct rf_error *err);
+RF_NODISCARD int rf_lease_marks_open(struct rf_lease_marks *marks, int dir_fd,
+                                     struct rf_error *err);
 
 /*
- * Executes RF_LEASE_DRAIN or RF_LEASE_UNDRAIN. `catalog` is the published catalog. To find
+ * Executes RF_LEASE_MARK or RF_LEASE_UNMARK. `catalog` is the published catalog. To find
  * out whether the other registries have received the change, pass *ret_version to
  * rf_leases_confirmation.
  * Errors: see core/value/lease.h.
  */
-RF_NODISCARD int rf_lease_drains_execute(struct rf_lease_drains *drains,
-                                         const struct rf_catalog *catalog,
-                                         const struct rf_lease_request *request,
-                                         uint64_t *ret_version, struct rf_error *err);
+RF_NODISCARD int rf_lease_marks_execute(struct rf_lease_marks *marks,
+                                        const struct rf_catalog *catalog,
+                                        const struct rf_lease_request *request,
+                                        uint64_t *ret_version, struct rf_error *err);
 
-struct rf_drain_marks {
-    bool (*has)(const void *context, const char *group, const char *id);
+struct rf_mark_store {
+    /* Whether a mark with the group, kind and subject of `named` is set. */
+    bool (*has)(const void *context, const struct rf_mark *named);
     const void *context;
 };
 
-/* Checks whether a drain or undrain without -force is allowed. Threads: any.
- * Errors: RF_ENOTFOUND the member is neither in the catalog nor marked as drained;
- *         -EISCONN the drain would remove the last member from the group's ring. */
-RF_NODISCARD int rf_lease_drains_check(const struct rf_catalog *catalog,
-                                       const struct rf_drain_marks *marks,
-                                       const struct rf_lease_request *request,
-                                       struct rf_error *err);
+/* Checks whether a mark may be set or lifted without -force. Threads: any.
+ * Errors: RF_ENOTFOUND the catalog lacks its member or group, and there is no such mark yet;
+ *         -EISCONN a drain would remove the last member from the group's ring. */
+RF_NODISCARD int rf_lease_marks_check(const struct rf_catalog *catalog,
+                                      const struct rf_mark_store *store, const struct rf_mark *mark,
+                                      struct rf_error *err);
 
 /* Returns whether no mark is waiting to be written to the file. */
-bool rf_lease_drains_are_saved(const struct rf_lease_drains *drains);
+bool rf_lease_marks_are_saved(const struct rf_lease_marks *marks);
 
 /* Extends the lifetime of the marks of running members, and lifts the marks that have expired.
  * Starts saving any changed marks. Call it with each published catalog. */
-void rf_lease_drains_tick(struct rf_lease_drains *drains, const struct rf_catalog *catalog);
+void rf_lease_marks_tick(struct rf_lease_marks *marks, const struct rf_catalog *catalog);
 
 #endif

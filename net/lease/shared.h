@@ -60,7 +60,7 @@ struct rf_lease_shared {
     struct rf_lease_backend *backends[RF_LEASE_BACKENDS_MAX];
     size_t backends_count;
     struct rf_probes *probes;
-    struct rf_lease_drains *drains;
+    struct rf_lease_marks *marks;
     bool has_go_registry;
     char older_registry[RF_NAME_SIZE_MAX + 1]; /* the name of one of release 0.1, or empty */
     struct rf_publisher *catalogs;             /* borrowed */

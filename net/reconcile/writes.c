@@ -3,12 +3,14 @@
  * writes.c - authorizes each write with its access token ("token" in this file). The write then
  * goes to the "backend" that stores the leases (net/lease/backend.h).
  *
- * A PUT registers, updates or renews an "instance", which is one process of a member. A drain
- * sets a "mark" that takes a member out of its ring, and an undrain "lifts" the mark.
+ * A PUT registers, updates or renews an "instance", which is one process of a member. An
+ * operator sets and lifts marks (core/value/mark.h).
  */
 #include "net/reconcile/writes.h"
 
 #include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -25,9 +27,9 @@ enum {
     /* It waits this long for a majority, which allows a round trip of 300 ms between registries. A
        longer wait would overlap a library's attempt at the next registry. */
     MAJORITY_WAIT_MS = 500,
-    /* How long a drain or undrain waits for the peers and the disk. It is longer because an
+    /* How long a change of a mark waits for the peers and the disk. It is longer because an
        operator prefers a confirmed result to a fast one. */
-    DRAIN_WAIT_MS = 1000,
+    MARK_WAIT_MS = 1000,
     WARNING_INTERVAL_S = 10,
     WRITES_PER_LOCK_MAX = 64,
 };
@@ -100,8 +102,8 @@ static int admit(void *context, struct rf_lease *lease, bool is_new, struct rf_e
 static uint64_t wait_end_ns(const struct rf_lease_writes *writes,
                             const struct rf_pending_write *write)
 {
-    if (rf_lease_op_is_drain(write->request.op)) {
-        return write->executed_ns + DRAIN_WAIT_MS * RF_MS;
+    if (rf_lease_op_is_mark(write->request.op)) {
+        return write->executed_ns + MARK_WAIT_MS * RF_MS;
     }
     const bool is_confirmed =
         rf_leases_confirmation(writes->shared->leases, write->version).is_confirmed;
@@ -114,8 +116,8 @@ static bool settle(struct rf_lease_writes *writes, struct rf_pending_write *writ
 {
     const struct rf_lease_confirmation confirmation =
         rf_leases_confirmation(writes->shared->leases, write->version);
-    const bool is_unsaved = rf_lease_op_is_drain(write->request.op) &&
-                            !rf_lease_drains_are_saved(writes->shared->drains);
+    const bool is_unsaved =
+        rf_lease_op_is_mark(write->request.op) && !rf_lease_marks_are_saved(writes->shared->marks);
     const bool cannot_save =
         is_unsaved && rf_counter_get(&writes->shared->counters.drains_failing) != 0;
     if ((!confirmation.is_complete || (is_unsaved && !cannot_save)) && !is_late) {
@@ -132,7 +134,7 @@ static bool settle(struct rf_lease_writes *writes, struct rf_pending_write *writ
          * sees that the write is unconfirmed, and sends it to another registry too. */
         write->result = (struct rf_error){0};
     } else if (write->result.code == 0 && write->request.op != RF_LEASE_DELETE &&
-               !rf_lease_op_is_drain(write->request.op) &&
+               !rf_lease_op_is_mark(write->request.op) &&
                belongs_to_gossip(writes, &write->request.lease)) {
         (void)rf_error_set(&write->result, -EEXIST,
                            "member %s is listed as a process that gossips; keep renewing to take "
@@ -146,7 +148,7 @@ static bool settle(struct rf_lease_writes *writes, struct rf_pending_write *writ
 
 static bool may_write(const struct rf_token *token, enum rf_lease_op op, const char *group)
 {
-    const enum rf_grant grant = rf_lease_op_is_drain(op) ? RF_GRANT_OPERATE : RF_GRANT_REGISTER;
+    const enum rf_grant grant = rf_lease_op_is_mark(op) ? RF_GRANT_OPERATE : RF_GRANT_REGISTER;
     return token != NULL && rf_patterns_match(token->patterns[grant], rf_slice_text(group));
 }
 
@@ -194,7 +196,7 @@ static int authorize(const struct rf_lease_writes *writes, struct rf_lease_order
 {
     struct rf_pending_write *write = order->write;
     const bool is_admin = write->client.ip_size == 0;
-    if (writes->tokens == NULL || (is_admin && rf_lease_op_is_drain(order->request.op))) {
+    if (writes->tokens == NULL || (is_admin && rf_lease_op_is_mark(order->request.op))) {
         return 0;
     }
     const struct rf_token *token = write->has_token
@@ -209,7 +211,24 @@ static int authorize(const struct rf_lease_writes *writes, struct rf_lease_order
     return 0;
 }
 
-/* Logs a successful drain or undrain. Logs other writes only if they used an access token and
+/* A key may be a secret, so the line has only its position. */
+static void log_mark(const struct rf_log *log, const struct rf_mark *mark, const char *token,
+                     const char *from)
+{
+    char detail[sizeof(" position=") + RF_PIN_DIGITS] = "";
+    if (mark->kind == RF_MARK_PIN) {
+        (void)snprintf(detail, sizeof(detail), " position=%016" PRIx64, mark->position);
+    } else if (mark->weight != 0) {
+        (void)snprintf(detail, sizeof(detail), " weight=%u", mark->weight);
+    }
+    const bool has_id = mark->id[0] != '\0';
+    rf_log(log, RF_LOG_INFO, "%s_%s token=%s from=%s group=%s%s%s%s",
+           rf_mark_kind_names[mark->kind], mark->is_lifted ? "lifted" : "set",
+           token != NULL ? token : "-", from, RF_QUOTED(mark->group), has_id ? " id=" : "",
+           has_id ? RF_QUOTED(mark->id) : "", detail);
+}
+
+/* Logs a successful change of a mark. Logs other writes only if they used an access token and
  * changed a lease. */
 static void log_write(const struct rf_lease_writes *writes, const struct rf_lease_order *order)
 {
@@ -217,12 +236,10 @@ static void log_write(const struct rf_lease_writes *writes, const struct rf_leas
     const struct rf_lease_request *request = &write->request;
     const char *token = order->request.lease.token;
     char from[RF_ADDRESS_TEXT_SIZE];
-    if (rf_lease_op_is_drain(request->op) && write->result.code == 0) {
-        rf_log(&writes->shared->log, RF_LOG_INFO, "%s token=%s from=%s group=%s id=%s",
-               request->op == RF_LEASE_DRAIN ? "drain_set" : "drain_lifted",
-               token != NULL ? token : "-",
-               write->client.ip_size == 0 ? "admin" : rf_address_format(&write->client, from),
-               RF_QUOTED(request->lease.member.group), RF_QUOTED(request->lease.member.id));
+    if (rf_lease_op_is_mark(request->op) && write->result.code == 0) {
+        const struct rf_mark mark = rf_lease_request_mark(request);
+        log_mark(&writes->shared->log, &mark, token,
+                 write->client.ip_size == 0 ? "admin" : rf_address_format(&write->client, from));
     } else if (write->lease_result.is_changed && token != NULL) {
         rf_log(&writes->shared->log, RF_LOG_INFO, "%s token=%s from=%s group=%s id=%s addr=%s",
                request->op == RF_LEASE_DELETE ? "lease_deleted" : "lease_written", token,
@@ -301,12 +318,46 @@ void rf_lease_writes_set_tokens(struct rf_lease_writes *writes, const struct rf_
 /* The execute* functions return true if the backend will complete the write. Otherwise they have
  * set its result. */
 
+/* Checks what -force cannot override, for a mark that is to be set in either store. */
+static int admit_mark(const struct rf_lease_writes *writes, const struct rf_group *group,
+                      const struct rf_mark *mark, struct rf_error *err)
+{
+    static const char *const features[] = {[RF_MARK_WEIGHT] = "a weight mark",
+                                           [RF_MARK_PIN] = "a pin",
+                                           [RF_MARK_REBALANCING_OFF] = "turning rebalancing off"};
+    if (mark->is_lifted || mark->kind == RF_MARK_DRAIN) {
+        return 0;
+    }
+    if (rf_lease_check_features(writes->shared, features[mark->kind], err) < 0) {
+        return -EISCONN;
+    }
+    if (mark->kind == RF_MARK_PIN && group != NULL && group->spec.placement != RF_PLACEMENT_V2) {
+        return rf_error_set(err, -EISCONN,
+                            "group %s has the placement %s, but only v2 has pins; use a weight "
+                            "mark, or change the placement",
+                            RF_QUOTED(mark->group), group->spec_text);
+    }
+    const struct rf_member_table *table = writes->reconciler->table;
+    const struct rf_member *present = rf_member_table_find(table, mark->group, mark->id);
+    if (mark->kind != RF_MARK_WEIGHT || present == NULL) {
+        return 0;
+    }
+    struct rf_member member =
+        *present; /* as it will be in the ring, which must not get too large */
+    member.state = RF_MEMBER_ALIVE;
+    member.is_unhealthy = member.in_panic = false;
+    member.weight = mark->weight;
+    member.has_weight = true;
+    member.replicas_tag = 0;
+    return rf_member_table_check_put(table, &member, err);
+}
+
 /*
- * Executes a drain or undrain. The registries store the marks themselves, except for the groups of
- * an external backend. If the group does not exist yet, the mark goes to both stores. An undrain
- * lifts the mark in both stores, because the group's source may have changed since the drain.
+ * Sets or lifts a mark. The registries store the marks themselves, except for the groups of an
+ * external backend. If the group does not exist yet, the mark goes to both stores. A mark is lifted
+ * in both stores, because the group's source may have changed since it was set.
  */
-static bool execute_drain(struct rf_lease_writes *writes, struct rf_lease_order *order)
+static bool execute_mark(struct rf_lease_writes *writes, struct rf_lease_order *order)
 {
     struct rf_lease_request *request = &order->request;
     struct rf_pending_write *write = order->write;
@@ -314,13 +365,15 @@ static bool execute_drain(struct rf_lease_writes *writes, struct rf_lease_order 
     const bool is_external = rf_source_is_external(backend->source);
     const struct rf_group *group = find_group(writes, request->lease.member.group);
     const bool is_in_backend = is_external && group != NULL && group->source == backend->source;
-    const bool is_undrain = request->op == RF_LEASE_UNDRAIN;
-    const struct rf_drain *mark = rf_leases_find_drain(
-        writes->shared->leases, request->lease.member.group, request->lease.member.id);
+    const struct rf_mark mark = rf_lease_request_mark(request);
+    if (admit_mark(writes, group, &mark, &write->result) < 0) {
+        return false;
+    }
+    const struct rf_mark *own = rf_leases_find_mark(writes->shared->leases, &mark);
     int code = RF_ENOTFOUND;
-    if (!is_in_backend || (is_undrain && mark != NULL && !mark->is_lifted)) {
-        code = rf_lease_drains_execute(writes->shared->drains, published(writes), request,
-                                       &write->version, &write->result);
+    if (!is_in_backend || (mark.is_lifted && own != NULL && !own->is_lifted)) {
+        code = rf_lease_marks_execute(writes->shared->marks, published(writes), request,
+                                      &write->version, &write->result);
         writes->wakes_streams = true;
     }
     if (is_external && (code == 0 || code == RF_ENOTFOUND)) {
@@ -328,7 +381,7 @@ static bool execute_drain(struct rf_lease_writes *writes, struct rf_lease_order 
         if (group == NULL || is_in_backend) {
             return backend->submit(backend, order);
         }
-        if (is_undrain) {
+        if (mark.is_lifted) {
             (void)backend->submit(backend, &(struct rf_lease_order){.request = *request});
         }
     }
@@ -355,6 +408,22 @@ static void warn_of_new_address(struct rf_lease_writes *writes,
     }
 }
 
+/* Returns the listed instance if a PUT at the same address has another weight, and otherwise 0. A
+ * library's next process may do that on purpose, but it holds its connection. */
+static uint64_t find_reweighted(const struct rf_lease_writes *writes,
+                                const struct rf_lease_request *request)
+{
+    const struct rf_member *put = &request->lease.member;
+    if (request->is_held || !put->has_weight) {
+        return 0;
+    }
+    const struct rf_member *listed =
+        rf_member_table_find(writes->reconciler->table, put->group, put->id);
+    const bool is_so = listed != NULL && rf_member_state_is_active(listed->state) &&
+                       listed->weight != put->weight && strcmp(listed->addr, put->addr) == 0;
+    return is_so ? listed->instance : 0;
+}
+
 static bool execute_lease(struct rf_lease_writes *writes, struct rf_lease_order *order)
 {
     struct rf_lease *lease = &order->request.lease;
@@ -368,6 +437,7 @@ static bool execute_lease(struct rf_lease_writes *writes, struct rf_lease_order 
         order->group = find_group(writes, lease->member.group);
         order->admit = admit;
         warn_of_new_address(writes, &order->request);
+        order->write->reweighted_instance = find_reweighted(writes, &order->request);
     }
     return backend->submit(backend, order);
 }
@@ -386,8 +456,8 @@ static bool execute(struct rf_lease_writes *writes, struct rf_pending_write *wri
         writes->wakes_checks = true;
         return true;
     }
-    const bool is_drain = rf_lease_op_is_drain(write->request.op);
-    if (is_drain ? execute_drain(writes, &order) : execute_lease(writes, &order)) {
+    const bool is_mark = rf_lease_op_is_mark(write->request.op);
+    if (is_mark ? execute_mark(writes, &order) : execute_lease(writes, &order)) {
         return true;
     }
     log_write(writes, &order);
@@ -401,7 +471,7 @@ static bool process(struct rf_lease_writes *writes, struct rf_pending_write *wri
         return false;
     }
     struct rf_lease_view view;
-    const bool has_changes = rf_lease_op_is_drain(write->request.op) ||
+    const bool has_changes = rf_lease_op_is_mark(write->request.op) ||
                              rf_leases_peek_change(writes->shared->leases, &view);
     if (write->version == 0 || (!has_changes && settle(writes, write, false))) {
         rf_list_append(&writes->done, &write->link);

@@ -4,7 +4,7 @@
  *
  * A write that changes something is completed only when two conditions hold. The local catalog must
  * show the change, so that a client reads its own write. The connected registries must have
- * acknowledged the change. A drain or undrain also waits until its mark is written to disk. The
+ * acknowledged the change. A change of a mark also waits until it is written to disk. The
  * waits for a large ring, the peers and the disk have timeouts.
  *
  * Threads: the reconciler thread, unless noted otherwise. The caller does not hold the lock of

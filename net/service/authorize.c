@@ -165,15 +165,15 @@ static int check_writable(const struct rf_service_context *context, enum rf_acce
                           struct rf_error *err)
 {
     const struct rf_write_queue *queue = context->info->writes;
-    const bool is_drain = access == RF_ACCESS_OPERATE;
-    if (queue != NULL && (!queue->is_admin_only || (is_drain && context->principal.is_admin))) {
+    const bool is_mark = access == RF_ACCESS_OPERATE;
+    if (queue != NULL && (!queue->is_admin_only || (is_mark && context->principal.is_admin))) {
         return 0;
     }
-    return rf_error_set(err, -EACCES,
-                        "%s start the registry with -allow-leases, or with -secure-dir and a token",
-                        is_drain ? "draining is disabled on the client port; add -admin "
-                                   "DATA_DIR/admin.sock to the command, or"
-                                 : "registration by lease is disabled;");
+    return rf_error_set(
+        err, -EACCES, "%s start the registry with -allow-leases, or with -secure-dir and a token",
+        is_mark ? "draining and other marks are disabled on the client port; add -admin "
+                  "DATA_DIR/admin.sock to the command, or"
+                : "registration by lease is disabled;");
 }
 
 int rf_authorize(const struct rf_service_context *context, const struct rf_token *token,
@@ -208,18 +208,12 @@ bool rf_authorize_dns(const struct rf_tokens *tokens, const char *group)
            (line != NULL && is_granted(line, RF_ACCESS_READ, rf_slice_text(group)));
 }
 
-void rf_visit_readable_drains(const struct rf_service_context *context,
-                              const struct rf_token *token,
-                              void (*visit)(void *argument, const struct rf_drain *drain),
-                              void *argument)
+bool rf_may_operate(const struct rf_service_context *context, const struct rf_token *token,
+                    const char *group)
 {
-    const struct rf_slice readable = rf_readable_groups(context, token);
-    RF_TREE_EACH(struct rf_drain_mark, mark, context->catalog->drains) {
-        if (readable.data == NULL ||
-            rf_patterns_match(readable, rf_slice_text(mark->drain.group))) {
-            visit(argument, &mark->drain);
-        }
-    }
+    return (context->authorizer == NULL ||
+            decide(context, token, RF_ACCESS_OPERATE, rf_slice_text(group), NULL) == 0) &&
+           check_writable(context, RF_ACCESS_OPERATE, NULL) == 0;
 }
 
 struct rf_slice rf_readable_groups(const struct rf_service_context *context,

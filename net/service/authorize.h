@@ -87,7 +87,7 @@ static inline void rf_note_access(struct rf_watcher *watcher, const struct rf_to
 
 /*
  * Keeps other sites' web pages out, in addition to rf_authorize. A browser sends Origin with every
- * write, and only the web UI may write: it drains. After DNS rebinding a page reaches this port
+ * write, and only the web UI may write: it sets marks. After DNS rebinding a page reaches this port
  * under its own site's name, so the Host header must name this registry. That is not needed with
  * TLS, which the page's name would fail, or with a token, which the page does not know. Errors:
  * -EACCES.
@@ -104,11 +104,9 @@ bool rf_authorize_dns(const struct rf_tokens *tokens, const char *group);
 struct rf_slice rf_readable_groups(const struct rf_service_context *context,
                                    const struct rf_token *token);
 
-/* Visits the drain marks of those groups, sorted by group and id. */
-void rf_visit_readable_drains(const struct rf_service_context *context,
-                              const struct rf_token *token,
-                              void (*visit)(void *argument, const struct rf_drain *drain),
-                              void *argument);
+/* Whether the request could set a mark in a group. Unlike rf_authorize, it logs no refusal. */
+bool rf_may_operate(const struct rf_service_context *context, const struct rf_token *token,
+                    const char *group);
 
 /* Counts authorized requests that are in plaintext beside TLS, or anonymous beside tokens, and
  * logs their client. */

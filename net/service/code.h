@@ -43,6 +43,7 @@
     X(REGISTER, "register")                                                        \
     X(DEREGISTER, "deregister")                                                    \
     X(DRAIN, "drain") /* also undrain, and the list of drains */                   \
+    X(MARK, "mark")   /* the other marks, and the list of all */                   \
     X(HISTORY, "history")                                                          \
     X(HOT_KEYS, "hot_keys")                                                        \
     X(FORCE_LEAVE, "force_leave")                                                  \

@@ -29,21 +29,21 @@ void rf_group_builder_remove(struct rf_group_builder *builder, const char *id)
     builder->group.removed = builder->removed;
 }
 
-void rf_group_builder_drain(struct rf_group_builder *builder, const struct rf_drain *drain)
+void rf_group_builder_mark(struct rf_group_builder *builder, const struct rf_mark *mark)
 {
-    if (!RF_GROW(builder->drains, builder->group.drains_count, builder->drains_capacity)) {
+    if (!RF_GROW(builder->marks, builder->group.marks_count, builder->marks_capacity)) {
         builder->has_failed = true;
         return;
     }
-    builder->drains[builder->group.drains_count++] = *drain;
-    builder->group.drains = builder->drains;
+    builder->marks[builder->group.marks_count++] = *mark;
+    builder->group.marks = builder->marks;
 }
 
 void rf_group_builder_fini(struct rf_group_builder *builder)
 {
     free(builder->members);
     free((void *)builder->removed);
-    free(builder->drains);
+    free(builder->marks);
     *builder = (struct rf_group_builder){0};
 }
 
@@ -52,14 +52,14 @@ void rf_group_builder_fini(struct rf_group_builder *builder)
 struct rf_group_state rf_group_state_retain(const struct rf_group_state *state)
 {
     (void)rf_tree_retain(state->members);
-    (void)rf_tree_retain(state->drains);
+    (void)rf_tree_retain(state->marks);
     return *state;
 }
 
 void rf_group_state_release(struct rf_group_state *state)
 {
     rf_tree_release(state->members, &rf_record_owner);
-    rf_tree_release(state->drains, &rf_drain_mark_owner);
+    rf_tree_release(state->marks, &rf_mark_owner);
     *state = (struct rf_group_state){0};
 }
 
@@ -82,12 +82,12 @@ static bool has_same_owners(const struct rf_group_state *before, const struct rf
             return false;
         }
     }
-    diff = rf_tree_compare(before->drains, after->drains);
+    diff = rf_tree_compare(before->marks, after->marks);
     while (rf_tree_diff_next(&diff)) {
-        const struct rf_drain_mark *a = diff.before;
-        const struct rf_drain_mark *b = diff.after;
-        if (a == NULL || b == NULL || a->drain.since_ms != b->drain.since_ms ||
-            !rf_text_is_equal(a->drain.reason, b->drain.reason)) {
+        const struct rf_mark_item *a = diff.before;
+        const struct rf_mark_item *b = diff.after;
+        if (a == NULL || b == NULL || a->mark.since_ms != b->mark.since_ms ||
+            rf_mark_compare(&a->mark, &b->mark) != 0) {
             return false;
         }
     }
@@ -124,10 +124,10 @@ static bool apply_items(const struct rf_group_state *before, struct rf_group_sta
             return false;
         }
     }
-    for (size_t i = 0; i < report->drains_count; i++) {
-        struct rf_drain drain = report->drains[i];
-        drain.group = report->name;
-        if (!rf_drains_put(&after->drains, &drain, true)) {
+    for (size_t i = 0; i < report->marks_count; i++) {
+        struct rf_mark mark = report->marks[i];
+        mark.group = report->name;
+        if (!rf_marks_put(&after->marks, &mark, true)) {
             return false;
         }
     }

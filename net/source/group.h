@@ -12,7 +12,7 @@
 /* A report takes effect as a whole. It borrows all strings. */
 struct rf_source_group {
     const char *name;
-    /* The members and drain marks that the report does not name stay as they are. Otherwise they
+    /* The members and marks that the report does not name stay as they are. Otherwise they
      * are removed. A source starts with a whole group, which replaces a restored one. */
     bool is_difference;
     bool is_claimed;                 /* the source claims the group even while it has no members */
@@ -20,10 +20,10 @@ struct rf_source_group {
     size_t count;
     const char *const *removed; /* ids; they may be unknown */
     size_t removed_count;
-    const struct rf_drain *drains; /* new, changed or lifted; `group` need not be set */
-    size_t drains_count;
+    const struct rf_mark *marks; /* new, changed or lifted; `group` need not be set */
+    size_t marks_count;
     uint64_t fencing_token; /* 0: none; at most RF_FENCING_TOKEN_MAX */
-    /* Instead of `fencing_token`: the group keeps its token unless the report changes a drain mark
+    /* Instead of `fencing_token`: the group keeps its token unless the report changes a mark
      * or a running member, apart from `is_kept`. */
     bool keeps_token;
     bool can_expire; /* imported keys with etcd leases; only the source reads this again */
@@ -35,20 +35,20 @@ struct rf_group_builder {
     bool has_failed; /* memory was short, so `group` is incomplete and must not be used */
     struct rf_member *members;
     const char **removed;
-    struct rf_drain *drains;
-    size_t members_capacity, removed_capacity, drains_capacity;
+    struct rf_mark *marks;
+    size_t members_capacity, removed_capacity, marks_capacity;
 };
 
 void rf_group_builder_put(struct rf_group_builder *builder, const struct rf_member *member);
 void rf_group_builder_remove(struct rf_group_builder *builder, const char *id);
-void rf_group_builder_drain(struct rf_group_builder *builder, const struct rf_drain *drain);
+void rf_group_builder_mark(struct rf_group_builder *builder, const struct rf_mark *mark);
 void rf_group_builder_fini(struct rf_group_builder *builder);
 
 /* One version of a group. Zeroed, it is the empty group. Versions share what has not changed, so
  * one thread at a time may apply a report to, retain or release them. Any thread may read. */
 struct rf_group_state {
     struct rf_tree *members; /* records (core/value/record.h) */
-    struct rf_tree *drains;  /* struct rf_drain_mark */
+    struct rf_tree *marks;   /* struct rf_mark_item */
     bool is_claimed;         /* always set if there are members */
     bool can_expire;
     uint64_t fencing_token; /* 0 without members */
@@ -68,7 +68,7 @@ void rf_group_state_release(struct rf_group_state *state);
 
 static inline bool rf_group_state_is_empty(const struct rf_group_state *state)
 {
-    return !state->is_claimed && rf_tree_count(state->drains) == 0;
+    return !state->is_claimed && rf_tree_count(state->marks) == 0;
 }
 
 #endif

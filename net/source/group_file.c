@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "core/base/grow.h"
 #include "core/base/text.h"
@@ -35,18 +36,34 @@ static void encode_member(const struct rf_tree_diff *diff, bool is_difference,
     put(&entry, is_difference, out);
 }
 
-static void encode_drain(const struct rf_tree_diff *diff, bool is_difference,
-                         struct rf_log_output *out)
+static void encode_mark(const struct rf_tree_diff *diff, bool is_difference,
+                        struct rf_log_output *out)
 {
-    const struct rf_drain_mark *mark = diff->after != NULL ? diff->after : diff->before;
-    RfGroups__Drain saved = RF_GROUPS__DRAIN__INIT;
-    saved.id = rf_to_field(mark->drain.id);
-    saved.reason = rf_to_field(mark->drain.reason);
-    saved.since_ms = mark->drain.since_ms;
-    saved.is_lifted = diff->after == NULL;
+    const struct rf_mark_item *item = diff->after != NULL ? diff->after : diff->before;
+    struct rf_mark_record record = {.mark = item->mark};
+    record.mark.group = NULL;
+    record.mark.is_lifted = diff->after == NULL;
+    RfPeer__Drain other = rf_mark_record_encode(&record);
+    RfGroups__Drain drain = RF_GROUPS__DRAIN__INIT;
+    drain.id = other.id;
+    drain.reason = other.reason;
+    drain.since_ms = other.since_ms;
+    drain.is_lifted = other.is_lifted;
     RfGroups__Entry entry = RF_GROUPS__ENTRY__INIT;
-    entry.drain = &saved;
+    if (record.mark.kind == RF_MARK_DRAIN) {
+        entry.drain = &drain;
+    } else {
+        entry.mark = &other;
+    }
     put(&entry, is_difference, out);
+}
+
+/* The marks are sorted by kind, and drains come first. */
+static bool has_only_drains(const struct rf_tree *marks)
+{
+    const size_t count = rf_tree_count(marks);
+    const struct rf_mark_item *last = count > 0 ? rf_tree_at(marks, count - 1) : NULL;
+    return last == NULL || last->mark.kind == RF_MARK_DRAIN;
 }
 
 void rf_group_encode(const char *name, const struct rf_group_state *before,
@@ -59,14 +76,15 @@ void rf_group_encode(const char *name, const struct rf_group_state *before,
     while (rf_tree_diff_next(&diff)) {
         encode_member(&diff, is_difference, out);
     }
-    diff = rf_tree_compare(is_difference ? before->drains : NULL, after->drains);
+    diff = rf_tree_compare(is_difference ? before->marks : NULL, after->marks);
     while (rf_tree_diff_next(&diff)) {
-        encode_drain(&diff, is_difference, out);
+        encode_mark(&diff, is_difference, out);
     }
     RfGroups__Group saved = RF_GROUPS__GROUP__INIT;
     saved.name = rf_to_field(name);
     saved.is_claimed = after->is_claimed;
-    saved.fencing_token = after->fencing_token;
+    *(has_only_drains(after->marks) ? &saved.fencing_token : &saved.marked_fencing_token) =
+        after->fencing_token;
     saved.can_expire = after->can_expire;
     saved.highest_token = highest_token;
     RfGroups__Entry entry = RF_GROUPS__ENTRY__INIT;
@@ -118,17 +136,34 @@ static bool decode_member(struct rf_group_decoder *decoder, const RfGroups__Entr
     return true;
 }
 
-static bool decode_drain(struct rf_group_decoder *decoder, const RfGroups__Drain *saved)
+static bool add_mark(struct rf_group_decoder *decoder, const struct rf_mark *mark)
 {
-    char *at = reserve(decoder, rf_text_size(saved->id) + rf_text_size(saved->reason));
+    char *at = reserve(decoder, rf_mark_texts_size(mark));
     if (at == NULL) {
         return false;
     }
-    struct rf_drain drain = {.since_ms = saved->since_ms, .is_lifted = saved->is_lifted};
-    drain.id = rf_text_put(&at, saved->id);
-    drain.reason = rf_text_put(&at, rf_from_field(saved->reason));
-    rf_group_builder_drain(&decoder->report, &drain);
+    const struct rf_mark copy = rf_mark_put(&at, mark);
+    rf_group_builder_mark(&decoder->report, &copy);
     return true;
+}
+
+static bool decode_drain(struct rf_group_decoder *decoder, const RfGroups__Drain *saved)
+{
+    return add_mark(decoder, &(struct rf_mark){.id = saved->id,
+                                               .reason = rf_from_field(saved->reason),
+                                               .since_ms = saved->since_ms,
+                                               .is_lifted = saved->is_lifted});
+}
+
+static bool decode_mark(struct rf_group_decoder *decoder, const RfPeer__Drain *saved)
+{
+    struct rf_mark mark = rf_mark_record_decode(saved).mark;
+    mark.group = "-";               /* the report has the name */
+    if (!rf_mark_is_valid(&mark)) { /* it was saved by a newer release */
+        decoder->is_partial = decoder->was_partial = true;
+        return true;
+    }
+    return add_mark(decoder, &mark);
 }
 
 static bool decode_removal(struct rf_group_decoder *decoder, const char *id)
@@ -151,6 +186,7 @@ int rf_group_decode(struct rf_group_decoder *decoder, const RfGroups__Entry *ent
     entry = group->is_difference ? entry->difference : entry;
     if ((entry->member != NULL && !decode_member(decoder, entry)) ||
         (entry->drain != NULL && !decode_drain(decoder, entry->drain)) ||
+        (entry->mark != NULL && !decode_mark(decoder, entry->mark)) ||
         (entry->removed_id[0] != '\0' && !decode_removal(decoder, entry->removed_id)) ||
         decoder->report.has_failed) {
         return -ENOMEM;
@@ -161,7 +197,8 @@ int rf_group_decode(struct rf_group_decoder *decoder, const RfGroups__Entry *ent
     const bool may_lack_members = group->is_difference ? decoder->was_partial : decoder->is_partial;
     group->name = entry->group->name;
     group->is_claimed = entry->group->is_claimed;
-    group->fencing_token = may_lack_members ? 0 : entry->group->fencing_token;
+    group->fencing_token =
+        may_lack_members ? 0 : MAX(entry->group->fencing_token, entry->group->marked_fencing_token);
     group->can_expire = entry->group->can_expire;
     decoder->highest_token = entry->group->highest_token;
     return 1;

@@ -452,6 +452,21 @@ static void add_changed(struct rf_mirror *mirror, const char *id)
     }
 }
 
+/* Notes the members that a mark concerns. `item` is one of `marks`, or NULL. */
+static void add_marked(struct rf_mirror *mirror, const struct rf_mark_item *item,
+                       const struct rf_tree *marks)
+{
+    if (item == NULL) {
+        return;
+    }
+    const struct rf_mark *mark = &item->mark;
+    mirror->event.has_changed_marks = true;
+    /* Beyond the limit, one pin decides whether another applies. */
+    mirror->event.is_whole |= mark->kind == RF_MARK_REBALANCING_OFF ||
+                              (mark->kind == RF_MARK_PIN && rf_tree_count(marks) > RF_PINS_MAX);
+    add_changed(mirror, mark->id);
+}
+
 /* Sets `event`. It borrows from the entry, which stays until its change has been published. */
 static void make_event(struct rf_mirror *mirror, const struct entry *entry)
 {
@@ -463,17 +478,16 @@ static void make_event(struct rf_mirror *mirror, const struct entry *entry)
                                      .fencing_token = after->fencing_token,
                                      .is_whole = !mirror->replaced.is_valid,
                                      .members = after->members,
-                                     .drains = after->drains};
+                                     .marks = after->marks};
     struct rf_tree_diff diff = rf_tree_compare(before->members, after->members);
     while (!event->is_whole && rf_tree_diff_next(&diff)) {
         const struct rf_member *member = diff.after != NULL ? diff.after : diff.before;
         add_changed(mirror, member->id);
     }
-    diff = rf_tree_compare(before->drains, after->drains);
+    diff = rf_tree_compare(before->marks, after->marks);
     while (!event->is_whole && rf_tree_diff_next(&diff)) {
-        const struct rf_drain_mark *mark = diff.after != NULL ? diff.after : diff.before;
-        add_changed(mirror, mark->drain.id);
-        event->has_changed_drains = true;
+        add_marked(mirror, diff.before, before->marks);
+        add_marked(mirror, diff.after, after->marks);
     }
 }
 

@@ -55,7 +55,7 @@ struct rf_source *rf_mirror_source(struct rf_mirror *mirror);
 /* ---- for the source's thread. No function waits for the disk or for a publication. ---- */
 
 /*
- * Applies a report to its group. A group without members and drain marks is removed, unless it is
+ * Applies a report to its group. A group without members and marks is removed, unless it is
  * claimed. If a member's `since_ms` is 0, the reconciler sets the member's
  * `since_ms` and `reason`.
  *

@@ -55,12 +55,11 @@ static void check_view(struct rf_leases *leases)
     RF_ASSERT(status.freshness.current_s <= RF_WAIT_S_MAX);
 }
 
-static bool check_copy(void *third, const struct rf_drain_record *record)
+static bool check_copy(void *third, const struct rf_mark_record *record)
 {
-    const struct rf_drain *drain = &record->drain;
-    const struct rf_drain *copy = rf_leases_find_drain(third, drain->group, drain->id);
-    RF_ASSERT(copy != NULL && copy->is_lifted == drain->is_lifted &&
-              rf_text_is_equal(copy->reason, drain->reason));
+    const struct rf_mark *mark = &record->mark;
+    const struct rf_mark *copy = rf_leases_find_mark(third, mark);
+    RF_ASSERT(copy != NULL && rf_mark_compare(copy, mark) == 0);
     return true;
 }
 
@@ -82,7 +81,7 @@ static void relay(struct cluster *cluster)
         rf_leases_close(cluster->third, cluster->from_third);
         open_third(cluster);
     } else {
-        rf_leases_visit_drains(cluster->registry, &(uint64_t){0}, check_copy, cluster->third);
+        rf_leases_visit_marks(cluster->registry, &(uint64_t){0}, check_copy, cluster->third);
     }
     for (int i = 0; i < 2; i++) {
         while (rf_leases_send(cluster->registry, cluster->peers[i], buffer) > 0) {
@@ -136,8 +135,13 @@ static void run(struct cluster *cluster, enum command command, struct rf_slice b
                                                      .output = "refused"};
         RF_ASSERT(rf_leases_report_check(cluster->registry, &lease, &result) == 0);
     } else if (command == DRAIN) {
-        const struct rf_drain drain = {.group = "web", .id = "a", .is_lifted = number % 2 != 0};
-        RF_ASSERT(rf_leases_drain(cluster->registry, &drain, &(uint64_t){0}, NULL) == 0);
+        const struct rf_mark mark = {.group = "web",
+                                     .id = "a",
+                                     .is_lifted = number % 2 != 0,
+                                     .kind =
+                                         (enum rf_mark_kind)(number / 2 % RF_MARK_REBALANCING_OFF),
+                                     .weight = 1};
+        RF_ASSERT(rf_leases_set_mark(cluster->registry, &mark, &(uint64_t){0}, NULL) == 0);
     } else if (command == FRAMES) {
         read_frames(bytes);
     } else {

@@ -89,6 +89,9 @@ static void add_reply(struct rf_rpc *call, const struct rf_lease_request *reques
     response.instance = step->instance;
     response.ttl = step->ttl_s;
     response.confirmed = step->code == RF_CODE_OK;
+    if (response.confirmed && step->message != NULL) {
+        response.advice = rf_protobuf_text(step->message);
+    }
     rf_protobuf_add(call, &response.base);
 }
 

@@ -18,7 +18,8 @@ rf_grpc_method rf_grpc_match, rf_grpc_match_many, rf_grpc_owners, rf_grpc_member
 rf_grpc_method rf_grpc_register, rf_grpc_deregister;
 
 /* operations.c: those for operators */
-rf_grpc_method rf_grpc_drain, rf_grpc_undrain, rf_grpc_drains, rf_grpc_history, rf_grpc_hot_keys;
+rf_grpc_method rf_grpc_drain, rf_grpc_undrain, rf_grpc_drains, rf_grpc_set_mark, rf_grpc_lift_mark,
+    rf_grpc_marks, rf_grpc_history, rf_grpc_hot_keys;
 
 /* standard.c: the services that tools expect of any gRPC server */
 rf_grpc_method rf_grpc_health_check, rf_grpc_health_watch, rf_grpc_reflect;

@@ -5,6 +5,7 @@
 
 #include "core/base/clock.h"
 #include "net/api/find.h"
+#include "net/api/marks.h"
 #include "net/rpc/access.h"
 #include "net/rpc/lease.h"
 #include "net/service/status.h"
@@ -14,7 +15,7 @@ static ProtobufCBinaryData optional_name(const char *name, struct rf_protobuf_na
     return rf_protobuf_name(name != NULL ? name : "", space);
 }
 
-/* ---- drains ---- */
+/* ---- marks ---- */
 
 static void encode_result(struct rf_rpc *call, const struct rf_lease_request *request,
                           const struct rf_write_step *step)
@@ -25,17 +26,27 @@ static void encode_result(struct rf_rpc *call, const struct rf_lease_request *re
     rf_protobuf_add(call, &response.base);
 }
 
-static void run_drain(struct rf_rpc *call, const struct rf_service_context *context,
-                      const Regfast__V1__DrainRequest *message, enum rf_lease_op op)
+static void run_mark(struct rf_rpc *call, const struct rf_service_context *context,
+                     const Regfast__V1__MarkRequest *message, enum rf_lease_op op)
 {
+    enum rf_mark_kind kind;
+    if (!rf_api_parse_mark_kind(call, rf_protobuf_bytes(message->kind), &kind)) {
+        return;
+    }
     struct rf_lease_draft draft;
-    struct rf_member *member = rf_lease_draft_init(&draft, op);
+    struct rf_member *member = rf_api_draft_mark(&draft, op, kind);
     draft.request.is_forced = message->force != 0;
+    member->weight = kind == RF_MARK_WEIGHT && op == RF_LEASE_MARK ? message->weight : 0;
+    if (kind == RF_MARK_PIN) {
+        rf_api_draft_pin_key(&draft, rf_protobuf_bytes(message->key));
+    }
     struct rf_error err = {0};
     if (rf_lease_draft_copy(&draft, "group", rf_protobuf_bytes(message->group), &member->group,
                             &err) < 0 ||
-        rf_lease_draft_copy(&draft, "id", rf_protobuf_bytes(message->id), &member->id, &err) < 0 ||
-        (op == RF_LEASE_DRAIN && message->reason.len > 0 &&
+        (rf_mark_names_member(kind, op == RF_LEASE_UNMARK) &&
+         rf_lease_draft_copy(&draft, "id", rf_protobuf_bytes(message->id), &member->id, &err) <
+             0) ||
+        (op == RF_LEASE_MARK && message->reason.len > 0 &&
          rf_lease_draft_copy(&draft, "reason", rf_protobuf_bytes(message->reason), &member->output,
                              &err) < 0)) {
         rf_rpc_fail_error(call, &err);
@@ -44,20 +55,45 @@ static void run_drain(struct rf_rpc *call, const struct rf_service_context *cont
     rf_rpc_run_lease(call, context, &draft.request, encode_result);
 }
 
+void rf_grpc_set_mark(struct rf_rpc *call, const struct rf_service_context *context,
+                      const void *message)
+{
+    run_mark(call, context, message, RF_LEASE_MARK);
+}
+
+void rf_grpc_lift_mark(struct rf_rpc *call, const struct rf_service_context *context,
+                       const void *message)
+{
+    run_mark(call, context, message, RF_LEASE_UNMARK);
+}
+
+static void run_drain(struct rf_rpc *call, const struct rf_service_context *context,
+                      const Regfast__V1__DrainRequest *message, enum rf_lease_op op)
+{
+    Regfast__V1__MarkRequest request = REGFAST__V1__MARK_REQUEST__INIT;
+    request.kind = rf_protobuf_text(rf_mark_kind_names[RF_MARK_DRAIN]);
+    request.group = message->group;
+    request.id = message->id;
+    request.reason = message->reason;
+    request.force = message->force;
+    run_mark(call, context, &request, op);
+}
+
 void rf_grpc_drain(struct rf_rpc *call, const struct rf_service_context *context,
                    const void *message)
 {
-    run_drain(call, context, message, RF_LEASE_DRAIN);
+    run_drain(call, context, message, RF_LEASE_MARK);
 }
 
 void rf_grpc_undrain(struct rf_rpc *call, const struct rf_service_context *context,
                      const void *message)
 {
-    run_drain(call, context, message, RF_LEASE_UNDRAIN);
+    run_drain(call, context, message, RF_LEASE_UNMARK);
 }
 
-static void add_drain(void *call, const struct rf_drain *drain)
+static void add_drain(void *call, const struct rf_mark *drain, const char *state)
 {
+    (void)state;
     struct rf_protobuf_name group, id, reason;
     Regfast__V1__DrainMark mark = REGFAST__V1__DRAIN_MARK__INIT;
     mark.group = rf_protobuf_name(drain->group, &group);
@@ -77,8 +113,45 @@ void rf_grpc_drains(struct rf_rpc *call, const struct rf_service_context *contex
     if (rf_api_admit_list(call, context)) {
         const Regfast__V1__DrainsResponse empty = REGFAST__V1__DRAINS_RESPONSE__INIT;
         rf_protobuf_add(call, &empty.base);
-        rf_visit_readable_drains(context, call->token, add_drain, call);
+        rf_api_visit_marks(call, context,
+                           (struct rf_mark_query){.has_kind = true, .kind = RF_MARK_DRAIN},
+                           add_drain, call);
     }
+}
+
+static void add_mark(void *call, const struct rf_mark *mark, const char *state)
+{
+    struct rf_protobuf_name group, id, reason, key;
+    Regfast__V1__Mark item = REGFAST__V1__MARK__INIT;
+    item.kind = rf_protobuf_text(rf_mark_kind_names[mark->kind]);
+    item.group = rf_protobuf_name(mark->group, &group);
+    item.id = rf_protobuf_name(mark->id, &id);
+    item.weight = mark->weight;
+    item.position = mark->position;
+    item.key = optional_name(mark->key, &key);
+    item.reason = optional_name(mark->reason, &reason);
+    item.since_ms = mark->since_ms;
+    item.state = rf_protobuf_text(state);
+    Regfast__V1__MarksResponse part = REGFAST__V1__MARKS_RESPONSE__INIT;
+    part.n_marks = 1;
+    part.marks = (Regfast__V1__Mark *[]){&item};
+    rf_protobuf_add(call, &part.base);
+}
+
+void rf_grpc_marks(struct rf_rpc *call, const struct rf_service_context *context,
+                   const void *message)
+{
+    const Regfast__V1__MarksRequest *request = message;
+    struct rf_mark_query query = {.group = rf_protobuf_bytes(request->group),
+                                  .has_kind = request->kind.len > 0};
+    if ((query.has_kind &&
+         !rf_api_parse_mark_kind(call, rf_protobuf_bytes(request->kind), &query.kind)) ||
+        !rf_api_admit_list(call, context)) {
+        return;
+    }
+    const Regfast__V1__MarksResponse empty = REGFAST__V1__MARKS_RESPONSE__INIT;
+    rf_protobuf_add(call, &empty.base);
+    rf_api_visit_marks(call, context, query, add_mark, call);
 }
 
 /* ---- history ---- */

@@ -14,8 +14,9 @@ rf_handler rf_v1_groups, rf_v1_group, rf_v1_member, rf_v1_openapi;
 /* registration.c: PUT and DELETE /v1/groups/{group}/members/{id} */
 rf_handler rf_v1_registration;
 
-/* operations.c: drains, and the history of changes. rf_v1_drain handles PUT and DELETE. */
-rf_handler rf_v1_drain, rf_v1_drains, rf_v1_group_history, rf_v1_history;
+/* operations.c: marks, and the history of changes. The first four handle PUT and DELETE. */
+rf_handler rf_v1_drain, rf_v1_weight, rf_v1_pin, rf_v1_rebalancing_off;
+rf_handler rf_v1_drains, rf_v1_marks, rf_v1_group_history, rf_v1_history;
 
 /* proxy.c: for reverse proxies, as docs/guides/proxies.md uses them */
 rf_handler rf_v1_route;   /* the owner of a forwarded request's key, in headers */

@@ -6,6 +6,7 @@
 
 #include "core/base/clock.h"
 #include "net/api/find.h"
+#include "net/api/marks.h"
 #include "net/base/scan.h"
 #include "net/rpc/lease.h"
 #include "net/service/status.h"
@@ -23,10 +24,45 @@ static void write_optional(struct rf_writer *out, const char *before, const char
     }
 }
 
-/* ---- drains ---- */
+/* ---- marks ---- */
 
-static int read_drain(json_t *body, struct rf_lease_draft *draft, struct rf_error *err)
+/* The field that a kind requires beside the optional reason and force, and an example. */
+static const struct {
+    const char *field;
+    const char *example;
+} bodies[RF_MARK_KINDS_COUNT] = {
+    [RF_MARK_DRAIN] = {NULL, "{\"reason\":\"new disk\"}"},
+    [RF_MARK_WEIGHT] = {"weight", "{\"weight\":500}"},
+    [RF_MARK_PIN] = {"id", "{\"id\":\"web-1\"}"},
+    [RF_MARK_REBALANCING_OFF] = {NULL, "{\"reason\":\"cold caches\"}"},
+};
+
+/* Reads the required field, and removes it from `body`. */
+static int take_required(json_t *body, struct rf_lease_draft *draft, struct rf_error *err)
 {
+    const enum rf_mark_kind kind = draft->request.mark_kind;
+    struct rf_member *member = &draft->request.lease.member;
+    const json_t *value = json_object_get(body, bodies[kind].field);
+    const json_int_t number = json_integer_value(value);
+    int code = 0;
+    if (kind == RF_MARK_WEIGHT && json_is_integer(value) && number >= 0 && number <= UINT32_MAX) {
+        member->weight = (uint32_t)number;
+    } else if (kind == RF_MARK_PIN && json_is_string(value)) {
+        code = rf_lease_draft_copy(draft, "id", rf_slice_text(json_string_value(value)),
+                                   &member->id, err);
+    } else {
+        code = rf_error_set(err, -EINVAL, "%s is missing or invalid; expected a body such as %s",
+                            bodies[kind].field, bodies[kind].example);
+    }
+    (void)json_object_del(body, bodies[kind].field); /* fails only if it is missing */
+    return code;
+}
+
+static int read_mark(json_t *body, struct rf_lease_draft *draft, struct rf_error *err)
+{
+    if (bodies[draft->request.mark_kind].field != NULL && take_required(body, draft, err) < 0) {
+        return -EINVAL;
+    }
     const char *reason = "";
     int force = 0;
     json_error_t error;
@@ -43,35 +79,66 @@ static int read_drain(json_t *body, struct rf_lease_draft *draft, struct rf_erro
                                                    &draft->request.lease.member.output, err);
 }
 
+static int read_path(const struct rf_request *request, struct rf_lease_draft *draft,
+                     struct rf_error *err)
+{
+    struct rf_member *member = &draft->request.lease.member;
+    const enum rf_mark_kind kind = draft->request.mark_kind;
+    if (rf_lease_draft_copy(draft, "group", rf_request_param(request, "group"), &member->group,
+                            err) < 0) {
+        return -EINVAL;
+    }
+    if (kind == RF_MARK_DRAIN || kind == RF_MARK_WEIGHT) {
+        return rf_lease_draft_copy(draft, "id", rf_request_param(request, "id"), &member->id, err);
+    }
+    if (kind == RF_MARK_PIN) {
+        rf_api_draft_pin_key(draft, rf_request_param(request, "key"));
+    }
+    return 0;
+}
+
+/* Writes what a mark is about and what it says, after the opening brace. */
+static void write_mark_fields(struct rf_writer *out, const struct rf_mark *mark)
+{
+    rf_write_json(out, "{\"group\":", mark->group);
+    if (mark->id[0] != '\0') {
+        rf_write_json(out, ",\"id\":", mark->id);
+    }
+    if (mark->weight != 0) {
+        rf_write_format(out, ",\"weight\":%u", mark->weight);
+    }
+    if (mark->kind == RF_MARK_PIN) {
+        rf_write_format(out, ",\"position\":\"%016" PRIx64 "\"", mark->position);
+    }
+}
+
 static void encode_result(struct rf_rpc *call, const struct rf_lease_request *request,
                           const struct rf_write_step *step)
 {
+    const struct rf_mark mark = rf_lease_request_mark(request);
     struct rf_writer *out =
         rf_rpc_reply(call, step->code == RF_CODE_OK ? 200 : 202, "application/json");
-    rf_write_json(out, "{\"group\":", request->lease.member.group);
-    rf_write_json(out, ",\"id\":", request->lease.member.id);
-    rf_write(out, request->op == RF_LEASE_DRAIN ? ",\"drained\":true" : ",\"drained\":false");
+    write_mark_fields(out, &mark);
+    rf_write_format(out, ",\"%s\":%s", mark.kind == RF_MARK_DRAIN ? "drained" : "marked",
+                    mark.is_lifted ? "false" : "true");
     write_optional(out, ",\"message\":", step->message);
     rf_write(out, "}\n");
 }
 
-void rf_v1_drain(const struct rf_request *request)
+static void change_mark(const struct rf_request *request, enum rf_mark_kind kind)
 {
     struct rf_rpc *call = request->call;
+    const bool is_lifted = call->request.method == RF_HTTP_DELETE;
     struct rf_lease_draft draft;
-    struct rf_member *member = rf_lease_draft_init(
-        &draft, call->request.method == RF_HTTP_DELETE ? RF_LEASE_UNDRAIN : RF_LEASE_DRAIN);
+    (void)rf_api_draft_mark(&draft, is_lifted ? RF_LEASE_UNMARK : RF_LEASE_MARK, kind);
     json_t *body = NULL;
-    if (draft.request.op == RF_LEASE_DRAIN && rf_writer_size(&call->request.body) > 0 &&
-        (body = rf_request_json(request, JSON_REJECT_DUPLICATES, "{\"reason\":\"new disk\"}")) ==
-            NULL) {
+    if (!is_lifted && (bodies[kind].field != NULL || rf_writer_size(&call->request.body) > 0) &&
+        (body = rf_request_json(request, JSON_REJECT_DUPLICATES, bodies[kind].example)) == NULL) {
         return;
     }
     struct rf_error err = {0};
-    if (rf_lease_draft_copy(&draft, "group", rf_request_param(request, "group"), &member->group,
-                            &err) < 0 ||
-        rf_lease_draft_copy(&draft, "id", rf_request_param(request, "id"), &member->id, &err) < 0 ||
-        (body != NULL && read_drain(body, &draft, &err) < 0)) {
+    if (read_path(request, &draft, &err) < 0 ||
+        (body != NULL && read_mark(body, &draft, &err) < 0)) {
         rf_rpc_fail_error(call, &err);
     } else {
         rf_rpc_run_lease(call, request->context, &draft.request, encode_result);
@@ -79,25 +146,75 @@ void rf_v1_drain(const struct rf_request *request)
     json_decref(body);
 }
 
-static void write_drain(void *out, const struct rf_drain *drain)
+void rf_v1_drain(const struct rf_request *request)
+{
+    change_mark(request, RF_MARK_DRAIN);
+}
+
+void rf_v1_weight(const struct rf_request *request)
+{
+    change_mark(request, RF_MARK_WEIGHT);
+}
+
+void rf_v1_pin(const struct rf_request *request)
+{
+    change_mark(request, RF_MARK_PIN);
+}
+
+void rf_v1_rebalancing_off(const struct rf_request *request)
+{
+    change_mark(request, RF_MARK_REBALANCING_OFF);
+}
+
+/* Leaves the object open. */
+static void begin_listed_mark(struct rf_writer *out, const struct rf_mark *mark)
 {
     rf_write_comma(out);
-    rf_write_json(out, "{\"group\":", drain->group);
-    rf_write_json(out, ",\"id\":", drain->id);
-    write_optional(out, ",\"reason\":", drain->reason);
-    write_time(out, ",\"since\":", drain->since_ms);
+    write_mark_fields(out, mark);
+    write_optional(out, ",\"key\":", mark->key);
+    write_optional(out, ",\"reason\":", mark->reason);
+    write_time(out, ",\"since\":", mark->since_ms);
+}
+
+static void write_drain(void *out, const struct rf_mark *mark, const char *state)
+{
+    (void)state;
+    begin_listed_mark(out, mark);
     rf_write(out, "}");
 }
 
 void rf_v1_drains(const struct rf_request *request)
 {
-    const struct rf_service_context *context = request->context;
-    if (!rf_api_admit_list(request->call, context)) {
+    if (!rf_api_admit_list(request->call, request->context)) {
         return;
     }
     struct rf_writer *out = rf_request_reply_json(request);
     rf_write(out, "{\"drains\":[");
-    rf_visit_readable_drains(context, request->call->token, write_drain, out);
+    rf_api_visit_marks(request->call, request->context,
+                       (struct rf_mark_query){.has_kind = true, .kind = RF_MARK_DRAIN}, write_drain,
+                       out);
+    rf_write(out, "]}\n");
+}
+
+static void write_mark(void *out, const struct rf_mark *mark, const char *state)
+{
+    begin_listed_mark(out, mark);
+    rf_write_format(out, ",\"kind\":\"%s\",\"state\":\"%s\"}", rf_mark_kind_names[mark->kind],
+                    state);
+}
+
+void rf_v1_marks(const struct rf_request *request)
+{
+    struct rf_mark_query query = {.group = rf_request_query(request, "group"),
+                                  .has_kind = rf_request_has_query(request, "kind")};
+    if ((query.has_kind &&
+         !rf_api_parse_mark_kind(request->call, rf_request_query(request, "kind"), &query.kind)) ||
+        !rf_api_admit_list(request->call, request->context)) {
+        return;
+    }
+    struct rf_writer *out = rf_request_reply_json(request);
+    rf_write(out, "{\"marks\":[");
+    rf_api_visit_marks(request->call, request->context, query, write_mark, out);
     rf_write(out, "]}\n");
 }
 

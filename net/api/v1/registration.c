@@ -205,7 +205,7 @@ static void encode(struct rf_rpc *call, const struct rf_lease_request *request,
     rf_write_json(out, "{\"group\":", member->group);
     rf_write_json(out, ",\"id\":", member->id);
     rf_write_format(out, ",\"instance\":%" PRIu64 ",\"ttl\":%u", step->instance, step->ttl_s);
-    if (step->code != RF_CODE_OK) {
+    if (step->message != NULL) {
         rf_write_json(out, ",\"message\":", step->message);
     }
     rf_write(out, "}\n");

@@ -37,7 +37,7 @@ static size_t encode(uint8_t *out, enum rf_wire_op op, uint32_t request_id,
         .result = results[step->code],
         .instance = step->instance,
         .ttl_s = (uint16_t)step->ttl_s,
-        .message = rf_slice_text(step->code == RF_CODE_OK ? "" : step->message),
+        .message = rf_slice_text(step->message != NULL ? step->message : ""),
     };
     return rf_wire_lease_reply_encode(out, op, request_id, &reply);
 }

@@ -238,7 +238,7 @@ static int check_target(const struct rf_lease_request *request, struct rf_error 
 
 static enum rf_access access_of(const struct rf_lease_request *request)
 {
-    return rf_lease_op_is_drain(request->op) ? RF_ACCESS_OPERATE : RF_ACCESS_REGISTER;
+    return rf_lease_op_is_mark(request->op) ? RF_ACCESS_OPERATE : RF_ACCESS_REGISTER;
 }
 
 /* Returns the link to the member's held lease, or else the end of the connection's list. *ret_index
@@ -403,6 +403,10 @@ static struct rf_write_step result_of(const struct rf_pending_write *pending)
     } else if (!result->is_confirmed) {
         step = ended(RF_CODE_UNCONFIRMED, "stored, but not confirmed by a majority of the "
                                           "registries; send it to the next registry too");
+    } else if (pending->reweighted_instance != 0 &&
+               pending->reweighted_instance != result->instance) {
+        step.message = "this has replaced the running instance at the same address, and needs its "
+                       "own renewals; to change only the weight, use regfast weight";
     }
     const bool is_delete = pending->request.op == RF_LEASE_DELETE;
     step.instance = is_delete ? pending->request.lease.member.instance : result->instance;
@@ -427,7 +431,7 @@ struct rf_write_step rf_service_step_lease(const struct rf_service_context *cont
         return waiting(deadline_ns);
     }
     /* A renewal is cancelled when its client crashes, which the held lease must still report. */
-    if (step.code != RF_CODE_CANCELLED && !rf_lease_op_is_drain(pending->request.op)) {
+    if (step.code != RF_CODE_CANCELLED && !rf_lease_op_is_mark(pending->request.op)) {
         step.is_held = update_held(pending, step.code, context->now_ns);
     }
     if (pending->request.op == RF_LEASE_PUT) {

@@ -39,7 +39,7 @@ struct rf_write_step {
     bool is_held;     /* the connection holds the lease, and stays open for at least `ttl_s` */
     uint64_t wake_ns; /* unless ended: the latest time for the next step */
     enum rf_code code;
-    const char *message; /* unless the code is RF_CODE_OK; valid until rf_service_end_write */
+    const char *message; /* with RF_CODE_OK advice or NULL; valid until rf_service_end_write */
     uint64_t instance;   /* of the stored lease; 0: none */
     uint32_t ttl_s;      /* of the stored lease; 0: none */
 };
@@ -79,7 +79,7 @@ bool rf_service_renew_lease(const struct rf_service_context *context,
                             const struct rf_lease_request *request, struct rf_write_step *ret_step);
 
 /*
- * Authorizes, validates, copies and stages a PUT, DELETE, DRAIN or UNDRAIN.
+ * Authorizes, validates, copies and stages a PUT, DELETE, MARK or UNMARK.
  * Ownership: the caller ends *ret_pending with rf_service_end_write.
  * Errors:    those of rf_authorize; -EINVAL; -ENOMEM memory is exhausted, or too many writes
  *            are pending; RF_ELIMIT the connection holds too many leases.

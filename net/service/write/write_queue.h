@@ -84,6 +84,7 @@ struct rf_pending_write {
     /* Zeroed on submission. The consumer sets them. */
     struct rf_error result; /* code 0: success */
     struct rf_lease_result lease_result;
+    uint64_t reweighted_instance; /* of a PUT: listed at its address with another weight; or 0 */
     /* Of a held PUT. Both may be NULL, and are released with the write. */
     struct rf_delegation *delegation;
     const struct rf_lease *stored; /* the lease table's record (core/value/record.h) */
@@ -116,7 +117,7 @@ struct rf_pending_write {
 struct rf_write_queue {
     int wake_fd;        /* a non-blocking eventfd, signalled when writes are submitted */
     bool allows_local;  /* every writer gets rf_lease_request.allows_local */
-    bool is_admin_only; /* leases are not allowed, and drains only on the admin socket */
+    bool is_admin_only; /* leases are not allowed, and marks only on the admin socket */
     _Atomic(struct rf_pending_write *) newest;
     atomic_size_t pending_size;
     struct rf_renewals renewals;

@@ -28,7 +28,8 @@ static const char *const directories[RF_ETCD_KINDS_COUNT] = {
     [RF_ETCD_CHECK] = "checks",       [RF_ETCD_ENDED] = "ended",
     [RF_ETCD_SEAL] = "seals",         [RF_ETCD_STANDBY] = "standbys",
     [RF_ETCD_VOTES] = "votes",        [RF_ETCD_REGISTRY] = "registries",
-    [RF_ETCD_SEQUENCE] = "sequences",
+    [RF_ETCD_SEQUENCE] = "sequences", [RF_ETCD_WEIGHT] = "weights",
+    [RF_ETCD_PIN] = "pins",           [RF_ETCD_REBALANCING] = "rebalancing",
 };
 
 struct rf_slice rf_etcd_key_format(const char *prefix, enum rf_etcd_kind kind, const char *group,
@@ -97,6 +98,18 @@ static bool take_group(struct rf_slice *rest, char ret_group[RF_NAME_SIZE_MAX + 
     return is_name(ret_group, size);
 }
 
+static int check_subject(const struct rf_etcd_name *name, struct rf_error *err)
+{
+    if (!rf_etcd_kind_is_mark(name->kind)) {
+        return 0;
+    }
+    struct rf_mark mark = {.kind = (enum rf_mark_kind)(name->kind - RF_ETCD_DRAIN)};
+    if (!rf_mark_set_subject(&mark, name->id)) {
+        return rf_error_set(err, -EINVAL, "not the key of a mark; only registries may write it");
+    }
+    return 0;
+}
+
 int rf_etcd_key_parse(const char *prefix, struct rf_slice key, struct rf_etcd_name *ret_name,
                       struct rf_error *err)
 {
@@ -120,7 +133,7 @@ int rf_etcd_key_parse(const char *prefix, struct rf_slice key, struct rf_etcd_na
         memcpy(ret_name->id, key.data, key.size);
         ret_name->id[key.size] = '\0';
         if (is_name(ret_name->id, key.size)) {
-            return 0;
+            return check_subject(ret_name, err);
         }
     }
     return rf_error_set(err, -EINVAL, "expected GROUP/ID, with an id of 1..%d printable bytes",
@@ -137,6 +150,7 @@ int rf_etcd_key_parse(const char *prefix, struct rf_slice key, struct rf_etcd_na
 #define REASON(field)                                                \
     FIELD("reason", field, ENUM, .max = RF_MEMBER_REASONS_COUNT - 1, \
           .names = rf_member_reason_names)
+#define MARK_FIELDS FIELD("reason", mark.reason, TEXT), FIELD("since_ms", mark.since_ms, TIME)
 
 /* The scalar JSON fields of each kind. A member and a standby also have the stored fields of
  * rf_lease_fields. A field that is 0, false or NULL is not written. Unknown fields are ignored. */
@@ -152,10 +166,17 @@ static const struct rf_field *const fields_of[RF_ETCD_KINDS_COUNT] = {
         REASON(lease.member.reason),
         FIELD("since_ms", lease.member.since_ms, TIME),
         {0}},
-    [RF_ETCD_DRAIN] = (const struct rf_field[]){
-        FIELD("reason", mark.reason, TEXT),
-        FIELD("since_ms", mark.since_ms, TIME),
+    [RF_ETCD_DRAIN] = (const struct rf_field[]){MARK_FIELDS, {0}},
+    [RF_ETCD_WEIGHT] = (const struct rf_field[]){
+        FIELD("weight", mark.weight, U32),
+        MARK_FIELDS,
         {0}},
+    [RF_ETCD_PIN] = (const struct rf_field[]){
+        FIELD("id", mark.id, TEXT),
+        FIELD("key", mark.key, TEXT),
+        MARK_FIELDS,
+        {0}},
+    [RF_ETCD_REBALANCING] = (const struct rf_field[]){MARK_FIELDS, {0}},
     [RF_ETCD_CHECK] = (const struct rf_field[]){
         FIELD("instance", verdict.instance, U64),
         FIELD("unhealthy", verdict.is_unhealthy, FLAG),
@@ -198,6 +219,9 @@ static const struct rf_field tombstone_fields[] = {
  * are left to format_member and parse_member. */
 static bool is_plain(const struct rf_field *field)
 {
+    if ((field->uses & RF_FIELD_STORED) == 0) {
+        return true; /* not a row of rf_lease_fields */
+    }
     return field->type != RF_FIELD_META && strcmp(field->name, "addr") != 0 &&
            strcmp(field->name, "weight") != 0 && strcmp(field->name, "has_weight") != 0;
 }
@@ -607,6 +631,13 @@ static int parse_other(const json_t *root, enum rf_etcd_kind kind, union rf_etcd
         return parse_votes(root, &value->votes, items, err);
     case RF_ETCD_SEAL:
         return parse_seal(root, &value->seal, err);
+    case RF_ETCD_WEIGHT:
+        if (value->mark.weight == 0 || value->mark.weight > RF_REPLICAS_MAX) {
+            return rf_error_set(err, -EINVAL, "field weight: expected 1..%d", RF_REPLICAS_MAX);
+        }
+        return 0;
+    case RF_ETCD_PIN:
+        return value->mark.id != NULL ? 0 : rf_error_set(err, -EINVAL, "field id is missing");
     default:
         return 0;
     }

@@ -25,12 +25,16 @@ enum {
 };
 
 enum rf_etcd_kind {
-    /* These three kinds decide which member owns a lookup key. They are "sealed": after a change to
+    /* These kinds decide which member owns a lookup key. They are "sealed": after a change to
      * them, a registry writes a new "seal", the etcd key that holds the group's fencing token
      * (seals.h). */
     RF_ETCD_MEMBER, /* "members" */
-    RF_ETCD_DRAIN,  /* "drains" */
-    RF_ETCD_CHECK,  /* "checks": a member's health, as the registries have checked it */
+    /* One for each enum rf_mark_kind, in its order. The id of such a key is the mark's subject. */
+    RF_ETCD_DRAIN,       /* "drains" */
+    RF_ETCD_WEIGHT,      /* "weights" */
+    RF_ETCD_PIN,         /* "pins" */
+    RF_ETCD_REBALANCING, /* "rebalancing" */
+    RF_ETCD_CHECK,       /* "checks": a member's health, as the registries have checked it */
     /* The remaining kinds are not sealed. */
     RF_ETCD_STANDBY,  /* "standbys": the instance that takes over when the member ends */
     RF_ETCD_ENDED,    /* "ended": the tombstones of the member's instances */
@@ -47,13 +51,23 @@ static inline bool rf_etcd_kind_is_sealed(enum rf_etcd_kind kind)
     return kind <= RF_ETCD_CHECK;
 }
 
+static inline enum rf_etcd_kind rf_etcd_kind_of_mark(enum rf_mark_kind kind)
+{
+    return (enum rf_etcd_kind)(RF_ETCD_DRAIN + (int)kind);
+}
+
+static inline bool rf_etcd_kind_is_mark(enum rf_etcd_kind kind)
+{
+    return kind >= RF_ETCD_DRAIN && kind <= RF_ETCD_REBALANCING;
+}
+
 struct rf_etcd_name {
     enum rf_etcd_kind kind;
     char group[RF_NAME_SIZE_MAX + 1];
     char id[RF_NAME_SIZE_MAX + 1];
 };
 
-/* Identifies the contents of a group's "members", "drains" and "checks" keys. It is the sum of one
+/* Identifies the contents of a group's sealed keys. It is the sum of one
  * hash for each key, or 0 if the group has no such keys. */
 typedef unsigned __int128 rf_etcd_digest;
 
@@ -66,11 +80,6 @@ struct rf_etcd_tombstone {
 };
 
 /* The values of the kinds. A key with an `instance` is ignored unless that is the listed one. */
-
-struct rf_etcd_mark {
-    const char *reason; /* optional */
-    uint64_t since_ms;
-};
 
 /* A member's health. The fields have the meanings of those in struct rf_member. */
 struct rf_etcd_verdict {
@@ -119,7 +128,7 @@ union rf_etcd_value {
      * service wrote the key, `instance` and `ttl_s` are 0, and there is no `check`. */
     struct rf_lease lease;
     struct rf_etcd_service service; /* RF_ETCD_MEMBER under a prefix of -etcd-import */
-    struct rf_etcd_mark mark;       /* RF_ETCD_DRAIN */
+    struct rf_mark mark;            /* without what its key says: see rf_etcd_mark_of */
     struct rf_etcd_verdict verdict; /* RF_ETCD_CHECK */
     struct rf_etcd_ended ended;
     struct rf_etcd_sequence sequence;

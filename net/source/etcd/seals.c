@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * seals.c - matches the versions of each group with its seals. A "version" is the state of a
- * group's etcd keys at one revision, and its "digest" is a hash of its members, drain marks and
+ * group's etcd keys at one revision, and its "digest" is a hash of its members, marks and
  * check results. A "seal" is an etcd key that binds a fencing token to one digest. A "candidate" is
  * a recent version that the next seal may match. See seals.h.
  */
@@ -280,7 +280,7 @@ static void free_group(struct group *group)
 }
 
 /* Whether the keys describe an empty group that needs no new seal. An empty group has no members,
- * drain marks or check results, so its digest is 0. Its last seal stays in etcd. */
+ * marks or check results, so its digest is 0. Its last seal stays in etcd. */
 static bool is_blank(const struct rf_etcd_keys *keys)
 {
     const struct rf_etcd_entry *seal = rf_etcd_keys_find(keys, RF_ETCD_SEAL, "");
@@ -521,17 +521,18 @@ static void report_all_members(const struct group *group, const char *placement,
     }
 }
 
-static void report_drains(const struct rf_tree *before, const struct rf_tree *after,
-                          struct rf_group_builder *report)
+/* `before` is NULL for a report of the whole group. */
+static void report_marks(const struct rf_etcd_keys *before, const struct rf_etcd_keys *after,
+                         struct rf_group_builder *report)
 {
-    for (struct rf_tree_diff diff = rf_tree_compare(before, after); rf_tree_diff_next(&diff);) {
-        const struct rf_etcd_entry *entry = diff.after != NULL ? diff.after : diff.before;
-        struct rf_drain drain = {.id = entry->id, .is_lifted = !rf_etcd_entry_is_valid(diff.after)};
-        if (!drain.is_lifted) {
-            drain.reason = entry->value->mark.reason;
-            drain.since_ms = entry->value->mark.since_ms;
+    for (int kind = RF_ETCD_DRAIN; kind < RF_ETCD_DRAIN + RF_MARK_KINDS_COUNT; kind++) {
+        struct rf_tree_diff diff =
+            rf_tree_compare(before != NULL ? before->trees[kind] : NULL, after->trees[kind]);
+        while (rf_tree_diff_next(&diff)) {
+            struct rf_mark mark = rf_etcd_mark_of(diff.after != NULL ? diff.after : diff.before);
+            mark.is_lifted |= diff.after == NULL;
+            rf_group_builder_mark(report, &mark);
         }
-        rf_group_builder_drain(report, &drain);
     }
 }
 
@@ -568,8 +569,7 @@ static bool send_report(struct group *group, const struct rf_etcd_keys *before)
     } else {
         report_all_members(group, placement, &report);
     }
-    report_drains(is_difference ? before->trees[RF_ETCD_DRAIN] : NULL,
-                  group->published.trees[RF_ETCD_DRAIN], &report);
+    report_marks(is_difference ? before : NULL, &group->published, &report);
     const bool is_sent = !report.has_failed && config->publish(config->context, &report.group);
     rf_group_builder_fini(&report);
     rf_map_fini(&group->changed);

@@ -118,6 +118,16 @@ struct rf_member rf_etcd_member_of(const struct rf_etcd_keys *keys,
     return member;
 }
 
+struct rf_mark rf_etcd_mark_of(const struct rf_etcd_entry *entry)
+{
+    struct rf_mark mark =
+        entry->value != NULL ? entry->value->mark : (struct rf_mark){.id = "", .is_lifted = true};
+    mark.kind = (enum rf_mark_kind)(entry->kind - RF_ETCD_DRAIN);
+    mark.group = entry->group;
+    (void)rf_mark_set_subject(&mark, entry->id); /* rf_etcd_key_parse has checked it */
+    return mark;
+}
+
 bool rf_etcd_member_is_ready(const struct rf_member *member)
 {
     return !member->is_unhealthy || member->failure != RF_FAILURE_NEVER_PASSED;

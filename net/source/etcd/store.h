@@ -104,6 +104,9 @@ const struct rf_etcd_entry *rf_etcd_keys_find(const struct rf_etcd_keys *keys,
 struct rf_member rf_etcd_member_of(const struct rf_etcd_keys *keys,
                                    const struct rf_etcd_entry *entry);
 
+/* Returns the mark of a key that holds one. It is lifted if the value is malformed. */
+struct rf_mark rf_etcd_mark_of(const struct rf_etcd_entry *entry);
+
 /* A member is ready if it has no check, or has ever passed its check. `entry` may be NULL. */
 bool rf_etcd_member_is_ready(const struct rf_member *member);
 bool rf_etcd_entry_is_ready(const struct rf_etcd_keys *keys, const struct rf_etcd_entry *entry);

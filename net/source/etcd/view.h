@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * view.h - what the etcd thread offers to the code that writes leases, drain marks and check
+ * view.h - what the etcd thread offers to the code that writes leases, marks and check
  * results.
  */
 #ifndef RF_NET_SOURCE_ETCD_VIEW_H

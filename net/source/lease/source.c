@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * source.c - reports the contents of the lease state machine (core/lease/leases.h) to the
- * reconciler: the members, the "drain marks" that take members out of their rings, and the
+ * reconciler: the members, the operators' marks, and the
  * "freshness", which says whether the members are current or stale (core/catalog/freshness.h). "The
  * lock" is the mutex that guards the state machine.
  */
@@ -43,14 +43,14 @@ struct rf_lease_source {
     atomic_bool is_restored; /* the published catalog has the members from the snapshot file */
 
     struct rf_lease_backend embedded;
-    struct rf_lease_drains drains;
+    struct rf_lease_marks marks;
 
     /* Only the reconciler thread uses the other fields. */
-    /* The version of the drain mark that was last reported to the reconciler. Marks with a higher
+    /* The version of the mark that was last reported to the reconciler. Marks with a higher
      * version are still to be reported. */
     uint64_t drains_version;
-    struct rf_drain drain; /* the mark last reported; its strings are in `drain_texts` */
-    char drain_texts[3 * (RF_NAME_SIZE_MAX + 1)];
+    struct rf_mark mark; /* the mark last reported; its strings are in `mark_texts` */
+    char mark_texts[RF_MARK_TEXTS_SIZE];
     unsigned panic_threshold; /* as last reported */
     struct rf_gossip_source *gossip;
     uint64_t gossip_version;
@@ -152,28 +152,25 @@ static bool take_threshold(struct rf_lease_source *self, const struct rf_leases_
     return true;
 }
 
-static bool copy_drain(void *context, const struct rf_drain_record *record)
+static bool copy_mark(void *context, const struct rf_mark_record *record)
 {
     struct rf_lease_source *self = context;
-    char *at = self->drain_texts;
-    self->drain = record->drain;
-    self->drain.group = rf_text_put(&at, record->drain.group);
-    self->drain.id = rf_text_put(&at, record->drain.id);
-    self->drain.reason = rf_text_put(&at, record->drain.reason);
+    char *at = self->mark_texts;
+    self->mark = rf_mark_put(&at, &record->mark);
     return false;
 }
 
-/* Sets *ret_event to the next changed drain mark, or returns false if there is none. Drain marks
+/* Sets *ret_event to the next changed mark, or returns false if there is none. marks
  * are reported before members, so that a drained member never enters the ring. */
-static bool take_drain(struct rf_lease_source *self, const struct rf_leases *leases,
-                       struct rf_source_event *ret_event)
+static bool take_mark(struct rf_lease_source *self, const struct rf_leases *leases,
+                      struct rf_source_event *ret_event)
 {
-    self->drain.id = NULL;
-    rf_leases_visit_drains(leases, &self->drains_version, copy_drain, self);
-    if (self->drain.id != NULL) {
-        *ret_event = (struct rf_source_event){.kind = RF_SOURCE_DRAIN, .drain = self->drain};
+    self->mark.id = NULL;
+    rf_leases_visit_marks(leases, &self->drains_version, copy_mark, self);
+    if (self->mark.id != NULL) {
+        *ret_event = (struct rf_source_event){.kind = RF_SOURCE_MARK, .mark = self->mark};
     }
-    return self->drain.id != NULL;
+    return self->mark.id != NULL;
 }
 
 /* Sets *ret_event to the next batch of changed members. Returns false if no member has changed. */
@@ -208,7 +205,7 @@ static int next(struct rf_source *interface, struct rf_source_event *ret_event)
     follow_gossip(self, leases);
     const struct rf_leases_status status = rf_leases_status(leases);
     self->is_idle = !take_threshold(self, &status, ret_event) &&
-                    !take_drain(self, leases, ret_event) && !take_changes(self, leases, ret_event);
+                    !take_mark(self, leases, ret_event) && !take_changes(self, leases, ret_event);
     rf_lease_unlock(&self->shared);
     /* A change toward stale is reported at once. A change toward current is reported only after all
      * pending events, so that a catalog is not called current while it still lacks members. */
@@ -258,7 +255,7 @@ static uint64_t published(struct rf_source *interface, const struct rf_catalog *
     (void)is_complete;
     struct rf_leases *leases = rf_lease_lock(&self->shared);
     rf_leases_set_digest(leases, catalog->digest);
-    rf_lease_drains_tick(&self->drains, catalog);
+    rf_lease_marks_tick(&self->marks, catalog);
     const struct rf_leases_status status = rf_leases_status(leases);
     rf_lease_unlock(&self->shared);
     if (rf_freshness_is_equal(catalog->freshness,
@@ -429,16 +426,16 @@ static int init(struct rf_lease_source *self, struct rf_error *err)
     self->embedded = rf_lease_embedded_backend();
     rf_lease_add_backend(&self->shared, &self->embedded);
     self->shared.probes = &self->checks.probes;
-    self->shared.drains = &self->drains;
+    self->shared.marks = &self->marks;
     self->freshness = rf_freshness_of(RF_CLUSTER_UNAVAILABLE);
-    self->drains.shared = &self->shared;
+    self->marks.shared = &self->shared;
     if (config->cluster_size != 0) {
         code = rf_leases_set_size(self->shared.leases, config->cluster_size, err);
         if (code < 0) {
             return code;
         }
     }
-    return rf_lease_drains_open(&self->drains, config->data_dir_fd, err);
+    return rf_lease_marks_open(&self->marks, config->data_dir_fd, err);
 }
 
 int rf_lease_source_new(const struct rf_lease_source_config *config,
@@ -509,7 +506,7 @@ void rf_lease_source_free(struct rf_lease_source *source)
     if (source == NULL) {
         return;
     }
-    rf_log_file_close(source->drains.file);
+    rf_log_file_close(source->marks.file);
     rf_checks_fini(&source->checks);
     rf_ring_snapshot_close(&source->snapshot);
     rf_peer_streams_free(source->streams);

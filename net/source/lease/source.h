@@ -37,7 +37,7 @@ struct rf_lease_source_config {
 struct rf_lease_source;
 
 /*
- * Creates the source, and loads the saved members and drain marks from the data directory.
+ * Creates the source, and loads the saved members and marks from the data directory.
  * Ownership: the caller frees *ret_source with rf_lease_source_free.
  * Errors: -ENOMEM, -EMFILE, -EAGAIN; -ELIBACC if leases are allowed and libcurl cannot be loaded;
  * -EINVAL if `cluster_size` exceeds RF_LEASES_SIZE_MAX.

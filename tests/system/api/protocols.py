@@ -176,6 +176,10 @@ def writes(group, member):
 
 def operations(group, member):
     """The last one undrains the member."""
+    for path, body in ((f"members/{member}/weight", b'{"weight": 500, "force": true}'),
+                       ("pins/alice", b'{"id": "%s", "force": true}' % member.encode()), ("rebalancing-off", b'{"force": true}')):
+        yield from over_http(("PUT", f"/v1/groups/{group}/{path}", body), ("DELETE", f"/v1/groups/{group}/{path}"))
+    yield from over_grpc({V1 + "SetMark": proto(group, "drain", member), V1 + "LiftMark": proto(group, "weight", member)})
     path = f"/v1/groups/{group}/members/{member}/drain"
     yield from over_http(("PUT", path, b"{}"), ("DELETE", path))
     yield from over_grpc({V1 + "Drain": proto(group, member), V1 + "Undrain": proto(group, member)})
@@ -183,8 +187,8 @@ def operations(group, member):
 
 def lists():
     yield from over_http(("GET", "/v1/groups"), ("GET", "/v1/sd/prometheus"), ("GET", "/v1/sd/prometheus?group="),
-                         ("GET", "/v1/sd/traefik"), ("GET", "/v1/history"), ("GET", "/v1/drains"))
-    yield from over_grpc({V1 + "Drains": b""})
+                         ("GET", "/v1/sd/traefik"), ("GET", "/v1/history"), ("GET", "/v1/drains"), ("GET", "/v1/marks"))
+    yield from over_grpc({V1 + "Drains": b"", V1 + "Marks": b""})
     yield from over_binary((GROUPS, b"\0"))
 
 

@@ -27,13 +27,13 @@ static Etcd__Compare compare_revision(struct rf_slice key, Etcd__Compare__Result
     return compare;
 }
 
-/* Builds a condition for the transaction: none of the group's drain marks was written after the
- * revision that this registry's copy of the keys has reached. */
-static Etcd__Compare compare_marks(const struct rf_etcd_view *view, const char *group,
+/* Builds a condition for the transaction: none of the group's marks of one kind was written after
+ * the revision that this registry's copy of the keys has reached. */
+static Etcd__Compare compare_marks(const struct rf_etcd_view *view, const struct rf_etcd_plan *plan,
                                    char keys[2][RF_ETCD_KEY_SIZE])
 {
     const struct rf_slice start =
-        rf_etcd_key_format(view->prefix, RF_ETCD_DRAIN, group, "", keys[0]);
+        rf_etcd_key_format(view->prefix, plan->marks_kind, plan->group, "", keys[0]);
     memcpy(keys[1], start.data, start.size);
     keys[1][start.size - 1]++;
     Etcd__Compare compare = compare_revision(start, ETCD__COMPARE__RESULT__LESS,
@@ -97,7 +97,7 @@ void rf_etcd_commit(const struct rf_etcd_view *view, const struct rf_etcd_plan *
     char range[2][RF_ETCD_KEY_SIZE];
     Etcd__Compare marks;
     if (plan->reads_all_marks) {
-        marks = compare_marks(view, plan->group, range);
+        marks = compare_marks(view, plan, range);
         compares[request.n_compare++] = &marks;
     }
     rf_etcd_batcher_add(batcher, &request, subject, callback, context);

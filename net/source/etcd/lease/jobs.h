@@ -31,7 +31,7 @@ enum rf_etcd_task {
     RF_ETCD_TASK_RECORD,
     /* Creates or renews the etcd key which announces that this registry runs health checks. */
     RF_ETCD_TASK_PRESENCE,
-    /* Renews the etcd lease of a drain mark. */
+    /* Renews the etcd lease of a mark. */
     RF_ETCD_TASK_MARK,
 };
 
@@ -48,7 +48,7 @@ enum rf_etcd_job_state {
 struct rf_etcd_job {
     enum rf_etcd_task task;
     /* The write to perform. If `task` is RF_ETCD_TASK_ORDER, this is the client's whole request.
-     * For the other tasks, only the member's `group` and `id` are set. */
+     * For the other tasks, only `mark_kind` and the member's `group` and `id` are set. */
     struct rf_lease_order order;
     /* Why the catalog would not accept the member, or code 0. It applies only if the write adds the
      * member, or changes its weight or placement. */

@@ -206,25 +206,33 @@ static bool exceeds(const struct rf_etcd_leases *self, const struct rf_etcd_plan
            self->table.keys_counts[kind] >= count_max;
 }
 
-static bool is_marked(const void *store, const char *group, const char *id)
+static bool is_marked(const void *store, const struct rf_mark *named)
 {
-    return rf_etcd_store_find(store, RF_ETCD_DRAIN, group, id) != NULL;
+    char buffer[RF_PIN_DIGITS + 1];
+    return rf_etcd_store_find(store, rf_etcd_kind_of_mark(named->kind), named->group,
+                              rf_mark_subject(named, buffer)) != NULL;
 }
 
-static int plan_drain(struct rf_etcd_leases *self, struct rf_etcd_job *job,
-                      struct rf_etcd_plan *plan)
+static int plan_mark(struct rf_etcd_leases *self, struct rf_etcd_job *job,
+                     struct rf_etcd_plan *plan)
 {
     const struct rf_lease_request *request = &job->order.request;
-    rf_etcd_plan_drain(plan, request);
-    if (exceeds(self, plan, RF_ETCD_DRAIN, RF_DRAINS_MAX)) {
-        return rf_lease_fail_drains(&job->outcome);
+    const struct rf_mark mark = rf_lease_request_mark(request);
+    const enum rf_etcd_kind kind = rf_etcd_kind_of_mark(mark.kind);
+    const struct rf_etcd_group *group = rf_etcd_store_group(plan->store, mark.group);
+    rf_etcd_plan_mark(plan, request);
+    if (plan->steps[kind].action == RF_ETCD_PUT && plan->steps[kind].before == NULL &&
+        rf_lease_check_new_mark(&mark, self->table.keys_counts[kind],
+                                group != NULL ? rf_tree_count(group->keys.trees[kind]) : 0,
+                                &job->outcome) < 0) {
+        return RF_ELIMIT;
     }
     if (request->is_forced || job->result.is_changed) {
         return 0;
     }
-    const int code = rf_lease_drains_check(rf_catalog_of(rf_reader_enter(&self->reader)),
-                                           &(struct rf_drain_marks){is_marked, plan->store},
-                                           request, &job->outcome);
+    const int code =
+        rf_lease_marks_check(rf_catalog_of(rf_reader_enter(&self->reader)),
+                             &(struct rf_mark_store){is_marked, plan->store}, &mark, &job->outcome);
     rf_reader_leave(&self->reader);
     return code;
 }
@@ -245,7 +253,7 @@ static int plan_order(struct rf_etcd_leases *self, struct rf_etcd_job *job,
         rf_etcd_plan_refused(plan, request, received_sequence(self, request, false));
         return 0;
     default:
-        return plan_drain(self, job, plan);
+        return plan_mark(self, job, plan);
     }
 }
 
@@ -258,7 +266,7 @@ static int plan_job(struct rf_etcd_jobs *jobs, struct rf_etcd_job *job, struct r
     if (job->task == RF_ETCD_TASK_PRESENCE) {
         rf_etcd_plan_keep_alive(plan, RF_ETCD_REGISTRY, PRESENCE_TTL_S);
     } else if (job->task == RF_ETCD_TASK_MARK) {
-        rf_etcd_plan_keep_alive(plan, RF_ETCD_DRAIN, 0);
+        rf_etcd_plan_keep_alive(plan, rf_etcd_kind_of_mark(job->order.request.mark_kind), 0);
     } else {
         lock(self);
         const struct rf_etcd_record *record =
@@ -313,21 +321,26 @@ static void finish_job(struct rf_etcd_jobs *jobs, struct rf_etcd_job *job)
 
 /* ---- the writer ---- */
 
-/* Returns false if out of memory. */
-static bool add_job(struct rf_etcd_leases *self, enum rf_etcd_task task, const char *group,
-                    const char *id)
+/* `request` only names a key. Returns false if out of memory. */
+static bool add_job(struct rf_etcd_leases *self, enum rf_etcd_task task,
+                    struct rf_lease_request request)
 {
-    struct rf_etcd_job *job = rf_etcd_job_new(
-        task, &(struct rf_lease_order){.request.lease.member = {.group = group, .id = id}});
+    const struct rf_member *named = &request.lease.member;
+    struct rf_etcd_job *job = rf_etcd_job_new(task, &(struct rf_lease_order){.request = request});
     if (job != NULL) {
-        rf_etcd_jobs_add(&self->jobs, job, rf_map_hash(self->hash_seed, id, group));
+        rf_etcd_jobs_add(&self->jobs, job, rf_map_hash(self->hash_seed, named->id, named->group));
     }
     return job != NULL;
 }
 
+static struct rf_lease_request naming(const char *group, const char *id)
+{
+    return (struct rf_lease_request){.lease.member = {.group = group, .id = id}};
+}
+
 /* Moves the submitted jobs to `self->jobs`. The caller holds the lock.
  *
- * Jobs with the same hash run one at a time. All drain requests for a group get the same hash.
+ * Jobs with the same hash run one at a time. All changes of a group's marks get the same hash.
  * Otherwise two concurrent drains could each see the other's member still in the ring, and together
  * leave the ring empty. */
 static void take_submitted(struct rf_etcd_leases *self)
@@ -335,7 +348,7 @@ static void take_submitted(struct rf_etcd_leases *self)
     struct rf_etcd_job *job;
     while ((job = RF_LIST_POP(&self->submitted, struct rf_etcd_job, link)) != NULL) {
         const struct rf_member *member = &job->order.request.lease.member;
-        const char *id = rf_lease_op_is_drain(job->order.request.op) ? "" : member->id;
+        const char *id = rf_lease_op_is_mark(job->order.request.op) ? "" : member->id;
         rf_etcd_jobs_add(&self->jobs, job, rf_map_hash(self->hash_seed, id, member->group));
     }
 }
@@ -348,12 +361,12 @@ static uint64_t add_own_jobs(struct rf_etcd_leases *self, uint64_t now_ns)
     const bool has_checks = rf_etcd_table_first(table, RF_ETCD_CHECKED) != NULL;
     if (has_checks && now_ns >= self->presence_ns) {
         self->presence_ns = now_ns + PRESENCE_INTERVAL_MS * RF_MS;
-        (void)add_job(self, RF_ETCD_TASK_PRESENCE, RF_ETCD_CHECKERS, table->registry);
+        (void)add_job(self, RF_ETCD_TASK_PRESENCE, naming(RF_ETCD_CHECKERS, table->registry));
     }
     struct rf_etcd_record *record;
     while (now_ns >= self->records_ns && self->record_jobs_count < RECORD_JOBS_MAX &&
            (record = rf_etcd_table_first(table, RF_ETCD_DUE)) != NULL &&
-           add_job(self, RF_ETCD_TASK_RECORD, record->group, record->id)) {
+           add_job(self, RF_ETCD_TASK_RECORD, naming(record->group, record->id))) {
         rf_etcd_table_queue(table, record, RF_ETCD_DUE, false);
         self->record_jobs_count++;
     }
@@ -361,15 +374,28 @@ static uint64_t add_own_jobs(struct rf_etcd_leases *self, uint64_t now_ns)
                       self->records_ns > now_ns ? self->records_ns : UINT64_MAX);
 }
 
-/* Renews the etcd lease of each drain mark whose member exists. If the member is absent, its drain
- * mark is left to expire. */
+/* Renews the etcd lease of a mark if its member exists, or for a mark of the group any member.
+ * Otherwise the mark is left to expire. */
+static void prolong_mark(struct rf_etcd_leases *self, const struct rf_etcd_keys *keys,
+                         const struct rf_etcd_entry *entry)
+{
+    const struct rf_mark mark = rf_etcd_mark_of(entry);
+    if (mark.kind == RF_MARK_REBALANCING_OFF
+            ? rf_tree_count(keys->trees[RF_ETCD_MEMBER]) > 0
+            : rf_etcd_keys_find(keys, RF_ETCD_MEMBER, mark.id) != NULL) {
+        struct rf_lease_request request = naming(entry->group, entry->id);
+        request.mark_kind = mark.kind;
+        /* If memory is short, the next attempt is in an hour. */
+        (void)add_job(self, RF_ETCD_TASK_MARK, request);
+    }
+}
+
 static void prolong_marks(struct rf_etcd_leases *self, const struct rf_etcd_store *store)
 {
     RF_TREE_EACH(struct rf_etcd_group, group, rf_etcd_store_groups(store)) {
-        RF_TREE_EACH(struct rf_etcd_entry, mark, group->keys.trees[RF_ETCD_DRAIN]) {
-            if (rf_etcd_store_find(store, RF_ETCD_MEMBER, mark->group, mark->id) != NULL) {
-                /* If memory is short, the next attempt is in an hour. */
-                (void)add_job(self, RF_ETCD_TASK_MARK, mark->group, mark->id);
+        for (int kind = RF_ETCD_DRAIN; kind < RF_ETCD_DRAIN + RF_MARK_KINDS_COUNT; kind++) {
+            RF_TREE_EACH(struct rf_etcd_entry, entry, group->keys.trees[kind]) {
+                prolong_mark(self, &group->keys, entry);
             }
         }
     }

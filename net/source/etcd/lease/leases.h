@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * leases.h - keeps members' leases, drain marks and health check results in etcd.
+ * leases.h - keeps members' leases, marks and health check results in etcd.
  *
  * The lease source passes its writes to this backend (net/lease/backend.h), which runs on
  * the etcd thread. docs/internals/etcd.md has the design.

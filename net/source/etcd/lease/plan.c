@@ -12,10 +12,10 @@
 #include "core/lease/rules.h"
 #include "core/value/mark.h"
 
-/* The TTL of a drain mark's etcd lease. A mark must last RF_DRAIN_ABSENT_DAYS_MAX after its member
+/* The TTL of a mark's etcd lease. A mark must last RF_MARK_ABSENT_DAYS_MAX after its member
  * has gone. The etcd lease is renewed only once an hour while the member exists, so the TTL
  * includes an extra hour. */
-enum { MARK_TTL_S = RF_DRAIN_ABSENT_DAYS_MAX * 24 * 3600 + 3600 };
+enum { MARK_TTL_S = RF_MARK_ABSENT_DAYS_MAX * 24 * 3600 + 3600 };
 
 /* ---- steps ---- */
 
@@ -482,22 +482,27 @@ void rf_etcd_plan_tidy(struct rf_etcd_plan *plan, const struct rf_map *revoked,
 
 /* ---- other keys ---- */
 
-void rf_etcd_plan_drain(struct rf_etcd_plan *plan, const struct rf_lease_request *request)
+void rf_etcd_plan_mark(struct rf_etcd_plan *plan, const struct rf_lease_request *request)
 {
-    const union rf_etcd_value *before = read_value(plan, RF_ETCD_DRAIN);
-    const int64_t lease = plan->steps[RF_ETCD_DRAIN].lease;
-    if (request->op == RF_LEASE_UNDRAIN) {
+    const struct rf_mark requested = rf_lease_request_mark(request);
+    const enum rf_etcd_kind kind = rf_etcd_kind_of_mark(requested.kind);
+    plan->id = rf_mark_subject(&requested, plan->subject);
+    const struct rf_etcd_entry *entry = rf_etcd_plan_read(plan, kind);
+    if (requested.is_lifted) {
+        const int64_t lease = plan->steps[kind].lease;
         plan->revocable = rf_etcd_lease_is_ours(lease) ? lease : 0;
-        rf_etcd_plan_set(plan, RF_ETCD_DRAIN, NULL, 0);
-    } else if (before == NULL ||
-               (request->lease.member.output != NULL &&
-                !rf_text_is_equal(request->lease.member.output, before->mark.reason))) {
-        const union rf_etcd_value mark = {
-            .mark.reason = request->lease.member.output,
-            .mark.since_ms = before != NULL ? before->mark.since_ms : plan->now_ms,
-        };
-        rf_etcd_plan_set(plan, RF_ETCD_DRAIN, &mark, grant(plan, RF_ETCD_GRANT_MAIN, MARK_TTL_S));
-        plan->reads_all_marks = !request->is_forced;
+        rf_etcd_plan_set(plan, kind, NULL, 0);
+        return;
+    }
+    const struct rf_mark old =
+        entry != NULL ? rf_etcd_mark_of(entry) : (struct rf_mark){.is_lifted = true};
+    const union rf_etcd_value next = {.mark = rf_mark_update(&old, &requested, plan->now_ms)};
+    if (rf_mark_compare(&old, &next.mark) != 0) {
+        rf_etcd_plan_set(plan, kind, &next, grant(plan, RF_ETCD_GRANT_MAIN, MARK_TTL_S));
+        /* Two registries must not together drain the last members, or exceed the limit of pins. */
+        plan->reads_all_marks =
+            kind == RF_ETCD_PIN || (kind == RF_ETCD_DRAIN && !request->is_forced);
+        plan->marks_kind = kind;
     }
 }
 

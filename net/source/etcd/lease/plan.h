@@ -42,14 +42,16 @@ struct rf_etcd_plan {
     struct rf_etcd_step steps[RF_ETCD_KINDS_COUNT];
     int64_t renewal;                         /* an etcd lease to renew before any write; or 0 */
     uint32_t grants_s[RF_ETCD_GRANTS_COUNT]; /* the TTL of each etcd lease to request; 0: none */
-    /* The etcd lease of the instance or drain mark that the plan removes, or 0. If etcd's database
+    /* The etcd lease of the instance or mark that the plan removes, or 0. If etcd's database
      * is full, etcd refuses the transaction. This etcd lease is then revoked instead, which deletes
      * its keys. */
     int64_t revocable;
-    /* Makes the transaction fail if any drain mark of the group was written after the store's
-     * revision. */
+    /* Makes the transaction fail if any of the group's marks of the kind `marks_kind` was written
+     * after the store's revision. */
     bool reads_all_marks;
-    uint64_t numbers[RF_ETCD_NUMBERS_MAX];                    /* storage for the votes in a step */
+    enum rf_etcd_kind marks_kind;
+    char subject[RF_PIN_DIGITS + 1];       /* storage for the `id` of a pin's key */
+    uint64_t numbers[RF_ETCD_NUMBERS_MAX]; /* storage for the votes in a step */
     struct rf_etcd_tombstone tombstones[RF_ETCD_NUMBERS_MAX]; /* the same for tombstones */
 
     /* The remaining fields are results of rf_etcd_plan_put. The other rf_etcd_plan_* functions do
@@ -102,8 +104,8 @@ void rf_etcd_plan_refused(struct rf_etcd_plan *plan, const struct rf_lease_reque
 void rf_etcd_plan_tidy(struct rf_etcd_plan *plan, const struct rf_map *revoked,
                        const struct rf_lease *passed);
 
-/* Plans an RF_LEASE_DRAIN or RF_LEASE_UNDRAIN. */
-void rf_etcd_plan_drain(struct rf_etcd_plan *plan, const struct rf_lease_request *request);
+/* Plans an RF_LEASE_MARK or RF_LEASE_UNMARK. It changes `id` to the mark's subject. */
+void rf_etcd_plan_mark(struct rf_etcd_plan *plan, const struct rf_lease_request *request);
 
 /* Plans to renew the etcd lease of the key of this kind. That is not possible if the key is
  * missing, if its etcd lease has ended, or if no registry requested that lease. The plan then

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * test_marks_nomem.c - replication, expiry, limits and failed allocations of the drain marks.
+ * test_marks_nomem.c - replication, expiry, limits and failed allocations of the marks.
  */
 #include <errno.h>
 #include <setjmp.h>
@@ -69,9 +69,9 @@ static void tick(uint64_t seconds)
     }
 }
 
-static bool is_running(void *context, const struct rf_drain *drain)
+static bool is_running(void *context, const struct rf_mark *mark)
 {
-    (void)context, (void)drain;
+    (void)context, (void)mark;
     return is_present;
 }
 
@@ -89,7 +89,7 @@ static void wait_s(uint64_t seconds)
         (void)exchange();
     }
     for (int i = 0; i < COUNT; i++) {
-        rf_leases_age_drains(registries[i], is_running, NULL);
+        rf_leases_age_marks(registries[i], is_running, NULL);
     }
     (void)exchange();
 }
@@ -125,8 +125,13 @@ static int tear_down(void **state)
 
 static int set(int at, const char *id, bool is_drained, const char *reason)
 {
-    const struct rf_drain drain = {"web", id, reason, .is_lifted = !is_drained};
-    return rf_leases_drain(registries[at], &drain, &(uint64_t){0}, NULL);
+    const struct rf_mark mark = {"web", id, reason, .is_lifted = !is_drained};
+    return rf_leases_set_mark(registries[at], &mark, &(uint64_t){0}, NULL);
+}
+
+static const struct rf_mark *find(int at, const char *id)
+{
+    return rf_leases_find_mark(registries[at], &(struct rf_mark){.group = "web", .id = id});
 }
 
 /* One letter for each registry: drained, lifted or unknown. */
@@ -134,8 +139,8 @@ static const char *views(const char *id)
 {
     static char text[COUNT + 1];
     for (int i = 0; i < COUNT; i++) {
-        const struct rf_drain *drain = rf_leases_find_drain(registries[i], "web", id);
-        text[i] = (char)(drain == NULL ? '-' : drain->is_lifted ? 'l' : 'd');
+        const struct rf_mark *mark = find(i, id);
+        text[i] = (char)(mark == NULL ? '-' : mark->is_lifted ? 'l' : 'd');
     }
     return text;
 }
@@ -166,7 +171,7 @@ static void a_registry_that_is_cut_off_lets_no_mark_expire(void **state)
     set_link(1, 2, false);
     for (int day = 0; day < 10; day++) {
         is_present = true;
-        rf_leases_age_drains(registries[0], is_running, NULL);
+        rf_leases_age_marks(registries[0], is_running, NULL);
         is_present = false;
         wait_s(DAY_S);
     }
@@ -181,8 +186,8 @@ static void a_write_is_confirmed_only_when_a_peer_has_the_mark(void **state)
     tick(1);
     (void)exchange();
     uint64_t version;
-    assert_int_equal(rf_leases_drain(registries[0], &(struct rf_drain){.group = "web", .id = "x"},
-                                     &version, NULL),
+    assert_int_equal(rf_leases_set_mark(registries[0], &(struct rf_mark){.group = "web", .id = "x"},
+                                        &version, NULL),
                      0);
     assert_false(rf_leases_confirmation(registries[0], version).is_confirmed);
     (void)exchange();
@@ -220,8 +225,7 @@ static void random_commands_and_partitions_converge(void **state)
                              rf_leases_status(registries[0]).settings.panic_threshold.percent);
             for (size_t i = 0; i < 4 && views(ids[i])[0] != '-'; i++) {
                 assert_int_equal(views(ids[i])[at], views(ids[i])[0]);
-                assert_string_equal(rf_leases_find_drain(registries[at], "web", ids[i])->reason,
-                                    rf_leases_find_drain(registries[0], "web", ids[i])->reason);
+                assert_string_equal(find(at, ids[i])->reason, find(0, ids[i])->reason);
             }
         }
     }
@@ -231,13 +235,13 @@ static void marks_and_tombstones_are_limited_and_not_sent_twice(void **state)
 {
     (void)state;
     char id[16];
-    for (int i = 0; i <= RF_DRAIN_TOMBSTONES_MAX; i++) {
+    for (int i = 0; i <= RF_MARK_TOMBSTONES_MAX; i++) {
         (void)snprintf(id, sizeof(id), "old-%d", i);
         assert_int_equal(set(0, id, false, NULL), 0);
     }
-    for (int i = 0; i <= RF_DRAINS_MAX; i++) {
+    for (int i = 0; i <= RF_MARKS_MAX; i++) {
         (void)snprintf(id, sizeof(id), "%d", i);
-        assert_int_equal(set(0, id, true, NULL), i < RF_DRAINS_MAX ? 0 : RF_ELIMIT);
+        assert_int_equal(set(0, id, true, NULL), i < RF_MARKS_MAX ? 0 : RF_ELIMIT);
     }
     (void)exchange();
     assert_string_equal(views("old-0"), "---");
@@ -247,6 +251,51 @@ static void marks_and_tombstones_are_limited_and_not_sent_twice(void **state)
     (void)exchange();
     set_link(0, 1, true);
     assert_uint_in_range(exchange(), 1, 2000);
+}
+
+static int pin(int at, const char *group, uint64_t position, const char *id)
+{
+    const struct rf_mark mark = {
+        .kind = RF_MARK_PIN, .group = group, .id = id, .position = position, .key = "key"};
+    return rf_leases_set_mark(registries[at], &mark, &(uint64_t){0}, NULL);
+}
+
+static void the_kinds_of_one_member_are_separate_and_conflicts_converge(void **state)
+{
+    (void)state;
+    struct rf_mark weight = {.kind = RF_MARK_WEIGHT, .group = "web", .id = "x"};
+    assert_int_equal(set(0, "x", true, NULL), 0);
+    (void)exchange();
+    for (int at = 0; at < COUNT; at++) { /* with equal stamps */
+        weight.weight = 100 * (uint32_t)(at + 1);
+        assert_int_equal(rf_leases_set_mark(registries[at], &weight, &(uint64_t){0}, NULL), 0);
+        assert_int_equal(pin(at, "web", 7, (const char *[]){"y", "z", "x"}[at]), 0);
+    }
+    (void)exchange();
+    assert_string_equal(views("x"), "ddd");
+    for (int at = 0; at < COUNT; at++) {
+        const struct rf_mark *pinned = rf_leases_find_mark(
+            registries[at], &(struct rf_mark){.kind = RF_MARK_PIN, .group = "web", .position = 7});
+        assert_int_equal(rf_leases_find_mark(registries[at], &weight)->weight, 300);
+        assert_string_equal(pinned->id, "z");
+        assert_string_equal(pinned->key, "key");
+    }
+}
+
+static void pins_are_limited_in_each_group_and_leave_room_for_drains(void **state)
+{
+    (void)state;
+    char group[16];
+    for (int i = 0; i < RF_MARKS_MAX; i++) {
+        (void)snprintf(group, sizeof(group), "%d", i / RF_PINS_MAX);
+        assert_int_equal(pin(0, group, (uint64_t)i, "x"), 0);
+        if (i == RF_PINS_MAX - 1) {
+            assert_int_equal(pin(0, group, RF_PINS_MAX, "x"), RF_ELIMIT);
+            assert_int_equal(pin(0, group, 0, "another"), 0);
+        }
+    }
+    assert_int_equal(pin(0, "web", 0, "x"), RF_ELIMIT);
+    assert_int_equal(set(0, "x", true, NULL), 0);
 }
 
 static void a_failed_allocation_changes_nothing(void **state)
@@ -269,6 +318,8 @@ int main(void)
         TEST(a_write_is_confirmed_only_when_a_peer_has_the_mark),
         TEST(random_commands_and_partitions_converge),
         TEST(marks_and_tombstones_are_limited_and_not_sent_twice),
+        TEST(the_kinds_of_one_member_are_separate_and_conflicts_converge),
+        TEST(pins_are_limited_in_each_group_and_leave_room_for_drains),
         TEST(a_failed_allocation_changes_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

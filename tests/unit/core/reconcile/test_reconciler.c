@@ -641,11 +641,11 @@ static void the_catalog_shares_the_records_that_nothing_changes(void **state)
         records[i] = rf_record_new(&members[i]);
     }
     assert_int_equal(count_derived(fixture, records, 3), 0);
-    struct rf_drain drain = {.group = "web", .id = "a", .reason = "repair", .since_ms = 9};
-    assert_true(rf_member_table_put_drain(fixture->reconciler.table, &drain));
+    struct rf_mark mark = {.group = "web", .id = "a", .reason = "repair", .since_ms = 9};
+    assert_true(rf_member_table_put_mark(fixture->reconciler.table, &mark));
     assert_int_equal(count_derived(fixture, records, 3), 1);
-    drain.is_lifted = true;
-    assert_true(rf_member_table_put_drain(fixture->reconciler.table, &drain));
+    mark.is_lifted = true;
+    assert_true(rf_member_table_put_mark(fixture->reconciler.table, &mark));
     assert_int_equal(count_derived(fixture, records, 3), 0);
     for (size_t i = 0; i < 3; i++) {
         rf_record_release(records[i]);

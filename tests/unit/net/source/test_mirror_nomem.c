@@ -263,14 +263,14 @@ static void report(int source, enum condition condition)
     member.is_unhealthy = condition == UNCHECKED || condition == UNHEALTHY;
     member.failure = condition == UNCHECKED ? RF_FAILURE_NEVER_PASSED : RF_FAILURE_ERROR;
     const struct rf_source_event mark = {
-        .kind = RF_SOURCE_DRAIN,
-        .drain = {.group = "web", .id = member.id, .is_lifted = condition != DRAINED}};
+        .kind = RF_SOURCE_MARK,
+        .mark = {.group = "web", .id = member.id, .is_lifted = condition != DRAINED}};
     const struct rf_source_group group = {.name = "web",
                                           .is_claimed = condition != GONE,
                                           .members = &member,
                                           .count = condition != GONE,
-                                          .drains = &mark.drain,
-                                          .drains_count = source == ETCD && condition == DRAINED};
+                                          .marks = &mark.mark,
+                                          .marks_count = source == ETCD && condition == DRAINED};
     if (source == GOSSIP) {
         gossip_member = member;
         gossip(condition == GONE ? RF_SOURCE_REMOVE : RF_SOURCE_UPSERT, 1);
@@ -417,12 +417,12 @@ static void an_event_names_only_what_has_changed(void **state)
     assert_true(rf_reconciler_apply(reconciler, ETCD, &event));
     assert_group(publish(), RF_MEMBER_ETCD, 6, 7);
 
-    struct rf_drain drain = {.id = "b"};
-    for (int i = 0; i < 2; i++, drain.is_lifted = true) {
+    struct rf_mark mark = {.id = "b"};
+    for (int i = 0; i < 2; i++, mark.is_lifted = true) {
         const struct rf_source_group group = {
-            .name = "web", .is_difference = true, .drains = &drain, .drains_count = 1};
+            .name = "web", .is_difference = true, .marks = &mark, .marks_count = 1};
         assert_true(rf_mirror_put(mirrors[ETCD], &group) > 0);
-        assert_int_equal(publish()->in_ring_count, drain.is_lifted ? 2 : 1);
+        assert_int_equal(publish()->in_ring_count, mark.is_lifted ? 2 : 1);
     }
 }
 
@@ -463,21 +463,21 @@ static void settings_of_the_registries_change_no_owner_in_etcd(void **state)
     members[0].is_unhealthy = true;
     members[0].failure = RF_FAILURE_TIMEOUT;
     assert_true(rf_member_table_set_panic_threshold(reconciler->table, 100));
-    const struct rf_source_event mark = {.kind = RF_SOURCE_DRAIN,
-                                         .drain = {.group = "web", .id = "b"}};
+    const struct rf_source_event mark = {.kind = RF_SOURCE_MARK,
+                                         .mark = {.group = "web", .id = "b"}};
     for (int i = 0; i < 2; i++) { /* before and after the member */
         assert_true(rf_reconciler_apply(reconciler, GOSSIP, &mark));
         assert_true(rf_mirror_put(mirrors[ETCD], &group) > 0);
         assert_int_equal(publish()->in_ring_count, 2);
         assert_false(publish()->is_panic);
     }
-    group.drains = &(struct rf_drain){.id = "c", .reason = "disk"};
-    group.drains_count = 1;
+    group.marks = &(struct rf_mark){.id = "c", .reason = "disk"};
+    group.marks_count = 1;
     assert_true(rf_mirror_put(mirrors[ETCD], &group) > 0);
     assert_string_equal(rf_group_member(publish(), rf_slice_text("c"))->output, "disk");
     assert_int_equal(publish()->in_ring_count, 1);
 
-    group.drains_count = 0; /* in Kubernetes both apply */
+    group.marks_count = 0; /* in Kubernetes both apply */
     assert_true(rf_mirror_put(mirrors[KUBERNETES], &group) > 0);
     assert_true(publish()->is_panic);
     assert_int_equal(rf_group_member(publish(), rf_slice_text("b"))->reason, RF_REASON_DRAINED);
