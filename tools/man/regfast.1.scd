@@ -221,7 +221,7 @@ In a pipe, lists are tab-separated and have no header.
 Options take one dash or two, before or after the command. *--* ends the options. A DURATION needs a unit: 500ms, 30s,
 5m, 1h.
 
-; begin generated regfast-options: edit tools/regfast/commands.c, then run tools/generate-reference
+; begin generated regfast-options: edit tools/regfast/options.c, then run tools/generate-reference
 
 ## Common options
 

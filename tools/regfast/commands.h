@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: MIT
  *
- * commands.h - the commands and options of regfast.
+ * commands.h - the commands of regfast.
  */
 #ifndef RF_TOOLS_REGFAST_COMMANDS_H
 #define RF_TOOLS_REGFAST_COMMANDS_H
@@ -9,29 +9,8 @@
 #include <stdint.h>
 
 #include "tools/common/options.h"
+#include "tools/regfast/options.h"
 #include "tools/regfast/program.h"
-
-/* Bits of rf_option.scope. */
-enum {
-    CLI_SCOPE_QUERY = 1, /* the command gets a client connection */
-    CLI_SCOPE_REGISTER = 2,
-    CLI_SCOPE_ADMIN = 4,
-    CLI_SCOPE_FORCE_LEAVE = 8,
-    CLI_SCOPE_KEYRING = 16,
-    CLI_SCOPE_WHAT_IF = 32,
-    CLI_SCOPE_DOCTOR = 64,
-    CLI_SCOPE_OWNERS = 128,
-    CLI_SCOPE_FILTER = 256, /* lists of members and groups */
-    CLI_SCOPE_EXPLAIN = 512,
-    CLI_SCOPE_COMMON = 1024, /* not a command: options shown in the general help */
-    CLI_SCOPE_RUN = 2048,
-    CLI_SCOPE_MATCH = 8192,
-    CLI_SCOPE_IMPORT = 16384,
-    CLI_SCOPE_SECURE = 32768,
-    CLI_SCOPE_DRAIN = 1 << 20,
-    CLI_SCOPE_HISTORY = 1 << 21,
-    CLI_SCOPE_WATCH = 1 << 22,
-};
 
 /* Sections of the command list. */
 enum cli_section {
@@ -69,7 +48,6 @@ struct cli_program {
 };
 
 extern const struct cli_program rf_cli_program;
-extern struct cli_options rf_cli_values;
 extern const char *const rf_cli_benchmarks[]; /* their names; NULL-terminated */
 
 /* Returns NULL for an unknown command. */

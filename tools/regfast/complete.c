@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT
  *
  * complete.c - regfast complete prints the completions of the last word. The shell scripts in
- * completion/ call it, so that commands.c stays the only list of commands and options.
+ * completion/ call it, so that they need no list of commands and options.
  *
  * Each line is a candidate, optionally followed by a tab and a description. A line with a tab and
  * "files" requests file names. Errors are suppressed, because they would corrupt the prompt.

@@ -330,6 +330,7 @@ int main(int argc, char **argv)
 {
     rf_standard_fds_hold();
     json_set_alloc_funcs(rf_alloc, free);
+    rf_cli_values.program = &rf_cli_program;
     int status = run(argc, argv);
     if (fflush(stdout) != 0 || ferror(stdout)) {
         int code = rf_cli_fail(-EIO, "cannot write to standard output: %s", strerror(errno));

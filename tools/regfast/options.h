@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * options.h - the options of regfast.
+ */
+#ifndef RF_TOOLS_REGFAST_OPTIONS_H
+#define RF_TOOLS_REGFAST_OPTIONS_H
+
+#include "tools/common/options.h"
+#include "tools/regfast/program.h"
+
+/* Bits of rf_option.scope. */
+enum {
+    CLI_SCOPE_QUERY = 1, /* the command gets a client connection */
+    CLI_SCOPE_REGISTER = 2,
+    CLI_SCOPE_ADMIN = 4,
+    CLI_SCOPE_FORCE_LEAVE = 8,
+    CLI_SCOPE_KEYRING = 16,
+    CLI_SCOPE_WHAT_IF = 32,
+    CLI_SCOPE_DOCTOR = 64,
+    CLI_SCOPE_OWNERS = 128,
+    CLI_SCOPE_FILTER = 256, /* lists of members and groups */
+    CLI_SCOPE_EXPLAIN = 512,
+    CLI_SCOPE_COMMON = 1024, /* not a command: options shown in the general help */
+    CLI_SCOPE_RUN = 2048,
+    CLI_SCOPE_MATCH = 8192,
+    CLI_SCOPE_IMPORT = 16384,
+    CLI_SCOPE_SECURE = 32768,
+    CLI_SCOPE_DRAIN = 1 << 20,
+    CLI_SCOPE_HISTORY = 1 << 21,
+    CLI_SCOPE_WATCH = 1 << 22,
+};
+
+extern const struct rf_options rf_cli_options;
+extern struct cli_options rf_cli_values;
+
+#endif
