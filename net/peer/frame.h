@@ -23,7 +23,6 @@
 
 enum {
     RF_PEER_VERSION = 3,
-    RF_PEER_VERSION_MARKS = 3, /* the first that has weight marks, pins and rebalancing */
     RF_PEER_PREFACE_SIZE = 20,
     RF_PEER_HEADER_SIZE = 5,
     RF_PEER_OVERHEAD = RF_PEER_HEADER_SIZE + RF_CRYPT_OVERHEAD,

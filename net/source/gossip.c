@@ -10,7 +10,9 @@
 #include "core/base/container.h"
 #include "core/base/text.h"
 #include "core/value/record.h"
-#include "net/peer/frame.h"
+
+/* The first version of the peer protocol that has weight marks, pins and rebalancing. */
+enum { PEER_VERSION_MARKS = 3 };
 
 /* Events lack a node's previous values, so they are kept here. */
 struct known_node {
@@ -159,7 +161,7 @@ void rf_gossip_source_registries(const struct rf_gossip_source *source,
 const char *rf_gossip_source_older_registry(const struct rf_gossip_source *source)
 {
     RF_LIST_EACH(known, &source->registries, struct known_node, in_registries) {
-        if (known->peer_version < RF_PEER_VERSION_MARKS && known->state != RF_MEMBER_LEFT) {
+        if (known->peer_version < PEER_VERSION_MARKS && known->state != RF_MEMBER_LEFT) {
             return known->key.name;
         }
     }

@@ -69,7 +69,7 @@ struct rf_source *rf_gossip_source_attach(struct rf_gossip_source *source,
 void rf_gossip_source_registries(const struct rf_gossip_source *source,
                                  struct rf_gossip_registries *ret_registries);
 
-/* The name of a registry below RF_PEER_VERSION_MARKS, or NULL. A failed one counts,
+/* The name of a registry of release 0.1, or NULL. A failed one counts,
  * because it may still serve clients. Lifetime: until the next event. Threads: the reconciler's. */
 const char *rf_gossip_source_older_registry(const struct rf_gossip_source *source);
 

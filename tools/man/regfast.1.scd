@@ -151,6 +151,32 @@ In a pipe, lists are tab-separated and have no header.
 *undrain* GROUP ID
 	Lifts the mark of regfast drain. A member that has set its own weight to 0 stays out of the ring.
 
+*weight* [GROUP [ID N]]
+	Replaces the weight of a member by N, from 1 to 65535, until regfast unweight. A member that sets its own weight to 0
+	still leaves the ring, slow start still applies, and so does a drain. The mark lasts as a drain does, and needs the same
+	permission. regfast what-if -weight previews it. Without ID, lists the marks.
+
+*unweight* GROUP ID
+	Lifts the mark of regfast weight.
+
+*pin* [GROUP [KEY ID]]
+	Makes a member the owner of a key whenever it is in the ring, until regfast unpin. No other key moves. The group must
+	have the placement v2, and can have 1000 pins. A pin lasts as a drain does, and needs the same permission.
+
+	Upgrade the libraries that use the group first. One of release 0.1 cannot follow a group that has pins, and its watch
+	turns stale.
+
+	Without KEY, lists the pins. A token without the grant operate sees only the hashes of their keys. Any STATE but active
+	says why a pin has no effect.
+
+*unpin* GROUP KEY
+	Lifts the mark of regfast pin.
+
+*rebalancing* [GROUP [on|off]]
+	With off, all keys that rebalancing has moved go back to their plain owners at once, and the members move no others.
+	They still report their load. With on, members that have rebalancing among their options start again. The mark lasts as
+	a drain does, and needs the same permission. Without on or off, lists the groups in which it is off.
+
 *secure* init DIR | token DIR NAME GRANT... | revoke DIR NAME | renew DIR
 	Maintains the files for TLS, tokens and encrypted gossip. No registry is contacted: copy DIR/registry to each one, and
 	send it SIGHUP for new tokens.
@@ -167,7 +193,7 @@ In a pipe, lists are tab-separated and have no header.
 	```
 	  read:PATTERN      look up, list and watch
 	  register:PATTERN  register and deregister by lease
-	  operate:PATTERN   drain and undrain
+	  operate:PATTERN   set and lift drains, weights, pins and other marks
 	  monitor           read metrics and status
 	  members=N         quota of registered members; default 1000
 	  points=N          quota of their ring points; default 1000000
@@ -422,7 +448,7 @@ Options take one dash or two, before or after the command. *--* ends the options
 *-limit* N
 	Number of changes to show. Default: 100.
 
-## Options of hot and drain and undrain and force-leave and cluster-size and panic-threshold and keyring
+## Options of hot and drain and undrain and weight and unweight and pin and unpin and rebalancing and force-leave and cluster-size and panic-threshold and keyring
 
 *-admin* PATH
 	Admin socket of a registry: admin.sock in its -data-dir, or its -admin. Default: REGFAST\_ADMIN.
@@ -462,6 +488,14 @@ Options take one dash or two, before or after the command. *--* ends the options
 
 *-force*
 	Drain even the last member of a ring, a member that has not joined yet, or at a registry that hears no majority.
+
+## Options of weight and pin and rebalancing
+
+*-reason* TEXT
+	Why the mark is set. Lists show it. Up to 255 bytes.
+
+*-force*
+	Set the mark even for a member or group that does not exist yet, or at a registry that hears no majority.
 
 ## Options of secure
 

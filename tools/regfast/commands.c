@@ -339,6 +339,89 @@ static const struct cli_command commands[] = {
         .scope = CLI_SCOPE_QUERY | CLI_SCOPE_ADMIN,
     },
     {
+        .name = "weight",
+        .arguments = "[GROUP [ID N]]",
+        .summary = "set a member's weight, or list such weights",
+        .help = "Replaces the weight of a member by N, from 1 to 65535, until regfast unweight.\n"
+                "A member that sets its own weight to 0 still leaves the ring, slow start still\n"
+                "applies, and so does a drain. The mark lasts as a drain does, and needs the same\n"
+                "permission. regfast what-if -weight previews it. Without ID, lists the marks.",
+        .example = "$ regfast weight web web-2 500 -reason 'older host'\n"
+                   "set the weight of 'web-2' to 500 in group 'web'\n"
+                   "$ regfast weight\n"
+                   "GROUP  MEMBER  WEIGHT  STATE   SINCE                     REASON\n"
+                   "web    web-2      500  active  2026-03-01T13:05:09.250Z  older host",
+        .run = rf_cli_weight,
+        .arguments_max = 3,
+        .section = CLI_SECTION_OPERATE,
+        .scope = CLI_SCOPE_QUERY | CLI_SCOPE_ADMIN | CLI_SCOPE_MARK,
+    },
+    {
+        .name = "unweight",
+        .arguments = "GROUP ID",
+        .summary = "give a member its own weight back",
+        .help = "Lifts the mark of regfast weight.",
+        .example = "$ regfast unweight web web-2\n"
+                   "restored the own weight of 'web-2' in group 'web'",
+        .run = rf_cli_unweight,
+        .arguments_min = 2,
+        .arguments_max = 2,
+        .section = CLI_SECTION_OPERATE,
+        .scope = CLI_SCOPE_QUERY | CLI_SCOPE_ADMIN,
+    },
+    {
+        .name = "pin",
+        .arguments = "[GROUP [KEY ID]]",
+        .summary = "give one key to a member, or list the pins",
+        .help = "Makes a member the owner of a key whenever it is in the ring, until regfast\n"
+                "unpin. No other key moves. The group must have the placement v2, and can have\n"
+                "1000 pins. A pin lasts as a drain does, and needs the same permission.\n"
+                "\n"
+                "Upgrade the libraries that use the group first. One of release 0.1 cannot follow\n"
+                "a group that has pins, and its watch turns stale.\n"
+                "\n"
+                "Without KEY, lists the pins. A token without the grant operate sees only the\n"
+                "hashes of their keys. Any STATE but active says why a pin has no effect.",
+        .example = "$ regfast pin web acme web-3\n"
+                   "pinned 'acme' to 'web-3' in group 'web'\n"
+                   "$ regfast pin web\n"
+                   "GROUP  KEY   MEMBER  STATE   SINCE                     REASON\n"
+                   "web    acme  web-3   active  2026-03-01T13:05:09.250Z  -",
+        .run = rf_cli_pin,
+        .arguments_max = 3,
+        .section = CLI_SECTION_OPERATE,
+        .scope = CLI_SCOPE_QUERY | CLI_SCOPE_ADMIN | CLI_SCOPE_MARK,
+    },
+    {
+        .name = "unpin",
+        .arguments = "GROUP KEY",
+        .summary = "give a pinned key back to its ordinary owner",
+        .help = "Lifts the mark of regfast pin.",
+        .example = "$ regfast unpin web acme\n"
+                   "unpinned 'acme' in group 'web'",
+        .run = rf_cli_unpin,
+        .arguments_min = 2,
+        .arguments_max = 2,
+        .section = CLI_SECTION_OPERATE,
+        .scope = CLI_SCOPE_QUERY | CLI_SCOPE_ADMIN,
+    },
+    {
+        .name = "rebalancing",
+        .arguments = "[GROUP [on|off]]",
+        .summary = "stop and undo rebalancing in a group",
+        .help = "With off, all keys that rebalancing has moved go back to their plain owners at\n"
+                "once, and the members move no others. They still report their load. With on,\n"
+                "members that have rebalancing among their options start again. The mark lasts\n"
+                "as a drain does, and needs the same permission. Without on or off, lists the\n"
+                "groups in which it is off.",
+        .example = "$ regfast rebalancing web off\n"
+                   "turned rebalancing off in group 'web'",
+        .run = rf_cli_rebalancing,
+        .arguments_max = 2,
+        .section = CLI_SECTION_OPERATE,
+        .scope = CLI_SCOPE_QUERY | CLI_SCOPE_ADMIN | CLI_SCOPE_MARK,
+    },
+    {
         .name = "secure",
         .arguments = "init DIR | token DIR NAME GRANT... | revoke DIR NAME | renew DIR",
         .summary = "create certificates, the gossip key and tokens",
@@ -351,7 +434,7 @@ static const struct cli_command commands[] = {
                 "A GRANT is one of these, where a PATTERN is a group, or a prefix and *:\n"
                 "  read:PATTERN      look up, list and watch\n"
                 "  register:PATTERN  register and deregister by lease\n"
-                "  operate:PATTERN   drain and undrain\n"
+                "  operate:PATTERN   set and lift drains, weights, pins and other marks\n"
                 "  monitor           read metrics and status\n"
                 "  members=N         quota of registered members; default 1000\n"
                 "  points=N          quota of their ring points; default 1000000\n"

@@ -184,6 +184,8 @@ static void print_kind(const struct input *input, const char *kind, const char *
         }
     } else if (strcmp(kind, "CHECK") == 0) {
         print_words(checks, head, prefix);
+    } else if (strcmp(kind, "on|off") == 0) {
+        print_words((const char *const[]){"on", "off", NULL}, head, prefix);
     } else if (strcmp(kind, "COMMAND") == 0) {
         print_commands(input->program, prefix);
     } else if (strcmp(kind, "BENCHMARK") == 0) {

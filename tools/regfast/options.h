@@ -28,6 +28,7 @@ enum {
     CLI_SCOPE_DRAIN = 1 << 20,
     CLI_SCOPE_HISTORY = 1 << 21,
     CLI_SCOPE_WATCH = 1 << 22,
+    CLI_SCOPE_MARK = 1 << 23,
 };
 
 extern const struct rf_options rf_cli_options;

@@ -84,7 +84,7 @@ struct cli_options {
     const char *at;
     /* history */
     uint32_t limit;
-    /* drain, with `force` */
+    /* drain and the other marks, with `force` */
     const char *reason;
     /* keyring */
     uint64_t relay;
@@ -114,6 +114,8 @@ cli_run rf_cli_match, rf_cli_owners, rf_cli_members, rf_cli_groups, rf_cli_info,
 
 cli_run rf_cli_drain, rf_cli_undrain, rf_cli_history, rf_cli_explain_at, rf_cli_panic_threshold,
     rf_cli_keyring_rotate, rf_cli_hot;
+
+cli_run rf_cli_weight, rf_cli_unweight, rf_cli_pin, rf_cli_unpin, rf_cli_rebalancing;
 
 /*
  * POSTs `request` to `path` on the admin socket, and takes it. Returns CLI_OK

@@ -142,7 +142,7 @@ void rf_grpc_marks(struct rf_rpc *call, const struct rf_service_context *context
                    const void *message)
 {
     const Regfast__V1__MarksRequest *request = message;
-    struct rf_mark_query query = {.group = rf_protobuf_bytes(request->group),
+    struct rf_mark_query query = {.group = rf_protobuf_bytes(request->only_group),
                                   .has_kind = request->kind.len > 0};
     if ((query.has_kind &&
          !rf_api_parse_mark_kind(call, rf_protobuf_bytes(request->kind), &query.kind)) ||

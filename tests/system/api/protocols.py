@@ -178,7 +178,9 @@ def operations(group, member):
     """The last one undrains the member."""
     for path, body in ((f"members/{member}/weight", b'{"weight": 500, "force": true}'),
                        ("pins/alice", b'{"id": "%s", "force": true}' % member.encode()), ("rebalancing-off", b'{"force": true}')):
-        yield from over_http(("PUT", f"/v1/groups/{group}/{path}", body), ("DELETE", f"/v1/groups/{group}/{path}"))
+        path = f"/v1/groups/{group}/{path}"
+        for put_and_delete in zip(over_http(("PUT", path, body)), over_http(("DELETE", path))):  # only a pin that exists can be lifted
+            yield from put_and_delete
     yield from over_grpc({V1 + "SetMark": proto(group, "drain", member), V1 + "LiftMark": proto(group, "weight", member)})
     path = f"/v1/groups/{group}/members/{member}/drain"
     yield from over_http(("PUT", path, b"{}"), ("DELETE", path))

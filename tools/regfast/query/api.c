@@ -205,6 +205,41 @@ int rf_cli_api_try(const struct cli_options *options, bool may_use_admin, cli_at
     return REGFAST_EUNAVAILABLE;
 }
 
+struct exchange {
+    const char *method;
+    const char *path;
+    const json_t *body;
+    json_t *result; /* of the last registry that has accepted the request */
+};
+
+/* An unconfirmed write goes to the next registry too. */
+static int send_request(const struct cli_api *api, void *context, struct rf_error *err)
+{
+    struct exchange *exchange = context;
+    json_t *result = NULL;
+    const int status =
+        rf_cli_api_call(api, exchange->method, exchange->path, exchange->body, &result, err);
+    if (status > 0) {
+        json_decref(exchange->result);
+        exchange->result = result;
+    }
+    return status == 202 ? rf_error_set(err, REGFAST_EUNAVAILABLE, "unconfirmed") : status;
+}
+
+int rf_cli_api_send(const struct cli_options *options, const char *method, const char *path,
+                    const json_t *body, json_t **ret_result, struct rf_error *err)
+{
+    struct exchange exchange = {.method = method, .path = path, .body = body};
+    const int code = rf_cli_api_try(options, true, send_request, &exchange, err);
+    *ret_result = exchange.result;
+    if (code < 0 && exchange.result != NULL) {
+        return rf_error_set(err, REGFAST_EUNAVAILABLE,
+                            "no majority of the registries has confirmed this; the others follow "
+                            "when they are reached. regfast doctor shows why they are not");
+    }
+    return code;
+}
+
 int rf_cli_admin_post(const struct cli_options *options, const char *path, json_t *request,
                       json_t **ret_result)
 {
