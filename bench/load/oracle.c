@@ -105,8 +105,8 @@ static int find_slots(const struct rf_bench_workload *workload, struct rf_placem
         return rf_error_set(err, -ENOMEM, "%zu members: out of memory", members_count);
     }
     for (size_t i = 0; i < members_count; i++) {
-        ring_members[i] =
-            (struct rf_weighted_member){members[i].id, members[i].hash_key, members[i].replicas};
+        ring_members[i] = (struct rf_weighted_member){members[i].id, members[i].hash_key,
+                                                      members[i].replicas, NULL, NULL};
     }
     struct rf_weighted_ring ring;
     int code = rf_weighted_ring_init(spec, ring_members, members_count, &ring, err);
@@ -209,7 +209,7 @@ int rf_bench_oracle_fetch(const struct rf_bench_workload *workload, struct regfa
         return rf_error_set(err, code, "%s", text);
     }
     struct rf_placement_spec spec;
-    code = rf_placement_spec_parse(list->placement, &spec, err);
+    code = rf_placement_listed_parse(list->placement, &spec, err);
     if (code >= 0) {
         code = build_from_list(workload, spec, list, ret_oracle, err);
     }

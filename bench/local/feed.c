@@ -25,12 +25,11 @@ static void describe(const struct local_feed *feed, uint32_t number, char id[ID_
 
 static int begin_page(struct local_feed *feed, bool is_snapshot, struct rf_wire_list *list)
 {
-    const struct rf_wire_watch_head head = {
-        .instance = INSTANCE,
-        .version = feed->version,
-        .digest = rf_digest_group(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), feed->digest),
-        .is_snapshot = is_snapshot,
-        .placement = RF_SLICE("v2")};
+    const struct rf_wire_watch_head head = {.instance = INSTANCE,
+                                            .version = feed->version,
+                                            .digest = rf_digest_group("v2", feed->digest),
+                                            .is_snapshot = is_snapshot,
+                                            .placement = RF_SLICE("v2")};
     return rf_wire_watch_reply_begin(list, feed->frame, RF_WIRE_PAGE_SIZE_MAX, 1, &head);
 }
 

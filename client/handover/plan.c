@@ -32,7 +32,8 @@ static void keep_progress(struct rf_planned_transfer *transfer,
     for (size_t i = 0; i < before->count; i++) {
         const struct rf_planned_transfer *old = &before->transfers[i];
         if (old->positions == transfer->positions && !old->is_incoming &&
-            old->other_version == transfer->other_version &&
+            (old->other_version == transfer->other_version ||
+             rf_member_is_report(old->other, transfer->other)) &&
             strcmp(old->other->id, transfer->other->id) == 0) {
             transfer->is_sent = old->is_sent;
             transfer->due_ns = old->due_ns;

@@ -109,6 +109,10 @@ int rf_lease_attempt_send(struct rf_lease_attempt *attempt, const struct rf_leas
     attempt->may_hold = request->is_held;
     struct rf_lease_request sent = *request;
     sent.holds_unconfirmed = request->is_held && !attempt->is_plain;
+    if (attempt->is_plain) {
+        sent.lease.member.load = 0;
+        sent.lease.member.disabled_points = NULL;
+    }
     int code = rf_session_lease(&attempt->session, &sent, err);
     if (code == 0) {
         code = rf_link_flush(&attempt->link, &attempt->session, err);
@@ -133,8 +137,9 @@ void rf_lease_attempt_release(struct rf_lease_attempt *attempt,
     }
 }
 
-/* Release 0.1.0 refuses `holds_unconfirmed`, and closes the connection. Only the next connection
- * omits the flag, because the registry may be upgraded before any later one. */
+/* Release 0.1.0 refuses `holds_unconfirmed`, a load and disabled points, and closes the connection.
+ * Only the next connection omits them, because the registry may be upgraded before any later one.
+ */
 static int reopen_plain(struct rf_lease_attempt *attempt, struct rf_error *err)
 {
     const uint64_t timeout_ns = attempt->link.connect_timeout_ns;

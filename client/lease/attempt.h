@@ -17,7 +17,7 @@ struct rf_lease_attempt {
     bool is_pending;      /* a request awaits its reply */
     bool has_reply;       /* on this connection */
     bool is_unconfirmed;  /* by the last reply on this connection */
-    bool is_plain;        /* this connection's requests lack `holds_unconfirmed` */
+    bool is_plain;        /* this connection's requests have only what 0.1.0 knows */
     bool may_hold;        /* the last request had `is_held` */
     uint64_t sequence;    /* of the last request */
     uint64_t sent_ns;     /* of the last request */

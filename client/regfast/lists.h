@@ -87,6 +87,10 @@ struct regfast_member {
     uint32_t ttl_s;               /* of its lease; otherwise 0 */
     int32_t next_weight;          /* the weight that it has announced, 0..65535; -1: none */
     enum regfast_failure failure; /* only if it is unhealthy */
+    uint64_t load; /* the cost that it serves per minute, as it has last reported; 0: no report */
+    /* The points that it has taken off the ring to rebalance: a bitmap in hexadecimal digits, as
+     * the reference of placements defines it. NULL: none */
+    const char *disabled_points;
 };
 
 struct regfast_member_list {

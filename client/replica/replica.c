@@ -168,7 +168,7 @@ static int take_placement(struct rf_replica *replica, const struct rf_wire_watch
 {
     char text[RF_NAME_SIZE_MAX + 1];
     struct rf_placement_spec spec;
-    if (rf_placement_spec_parse(copy_name(text, head->placement), &spec, NULL) < 0) {
+    if (rf_placement_listed_parse(copy_name(text, head->placement), &spec, NULL) < 0) {
         return rf_error_set(err, RF_EMALFORMED,
                             "placement %s is unknown to this library: update libregfast",
                             RF_QUOTED(text));
@@ -686,9 +686,9 @@ static struct regfast_member_list *make_list(const struct rf_view *view)
     RF_TREE_EACH(struct rf_member, member, members) {
         rf_member_list_measure(&builder, member);
     }
-    struct regfast_member_list *list = rf_member_list_allocate(&builder, rf_view_wire_version(view),
-                                                               group == NULL ? 0 : group->digest,
-                                                               RF_PLACEMENT_SPEC_TEXT(view->spec));
+    struct regfast_member_list *list = rf_member_list_allocate(
+        &builder, rf_view_wire_version(view), group == NULL ? 0 : group->digest,
+        group != NULL ? group->spec_text : RF_PLACEMENT_SPEC_TEXT(view->spec));
     RF_TREE_EACH(struct rf_member, member, list != NULL ? members : NULL) {
         rf_member_list_add(&builder, member);
     }

@@ -7,6 +7,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
+#include "core/base/text.h"
 #include "core/catalog/digest.h"
 #include "core/catalog/private.h"
 #include "core/catalog/totals.h"
@@ -485,6 +486,8 @@ static void check_slots(const struct rf_group *group)
                       ? points_count == in_ring->replicas
                       : strcmp(member->hash_key, rf_ring_member_hash_key(in_ring)) == 0);
         RF_ASSERT(rf_member_is_in_ring(member));
+        RF_ASSERT(rf_text_is_equal(member->disabled_points, in_ring->disabled_points) &&
+                  rf_text_is_equal(member->pins, in_ring->pins));
         if (rf_ring_has_table(group->ring) || rf_wire_short_at(group->owners, slot)->size > 0) {
             rf_wire_owner_short_init(&owner, member->id, member->addr);
             rf_wire_entry_short_init(&entry, member->id, member->addr);
@@ -531,7 +534,7 @@ void rf_group_check(const struct rf_group *group)
             in_ring_count++;
         }
     }
-    RF_ASSERT(rf_digest_group(group->spec, digest) == group->digest);
+    RF_ASSERT(rf_digest_group(group->spec_text, digest) == group->digest);
     RF_ASSERT(in_ring_count == group->in_ring_count);
     RF_ASSERT(memcmp(state_counts, group->state_counts, sizeof(state_counts)) == 0);
     RF_ASSERT((group->used_ns != NULL && group->spec.placement != RF_PLACEMENT_V2) ||

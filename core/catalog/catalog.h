@@ -77,7 +77,8 @@ struct rf_group {
      * recent version whose ring has a table or shares, if this one lacks them. */
     const struct rf_group *previous;
 
-    uint64_t digest; /* of the members in the ring; equal on all nodes that agree */
+    uint64_t digest;         /* of the members in the ring; equal on all nodes that agree */
+    uint64_t owners_version; /* of its last change that was more than load reports */
     /* Stands for these members on every registry, and is greater for later ones. 0: none. */
     uint64_t fencing_token;
     /* Items are struct rf_member, including left and failed ones, and their values are the versions
@@ -89,7 +90,7 @@ struct rf_group {
     size_t in_ring_count; /* includes members with 0 points, which have no slot */
     size_t omitted_count; /* members that are not listed, because the ring would be too large */
     /* For v >= since, the delta after version v consists of the members and the tombstones whose
-     * version is greater than v. A new placement resets the history. */
+     * version is greater than v. A new `spec_text` resets the history. */
     uint64_t since;
     const struct rf_tombstone *tombstones; /* by version, ascending */
     size_t tombstones_count;
@@ -98,8 +99,9 @@ struct rf_group {
     size_t kept_count;                             /* members that have `is_kept` */
     size_t go_weight_count;    /* active members with the weight RF_REPLICAS_GO */
     size_t next_weights_count; /* members that have announced a next weight */
-    bool is_panic; /* the ring has unhealthy members; see rf_member_table_update_panic */
-    char spec_text[RF_PLACEMENT_SPEC_TEXT_SIZE];
+    bool is_panic;       /* the ring has unhealthy members; see rf_member_table_update_panic */
+    bool has_exceptions; /* a member in the ring has disabled points or pins */
+    char spec_text[RF_PLACEMENT_SPEC_TEXT_SIZE]; /* as listed: see RF_V2_EXCEPTIONS_NAME */
     size_t spec_conflicts_count; /* running members that request another placement */
 };
 

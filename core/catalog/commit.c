@@ -119,6 +119,7 @@ static void count_member(struct rf_group_block *block, struct rf_wait_counts *wa
     if (rf_member_is_in_ring(member)) {
         group->in_ring_count += sign;
         block->members_sum += sign * rf_digest_member(member);
+        block->exceptions_count += rf_member_has_exceptions(member) ? sign : 0;
     }
 }
 
@@ -230,6 +231,35 @@ static struct rf_group_block *copy_current(const struct rf_member_table_group *g
     return rf_group_block_copy(group->current != NULL ? group->current : &first);
 }
 
+/* A watcher gets a snapshot with each new name. */
+static void name_placement(struct rf_group_block *block, bool is_new_spec)
+{
+    struct rf_group *group = &block->group;
+    if (is_new_spec || group->has_exceptions != (block->exceptions_count > 0)) {
+        group->has_exceptions = block->exceptions_count > 0;
+        (void)rf_placement_listed_format(group->spec, group->has_exceptions, group->spec_text);
+        group->since = group->version;
+        group->tombstones_count = 0;
+    }
+}
+
+static bool has_only_reports(const struct rf_group_block *before, const struct rf_group *after)
+{
+    if (before == NULL || before->group.fencing_token != after->fencing_token ||
+        before->group.source != after->source || before->group.digest != after->digest) {
+        return false;
+    }
+    struct rf_tree_diff diff = rf_tree_compare(before->group.members, after->members);
+    bool has_report = false;
+    while (rf_tree_diff_next(&diff)) {
+        if (!rf_member_is_report(diff.before, diff.after)) {
+            return false;
+        }
+        has_report = true;
+    }
+    return has_report;
+}
+
 /* Fills the next block, apart from its ring. Returns false if out of memory. */
 static bool fill_block(const struct rf_member_table *table, struct rf_member_table_group *group,
                        struct rf_group_block *block, struct rf_wait_counts *waits)
@@ -243,15 +273,13 @@ static bool fill_block(const struct rf_member_table *table, struct rf_member_tab
         touch_all(&group->running);
         touch_all(&group->departed);
         next->spec = group->totals.spec;
-        (void)rf_placement_spec_format(next->spec, next->spec_text);
-        next->since = next->version;
-        next->tombstones_count = 0;
     }
     if (!apply_limits(table, group) || !list_members(group, block, waits) ||
         (!resets_history && !list_tombstones(group, block))) {
         return false;
     }
-    next->digest = rf_digest_group(next->spec, block->members_sum);
+    name_placement(block, resets_history);
+    next->digest = rf_digest_group(next->spec_text, block->members_sum);
     next->source = (uint8_t)group->origin.source;
     next->wait_s = rf_source_is_external(next->source) ? RF_WAIT_S_MIN : longest_wait(waits, 0);
     next->resumed_wait_s = waits->counts[RF_WAIT_S_MIN] > 0 ? RF_WAIT_S_MIN : 0;
@@ -261,6 +289,9 @@ static bool fill_block(const struct rf_member_table *table, struct rf_member_tab
     next->omitted_count = group->totals.members_count - next->members_count;
     next->fencing_token = next->omitted_count == 0 ? group->origin.fencing_token : 0;
     next->spec_conflicts_count = group->totals.spec_conflicts_count;
+    if (!has_only_reports(group->current, next)) {
+        next->owners_version = next->version;
+    }
     return true;
 }
 

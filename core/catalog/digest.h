@@ -12,11 +12,15 @@
 #include "core/ring/ring.h"
 #include "core/value/member.h"
 
-/* The digest of a member as a catalog lists it. State and health are not included. */
+/* The digest of a member as a catalog lists it. State, health and load are not included. */
 uint64_t rf_digest_member(const struct rf_member *member);
 
-/* The digest of a group, from the sum modulo 2^64 of the digests of its members in the ring. */
-uint64_t rf_digest_group(struct rf_placement_spec spec, uint64_t members_sum);
+/* What its disabled points and pins add to that digest. */
+uint64_t rf_digest_exceptions(const struct rf_member *member);
+
+/* The digest of a group, from the listed name of its placement, and the sum modulo 2^64 of the
+ * digests of its members in the ring. */
+uint64_t rf_digest_group(const char *placement, uint64_t members_sum);
 
 /* The digest of a catalog, from its default placement and the sum of its groups' digests. */
 uint64_t rf_digest_catalog(struct rf_placement_spec spec, uint64_t groups_sum);

@@ -121,12 +121,15 @@ static bool has_points(const struct update *update, struct edit edit)
     const struct rf_ring_member *old =
         rf_ring_member(update->old->ring, (uint16_t)(edit.value - 1));
     return edit.member != NULL && old->replicas == edit.points &&
-           rf_text_is_equal(old->hash_key, edit.member->hash_key);
+           rf_text_is_equal(old->hash_key, edit.member->hash_key) &&
+           rf_text_is_equal(old->disabled_points, edit.member->disabled_points) &&
+           rf_text_is_equal(old->pins, edit.member->pins);
 }
 
 static struct rf_weighted_member weighted(const struct rf_member *member)
 {
-    return (struct rf_weighted_member){member->id, member->hash_key, member->weight};
+    return (struct rf_weighted_member){
+        .id = member->id, .hash_key = member->hash_key, .weight = member->weight};
 }
 
 static bool counts_all(const struct update *update)
@@ -213,8 +216,9 @@ static size_t classify(struct update *update, struct rf_ring_member *ret_added)
         edit->value = NO_SLOT;
         edit->is_added = edit->points > 0;
         if (edit->is_added) {
-            ret_added[added_count++] =
-                (struct rf_ring_member){edit->member->id, edit->points, edit->member->hash_key};
+            const struct rf_member *member = edit->member;
+            ret_added[added_count++] = (struct rf_ring_member){
+                member->id, edit->points, member->hash_key, member->disabled_points, member->pins};
         }
     }
     return added_count;

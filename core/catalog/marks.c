@@ -181,6 +181,9 @@ bool rf_marks_apply(const struct rf_tree *marks, struct rf_member *member,
     }
     named.kind = RF_MARK_REBALANCING_OFF;
     member->is_rebalancing_off = rf_marks_find(marks, &named, is_fenced) != NULL;
+    if (member->is_rebalancing_off) {
+        member->disabled_points = NULL;
+    }
     member->pins = collect_pins(marks, member, is_fenced, pins);
     return weight != NULL || drain != NULL || member->is_rebalancing_off || member->pins != NULL;
 }

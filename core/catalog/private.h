@@ -67,7 +67,8 @@ struct rf_group_block {
     size_t without_size;              /* in such a block: its bytes */
     uint64_t members_sum;             /* of the digests of those in the ring */
     size_t in_panic_count;
-    size_t leases_count; /* members with an embedded lease */
+    size_t exceptions_count; /* members in the ring that have exceptions */
+    size_t leases_count;     /* members with an embedded lease */
     size_t refs;
 };
 

@@ -18,7 +18,9 @@ struct rf_member rf_member_resolve(struct rf_placement_spec spec, struct rf_memb
         member.has_weight = true;
     }
     member.weight = member.weight > 0 ? weight : 0; /* 0 means draining in every placement */
-    member.pins = spec.placement == RF_PLACEMENT_V2 ? member.pins : NULL;
+    if (spec.placement != RF_PLACEMENT_V2) {
+        member.disabled_points = member.pins = NULL;
+    }
     member.replicas_tag = 0;
     member.placement = NULL;
     return member;
@@ -164,7 +166,9 @@ static void count_member(struct rf_totals *totals, const struct rf_member *membe
         for (int i = 0; i < RF_PLACEMENTS_COUNT; i++) {
             totals->points[i] += sign * rf_member_points((enum rf_placement)i, member);
         }
-        totals->digest_by_id += sign * digest_under(RF_PLACEMENT_V2, member);
+        totals->digest_by_id += sign * digest_under(RF_PLACEMENT_CRC32, member);
+        totals->exceptions_digest += sign * rf_digest_exceptions(member);
+        totals->exceptions_count += rf_member_has_exceptions(member) ? sign : 0;
         totals->digest_by_hash_key += sign * digest_under(RF_PLACEMENT_NGINX, member);
     }
 }
@@ -188,7 +192,11 @@ bool rf_totals_replace(struct rf_totals *totals, const struct rf_member *before,
 
 uint64_t rf_totals_digest(const struct rf_totals *totals)
 {
+    if (totals->spec.placement == RF_PLACEMENT_V2 && totals->exceptions_count > 0) {
+        return rf_digest_group(RF_V2_EXCEPTIONS_NAME,
+                               totals->digest_by_id + totals->exceptions_digest);
+    }
     const bool is_by_id = rf_placement_is_by_id(totals->spec.placement);
-    return rf_digest_group(totals->spec,
+    return rf_digest_group(RF_PLACEMENT_SPEC_TEXT(totals->spec),
                            is_by_id ? totals->digest_by_id : totals->digest_by_hash_key);
 }

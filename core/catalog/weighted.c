@@ -19,8 +19,11 @@ int rf_weighted_ring_init(struct rf_placement_spec spec, const struct rf_weighte
     size_t slots_count = 0;
     for (size_t i = 0; code == 0 && i < members_count; i++) {
         if (counts[i] > 0) {
-            placed[slots_count] =
-                (struct rf_ring_member){members[i].id, counts[i], members[i].hash_key};
+            const struct rf_weighted_member *member = &members[i];
+            const bool is_v2 = spec.placement == RF_PLACEMENT_V2;
+            placed[slots_count] = (struct rf_ring_member){member->id, counts[i], member->hash_key,
+                                                          is_v2 ? member->disabled_points : NULL,
+                                                          is_v2 ? member->pins : NULL};
             made.indexes[slots_count++] = i;
         }
     }
@@ -104,7 +107,8 @@ int rf_group_next_members(const struct rf_group *group, struct rf_weighted_membe
         if (next_weight >= 0 || rf_member_state_is_active(member->state)) {
             candidates[count++] = (struct rf_ring_candidate){
                 .member = {member->id, member->hash_key,
-                           next_weight >= 0 ? (uint32_t)next_weight : member->weight},
+                           next_weight >= 0 ? (uint32_t)next_weight : member->weight,
+                           member->disabled_points, member->pins},
                 .is_in_ring = rf_member_is_in_ring(member),
                 .is_unhealthy = member->is_unhealthy,
                 .has_failed_check = member->reason == RF_REASON_CHECK_FAILED};

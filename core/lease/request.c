@@ -66,6 +66,7 @@ static int check_fields(const struct rf_lease *lease, struct rf_error *err)
     const struct rf_member *member = &lease->member;
     RF_FIELD_EACH(field, rf_lease_fields, RF_FIELD_STATED) {
         if (rf_field_is_set(field, lease) &&
+            field->offset != offsetof(struct rf_member, disabled_points) &&
             (rf_field_is_string(field) ? check_text(field->name, rf_field_text(field, lease), err)
                                        : check_number(field->name, rf_field_number(field, lease),
                                                       field->min, field->max, err)) < 0) {
@@ -73,6 +74,7 @@ static int check_fields(const struct rf_lease *lease, struct rf_error *err)
         }
     }
     if (rf_meta_check(member->meta, err) < 0 ||
+        rf_member_check_disabled(member->disabled_points, err) < 0 ||
         check_number("ttl", member->ttl_s, 1, RF_LEASE_TTL_S_MAX, err) < 0) {
         return -EINVAL;
     }

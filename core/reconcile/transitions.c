@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "core/balance/load.h"
 #include "core/base/alloc.h"
 #include "core/base/assert.h"
 #include "core/base/text.h"
@@ -13,6 +14,7 @@ struct rf_transitions {
     struct rf_log log;
     struct rf_log_limit warnings;
     struct rf_log_limit others;
+    struct rf_log_limit moves;
     struct rf_exits *exits;           /* counts the members that went out of service, by group */
     struct rf_exits *copy;            /* the copy of `exits` that catalogs share; NULL at first */
     bool is_changed;                  /* `exits` has changed since `copy` was made */
@@ -90,6 +92,22 @@ static void log_member(struct rf_transitions *self, enum rf_log_level level, con
            member->output == NULL ? "" : RF_QUOTED(member->output), limit->suffix);
 }
 
+static void log_moves(struct rf_transitions *self, const struct rf_group_diff *group)
+{
+    double mean = RF_LOAD_UNKNOWN;
+    for (size_t i = 0; i < group->members_count; i++) {
+        const struct rf_member_diff *member = &group->members[i];
+        if (rf_load_is_move(member->before, member->after) &&
+            rf_log_admit(&self->moves, self->now_ns, RF_TRANSITION_LINES_MAX, 60)) {
+            char text[RF_LOAD_MOVE_TEXT_SIZE];
+            rf_log(&self->log, RF_LOG_INFO, "member_rebalanced id=%s group=%s text=\"%s\"%s",
+                   RF_QUOTED(member->after->id), RF_QUOTED(member->after->group),
+                   rf_load_describe_move(group->before, member->before, member->after, &mean, text),
+                   self->moves.suffix);
+        }
+    }
+}
+
 /* ---- comparing ---- */
 
 /* Whether the change takes the member out of service. A member that is unhealthy only because it
@@ -156,6 +174,7 @@ static void record_group(struct rf_transitions *self, const struct rf_group_diff
             record_member(self, group->members[i].before, group->members[i].after);
         }
     }
+    log_moves(self, group);
 }
 
 struct rf_exits *rf_transitions_record(struct rf_transitions *transitions,

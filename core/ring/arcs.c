@@ -3,7 +3,8 @@
  * arcs.c - computes shares and differences by walking the points of rings.
  *
  * An arc runs from just after one point up to and including the next, and has one owner. The points
- * of two rings together divide the circle into arcs that have one owner in each ring.
+ * of two rings together divide the circle into arcs that have one owner in each ring. A pin cuts
+ * its one position out of an arc.
  */
 #include "core/ring/arcs.h"
 
@@ -250,6 +251,21 @@ static struct rf_ring_point point_at(const struct rf_ring *ring, uint64_t hash)
                                   .slot = rf_ring_cursor_slot(ring, at)};
 }
 
+/*
+ * Applies the pins of a ring, which may be NULL, to an arc that starts at `first`: it ends before
+ * the next pin, or consists of the pin at `first`.
+ */
+static void cut_at_pin(const struct rf_ring *ring, uint64_t first, uint64_t *last, uint16_t *owner)
+{
+    const struct rf_ring_point *pin = rf_ring_next_pin(ring, first);
+    if (pin != NULL && pin->hash == first) {
+        *last = first;
+        *owner = pin->slot;
+    } else if (pin != NULL && pin->hash <= *last) {
+        *last = pin->hash - 1;
+    }
+}
+
 /* Sums the arcs whose owner differs. `same` maps slots of `after` to slots of `before`. */
 static bool find_moves(const struct rf_ring *before, const struct rf_ring *after,
                        const uint16_t *same, struct pairs *pairs)
@@ -258,10 +274,12 @@ static bool find_moves(const struct rf_ring *before, const struct rf_ring *after
     struct walk new_walk = {0};
     bool is_ok = walk_begin(&old_walk, before) && walk_begin(&new_walk, after);
     for (unsigned __int128 first = 0; is_ok && first < RF_RING_POSITIONS;) {
-        const uint64_t last = old_walk.last < new_walk.last ? old_walk.last : new_walk.last;
+        uint64_t last = old_walk.last < new_walk.last ? old_walk.last : new_walk.last;
+        uint16_t from = old_walk.slot;
+        uint16_t to = new_walk.slot;
+        cut_at_pin(before, (uint64_t)first, &last, &from);
+        cut_at_pin(after, (uint64_t)first, &last, &to);
         const unsigned __int128 size = last - first + 1;
-        const uint16_t from = old_walk.slot;
-        const uint16_t to = new_walk.slot;
         is_ok = from == (same != NULL ? same[to] : to) || add_to_pair(pairs, from, to, size);
         pass(&old_walk, last);
         pass(&new_walk, last);
@@ -299,7 +317,7 @@ unsigned __int128 rf_ring_share(const struct rf_ring *ring, uint16_t slot)
     RF_ASSERT(slot < ring->slots_count);
     /* The owner of position 0 owns at least one position, so its share of 0 means 2^64. */
     const bool has_all = ring->shares[slot] == 0 && rf_ring_member(ring, slot) != NULL &&
-                         slot == rf_ring_owner(ring, 0);
+                         slot == point_at(ring, 0).slot;
     return has_all ? RF_RING_POSITIONS : ring->shares[slot];
 }
 
@@ -326,19 +344,31 @@ int rf_ring_diff(const struct rf_ring *before, const struct rf_ring *after,
     return 0;
 }
 
-/* Reports the parts of first..last that `id` does not own in `after`. */
-static bool report_lost(const struct rf_ring *after, const char *id, uint64_t first, uint64_t last,
-                        rf_ring_arc_fn *report, void *user)
+/* The state of rf_ring_each_lost. Its functions return false to stop. */
+struct loss {
+    const struct rf_ring *before, *after;
+    uint16_t slot;
+    rf_ring_arc_fn *report;
+    void *user;
+    size_t pins_count; /* those of `before` that have been passed */
+};
+
+/* Reports the parts of first..last that the member does not own in `after`. */
+static bool report_lost(const struct loss *loss, uint64_t first, uint64_t last)
 {
+    const struct rf_ring *after = loss->after;
     if (after == NULL) {
-        return report(user, first, last, RF_RING_NO_SLOT);
+        return loss->report(loss->user, first, last, RF_RING_NO_SLOT);
     }
+    const char *id = rf_ring_member(loss->before, loss->slot)->id;
     for (;;) {
         const struct rf_ring_point point = point_at(after, first);
         const bool has_wrapped = point.hash < first;
-        const uint64_t end = has_wrapped || point.hash > last ? last : point.hash;
-        const uint16_t to = point.slot;
-        if (strcmp(rf_ring_member(after, to)->id, id) != 0 && !report(user, first, end, to)) {
+        uint64_t end = has_wrapped || point.hash > last ? last : point.hash;
+        uint16_t to = point.slot;
+        cut_at_pin(after, first, &end, &to);
+        if (strcmp(rf_ring_member(after, to)->id, id) != 0 &&
+            !loss->report(loss->user, first, end, to)) {
             return false;
         }
         if (end == last) {
@@ -348,45 +378,70 @@ static bool report_lost(const struct rf_ring *after, const char *id, uint64_t fi
     }
 }
 
-static bool each_lost_by_scans(const struct rf_ring *before, uint16_t slot,
-                               const struct rf_ring *after, rf_ring_arc_fn *report, void *user)
+/* Passes the pins of `before` up to the position `last`, and visits the member's own. */
+static bool visit_pins(struct loss *loss, uint64_t last)
 {
-    const struct rf_ring_member *member = rf_ring_member(before, slot);
+    const struct rf_ring_pins *pins = loss->before->pins;
+    while (pins != NULL && loss->pins_count < pins->count &&
+           pins->list[loss->pins_count].hash <= last) {
+        const struct rf_ring_point pin = pins->list[loss->pins_count++];
+        if (pin.slot == loss->slot && !report_lost(loss, pin.hash, pin.hash)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Visits the arc of one of the member's points, and before it the pins that precede it. */
+static bool visit_arc(struct loss *loss, uint64_t first, uint64_t last)
+{
+    for (;;) {
+        uint64_t end = last;
+        uint16_t pinned = RF_RING_NO_SLOT;
+        cut_at_pin(loss->before, first, &end, &pinned);
+        if (!visit_pins(loss, first) ||
+            (pinned == RF_RING_NO_SLOT && !report_lost(loss, first, end))) {
+            return false;
+        }
+        if (end == last) {
+            return true;
+        }
+        first = end + 1;
+    }
+}
+
+static bool visit_arcs_by_scans(struct loss *loss)
+{
+    const struct rf_ring *before = loss->before;
+    const size_t count = rf_ring_points_sum(before, &loss->slot, 1);
     struct rf_ring_point *points = NULL;
-    bool is_ok = rf_ring_points_make(before, &slot, 1, &points, NULL) == 0;
+    bool is_ok = rf_ring_points_make(before, &loss->slot, 1, &points, NULL) == 0;
     uint64_t wraps_after = UINT64_MAX; /* the last point, if the member has the first */
-    for (size_t i = 0; is_ok && i < member->replicas; i++) {
+    for (size_t i = 0; is_ok && i < count; i++) {
         const uint64_t last = points[i].hash;
-        if ((i > 0 && points[i - 1].hash == last) || point_at(before, last).slot != slot) {
+        if ((i > 0 && points[i - 1].hash == last) || point_at(before, last).slot != loss->slot) {
             continue; /* an equal point comes first */
         }
         const uint64_t from = rf_ring_scan_previous(before, last);
         wraps_after = from < last ? wraps_after : from;
-        is_ok = report_lost(after, member->id, from < last ? from + 1 : 0, last, report, user);
+        is_ok = visit_arc(loss, from < last ? from + 1 : 0, last);
     }
     free(points);
-    return is_ok && (wraps_after == UINT64_MAX ||
-                     report_lost(after, member->id, wraps_after + 1, UINT64_MAX, report, user));
+    return is_ok && (wraps_after == UINT64_MAX || visit_arc(loss, wraps_after + 1, UINT64_MAX));
 }
 
-bool rf_ring_each_lost(const struct rf_ring *before, uint16_t slot, const struct rf_ring *after,
-                       rf_ring_arc_fn *report, void *user)
+static bool visit_arcs_in_table(struct loss *loss)
 {
-    RF_ASSERT(after == NULL || before->placement == after->placement);
-    if (before->block == NULL) {
-        return each_lost_by_scans(before, slot, after, report, user);
-    }
-    const char *id = rf_ring_member(before, slot)->id;
+    const struct rf_ring *before = loss->before;
     struct rf_ring_cursor at = rf_ring_cursor_find(before, 0);
     struct rf_ring_cursor previous = at;
     /* The first point is visited twice: it also owns the arc after the last point. */
     for (size_t i = 0; i <= before->points_count; i++) {
-        if (rf_ring_cursor_slot(before, at) == slot) {
+        if (rf_ring_cursor_slot(before, at) == loss->slot) {
             const uint64_t from = rf_ring_cursor_hash(before, previous);
             const uint64_t last =
                 i < before->points_count ? rf_ring_cursor_hash(before, at) : UINT64_MAX;
-            if ((i == 0 || from < last) &&
-                !report_lost(after, id, i == 0 ? 0 : from + 1, last, report, user)) {
+            if ((i == 0 || from < last) && !visit_arc(loss, i == 0 ? 0 : from + 1, last)) {
                 return false;
             }
         }
@@ -394,6 +449,28 @@ bool rf_ring_each_lost(const struct rf_ring *before, uint16_t slot, const struct
         at = rf_ring_cursor_next(before, at);
     }
     return true;
+}
+
+bool rf_ring_each_lost(const struct rf_ring *before, uint16_t slot, const struct rf_ring *after,
+                       rf_ring_arc_fn *report, void *user)
+{
+    RF_ASSERT(after == NULL || before->placement == after->placement);
+    struct loss loss = {
+        .before = before, .after = after, .slot = slot, .report = report, .user = user};
+    if (before->block == NULL) {
+        return visit_arcs_by_scans(&loss) && visit_pins(&loss, UINT64_MAX);
+    }
+    return visit_arcs_in_table(&loss) && visit_pins(&loss, UINT64_MAX);
+}
+
+uint64_t rf_ring_previous_point(const struct rf_ring *ring, uint64_t position)
+{
+    return rf_ring_scan_previous(ring, position);
+}
+
+uint16_t rf_ring_next_member(const struct rf_ring *ring, uint64_t position)
+{
+    return point_at(ring, position + 1).slot;
 }
 
 /*
@@ -426,6 +503,6 @@ void rf_ring_locate(const struct rf_ring *ring, uint64_t hash,
     const struct rf_ring_point first = point_at(ring, hash);
     struct rf_ring_location location = {.slot = first.slot};
     find_point(ring, first.hash, &location);
-    RF_ASSERT(location.slot == rf_ring_owner(ring, hash));
+    RF_ASSERT(location.slot == rf_ring_owner(ring, hash) || rf_ring_may_be_pinned(ring, hash));
     *ret_location = location;
 }

@@ -26,7 +26,7 @@ RF_NODISCARD int rf_ring_add_shares(struct rf_ring *ring, struct rf_error *err);
 
 /*
  * The positions that `slot` (below rf_ring_slots_count) owns, or 0 if it is free. The ring must
- * have shares. Cost: O(1).
+ * have shares, which ignore pins. Cost: O(1).
  */
 unsigned __int128 rf_ring_share(const struct rf_ring *ring, uint16_t slot);
 
@@ -63,6 +63,12 @@ typedef bool rf_ring_arc_fn(void *user, uint64_t first, uint64_t last, uint16_t 
 bool rf_ring_each_lost(const struct rf_ring *before, uint16_t slot, const struct rf_ring *after,
                        rf_ring_arc_fn *report, void *user);
 
+/* In a v2 ring: the position of the last point before the point `position`, which need not be on
+ * the ring, and the member of the first point after it. Both wrap, and ignore pins. Cost: one scan.
+ */
+uint64_t rf_ring_previous_point(const struct rf_ring *ring, uint64_t position);
+uint16_t rf_ring_next_member(const struct rf_ring *ring, uint64_t position);
+
 /* The location of a hash in a ring. */
 struct rf_ring_location {
     uint64_t point;  /* position of the point that owns the hash */
@@ -70,7 +76,7 @@ struct rf_ring_location {
     uint16_t slot;   /* the owner */
 };
 
-/* Cost: rehashes the owner's points. */
+/* Ignores pins. Cost: rehashes the owner's points. */
 void rf_ring_locate(const struct rf_ring *ring, uint64_t hash,
                     struct rf_ring_location *ret_location);
 

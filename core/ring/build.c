@@ -32,6 +32,7 @@ struct build {
     uint32_t *starts; /* [lines_count + 1]: the number of points before each line */
     uint32_t *nexts;  /* [sectors_count], allocated with `starts`: index of the next record */
     uint64_t *hashes; /* scratch space for the points of one member */
+    struct rf_slice disabled;     /* of that member */
     struct rf_ring_point *moved;  /* all points, if rf_ring_takes_nearest */
     struct rf_ring_point *points; /* scratch space for the points of one sector, twice */
     struct record *records;       /* in the ring's lines, or in `own_records` */
@@ -57,16 +58,23 @@ static void visit_all(struct build *build, visitor *visit)
         if (member != NULL) {
             rf_placement_points(ring->placement, rf_ring_member_hash_key(member), 0,
                                 member->replicas, build->hashes);
+            build->disabled = rf_slice_text(member->disabled_points);
             visit(build, (uint16_t)slot, build->hashes, member->replicas);
         }
     }
+}
+
+static inline bool is_disabled(const struct build *build, size_t number)
+{
+    return RF_UNLIKELY(build->disabled.size > 0) &&
+           rf_disabled_has(build->disabled, (uint32_t)number);
 }
 
 static void count_by_line(struct build *build, uint16_t slot, const uint64_t *hashes, size_t count)
 {
     (void)slot;
     for (size_t i = 0; i < count; i++) {
-        build->starts[rf_ring_part_of(hashes[i], build->lines_count) + 1]++;
+        build->starts[rf_ring_part_of(hashes[i], build->lines_count) + 1] += !is_disabled(build, i);
     }
 }
 
@@ -75,6 +83,9 @@ static void add_records(struct build *restrict build, uint16_t slot, const uint6
 {
     const bool is_position = build->ring->position_bits == 32;
     for (size_t i = 0; i < count; i++) {
+        if (is_disabled(build, i)) {
+            continue;
+        }
         const size_t sector = rf_ring_part_of(hashes[i], build->lines_count) / SECTOR_LINES;
         struct record *record = &build->records[build->nexts[sector]++];
         *record = (struct record){(uint32_t)(is_position ? hashes[i] >> 32 : i), slot};

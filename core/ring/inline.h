@@ -72,7 +72,7 @@ static inline bool rf_ring_owner_of_line(const struct rf_ring *ring, uint64_t ha
     const struct rf_ring_line *line = rf_ring_hot_line(ring, hash, &residue);
     unsigned before_count = rf_ring_before(line, residue);
     *ret_slot = line->slots[before_count];
-    return !rf_ring_line_is_ambiguous(line, residue, before_count);
+    return !rf_ring_needs_slow_path(ring, hash, line, residue, before_count);
 }
 
 /* rf_ring_owner. */
@@ -81,7 +81,7 @@ static inline uint16_t rf_ring_owner_inline(const struct rf_ring *ring, uint64_t
     uint16_t residue;
     const struct rf_ring_line *line = rf_ring_hot_line(ring, hash, &residue);
     unsigned before_count = rf_ring_before(line, residue);
-    if (rf_ring_line_is_ambiguous(line, residue, before_count)) {
+    if (rf_ring_needs_slow_path(ring, hash, line, residue, before_count)) {
         return rf_ring_owner_exact(ring, hash);
     }
     return line->slots[before_count];

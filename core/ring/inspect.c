@@ -70,6 +70,7 @@ static uint64_t factor_of(size_t slot)
 static void check_member(const struct rf_ring *ring, size_t slot, struct sums *sums)
 {
     const struct rf_ring_member *member = rf_ring_member(ring, (uint16_t)slot);
+    const struct rf_slice disabled = rf_slice_text(member->disabled_points);
     RF_ASSERT(member->id[0] != '\0');
     RF_ASSERT(member->replicas >= 1 && member->replicas <= rf_v2_points_count(RF_REPLICAS_MAX));
     for (uint32_t done = 0; done < member->replicas; done += CHUNK_POINTS) {
@@ -78,7 +79,7 @@ static void check_member(const struct rf_ring *ring, size_t slot, struct sums *s
         const uint32_t count = left < CHUNK_POINTS ? left : CHUNK_POINTS;
         rf_placement_points(ring->placement, rf_ring_member_hash_key(member), done, count, hashes);
         for (uint32_t i = 0; i < count; i++) {
-            sums->points += hashes[i] * factor_of(slot);
+            sums->points += rf_disabled_has(disabled, done + i) ? 0 : hashes[i] * factor_of(slot);
         }
     }
     sums->shares += ring->shares[slot] * factor_of(slot);
@@ -105,7 +106,8 @@ static void check_line(const struct rf_ring *ring, uint64_t k, struct rf_ring_po
         RF_ASSERT(i == 0 || rf_ring_point_compare(ring, last, &point) <= 0);
         RF_ASSERT(i < RF_RING_LINE_POINTS
                       ? line->residues[i] == residue
-                      : point.hash == last->hash || rf_ring_owner(ring, point.hash) == point.slot);
+                      : point.hash == last->hash || rf_ring_may_be_pinned(ring, point.hash) ||
+                            rf_ring_owner(ring, point.hash) == point.slot);
         sums->points += point.hash * factor_of(point.slot);
         sums->shares += (point.hash - last->hash) * factor_of(point.slot);
         *last = point;

@@ -199,6 +199,10 @@ static inline size_t count_before(const struct rf_ring *ring, struct rf_ring_row
 
 __attribute__((flatten)) uint16_t rf_ring_owner_exact(const struct rf_ring *ring, uint64_t hash)
 {
+    uint16_t pinned;
+    if (rf_ring_may_be_pinned(ring, hash) && rf_ring_find_pin(ring, hash, &pinned)) {
+        return pinned;
+    }
     if (ring->block == NULL) {
         return rf_ring_scan_next(ring, hash).slot;
     }

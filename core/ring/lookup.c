@@ -43,7 +43,7 @@ AVX2 static inline unsigned rf_ring_before_avx2(const struct rf_ring_line *line,
         uint16_t residue;                                                                 \
         const struct rf_ring_line *line = rf_ring_hot_line(ring, hash, &residue);         \
         unsigned before_count = rf_ring_before_##form(line, residue);                     \
-        if (rf_ring_line_is_ambiguous(line, residue, before_count)) {                     \
+        if (rf_ring_needs_slow_path(ring, hash, line, residue, before_count)) {           \
             return rf_ring_owner_exact(ring, hash);                                       \
         }                                                                                 \
         return line->slots[before_count];                                                 \

@@ -14,6 +14,7 @@
 #include "core/ring/private.h"
 #include "core/sync/publish.h"
 #include "core/value/member.h"
+#include "core/value/pins.h"
 
 enum {
     HUGE_PAGE_SIZE = 2 * 1024 * 1024, /* on x86-64 and AArch64; elsewhere only an alignment */
@@ -36,16 +37,40 @@ static uint32_t layers_of(enum rf_placement placement, const struct rf_ring_memb
     return placement == RF_PLACEMENT_V2 ? rf_v2_layers_count(member->replicas) : 0;
 }
 
+/* The member's first layers get masks, up to the last one that its set reaches. */
+static uint32_t masks_of(const struct rf_ring_member *member)
+{
+    const uint32_t reach = 4 * (uint32_t)rf_slice_text(member->disabled_points).size;
+    return rf_v2_layers_count(reach < member->replicas ? reach : member->replicas);
+}
+
+static void write_mask(struct rf_ring_mask *mask, const struct rf_ring_slot *slot, uint32_t layer)
+{
+    const struct rf_slice disabled = rf_slice_text(slot->member.disabled_points);
+    const struct rf_v2_words words = rf_v2_words(slot->seed, layer);
+    for (uint32_t sector = 0; sector < RF_V2_SECTORS; sector++) {
+        const uint32_t number = layer * RF_V2_SECTORS + rf_v2_rank(words, sector);
+        const bool has_point = number < slot->member.replicas && !rf_disabled_has(disabled, number);
+        mask->bits[sector / 64] |= (uint64_t)has_point << sector % 64;
+    }
+}
+
 static void write_layers(struct rf_ring_page *page, size_t first_slot)
 {
     size_t at = 0;
+    uint16_t masks_count = 0;
     for (size_t i = 0; i < page->slots_count; i++) {
+        const uint32_t masked_count = masks_of(&page->slots[i].member);
         for (uint32_t left = page->slots[i].member.replicas, layer = 0; left > 0; layer++, at++) {
             const struct rf_v2_words words = rf_v2_words(page->slots[i].seed, layer);
             const uint16_t count = (uint16_t)(left < RF_V2_SECTORS ? left : RF_V2_SECTORS);
             page->blocks[at / RF_RING_LANES].lows[at % RF_RING_LANES] = words.low;
             page->blocks[at / RF_RING_LANES].highs[at % RF_RING_LANES] = words.high;
             page->layers[at] = (struct rf_ring_layer){(uint16_t)(first_slot + i), count};
+            if (layer < masked_count) {
+                write_mask(&page->masks[masks_count], &page->slots[i], layer);
+                page->layers[at].points_count = (uint16_t)(RF_RING_FIRST_MASK + masks_count++);
+            }
             left -= count;
         }
     }
@@ -58,13 +83,17 @@ static struct rf_ring_page *page_new(enum rf_placement placement, size_t number,
 {
     size_t size = sizeof(struct rf_ring_page) + count * sizeof(struct rf_ring_slot);
     size_t layers_count = 0;
+    size_t masks_count = 0;
     for (size_t i = 0; i < count; i++) {
-        size += rf_text_size(members[i].id) + rf_text_size(members[i].hash_key);
+        size += rf_text_size(members[i].id) + rf_text_size(members[i].hash_key) +
+                rf_text_size(members[i].disabled_points) + rf_text_size(members[i].pins);
+        masks_count += masks_of(&members[i]);
         layers_count += layers_of(placement, &members[i]);
     }
     const size_t blocks_count = (layers_count + RF_RING_LANES - 1) / RF_RING_LANES;
     size += blocks_count *
             (sizeof(struct rf_ring_words) + RF_RING_LANES * sizeof(struct rf_ring_layer));
+    size += masks_count * sizeof(struct rf_ring_mask);
     struct rf_ring_page *page = NULL;
     if (posix_memalign((void **)&page, alignof(struct rf_ring_page), size) != 0) {
         return NULL;
@@ -75,7 +104,8 @@ static struct rf_ring_page *page_new(enum rf_placement placement, size_t number,
                                   .slots_count = (uint16_t)count,
                                   .blocks_count = blocks_count,
                                   .layers = (void *)&page->blocks[blocks_count]};
-    page->slots = (void *)&page->layers[blocks_count * RF_RING_LANES];
+    page->masks = (void *)&page->layers[blocks_count * RF_RING_LANES];
+    page->slots = (void *)&page->masks[masks_count];
     char *texts = (char *)&page->slots[count];
     for (size_t i = 0; i < count; i++) {
         struct rf_ring_slot *slot = &page->slots[i];
@@ -83,6 +113,9 @@ static struct rf_ring_page *page_new(enum rf_placement placement, size_t number,
         if (members[i].id != NULL) {
             slot->member.id = rf_text_put(&texts, members[i].id);
             slot->member.hash_key = rf_text_put(&texts, members[i].hash_key);
+            slot->member.disabled_points = rf_text_put(&texts, members[i].disabled_points);
+            slot->member.pins = rf_text_put(&texts, members[i].pins);
+            page->pins_count += rf_pins_count(members[i].pins);
             const char *text = rf_ring_member_hash_key(&members[i]);
             slot->seed = XXH3_64bits(text, strlen(text));
             page->members_count++;
@@ -163,17 +196,19 @@ static int count_points(const struct rf_ring *previous, const struct rf_ring_cha
     for (size_t i = 0; i < change->removed_count; i++) {
         const struct rf_ring_member *member = rf_ring_member(previous, change->removed_slots[i]);
         RF_ASSERT(member != NULL);
-        next->points_count -= member->replicas;
+        next->points_count -= rf_ring_enabled_count(member);
         next->layers_count -= layers_of(placement, member);
     }
     for (size_t i = 0; i < change->added_count; i++) {
         const struct rf_ring_member *member = &change->added[i];
         RF_ASSERT(member->id[0] != '\0');
+        RF_ASSERT(placement == RF_PLACEMENT_V2 ||
+                  (member->disabled_points == NULL && member->pins == NULL));
         if (member->replicas < 1 || member->replicas > replicas_max) {
             return rf_error_set(err, -ERANGE, "member '%s': %u replicas, allowed are 1..%u",
                                 member->id, member->replicas, replicas_max);
         }
-        next->points_count += member->replicas;
+        next->points_count += rf_ring_enabled_count(member);
         next->layers_count += layers_of(placement, member);
     }
     if (next->layers_count > RF_RING_LAYERS_MAX) {
@@ -232,7 +267,7 @@ int rf_ring_derive(const struct rf_ring *ring, const struct rf_ring_change *chan
         *next = head;
         next->pages = (void *)(next + 1);
     }
-    if (next == NULL || !fill_pages(next, ring, change)) {
+    if (next == NULL || !fill_pages(next, ring, change) || !rf_ring_add_pins(next)) {
         rf_ring_free(next);
         return rf_ring_fail(head.points_count, err);
     }
@@ -369,6 +404,7 @@ void rf_ring_free(struct rf_ring *ring)
         free(ring->block);
     }
     free(ring->overlay);
+    free(ring->pins);
     free(ring->shares);
     rf_poison(ring, sizeof(*ring));
     free(ring);

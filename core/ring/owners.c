@@ -150,13 +150,15 @@ static void walk(struct search *search)
 /* The distance to a v2 member's first point at or after `hash`. */
 static uint64_t distance_by_sectors(const struct rf_ring_slot *slot, uint64_t hash)
 {
+    const struct rf_slice disabled = rf_slice_text(slot->member.disabled_points);
     uint64_t nearest = UINT64_MAX;
     for (uint32_t done = 0; done < slot->member.replicas; done += RF_V2_SECTORS) {
         const struct rf_v2_words layer = rf_v2_words(slot->seed, done / RF_V2_SECTORS);
         /* After `i` sectors, all points that are nearer than i - 1 sectors have been seen. */
         for (uint32_t i = 0; i <= (nearest >> RF_V2_SECTOR_SHIFT) + 1; i++) {
             const uint32_t sector = ((uint32_t)(hash >> RF_V2_SECTOR_SHIFT) + i) % RF_V2_SECTORS;
-            if (done + rf_v2_rank(layer, sector) < slot->member.replicas) {
+            const uint32_t number = done + rf_v2_rank(layer, sector);
+            if (number < slot->member.replicas && !rf_disabled_has(disabled, number)) {
                 const uint64_t distance = rf_v2_position(layer, sector) - hash;
                 nearest = distance < nearest ? distance : nearest;
             }
@@ -173,6 +175,7 @@ static struct rf_ring_point first_point(const struct rf_ring *ring, uint64_t has
         return (struct rf_ring_point){.hash = distance_by_sectors(rf_ring_slot(ring, slot), hash),
                                       .slot = slot};
     }
+    const struct rf_slice disabled = rf_slice_text(member->disabled_points);
     uint64_t distance = UINT64_MAX;
     uint64_t points[CHUNK_POINTS];
     for (uint32_t done = 0; done < member->replicas; done += CHUNK_POINTS) {
@@ -181,7 +184,7 @@ static struct rf_ring_point first_point(const struct rf_ring *ring, uint64_t has
         rf_placement_points(ring->placement, rf_ring_member_hash_key(member), done, count, points);
         for (uint32_t i = 0; i < count; i++) {
             uint64_t each = points[i] - hash; /* wraps modulo 2^64 */
-            distance = each < distance ? each : distance;
+            distance = each < distance && !rf_disabled_has(disabled, done + i) ? each : distance;
         }
     }
     return (struct rf_ring_point){.hash = distance, .slot = slot};
@@ -303,6 +306,11 @@ size_t rf_ring_owners_where(const struct rf_ring *ring, uint64_t hash,
     search.has_seen = search.wanted > SCAN_MAX; /* 8 KiB, not worth clearing for a few results */
     if (search.has_seen) {
         memset(search.seen, 0, (ring->slots_count / 64 + 1) * sizeof(search.seen[0]));
+    }
+    uint16_t pinned;
+    if (rf_ring_may_be_pinned(ring, hash) && count > 0 && rf_ring_find_pin(ring, hash, &pinned) &&
+        is_wanted(&search, pinned)) {
+        add_found(&search, pinned);
     }
     if (ring->block != NULL) {
         walk(&search);

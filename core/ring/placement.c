@@ -356,6 +356,11 @@ int rf_placement_parse(const char *name, enum rf_placement *ret_placement, struc
             return 0;
         }
     }
+    if (strcmp(name, RF_V2_EXCEPTIONS_NAME) == 0) {
+        return rf_error_set(err, -EINVAL,
+                            "placement '" RF_V2_EXCEPTIONS_NAME "' cannot be chosen: use v2, which "
+                            "has that name while its group has pins or disabled points");
+    }
     if (strcmp(name, "v1") == 0) {
         return rf_error_set(
             err, -EINVAL,

@@ -115,6 +115,18 @@ struct rf_placement_spec {
 RF_NODISCARD int rf_placement_spec_parse(const char *text, struct rf_placement_spec *ret_spec,
                                          struct rf_error *err);
 
+/* A v2 group has this name while a member in its ring has disabled points or pins, so that clients
+ * that know neither do not compute owners. It is the same placement, and no spec has this name. */
+#define RF_V2_EXCEPTIONS_NAME "v2_exceptions"
+
+/* rf_placement_spec_parse for the placement that a registry lists for a group. */
+RF_NODISCARD int rf_placement_listed_parse(const char *text, struct rf_placement_spec *ret_spec,
+                                           struct rf_error *err);
+
+/* The name under which a group is listed. Returns `ret_text`. */
+const char *rf_placement_listed_format(struct rf_placement_spec spec, bool has_exceptions,
+                                       char ret_text[RF_PLACEMENT_SPEC_TEXT_SIZE]);
+
 /* Formats the canonical form, without defaults: "ketama:md5" gives "ketama". Returns `ret_text`. */
 const char *rf_placement_spec_format(struct rf_placement_spec spec,
                                      char ret_text[RF_PLACEMENT_SPEC_TEXT_SIZE]);
@@ -138,8 +150,9 @@ uint64_t rf_placement_spec_hash(struct rf_placement_spec spec, const void *key, 
 
 struct rf_weighted_member {
     const char *id;
-    const char *hash_key; /* NULL: the id */
-    uint32_t weight;      /* any value */
+    const char *hash_key;               /* NULL: the id */
+    uint32_t weight;                    /* any value */
+    const char *disabled_points, *pins; /* as in struct rf_ring_member */
 };
 
 /* Whether a member's number of points depends on the other members: ketama and ring_hash. */

@@ -64,19 +64,33 @@ static uint16_t slot_at(const uint16_t *slots, size_t i)
     return slots != NULL ? slots[i] : (uint16_t)i;
 }
 
-static uint32_t replicas_of(const struct rf_ring *ring, uint16_t slot)
-{
-    const struct rf_ring_member *member = rf_ring_member(ring, slot);
-    return member != NULL ? member->replicas : 0;
-}
-
 size_t rf_ring_points_sum(const struct rf_ring *ring, const uint16_t *slots, size_t slots_count)
 {
     size_t sum = 0;
     for (size_t i = 0; i < slots_count; i++) {
-        sum += replicas_of(ring, slot_at(slots, i));
+        const struct rf_ring_member *member = rf_ring_member(ring, slot_at(slots, i));
+        sum += member != NULL ? rf_ring_enabled_count(member) : 0;
     }
     return sum;
+}
+
+/* Writes the positions of a member's points that are not disabled, and returns their number. */
+static size_t hash_enabled(const struct rf_ring *ring, const struct rf_ring_member *member,
+                           uint64_t *ret_hashes)
+{
+    const struct rf_slice disabled = rf_slice_text(member->disabled_points);
+    const char *text = rf_ring_member_hash_key(member);
+    size_t count = 0;
+    for (uint32_t first = 0; first < member->replicas;) {
+        uint32_t end = disabled.size == 0 ? member->replicas : first;
+        while (end < member->replicas && !rf_disabled_has(disabled, end)) {
+            end++;
+        }
+        rf_placement_points(ring->placement, text, first, end - first, &ret_hashes[count]);
+        count += end - first;
+        first = end + 1;
+    }
+    return count;
 }
 
 /* A bucket sort, with as many buckets as points. */
@@ -98,9 +112,7 @@ int rf_ring_points_make(const struct rf_ring *ring, const uint16_t *slots, size_
     for (size_t i = 0, at = 0; i < slots_count; i++) {
         const struct rf_ring_member *member = rf_ring_member(ring, slot_at(slots, i));
         if (member != NULL) {
-            rf_placement_points(ring->placement, rf_ring_member_hash_key(member), 0,
-                                member->replicas, &hashes[at]);
-            at += member->replicas;
+            at += hash_enabled(ring, member, &hashes[at]);
         }
     }
     for (size_t at = 0; at < count; at++) {
@@ -111,7 +123,15 @@ int rf_ring_points_make(const struct rf_ring *ring, const uint16_t *slots, size_
     }
     for (size_t i = 0, at = 0; i < slots_count; i++) {
         const uint16_t slot = slot_at(slots, i);
-        for (uint32_t number = 0, end = replicas_of(ring, slot); number < end; number++) {
+        const struct rf_ring_member *member = rf_ring_member(ring, slot);
+        if (member == NULL) {
+            continue;
+        }
+        const struct rf_slice disabled = rf_slice_text(member->disabled_points);
+        for (uint32_t number = 0; number < member->replicas; number++) {
+            if (rf_disabled_has(disabled, number)) {
+                continue;
+            }
             const uint64_t hash = hashes[at++];
             points[--ends[rf_ring_part_of(hash, count)]] =
                 (struct rf_ring_point){hash, slot, rf_ring_mark(ring, hash, number)};

@@ -13,13 +13,15 @@
 #include "core/base/assert.h"
 #include "core/ring/ring.h"
 #include "core/ring/v2.h"
+#include "core/value/disabled.h"
 
 enum {
-    RF_RING_LINE_SIZE = 64,   /* the cache line size of all supported CPUs */
-    RF_RING_LINE_POINTS = 15, /* points that fit in a line */
-    RF_RING_MEAN_POINTS = 8,  /* mean points per line after a build; the best of 5 to 12 */
-    RF_RING_PAGE_SLOTS = 64,  /* members per page: a change copies about 3 KiB */
-    RF_RING_LANES = 8,        /* layers whose words fill a cache line */
+    RF_RING_LINE_SIZE = 64,        /* the cache line size of all supported CPUs */
+    RF_RING_LINE_POINTS = 15,      /* points that fit in a line */
+    RF_RING_MEAN_POINTS = 8,       /* mean points per line after a build; the best of 5 to 12 */
+    RF_RING_PAGE_SLOTS = 64,       /* members per page: a change copies about 3 KiB */
+    RF_RING_LANES = 8,             /* layers whose words fill a cache line */
+    RF_RING_PIN_FILTER_SHIFT = 48, /* 8 KiB: with 1000 pins, one other key in 66 passes */
 };
 
 /*
@@ -91,7 +93,15 @@ struct rf_ring_words {
 
 struct rf_ring_layer {
     uint16_t slot;
-    uint16_t points_count; /* 0: padding */
+    /* 0: padding. From RF_RING_FIRST_MASK: it has disabled points, and this selects its mask. */
+    uint16_t points_count;
+};
+
+enum { RF_RING_FIRST_MASK = RF_V2_SECTORS + 1 };
+
+/* The sectors in which a layer has a point that is not disabled. */
+struct rf_ring_mask {
+    uint64_t bits[RF_V2_SECTORS / 64];
 };
 
 /* Up to RF_RING_PAGE_SLOTS members with their strings, in one allocation. Versions share pages. */
@@ -102,9 +112,25 @@ struct rf_ring_page {
     uint16_t members_count;
     size_t blocks_count;          /* 0 unless the placement is v2 */
     struct rf_ring_layer *layers; /* RF_RING_LANES for each block */
+    struct rf_ring_mask *masks;
     struct rf_ring_slot *slots;
-    uint64_t digest; /* of `blocks` and `layers`; 0 unless the placement is v2 */
+    size_t pins_count;
+    uint64_t digest; /* of `blocks`, `layers` and `masks`; 0 unless the placement is v2 */
     struct rf_ring_words blocks[];
+};
+
+/* A point during a build or update, or a pin. */
+struct rf_ring_point {
+    uint64_t hash;
+    uint16_t slot;
+    uint16_t mark;
+};
+
+struct rf_ring_pins {
+    uint64_t filter[1 << (64 - RF_RING_PIN_FILTER_SHIFT - 6)]; /* by the top bits of a position */
+    uint64_t digest;
+    size_t count;
+    struct rf_ring_point list[]; /* ascending */
 };
 
 /* One version of a ring. Its allocation includes `pages`. */
@@ -113,6 +139,7 @@ struct rf_ring {
      * and the count 0, so that the fast path needs no test for them. */
     const struct rf_ring_line *hot_lines;
     uint64_t hot_count;
+    struct rf_ring_pins *pins; /* NULL: none */
     enum rf_ring_form form;
     enum rf_placement placement;
     struct rf_ring_page **pages;
@@ -132,7 +159,7 @@ struct rf_ring {
     uint64_t *shares; /* by slot: the positions that it owns, modulo 2^64; NULL: unknown */
     size_t members_count;
     size_t slots_count;
-    size_t size; /* of this allocation, the pages and the shares */
+    size_t size; /* of this allocation, the pages, the pins and the shares */
     uint64_t serial;
 };
 
@@ -149,12 +176,19 @@ static inline const struct rf_ring_slot *rf_ring_slot(const struct rf_ring *ring
     return &ring->pages[slot / RF_RING_PAGE_SLOTS]->slots[slot % RF_RING_PAGE_SLOTS];
 }
 
-/* A point during a build or update. */
-struct rf_ring_point {
-    uint64_t hash;
-    uint16_t slot;
-    uint16_t mark;
-};
+/* The points that a member has on the ring. */
+static inline uint32_t rf_ring_enabled_count(const struct rf_ring_member *member)
+{
+    return member->replicas - rf_disabled_count(member->disabled_points, member->replicas);
+}
+
+/* False for nearly all positions that are not pinned. */
+static inline bool rf_ring_may_be_pinned(const struct rf_ring *ring, uint64_t hash)
+{
+    const uint64_t bit = hash >> RF_RING_PIN_FILTER_SHIFT;
+    return RF_UNLIKELY(ring->pins != NULL) &&
+           RF_UNLIKELY((ring->pins->filter[bit / 64] >> bit % 64 & 1) != 0);
+}
 
 /* Returns the line of a position. The residue is the next 16 bits: the offset within the line. */
 static inline uint64_t rf_ring_line_of(const struct rf_ring *ring, uint64_t hash,
@@ -188,10 +222,18 @@ static inline uint16_t rf_ring_mark(const struct rf_ring *ring, uint64_t hash, u
 }
 
 /*
- * The slow path for an ambiguous line: see rf_ring_line_is_ambiguous. It is declared pure so that
- * calling loops keep the ring's fields in registers.
+ * The slow path: see rf_ring_needs_slow_path. It is declared pure so that calling loops keep the
+ * ring's fields in registers.
  */
 __attribute__((pure, cold)) uint16_t rf_ring_owner_exact(const struct rf_ring *ring, uint64_t hash);
+
+/* ---- pins.c ---- */
+
+/* Lists the pins of a new version's pages. False: out of memory. */
+RF_NODISCARD bool rf_ring_add_pins(struct rf_ring *ring);
+
+/* The first pin at or after `hash`, without wrapping, or NULL. `ring` may be NULL. */
+const struct rf_ring_point *rf_ring_next_pin(const struct rf_ring *ring, uint64_t hash);
 
 /* ---- memory.c ---- */
 

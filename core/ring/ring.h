@@ -37,6 +37,9 @@ struct rf_ring_member {
     uint32_t replicas; /* points: at least 1, and at most those of the weight RF_REPLICAS_MAX */
     const char
         *hash_key; /* the string hashed for its points, not necessarily unique; NULL: the id */
+    /* The exceptions, which only v2 has. Both may be NULL. */
+    const char *disabled_points; /* see core/value/disabled.h */
+    const char *pins;            /* see core/value/pins.h */
 };
 
 static inline const char *rf_ring_member_hash_key(const struct rf_ring_member *member)
@@ -123,7 +126,10 @@ bool rf_ring_wants_rebuild(const struct rf_ring *ring);
  */
 uint16_t rf_ring_owner(const struct rf_ring *ring, uint64_t hash);
 
-/* The batch version. It prefetches lines, and is faster from about four hashes. */
+/* Finds the member to which exactly this position is pinned. All lookups begin with it. */
+bool rf_ring_find_pin(const struct rf_ring *ring, uint64_t hash, uint16_t *ret_slot);
+
+/* The batch version of rf_ring_owner. It prefetches lines, and is faster from about four hashes. */
 void rf_ring_owner_batch(const struct rf_ring *ring, const uint64_t *hashes, size_t count,
                          uint16_t *ret_slots);
 
@@ -156,7 +162,7 @@ size_t rf_ring_owners_where(const struct rf_ring *ring, uint64_t hash,
 
 enum rf_placement rf_ring_placement(const struct rf_ring *ring);
 size_t rf_ring_members_count(const struct rf_ring *ring);
-size_t rf_ring_points_count(const struct rf_ring *ring);
+size_t rf_ring_points_count(const struct rf_ring *ring); /* without the disabled ones */
 size_t rf_ring_slots_count(const struct rf_ring *ring); /* slots are below this; some may be free */
 size_t rf_ring_size(const struct rf_ring *ring);        /* bytes, including shared ones */
 uint64_t rf_ring_serial(const struct rf_ring *ring);    /* unique in the process; never 0 */

@@ -2,8 +2,8 @@
  *
  * scan.c - computes the offset of every layer in one sector, and selects those in a window.
  *
- * Only the selection has vector forms. The window is a few points wide, so partial layers and ties
- * are left to scalar code. If a window is empty, the next one is twice as wide.
+ * Only the selection has vector forms. The window is a few points wide, so partial layers, disabled
+ * points and ties are left to scalar code. If a window is empty, the next one is twice as wide.
  */
 #include "core/ring/scan.h"
 
@@ -58,6 +58,19 @@ static inline unsigned select_128(const struct rf_ring_words *block, struct wind
 #endif
 }
 
+static inline bool has_point(const struct rf_ring_page *page, struct rf_ring_layer layer,
+                             struct rf_v2_words words, uint32_t sector)
+{
+    if (layer.points_count == RF_V2_SECTORS) {
+        return true;
+    }
+    if (layer.points_count < RF_RING_FIRST_MASK) {
+        return rf_v2_rank(words, sector) < layer.points_count;
+    }
+    const struct rf_ring_mask *mask = &page->masks[layer.points_count - RF_RING_FIRST_MASK];
+    return (mask->bits[sector / 64] >> sector % 64 & 1) != 0;
+}
+
 __attribute__((always_inline)) static inline size_t scan_with(select_fn *select,
                                                               const struct rf_ring *ring,
                                                               uint64_t first, uint64_t last,
@@ -84,8 +97,7 @@ __attribute__((always_inline)) static inline size_t scan_with(select_fn *select,
                 const struct rf_v2_words words = {block->lows[at % RF_RING_LANES],
                                                   block->highs[at % RF_RING_LANES]};
                 const struct rf_ring_layer layer = page->layers[at];
-                if (layer.points_count == RF_V2_SECTORS ||
-                    rf_v2_rank(words, sector) < layer.points_count) {
+                if (has_point(page, layer, words, sector)) {
                     visit(user, (struct rf_ring_point){.hash = rf_v2_position(words, sector),
                                                        .slot = layer.slot});
                 }
@@ -167,8 +179,9 @@ void rf_ring_confirm_owners(const struct rf_ring *ring, uint64_t digests[RF_RING
     struct rf_ring_page *pages[1 + RF_RING_PAGES_MAX]; /* the owner's, then the changed ones */
     struct rf_ring part = {.form = ring->form, .pages = pages, .pages_count = 1};
     bool is_same[RF_RING_PAGES_MAX];
+    const uint64_t pins_digest = ring->pins != NULL ? ring->pins->digest : 0; /* changes all */
     for (size_t p = 0; p < RF_RING_PAGES_MAX; p++) {
-        const uint64_t digest = p < ring->pages_count ? ring->pages[p]->digest : 0;
+        const uint64_t digest = p < ring->pages_count ? ring->pages[p]->digest + pins_digest : 0;
         is_same[p] = digest != 0 && digest == digests[p];
         digests[p] = digest;
         if (digest != 0 && !is_same[p]) {
@@ -179,7 +192,8 @@ void rf_ring_confirm_owners(const struct rf_ring *ring, uint64_t digests[RF_RING
     const bool is_cheap = part.layers_count <= ring->layers_count / 16;
     for (size_t i = 0; i < count; i++) {
         is_known[i] &= is_cheap && is_same[slots[i] / RF_RING_PAGE_SLOTS];
-        if (is_known[i]) {
+        uint16_t pinned;
+        if (is_known[i] && !rf_ring_find_pin(ring, hashes[i], &pinned)) {
             pages[0] = ring->pages[slots[i] / RF_RING_PAGE_SLOTS];
             is_known[i] = next_in(ring, &part, hashes[i]).slot == slots[i];
         }

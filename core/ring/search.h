@@ -61,4 +61,12 @@ static inline bool rf_ring_line_is_ambiguous(const struct rf_ring_line *line, ui
                        line->residues[before_count] == residue);
 }
 
+static inline bool rf_ring_needs_slow_path(const struct rf_ring *ring, uint64_t hash,
+                                           const struct rf_ring_line *line, uint16_t residue,
+                                           unsigned before_count)
+{
+    return rf_ring_line_is_ambiguous(line, residue, before_count) ||
+           rf_ring_may_be_pinned(ring, hash);
+}
+
 #endif

@@ -165,6 +165,22 @@ const char *rf_placement_spec_format(struct rf_placement_spec spec,
     return ret_text;
 }
 
+int rf_placement_listed_parse(const char *text, struct rf_placement_spec *ret_spec,
+                              struct rf_error *err)
+{
+    return rf_placement_spec_parse(strcmp(text, RF_V2_EXCEPTIONS_NAME) == 0 ? "v2" : text, ret_spec,
+                                   err);
+}
+
+const char *rf_placement_listed_format(struct rf_placement_spec spec, bool has_exceptions,
+                                       char ret_text[RF_PLACEMENT_SPEC_TEXT_SIZE])
+{
+    if (has_exceptions) {
+        return strcpy(ret_text, RF_V2_EXCEPTIONS_NAME);
+    }
+    return rf_placement_spec_format(spec, ret_text);
+}
+
 bool rf_placement_spec_next(struct rf_placement_spec *spec)
 {
     const enum rf_placement placement = spec->placement;

@@ -18,7 +18,7 @@
 #define RF_ONE_BYTE __attribute__((packed))
 
 enum rf_field_type {
-    RF_FIELD_TEXT, /* const char *: 1..255 bytes, or NULL */
+    RF_FIELD_TEXT, /* const char *: 1..rf_field_size_max bytes, or NULL */
     RF_FIELD_META, /* const char *: see meta.h */
     RF_FIELD_PINS, /* const char *: see pins.h */
     RF_FIELD_FLAG, /* bool */
@@ -33,7 +33,7 @@ struct rf_field {
     size_t offset;
     enum rf_field_type type;
     unsigned uses;            /* bits, whose meaning the table defines */
-    uint64_t min, max;        /* of a number that a client states */
+    uint64_t min, max;        /* of a number that a client states; see rf_field_size_max */
     const char *const *names; /* of the values of an enumeration */
     const char *tag;          /* the gossip tag that carries the field, or NULL */
 };
@@ -47,6 +47,12 @@ static inline bool rf_field_is_string(const struct rf_field *field)
 {
     return field->type == RF_FIELD_TEXT || field->type == RF_FIELD_META ||
            field->type == RF_FIELD_PINS;
+}
+
+/* The bytes that an RF_FIELD_TEXT may have: `max`, or by default those of a name. */
+static inline size_t rf_field_size_max(const struct rf_field *field)
+{
+    return field->max != 0 ? field->max : UINT8_MAX;
 }
 
 static inline bool rf_field_is_wide(const struct rf_field *field)

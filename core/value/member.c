@@ -72,6 +72,16 @@ bool rf_member_is_equal(const struct rf_member *a, const struct rf_member *b)
     return rf_fields_are_equal(rf_member_fields, 0, a, b);
 }
 
+bool rf_member_is_report(const struct rf_member *before, const struct rf_member *after)
+{
+    if (before == NULL || after == NULL || before->load == after->load) {
+        return false;
+    }
+    struct rf_member reported = *before;
+    reported.load = after->load;
+    return rf_member_is_equal(&reported, after);
+}
+
 bool rf_member_shows(const struct rf_member *member, const struct rf_field *field)
 {
     if (field->names == rf_failure_names) {
@@ -100,16 +110,29 @@ static int check_name(const char *what, const char *id, const char *name, struct
     return 0;
 }
 
+int rf_member_check_disabled(const char *disabled_points, struct rf_error *err)
+{
+    if (rf_disabled_is_valid(disabled_points)) {
+        return 0;
+    }
+    return rf_error_set(err, -EINVAL,
+                        "disabled_points %s: expected 1..%d lowercase hexadecimal digits, of which "
+                        "the first is even and the last is not 0",
+                        RF_QUOTED(disabled_points), RF_DISABLED_SIZE_MAX);
+}
+
 int rf_member_check(const struct rf_member *member, struct rf_error *err)
 {
     RF_FIELD_EACH(field, rf_member_fields, 0) {
         const bool is_required = field->offset <= offsetof(struct rf_member, addr);
-        if (field->type == RF_FIELD_TEXT && (is_required || rf_field_is_set(field, member)) &&
+        const bool is_name = field->type == RF_FIELD_TEXT && field->max == 0;
+        if (is_name && (is_required || rf_field_is_set(field, member)) &&
             check_name(field->name, member->id, rf_field_text(field, member), err) < 0) {
             return -EINVAL;
         }
     }
-    if (rf_meta_check(member->meta, err) < 0) {
+    if (rf_meta_check(member->meta, err) < 0 ||
+        rf_member_check_disabled(member->disabled_points, err) < 0) {
         return rf_error_prefix(err, -EINVAL, "member %s", RF_QUOTED(member->id));
     }
     if (member->in_panic && !(member->is_unhealthy && rf_member_state_is_active(member->state))) {

@@ -12,6 +12,7 @@
 #include <stdint.h>
 
 #include "core/base/error.h"
+#include "core/value/disabled.h"
 #include "core/value/field.h"
 #include "core/value/source.h"
 
@@ -53,6 +54,7 @@ enum { RF_MEMBER_STATES_COUNT = RF_MEMBER_DRAINING + 1 };
 /* JSON numbers are exact up to this value. */
 #define RF_FENCING_TOKEN_MAX ((UINT64_C(1) << 53) - 1)
 #define RF_LEASE_INSTANCE_MAX RF_FENCING_TOKEN_MAX
+#define RF_LOAD_MAX RF_FENCING_TOKEN_MAX
 
 /* Why a member has its state and health. The values are those of the binary protocol. */
 enum RF_ONE_BYTE rf_member_reason {
@@ -80,8 +82,8 @@ enum RF_ONE_BYTE rf_failure {
 enum { RF_FAILURES_COUNT = RF_FAILURE_NEVER_PASSED + 1 };
 
 /*
- * A member is named by its group and id. Strings are NUL-terminated and, except for `meta`, have
- * 1..RF_NAME_SIZE_MAX bytes and no control characters.
+ * A member is named by its group and id. Strings are NUL-terminated and, unless another header
+ * describes them, have 1..RF_NAME_SIZE_MAX bytes and no control characters.
  */
 struct rf_member {
     /* What the registrant states. The first three are required. */
@@ -92,9 +94,11 @@ struct rf_member {
     const char *placement; /* the member's vote for its group's placement; optional */
     const char *meta;      /* see meta.h; NULL if none */
     const char *output; /* of the failed check, or why it was drained: printable UTF-8; optional */
-    uint64_t instance;  /* of its lease, otherwise 0 */
-    uint32_t ttl_s;     /* of its lease, otherwise 0 */
-    uint32_t weight;    /* 1..RF_REPLICAS_MAX; 0 unless the member is active */
+    const char *disabled_points; /* see disabled.h; only in the placement v2 */
+    uint64_t load; /* the cost that it serves per minute, as it has last reported; 0: no report */
+    uint64_t instance; /* of its lease, otherwise 0 */
+    uint32_t ttl_s;    /* of its lease, otherwise 0 */
+    uint32_t weight;   /* 1..RF_REPLICAS_MAX; 0 unless the member is active */
     /* Not 0 only if a member gossips both `weight` and `replicas`. v2 and crc32 use this one. */
     uint32_t replicas_tag;
     enum rf_failure failure; /* if unhealthy */
@@ -164,7 +168,11 @@ enum {
     RF_MEMBER_FIELD("ttl", ttl_s, U32, .uses = RF_FIELD_GIVEN | RF_FIELD_LISTED, .min = 1,         \
                     .max = RF_LEASE_TTL_S_MAX),                                                    \
     RF_MEMBER_FIELD("instance", instance, U64, .uses = RF_FIELD_GIVEN | RF_FIELD_LISTED, .min = 1, \
-                    .max = RF_LEASE_INSTANCE_MAX)
+                    .max = RF_LEASE_INSTANCE_MAX),                                                 \
+    RF_MEMBER_FIELD("load", load, U64, .uses = RF_FIELD_GIVEN | RF_FIELD_LISTED,                   \
+                    .max = RF_LOAD_MAX),                                                           \
+    RF_MEMBER_FIELD("disabled_points", disabled_points, TEXT,                                      \
+                    .uses = RF_FIELD_GIVEN | RF_FIELD_LISTED, .max = RF_DISABLED_SIZE_MAX)
 /* clang-format on */
 
 enum { RF_FIELDS_MAX = 48 }; /* rows of rf_member_fields or rf_lease_fields */
@@ -226,6 +234,12 @@ static inline bool rf_member_is_in_ring(const struct rf_member *member)
     return rf_member_state_is_active(member->state) && (!member->is_unhealthy || member->in_panic);
 }
 
+/* Whether the member makes its ring differ from the plain placement. */
+static inline bool rf_member_has_exceptions(const struct rf_member *member)
+{
+    return member->disabled_points != NULL || member->pins != NULL;
+}
+
 /*
  * The weight that a member has announced it will take, 0..RF_REPLICAS_MAX, or RF_NO_NEXT_WEIGHT
  * (meta.h). An announcement does not count once the member has ended, or while an operator drains
@@ -244,6 +258,12 @@ bool rf_member_parse_number(const char *text, uint32_t *ret_number);
 
 /* Compares all fields, including the contents of strings. */
 bool rf_member_is_equal(const struct rf_member *a, const struct rf_member *b);
+
+/* Whether `after` has another load, and is otherwise equal. Either may be NULL. */
+bool rf_member_is_report(const struct rf_member *before, const struct rf_member *after);
+
+/* Validates a set of disabled points, or NULL. Errors: -EINVAL. */
+RF_NODISCARD int rf_member_check_disabled(const char *disabled_points, struct rf_error *err);
 
 /*
  * Validates a member.

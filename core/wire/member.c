@@ -13,7 +13,8 @@ enum {
     FLAG_WEIGHT = 2,
     FLAG_UNHEALTHY = 4,
     FLAG_HOLD_UNCONFIRMED = 8,
-    FLAGS_ALL = 15,
+    FLAG_LOAD = 16,
+    FLAGS_ALL = 31,
 
     REPLY_HEAD_SIZE = 11,
 };
@@ -82,6 +83,26 @@ static uint8_t *put_text(uint8_t *at, const char *text, size_t length_size)
 
 /* ---- the member record ---- */
 
+static bool has_load_fields(const struct rf_member *member)
+{
+    return member->load != 0 || member->disabled_points != NULL;
+}
+
+/* These two are the same in REGISTER. */
+static uint8_t *put_load_fields(uint8_t *at, const struct rf_member *member)
+{
+    return put_text(put_number(at, member->load, 8), member->disabled_points, 2);
+}
+
+static void take_load_fields(struct reader *reader, struct rf_member *member)
+{
+    member->load = take_number(reader, 8);
+    const size_t size = take_number(reader, 2);
+    reader->has_failed |= size > RF_DISABLED_SIZE_MAX;
+    member->disabled_points = take_text(reader, size);
+    reader->has_failed |= !rf_disabled_is_valid(member->disabled_points);
+}
+
 static uint8_t *put_marks(uint8_t *at, const struct rf_member *member)
 {
     const size_t count = rf_pins_count(member->pins);
@@ -126,8 +147,11 @@ size_t rf_wire_member_encode(uint8_t out[RF_WIRE_MEMBER_SIZE_MAX], const struct 
     at = put_text(at, member->output, 1);
     at = put_text(at, member->meta, 2);
     at = put_number(at, member->failure, 1);
-    if (member->marked_weight != 0 || member->pins != NULL) {
+    if (member->marked_weight != 0 || member->pins != NULL || has_load_fields(member)) {
         at = put_marks(at, member);
+    }
+    if (has_load_fields(member)) {
+        at = put_load_fields(at, member);
     }
     rf_store_le16(out, (uint16_t)(at - out - RF_WIRE_MEMBER_HEAD_SIZE));
     return (size_t)(at - out);
@@ -166,6 +190,9 @@ size_t rf_wire_member_decode(struct rf_slice bytes, struct rf_wire_member *ret)
     if (reader.rest.size > 0) {
         take_marks(&reader, ret);
     }
+    if (reader.rest.size > 0) {
+        take_load_fields(&reader, member);
+    }
     return reader.has_failed ? 0 : RF_WIRE_MEMBER_HEAD_SIZE + size;
 }
 
@@ -194,6 +221,10 @@ static void take_fields(struct reader *reader, struct rf_wire_lease_request *ret
     member->placement = take_name(reader);
     member->hash_key = take_name(reader);
     member->output = take_name(reader);
+    if ((flags & FLAG_LOAD) != 0) {
+        take_load_fields(reader, member);
+        reader->has_failed |= !has_load_fields(member);
+    }
     member->meta = take_meta(reader, reader->rest.size);
 }
 
@@ -227,6 +258,7 @@ static uint8_t *put_fields(uint8_t *at, const struct rf_lease_request *request)
     const struct rf_member *member = &lease->member;
     const unsigned flags = (request->is_held ? FLAG_HOLD : 0) |
                            (request->holds_unconfirmed ? FLAG_HOLD_UNCONFIRMED : 0) |
+                           (has_load_fields(member) ? FLAG_LOAD : 0) |
                            (member->has_weight ? FLAG_WEIGHT : 0) |
                            (member->is_unhealthy ? FLAG_UNHEALTHY : 0);
     at = put_number(at, lease->sequence, 8);
@@ -243,6 +275,9 @@ static uint8_t *put_fields(uint8_t *at, const struct rf_lease_request *request)
     at = put_text(at, member->placement, 1);
     at = put_text(at, member->hash_key, 1);
     at = put_text(at, member->output, 1);
+    if (has_load_fields(member)) {
+        at = put_load_fields(at, member);
+    }
     return put_text(at, member->meta, 0); /* it ends with the payload */
 }
 

@@ -43,8 +43,8 @@ struct rf_wire_lease_reply {
 size_t rf_wire_member_encode(uint8_t out[RF_WIRE_MEMBER_SIZE_MAX], const struct rf_member *member);
 
 /* Decodes the record at the start of `bytes`, and returns its size. 0: it is truncated, or has a
- * NUL in a string or invalid pins. Fields and flags of a later release are skipped; its states are
- * read as draining, and its failures as errors. The member is not validated. */
+ * NUL in a string or invalid exceptions. Fields and flags of a later release are skipped; its
+ * states are read as draining, and its failures as errors. The member is not validated. */
 size_t rf_wire_member_decode(struct rf_slice bytes, struct rf_wire_member *ret);
 
 /* `op` is RF_WIRE_REGISTER, RF_WIRE_DEREGISTER or its variant. Errors: RF_EMALFORMED. */

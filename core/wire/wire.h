@@ -404,7 +404,10 @@ struct rf_wire_owner {
 };
 
 /* The strings of a member record or a REGISTER, with room for further fields. */
-enum { RF_WIRE_MEMBER_TEXTS_SIZE = 10 * (1 + RF_NAME_SIZE_MAX) + RF_META_TEXT_SIZE };
+enum {
+    RF_WIRE_MEMBER_TEXTS_SIZE =
+        10 * (1 + RF_NAME_SIZE_MAX) + RF_META_TEXT_SIZE + RF_DISABLED_SIZE_MAX + 1
+};
 /* With the numbers and the pins. */
 enum { RF_WIRE_MEMBER_SIZE_MAX = RF_WIRE_MEMBER_TEXTS_SIZE + 64 + RF_PINS_MAX * 8 };
 

@@ -172,16 +172,17 @@ const struct rf_member *rf_api_find_member(struct rf_rpc *call,
     return member;
 }
 
-static bool long_poll(const struct rf_request *request, struct rf_slice name)
+static bool long_poll(const struct rf_request *request, struct rf_slice name, bool for_owners)
 {
     return rf_rpc_long_poll(request->call, request->context, name,
-                            rf_request_query(request, "since"), rf_request_query(request, "wait"));
+                            rf_request_query(request, "since"), rf_request_query(request, "wait"),
+                            for_owners);
 }
 
 const struct rf_group *rf_api_get_group(const struct rf_request *request, enum rf_need need)
 {
     const struct rf_slice name = rf_request_param(request, "group");
-    return name.size == 0 || long_poll(request, name)
+    return name.size == 0 || long_poll(request, name, need != RF_NEED_MEMBERS)
                ? rf_api_find(request->call, request->context, name, need)
                : NULL;
 }
@@ -198,7 +199,7 @@ bool rf_api_admit_list(struct rf_rpc *call, const struct rf_service_context *con
 
 bool rf_api_get_list(const struct rf_request *request)
 {
-    return long_poll(request, rf_slice_text("")) &&
+    return long_poll(request, rf_slice_text(""), false) &&
            rf_api_admit_list(request->call, request->context);
 }
 

@@ -20,6 +20,9 @@ struct rf_lease_order {
     struct rf_pending_write *write;
     struct rf_lease_request request; /* its strings are valid only during `submit` */
     struct rf_quota quota;           /* the quota of the writer's access token */
+    /* The load and the disabled points were removed from `request`. Each renewal must come here,
+     * so that they are stored as soon as all registries know them. */
+    bool is_reduced;
 
     /* These two are set for a PUT, and may be used only during `submit`. */
     const struct rf_group *group; /* in the published catalog, or NULL */

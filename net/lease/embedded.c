@@ -26,7 +26,7 @@ static int execute(struct rf_leases *leases, struct rf_lease_order order)
     }
     const int code = rf_leases_write(leases, request, admit, &order, &write->lease_result,
                                      &write->version, &write->result);
-    if (code != 0 || !is_put || !request->is_held) {
+    if (code != 0 || !is_put || !request->is_held || order.is_reduced) {
         return code;
     }
     write->delegation = rf_leases_delegate(leases, &request->lease);

@@ -31,6 +31,7 @@ enum {
        operator prefers a confirmed result to a fast one. */
     MARK_WAIT_MS = 1000,
     WARNING_INTERVAL_S = 10,
+    REFUSAL_INTERVAL_S = 600,
     WRITES_PER_LOCK_MAX = 64,
 };
 
@@ -43,6 +44,7 @@ struct rf_lease_writes {
     struct rf_list waiting;         /* executed writes that wait for the catalog, peers or disk */
     struct rf_list done;
     struct rf_log_limit address_log; /* limits the rate of the warning lease_address_changed */
+    struct rf_log_limit load_log;    /* the same for rebalancing_refused */
     bool wakes_streams;
     bool wakes_checks;
 };
@@ -424,6 +426,24 @@ static uint64_t find_reweighted(const struct rf_lease_writes *writes,
     return is_so ? listed->instance : 0;
 }
 
+/* An older registry would compute other owners. The lease itself must not fail for that. */
+static void refuse_load_fields(struct rf_lease_writes *writes, struct rf_lease_order *order)
+{
+    struct rf_member *member = &order->request.lease.member;
+    struct rf_error err;
+    if ((member->load == 0 && member->disabled_points == NULL) ||
+        rf_lease_check_features(writes->shared, "a load report or rebalancing", &err) == 0) {
+        return;
+    }
+    member->load = 0;
+    member->disabled_points = NULL;
+    order->is_reduced = true;
+    if (rf_log_admit(&writes->load_log, rf_clock_ns(), 1, REFUSAL_INTERVAL_S)) {
+        rf_log(&writes->shared->log, RF_LOG_WARN, "rebalancing_refused group=%s id=%s text=\"%s\"",
+               RF_QUOTED(member->group), RF_QUOTED(member->id), err.text);
+    }
+}
+
 static bool execute_lease(struct rf_lease_writes *writes, struct rf_lease_order *order)
 {
     struct rf_lease *lease = &order->request.lease;
@@ -436,6 +456,7 @@ static bool execute_lease(struct rf_lease_writes *writes, struct rf_lease_order 
         lease->points = lease->token != NULL ? count_points(writes, lease) : 0;
         order->group = find_group(writes, lease->member.group);
         order->admit = admit;
+        refuse_load_fields(writes, order);
         warn_of_new_address(writes, &order->request);
         order->write->reweighted_instance = find_reweighted(writes, &order->request);
     }

@@ -112,8 +112,16 @@ static struct rf_version version_in_header(const struct rf_rpc *call, const char
 
 enum cached { CACHED_NONE, CACHED_ANY, CACHED_VERSION };
 
+/* Whether a client that has `known` has the answer of `version`, which is that since `oldest`. */
+static bool is_up_to_date(struct rf_version known, uint64_t oldest, struct rf_version version)
+{
+    return known.instance == version.instance && known.number >= oldest &&
+           known.number <= version.number;
+}
+
 /* Evaluates If-None-Match: "*", or a list of ETags, which are compared weakly (RFC 9110). */
-static enum cached find_cached(const struct rf_rpc *call, struct rf_version version)
+static enum cached find_cached(const struct rf_rpc *call, uint64_t oldest,
+                               struct rf_version version)
 {
     size_t offset = 0;
     struct rf_slice list;
@@ -124,7 +132,7 @@ static enum cached find_cached(const struct rf_rpc *call, struct rf_version vers
         while (list.size > 0) {
             struct rf_version listed;
             if (rf_version_parse(rf_scan_trim(rf_scan_until(&list, ',')), &listed) &&
-                rf_version_is(listed, version)) {
+                is_up_to_date(listed, oldest, version)) {
                 return CACHED_VERSION;
             }
         }
@@ -152,11 +160,15 @@ static bool parse_wait(struct rf_rpc *call, struct rf_slice wait, uint64_t *ret_
 }
 
 bool rf_rpc_long_poll(struct rf_rpc *call, const struct rf_service_context *context,
-                      struct rf_slice name, struct rf_slice since, struct rf_slice wait)
+                      struct rf_slice name, struct rf_slice since, struct rf_slice wait,
+                      bool for_owners)
 {
     const struct rf_version version = {context->info->instance,
                                        rf_watched_version(context->catalog, name)};
-    const enum cached cached = find_cached(call, version);
+    const struct rf_group *group =
+        for_owners ? rf_catalog_group(context->catalog, name.data, name.size) : NULL;
+    const uint64_t oldest = group != NULL ? group->owners_version : version.number;
+    const enum cached cached = find_cached(call, oldest, version);
     struct rf_version known = cached == CACHED_VERSION ? version : (struct rf_version){0};
     uint64_t wait_ns = 0;
     if (!parse_since(call, since, &known) || (wait.size > 0 && !parse_wait(call, wait, &wait_ns))) {
@@ -164,7 +176,7 @@ bool rf_rpc_long_poll(struct rf_rpc *call, const struct rf_service_context *cont
     }
     const uint64_t end_ns = call->request.started_ns + wait_ns;
     if (context->now_ns < end_ns && !context->is_stopping &&
-        (rf_version_is(known, version) || rf_service_is_awaited(context->catalog, name))) {
+        (is_up_to_date(known, oldest, version) || rf_service_is_awaited(context->catalog, name))) {
         watch_group(call, context, name, end_ns);
         return false;
     }

@@ -45,10 +45,12 @@ void rf_rpc_await_ring(struct rf_rpc *call, const struct rf_service_context *con
 /*
  * Implements the ETag and the long poll of a GET, for the group `name`, or for all groups if it is
  * empty. `since` and `wait` are the query parameters, empty if absent. Returns true if the handler
- * should reply now. Otherwise the call is suspended, or has failed.
+ * should reply now. Otherwise the call is suspended, or has failed. A poll that is `for_owners`
+ * waits on through load reports.
  */
 bool rf_rpc_long_poll(struct rf_rpc *call, const struct rf_service_context *context,
-                      struct rf_slice name, struct rf_slice since, struct rf_slice wait);
+                      struct rf_slice name, struct rf_slice since, struct rf_slice wait,
+                      bool for_owners);
 
 /*
  * One step of a watch stream. Afterwards the call watches the group, or has failed. `since` is the

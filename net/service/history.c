@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "core/balance/load.h"
 #include "core/base/alloc.h"
 #include "core/base/list.h"
 #include "core/base/map.h"
@@ -64,9 +65,13 @@ static struct entry *entry_new(struct rf_change change)
                             &change.before.addr,
                             &change.before.hash_key,
                             &change.before.zone,
+                            &change.before.disabled_points,
+                            &change.before.pins,
                             &change.after.addr,
                             &change.after.hash_key,
                             &change.after.zone,
+                            &change.after.disabled_points,
+                            &change.after.pins,
                             &change.ring_before.placement,
                             &change.ring_after.placement};
     enum { TEXTS_COUNT = sizeof(texts) / sizeof(texts[0]) };
@@ -214,6 +219,8 @@ static struct rf_member_summary summary_of(const struct rf_member *member, char 
                                       .hash_key = member->hash_key,
                                       .zone =
                                           *rf_meta_zone(member->meta, zone) != '\0' ? zone : NULL,
+                                      .disabled_points = member->disabled_points,
+                                      .pins = member->pins,
                                       .weight = member->weight,
                                       .state = member->state,
                                       .is_unhealthy = member->is_unhealthy,
@@ -263,6 +270,9 @@ static const char *reason_of(const struct rf_member *before, const struct rf_mem
     if (before->in_panic != after->in_panic) {
         return after->in_panic ? "panic" : "panic_ended";
     }
+    if (rf_load_is_move(before, after)) {
+        return "rebalanced";
+    }
     return rf_digest_member(before) != rf_digest_member(after) ? "updated" : NULL;
 }
 
@@ -277,9 +287,10 @@ static void add_group(struct rf_history *history, const struct rf_group_diff *di
                                .reason = "placement_changed",
                                .ring_before = ring_of(before),
                                .ring_after = ring_of(after)};
-    if (before != NULL && strcmp(before->spec_text, group->spec_text) != 0) {
+    if (before != NULL && rf_placement_spec_compare(before->spec, group->spec) != 0) {
         (void)append(history, &change);
     }
+    double mean = RF_LOAD_UNKNOWN;
     for (size_t i = 0; i < diff->members_count; i++) {
         const struct rf_member *old = diff->members[i].before;
         const struct rf_member *new = diff->members[i].after;
@@ -289,6 +300,10 @@ static void add_group(struct rf_history *history, const struct rf_group_diff *di
             char zones[2][RF_ZONE_SIZE];
             change.id = member->id;
             change.output = new != NULL ? new->output : NULL;
+            char loads[RF_LOAD_MOVE_TEXT_SIZE];
+            if (strcmp(change.reason, "rebalanced") == 0) {
+                change.output = rf_load_describe_move(before, old, new, &mean, loads);
+            }
             change.before = summary_of(old, zones[0]);
             change.after = summary_of(new, zones[1]);
             (void)append(history, &change);

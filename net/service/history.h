@@ -23,9 +23,10 @@ enum {
 
 /* A member before or after a change. */
 struct rf_member_summary {
-    const char *addr;     /* NULL: the group does not have this member */
-    const char *hash_key; /* optional */
-    const char *zone;     /* optional */
+    const char *addr;                   /* NULL: the group does not have this member */
+    const char *hash_key;               /* optional */
+    const char *zone;                   /* optional */
+    const char *disabled_points, *pins; /* optional; as in struct rf_member */
     uint32_t weight;
     enum rf_member_state state;
     bool is_unhealthy;
@@ -43,7 +44,7 @@ struct rf_change {
     const char *group;
     const char *id;     /* NULL: a change of the entire group */
     const char *reason; /* a member's, or one of docs/reference/logs.md */
-    const char *output; /* optional: of a failed check, or the reason of a drain */
+    const char *output; /* optional: of a failed check, the reason of a drain, or a move's loads */
     struct rf_member_summary before, after;
     struct rf_ring_summary ring_before, ring_after;
 };

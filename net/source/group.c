@@ -75,6 +75,7 @@ static bool has_same_owners(const struct rf_group_state *before, const struct rf
         if (is_running(diff.before) && is_running(diff.after)) {
             struct rf_member member = *(const struct rf_member *)diff.before;
             member.is_kept = ((const struct rf_member *)diff.after)->is_kept;
+            member.load = ((const struct rf_member *)diff.after)->load;
             if (!rf_member_is_equal(&member, diff.after)) {
                 return false;
             }

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "core/lease/field.h"
+#include "core/value/pins.h"
 
 /* ---- reading ---- */
 
@@ -13,20 +14,30 @@ static bool fits(const char *text)
     return strlen(text) <= RF_NAME_SIZE_MAX;
 }
 
+static bool are_pins(const char *text)
+{
+    const size_t size = strspn(text, "0123456789abcdef");
+    return text[size] == '\0' && size % RF_PIN_DIGITS == 0 && size < RF_PINS_TEXT_SIZE;
+}
+
 static bool decode_side(const RfSaved__Side *side, struct rf_member_summary *ret_member,
                         struct rf_ring_summary *ret_ring)
 {
     if (side == NULL || side->state >= RF_MEMBER_STATES_COUNT || !fits(side->addr) ||
-        !fits(side->hash_key) || !fits(side->zone) || !fits(side->placement)) {
+        !fits(side->hash_key) || !fits(side->zone) || !fits(side->placement) ||
+        !rf_disabled_is_valid(rf_from_field(side->disabled_points)) || !are_pins(side->pins)) {
         return false;
     }
-    *ret_member = (struct rf_member_summary){.addr = rf_from_field(side->addr),
-                                             .hash_key = rf_from_field(side->hash_key),
-                                             .zone = rf_from_field(side->zone),
-                                             .weight = side->weight,
-                                             .state = (enum rf_member_state)side->state,
-                                             .is_unhealthy = side->is_unhealthy,
-                                             .in_ring = side->in_ring};
+    *ret_member =
+        (struct rf_member_summary){.addr = rf_from_field(side->addr),
+                                   .hash_key = rf_from_field(side->hash_key),
+                                   .zone = rf_from_field(side->zone),
+                                   .disabled_points = rf_from_field(side->disabled_points),
+                                   .pins = rf_from_field(side->pins),
+                                   .weight = side->weight,
+                                   .state = (enum rf_member_state)side->state,
+                                   .is_unhealthy = side->is_unhealthy,
+                                   .in_ring = side->in_ring};
     *ret_ring = (struct rf_ring_summary){side->digest, rf_from_field(side->placement)};
     return true;
 }
@@ -69,6 +80,8 @@ static RfSaved__Side encode_side(struct rf_member_summary member, struct rf_ring
     side.addr = rf_to_field(member.addr);
     side.hash_key = rf_to_field(member.hash_key);
     side.zone = rf_to_field(member.zone);
+    side.disabled_points = rf_to_field(member.disabled_points);
+    side.pins = rf_to_field(member.pins);
     side.weight = member.weight;
     side.state = member.state;
     side.is_unhealthy = member.is_unhealthy;

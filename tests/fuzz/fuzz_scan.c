@@ -112,7 +112,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         (void)snprintf(texts[count][1], sizeof(texts[0][1]), "%u", bytes[0]);
         members[count] = (struct rf_ring_member){
             texts[count][0], points < MEMBER_POINTS_MAX ? points : MEMBER_POINTS_MAX,
-            texts[count][1]};
+            texts[count][1], NULL, NULL};
         total += points;
     }
     if (count == 0) {

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
 """The test vectors of the placements that clients compute themselves."""
+import json
 import re
 
 from .cluster import TOP
@@ -26,3 +27,8 @@ def vectors(placement):
             answers[fields[0].strip('"')] = fields[2:]
     return [({member: int(weight) for member, weight in (pair.split("=") for pair in pairs)}, answers)
             for (name, *pairs), answers in rings.items() if name == placement]
+
+
+def exceptions():
+    """The rings of v2_exceptions.json."""
+    return json.loads((TOP / "tests/vectors/placements/v2_exceptions.json").read_text())

@@ -5,7 +5,7 @@ import re
 import statistics
 
 import pytest
-from harness.placements import PAGE, block, vectors
+from harness.placements import PAGE, block, exceptions, vectors
 
 
 @pytest.fixture
@@ -28,6 +28,18 @@ def test_it_gives_the_vectors(program):
             found = program["owners"]({member.encode(): weight for member, weight in weights.items()}, key.encode(), len(expected))
             assert [member.decode() for member in found] == expected, (weights, key)
     assert program["owners"]({b"drained": 0}, b"key") == []
+
+
+def test_its_extension_gives_the_vectors_with_exceptions(program):
+    exec(block("py"), program)
+    for ring in exceptions():
+        members = {member["id"].encode(): member for member in ring["members"]}
+        weights = {name: member["weight"] for name, member in members.items()}
+        disabled = {name: member.get("disabled_points", "") for name, member in members.items()}
+        pins = {name: [int(pin, 16) for pin in member.get("pins", ())] for name, member in members.items()}
+        for key, expected in ring["owners"].items():
+            found = program["owners_with_exceptions"](weights, disabled, pins, key.encode(), 3)
+            assert [member.decode() for member in found] == expected, (ring["name"], key)
 
 
 def test_it_gives_the_intermediate_results(program):

@@ -129,7 +129,7 @@ static uint64_t check_group(const struct rf_group *group)
             in_ring_count++;
         }
     }
-    digest = rf_digest_group(group->spec, digest);
+    digest = rf_digest_group(group->spec_text, digest);
     if (digest != group->digest || in_ring_count != group->in_ring_count) {
         fail("group '%s' version %llu: digest %016llx, its members give %016llx", group->name,
              (unsigned long long)group->version, (unsigned long long)group->digest,

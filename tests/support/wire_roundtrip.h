@@ -209,7 +209,11 @@ static inline bool wire_member_is_later(const uint8_t *at, const uint8_t *end)
     }
     const bool has_marks = rf_load_le32(at) != 0; /* this release leaves out empty ones */
     at += 4 + 8 * (size_t)rf_load_le16(at + 2);
-    return !has_marks || at != end;
+    if (at == end) {
+        return !has_marks;
+    }
+    const bool has_load = rf_load_le64(at) != 0 || rf_load_le16(at + 8) != 0;
+    return !has_load || at + 10 + rf_load_le16(at + 8) != end;
 }
 
 static inline long wire_members_again(const struct rf_wire_header *header, const uint8_t *payload,

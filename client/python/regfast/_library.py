@@ -116,6 +116,8 @@ class CMember(Structure):
         ("ttl_s", c_uint32),
         ("next_weight", ctypes.c_int32),
         ("failure", c_int),
+        ("load", c_uint64),
+        ("disabled_points", c_char_p),
     ]
 
 

@@ -130,7 +130,7 @@ class Ownership:
 
 @dataclass(frozen=True, slots=True)
 class Member:
-    """Comparisons ignore `reason` and `since`, which may differ between registries."""
+    """Comparisons ignore `reason`, `since` and `load`, which may differ between registries."""
 
     id: str
     addr: str
@@ -148,6 +148,8 @@ class Member:
     ttl: int = 0  # of its lease, in seconds
     next_weight: int | None = None  # the weight that it has announced
     failure: Failure | None = None  # None: it is healthy
+    load: int = field(default=0, compare=False)  # the cost that it serves per minute; 0: no report
+    disabled_points: str | None = None  # taken off the ring to rebalance: a hexadecimal bitmap
 
     @property
     def is_running(self) -> bool:
@@ -248,6 +250,8 @@ def member_of(m: _library.CMember) -> Member:
         ttl=m.ttl_s,
         next_weight=None if m.next_weight < 0 else m.next_weight,
         failure=Failure._of(m.failure) if m.health else None,
+        load=m.load,
+        disabled_points=text_of(m.disabled_points) if m.disabled_points else None,
     )
 
 

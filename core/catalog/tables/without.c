@@ -86,6 +86,8 @@ static int put_next(const struct rf_without *without, struct rf_member_table *ta
                                          .group = listed->group,
                                          .addr = listed->addr,
                                          .hash_key = listed->hash_key,
+                                         .disabled_points = listed->disabled_points,
+                                         .pins = listed->pins,
                                          .weight = next[i].weight,
                                          .has_weight = true};
         *size += rf_record_size(listed);

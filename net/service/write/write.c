@@ -16,19 +16,20 @@
 struct rf_member *rf_lease_draft_init(struct rf_lease_draft *draft, enum rf_lease_op op)
 {
     draft->request = (struct rf_lease_request){.op = op};
-    draft->texts_count = 0;
+    draft->texts_size = 0;
     return &draft->request.lease.member;
 }
 
-int rf_lease_draft_copy(struct rf_lease_draft *draft, const char *name, struct rf_slice value,
-                        const char **ret_text, struct rf_error *err)
+static int copy_text(struct rf_lease_draft *draft, const char *name, struct rf_slice value,
+                     size_t size_max, const char **ret_text, struct rf_error *err)
 {
-    if (value.size > RF_NAME_SIZE_MAX) {
-        return rf_error_set(err, -EINVAL, "%s has %zu bytes, allowed 1..%d", name, value.size,
-                            RF_NAME_SIZE_MAX);
+    if (value.size > size_max) {
+        return rf_error_set(err, -EINVAL, "%s has %zu bytes, allowed 1..%zu", name, value.size,
+                            size_max);
     }
-    RF_ASSERT(draft->texts_count < RF_FIELDS_MAX);
-    char *text = draft->texts[draft->texts_count++];
+    RF_ASSERT(draft->texts_size + value.size < sizeof(draft->texts));
+    char *text = &draft->texts[draft->texts_size];
+    draft->texts_size += value.size + 1;
     *(char *)mempcpy(text, value.data, value.size) = '\0';
     if (strlen(text) != value.size) {
         return rf_error_set(err, -EINVAL, "%s has a NUL: only printable characters are allowed",
@@ -38,12 +39,18 @@ int rf_lease_draft_copy(struct rf_lease_draft *draft, const char *name, struct r
     return 0;
 }
 
+int rf_lease_draft_copy(struct rf_lease_draft *draft, const char *name, struct rf_slice value,
+                        const char **ret_text, struct rf_error *err)
+{
+    return copy_text(draft, name, value, RF_NAME_SIZE_MAX, ret_text, err);
+}
+
 int rf_lease_draft_set(struct rf_lease_draft *draft, const struct rf_field *field,
                        struct rf_slice value, struct rf_error *err)
 {
     if (field->type == RF_FIELD_TEXT) {
         const char *text = NULL;
-        const int code = rf_lease_draft_copy(draft, field->name, value, &text, err);
+        const int code = copy_text(draft, field->name, value, rf_field_size_max(field), &text, err);
         rf_field_set_text(field, &draft->request.lease, text);
         return code;
     }

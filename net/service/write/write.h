@@ -54,8 +54,8 @@ static inline bool rf_write_is_stored(const struct rf_write_step *step)
 /* A request that is being parsed, with the storage for its strings. */
 struct rf_lease_draft {
     struct rf_lease_request request;
-    size_t texts_count;
-    char texts[RF_FIELDS_MAX][RF_NAME_SIZE_MAX + 1];
+    size_t texts_size;
+    char texts[RF_FIELDS_MAX * (RF_NAME_SIZE_MAX + 1)];
     char meta[RF_META_TEXT_SIZE];
 };
 

@@ -30,6 +30,7 @@ static const char *const directories[RF_ETCD_KINDS_COUNT] = {
     [RF_ETCD_VOTES] = "votes",        [RF_ETCD_REGISTRY] = "registries",
     [RF_ETCD_SEQUENCE] = "sequences", [RF_ETCD_WEIGHT] = "weights",
     [RF_ETCD_PIN] = "pins",           [RF_ETCD_REBALANCING] = "rebalancing",
+    [RF_ETCD_LOAD] = "loads",
 };
 
 struct rf_slice rf_etcd_key_format(const char *prefix, enum rf_etcd_kind kind, const char *group,
@@ -191,6 +192,10 @@ static const struct rf_field *const fields_of[RF_ETCD_KINDS_COUNT] = {
         FIELD("instance", sequence.instance, U64),
         FIELD("sequence", sequence.number, U64),
         {0}},
+    [RF_ETCD_LOAD] = (const struct rf_field[]){
+        FIELD("instance", load.instance, U64),
+        FIELD("load", load.load, U64),
+        {0}},
     [RF_ETCD_VOTES] = (const struct rf_field[]){FIELD("instance", votes.instance, U64), {0}},
     [RF_ETCD_REGISTRY] = (const struct rf_field[]){{0}},
     [RF_ETCD_SEAL] = (const struct rf_field[]){
@@ -280,6 +285,9 @@ static const char *parse_field(const json_t *json, const struct rf_field *field,
     uint64_t number = 0;
     if (field->type == RF_FIELD_TEXT) {
         rf_field_set_text(field, value, text);
+        if (field->max != 0) { /* rf_lease_request_check knows its form */
+            return text != NULL ? NULL : "a string";
+        }
         return text != NULL && strlen(text) <= RF_NAME_SIZE_MAX && is_name(text, strlen(text))
                    ? NULL
                    : "1..255 printable bytes";

@@ -39,6 +39,7 @@ enum rf_etcd_kind {
     RF_ETCD_STANDBY,  /* "standbys": the instance that takes over when the member ends */
     RF_ETCD_ENDED,    /* "ended": the tombstones of the member's instances */
     RF_ETCD_SEQUENCE, /* "sequences": the `sequence` of the listed instance */
+    RF_ETCD_LOAD,     /* "loads": the `load` of the listed instance */
     RF_ETCD_VOTES,    /* "votes": each registry's result of a member's health check */
     RF_ETCD_REGISTRY, /* "registries": one key for each registry that runs health checks */
     RF_ETCD_SEAL,     /* "seals": one key for each group, with the id "" */
@@ -102,6 +103,11 @@ struct rf_etcd_sequence {
     uint64_t number;
 };
 
+struct rf_etcd_load {
+    uint64_t instance;
+    uint64_t load;
+};
+
 struct rf_etcd_votes {
     uint64_t instance;
     const uint64_t *numbers; /* one check result for each registry, encoded as in lease/votes.c */
@@ -132,6 +138,7 @@ union rf_etcd_value {
     struct rf_etcd_verdict verdict; /* RF_ETCD_CHECK */
     struct rf_etcd_ended ended;
     struct rf_etcd_sequence sequence;
+    struct rf_etcd_load load;
     struct rf_etcd_votes votes;
     struct rf_etcd_seal seal;
 };

@@ -172,7 +172,8 @@ static void choose(struct group *group, const struct version *version, uint64_t 
                    struct rf_placement_spec placement)
 {
     group->is_due |= !group->is_chosen || group->is_stale || group->token != token ||
-                     group->chosen.keys.digest != version->keys.digest;
+                     group->chosen.keys.digest != version->keys.digest ||
+                     group->chosen.keys.trees[RF_ETCD_LOAD] != version->keys.trees[RF_ETCD_LOAD];
     set_version(&group->chosen, &version->keys, version->revision);
     group->token = token;
     group->placement = placement;
@@ -597,6 +598,7 @@ static bool publish(struct rf_etcd_seals *seals, struct group *group, struct rf_
     follow_departures(seals, group, keys, now);
     note_changed_keys(group, keys, RF_ETCD_MEMBER);
     note_changed_keys(group, keys, RF_ETCD_CHECK);
+    note_changed_keys(group, keys, RF_ETCD_LOAD);
     struct rf_etcd_keys before = group->published;
     group->published = rf_etcd_keys_retain(keys);
     const bool is_published = send_report(group, &before);

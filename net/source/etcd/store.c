@@ -97,6 +97,8 @@ struct rf_member rf_etcd_member_of(const struct rf_etcd_keys *keys,
                                    const struct rf_etcd_entry *entry)
 {
     struct rf_member member = entry->value->lease.member;
+    member.load =
+        rf_etcd_load_of(rf_etcd_keys_find(keys, RF_ETCD_LOAD, member.id), member.instance);
     if (entry->value->lease.check == NULL) {
         return member;
     }
@@ -314,6 +316,18 @@ static const struct entry *make_entry(struct rf_etcd_store *store, const struct 
     return entry;
 }
 
+/* What a sealed key, or NULL, adds to its group's digest. Release 0.1.0 ignores disabled points, so
+ * it must not accept a seal that covers them: it would give other owners the same token. */
+static rf_etcd_digest digest_of(const struct entry *entry)
+{
+    if (entry == NULL) {
+        return 0;
+    }
+    const bool has_disabled = entry->public.kind == RF_ETCD_MEMBER && entry->value != NULL &&
+                              entry->value->lease.member.disabled_points != NULL;
+    return entry->hash + has_disabled;
+}
+
 /* Replaces a key's entry with `after`, or removes it if `after` is NULL. Errors: -ENOMEM. */
 static int replace(struct rf_etcd_store *store, struct table *table,
                    const struct rf_etcd_name *name, const struct entry *after)
@@ -334,7 +348,7 @@ static int replace(struct rf_etcd_store *store, struct table *table,
     if (code == 0 && before != after) {
         table->size += (after != NULL ? after->size : 0) - (before != NULL ? before->size : 0);
         if (rf_etcd_kind_is_sealed(name->kind)) {
-            keys->digest += (after != NULL ? after->hash : 0) - (before != NULL ? before->hash : 0);
+            keys->digest += digest_of(after) - digest_of(before);
         }
         if (!store->is_listing && store->config.changed != NULL) {
             store->config.changed(store->config.context, (const struct rf_etcd_entry *)before,

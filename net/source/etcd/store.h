@@ -53,6 +53,14 @@ static inline const struct rf_etcd_votes *rf_etcd_votes_of(const struct rf_etcd_
                : NULL;
 }
 
+/* This one returns 0 instead. */
+static inline uint64_t rf_etcd_load_of(const struct rf_etcd_entry *entry, uint64_t instance)
+{
+    return rf_etcd_entry_is_valid(entry) && entry->value->load.instance == instance
+               ? entry->value->load.load
+               : 0;
+}
+
 static inline const struct rf_etcd_ended *rf_etcd_ended_of(const struct rf_etcd_entry *entry)
 {
     return rf_etcd_entry_is_valid(entry) ? &entry->value->ended : NULL;
@@ -100,7 +108,7 @@ void rf_etcd_keys_release(struct rf_etcd_keys *keys);
 const struct rf_etcd_entry *rf_etcd_keys_find(const struct rf_etcd_keys *keys,
                                               enum rf_etcd_kind kind, const char *id);
 
-/* Returns a valid "members" key as it is listed, with the result of the registries' check. */
+/* Returns a valid "members" key as it is listed, with its load and its check's result. */
 struct rf_member rf_etcd_member_of(const struct rf_etcd_keys *keys,
                                    const struct rf_etcd_entry *entry);
 

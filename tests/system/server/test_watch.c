@@ -117,8 +117,7 @@ static void watcher_is_told_at_once_and_then_what_changes(void **state)
     assert_true(reply.head.is_snapshot && !reply.more);
     assert_int_equal(reply.count, SAMPLE_WEB_COUNT);
     assert_true(reply.head.digest == group_now("web")->digest);
-    assert_true(reply.head.digest ==
-                rf_digest_group(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), page_digest(&reply, "web")));
+    assert_true(reply.head.digest == rf_digest_group("v2", page_digest(&reply, "web")));
     for (uint32_t i = 0; i < 3; i++) {
         uint64_t version = change("web-9", 50 + i);
         reply = take_page(fd, 1);
@@ -201,7 +200,7 @@ static void large_group_comes_in_pages(void **state)
         count += reply.count;
     } while (reply.more);
     assert_int_equal(count, SAMPLE_BIG_COUNT);
-    assert_true(rf_digest_group(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), digest) == reply.head.digest);
+    assert_true(rf_digest_group("v2", digest) == reply.head.digest);
     close(fd);
 }
 

@@ -397,12 +397,12 @@ static void check_shares(const struct scan *scan, const char *group,
     for (size_t i = 0; i < list->count; i++) {
         const struct regfast_member *member = list->members[i];
         if (member->in_ring) {
-            members[count++] =
-                (struct rf_weighted_member){member->id, member->hash_key, member->weight};
+            members[count++] = (struct rf_weighted_member){member->id, member->hash_key,
+                                                           member->weight, NULL, NULL};
         }
     }
     struct rf_placement_spec spec;
-    if (count > 1 && rf_placement_spec_parse(list->placement, &spec, NULL) == 0) {
+    if (count > 1 && rf_placement_listed_parse(list->placement, &spec, NULL) == 0) {
         struct rf_weighted_member *sorted =
             memcpy(members + count, members, count * sizeof(*members));
         qsort(sorted, count, sizeof(*sorted), compare_weights);

@@ -36,9 +36,23 @@ static bool is_in_ring(const json_t *member)
     return json_is_true(json_object_get(member, "in_ring"));
 }
 
+/* A member's pins as in core/value/pins.h, or NULL. The caller frees them. */
+static char *pins_of(const json_t *member)
+{
+    const json_t *list = json_object_get(member, "pins");
+    const size_t count = json_array_size(list);
+    char *pins = count > 0 ? rf_alloc(count * RF_PIN_DIGITS + 1) : NULL;
+    for (size_t i = 0; i < count; i++) {
+        const char *position = json_string_value(json_array_get(list, i));
+        (void)rf_pins_set_last(pins, i, position != NULL ? strtoull(position, NULL, 16) : 0);
+    }
+    return pins;
+}
+
 /* ---- going back ---- */
 
-static bool has_digest(const struct search *search, const struct past *past, const char *digest)
+static bool has_digest(const struct search *search, const struct past *past, const char *placement,
+                       const char *digest)
 {
     uint64_t sum = 0;
     const char *id;
@@ -48,18 +62,24 @@ static bool has_digest(const struct search *search, const struct past *past, con
         char meta[RF_META_TEXT_SIZE];
         (void)snprintf(meta, sizeof(meta), RF_ZONE_KEY "=%s\n",
                        rf_cli_field(json_object_get(member, "meta"), RF_ZONE_KEY, ""));
-        const struct rf_member value = {.group = search->group,
+        char *pins = pins_of(member);
+        const struct rf_member value = {.disabled_points =
+                                            rf_cli_field(member, "disabled_points", NULL),
+                                        .pins = pins,
+                                        .group = search->group,
                                         .meta = meta,
                                         .id = id,
                                         .addr = rf_cli_field(member, "addr", ""),
                                         .hash_key = rf_cli_field(member, "hash_key", NULL),
                                         .weight = (uint32_t)rf_cli_number(member, "weight")};
-        if (is_in_ring(member) && rf_member_check(&value, NULL) < 0) {
+        const bool is_valid = !is_in_ring(member) || rf_member_check(&value, NULL) == 0;
+        sum += is_valid && is_in_ring(member) ? rf_digest_member(&value) : 0;
+        free(pins);
+        if (!is_valid) {
             return false;
         }
-        sum += is_in_ring(member) ? rf_digest_member(&value) : 0;
     }
-    return rf_digest_group(past->spec, sum) == strtoull(digest, NULL, 16);
+    return rf_digest_group(placement, sum) == strtoull(digest, NULL, 16);
 }
 
 /* `group` is NULL if there is none now. Returns whether the result is the recorded ring. */
@@ -85,8 +105,8 @@ static bool undo(const struct search *search, const json_t *group, const json_t 
         digest = rf_cli_field(change, "previous_digest", "");
         placement = rf_cli_field(change, "previous_placement", "v2");
     }
-    return rf_placement_spec_parse(placement, &past->spec, NULL) == 0 &&
-           has_digest(search, past, digest);
+    return rf_placement_listed_parse(placement, &past->spec, NULL) == 0 &&
+           has_digest(search, past, placement, digest);
 }
 
 static bool is_in_gap(const json_t *gaps, const char *time)
@@ -166,9 +186,10 @@ static int find_owner(const struct past *past, const char *key, const char **ret
     json_object_foreach(past->members, id, member)
     {
         if (is_in_ring(member)) {
-            members[count++] =
-                (struct rf_weighted_member){id, rf_cli_field(member, "hash_key", NULL),
-                                            (uint32_t)rf_cli_number(member, "weight")};
+            members[count++] = (struct rf_weighted_member){
+                id, rf_cli_field(member, "hash_key", NULL),
+                (uint32_t)rf_cli_number(member, "weight"),
+                rf_cli_field(member, "disabled_points", NULL), pins_of(member)};
         }
     }
     qsort(members, count, sizeof(*members), compare_ids);
@@ -178,6 +199,9 @@ static int find_owner(const struct past *past, const char *key, const char **ret
     *ret_id =
         placed.ring != NULL ? members[placed.indexes[rf_ring_owner(placed.ring, hash)]].id : NULL;
     rf_weighted_ring_fini(&placed);
+    for (size_t i = 0; i < count; i++) {
+        free((char *)members[i].pins);
+    }
     free(members);
     return code;
 }

@@ -130,7 +130,7 @@ static bool has_equal_meta(const struct regfast_member *a, const struct regfast_
 }
 
 /* For a gossiping member, each registry has its own `since` and `reason`. They are ignored, so that
- * a failover is no change. */
+ * a failover is no change. Neither is a load report. */
 static bool is_equal(const struct regfast_member *a, const struct regfast_member *b)
 {
     const struct rf_member before = rf_member_from_public(a);
@@ -138,6 +138,7 @@ static bool is_equal(const struct regfast_member *a, const struct regfast_member
     after.since_ms = before.since_ms;
     after.reason = before.reason;
     after.ttl_s = before.ttl_s;
+    after.load = before.load;
     return rf_member_is_equal(&before, &after) && a->next_weight == b->next_weight &&
            has_equal_meta(a, b);
 }

@@ -23,13 +23,13 @@ int rf_cli_ring_load(const struct cli_options *options, const char *group, struc
     for (size_t i = 0; i < ring->list->count; i++) {
         const struct regfast_member *member = ring->list->members[i];
         if (member->in_ring) {
-            ring->members[ring->members_count] =
-                (struct rf_weighted_member){member->id, member->hash_key, member->weight};
+            ring->members[ring->members_count] = (struct rf_weighted_member){
+                member->id, member->hash_key, member->weight, member->disabled_points, NULL};
             ring->in_ring[ring->members_count++] = member;
         }
     }
     struct rf_error err;
-    code = rf_placement_spec_parse(ring->list->placement, &ring->spec, &err) < 0
+    code = rf_placement_listed_parse(ring->list->placement, &ring->spec, &err) < 0
                ? -EPROTO /* not a usage error */
                : rf_weighted_ring_init(ring->spec, ring->members, ring->members_count,
                                        &ring->placed, &err);
@@ -52,11 +52,11 @@ static struct rf_ring_candidate candidate_of(const struct regfast_member *member
     const uint32_t weight = member->next_weight >= 0 ? (uint32_t)member->next_weight
                             : is_active              ? member->weight
                                                      : 0;
-    return (struct rf_ring_candidate){.member = {member->id, member->hash_key, weight},
-                                      .is_in_ring = member->in_ring,
-                                      .is_unhealthy = member->health == REGFAST_UNHEALTHY,
-                                      .has_failed_check =
-                                          member->reason == REGFAST_REASON_CHECK_FAILED};
+    return (struct rf_ring_candidate){
+        .member = {member->id, member->hash_key, weight, member->disabled_points, NULL},
+        .is_in_ring = member->in_ring,
+        .is_unhealthy = member->health == REGFAST_UNHEALTHY,
+        .has_failed_check = member->reason == REGFAST_REASON_CHECK_FAILED};
 }
 
 /* Returns list->count if no member has the id. */
@@ -83,7 +83,9 @@ int rf_cli_next_ring_build(const struct cli_ring *ring, const struct rf_weighted
     for (size_t i = 0; i < changes_count; i++) {
         const size_t at = index_of(list, changes[i].id);
         struct rf_ring_candidate *candidate = &candidates[at < list->count ? at : count++];
-        candidate->member = changes[i];
+        candidate->member.id = changes[i].id;
+        candidate->member.hash_key = changes[i].hash_key;
+        candidate->member.weight = changes[i].weight;
         candidate->is_unhealthy &= candidate->is_in_ring;
     }
     next->members_count = rf_ring_candidates_select(candidates, count, next->members);

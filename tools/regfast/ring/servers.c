@@ -82,7 +82,7 @@ static int add_server(struct cli_servers *servers, char *id, struct rf_error *er
                             RF_QUOTED(id), RF_QUOTED(hash_key));
     }
     servers->members[servers->count++] =
-        (struct rf_weighted_member){id, hash_key, (uint32_t)weight};
+        (struct rf_weighted_member){id, hash_key, (uint32_t)weight, NULL, NULL};
     return 0;
 }
 

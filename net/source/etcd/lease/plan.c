@@ -50,8 +50,8 @@ bool rf_etcd_plan_writes(const struct rf_etcd_plan *plan)
     return false;
 }
 
-/* The "checks", "votes" and "sequences" keys are skipped, because they share the etcd lease of the
- * member's key. */
+/* The "checks", "votes", "sequences" and "loads" keys are skipped, because they share the etcd
+ * lease of the member's key. */
 size_t rf_etcd_plan_unused_leases(const struct rf_etcd_plan *plan,
                                   int64_t ret_leases[RF_ETCD_KINDS_COUNT])
 {
@@ -59,7 +59,8 @@ size_t rf_etcd_plan_unused_leases(const struct rf_etcd_plan *plan,
     for (int kind = 0; kind < RF_ETCD_KINDS_COUNT; kind++) {
         const struct rf_etcd_entry *before = plan->steps[kind].before;
         bool is_unused = before != NULL && rf_etcd_lease_is_ours(before->lease) &&
-                         kind != RF_ETCD_CHECK && kind != RF_ETCD_VOTES && kind != RF_ETCD_SEQUENCE;
+                         kind != RF_ETCD_CHECK && kind != RF_ETCD_VOTES &&
+                         kind != RF_ETCD_SEQUENCE && kind != RF_ETCD_LOAD;
         for (int other = 0; is_unused && other < RF_ETCD_KINDS_COUNT; other++) {
             is_unused = plan->steps[other].lease != before->lease;
         }
@@ -99,6 +100,12 @@ struct instances {
     bool is_foreign;
 };
 
+/* Most members have no such key. This adds no comparison to their transactions. */
+static const struct rf_etcd_entry *peek_load(const struct rf_etcd_plan *plan)
+{
+    return rf_etcd_store_find(plan->store, RF_ETCD_LOAD, plan->group, plan->id);
+}
+
 static struct instances read_instances(struct rf_etcd_plan *plan)
 {
     const struct rf_etcd_entry *member = rf_etcd_plan_read(plan, RF_ETCD_MEMBER);
@@ -112,6 +119,7 @@ static struct instances read_instances(struct rf_etcd_plan *plan)
         if (stored != NULL && stored->sequence.instance == fields.member.instance) {
             fields.sequence = stored->sequence.number;
         }
+        fields.member.load = rf_etcd_load_of(peek_load(plan), fields.member.instance);
         fields.awaits_check =
             fields.check != NULL && (check == NULL || check->failure == RF_FAILURE_NEVER_PASSED);
         all.at[all.count++] = (struct instance){fields, member->lease, member, check};
@@ -152,13 +160,28 @@ static void update(struct rf_etcd_plan *plan, enum rf_etcd_kind kind, union rf_e
 static void update_instance(struct rf_etcd_plan *plan, enum rf_etcd_kind kind,
                             const struct instance *instance)
 {
-    const struct rf_lease *fields = &instance->fields;
+    struct rf_lease fields = instance->fields;
+    if (kind == RF_ETCD_MEMBER) {
+        fields.member.load = 0; /* it has a key of its own, so that a report needs no seal */
+    }
     const union rf_etcd_value *before = read_value(plan, kind);
     const bool is_same =
-        before != NULL && rf_lease_has_same_fields(&before->lease, fields) &&
-        (kind == RF_ETCD_MEMBER || (before->lease.sequence == fields->sequence &&
-                                    before->lease.awaits_check == fields->awaits_check));
-    update(plan, kind, (union rf_etcd_value){.lease = *fields}, is_same, instance->lease);
+        before != NULL && rf_lease_has_same_fields(&before->lease, &fields) &&
+        (kind == RF_ETCD_MEMBER || (before->lease.sequence == fields.sequence &&
+                                    before->lease.awaits_check == fields.awaits_check));
+    update(plan, kind, (union rf_etcd_value){.lease = fields}, is_same, instance->lease);
+}
+
+static void update_load(struct rf_etcd_plan *plan, const struct instance *listed)
+{
+    const struct rf_etcd_load load = {listed->fields.member.instance, listed->fields.member.load};
+    const struct rf_etcd_entry *before = peek_load(plan);
+    if (before != NULL || load.load != 0) {
+        (void)rf_etcd_plan_read(plan, RF_ETCD_LOAD);
+        update(plan, RF_ETCD_LOAD, (union rf_etcd_value){.load = load},
+               rf_etcd_load_of(before, load.instance) == load.load,
+               load.load != 0 ? listed->lease : 0);
+    }
 }
 
 static void update_verdict(struct rf_etcd_plan *plan, struct rf_etcd_verdict verdict, int64_t lease)
@@ -204,6 +227,7 @@ static void write_listed(struct rf_etcd_plan *plan, const struct instance *liste
         }
     }
     update_sequence(plan, listed);
+    update_load(plan, listed);
 }
 
 /* The standby is the greatest instance that is not listed, so that a successor always gets its

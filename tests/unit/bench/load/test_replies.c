@@ -41,8 +41,8 @@ static const struct rf_bench_member *owner_of(uint32_t draw)
     struct rf_ring *ring;
     char key[RF_BENCH_KEY_SIZE];
     for (size_t i = 0; i < MEMBERS; i++) {
-        ring_members[i] =
-            (struct rf_ring_member){members[i].id, rf_v2_points_count(members[i].replicas), NULL};
+        ring_members[i] = (struct rf_ring_member){
+            members[i].id, rf_v2_points_count(members[i].replicas), NULL, NULL, NULL};
     }
     assert_int_equal(rf_ring_build(RF_PLACEMENT_V2, ring_members, MEMBERS, &ring, NULL), 0);
     rf_bench_key(draw, key);

@@ -51,12 +51,11 @@ static int transmit(const struct oracle *oracle)
         static uint8_t frame[RF_WIRE_PAGE_SIZE_MAX];
         struct rf_wire_list list;
         struct rf_wire_watch_reply page;
-        const struct rf_wire_watch_head head = {
-            .instance = INSTANCE,
-            .version = oracle->version,
-            .digest = rf_digest_group(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), digest),
-            .is_snapshot = part == 0,
-            .placement = RF_SLICE("v2")};
+        const struct rf_wire_watch_head head = {.instance = INSTANCE,
+                                                .version = oracle->version,
+                                                .digest = rf_digest_group("v2", digest),
+                                                .is_snapshot = part == 0,
+                                                .placement = RF_SLICE("v2")};
         assert_int_equal(rf_wire_watch_reply_begin(&list, frame, sizeof(frame), 1, &head), 0);
         for (int i = part; i < oracle->count; i += 2) {
             describe(i, id, &member);

@@ -24,10 +24,8 @@ static void digests_are_those_of_the_document(void **state)
     const struct rf_member a = member_of("web", "a", "10.0.0.1:80", 1000);
     const struct rf_member b = member_of("web", "b", "10.0.0.2:80", 65535);
     const struct rf_member c = member_of("grün", "c", "[::1]:443", 1);
-    const uint64_t web = rf_digest_group(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2),
-                                         rf_digest_member(&a) + rf_digest_member(&b));
-    const uint64_t sum =
-        web + rf_digest_group(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), rf_digest_member(&c));
+    const uint64_t web = rf_digest_group("v2", rf_digest_member(&a) + rf_digest_member(&b));
+    const uint64_t sum = web + rf_digest_group("v2", rf_digest_member(&c));
     char line[512];
     (void)snprintf(
         line, sizeof(line), "%016llx %016llx %016llx %016llx %016llx %016llx %016llx",
@@ -38,6 +36,13 @@ static void digests_are_those_of_the_document(void **state)
         (unsigned long long)rf_digest_catalog(RF_PLACEMENT_SPEC(RF_PLACEMENT_CRC32), sum));
     assert_string_equal(line, "c4244781227e1089 0cac03180d6a65de 56019e96c5f15479 03c22625c833d1a8 "
                               "889cfad257848071 96ecf8d4ef7647e8 68703a0f2562bf57");
+    struct rf_member e = a;
+    e.disabled_points = "0c1";
+    e.pins = "4da10dd61a0116b0";
+    e.load = 7;
+    assert_int_equal(rf_digest_member(&e), 0x7d5219b52cc7926b);
+    assert_int_equal(rf_digest_group("v2_exceptions", rf_digest_member(&e) + rf_digest_member(&b)),
+                     0x27e524ad7863b054);
 }
 
 static void a_digest_is_the_hash_of_the_bytes_that_the_document_names(void **state)

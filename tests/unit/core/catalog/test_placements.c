@@ -139,9 +139,10 @@ static void assert_ring_as_built(const struct rf_group *group)
     for (const struct rf_member *m = oracle; m < oracle + IDS; m++) {
         if (m->id != NULL && m->state == RF_MEMBER_ALIVE) {
             const struct rf_weighted_member by_id = {
-                m->id, NULL, m->replicas_tag > 0 ? m->replicas_tag : m->weight};
+                m->id, NULL, m->replicas_tag > 0 ? m->replicas_tag : m->weight, NULL, NULL};
             const struct rf_weighted_member by_hash_key = {
-                m->id, m->hash_key != NULL ? m->hash_key : m->addr, m->has_weight ? m->weight : 1};
+                m->id, m->hash_key != NULL ? m->hash_key : m->addr, m->has_weight ? m->weight : 1,
+                NULL, NULL};
             members[count++] = rf_placement_is_by_id(group->spec.placement) ? by_id : by_hash_key;
         }
     }

@@ -451,7 +451,8 @@ static void assert_ring_as_built(const struct rf_group *group)
     size_t count = 0;
     RF_GROUP_EACH(member, group) {
         listed[count++] = (struct rf_weighted_member){
-            member->id, member->hash_key, rf_member_is_in_ring(member) ? member->weight : 0};
+            member->id, member->hash_key, rf_member_is_in_ring(member) ? member->weight : 0, NULL,
+            NULL};
     }
     struct rf_weighted_ring built;
     struct rf_ring_move *moves;

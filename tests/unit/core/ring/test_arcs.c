@@ -48,7 +48,7 @@ static void set_make(struct set *set, size_t population, size_t count, uint32_t 
         char *id = set->ids[set->count];
         (void)snprintf(id, ID_SIZE, i % 2 == 0 ? "%zu" : "1%zu", i);
         set->members[set->count++] = (struct rf_ring_member){
-            id, 1 + (uint32_t)rf_random_below(&random_state, replicas_max), NULL};
+            id, 1 + (uint32_t)rf_random_below(&random_state, replicas_max), NULL, NULL, NULL};
     }
 }
 
@@ -65,12 +65,12 @@ static void set_change(const struct set *from, struct set *ret_to)
         memcpy(id, from->ids[i], ID_SIZE);
         uint32_t replicas = from->members[i].replicas;
         ret_to->members[ret_to->count++] =
-            (struct rf_ring_member){id, what == 1 ? replicas + 7 : replicas, NULL};
+            (struct rf_ring_member){id, what == 1 ? replicas + 7 : replicas, NULL, NULL, NULL};
     }
     if (ret_to->count < MEMBERS_MAX && rf_random_below(&random_state, 2) == 0) {
         char *id = ret_to->ids[ret_to->count];
         (void)snprintf(id, ID_SIZE, "new");
-        ret_to->members[ret_to->count++] = (struct rf_ring_member){id, 50, NULL};
+        ret_to->members[ret_to->count++] = (struct rf_ring_member){id, 50, NULL, NULL, NULL};
     }
 }
 
@@ -294,7 +294,7 @@ static void ring_diff_takes_rings_with_a_past(void **state)
     struct rf_ring *ring = build(RF_PLACEMENT_V2, &set);
     struct rf_ring *updated = NULL;
     const uint16_t removed[] = {3, 17};
-    const struct rf_ring_member added = {"added", 60, NULL};
+    const struct rf_ring_member added = {"added", 60, NULL, NULL, NULL};
     uint16_t slot;
     assert_int_equal(rf_ring_patch(ring, removed, 2, &added, 1, &slot, &updated, NULL), 0);
     struct set after = {.count = 0};

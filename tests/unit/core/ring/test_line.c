@@ -105,7 +105,8 @@ static void check_history(enum rf_placement placement, size_t texts_count)
 {
     for (size_t i = 0; i < POOL; i++) {
         const uint32_t replicas = 1 + (uint32_t)rf_random_below(&random_state, 24);
-        members[i] = (struct rf_ring_member){ids[i], i == 0 ? 1 : replicas, ids[i % texts_count]};
+        members[i] = (struct rf_ring_member){ids[i], i == 0 ? 1 : replicas, ids[i % texts_count],
+                                             NULL, NULL};
     }
     struct rf_ring *ring = NULL;
     assert_int_equal(rf_ring_build(placement, members, 1, &ring, NULL), 0);
@@ -142,7 +143,7 @@ static void a_line_may_have_more_points_than_16_bits_count(void **state)
         rf_placement_points(RF_PLACEMENT_RING_HASH, text, 0, 2, pair);
     }
     for (size_t i = 0; i < MEMBERS_MAX; i++) {
-        members[i] = (struct rf_ring_member){ids[i], 2, text};
+        members[i] = (struct rf_ring_member){ids[i], 2, text, NULL, NULL};
     }
     struct rf_ring *ring = NULL;
     assert_int_equal(rf_ring_build(RF_PLACEMENT_RING_HASH, members, MEMBERS_MAX, &ring, NULL), 0);

@@ -11,8 +11,11 @@
 #include "core/ring/arcs.h"
 #include "tests/support/failing_alloc.h"
 
-static const struct rf_ring_member members[] = {
-    {"a", 400, NULL}, {"b", 300, NULL}, {"c", 20, NULL}, {"d", 20, NULL}, {"e", 20, NULL}};
+static const struct rf_ring_member members[] = {{"a", 400, NULL, NULL, NULL},
+                                                {"b", 300, NULL, NULL, NULL},
+                                                {"c", 20, NULL, NULL, NULL},
+                                                {"d", 20, NULL, NULL, NULL},
+                                                {"e", 20, NULL, NULL, NULL}};
 
 static struct rf_ring *build(size_t count)
 {

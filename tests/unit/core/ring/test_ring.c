@@ -39,7 +39,7 @@ static const char *owner(const struct rf_ring *ring, uint64_t hash)
 static void ring_of_one_point_owns_the_entire_circle(void **state)
 {
     (void)state;
-    static const struct rf_ring_member member = {"only", 1, NULL};
+    static const struct rf_ring_member member = {"only", 1, NULL, NULL, NULL};
     struct rf_ring *ring = build(RF_PLACEMENT_V2, &member, 1);
     uint64_t point;
     rf_placement_points(RF_PLACEMENT_V2, "only", 0, 1, &point);
@@ -60,7 +60,7 @@ static void ring_owner_wraps_behind_the_last_point(void **state)
 {
     (void)state;
     static const struct rf_ring_member members[] = {
-        {"a", 50, NULL}, {"b", 50, NULL}, {"c", 50, NULL}};
+        {"a", 50, NULL, NULL, NULL}, {"b", 50, NULL, NULL, NULL}, {"c", 50, NULL, NULL, NULL}};
     for (int placement = RF_PLACEMENT_V2; placement <= RF_PLACEMENT_CRC32; placement++) {
         struct rf_ring *ring = build((enum rf_placement)placement, members, 3);
         uint64_t first = UINT64_MAX;
@@ -88,7 +88,7 @@ static void ring_batch_of_any_size_writes_exactly_its_slots(void **state)
 {
     (void)state;
     static const struct rf_ring_member members[] = {
-        {"a", 500, NULL}, {"b", 500, NULL}, {"c", 500, NULL}};
+        {"a", 500, NULL, NULL, NULL}, {"b", 500, NULL, NULL, NULL}, {"c", 500, NULL, NULL, NULL}};
     struct rf_ring *ring = build(RF_PLACEMENT_V2, members, 3);
     enum { MAX = 300, UNTOUCHED = 777 };
     uint64_t hashes[MAX];
@@ -113,7 +113,7 @@ static void ring_batch_of_any_size_writes_exactly_its_slots(void **state)
 static void ring_form_can_be_forced_to_what_the_cpu_has(void **state)
 {
     (void)state;
-    static const struct rf_ring_member member = {"a", 10, NULL};
+    static const struct rf_ring_member member = {"a", 10, NULL, NULL, NULL};
     struct rf_ring *ring = build(RF_PLACEMENT_V2, &member, 1);
     assert_int_equal(rf_ring_form(ring), rf_ring_form_best());
     assert_true(rf_ring_force_form(ring, RF_RING_SCALAR));
@@ -214,10 +214,12 @@ static void ring_of_equal_points_gives_them_to_the_smallest_id(void **state)
 static void ring_patch_keeps_slots_and_reuses_free_ones(void **state)
 {
     (void)state;
-    static const struct rf_ring_member members[] = {
-        {"a", 1000, NULL}, {"b", 50, NULL}, {"c", 1000, NULL}, {"d", 50, NULL}};
+    static const struct rf_ring_member members[] = {{"a", 1000, NULL, NULL, NULL},
+                                                    {"b", 50, NULL, NULL, NULL},
+                                                    {"c", 1000, NULL, NULL, NULL},
+                                                    {"d", 50, NULL, NULL, NULL}};
     static const struct rf_ring_member added[] = {
-        {"e", 60, NULL}, {"b", 20, NULL}, {"f", 10, NULL}};
+        {"e", 60, NULL, NULL, NULL}, {"b", 20, NULL, NULL, NULL}, {"f", 10, NULL, NULL, NULL}};
     struct rf_ring *ring = build(RF_PLACEMENT_V2, members, 4);
     static const uint16_t removed[] = {1};
     uint16_t slots[3];
@@ -248,7 +250,8 @@ static void ring_patch_keeps_slots_and_reuses_free_ones(void **state)
 static void ring_patch_without_change_is_a_copy(void **state)
 {
     (void)state;
-    static const struct rf_ring_member members[] = {{"a", 100, NULL}, {"b", 100, NULL}};
+    static const struct rf_ring_member members[] = {{"a", 100, NULL, NULL, NULL},
+                                                    {"b", 100, NULL, NULL, NULL}};
     struct rf_ring *ring = build(RF_PLACEMENT_V2, members, 2);
     struct rf_ring *next = NULL;
     assert_int_equal(rf_ring_patch(ring, NULL, 0, NULL, 0, NULL, &next, NULL), 0);
@@ -289,8 +292,10 @@ static void a_patch_shares_the_lines_and_leaves_older_versions_as_they_were(void
 {
     (void)state;
     enum { KEYS = 20000 };
-    static const struct rf_ring_member many[] = {
-        {"a", 30000, NULL}, {"b", 30000, NULL}, {"c", 2000, NULL}, {"d", 2000, NULL}};
+    static const struct rf_ring_member many[] = {{"a", 30000, NULL, NULL, NULL},
+                                                 {"b", 30000, NULL, NULL, NULL},
+                                                 {"c", 2000, NULL, NULL, NULL},
+                                                 {"d", 2000, NULL, NULL, NULL}};
     static const uint16_t removed[] = {2, 3};
     static uint16_t owners[2][KEYS];
     struct rf_ring *rings[4] = {build(RF_PLACEMENT_V2, many, COUNT(many))};
@@ -351,7 +356,7 @@ static void ring_refuses_what_is_out_of_range(void **state)
     assert_string_equal(err.text, "ring of 100032 layers: allowed are 1..100000");
     assert_null(ring);
 
-    static const struct rf_ring_member first = {"first", 1, NULL};
+    static const struct rf_ring_member first = {"first", 1, NULL, NULL, NULL};
     struct rf_ring *one = build(RF_PLACEMENT_V2, &first, 1);
     uint16_t *slots = calloc(RF_RING_SLOTS_MAX, sizeof(slots[0]));
     assert_non_null(slots);
@@ -369,7 +374,7 @@ static void ring_refuses_one_id_twice(void **state)
 {
     (void)state;
     static const struct rf_ring_member members[] = {
-        {"a", 1000, NULL}, {"b", 1000, NULL}, {"a", 3, NULL}};
+        {"a", 1000, NULL, NULL, NULL}, {"b", 1000, NULL, NULL, NULL}, {"a", 3, NULL, NULL, NULL}};
     struct rf_ring *ring = NULL;
     struct rf_error err = {0};
     assert_int_equal(rf_ring_build(RF_PLACEMENT_V2, members, 3, &ring, &err), -EEXIST);
@@ -378,8 +383,9 @@ static void ring_refuses_one_id_twice(void **state)
     assert_null(ring);
 
     struct rf_ring *two = build(RF_PLACEMENT_V2, members, 2);
-    static const struct rf_ring_member twins[] = {{"c", 3, NULL}, {"c", 5, NULL}};
-    static const struct rf_ring_member heavy = {"a", 5000, NULL};
+    static const struct rf_ring_member twins[] = {{"c", 3, NULL, NULL, NULL},
+                                                  {"c", 5, NULL, NULL, NULL}};
+    static const struct rf_ring_member heavy = {"a", 5000, NULL, NULL, NULL};
     uint16_t slots[2];
     /* One is there already; both come at once; one that needs a rebuild. */
     assert_int_equal(rf_ring_patch(two, NULL, 0, &members[2], 1, slots, &ring, &err), -EEXIST);

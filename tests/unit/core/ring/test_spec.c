@@ -130,7 +130,7 @@ static void assert_odd_sizes(const char *spec, uint32_t usual, const char *expec
     char found[512] = "";
     for (unsigned i = 0; i < 100; i++) {
         (void)snprintf(ids[i], sizeof(ids[i]), "%u", 999 - i);
-        members[i] = (struct rf_weighted_member){ids[i], NULL, 1};
+        members[i] = (struct rf_weighted_member){ids[i], NULL, 1, NULL, NULL};
         assert_int_equal(
             rf_placement_spec_count_points(spec_of(spec), members, i + 1, counts, NULL), 0);
         if (usual != 0 ? counts[i] != usual : counts[i] > counts[0]) {
@@ -151,8 +151,10 @@ static void counts_are_rounded_as_the_programs_round_them(void **state)
 static void counts_take_any_weight_and_leave_out_weight_0(void **state)
 {
     (void)state;
-    static const struct rf_weighted_member members[] = {
-        {"a", NULL, 0}, {"b", "x", UINT32_MAX}, {"c", "x", UINT32_MAX}, {"d", "y", 1}};
+    static const struct rf_weighted_member members[] = {{"a", NULL, 0, NULL, NULL},
+                                                        {"b", "x", UINT32_MAX, NULL, NULL},
+                                                        {"c", "x", UINT32_MAX, NULL, NULL},
+                                                        {"d", "y", 1, NULL, NULL}};
     for (int i = 0; i < RF_PLACEMENTS_COUNT; i++) {
         const struct rf_placement_spec spec = {.placement = (enum rf_placement)i};
         uint32_t counts[4] = {1};

@@ -430,8 +430,8 @@ static void a_member_record_may_be_longer_but_not_shorter(void **state)
     for (size_t size = RF_WIRE_MEMBER_HEAD_SIZE; size <= sizeof(record); size++) {
         rf_store_le16(record, (uint16_t)(size - RF_WIRE_MEMBER_HEAD_SIZE));
         assert_int_equal(rf_wire_member_decode(rf_slice(record, size - 1), &read), 0);
-        const bool ends_in_field =
-            size < known_size || (size > known_size && size < known_size + 4);
+        const bool ends_in_field = /* the marks have 4 bytes, and the load's fields 10 */
+            size < known_size + 14 && size != known_size && size != known_size + 4;
         assert_int_equal(rf_wire_member_decode(rf_slice(record, sizeof(record)), &read),
                          ends_in_field ? 0 : size);
         assert_true(ends_in_field || rf_member_is_equal(&read.member, &member));
@@ -441,6 +441,38 @@ static void a_member_record_may_be_longer_but_not_shorter(void **state)
     assert_true(rf_wire_members_next(&cursor, &read));
     assert_ptr_equal(cursor.at, record + sizeof(record));
     assert_int_equal(read.member.failure, RF_FAILURE_ERROR);
+}
+
+static void load_and_disabled_points_travel_in_records_and_in_register(void **state)
+{
+    (void)state;
+    const struct rf_member member = {.group = "g",
+                                     .id = "a",
+                                     .addr = "h:1",
+                                     .meta = "k=v\n",
+                                     .load = 0x0102,
+                                     .disabled_points = "0c1"};
+    static const char fields[] = "\x02\x01\0\0\0\0\0\0\x03\0"
+                                 "0c1";
+    static uint8_t out[RF_WIRE_MEMBER_SIZE_MAX];
+    struct rf_wire_member read;
+    size_t size = rf_wire_member_encode(out, &member);
+    assert_memory_equal(out + size - (sizeof(fields) - 1), fields, sizeof(fields) - 1);
+    assert_int_equal(rf_wire_member_decode(rf_slice(out, size), &read), size);
+    assert_int_equal(read.member.load, member.load);
+    assert_string_equal(read.member.disabled_points, "0c1");
+    out[size - 3] = '1'; /* point 0 */
+    assert_int_equal(rf_wire_member_decode(rf_slice(out, size), &read), 0);
+
+    const struct rf_lease_request put = {.op = RF_LEASE_PUT, .lease.member = member};
+    struct rf_wire_lease_request decoded;
+    size = rf_wire_lease_request_encode(out, 1, &put);
+    assert_memory_equal(out + size - strlen(member.meta) - (sizeof(fields) - 1), fields,
+                        sizeof(fields) - 1);
+    assert_int_equal(rf_wire_lease_request_decode(RF_WIRE_REGISTER, out + RF_WIRE_HEADER_SIZE,
+                                                  size - RF_WIRE_HEADER_SIZE, &decoded, NULL),
+                     0);
+    assert_true(rf_member_is_equal(&decoded.request.lease.member, &member));
 }
 
 static void metadata_of_a_member_must_be_canonical(void **state)
@@ -977,6 +1009,7 @@ int main(void)
         cmocka_unit_test(unknown_states_are_draining_and_unknown_flags_are_ignored),
         cmocka_unit_test(panic_and_state_are_the_only_flags_of_a_group),
         cmocka_unit_test(a_member_record_may_be_longer_but_not_shorter),
+        cmocka_unit_test(load_and_disabled_points_travel_in_records_and_in_register),
         cmocka_unit_test(metadata_of_a_member_must_be_canonical),
         cmocka_unit_test(wire_document_leases_are_read_and_written),
         cmocka_unit_test(wire_document_watch_is_read_and_written),

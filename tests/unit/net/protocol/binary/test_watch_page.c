@@ -126,7 +126,7 @@ static uint64_t digest_of(const struct told *told)
             sum += rf_digest_member(&member);
         }
     }
-    return rf_digest_group(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), sum);
+    return rf_digest_group("v2", sum);
 }
 
 static void assert_told_everything(void)

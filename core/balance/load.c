@@ -1,0 +1,84 @@
+/* SPDX-License-Identifier: MIT */
+#include "core/balance/load.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "core/base/text.h"
+
+enum { REPORTS_PER_TRIMMED = 10 };
+
+bool rf_load_takes_part(const struct rf_member *member)
+{
+    const bool is_dedicated = member->weight == 1 && member->pins != NULL;
+    return member->load != 0 && member->state == RF_MEMBER_ALIVE && !member->is_unhealthy &&
+           !is_dedicated && rf_meta_slow_start_percent(member->meta) == 100;
+}
+
+static int compare_reports(const void *left, const void *right)
+{
+    const struct rf_load_report *a = left;
+    const struct rf_load_report *b = right;
+    const double x = a->load / a->weight;
+    const double y = b->load / b->weight;
+    if (x < y || x > y) {
+        return x < y ? -1 : 1;
+    }
+    return (a->weight > b->weight) - (a->weight < b->weight);
+}
+
+double rf_load_mean(struct rf_load_report *reports, size_t count)
+{
+    if (count == 0) {
+        return 0;
+    }
+    qsort(reports, count, sizeof(reports[0]), compare_reports);
+    const size_t trimmed = count < 3 ? 0 : (count + REPORTS_PER_TRIMMED - 1) / REPORTS_PER_TRIMMED;
+    double load = 0;
+    double weight = 0;
+    for (size_t i = trimmed; i < count - trimmed; i++) {
+        load += reports[i].load;
+        weight += reports[i].weight;
+    }
+    return load / weight;
+}
+
+double rf_group_load_mean(const struct rf_group *group)
+{
+    struct rf_load_report *reports = calloc(group->members_count + 1, sizeof(reports[0]));
+    if (reports == NULL) {
+        return 0;
+    }
+    size_t count = 0;
+    RF_GROUP_EACH(member, group) {
+        if (rf_load_takes_part(member)) {
+            reports[count++] = (struct rf_load_report){(double)member->load, member->weight};
+        }
+    }
+    const double mean = rf_load_mean(reports, count);
+    free(reports);
+    return mean;
+}
+
+bool rf_load_is_move(const struct rf_member *before, const struct rf_member *after)
+{
+    return before != NULL && after != NULL && rf_member_state_is_running(before->state) &&
+           rf_member_state_is_running(after->state) &&
+           !rf_text_is_equal(before->disabled_points, after->disabled_points);
+}
+
+const char *rf_load_describe_move(const struct rf_group *group, const struct rf_member *before,
+                                  const struct rf_member *after, double *mean,
+                                  char ret_text[RF_LOAD_MOVE_TEXT_SIZE])
+{
+    if (*mean < 0) {
+        *mean = rf_group_load_mean(group);
+    }
+    (void)snprintf(ret_text, RF_LOAD_MOVE_TEXT_SIZE,
+                   "disabled points %u to %u, at a load of %" PRIu64 " and a mean of %.0f",
+                   rf_disabled_count(before->disabled_points, RF_DISABLED_POINTS_MAX),
+                   rf_disabled_count(after->disabled_points, RF_DISABLED_POINTS_MAX), after->load,
+                   *mean * after->weight);
+    return ret_text;
+}
