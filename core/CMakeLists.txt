@@ -10,4 +10,4 @@ file(GLOB_RECURSE sources CONFIGURE_DEPENDS *.c)
 list(REMOVE_ITEM sources ${rules_sources})
 add_library(rf_core STATIC ${sources})
 target_link_libraries(rf_core PUBLIC PkgConfig::CK PkgConfig::XXHASH PkgConfig::CRYPTO PkgConfig::ZLIB
-                      Threads::Threads)
+                      Threads::Threads m)

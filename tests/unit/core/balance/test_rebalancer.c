@@ -1,0 +1,476 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * Simulates groups whose members rebalance, with the real ring, meter and rounds, but without a
+ * clock or a network. A round stands for 10 s. With a number as its argument, it also runs the
+ * long scenarios, and prints the means of so many seeds.
+ */
+#include "core/balance/rebalancer.h"
+
+#include <math.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+#include "core/catalog/member_table.h"
+#include "core/ring/arcs.h"
+
+enum {
+    MEMBERS_MAX = 30,
+    KEYS_MAX = 20000,
+    HOUR = 360,       /* rounds */
+    LATE_MAX = 2,     /* rounds */
+    REQUESTS = 10000, /* of an average member in a round */
+    COLD_FACTOR = 3,
+};
+
+struct scenario {
+    size_t members_count, keys_count;
+    double sigma;         /* of the keys' log-normal loads */
+    size_t late_rounds;   /* by which reports are late */
+    uint32_t cold_rounds; /* in which a moved key costs more */
+    uint32_t hold_rounds; /* 0: the default */
+    uint64_t lie;         /* the report of member 0; 0: the truth */
+};
+
+struct member {
+    char id[16];
+    struct rf_member listed;
+    uint64_t reports[LATE_MAX + 1]; /* the newest first */
+    struct rf_round facts;          /* `is_current` and `is_moving` */
+    struct rf_meter meter;
+    struct rf_rebalancer rebalancer;
+};
+
+static struct {
+    struct scenario scenario;
+    struct rf_random random;
+    struct rf_member_table *table;
+    struct rf_catalog *catalog;
+    const struct rf_group *group;
+    struct member members[MEMBERS_MAX];
+    struct key {
+        uint64_t hash;
+        double share;
+        size_t owner;
+        uint32_t cold_count;
+    } keys[KEYS_MAX];
+    double factor; /* of all load */
+    double moved;  /* the share of the load that has changed its owner */
+} sim;
+
+static unsigned seeds_count = 1;
+
+static double uniform(void)
+{
+    return (double)(rf_random_next(&sim.random) >> 11) * 0x1p-53;
+}
+
+static double normal(void)
+{
+    return sqrt(-2 * log(1 - uniform())) * cos(2 * M_PI * uniform());
+}
+
+static uint32_t poisson(double mean)
+{
+    if (mean > 30) {
+        return (uint32_t)fmax(0, mean + sqrt(mean) * normal() + 0.5);
+    }
+    const double limit = exp(-mean);
+    uint32_t count = 0;
+    double product = uniform();
+    while (product > limit) {
+        product *= uniform();
+        count++;
+    }
+    return count;
+}
+
+static void start_member(struct member *member, const char *inherited)
+{
+    const uint32_t hold = sim.scenario.hold_rounds;
+    rf_meter_init(&member->meter, member->id);
+    rf_rebalancer_init(&member->rebalancer, member->id, inherited,
+                       hold != 0 ? hold : RF_REBALANCE_HOLD_ROUNDS_DEFAULT,
+                       rf_random_next(&sim.random));
+    member->listed =
+        (struct rf_member){.id = member->id, .group = "g", .addr = "h:1", .weight = 1000};
+    member->facts = (struct rf_round){.is_current = true};
+}
+
+/* Lists what the members have written, and moves the keys. */
+static void publish(void)
+{
+    for (size_t i = 0; i < sim.scenario.members_count; i++) {
+        struct member *member = &sim.members[i];
+        const char *disabled = member->rebalancer.disabled;
+        member->listed.disabled_points = disabled[0] != '\0' ? disabled : NULL;
+        member->listed.load = i == 0 && sim.scenario.lie != 0
+                                  ? sim.scenario.lie
+                                  : member->reports[sim.scenario.late_rounds];
+        assert_true(rf_member_table_put(sim.table, &member->listed, NULL) >= 0);
+    }
+    const uint64_t digest = sim.group != NULL ? sim.group->digest : 0;
+    struct rf_catalog *next = NULL;
+    assert_int_equal(rf_member_table_commit(sim.table, &next, NULL), 0);
+    if (next != NULL) {
+        rf_catalog_free(sim.catalog);
+        sim.catalog = next;
+        sim.group = rf_catalog_group_at(next, 0);
+    }
+    for (size_t i = 0; digest != sim.group->digest && i < sim.scenario.keys_count; i++) {
+        struct key *key = &sim.keys[i];
+        const uint16_t slot = rf_ring_owner(sim.group->ring, key->hash);
+        const size_t owner = strtoul(rf_group_slot(sim.group, slot)->id, NULL, 10);
+        if (digest != 0 && owner != key->owner) {
+            sim.moved += key->share;
+            key->cold_count = sim.scenario.cold_rounds;
+        }
+        key->owner = owner;
+    }
+}
+
+static void finish(void)
+{
+    rf_catalog_free(sim.catalog);
+    rf_member_table_free(sim.table);
+    sim.catalog = NULL;
+    sim.table = NULL;
+    sim.group = NULL;
+}
+
+static void start(struct scenario scenario, unsigned seed)
+{
+    finish();
+    sim.scenario = scenario;
+    sim.random.state = seed;
+    sim.factor = 1;
+    assert_int_equal(rf_member_table_new(RF_PLACEMENT_SPEC(RF_PLACEMENT_V2), &sim.table, NULL), 0);
+    for (size_t i = 0; i < scenario.members_count; i++) {
+        (void)snprintf(sim.members[i].id, sizeof(sim.members[i].id), "%u", (unsigned)i);
+        memset(sim.members[i].reports, 0, sizeof(sim.members[i].reports));
+        start_member(&sim.members[i], NULL);
+    }
+    double sum = 0;
+    for (size_t i = 0; i < scenario.keys_count; i++) {
+        const uint64_t hash = rf_random_next(&sim.random);
+        sim.keys[i] = (struct key){.hash = hash, .share = exp(scenario.sigma * normal())};
+        sum += sim.keys[i].share;
+    }
+    for (size_t i = 0; i < scenario.keys_count; i++) {
+        sim.keys[i].share /= sum;
+    }
+    publish();
+}
+
+/* The true load of a member, over the mean. */
+static double load_of(size_t member)
+{
+    double share = 0;
+    for (size_t i = 0; i < sim.scenario.keys_count; i++) {
+        share += sim.keys[i].owner == member ? sim.keys[i].share : 0;
+    }
+    return share * (double)sim.scenario.members_count;
+}
+
+static double busiest_from(size_t first)
+{
+    double most = 0;
+    for (size_t i = first; i < sim.scenario.members_count; i++) {
+        most = fmax(most, load_of(i));
+    }
+    return most;
+}
+
+/* What no assignment of whole keys could improve on. */
+static double heaviest_key(void)
+{
+    double most = 0;
+    for (size_t i = 0; i < sim.scenario.keys_count; i++) {
+        most = fmax(most, sim.keys[i].share);
+    }
+    return most * (double)sim.scenario.members_count;
+}
+
+/* Each key's requests arrive as one cost, which saves time. So this corrects the squares. */
+static void run_round(void)
+{
+    static struct rf_meter_sample sample;
+    double squares[MEMBERS_MAX] = {0};
+    const double requests = REQUESTS * sim.factor * (double)sim.scenario.members_count;
+    for (size_t i = 0; i < sim.scenario.keys_count; i++) {
+        struct key *key = &sim.keys[i];
+        const uint32_t cost = key->cold_count > 0 ? COLD_FACTOR : 1;
+        const uint32_t count = poisson(key->share * requests);
+        key->cold_count -= key->cold_count > 0;
+        if (count > 0) {
+            rf_meter_add(&sim.members[key->owner].meter, key->hash, count * cost);
+            squares[key->owner] += count * cost * cost;
+        }
+    }
+    for (size_t i = 0; i < sim.scenario.members_count; i++) {
+        struct member *member = &sim.members[i];
+        struct rf_round round = member->facts;
+        rf_meter_take(&member->meter, &sample);
+        sample.squares = squares[i];
+        round.sample = &sample;
+        round.minutes = 1.0 / 6;
+        round.group = sim.group;
+        if (rf_rebalancer_run(&member->rebalancer, &round)) {
+            rf_meter_set_arcs(&member->meter, member->rebalancer.arcs);
+        }
+        memmove(member->reports + 1, member->reports, LATE_MAX * sizeof(member->reports[0]));
+        member->reports[0] = member->rebalancer.report;
+    }
+    publish();
+}
+
+/* Returns the share of the load that has moved. */
+static double run(size_t rounds_count)
+{
+    sim.moved = 0;
+    for (size_t i = 0; i < rounds_count; i++) {
+        run_round();
+    }
+    return sim.moved;
+}
+
+/* Runs `measure` with each seed. It returns two figures, and their means must not exceed these. */
+static void expect_at_most(const char *what, void (*measure)(unsigned seed, double figures[2]),
+                           double first_max, double second_max)
+{
+    double means[2] = {0};
+    for (unsigned seed = 1; seed <= seeds_count; seed++) {
+        double figures[2] = {0};
+        measure(seed, figures);
+        means[0] += figures[0] / seeds_count;
+        means[1] += figures[1] / seeds_count;
+    }
+    finish();
+    print_message("%s: %.3f, %.3f\n", what, means[0], means[1]);
+    assert_true(means[0] <= first_max && means[1] <= second_max);
+}
+
+static const struct scenario tenants = {.members_count = 20, .keys_count = 2000, .sigma = 1.5};
+static const struct scenario few_tenants = {.members_count = 5, .keys_count = 200, .sigma = 1.2};
+
+static void measure_late_and_cold(unsigned seed, double figures[2])
+{
+    struct scenario scenario = tenants;
+    scenario.late_rounds = 2;
+    scenario.cold_rounds = 30;
+    start(scenario, seed);
+    (void)run(HOUR);
+    figures[1] = run(HOUR);
+    figures[0] = busiest_from(0) / fmax(1, heaviest_key() * 1.10 / 1.15);
+}
+
+static void tenants_come_to_rest_with_late_reports_and_cold_keys(void **state)
+{
+    (void)state;
+    expect_at_most("busiest, moved in the second hour", measure_late_and_cold, 1.15, 0.03);
+}
+
+static void without_a_hold_they_do_not(void **state)
+{
+    (void)state;
+    struct scenario scenario = tenants;
+    scenario.late_rounds = 2;
+    scenario.cold_rounds = 30;
+    scenario.hold_rounds = 1;
+    start(scenario, 1);
+    (void)run(HOUR / 3);
+    assert_true(run(HOUR / 6) > 0.10);
+    finish();
+}
+
+static void measure_shards(unsigned seed, double figures[2])
+{
+    start((struct scenario){.members_count = 30, .keys_count = 128}, seed);
+    (void)run(HOUR);
+    figures[0] = busiest_from(0) * 128 / 30;
+}
+
+static void equal_shards_end_evenly_spread(void **state)
+{
+    (void)state;
+    expect_at_most("shards on one member", measure_shards, 5.001, 0);
+}
+
+static void measure_calm(unsigned seed, double figures[2])
+{
+    start((struct scenario){.members_count = 5, .keys_count = KEYS_MAX, .late_rounds = 2}, seed);
+    figures[0] = run(HOUR / 6);
+    struct scenario scenario = tenants;
+    scenario.late_rounds = 2;
+    start(scenario, seed);
+    (void)run(HOUR / 2);
+    for (size_t i = 0; i < 4; i++) {
+        sim.factor = i % 2 == 0 ? 3 : 1;
+        figures[1] += run(30);
+    }
+}
+
+static void uniform_keys_and_a_surge_of_all_load_move_next_to_nothing(void **state)
+{
+    (void)state;
+    expect_at_most("moved: uniform keys, a surge", measure_calm, 0, 0.03);
+}
+
+static void measure_restarts(unsigned seed, double figures[2])
+{
+    start(tenants, seed);
+    (void)run(HOUR / 2);
+    for (size_t i = 0; i < tenants.members_count; i++) {
+        struct member *member = &sim.members[i];
+        char inherited[RF_DISABLED_SIZE_MAX + 1];
+        strcpy(inherited, member->rebalancer.disabled);
+        member->listed.state = RF_MEMBER_LEFT;
+        member->facts.is_current = false;
+        (void)run(2);
+        start_member(member, inherited);
+        (void)run(1);
+    }
+    const double floor = fmax(1, heaviest_key() * 1.10 / 1.15);
+    figures[0] = busiest_from(0) / floor;
+    for (size_t i = 0; i < 6; i++) {
+        (void)run(10);
+        figures[1] = fmax(figures[1], busiest_from(0) / floor);
+    }
+}
+
+static void a_rolling_restart_keeps_the_balance(void **state)
+{
+    (void)state;
+    expect_at_most("busiest after the restarts, and at worst later", measure_restarts, 1.2, 1.2);
+}
+
+static void an_untrue_report_neither_stops_the_others_nor_draws_their_load(void **state)
+{
+    (void)state;
+    static const uint64_t lies[] = {1, RF_LOAD_MAX};
+    for (size_t i = 0; i < 2; i++) {
+        struct scenario scenario = few_tenants;
+        scenario.lie = lies[i];
+        start(scenario, 2);
+        for (size_t at = 0; at < scenario.keys_count; at++) {
+            sim.keys[at].share *= sim.keys[at].owner == 1 ? 1.6 : 1;
+        }
+        const double before = busiest_from(1);
+        double limit = load_of(0); /* it may draw what the others have above the mean */
+        for (size_t other = 1; other < scenario.members_count; other++) {
+            limit += fmax(0, load_of(other) - 0.9);
+        }
+        (void)run(HOUR / 2);
+        const double mean = (load_of(1) + load_of(2) + load_of(3) + load_of(4)) / 4;
+        assert_true(before > 1.3 * mean && busiest_from(1) < 1.2 * mean);
+        assert_true(load_of(0) < limit);
+        assert_true(run(HOUR / 4) < 0.01);
+    }
+    finish();
+}
+
+enum obstacle { NOT_CURRENT, MOVING, NEXT_WEIGHT, TURNED_OFF, UNHEALTHY, SLOW_START, OBSTACLES };
+
+static void nothing_moves_until_the_obstacle_has_gone(void **state)
+{
+    (void)state;
+    for (int obstacle = 0; obstacle < OBSTACLES; obstacle++) {
+        start(few_tenants, 2);
+        for (size_t i = 0; i < few_tenants.members_count; i++) {
+            struct member *member = &sim.members[i];
+            const bool is_receiver = load_of(i) < busiest_from(0);
+            member->facts.is_current = obstacle != NOT_CURRENT;
+            member->facts.is_moving = obstacle == MOVING;
+            member->listed.is_rebalancing_off = obstacle == TURNED_OFF;
+            member->listed.is_unhealthy = obstacle == UNHEALTHY && is_receiver;
+            member->listed.in_panic = member->listed.is_unhealthy;
+            if (obstacle == SLOW_START && is_receiver) {
+                member->listed.meta = RF_SLOW_START_KEY "=50\n";
+            }
+        }
+        if (obstacle == NEXT_WEIGHT) {
+            sim.members[0].listed.meta = RF_NEXT_WEIGHT_KEY "=0\n";
+        }
+        assert_true(run(50) <= 0);
+        for (size_t i = 0; i < few_tenants.members_count; i++) {
+            struct member *member = &sim.members[i];
+            member->facts = (struct rf_round){.is_current = true};
+            member->listed =
+                (struct rf_member){.id = member->id, .group = "g", .addr = "h:1", .weight = 1000};
+        }
+        assert_true(run(20) > 0);
+    }
+    for (size_t i = 0; i < few_tenants.members_count; i++) {
+        sim.members[i].listed.is_rebalancing_off = true;
+    }
+    (void)run(2);
+    assert_false(sim.group->has_exceptions);
+    finish();
+}
+
+static void a_member_takes_its_points_back_when_the_heavy_keys_have_gone(void **state)
+{
+    (void)state;
+    start((struct scenario){.members_count = 4, .keys_count = 4000}, 1);
+    struct key *heavy = &sim.keys[0];
+    const size_t owner = heavy->owner;
+    const double share = heavy->share;
+    heavy->share = 0.4;
+    (void)run(HOUR / 2);
+    assert_int_equal(heavy->owner, owner);
+    heavy->share = share;
+    assert_true(load_of(owner) < 0.2);
+    (void)run(2 * HOUR);
+    assert_true(load_of(owner) > 0.85);
+    finish();
+}
+
+static void the_meter_charges_the_point_that_owns_the_key(void **state)
+{
+    (void)state;
+    static struct rf_meter_sample sample;
+    start(few_tenants, 1);
+    struct member *member = &sim.members[0];
+    member->listed.weight = 4500;
+    memset(member->rebalancer.disabled, 'e', 300);
+    publish();
+    (void)run(1);
+    uint16_t slot = 0;
+    assert_true(rf_group_find_slot(sim.group, member->id, &slot));
+    for (uint64_t i = 0; i < 600; i++) {
+        const uint64_t hash = i < 2 ? 0 - i : rf_random_next(&sim.random);
+        struct rf_ring_location location;
+        rf_ring_locate(sim.group->ring, hash, &location);
+        rf_meter_add(&member->meter, hash, 3);
+        rf_meter_take(&member->meter, &sample);
+        const bool is_movable = location.slot == slot && location.number < RF_DISABLED_POINTS_MAX;
+        assert_int_equal(is_movable ? sample.costs[location.number] : sample.other_cost, 3);
+        assert_int_equal(sample.squares, 9);
+    }
+    finish();
+}
+
+int main(int argc, char **argv)
+{
+    seeds_count = argc > 1 ? (unsigned)strtoul(argv[1], NULL, 10) : 1;
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(tenants_come_to_rest_with_late_reports_and_cold_keys),
+        cmocka_unit_test(an_untrue_report_neither_stops_the_others_nor_draws_their_load),
+        cmocka_unit_test(nothing_moves_until_the_obstacle_has_gone),
+        cmocka_unit_test(the_meter_charges_the_point_that_owns_the_key),
+    };
+    const struct CMUnitTest long_tests[] = {
+        cmocka_unit_test(without_a_hold_they_do_not),
+        cmocka_unit_test(equal_shards_end_evenly_spread),
+        cmocka_unit_test(uniform_keys_and_a_surge_of_all_load_move_next_to_nothing),
+        cmocka_unit_test(a_rolling_restart_keeps_the_balance),
+        cmocka_unit_test(a_member_takes_its_points_back_when_the_heavy_keys_have_gone),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL) +
+           (argc > 1 ? cmocka_run_group_tests(long_tests, NULL, NULL) : 0);
+}
