@@ -16,6 +16,7 @@
 #include "client/calls/slow_start.h"
 #include "client/handover/handover.h"
 #include "client/lease/renewer.h"
+#include "client/load/reporter.h"
 #include "client/regfast.h"
 #include "client/replica/member_list.h"
 #include "core/base/clock.h"
@@ -92,6 +93,7 @@ static int start_lease(struct regfast_registration *registration,
     };
     struct rf_member *member = &request.lease.member;
     member->ttl_s = options->lease->ttl_s == 0 ? RF_LEASE_TTL_S_DEFAULT : options->lease->ttl_s;
+    member->disabled_points = rf_reporter_inherited(registration->reporter);
     if (registration->handover != NULL) {
         member->has_weight = true;
         member->weight = 0;
@@ -209,6 +211,31 @@ static int set_step_weight(void *context, uint32_t weight, bool is_full)
     return is_full ? take_weight(context, weight) : announce(context, weight, NULL);
 }
 
+/* ---- load: see struct rf_reporter_member ---- */
+
+static bool is_joined(void *context)
+{
+    struct regfast_registration *registration = context;
+    return atomic_load(&registration->state) == REGFAST_REGISTRATION_JOINED;
+}
+
+static bool is_moving(void *context)
+{
+    (void)context;
+    return false;
+}
+
+/* It does not check the process, which would take a system call. */
+int regfast_served(struct regfast_registration *registration, const void *key, size_t key_size,
+                   uint32_t cost)
+{
+    if (registration == NULL || registration->reporter == NULL || key_size > REGFAST_KEY_SIZE_MAX ||
+        (key == NULL && key_size > 0)) {
+        return -EINVAL;
+    }
+    return rf_reporter_served(registration->reporter, key, key_size, cost);
+}
+
 /* ---- registrations ---- */
 
 static int registration_new(const struct regfast_register_options *options,
@@ -220,7 +247,7 @@ static int registration_new(const struct regfast_register_options *options,
     }
     registration->state_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (registration->state_fd < 0) {
-        int code = -errno;
+        const int code = -errno;
         free(registration);
         return rf_error_set(err, code, "no descriptor for a registration: %s", rf_strerror(code));
     }
@@ -232,6 +259,11 @@ static int registration_new(const struct regfast_register_options *options,
     registration->was_healthy = options->starts_unhealthy == 0;
     atomic_init(&registration->is_healthy, registration->was_healthy);
     *ret_registration = registration;
+    const struct rf_reporter_member reported = {registration, is_joined, is_moving};
+    const int code = rf_reporter_new(options, reported, &registration->reporter, err);
+    if (code < 0) {
+        return code;
+    }
     const struct rf_handover_member member = {registration, get_state, announce_next, take_weight};
     return rf_handover_new(options, member, &registration->handover, err);
 }
@@ -239,6 +271,7 @@ static int registration_new(const struct regfast_register_options *options,
 void regfast_registration_free(struct regfast_registration *registration)
 {
     if (check_handle(registration, NULL) == 0) {
+        rf_reporter_free(registration->reporter);
         rf_slow_start_free(registration->slow_start);
         rf_handover_free(registration->handover);
         rf_gossip_free(registration->gossip);
@@ -313,6 +346,9 @@ int regfast_register(const struct regfast_register_options *options,
         const struct rf_slow_start_member member = {registration, is_ready, is_refused,
                                                     set_step_weight, rf_register_find_registries};
         code = rf_slow_start_new(&known, member, &registration->slow_start, &err);
+    }
+    if (code == 0 && registration->reporter != NULL) {
+        code = rf_reporter_start(registration->reporter, registration->lease, &err);
     }
     if (code < 0) {
         regfast_registration_free(registration);
@@ -496,6 +532,7 @@ static int leave(struct regfast_registration *registration, uint32_t timeout_ms)
 {
     rf_slow_start_end(registration->slow_start, false);
     rf_handover_stop(registration->handover);
+    rf_reporter_stop(registration->reporter);
     if (registration->lease != NULL) {
         const int code = rf_lease_renewer_leave(registration->lease, false, timeout_ms);
         rf_lease_renewer_free(registration->lease);
@@ -529,6 +566,7 @@ int rf_registration_report_crash(struct regfast_registration *registration, uint
 {
     rf_slow_start_end(registration->slow_start, false);
     rf_handover_stop(registration->handover);
+    rf_reporter_stop(registration->reporter);
     if (registration->lease != NULL) {
         return rf_lease_renewer_leave(registration->lease, true, timeout_ms);
     }

@@ -20,6 +20,7 @@ struct regfast_registration {
     struct rf_lease_renewer *lease;
     struct rf_handover *handover;     /* NULL: off */
     struct rf_slow_start *slow_start; /* NULL: off */
+    struct rf_reporter *reporter;     /* NULL: it gossips */
     pid_t process;                    /* that has its threads */
     bool is_weight_accepted;          /* see check_started */
     atomic_bool is_healthy;

@@ -237,7 +237,9 @@ static int on_page(struct regfast_watch *watch, const struct rf_session_event *e
     struct regfast_client *client = watch->client;
     struct rf_wire_watch_reply page;
     RF_ASSERT(watch->is_begun);
-    if (watch->retry_ns != 0) {
+    /* An empty stale reply is meant for release 0.1.0, which knows no exceptions. */
+    if (watch->retry_ns != 0 ||
+        (event->header.status == RF_WIRE_STALE && event->header.payload_size == 0)) {
         return 0;
     }
     if (!rf_wire_is_answer(event->header.status)) {
@@ -384,6 +386,23 @@ int rf_client_watch_new(struct regfast_client *client, const char *group,
         }
     }
     *ret_watch = watch;
+    return 0;
+}
+
+int rf_watch_check_background(const struct regfast_watch *watch, const char *option,
+                              const char *group, struct rf_error *err)
+{
+    if (rf_replica_is_inherited(watch->replica)) {
+        return rf_error_set(err, REGFAST_EFORKED,
+                            "%s belongs to the parent process: create another one", option);
+    }
+    if (watch->client->lock == NULL) {
+        return rf_error_set(err, -EINVAL, "%s: open its client with the option background", option);
+    }
+    if (group != NULL && strcmp(watch->group, group) != 0) {
+        return rf_error_set(err, -EINVAL, "%s follows the group %s, expected %s", option,
+                            RF_QUOTED(watch->group), RF_QUOTED(group));
+    }
     return 0;
 }
 

@@ -82,6 +82,11 @@ RF_NODISCARD int rf_client_watch_new(struct regfast_client *client, const char *
                                      const struct regfast_watch *inherited,
                                      struct regfast_watch **ret_watch, struct rf_error *err);
 
+/* Validates a watch that a registration's thread is to follow. `option` names it in the message.
+ * `group` may be NULL. Errors: -EINVAL, REGFAST_EFORKED. */
+RF_NODISCARD int rf_watch_check_background(const struct regfast_watch *watch, const char *option,
+                                           const char *group, struct rf_error *err);
+
 /* Detaches a watch from its client. Free it with rf_client_watch_free. */
 void rf_client_watch_end(struct regfast_watch *watch);
 void rf_client_watch_free(struct regfast_watch *watch);

@@ -123,6 +123,9 @@ func (cn *conn) read(stream io.Reader) error {
 			_, err := f.result()
 			return cmp.Or(err, errMalformed)
 		}
+		if f.op == opWatch && f.status == statusStale && len(f.payload) == 0 {
+			continue // it is meant for release 0.1.0, which knows no exceptions
+		}
 		cn.mu.Lock()
 		handle := cn.handlers[f.id]
 		if f.op != opWatch && f.op != opRegistries {

@@ -45,6 +45,7 @@ struct rf_lease_renewer {
     struct rf_lease_request request;
     char addr[NAME_SIZE];
     char output[NAME_SIZE];
+    char disabled[RF_DISABLED_SIZE_MAX + 1];
     const char *meta; /* the user's; with a next weight, the request has `next_meta` */
     char next_meta[RF_META_TEXT_SIZE];
     struct rf_lease_guess guess; /* port 0: `addr` was given with its host */
@@ -700,6 +701,22 @@ void rf_lease_renewer_set_weight(struct rf_lease_renewer *renewer, bool has_weig
         request_changed(renewer);
     }
     (void)pthread_mutex_unlock(&lock);
+}
+
+bool rf_lease_renewer_set_load(struct rf_lease_renewer *renewer, uint64_t load,
+                               const char *disabled)
+{
+    struct rf_member *member = &renewer->request.lease.member;
+    (void)pthread_mutex_lock(&lock);
+    const bool is_known = renewer->last_holder == NULL || !renewer->last_holder->is_plain;
+    if (member->load != load ||
+        !rf_slice_equal_text(rf_slice_text(member->disabled_points), disabled)) {
+        member->load = load;
+        member->disabled_points = disabled[0] != '\0' ? strcpy(renewer->disabled, disabled) : NULL;
+        request_changed(renewer);
+    }
+    (void)pthread_mutex_unlock(&lock);
+    return is_known;
 }
 
 int rf_lease_renewer_set_next_weight(struct rf_lease_renewer *renewer, int32_t next_weight,

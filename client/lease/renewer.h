@@ -61,6 +61,11 @@ void rf_lease_renewer_set_weight(struct rf_lease_renewer *renewer, bool has_weig
 void rf_lease_renewer_set_health(struct rf_lease_renewer *renewer, bool is_unhealthy,
                                  enum rf_failure failure, const char *output);
 
+/* Returns at once. `disabled` is a valid set, or "". Returns false if the lease is held by a
+ * registry that knows neither. */
+bool rf_lease_renewer_set_load(struct rf_lease_renewer *renewer, uint64_t load,
+                               const char *disabled);
+
 /* A new weight also withdraws this. Errors: -EINVAL the metadata has no room for it. */
 RF_NODISCARD int rf_lease_renewer_set_next_weight(struct rf_lease_renewer *renewer,
                                                   int32_t next_weight, struct rf_error *err);

@@ -103,6 +103,16 @@ struct regfast_register_options {
     const struct regfast_gossip_options *gossip;
     /* Registers by lease, with these options; `gossip` must then be NULL. NULL: by gossip */
     const struct regfast_lease_options *lease;
+    /* Turns on rebalancing: see regfast_served. It is a watch of `group` on a `background` client,
+     * and may be `handover_watch`. Close it after the registration is freed. It needs `lease`, the
+     * placement "v2" and a weight of at most 4000. NULL: off */
+    struct regfast_watch *rebalance_watch;
+    /* The time without a move after this member has given or received load. It must be as long as
+     * a moved key stays expensive. 0: 30 times `load_interval_ms`, so 5 minutes */
+    uint32_t rebalance_hold_ms;
+    /* How often the load is measured, 10..3600000. All times of rebalancing are multiples of it, so
+     * a test can shorten them. 0: 10000 */
+    uint32_t load_interval_ms;
 };
 
 /*

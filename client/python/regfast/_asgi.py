@@ -5,6 +5,7 @@ from collections.abc import Awaitable, Callable, MutableMapping
 from typing import Any, Literal
 
 from ._library import Error
+from ._load import Meter, meters
 from ._values import Member, WatchState
 from ._watch import Watch
 
@@ -36,6 +37,10 @@ class ASGIMiddleware:
 
     `accept` is for clients that use `match_with`. With "zone" the member also serves the keys that
     it owns within its zone. With "spread" it serves all keys while it is in the ring.
+
+    If this process has registered the member by lease, each request with a key that passes counts
+    toward its load: see Registration.served. `cost` gets the scope, and returns the request's cost
+    instead of 1. With 0 the application can report it later.
     """
 
     def __init__(
@@ -46,21 +51,29 @@ class ASGIMiddleware:
         id: str,
         key: Callable[[Message], bytes | str | None],
         accept: Literal["zone", "spread"] | None = None,
+        cost: Callable[[Message], int] | None = None,
     ) -> None:
         if accept not in (None, "zone", "spread"):
             raise ValueError(f"accept {accept!r}: expected 'zone', 'spread' or None")
         if not callable(key):
             raise TypeError(f"key {key!r}: expected a function that takes the ASGI scope")
         self._app, self._watch, self._id, self._key, self._accept = app, watch, id, key, accept
+        self._cost = cost
         self._self: tuple[int, Member | None] = (0, None)  # with the watch's count of updates
 
     async def __call__(self, scope: Message, receive: Receive, send: Send) -> None:
         key = self._key(scope) if scope["type"] in ("http", "websocket") else None
         status = self._refusal(key) if key else None
         if status is None:
+            if key:
+                self._count(meters.get((self._watch.group, self._id)), key, scope)
             await self._app(scope, receive, send)
         else:
             await refuse(scope, send, status)
+
+    def _count(self, meter: Meter | None, key: bytes | str, scope: Message) -> None:
+        if meter is not None:
+            meter.served(key, self._cost(scope) if self._cost is not None else 1)
 
     def _refusal(self, key: bytes | str) -> int | None:
         """Returns the status of the refusal, or None if this member should serve the key."""

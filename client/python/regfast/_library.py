@@ -238,6 +238,9 @@ class RegisterOptions(Structure):
         ("slow_start_ms", c_uint32),
         ("gossip", POINTER(GossipOptions)),
         ("lease", POINTER(LeaseOptions)),
+        ("rebalance_watch", c_void_p),
+        ("rebalance_hold_ms", c_uint32),
+        ("load_interval_ms", c_uint32),
     ]
 
 
@@ -329,6 +332,7 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "regfast_handover": (c_int, [c_void_p, c_uint32, *ERRBUF]),
     "regfast_handover_received": (None, [c_void_p, c_char_p]),
     "regfast_transfer_includes": (c_int, [POINTER(CTransfer), c_char_p, c_size_t]),
+    "regfast_served": (c_int, [c_void_p, c_char_p, c_size_t, c_uint32]),
     "regfast_set_healthy": (c_int, [c_void_p, c_int, *ERRBUF]),
     "regfast_set_unhealthy": (c_int, [c_void_p, c_char_p, *ERRBUF]),
     "regfast_leave": (c_int, [c_void_p, c_uint32, *ERRBUF]),
@@ -364,6 +368,7 @@ local = ctypes.PyDLL(None, handle=lib._handle)
 declare(local, "regfast_local_")
 declare(local, "regfast_moves_")
 declare(local, "regfast_transfer_")
+declare(local, "regfast_served")
 # Without `argtypes`, whose conversions cost more than the lookup. The caller passes exact types.
 unchecked_local_match = local["regfast_local_match"]
 unchecked_local_match_with = local["regfast_local_match_with"]

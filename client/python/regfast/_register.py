@@ -21,6 +21,7 @@ from ._guard import ClosedError, Guard, T
 from ._handover import NEEDS_LOOP, Sender, Transfer
 from ._library import FilePath, Registries, bytes_of, call, error_of, lib, registries_of
 from ._library import secret_of, strings_of, text_of
+from ._load import Meter
 from ._threads import in_thread, running_loop
 from ._values import Constant
 
@@ -76,7 +77,9 @@ class Registration:
         sender: Sender | None,
         drain: float,
         timeout: float,
+        meter: Meter | None = None,
     ) -> None:
+        self._meter = meter
         self._handle = ctypes.c_void_p()
         self._process = os.getpid()
         self._guard = Guard("the registration", is_exclusive=True)
@@ -93,8 +96,12 @@ class Registration:
             if reporter is not None:
                 options.on_state = reporter.callback
                 _with_callbacks.add(self)
+            if meter is not None:
+                meter.attach(options)
             call("regfast_register", options, ctypes.byref(self._handle))
             self._unfreed = self._handle.value
+            if meter is not None:
+                meter.start(self._unfreed)
         except BaseException:
             self._end(0, 0)  # a traceback would keep it registered
             raise
@@ -230,6 +237,14 @@ class Registration:
         if self._unfreed is not None:
             lib.regfast_handover_received(self._unfreed, id)
 
+    def served(self, key: bytes | str, cost: int = 1) -> None:
+        """Reports a request for a key, which counts toward the member's load. `cost` is its work, in a
+        unit that all members share; more than 1000000 counts as that. It never blocks, and does
+        nothing after `leave` or in a forked child. Raises ValueError without `lease`."""
+        if self._meter is None:
+            raise ValueError("served needs lease=True: a member that gossips reports no load")
+        self._meter.served(key, cost)
+
     def set_healthy(self, is_healthy: bool, output: str = "") -> None:
         """Sets the health. An unhealthy member is removed from the ring, except in panic mode.
         Clients see the first 64 bytes of `output` as its reason."""
@@ -268,7 +283,11 @@ class Registration:
 
     def _free(self) -> None:
         handle, self._unfreed = self._unfreed, None
+        if self._meter is not None:
+            self._meter.stop()
         lib.regfast_registration_free(handle)
+        if self._meter is not None:
+            self._meter.close()
         if self._sender is not None:
             self._sender.close()
 
@@ -305,6 +324,9 @@ def register(
     handover: Callable[[Transfer], object] | None = None,
     handover_timeout: float | None = None,
     on_state: Callable[[RegistrationState], object] | None = None,
+    rebalance: bool = False,
+    rebalance_hold: float | None = None,
+    load_interval: float | None = None,
 ) -> Registration:
     """Makes this process a member of the group, usually for a `with` or `async with` block:
 
@@ -326,6 +348,11 @@ def register(
     With `lease` it registers by lease instead of gossip, at client addresses of registries with
     tokens or -allow-leases. `ttl` (default 30) and `close_grace` are whole seconds. `discover`,
     `ca_file`, `server_name`, `token_file` and `token` are as in Client.
+
+    A leased member reports the load that `served` or ASGIMiddleware has counted, if that has changed,
+    every `load_interval` seconds (default 10). With `rebalance` it also gives keys away while it is
+    overloaded, as regfast_served(3) describes, and this call waits up to 2 seconds for a copy of the
+    group. After a move the member waits for `rebalance_hold` seconds (default 30 intervals).
 
     `on_state` is called with each new RegistrationState, usually by a thread of the library. It must
     not block or use this registration. A lost lease is also a warning of the logger "regfast".
@@ -369,6 +396,10 @@ def register(
         raise ValueError(f"{', '.join(gossip) or 'encrypt'}: only for gossip, so not with lease=True")
     if not lease and (ttl is not None or close_grace):
         raise ValueError("ttl and close_grace need lease=True")
+    if not lease and (rebalance or load_interval is not None):
+        raise ValueError("rebalance and load_interval need lease=True")
+    if not rebalance and rebalance_hold is not None:
+        raise ValueError("rebalance_hold needs rebalance=True")
     if not lease and not discover:
         raise ValueError("discover=False needs lease=True: gossip always finds the whole cluster")
     if not lease and handover is None and (credentials or token is not None):
@@ -384,6 +415,8 @@ def register(
         meta_count=len(pairs),
         slow_start_ms=math.ceil(slow_start * 1000),
         handover_timeout_ms=milliseconds(handover_timeout, "handover_timeout"),
+        rebalance_hold_ms=milliseconds(rebalance_hold, "rebalance_hold"),
+        load_interval_ms=milliseconds(load_interval, "load_interval"),
         **strings_of(id=id, group=group, addr=addr, registries=registries, placement=placement, hash_key=hash_key),
     )
     if lease:
@@ -399,14 +432,18 @@ def register(
         options.gossip.contents = _library.GossipOptions(
             size=ctypes.sizeof(_library.GossipOptions), encrypt=secret_of(encrypt, "encrypt"), **gossip
         )
-    sender = None
-    if handover is not None:
-        client = Client(
+
+    def connect() -> Client:
+        return Client(
             registries, discover=discover, ca_file=ca_file, server_name=server_name, token_file=token_file, token=token
         )
-        sender = Sender(handover, client, group)
+
+    sender = None
+    if handover is not None:
+        sender = Sender(handover, connect(), group)
+    meter = Meter(group, id, connect if rebalance else None) if lease else None
     reporter = StateReporter(id, on_state) if lease or on_state is not None else None
-    return Registration(options, reporter, sender, drain, math.inf if timeout is None else timeout)
+    return Registration(options, reporter, sender, drain, math.inf if timeout is None else timeout, meter)
 
 
 def checked(weight: int) -> int:

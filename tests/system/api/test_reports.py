@@ -4,6 +4,7 @@ import contextlib
 import http.client
 import json
 import re
+import signal
 
 import pytest
 from harness import until
@@ -119,6 +120,21 @@ def test_the_set_outlasts_the_registry_and_is_listed_after_the_member(registry):
     registry.await_state("web", "a", "left")
     assert registry.members("web")["a"]["disabled_points"] == HALF
     assert registry.get("/v1/groups/web")["placement"] == "v2"
+
+
+def test_beside_a_registry_of_the_first_release_a_lease_is_stored_without_them(cluster, registry):
+    old = cluster.serf("old", "-tag=group=registry-group", "-tag=addr=127.0.0.1:1", "-tag=peer-version=2", f"-join={registry.gossip}")
+    registry.await_state("registry-group", "old", "alive")
+
+    def fields():
+        reply = registry.request("PUT", "/v1/groups/web/members/a", {"addr": "h:1", "ttl": 600, "instance": 1, "load": 9, "disabled_points": "2"})
+        assert reply.status in (200, 202)
+        return {"load", "disabled_points"} & registry.members("web")["a"].keys()
+
+    until(lambda: not fields() and "rebalancing_refused group='web' id='a'" in registry.log(), "the fields are refused")
+    assert registry.states("web")["a"] == "alive"
+    old.send_signal(signal.SIGINT)
+    until(lambda: len(fields()) == 2, "the fields are stored")
 
 
 def test_other_placements_have_no_exceptions_and_nobody_votes_for_the_name(registry):

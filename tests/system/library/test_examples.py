@@ -3,6 +3,7 @@
 import contextlib
 import http.client
 import re
+import subprocess
 
 import pytest
 from harness import TIMEOUT_S, refuses, run
@@ -75,3 +76,14 @@ def test_an_example_says_what_is_wrong(build, registry, command, code, text):
 def test_info_says_that_a_failure_is_temporary(build):
     result = run(build.dir / "examples/info", "127.0.0.1:1", code=None)
     assert result.returncode != 0 and "try again later" in result.stderr
+
+
+@pytest.mark.threads
+def test_the_example_that_rebalances_registers_and_leaves(build, cluster):
+    registry = cluster.registry("-allow-leases")
+    served = cluster.start(build.dir / "examples/served", registry.addr, "web", "a", "h:80", stdin=subprocess.PIPE)
+    registry.await_state("web", "a", "alive")
+    served.popen.stdin.write(b"alice\nbob\n")
+    served.popen.stdin.close()
+    assert (served.wait(), served.log()) == (0, "")
+    registry.await_state("web", "a", "left")

@@ -93,6 +93,32 @@ def test_the_middleware_with_zones_spreading_websockets_and_no_copy(regfast, clu
         first_message("a1", "key", "zones")
 
 
+def test_the_middleware_reports_the_load_of_a_leased_member(regfast, cluster):
+    registry = cluster.registry("-allow-leases")
+    watch = cluster.enter(regfast.watch("web", registries=registry.addr, timeout=0))
+
+    async def app(*_):
+        pass
+
+    def serve():
+        asyncio.run(middleware({"type": "http", "key": "k"}, None, app))
+        return registry.members("web")["a"].get("load", 0)
+
+    middleware = regfast.ASGIMiddleware(app, watch=watch, id="a", key=lambda scope: scope["key"], cost=lambda _: 10**7)
+    with regfast.register("web", id="a", addr="h:1", registries=registry.addr, lease=True, load_interval=0.05, drain=0) as member:
+        until(lambda: serve() > 10**6, "the load is reported")
+        until(lambda: next(iter(watch.members())).load > 0, "the watch has it")
+        with pytest.raises(ValueError, match="cost -1"):
+            member.served("k", -1)
+    member.served("k")
+    for options, text in (({"rebalance": True}, "need lease=True"), ({"lease": True, "rebalance_hold": 1}, "needs rebalance=True"),
+                          ({"lease": True, "rebalance": True, "weight": 4001}, "allows 1..4000"),
+                          ({"lease": True, "rebalance": True, "placement": "nginx"}, "needs v2"),
+                          ({"lease": True, "load_interval": 0.009}, "allowed 10..")):
+        with pytest.raises((ValueError, regfast.Error), match=text):
+            regfast.register("web", id="a", addr="h:1", registries=registry.addr, **options)
+
+
 @pytest.mark.parametrize("server", COMMANDS)
 def test_a_rolling_restart_fails_no_request(regfast, cluster, server):
     write_recipes(cluster)

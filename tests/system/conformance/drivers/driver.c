@@ -4,11 +4,14 @@
  */
 #include <errno.h>
 #include <inttypes.h>
+#include <pthread.h>
 #include <regfast.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 enum { LINE_SIZE = 4096, OWNERS_MAX = 16, KEYS_COUNT = 100, TIMEOUT_MS = 600000 };
 
@@ -185,6 +188,79 @@ static int send_transfer(void *context, const struct regfast_transfer *transfer)
     return 0;
 }
 
+/* ---- load ---- */
+
+static uint32_t load_interval_ms, rebalance_hold_ms;
+static char own_id[REGFAST_NAME_SIZE];
+
+static struct {
+    pthread_t thread;
+    atomic_bool is_running;
+    uint32_t rate;
+    uint8_t keys[KEYS_COUNT];
+    size_t keys_count;
+} traffic;
+
+static double now_s(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return (double)now.tv_sec + (double)now.tv_nsec / 1e9;
+}
+
+static void *serve(void *context)
+{
+    struct regfast_reader *own_reader;
+    if (regfast_reader_new(watch, &own_reader, NULL, 0) < 0) {
+        abort();
+    }
+    const double start_s = now_s();
+    for (uint64_t count = 0; atomic_load(&traffic.is_running);) {
+        if ((double)count >= (now_s() - start_s) * traffic.rate) {
+            nanosleep(&(struct timespec){.tv_nsec = 5000000}, NULL);
+            continue;
+        }
+        count++;
+        for (const uint8_t *key = traffic.keys; key < traffic.keys + traffic.keys_count; key++) {
+            struct regfast_ownership ownership;
+            if (regfast_local_ownership(own_reader, own_id, key, 1, &ownership) == 0 &&
+                ownership.is_mine) {
+                (void)regfast_served(registration, key, 1, 1);
+            }
+        }
+    }
+    regfast_reader_free(own_reader);
+    return context;
+}
+
+static void stop_traffic(void)
+{
+    if (atomic_exchange(&traffic.is_running, false)) {
+        pthread_join(traffic.thread, NULL);
+    }
+}
+
+static int run_serve(void)
+{
+    stop_traffic();
+    traffic.rate = number();
+    for (traffic.keys_count = 0;
+         rest != NULL && rest[0] != '\0' && traffic.keys_count < KEYS_COUNT;) {
+        traffic.keys[traffic.keys_count++] = *(const uint8_t *)hex_key().data;
+    }
+    atomic_store(&traffic.is_running, true);
+    return -pthread_create(&traffic.thread, NULL, serve, NULL);
+}
+
+static int run_rebalance(void)
+{
+    load_interval_ms = number();
+    rebalance_hold_ms = number();
+    return 0;
+}
+
+/* ---- the registration ---- */
+
 static int run_register(void)
 {
     struct regfast_lease_options lease = {.size = sizeof(lease),
@@ -202,6 +278,11 @@ static int run_register(void)
         options.handover_send = send_transfer;
         options.handover_watch = watch;
     }
+    options.load_interval_ms = load_interval_ms;
+    options.rebalance_hold_ms = rebalance_hold_ms;
+    options.rebalance_watch = rebalance_hold_ms > 0 ? watch : NULL;
+    stop_traffic();
+    snprintf(own_id, sizeof(own_id), "%s", options.id);
     regfast_registration_free(registration);
     return regfast_register(&options, &registration, NULL, 0);
 }
@@ -239,12 +320,12 @@ static int run(const char *name)
         const char *name;
         int (*run)(void);
     } commands[] = {
-        {"remote", run_remote}, {"watch", run_watch},       {"local", run_local},
-        {"status", run_status}, {"owns", run_owns},         {"track", run_track},
-        {"moves", run_moves},   {"register", run_register}, {"state", run_state},
-        {"weight", run_weight}, {"healthy", run_healthy},   {"received", run_received},
-        {"leave", run_leave},   {"choose", run_choose},     {"across", run_across},
-        {"gaps", run_gaps},
+        {"remote", run_remote}, {"watch", run_watch},         {"local", run_local},
+        {"status", run_status}, {"owns", run_owns},           {"track", run_track},
+        {"moves", run_moves},   {"register", run_register},   {"state", run_state},
+        {"weight", run_weight}, {"healthy", run_healthy},     {"received", run_received},
+        {"leave", run_leave},   {"choose", run_choose},       {"across", run_across},
+        {"gaps", run_gaps},     {"rebalance", run_rebalance}, {"serve", run_serve},
     };
     for (size_t i = 0; i < sizeof(commands) / sizeof(commands[0]); i++) {
         if (strcmp(commands[i].name, name) == 0) {
@@ -300,6 +381,7 @@ int main(int argc, char **argv)
         printf("\n");
         fflush(stdout);
     }
+    stop_traffic();
     regfast_registration_free(registration);
     regfast_tracker_free(tracker);
     regfast_reader_free(reader);

@@ -3,6 +3,8 @@
 import errno
 import os
 import sys
+import threading
+import time
 
 import regfast
 
@@ -29,6 +31,7 @@ class Driver:
                                      max_copy_memory=int(os.environ.get("RF_MAX_COPY_MEMORY", 0)) or None,
                                      heartbeat=int(os.environ.get("RF_HEARTBEAT_MS", 500)) / 1000)
         self.gaps_count = 0
+        self.load_options, self.traffic = {}, None
 
     def remote(self, count, key):
         key = bytes.fromhex(key)
@@ -79,9 +82,27 @@ class Driver:
 
     def register(self, member, addr, ttl, limit, slow_start):
         handover = {"handover": send, "handover_timeout": int(limit)} if limit != "0" else {}
+        self.id = member
         self.registration = regfast.register(self.group, id=member, addr=addr, registries=self.registries, lease=True,
                                              ttl=int(ttl), drain=0.1, slow_start=int(slow_start), meta={"zone": "home"},
-                                             discover=DISCOVER, **handover)
+                                             discover=DISCOVER, **handover, **self.load_options)
+
+    def rebalance(self, interval_ms, hold_ms):
+        self.load_options = {"load_interval": int(interval_ms) / 1000, "rebalance": hold_ms != "0", "rebalance_hold": int(hold_ms) / 1000 or None}
+
+    def serve(self, rate, *keys):
+        self.traffic = traffic = [bytes.fromhex(key) for key in keys]
+
+        def run():
+            start, count = time.monotonic(), 0
+            while self.traffic is traffic:
+                while count < (time.monotonic() - start) * int(rate):
+                    count += 1
+                    for key in traffic:
+                        if self.copy.ownership(self.id, key).is_mine:
+                            self.registration.served(key)
+                time.sleep(0.005)
+        threading.Thread(target=run).start()
 
     def state(self):
         return [self.registration.state]
@@ -107,3 +128,4 @@ for line in sys.stdin:
     except regfast.Error as error:
         reply = ["error", "invalid" if error.code == -errno.EINVAL else ERRORS.get(type(error), error)]
     print(*reply, flush=True)
+driver.traffic = None

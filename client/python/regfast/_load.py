@@ -1,0 +1,69 @@
+# SPDX-License-Identifier: MIT
+"""Load reports and rebalancing: regfast_served(3)."""
+
+import logging
+import weakref
+from collections.abc import Callable
+
+from . import _library
+from ._client import Client
+from ._guard import ClosedError, Guard
+from ._library import key_of, local
+from ._watch import Watch
+
+COST_MAX = 1000000
+
+
+class Meter:
+    """Passes requests to the library, and owns the watch that rebalancing needs. It holds no
+    reference to its Registration."""
+
+    def __init__(self, group: str, id: str, connect: Callable[[], Client] | None) -> None:
+        self._group, self._id, self._connect = group, id, connect
+        self._handle: int | None = None
+        self._guard = Guard("the registration", is_exclusive=False)
+        self._client: Client | None = None
+        self._watch: Watch | None = None
+        self._has_warned = False
+
+    def attach(self, options: _library.RegisterOptions) -> None:
+        """Turns on rebalancing if there is `connect`. A handover's watch serves both."""
+        if self._connect is None:
+            return
+        if options.handover_watch:
+            options.rebalance_watch = options.handover_watch
+            return
+        self._client = self._connect()
+        self._watch = self._client.watch(self._group)
+        options.rebalance_watch = self._watch._handle
+
+    def start(self, handle: int | None) -> None:
+        self._handle = handle
+        meters[self._group, self._id] = self
+
+    def served(self, key: bytes | str, cost: int) -> None:
+        if cost < 0:
+            raise ValueError(f"cost {cost}: allowed 0 or more")
+        data = key_of(key)
+        try:
+            code = self._guard.run(local.regfast_served, self._handle, data, len(data), min(cost, COST_MAX))
+        except ClosedError:  # it has left
+            return
+        if code == _library.EUNSUPPORTED and not self._has_warned:
+            self._has_warned = True
+            logging.getLogger("regfast").warning(
+                "the load of '%s' is not reported: its registry has release 0.1; upgrade the registries", self._id
+            )
+
+    def stop(self) -> None:
+        """Call before the registration is freed."""
+        self._guard.close(lambda: None)
+
+    def close(self) -> None:
+        """Call after the registration is freed."""
+        if self._client is not None:
+            self._client.close()
+
+
+# The leased members of this process by group and id, for the middleware.
+meters: "weakref.WeakValueDictionary[tuple[str, str], Meter]" = weakref.WeakValueDictionary()

@@ -1,0 +1,96 @@
+# SPDX-License-Identifier: MIT
+"""Disabled points, pins and load reports beside a real build of release 0.1.0.
+
+RF_FIRST_BUILD names such a build directory. Without it, the release is built from the repository's history.
+"""
+import fcntl
+import os
+from pathlib import Path
+
+import pytest
+from harness import TOP, run, until
+from harness.drivers import Driver, driver_command
+
+pytestmark = [pytest.mark.full, pytest.mark.unsanitized]
+COMMIT = "1a24b119"
+SLOW_HEARTBEAT = {"RF_HEARTBEAT_MS": 10000}  # a copy stays current for twice as long without a reply
+SAMPLE = [bytes([number]) for number in range(100)]
+
+
+@pytest.fixture(scope="module")
+def first():
+    if "RF_FIRST_BUILD" in os.environ:
+        return Path(os.environ["RF_FIRST_BUILD"])
+    if run("git", "-C", TOP, "cat-file", "-e", COMMIT, code=None).returncode != 0:
+        pytest.skip(f"this tree has no history with the commit {COMMIT}")
+    tree = TOP / "build/0.1.0"
+    tree.mkdir(parents=True, exist_ok=True)
+    with (tree / "lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        run("git", "-C", TOP, "archive", "-o", tree / "source.tar", COMMIT)
+        run("tar", "-C", tree, "-xf", tree / "source.tar")
+        run("cmake", "-S", tree, "-B", tree / "build", "-G", "Ninja", "-DCMAKE_BUILD_TYPE=None")
+        run("cmake", "--build", tree / "build", "--target", "registry", "conformance_driver", timeout=3000)
+    return tree / "build"
+
+
+def put(registry, name, **fields):
+    assert registry.write("PUT", f"/v1/groups/web/members/{name}", {"addr": "h:80", "ttl": 600, "instance": 1} | fields).status == 200
+
+
+def owner(registry, key):
+    return registry.get(f"/v1/match/web/%{key.hex()}")["id"]
+
+
+@pytest.mark.parametrize("exception", ["pin", "disabled points"])
+def test_its_library_never_calls_a_wrong_owner_current(cluster, first, exception):
+    registry = cluster.registry("-allow-leases")
+    put(registry, "b")
+    put(registry, "a", load=600)
+    driver = cluster.start(first / "tests/conformance_driver", registry.addr, "web", kind=Driver, env=SLOW_HEARTBEAT)
+    driver.do("watch")
+    plain = [key for key in SAMPLE if key.isalpha() and owner(registry, key) == "a"]
+    driver.reaches("mine current", "owns", "a", plain[0])  # a report does not disturb it
+
+    if exception == "pin":
+        registry.regfast("pin", "web", plain[0].decode(), "b")
+    else:
+        put(registry, "a", load=600, disabled_points="e" + "f" * 255)
+    key = next(key for key in plain if owner(registry, key) == "b")
+    until(lambda: driver.ask("owns", "a", key) == "mine unsure", "the update arrives", 3)
+    driver.reaches("stale", "status")
+    for _ in range(300):
+        assert (driver.ask("owns", "a", key), driver.ask("status")) == ("mine unsure", "stale")
+    fresh = cluster.start(first / "tests/conformance_driver", registry.addr, "web", kind=Driver)
+    assert fresh.ask("remote", 1, key) == "current 0 b=h:80"
+    driver.reaches("current 0 b=h:80", "remote", 1, key)
+
+    put(registry, "a", load=600)
+    if exception == "pin":
+        registry.regfast("unpin", "web", key.decode())
+    driver.reaches("mine current", "owns", "a", key)
+
+
+@pytest.mark.parametrize("holder", ["older", "newer"])
+def test_beside_its_registry_a_member_stays_plain_until_the_upgrade(cluster, first, holder):
+    new = cluster.registry("-allow-leases")
+    old = cluster.registry("-allow-leases", join=new, wrapper=("sh", "-c", f'exec {first}/bin/registry "$@"'))
+    until(lambda: new.info()["registries_connected"] == 2)
+    driver = cluster.start(*driver_command(cluster.build, "c"), (old if holder == "older" else new).addr, "web",
+                           kind=Driver, env={"RF_NO_DISCOVERY": 1})
+    put(new, "b", load=600, disabled_points="2")
+    new.wait_for("rebalancing_refused group='web' id='b' .*needs release 0.2 on every registry")
+    driver.do("watch")
+    driver.do("rebalance", 50, 100)
+    driver.do("register", "a", "h:80", 9, 0, 0)
+    driver.reaches("joined", "state")
+    driver.do("serve", 20, *SAMPLE)
+    for _ in range(200):
+        groups = [registry.get("/v1/groups/web") for registry in (old, new)]
+        assert all(group["placement"] == "v2" and not any("load" in member for member in group["members"]) for group in groups)
+    assert driver.ask("state") == "joined" and old.states("web") == {"a": "alive", "b": "alive"}
+
+    old.stop()
+    old.again()
+    until(lambda: "load" in new.members("web")["a"], "the report arrives")
+    until(lambda: put(new, "b", load=600) or "disabled_points" in new.members("web")["a"], "a rebalances")
