@@ -14,17 +14,21 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "bench/ring/baseline.h"
 #include "core/base/alloc.h"
 #include "core/base/clock.h"
 #include "core/ring/inline.h"
+#include "core/value/pins.h"
 
 enum {
     ROUNDS_MAX = 31,
     BATCH = 64,              /* keys per batch call */
     AGREE_KEYS = 200 * 1000, /* on which all methods must agree first */
     ID_SIZE = 24,
+    DISABLED_SHARE = 20, /* as a divisor */
+    PINS = 100,
     TAIL_SHARE = 10000, /* as a divisor: the lookups above the 99.99th percentile */
     TAIL_NS_MAX = 4095, /* longer ones were interrupted, and do not count */
 };
@@ -47,6 +51,7 @@ static const struct {
 
 struct subject {
     struct rf_ring *ring;
+    struct rf_ring *with_exceptions;
     struct baseline baseline;
     uint64_t next_key; /* keys never repeat, so the cache does not favor any */
 };
@@ -99,6 +104,11 @@ static uint64_t run_line(const struct subject *subject, uint64_t first, size_t c
     return sum;
 }
 
+static uint64_t run_exceptions(const struct subject *subject, uint64_t first, size_t count)
+{
+    return run_line(&(struct subject){.ring = subject->with_exceptions}, first, count);
+}
+
 static uint64_t run_line_batch(const struct subject *subject, uint64_t first, size_t count)
 {
     uint64_t sum = 0;
@@ -116,7 +126,14 @@ static uint64_t run_line_batch(const struct subject *subject, uint64_t first, si
     return sum;
 }
 
-enum method { METHOD_HASH, METHOD_BINARY, METHOD_INDEX, METHOD_LINE, METHODS_COUNT };
+enum method {
+    METHOD_HASH,
+    METHOD_BINARY,
+    METHOD_INDEX,
+    METHOD_LINE,
+    METHOD_EXCEPTIONS,
+    METHODS_COUNT
+};
 
 typedef uint64_t run_function(const struct subject *subject, uint64_t first, size_t count);
 
@@ -128,6 +145,7 @@ static const struct {
     [METHOD_BINARY] = {"binary", run_binary, NULL},
     [METHOD_INDEX] = {"index", run_index, NULL},
     [METHOD_LINE] = {"line", run_line, run_line_batch},
+    [METHOD_EXCEPTIONS] = {"except", run_exceptions, NULL},
 };
 
 /* Marks a column that does not apply. NAN itself is a float. */
@@ -339,6 +357,28 @@ static int make_subject(struct subject *subject, const struct rf_ring_member *me
     return code;
 }
 
+/* There are at least PINS members. They end as they were. */
+static int build_with_exceptions(struct subject *subject, struct rf_ring_member *members,
+                                 size_t count, struct rf_error *err)
+{
+    char disabled[RF_DISABLED_SIZE_MAX + 1] = "";
+    char pins[PINS][RF_PIN_DIGITS + 1];
+    const uint32_t reach = MIN(members[0].replicas, (uint32_t)RF_DISABLED_POINTS_MAX);
+    const uint32_t disabled_count = members[0].replicas / DISABLED_SHARE;
+    for (uint32_t i = 0; i < disabled_count; i++) {
+        rf_disabled_toggle(disabled, 1 + i * reach / disabled_count);
+    }
+    for (size_t i = 0; i < count; i++) {
+        members[i].disabled_points = disabled;
+        members[i].pins = i < PINS ? rf_pins_set_last(pins[i], 0, hash_of(i)) : NULL;
+    }
+    const int code = rf_ring_build(RF_PLACEMENT_V2, members, count, &subject->with_exceptions, err);
+    for (size_t i = 0; i < count; i++) {
+        members[i].disabled_points = members[i].pins = NULL;
+    }
+    return code;
+}
+
 static int measure_set(uint32_t members_count, uint32_t replicas, const struct plan *plan,
                        struct result results[METHODS_COUNT], struct rf_error *err)
 {
@@ -363,6 +403,9 @@ static int measure_set(uint32_t members_count, uint32_t replicas, const struct p
         code = make_subject(&subject, members, members_count, results, err);
     }
     if (code == 0) {
+        code = build_with_exceptions(&subject, members, members_count, err);
+    }
+    if (code == 0) {
         code = check_agreement(&subject, err);
     }
     if (code == 0) {
@@ -373,6 +416,7 @@ static int measure_set(uint32_t members_count, uint32_t replicas, const struct p
     rf_bench_micro_progress_end();
     baseline_fini(&subject.baseline);
     rf_ring_free(subject.ring);
+    rf_ring_free(subject.with_exceptions);
     free(members);
     free(ids);
     return code < 0 ? rf_error_prefix(err, code, "%s", set) : 0;
@@ -416,7 +460,8 @@ static const char rows[] =
     "  binary  binary search in the sorted points\n"
     "  index   an index into the sorted points, then a scan\n"
     "  line    the ring of regfast: one cache line; ns/batch is for 64 keys at a time;\n"
-    "          99.99 % is of lookups timed one by one, and includes the clock\n";
+    "          99.99 % is of lookups timed one by one, and includes the clock\n"
+    "  except  the same with 5 % of the points disabled, and 100 pins\n";
 
 const struct rf_bench_micro rf_bench_ring = {
     .rows = rows,

@@ -360,7 +360,7 @@ def test_missing_gnuplot_is_reported_before_the_measurement(build, tmp_path):
 # ---- ring and local, which exit with 1 if their methods disagree on an owner ----
 
 def test_ring(bench):
-    methods = ("hash", "binary", "index", "line")
+    methods = ("hash", "binary", "index", "line", "except")
     sets = ((100, 100), (1000, 1000))
     table = bench("ring", "-quick").stdout
     assert re.findall(r"\n(\d+) x (\d+) +(\w+) +\d", table) == [(str(m), str(r), method) for m, r in sets for method in methods]
@@ -370,7 +370,7 @@ def test_ring(bench):
     rows = [(result.pop("members"), result.pop("replicas"), result.pop("method")) for result in report["results"]]
     assert rows == [(*size, method) for size in sets for method in methods]
     searched = {"ns_single", "bytes_per_point", "max_over_mean"}
-    known = {"hash": {"ns_single"}, "binary": searched, "index": searched,
+    known = {"hash": {"ns_single"}, "except": {"ns_single"}, "binary": searched, "index": searched,
              "line": searched | {"ns_batch", "ns_tail", "build_ms", "add_ms", "memcpy_ms"}}
     for (_, _, method), result in zip(rows, report["results"]):
         assert result.keys() == known["line"]
