@@ -4,6 +4,7 @@ package regfast
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -46,7 +47,7 @@ func newAttempt(ctx context.Context, r route) *attempt {
 // send returns a response whose body also ends when the member fails. body replaces that of the request.
 func (a *attempt) send(base http.RoundTripper, request *http.Request, body io.ReadCloser) (*http.Response, error) {
 	// Connections are pooled by URL, so a dialer could not choose the owner.
-	routed := request.Clone(a.trace(request))
+	routed := request.Clone(a.trace(base, request))
 	if routed.Host == "" {
 		routed.Host = request.URL.Host
 	}
@@ -87,7 +88,7 @@ func (a *attempt) send(base http.RoundTripper, request *http.Request, body io.Re
 
 // trace returns the context of the routed request. Its hooks show whether the request has a connection.
 // A Base that calls no hooks never counts as dialing.
-func (a *attempt) trace(request *http.Request) context.Context {
+func (a *attempt) trace(base http.RoundTripper, request *http.Request) context.Context {
 	return httptrace.WithClientTrace(context.WithValue(a.ctx, attemptKey{}, a), &httptrace.ClientTrace{
 		GetConn: func(peer string) {
 			a.setDialing(true)
@@ -97,11 +98,28 @@ func (a *attempt) trace(request *http.Request) context.Context {
 		},
 		GotConn: func(info httptrace.GotConnInfo) {
 			a.setDialing(false)
+			if errors.Is(context.Cause(a.ctx), errMoved) && withhold(base, info.Conn) {
+				a.setDialing(true)
+			}
 			if errors.Is(context.Cause(a.ctx), errProxy) {
 				info.Conn.Close() // net/http would still write the request to an idle connection
 			}
 		},
 	})
+}
+
+// withhold keeps a canceled request from the connection that it has just got, and reports whether it could.
+// HTTP/2 looks at the context once more. HTTP/1 does not, but has the connection to itself.
+func withhold(base http.RoundTripper, conn net.Conn) bool {
+	if secured, ok := conn.(*tls.Conn); ok && secured.ConnectionState().NegotiatedProtocol == "h2" {
+		return true
+	}
+	transport, ok := base.(*http.Transport)
+	if !ok || transport.Protocols != nil && transport.Protocols.UnencryptedHTTP2() {
+		return false
+	}
+	conn.Close()
+	return true
 }
 
 func (a *attempt) setDialing(isDialing bool) {

@@ -9,6 +9,8 @@ import (
 	"net/http/httptest"
 	"net/http/httptrace"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -50,6 +52,23 @@ func TestDialFollowsItsKey(t *testing.T) {
 				t.Error("the dial has ended with", err)
 			}
 		})
+	}
+}
+
+// net/http chooses at random between a connection and a cancellation, so this takes several rounds.
+func TestAConnectionArrivesJustAsTheKeyMoves(t *testing.T) {
+	s := newSite(t)
+	var served atomic.Int64
+	for round := range int64(8) {
+		handler := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "served ", served.Add(1)) })
+		s.serve("a", handler)
+		wantPrefix(t, s.fetch(s.request("POST", "key", nil)), "served") // leaves an idle connection
+		move := sync.OnceFunc(func() {
+			s.serve("a", handler)
+			time.Sleep(200 * time.Millisecond) // for the attempt to notice
+		})
+		ctx := httptrace.WithClientTrace(s.ctx, &httptrace.ClientTrace{GetConn: func(string) { move() }})
+		wantPrefix(t, s.fetch(s.request("POST", "key", nil).WithContext(ctx)), fmt.Sprint("served ", 2*round+2))
 	}
 }
 
