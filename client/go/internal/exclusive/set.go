@@ -1,0 +1,115 @@
+// SPDX-License-Identifier: MIT
+
+package exclusive
+
+import (
+	"cmp"
+	"math"
+	"slices"
+)
+
+// A Range is an interval of key positions, with both ends included.
+type Range struct{ First, Last uint64 }
+
+// A Set has ascending ranges that neither overlap nor touch. Only Add modifies its argument.
+type Set []Range
+
+// All has every position.
+var All = Set{{0, math.MaxUint64}}
+
+// Add appends a range that starts no earlier than the last one.
+func (s Set) Add(r Range) Set {
+	if n := len(s) - 1; n >= 0 && (r.First <= s[n].Last || r.First-1 == s[n].Last) {
+		s[n].Last = max(s[n].Last, r.Last)
+		return s
+	}
+	return append(s, r)
+}
+
+// Contains reports whether the set has a position.
+func (s Set) Contains(position uint64) bool {
+	i, _ := slices.BinarySearchFunc(s, position, func(r Range, position uint64) int { return cmp.Compare(r.Last, position) })
+	return i < len(s) && s[i].First <= position
+}
+
+// Share returns the set's fraction of all positions.
+func (s Set) Share() (share float64) {
+	for _, r := range s {
+		share += (float64(r.Last-r.First) + 1) / (1 << 64)
+	}
+	return min(share, 1)
+}
+
+func (s Set) union(other Set) (result Set) {
+	if len(s) == 0 {
+		return other
+	}
+	if len(other) == 0 {
+		return s
+	}
+	for len(s)+len(other) > 0 {
+		if len(s) == 0 || len(other) > 0 && other[0].First < s[0].First {
+			s, other = other, s
+		}
+		result, s = result.Add(s[0]), s[1:]
+	}
+	return result
+}
+
+func (s Set) intersect(other Set) (result Set) {
+	for len(s) > 0 && len(other) > 0 {
+		if s[0].Last > other[0].Last {
+			s, other = other, s
+		}
+		if first := max(s[0].First, other[0].First); first <= s[0].Last {
+			result = append(result, Range{first, s[0].Last})
+		}
+		s = s[1:]
+	}
+	return result
+}
+
+func (s Set) minus(other Set) Set {
+	if len(s) == 0 || len(other) == 0 {
+		return s
+	}
+	gaps, first := make(Set, 0, len(other)+1), uint64(0)
+	for _, r := range other {
+		if r.First > first {
+			gaps = append(gaps, Range{first, r.First - 1})
+		}
+		first = r.Last + 1
+	}
+	if first != 0 {
+		gaps = append(gaps, Range{first, math.MaxUint64})
+	}
+	return s.intersect(gaps)
+}
+
+func (s Set) overlaps(other Set) bool { return len(s.intersect(other)) > 0 }
+
+func (s Set) covers(other Set) bool { return len(other.minus(s)) == 0 }
+
+// A Bitmap marks the keys that requests may have changed since a first copy. Many keys share a bit.
+type Bitmap [8192]byte
+
+// BitOf returns the number of a position's bit.
+func BitOf(position uint64) uint16 { return uint16(position >> 32) }
+
+// Has reports whether the bit of a position is set.
+func (b *Bitmap) Has(position uint64) bool {
+	n := BitOf(position)
+	return b[n/8]&(1<<(n%8)) != 0
+}
+
+// Keys selects the keys that have these positions in a placement.
+type Keys struct {
+	Placement Placement
+	Ranges    Set
+	Changed   *Bitmap // if it is not nil, a key's bit must be set too
+}
+
+// Has reports whether the key at a position is selected.
+func (k Keys) Has(position uint64) bool {
+	return (k.Changed == nil || k.Changed.Has(position)) && k.Ranges.Contains(position)
+}
