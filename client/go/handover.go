@@ -91,7 +91,7 @@ func (r *Registration) join(ctx context.Context) {
 	weight := 0
 	_ = r.mu.await(limited, func() bool { // without a copy in time, the member starts cold
 		if h.snapshot != nil && r.hasOtherOwner() {
-			weight = cmp.Or(r.service.Weight, r.defaultWeight())
+			weight = cmp.Or(r.service.Weight, r.defaultWeight(h.snapshot))
 		}
 		return h.snapshot != nil || h.obstacle != nil
 	})
@@ -133,12 +133,12 @@ func (r *Registration) takeWeight(weight int) {
 	})
 }
 
-// The caller of the next five methods holds mu.
+// The caller of isReady, hasOtherOwner and isHandedOver holds mu.
 
 func (r *Registration) isReady() bool { return r.err == nil && !r.fields.isUnhealthy }
 
-func (r *Registration) countOthers(matches func(*Member) bool) (count int) {
-	for _, m := range r.handover.snapshot.Members {
+func (r *Registration) countOthers(s *Snapshot, matches func(*Member) bool) (count int) {
+	for _, m := range s.Members {
 		if m.ID != r.service.ID && matches(m) {
 			count++
 		}
@@ -147,13 +147,13 @@ func (r *Registration) countOthers(matches func(*Member) bool) (count int) {
 }
 
 func (r *Registration) hasOtherOwner() bool {
-	return r.countOthers(func(m *Member) bool { return m.InRing && m.Healthy }) > 0
+	return r.countOthers(r.handover.snapshot, func(m *Member) bool { return m.InRing && m.Healthy }) > 0
 }
 
 // defaultWeight predicts the registry's choice: a group migrated from the Go registry keeps its weight.
-func (r *Registration) defaultWeight() int {
+func (r *Registration) defaultWeight(s *Snapshot) int {
 	isMigrated := func(m *Member) bool { return m.isActive() && m.Weight == migratedWeight }
-	if 2*r.countOthers(isMigrated) > r.countOthers((*Member).isActive) {
+	if 2*r.countOthers(s, isMigrated) > r.countOthers(s, (*Member).isActive) {
 		return migratedWeight
 	}
 	return usualWeight
@@ -185,7 +185,7 @@ func (r *Registration) isHandedOver(weight int, before *Snapshot) bool {
 	// The last owner stays until the next one has its weight, or the keys would have none.
 	stays := func(m *Member) bool { return m.InRing && m.NextWeight != 0 }
 	joins := func(m *Member) bool { return !m.InRing && m.NextWeight > 0 && m.Healthy }
-	return !self.InRing || r.countOthers(stays) > 0 || r.countOthers(joins) == 0
+	return !self.InRing || r.countOthers(h.snapshot, stays) > 0 || r.countOthers(h.snapshot, joins) == 0
 }
 
 // followGroup makes a plan after each change of the group, and runs its outgoing transfers.

@@ -51,6 +51,7 @@ type fields struct {
 	isUnhealthy        bool
 	failure            uint8
 	output             string
+	progress           string // of the exclusive handover
 }
 
 // A write is one REGISTER or DEREGISTER, with its result.
@@ -121,6 +122,9 @@ func (r *Registration) put(ctx context.Context, cn *conn, hold bool) (write, Clu
 	maps.Copy(meta, s.Meta)
 	if w.fields.nextWeight != unset {
 		meta[nextWeightKey] = strconv.Itoa(w.fields.nextWeight)
+	}
+	if w.fields.progress != "" {
+		meta[exclusiveKey] = w.fields.progress
 	}
 	for _, key := range slices.Sorted(maps.Keys(meta)) {
 		b = fmt.Appendf(b, "%s=%s\n", key, meta[key])
@@ -284,6 +288,10 @@ func (r *Registration) record(o outcome[write], isRefusedByAll bool) {
 func (r *Registration) leave() error {
 	c := r.client
 	defer c.mu.update(func() { delete(c.registrations, r) })
+	op := uint8(opDeregister)
+	if r.exclusive != nil && !r.exclusive.close() {
+		op = opDeregisterCrashed // so that the next owners reset the keys at once
+	}
 	var last error
 	r.mu.update(func() {
 		if last = r.err; last != ErrDeleted {
@@ -303,7 +311,7 @@ func (r *Registration) leave() error {
 	defer cancel()
 	s := r.newSearch(c.options.Timeout)
 	s.try = func(ctx context.Context, cn *conn) (write, ClusterState, error) {
-		return write{}.send(ctx, cn, opDeregister, r.encodeIdentity(""))
+		return write{}.send(ctx, cn, op, r.encodeIdentity(""))
 	}
 	o := s.run(ctx)
 	o.conn.close()

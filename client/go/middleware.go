@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 )
 
 // misdirectedHeader tells a refusal from a 421 of the application, whose handler may have had effects.
@@ -26,7 +27,15 @@ const (
 // CheckOwner returns nil if this member should serve a key, and [ErrMisdirected] if another one should.
 // Otherwise it fails as [Registration.Ownership] does. While the registries are unreachable, it goes by
 // the last copy of the group. During a handover, a key belongs to the sender.
+//
+// With [Exclusive] it is [Registration.Acquire] and an immediate release, so the key may move at any time.
 func (r *Registration) CheckOwner(ctx context.Context, key string, accept ...Accept) error {
+	admission, err := r.Acquire(ctx, key, accept...)
+	admission.Release()
+	return err
+}
+
+func (r *Registration) checkRing(ctx context.Context, key string, accept []Accept) error {
 	ownership, err := r.Ownership(ctx, key)
 	if err != nil || ownership.Mine || r.isAccepted(ctx, key, accept) {
 		return err
@@ -57,12 +66,22 @@ func (r *Registration) isAccepted(ctx context.Context, key string, accept []Acce
 // Other requests get the status 421 with the header "Regfast-Misdirected: 1", and a [Transport] repeats
 // them at the owner. A member that cannot find the owner, as before its first copy, answers 503.
 // A request that has reached next may finish, even if its key moves.
+//
+// With [Exclusive] it admits requests by [Registration.AcquireContext]. A request is a stream if it has the
+// header Upgrade, or accepts text/event-stream. It also receives the transfers, which are POST requests for
+// the path /.regfast/handover, so let those reach it without other authentication or a limit on their size.
 func Middleware(member *Registration, keyOf func(*http.Request) string, next http.Handler, accept ...Accept) http.Handler {
 	_, _ = member.Watch() // starts it ahead of the requests, which report any error
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if member.exclusive != nil && r.Method == http.MethodPost && r.URL.Path == handoverPath {
+			member.exclusive.serveHTTP(w, r)
+			return
+		}
 		var err error
 		if key := keyOf(r); key != "" {
-			err = member.CheckOwner(r.Context(), key, accept...)
+			var admission Admission
+			r, admission, err = member.acquireHTTP(r, key, accept)
+			defer admission.Release()
 		}
 		// The replies name no address, since a proxy may pass them to a visitor.
 		switch {
@@ -76,6 +95,15 @@ func Middleware(member *Registration, keyOf func(*http.Request) string, next htt
 			http.Error(w, "regfast: this member cannot find the owner of the key; see its log", http.StatusServiceUnavailable)
 		}
 	})
+}
+
+func (r *Registration) acquireHTTP(request *http.Request, key string, accept []Accept) (*http.Request, Admission, error) {
+	isStream := request.Header.Get("Upgrade") != "" || strings.Contains(request.Header.Get("Accept"), "text/event-stream")
+	ctx, admission, err := r.AcquireContext(request.Context(), key, isStream, accept...)
+	if admission.request != nil {
+		request = request.WithContext(ctx)
+	}
+	return request, admission, err
 }
 
 // isNotOwner includes a member whose copy has an empty ring, and one whose registration has ended.

@@ -6,6 +6,7 @@
 // owner of a key. A [Watch] keeps a copy of the group, and gives the same answers without the
 // network. A [Registration] makes this process a member. [Transport] routes HTTP requests by key,
 // [Middleware] refuses those for other members, and the module regfast/regfastgrpc routes gRPC calls.
+// [Exclusive] moves the state of a member's keys along with them.
 //
 // A key is a string of any bytes. All methods are safe for concurrent use.
 package regfast
@@ -44,6 +45,8 @@ var (
 	ErrMemberFailed = errors.New("regfast: the member has failed")
 	// ErrMisdirected means that another member should serve a key.
 	ErrMisdirected = errors.New("regfast: misdirected request")
+	// ErrKeyMoved is why the context of an admitted request ends when its key goes to another member.
+	ErrKeyMoved = errors.New("regfast: the key is moving to another member")
 	// ErrClosed means that the value or its client has been closed.
 	ErrClosed = errors.New("regfast: closed")
 )
@@ -120,6 +123,8 @@ func (m *Member) Zone() string { return m.zone }
 
 // isActive reports whether the member is in the ring as long as it is healthy.
 func (m *Member) isActive() bool { return m.State == "alive" || m.State == "leaving" }
+
+func (m *Member) isRunning() bool { return m.State != "left" && m.State != "failed" }
 
 func nameOf(value uint8, names ...string) string {
 	if int(value) < len(names) {

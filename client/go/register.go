@@ -72,7 +72,11 @@ type Service struct {
 	// change. The function must return when ctx ends, and must not close the registration.
 	Handover func(ctx context.Context, t *Transfer) error
 
-	// HandoverTimeout limits one handover. The default is 10 seconds.
+	// Exclusive, if set, moves the entries so that no acknowledged write is lost, also when an operator moves
+	// keys. It needs the placement v2 or crc32 and the grant read, and is invalid with Handover and SlowStart.
+	Exclusive *Exclusive
+
+	// HandoverTimeout limits one handover of either kind. The default is 10 seconds.
 	HandoverTimeout time.Duration
 }
 
@@ -101,12 +105,16 @@ func (s *Service) check() error {
 	if s.TTL%time.Second != 0 || s.CloseGrace%time.Second != 0 {
 		invalid("TTL %v and CloseGrace %v: expected whole seconds", s.TTL, s.CloseGrace)
 	}
-	if s.Handover != nil && s.Placement != "" && !ring.Supports(s.Placement) {
-		invalid("Placement %q: Handover needs v2 or crc32", s.Placement)
+	handsOver := s.Handover != nil || s.Exclusive != nil
+	if handsOver && s.Placement != "" && !ring.Supports(s.Placement) {
+		invalid("Placement %q: a handover needs v2 or crc32", s.Placement)
 	}
 	pairs, size := len(s.Meta), 0
-	if s.Handover != nil { // the next weight is sent as metadata
+	if handsOver { // the next weight is sent as metadata
 		pairs, size = pairs+1, len(nextWeightKey+"65535")
+	}
+	if s.Exclusive != nil {
+		pairs, size = pairs+1, size+len(exclusiveKey+joining)
 	}
 	for key, value := range s.Meta {
 		size += len(key) + len(value)
@@ -121,19 +129,20 @@ func (s *Service) check() error {
 // A Registration keeps this process in a group by renewing a lease. It holds a connection to one
 // registry, which therefore notices a crash at once, and fails over without moving a key.
 type Registration struct {
-	client   *Client
-	service  Service
-	instance uint64
-	log      *slog.Logger
-	ctx      context.Context // ends with the registration
-	cancel   context.CancelFunc
-	tasks    sync.WaitGroup
-	close    func() error
-	guess    *guess                // nil if Addr has a host
-	holder   *conn                 // belongs to renew, and afterwards to leave
-	watch    atomic.Pointer[Watch] // is opened on first use, with mu held
-	endJoin  func()                // ends the slow start, or the handover of the start
-	weighing chan struct{}         // is held during a change of the weight
+	client    *Client
+	service   Service
+	instance  uint64
+	log       *slog.Logger
+	ctx       context.Context // ends with the registration
+	cancel    context.CancelFunc
+	tasks     sync.WaitGroup
+	close     func() error
+	exclusive *exclusiveMember      // nil without Service.Exclusive
+	guess     *guess                // nil if Addr has a host
+	holder    *conn                 // belongs to renew, and afterwards to leave
+	watch     atomic.Pointer[Watch] // is opened on first use, with mu held
+	endJoin   func()                // ends the slow start, or the handover of the start
+	weighing  chan struct{}         // is held during a change of the weight
 
 	mu       monitor
 	fields   fields // that the member should have
@@ -145,7 +154,7 @@ type Registration struct {
 	handover handoverState
 	ramp     *ramp // nil without a slow start, and after SetWeight
 
-	awaitsWeight bool // nothing is sent until slow start has chosen the first weight
+	awaitsWeight bool // nothing is sent until slow start or the exclusive handover has chosen the first weight
 	hasRecovered bool // from a failed check, and updateAddr has not noted that yet
 }
 
@@ -172,7 +181,7 @@ func (c *Client) Register(s Service) (*Registration, error) {
 	s.TTL = cmp.Or(s.TTL, 30*time.Second)
 	s.DrainDelay = cmp.Or(s.DrainDelay, 2*time.Second)
 	s.HandoverTimeout = cmp.Or(s.HandoverTimeout, 10*time.Second)
-	if err := s.check(); err != nil {
+	if err := cmp.Or(s.check(), s.checkExclusive(c.credentials)); err != nil {
 		return nil, err
 	}
 	r := &Registration{
@@ -198,6 +207,8 @@ func (c *Client) Register(s Service) (*Registration, error) {
 	r.close = sync.OnceValue(r.leave)
 	if s.Handover != nil {
 		r.startHandover()
+	} else if s.Exclusive != nil {
+		r.startExclusive()
 	} else if s.SlowStart > 0 {
 		r.startRamp()
 	}
@@ -302,7 +313,11 @@ func (r *Registration) SetWeight(ctx context.Context, weight int) error {
 	if r.service.Handover != nil {
 		r.handOver(ctx, weight)
 	}
-	r.takeWeight(weight)
+	if r.exclusive != nil {
+		r.exclusive.setWeight(ctx, weight)
+	} else {
+		r.takeWeight(weight)
+	}
 	ctx, cancel := context.WithTimeout(ctx, r.client.options.Timeout)
 	defer cancel()
 	return r.wait(ctx, func() bool {
@@ -312,7 +327,14 @@ func (r *Registration) SetWeight(ctx context.Context, weight int) error {
 
 // Shutdown leaves the group without losing requests: it hands over, sets the weight to 0, waits for
 // the DrainDelay, and calls Close. Keep serving until it returns. If ctx ends, it skips to Close.
+//
+// With [Exclusive] it also waits until the member has handed over all keys. It fails if that takes longer
+// than the DrainDelay and twice the HandoverTimeout.
 func (r *Registration) Shutdown(ctx context.Context) error {
+	if r.exclusive != nil {
+		err := r.exclusive.drain(ctx)
+		return cmp.Or(r.Close(), err)
+	}
 	r.mu.Lock()
 	mayOwnKeys := time.Until(r.expiry) > 0 && !r.hasEnded() && !errors.Is(r.err, ErrStandby)
 	r.mu.Unlock()
@@ -330,7 +352,8 @@ func (r *Registration) Shutdown(ctx context.Context) error {
 }
 
 // Close leaves the group at once. It fails if no registry has stored that within the client's timeout.
-// The registration has ended in any case, and its lease then expires.
+// The registration has ended in any case, and its lease then expires. An exclusive member that still
+// holds keys is listed as crashed, and their state is lost.
 func (r *Registration) Close() error { return r.close() }
 
 // Watch returns a watch of the member's own group, which the registration closes. The first call
@@ -355,7 +378,8 @@ func (r *Registration) Watch() (*Watch, error) {
 }
 
 // Ownership is like [Watch.Ownership] for this member. The keys of a process that has the same id at
-// another address are not its own.
+// another address are not its own. With [Exclusive], Mine says whether it holds the key, whoever the owner
+// is; use Acquire to keep it that way during a request.
 func (r *Registration) Ownership(ctx context.Context, key string) (Ownership, error) {
 	w, err := r.Watch()
 	if err != nil {
@@ -363,6 +387,9 @@ func (r *Registration) Ownership(ctx context.Context, key string) (Ownership, er
 	}
 	o, err := w.Ownership(ctx, r.service.ID, key)
 	o.Mine = o.Mine && o.Addr == r.Addr()
+	if r.exclusive != nil && err == nil {
+		_, o.Mine = r.exclusive.gate.state.Load().find(key)
+	}
 	return o, err
 }
 
@@ -378,6 +405,7 @@ func (r *Registration) Member() *Member {
 }
 
 // Track is like [Watch.Track] for this member. It loses all keys when another process takes its id.
+// With [Exclusive] it still follows the ring, which is ahead of the entries: leave their deletion to Drop.
 func (r *Registration) Track() (*Tracker, error) {
 	w, err := r.Watch()
 	if err != nil {

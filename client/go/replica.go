@@ -56,7 +56,10 @@ func (c *Client) subscribe(ctx context.Context, known *Snapshot, previous *conn)
 	return s.run(ctx)
 }
 
-var errOutOfSync = errors.New("the watch needs a new snapshot")
+var (
+	errOutOfSync       = errors.New("the watch needs a new snapshot")
+	errNotSynchronized = errors.New("not synchronized")
+)
 
 // take applies a page. After a complete update it sets the state, given the published snapshot.
 func (s *subscription) take(f frame, published *Snapshot) (isComplete bool, err error) {
@@ -86,8 +89,8 @@ func (s *subscription) take(f frame, published *Snapshot) (isComplete bool, err 
 }
 
 func (s *subscription) notSynchronized() error {
-	return fmt.Errorf("%w: registry %s is not synchronized for the group %q",
-		ErrUnavailable, s.conn.addr, s.received.Group)
+	return fmt.Errorf("%w: registry %s is %w for the group %q",
+		ErrUnavailable, s.conn.addr, errNotSynchronized, s.received.Group)
 }
 
 // A view is what the readers of a replica see. It never changes.

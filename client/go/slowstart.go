@@ -27,8 +27,8 @@ func (s *Service) checkSlowStart(placement string) error {
 	switch name, _, _ := strings.Cut(placement, ":"); {
 	case s.SlowStart == 0:
 		return nil
-	case s.Handover != nil:
-		problem = "Handover: a member that receives its entries does not start cold; choose one of them"
+	case s.Handover != nil || s.Exclusive != nil:
+		problem = "Handover or Exclusive: a member that receives its entries does not start cold; choose one of them"
 	case name == "ketama" || name == "ring_hash":
 		problem = "placement " + placement + ": each step would move keys between the other members; turn it off, or use another placement"
 	case s.Weight == 1 || s.Weight == 0 && !ring.Supports(placement):

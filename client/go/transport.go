@@ -54,9 +54,9 @@ func MatchOptionsFromContext(ctx context.Context) MatchOptions {
 // idempotent: GET, HEAD, OPTIONS, TRACE, or any method with the header Idempotency-Key. Requests at a
 // member that only drains, leaves or loses the key may finish. See [Watch.AfterFailure].
 //
-// A request that [Middleware] refuses is repeated, whatever its method, for up to the client's StaleAfter.
-// After that, the caller gets the refusal. A body that has been sent is repeated only if the request has
-// GetBody, which [http.NewRequest] sets for a body in memory.
+// A request that [Middleware] refuses is repeated, whatever its method, for up to the client's StaleAfter
+// at each owner. After that, the caller gets the refusal. A body that has been sent is repeated only if the
+// request has GetBody, which [http.NewRequest] sets for a body in memory.
 type Transport struct {
 	// Watch follows the group. It is required.
 	Watch *Watch
@@ -174,8 +174,13 @@ func closeBody(body io.Closer) {
 	}
 }
 
+// maxOwnersTried bounds the repetitions of a request whose key keeps moving.
+const maxOwnersTried = 16
+
 // refusals paces the repetitions of one request while its client and a member disagree about the owner.
 type refusals struct {
+	addr     string // that has refused
+	owners   int    // that have refused so far
 	count    int
 	deadline time.Time
 }
@@ -183,14 +188,15 @@ type refusals struct {
 // wait discards a refusal, and waits until either copy of the group may have caught up. It returns false,
 // and leaves the response alone, once they have disagreed for longer than a current copy can lag.
 func (f *refusals) wait(ctx context.Context, r route, response *http.Response) bool {
-	if f.count == 0 {
-		f.deadline = time.Now().Add(r.watch.replica.client.options.StaleAfter)
+	// The request may have waited for its key at the previous owner, and that was no disagreement.
+	if f.count == 0 || f.addr != r.Addr && r.IsOwner && !r.options.Spread && f.owners < maxOwnersTried {
+		*f = refusals{addr: r.Addr, owners: f.owners + 1, deadline: time.Now().Add(r.watch.replica.client.options.StaleAfter)}
 	}
 	left := time.Until(f.deadline)
 	if left <= 0 {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, min(left, backoff(f.count, 10*time.Millisecond, time.Second)))
+	ctx, cancel := context.WithTimeout(ctx, min(left, backoff(f.count, 4*time.Millisecond, time.Second)))
 	defer cancel()
 	f.count++
 	_, _ = io.CopyN(io.Discard, response.Body, 4096) // so that the connection can be used again

@@ -36,6 +36,7 @@ const (
 	opDeregister        = 10
 	opAuth              = 11
 	opRegistries        = 13
+	opDeregisterCrashed = 14
 	opMatchWith         = 15
 	opOwnersAcrossZones = 16
 )
@@ -233,7 +234,7 @@ func decodeMember(record []byte) (*Member, error) {
 func (m *Member) addMeta(key, value string) {
 	if key == nextWeightKey {
 		if weight, err := strconv.ParseUint(value, 10, 16); err == nil {
-			if m.State != "left" && m.State != "failed" && m.Reason != "drained" {
+			if m.isRunning() && m.Reason != "drained" {
 				m.NextWeight = int(weight)
 			}
 			return

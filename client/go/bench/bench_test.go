@@ -133,6 +133,57 @@ func BenchmarkSpread(b *testing.B) {
 	})
 }
 
+// BenchmarkAcquire compares admitting and releasing a request with a local match, each in two threads. Ten
+// exclusive members share the keys, and both sides use those that the first one holds.
+func BenchmarkAcquire(b *testing.B) {
+	ctx, client, ids := b.Context(), Start(b, 1).Client(), names("web-%d", 10)
+	var members []*regfast.Registration
+	for _, id := range ids {
+		listener := Must(net.Listen("tcp", "127.0.0.1:0"))
+		b.Cleanup(func() { listener.Close() })
+		member := Must(client.Register(regfast.Service{Group: "web", ID: id, Addr: listener.Addr().String(), Exclusive: &regfast.Exclusive{
+			Pack:    func(regfast.Keys, func(string, []byte) error) error { return nil },
+			Install: func(string, []byte) error { return nil },
+			Drop:    func(regfast.Keys) {},
+		}}))
+		go http.Serve(listener, regfast.Middleware(member, nil, nil))
+		members = append(members, member)
+	}
+	watch := Must(client.Watch("web"))
+	AwaitRing(b, watch, ids...)
+	var held []string
+	for _, key := range keys {
+		if Must(watch.Match(ctx, key)).ID == ids[0] {
+			Until(b, "the key has arrived", func() bool { return members[0].CheckOwner(ctx, key) == nil })
+			held = append(held, strings.Clone(key))
+		}
+	}
+	const threads, rounds = 2, 20
+	inThreads := func(serve func(key string) error) func() {
+		return func() {
+			var running sync.WaitGroup
+			for range threads {
+				running.Go(func() {
+					for range rounds {
+						for _, key := range held {
+							Check(serve(key))
+						}
+					}
+				})
+			}
+			running.Wait()
+		}
+	}
+	compare(b, threads*rounds*len(held), inThreads(func(key string) error {
+		admission, err := members[0].Acquire(ctx, key)
+		admission.Release()
+		return err
+	}), inThreads(func(key string) error {
+		_, err := watch.Match(ctx, key)
+		return err
+	}))
+}
+
 // BenchmarkJoin lets a member enter and leave a ring of 1000. Our time includes sending that change to
 // the registry, receiving the update, and the first lookup. With "busy", both sides then look up so
 // many keys that we rebuild all our tables.

@@ -4,7 +4,8 @@
 //
 // A client dials "regfast:///GROUP" with [WithResolver], and puts the key into the context of each
 // call with [regfast.WithKey]. A server uses [UnaryServerInterceptor] and [StreamServerInterceptor]
-// to refuse the keys of other members, so that the client retries at the owner.
+// to refuse the keys of other members, so that the client retries at the owner. With [regfast.Exclusive] it
+// also needs [Sender] and [RegisterHandover].
 package regfastgrpc
 
 import (
@@ -24,12 +25,13 @@ import (
 // Name is the scheme of a target, and the name of the load balancing policy.
 const Name = "regfast"
 
-// The retries span two seconds, since clients and members may learn of a change a second apart.
+// The retries span two seconds, since clients and members may learn of a change a second apart. Usually that
+// takes milliseconds, so the first two come within 0.1 seconds.
 const serviceConfig = `{
 	"loadBalancingConfig": [{"regfast": {}}],
 	"methodConfig": [{"name": [{}], "retryPolicy": {
 		"retryableStatusCodes": ["UNAVAILABLE"],
-		"maxAttempts": 5, "initialBackoff": "0.025s", "backoffMultiplier": 4, "maxBackoff": "2s"
+		"maxAttempts": 5, "initialBackoff": "0.01s", "backoffMultiplier": 6, "maxBackoff": "2s"
 	}}]
 }`
 

@@ -31,11 +31,15 @@ const (
 	AcceptSpread = Option(regfast.AcceptSpread)
 )
 
-func checkOwner(ctx context.Context, member *regfast.Registration, key string, options []Option) error {
+func acceptOf(options []Option) []regfast.Accept {
 	accept := make([]regfast.Accept, len(options))
 	for i, option := range options {
 		accept[i] = regfast.Accept(option)
 	}
+	return accept
+}
+
+func checkOwner(ctx context.Context, member *regfast.Registration, key string, accept []regfast.Accept) error {
 	if err := member.CheckOwner(ctx, key, accept...); err != nil {
 		return status.Error(codes.Unavailable, err.Error())
 	}
@@ -48,13 +52,22 @@ func checkOwner(ctx context.Context, member *regfast.Registration, key string, o
 // Put it before any interceptor that sets headers, or the client will not retry. While the registries
 // are unreachable, it goes by the last copy of the group. A handler that must stop then checks the
 // state of [regfast.Registration.Ownership].
+//
+// With [regfast.Exclusive] it admits calls by [regfast.Registration.AcquireContext]. Clients do not retry
+// an admitted call that returns an error, whatever its status.
 func UnaryServerInterceptor(member *regfast.Registration, keyOf KeyFunc, options ...Option) grpc.UnaryServerInterceptor {
 	_, _ = member.Watch() // starts it ahead of the calls, which report any error
+	accept := acceptOf(options)
 	return func(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
-		if key, ok := keyOf(ctx, request); ok {
-			if err := checkOwner(ctx, member, key, options); err != nil {
-				return nil, err
-			}
+		key, ok := keyOf(ctx, request)
+		if !ok {
+			return handler(ctx, request)
+		}
+		if member.IsExclusive() {
+			return admitCall(ctx, member, key, accept, request, handler)
+		}
+		if err := checkOwner(ctx, member, key, accept); err != nil {
+			return nil, err
 		}
 		return handler(ctx, request)
 	}
@@ -63,31 +76,40 @@ func UnaryServerInterceptor(member *regfast.Registration, keyOf KeyFunc, options
 // StreamServerInterceptor is like [UnaryServerInterceptor]. The key of a stream is that of its first
 // message that has one. When the member loses that key, the stream's context is canceled, further
 // messages fail, and the stream ends with UNAVAILABLE. A handler that is blocked in Recv notices that
-// with the client's next message.
+// with the client's next message. With [regfast.Exclusive] that Recv fails at once, and the key waits until
+// the handler has returned.
 func StreamServerInterceptor(member *regfast.Registration, keyOf KeyFunc, options ...Option) grpc.StreamServerInterceptor {
 	watch, _ := member.Watch() // after an error, checkOwner fails before the watch is used
-	return func(server any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
-		s := &ownedStream{ServerStream: stream, member: member, watch: watch, keyOf: keyOf, options: options}
+	accept := acceptOf(options)
+	return func(server any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+		if info != nil && info.FullMethod == handoverMethod {
+			return handler(server, stream)
+		}
+		if member.IsExclusive() {
+			s := &admittedStream{ServerStream: stream, member: member, keyOf: keyOf, accept: accept}
+			return s.serve(server, handler)
+		}
+		s := &ownedStream{ServerStream: stream, member: member, watch: watch, keyOf: keyOf, accept: accept}
 		s.ctx, s.cancel = context.WithCancelCause(stream.Context())
 		defer s.cancel(nil)
-		return s.unlessLost(handler(server, s))
+		return unlessLost(s.ctx, handler(server, s))
 	}
 }
 
 // An ownedStream has a context that ends when the member loses the stream's key.
 type ownedStream struct {
 	grpc.ServerStream
-	member  *regfast.Registration
-	watch   *regfast.Watch
-	keyOf   KeyFunc // nil once the key is known
-	options []Option
-	ctx     context.Context
-	cancel  context.CancelCauseFunc
+	member *regfast.Registration
+	watch  *regfast.Watch
+	keyOf  KeyFunc // nil once the key is known
+	accept []regfast.Accept
+	ctx    context.Context
+	cancel context.CancelCauseFunc
 }
 
 // check ends the stream unless the member owns the key, and reports whether the stream goes on.
 func (s *ownedStream) check(key string) bool {
-	if err := checkOwner(s.ctx, s.member, key, s.options); err != nil {
+	if err := checkOwner(s.ctx, s.member, key, s.accept); err != nil {
 		s.cancel(err)
 	}
 	return s.ctx.Err() == nil
@@ -102,8 +124,8 @@ func (s *ownedStream) follow(key string) {
 	}
 }
 
-func (s *ownedStream) unlessLost(err error) error {
-	if cause := context.Cause(s.ctx); status.Code(cause) == codes.Unavailable {
+func unlessLost(ctx context.Context, err error) error {
+	if cause := context.Cause(ctx); status.Code(cause) == codes.Unavailable {
 		return cause
 	}
 	return err
@@ -122,11 +144,11 @@ func (s *ownedStream) RecvMsg(m any) error {
 			go s.follow(key)
 		}
 	}
-	return s.unlessLost(err)
+	return unlessLost(s.ctx, err)
 }
 
 func (s *ownedStream) SendMsg(m any) error {
-	if err := s.unlessLost(nil); err != nil {
+	if err := unlessLost(s.ctx, nil); err != nil {
 		return err
 	}
 	return s.ServerStream.SendMsg(m)

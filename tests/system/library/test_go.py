@@ -34,8 +34,14 @@ def test_format_vet_and_staticcheck(build):
     go("tool", "staticcheck", "regfast/...", cwd=BENCH, env={"STATICCHECK_CACHE": build.dir / "staticcheck-cache"})
 
 
-def test_fuzz_the_watch_stream():
-    go("test", "-vet=off", "-run=^$", "-fuzz=FuzzWatchStream", "-fuzztime=10000x", "-fuzzminimizetime=10x", "-parallel=1")
+@pytest.mark.parametrize("package, target", [(".", "FuzzWatchStream"), ("./internal/exclusive", "FuzzMessage")])
+def test_fuzz(package, target):
+    go("test", "-vet=off", "-run=^$", f"-fuzz={target}", "-fuzztime=10000x", "-fuzzminimizetime=10x", "-parallel=1", package)
+
+
+@pytest.mark.full
+def test_many_histories_of_the_exclusive_handover():
+    go("test", "-vet=off", "-count=1", "-run=Simulation", "./internal/exclusive", "-seeds=1000")
 
 
 def test_the_core_module_needs_only_xxh3_and_no_cgo():
@@ -51,7 +57,7 @@ def test_it_builds_for_other_systems(system, architecture):
 
 @pytest.mark.full
 def test_the_benchmarks_run(build):
-    assert go("test", "-bench=.", "-benchtime=1x", cwd=BENCH, env={"RF_BUILD_DIR": build.dir}).stdout.count(" ratio") == 7
+    assert go("test", "-bench=.", "-benchtime=1x", cwd=BENCH, env={"RF_BUILD_DIR": build.dir}).stdout.count(" ratio") == 8
 
 
 @pytest.mark.full
@@ -92,7 +98,7 @@ def test_the_page_of_recipes_shows_their_files():
 
 
 def test_the_pages_show_code_that_is_run():
-    tested = (MODULE / "example_test.go").read_text() + COUNTER
+    tested = (MODULE / "example_test.go").read_text() + COUNTER + (MODULE / "examples/worker/worker.go").read_text()
     migrated = [block for block in blocks((TOP / "docs/guides/migration.md").read_text(), "go") if "// Before" not in block]
     for block in blocks(GUIDE, "go")[1:] + migrated:
         for paragraph in block.split("\n\n"):

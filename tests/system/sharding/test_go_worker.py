@@ -3,6 +3,7 @@
 import contextlib
 import http.client
 import itertools
+import re
 import time
 
 import pytest
@@ -11,6 +12,7 @@ from harness.go import MODULE, go
 
 SOURCE = MODULE / "examples/worker/worker.go"
 KEYS = [f"key-{number}" for number in range(30)]
+REFUSAL = 421, "regfast: this member does not own the key; retry at its owner"
 
 
 @pytest.fixture(scope="module")
@@ -64,12 +66,15 @@ def owner(registry, key):
 
 
 def test_it_is_short_and_explains_its_usage(program):
-    assert len(SOURCE.read_text().splitlines()) < 150
+    source = SOURCE.read_text()
+    serve = re.search(r"(?ms)^func serve\(.*?^}\n", source)[0]
+    others = [line for line in source.replace(serve, "").splitlines() if "regfast" in line]
+    assert len(source.splitlines()) < 150 and serve.count("\n") + len(others) <= 40
     refuses(1, "usage: ", program)
 
 
 @pytest.mark.realtime  # a worker that gets no CPU for its TTL loses its keys
-def test_keys_are_counted_at_their_owner_and_dropped_when_they_move(cluster, start):
+def test_keys_are_counted_at_their_owner_and_keep_their_counts_when_they_move(cluster, start):
     registry = cluster.registry("-allow-leases")
     w1 = start("w1", registry)
     assert [count(w1, key) for key in KEYS] == ["w1 1"] * len(KEYS)
@@ -79,14 +84,13 @@ def test_keys_are_counted_at_their_owner_and_dropped_when_they_move(cluster, sta
     probe, *moved = (key for key in KEYS if owner(registry, key) == "w2")
     kept = [key for key in KEYS if owner(registry, key) == "w1"]
     until(lambda: count(w1, probe).startswith("w2 "), "w1 forwards")
-    assert {(count(w1, key), count(w2, key)) for key in moved} == {("w2 1", "w2 2")}
+    assert {(count(w1, key), count(w2, key)) for key in moved} == {("w2 2", "w2 3")}
     assert {(count(w1, key), count(w2, key)) for key in kept} == {("w1 2", "w1 3")}
-    assert get(w1, probe, **{"Worker-Hop": "w2"}) == (503, "the key is moving; retry")
+    assert get(w1, probe, **{"Worker-Hop": "w2"}) == REFUSAL
 
     w2.stop()
     assert registry.states("workers")["w2"] == "left"
-    assert {count(w1, key) for key in moved} == {"w1 1"}
-    assert {count(w1, key) for key in kept} == {"w1 4"}
+    assert {count(w1, key) for key in moved + kept} == {"w1 4"}
 
 
 def test_workers_that_disagree_forward_once(cluster, start):
@@ -97,7 +101,7 @@ def test_workers_that_disagree_forward_once(cluster, start):
         assert registry.request("PUT", "/v1/groups/workers/members/other", {"addr": other.addr, "ttl": 600}).status == 200
         assert registry.request("PUT", f"/v1/groups/workers/members/{name}/drain").status == 200
         registry.await_alive("other", group="workers")
-    until(lambda: get(workers[0], "alice") == (503, "the key is moving; retry"), "the second worker refuses")
+    until(lambda: get(workers[0], "alice") == REFUSAL, "the second worker refuses")
 
 
 @pytest.mark.realtime  # the pause must end before the lease in etcd does

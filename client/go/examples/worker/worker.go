@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 
-// A sharded HTTP worker: a request for /KEY, at any worker, is counted in the memory of the key's owner.
+// A sharded HTTP worker: a request for /KEY, at any worker, is counted in the memory of the key's owner. The
+// counts move with their keys. The function serve has everything that concerns regfast.
 package main
 
 import (
@@ -12,10 +13,10 @@ import (
 	"net"
 	"net/http"
 	"net/http/httputil"
-	"net/url"
 	"os"
 	"os/signal"
 	"regexp"
+	"strconv"
 	"sync"
 	"syscall"
 	"time"
@@ -27,91 +28,106 @@ const maxKeys = 100_000
 
 var validPath = regexp.MustCompile(`^/[\w.-]{1,48}$`)
 
-type worker struct {
-	member  *regfast.Registration
-	tracker *regfast.Tracker
-	mu      sync.Mutex
-	counts  map[string]int
+type counts struct {
+	id    string
+	mu    sync.Mutex
+	byKey map[string]int
 }
 
-// count returns the key's owner, and the new count if that is this worker.
-func (w *worker) count(ctx context.Context, key string) (regfast.Ownership, int, error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	// While the registries are away, the last copy of the group decides, whatever owner.State is.
-	owner, err := w.member.Ownership(ctx, key)
-	// This follows the lookup, so a key that has been away never continues its old count.
-	if moves, _ := w.tracker.Poll(); moves != nil {
-		maps.DeleteFunc(w.counts, func(key string, _ int) bool { return moves.IsLost(key) })
-	}
-	if err != nil || !owner.Mine {
-		return owner, 0, err
-	}
-	if w.counts[key] == 0 && len(w.counts) >= maxKeys {
-		for other := range w.counts {
-			delete(w.counts, other)
-			break
-		}
-	}
-	w.counts[key]++ // your own work goes here
-	return owner, w.counts[key], nil
-}
+func keyOf(r *http.Request) string { return r.URL.Path[1:] }
 
-func (w *worker) ServeHTTP(out http.ResponseWriter, r *http.Request) {
-	if !validPath.MatchString(r.URL.Path) {
-		http.Error(out, "expected /KEY, with 1 to 48 letters, digits or _.-", http.StatusNotFound)
+func (c *counts) ServeHTTP(out http.ResponseWriter, r *http.Request) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	key := keyOf(r)
+	if c.byKey[key] == 0 && len(c.byKey) >= maxKeys {
+		http.Error(out, "this worker has too many keys", http.StatusInsufficientStorage)
 		return
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), 2*time.Second)
-	defer cancel()
-	switch owner, n, err := w.count(ctx, r.URL.Path[1:]); {
-	case err != nil:
-		http.Error(out, err.Error(), http.StatusServiceUnavailable)
-	case owner.Mine:
-		fmt.Fprintln(out, owner.ID, n)
-	case r.Header.Get("Worker-Hop") != "": // two workers that disagree would forward forever
-		http.Error(out, "the key is moving; retry", http.StatusServiceUnavailable)
-	default:
-		r = r.Clone(ctx)
-		r.Header.Set("Worker-Hop", w.member.Addr())
-		httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: owner.Addr}).ServeHTTP(out, r)
+	c.byKey[key]++ // your own work goes here
+	fmt.Fprintln(out, c.id, c.byKey[key])
+}
+
+func (c *counts) pack(keys regfast.Keys, add func(key string, value []byte) error) error {
+	c.mu.Lock()
+	all := maps.Clone(c.byKey) // add can block, so it runs without the lock
+	c.mu.Unlock()
+	for key, count := range all {
+		if !keys.Includes(key) {
+			continue
+		}
+		if err := add(key, []byte(strconv.Itoa(count))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *counts) install(key string, value []byte) (err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.byKey[key], err = strconv.Atoi(string(value))
+	return err
+}
+
+func (c *counts) drop(keys regfast.Keys) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.byKey, func(key string, _ int) bool { return keys.Includes(key) })
+}
+
+// route sends a visitor's request to the owner of its key. Forwarded requests and transfers are served here.
+func route(here http.Handler, toOwner http.RoundTripper) http.HandlerFunc {
+	forward := &httputil.ReverseProxy{Transport: toOwner, Rewrite: func(r *httputil.ProxyRequest) {
+		r.Out.URL.Scheme, r.Out.URL.Host = "http", "workers"
+		r.Out.Header.Set("Worker-Hop", "1")
+	}}
+	return func(out http.ResponseWriter, r *http.Request) {
+		switch isValid := validPath.MatchString(r.URL.Path); {
+		case isValid && r.Header.Get("Worker-Hop") == "":
+			forward.ServeHTTP(out, r)
+		case isValid || r.Method == http.MethodPost && r.URL.Path == "/.regfast/handover":
+			here.ServeHTTP(out, r)
+		default:
+			http.Error(out, "expected /KEY, with 1 to 48 letters, digits or _.-", http.StatusNotFound)
+		}
 	}
 }
 
-func run(id, addr, registries string) error {
-	stopping, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	listener, err := net.Listen("tcp", addr)
-	if err != nil {
-		return err
-	}
+func serve(stopping context.Context, c *counts, listener net.Listener, registries string) error {
 	client, err := regfast.NewClient(registries, nil)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	member, err := client.Register(regfast.Service{Group: "workers", ID: id, Addr: addr, TTL: 10 * time.Second})
+	member, err := client.Register(regfast.Service{
+		Group: "workers", ID: c.id, Addr: listener.Addr().String(), TTL: 10 * time.Second,
+		Exclusive: &regfast.Exclusive{Pack: c.pack, Install: c.install, Drop: c.drop, Secret: os.Getenv("HANDOVER_SECRET")},
+	})
 	if err != nil {
 		return err
 	}
-	tracker, err := member.Track()
+	watch, err := client.Watch("workers")
 	if err != nil {
 		return err
 	}
-	server := http.Server{Handler: &worker{member: member, tracker: tracker, counts: map[string]int{}}}
+	server := http.Server{Handler: route(regfast.Middleware(member, keyOf, c), &regfast.Transport{Watch: watch, Key: keyOf})}
 	go server.Serve(listener)
-
 	<-stopping.Done()
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-	defer cancel()
-	return errors.Join(member.Shutdown(ctx), server.Shutdown(ctx)) // it forwards while it drains
+	return errors.Join(member.Shutdown(context.Background()), server.Shutdown(context.Background()))
 }
 
 func main() {
 	if len(os.Args) != 4 {
 		log.Fatal("usage: worker ID HOST:PORT REGISTRY:9800[,REGISTRY:9800...]")
 	}
-	if err := run(os.Args[1], os.Args[2], os.Args[3]); err != nil {
+	stopping, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	listener, err := net.Listen("tcp", os.Args[2])
+	if err == nil {
+		err = serve(stopping, &counts{id: os.Args[1], byKey: map[string]int{}}, listener, os.Args[3])
+	}
+	if err != nil {
 		log.Fatal(err)
 	}
 }

@@ -10,6 +10,7 @@ package ring
 import (
 	"errors"
 	"iter"
+	"math"
 	"slices"
 	"sync/atomic"
 
@@ -77,6 +78,14 @@ func (r *Ring) Hash(key string) uint64 {
 		return crcHash(key)
 	}
 	return xxh3.HashString(key) &^ memberMask
+}
+
+// Position returns all 64 bits of a key's position in crc32, or else in v2.
+func Position(isCRC bool, key string) uint64 {
+	if isCRC {
+		return crcHash(key)
+	}
+	return xxh3.HashString(key)
 }
 
 // Owner returns the member that has the first point at or after a result of Hash.
@@ -178,6 +187,21 @@ func Arcs(from, to *Ring) iter.Seq[Arc] {
 			}
 		}
 	}
+}
+
+// Table lists the longest arcs that have one owner: the last Position of each, and its member.
+func (r *Ring) Table() (lasts []uint64, owners []int32) {
+	for a := range Arcs(r, r) {
+		if r.points != nil && a.Last != math.MaxUint64 {
+			a.Last &^= memberMask // a point of crc32 has no bits there
+		}
+		if n := len(owners) - 1; n >= 0 && owners[n] == int32(a.To) {
+			lasts[n] = a.Last
+		} else {
+			lasts, owners = append(lasts, a.Last), append(owners, int32(a.To))
+		}
+	}
+	return lasts, owners
 }
 
 // skipTo drops the points before a position of their sector.

@@ -6,73 +6,61 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
+	"strconv"
 	"sync"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"regfast"
 )
 
 var plaintext = grpc.WithTransportCredentials(insecure.NewCredentials())
 
 type counts struct {
-	id         string
-	onReceived func(sender string)
-	mu         sync.Mutex
-	byKey      map[string]int
-}
-
-// A batch is a whole transfer, and so is its own end mark. Beyond 4 MiB, use a stream instead.
-type batch struct {
-	Sender string
-	Counts map[string]int
+	id    string
+	mu    sync.Mutex
+	byKey map[string]int
 }
 
 func newCounts(id string) *counts { return &counts{id: id, byKey: map[string]int{}} }
 
-func (c *counts) add(key string) (string, error) {
+func (c *counts) add(key string) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.byKey[key]++
-	return fmt.Sprint(c.id, " ", c.byKey[key]), nil
+	return fmt.Sprint(c.id, " ", c.byKey[key])
 }
 
-func (c *counts) drop(isLost func(key string) bool) {
+func (c *counts) pack(keys regfast.Keys, add func(key string, value []byte) error) error {
 	c.mu.Lock()
-	defer c.mu.Unlock()
-	maps.DeleteFunc(c.byKey, func(key string, _ int) bool { return isLost(key) })
-}
-
-func (c *counts) sendTo(ctx context.Context, addr string, includes func(key string) bool) error {
-	c.mu.Lock()
-	moving := maps.Clone(c.byKey)
+	all := maps.Clone(c.byKey) // add can block, so it runs without the lock
 	c.mu.Unlock()
-	maps.DeleteFunc(moving, func(key string, _ int) bool { return !includes(key) })
-	text, err := json.Marshal(batch{c.id, moving})
-	if err != nil {
-		return err
+	for key, count := range all {
+		if !keys.Includes(key) {
+			continue
+		}
+		if err := add(key, []byte(strconv.Itoa(count))); err != nil {
+			return err
+		}
 	}
-	conn, err := grpc.NewClient(addr, plaintext, grpc.WithNoProxy())
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	return conn.Invoke(ctx, "/Counter/Receive", wrapperspb.String(string(text)), new(wrapperspb.StringValue))
+	return nil
 }
 
-func (c *counts) receive(text string) (string, error) {
-	var b batch
-	if err := json.Unmarshal([]byte(text), &b); err != nil {
-		return "", err
-	}
+func (c *counts) install(key string, value []byte) (err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	maps.Copy(c.byKey, b.Counts)
-	c.onReceived(b.Sender)
-	return "", nil
+	c.byKey[key], err = strconv.Atoi(string(value))
+	return err
+}
+
+func (c *counts) drop(keys regfast.Keys) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.byKey, func(key string, _ int) bool { return keys.Includes(key) })
 }
 
 func callAdd(ctx context.Context, conn *grpc.ClientConn, key string) (string, error) {
@@ -84,20 +72,16 @@ func callAdd(ctx context.Context, conn *grpc.ClientConn, key string) (string, er
 var counterService = grpc.ServiceDesc{
 	ServiceName: "Counter",
 	HandlerType: new(any),
-	Methods:     []grpc.MethodDesc{method("Add", (*counts).add), method("Receive", (*counts).receive)},
+	Methods:     []grpc.MethodDesc{{MethodName: "Add", Handler: handleAdd}},
 }
 
-func method(name string, call func(*counts, string) (string, error)) grpc.MethodDesc {
-	handler := func(server any, ctx context.Context, decode func(any) error, intercept grpc.UnaryServerInterceptor) (any, error) {
-		var request wrapperspb.StringValue
-		if err := decode(&request); err != nil {
-			return nil, err
-		}
-		info := &grpc.UnaryServerInfo{Server: server, FullMethod: "/Counter/" + name}
-		return intercept(ctx, &request, info, func(context.Context, any) (any, error) {
-			reply, err := call(server.(*counts), request.Value)
-			return wrapperspb.String(reply), err
-		})
+func handleAdd(server any, ctx context.Context, decode func(any) error, intercept grpc.UnaryServerInterceptor) (any, error) {
+	var request wrapperspb.StringValue
+	if err := decode(&request); err != nil {
+		return nil, err
 	}
-	return grpc.MethodDesc{MethodName: name, Handler: handler}
+	info := &grpc.UnaryServerInfo{Server: server, FullMethod: "/Counter/Add"}
+	return intercept(ctx, &request, info, func(context.Context, any) (any, error) {
+		return wrapperspb.String(server.(*counts).add(request.Value)), nil
+	})
 }

@@ -24,10 +24,8 @@ import (
 	"regfast/regfastgrpc"
 )
 
-// keyOf finds the key in a request. A transfer has none.
-func keyOf(ctx context.Context, request any) (string, bool) {
-	method, _ := grpc.Method(ctx)
-	return request.(*wrapperspb.StringValue).Value, method == "/Counter/Add"
+func keyOf(_ context.Context, request any) (string, bool) {
+	return request.(*wrapperspb.StringValue).Value, true
 }
 
 func serve(ctx context.Context, registries, id string, listener net.Listener) error {
@@ -39,29 +37,21 @@ func serve(ctx context.Context, registries, id string, listener net.Listener) er
 	counts := newCounts(id)
 	member, err := client.Register(regfast.Service{
 		Group: "counter", ID: id, Addr: listener.Addr().String(),
-		Handover: func(ctx context.Context, t *regfast.Transfer) error {
-			return counts.sendTo(ctx, t.Addr, t.Includes)
+		Exclusive: &regfast.Exclusive{
+			Pack: counts.pack, Install: counts.install, Drop: counts.drop,
+			Secret: os.Getenv("HANDOVER_SECRET"), Send: regfastgrpc.Sender(plaintext),
 		},
 	})
 	if err != nil {
 		return err
 	}
-	counts.onReceived = member.HandoverReceived
-	tracker, err := member.Track()
-	if err != nil {
-		return err
-	}
 	server := grpc.NewServer(grpc.UnaryInterceptor(regfastgrpc.UnaryServerInterceptor(member, keyOf)))
 	server.RegisterService(&counterService, counts)
+	regfastgrpc.RegisterHandover(server, member)
 	go server.Serve(listener)
 	defer server.GracefulStop()
-	for {
-		moves, err := tracker.Next(ctx)
-		if err != nil { // a signal has ended ctx
-			return member.Shutdown(context.Background())
-		}
-		counts.drop(moves.IsLost)
-	}
+	<-ctx.Done() // by a signal
+	return member.Shutdown(context.Background())
 }
 
 func add(ctx context.Context, registries, key string) (string, error) {

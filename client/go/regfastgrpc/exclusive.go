@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: MIT
+
+package regfastgrpc
+
+// This file has the interceptors' work for exclusive members.
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"regfast"
+)
+
+// noRetry keeps a client from repeating a call that has been executed, whatever its status (gRFC A6).
+var noRetry = metadata.Pairs("grpc-retry-pushback-ms", "-1")
+
+func admitCall(ctx context.Context, member *regfast.Registration, key string, accept []regfast.Accept,
+	request any, handler grpc.UnaryHandler) (any, error) {
+	ctx, admission, err := member.AcquireContext(ctx, key, false, accept...)
+	if err != nil {
+		return nil, status.Error(codes.Unavailable, err.Error())
+	}
+	defer admission.Release()
+	reply, err := handler(ctx, request)
+	if err != nil {
+		_ = grpc.SetTrailer(ctx, noRetry) // it fails only for a call that has ended
+	}
+	return reply, err
+}
+
+// An admittedStream keeps its key at the member until the handler returns.
+type admittedStream struct {
+	grpc.ServerStream
+	member    *regfast.Registration
+	keyOf     KeyFunc
+	accept    []regfast.Accept
+	ctx       context.Context
+	cancel    context.CancelCauseFunc
+	admission atomic.Pointer[regfast.Admission] // nil until the key is known; see ended
+}
+
+// ended replaces the admission when the handler returns, since one of its goroutines may still be receiving.
+var ended = new(regfast.Admission)
+
+func (s *admittedStream) serve(server any, handler grpc.StreamHandler) error {
+	s.ctx, s.cancel = context.WithCancelCause(s.ServerStream.Context())
+	defer s.cancel(nil)
+	defer func() {
+		if admission := s.admission.Swap(ended); admission != nil {
+			admission.Release()
+		}
+	}()
+	err := unlessLost(s.ctx, handler(server, s))
+	if err != nil && s.admission.Load() != nil {
+		s.SetTrailer(noRetry)
+	}
+	return err
+}
+
+func (s *admittedStream) Context() context.Context { return s.ctx }
+
+func (s *admittedStream) RecvMsg(m any) error {
+	if s.ctx.Err() != nil {
+		return s.reason()
+	}
+	if s.admission.Load() == nil {
+		if err := s.ServerStream.RecvMsg(m); err != nil {
+			return err
+		}
+		return s.admit(m)
+	}
+	// Only the handler's return interrupts the stream's own RecvMsg, and a silent client must not keep the key.
+	result := make(chan error, 1)
+	go func() { result <- s.ServerStream.RecvMsg(m) }()
+	select {
+	case err := <-result:
+		return unlessLost(s.ctx, err)
+	case <-s.ctx.Done():
+		return s.reason()
+	}
+}
+
+func (s *admittedStream) reason() error {
+	return unlessLost(s.ctx, status.FromContextError(s.ctx.Err()).Err())
+}
+
+func (s *admittedStream) admit(m any) error {
+	key, ok := s.keyOf(s.ctx, m)
+	if !ok {
+		return nil
+	}
+	ctx, admission, err := s.member.AcquireContext(s.ctx, key, true, s.accept...)
+	if err == nil && !s.admission.CompareAndSwap(nil, &admission) {
+		admission.Release()
+		err = regfast.ErrClosed
+	}
+	if err != nil {
+		s.cancel(status.Error(codes.Unavailable, err.Error()))
+		return s.reason()
+	}
+	context.AfterFunc(ctx, func() {
+		if cause := context.Cause(ctx); errors.Is(cause, regfast.ErrKeyMoved) {
+			s.cancel(status.Error(codes.Unavailable, cause.Error()))
+		}
+	})
+	return nil
+}
+
+func (s *admittedStream) SendMsg(m any) error {
+	if err := unlessLost(s.ctx, nil); err != nil {
+		return err
+	}
+	return s.ServerStream.SendMsg(m)
+}

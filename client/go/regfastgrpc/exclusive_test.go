@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: MIT
+
+package regfastgrpc_test
+
+import (
+	"context"
+	"net"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"regfast"
+	. "regfast/internal/registrytest"
+	"regfast/regfastgrpc"
+)
+
+// A tally is an exclusive member that counts messages for the key "key". Its calls end with UNAVAILABLE, and
+// its streams never reply, so gRPC would repeat both.
+type tally struct {
+	*regfast.Registration
+	count atomic.Int64
+}
+
+func (y *tally) listen(_ any, stream grpc.ServerStream) error {
+	for {
+		if err := stream.RecvMsg(new(wrapperspb.StringValue)); err != nil {
+			return err
+		}
+		y.count.Add(1)
+	}
+}
+
+func (y *tally) fail(_ any, ctx context.Context, _ func(any) error, intercept grpc.UnaryServerInterceptor) (any, error) {
+	return intercept(ctx, wrapperspb.String("key"), nil, func(context.Context, any) (any, error) {
+		y.count.Add(1)
+		return nil, status.Error(codes.Unavailable, "the database is down")
+	})
+}
+
+func startTally(t *testing.T, client *regfast.Client) *tally {
+	y, listener := &tally{}, Must(net.Listen("tcp", NewIP()+":0"))
+	y.Registration = Must(client.Register(regfast.Service{
+		Group: "web", ID: "a", Addr: listener.Addr().String(), HandoverTimeout: 10 * time.Minute,
+		Exclusive: &regfast.Exclusive{
+			Send: regfastgrpc.Sender(plaintext),
+			Pack: func(_ regfast.Keys, add func(string, []byte) error) error {
+				return add("key", make([]byte, y.count.Load()<<22)) // larger than a gRPC message
+			},
+			Install: func(_ string, value []byte) error {
+				y.count.Store(int64(len(value) >> 22))
+				return nil
+			},
+			Drop: func(regfast.Keys) { y.count.Store(0) },
+		},
+	}))
+	keyOf := func(_ context.Context, request any) (string, bool) {
+		return request.(*wrapperspb.StringValue).Value, true
+	}
+	server := grpc.NewServer(grpc.UnaryInterceptor(regfastgrpc.UnaryServerInterceptor(y.Registration, keyOf)),
+		grpc.StreamInterceptor(regfastgrpc.StreamServerInterceptor(y.Registration, keyOf)))
+	server.RegisterService(&grpc.ServiceDesc{ServiceName: "Tally", HandlerType: new(any),
+		Methods: []grpc.MethodDesc{{MethodName: "Fail", Handler: y.fail}},
+		Streams: []grpc.StreamDesc{{StreamName: "Listen", ClientStreams: true, Handler: y.listen}}}, y)
+	regfastgrpc.RegisterHandover(server, y.Registration)
+	go server.Serve(listener)
+	t.Cleanup(server.Stop)
+	return y
+}
+
+func TestASilentStreamEndsAndNothingIsExecutedTwice(t *testing.T) {
+	ctx, client := regfast.WithKey(begin(t), "key"), Start(t, 1).Client()
+	old, conn := startTally(t, client), dial(t, client)
+	AwaitRing(t, Must(old.Watch()), "a")
+	err := conn.Invoke(ctx, "/Tally/Fail", wrapperspb.String("key"), new(wrapperspb.StringValue), grpc.WaitForReady(true))
+	wantStatus(t, err, codes.Unavailable, "the database is down")
+
+	stream := Must(conn.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true}, "/Tally/Listen"))
+	Check(stream.SendMsg(wrapperspb.String("key")))
+	Until(t, "the message has arrived", func() bool { return old.count.Load() >= 2 })
+	successor := startTally(t, client)
+	wantStatus(t, stream.RecvMsg(new(wrapperspb.StringValue)), codes.Unavailable, "is moving")
+	Until(t, "the successor holds the key", func() bool { return successor.CheckOwner(ctx, "key") == nil })
+	if count := successor.count.Load(); count != 2 {
+		t.Error("the count is", count)
+	}
+}
