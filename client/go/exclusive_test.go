@@ -110,8 +110,7 @@ func (k *keeper) awaitAll(ctx context.Context, t *testing.T) {
 
 // fill gives each key two entries.
 func (k *keeper) fill(ctx context.Context, t *testing.T) map[string][]string {
-	k.awaitAll(ctx, t)
-	AwaitRing(t, Must(k.Watch()), "a")
+	Until(t, "the member has seen its ring", func() bool { return k.Member() != nil && k.Member().Meta["exclusive-handover"] == "0" })
 	for _, key := range someKeys {
 		admission := Must(k.Acquire(ctx, key))
 		k.append(key, "first of "+key)
@@ -223,7 +222,7 @@ func TestStreamsEndAtOnceAndLongRequestsLater(t *testing.T) {
 
 func TestARequestThatNeverEndsCostsOnlyItsKey(t *testing.T) {
 	ctx, client, s := begin(t), Start(t, 1).Client(), service("a")
-	s.HandoverTimeout = 6 * time.Second
+	s.HandoverTimeout = 10 * time.Second
 	old := startKeeper(t, client, s, nil)
 	entries, stuck := old.fill(ctx, t), someKeys[0]
 	admission := Must(old.Acquire(ctx, stuck))
@@ -239,10 +238,11 @@ func TestARequestThatNeverEndsCostsOnlyItsKey(t *testing.T) {
 }
 
 func TestAFirstCopyIsNotPackedAgain(t *testing.T) {
-	ctx, client, s := begin(t), Start(t, 1).Client(), service("b")
-	a := startKeeper(t, client, service("a"), nil)
+	ctx, client, s := begin(t), Start(t, 1).Client(), service("a")
+	s.HandoverTimeout = time.Hour
+	a := startKeeper(t, client, s, nil)
 	entries := a.fill(ctx, t)
-	s.Exclusive = &regfast.Exclusive{FirstCopy: true}
+	s.ID, s.Exclusive = "b", &regfast.Exclusive{FirstCopy: true}
 	b := startKeeper(t, client, s, nil)
 	Until(t, "b has its keys", func() bool { return b.HandoverStats().Received == 1 })
 	moved := int64(2 * len(b.all()))

@@ -39,9 +39,9 @@ def test_fuzz(package, target):
     go("test", "-vet=off", "-run=^$", f"-fuzz={target}", "-fuzztime=10000x", "-fuzzminimizetime=10x", "-parallel=1", package)
 
 
-@pytest.mark.full
-def test_many_histories_of_the_exclusive_handover():
-    go("test", "-vet=off", "-count=1", "-run=Simulation", "./internal/exclusive", "-seeds=1000")
+@pytest.mark.parametrize("seeds", [30, pytest.param(1000, marks=pytest.mark.full)])
+def test_histories_of_the_exclusive_handover(seeds):
+    go("test", "-vet=off", "-count=1", "-run=Simulation", "./internal/exclusive", f"-seeds={seeds}")
 
 
 def test_the_core_module_needs_only_xxh3_and_no_cgo():

@@ -105,7 +105,9 @@ func (m *Machine) offer(p part) {
 	}
 	r := m.receiver(p.Member)
 	if r.message != nil && r.message.Kind == Copy {
-		m.abort(r)
+		// The receiver may have changed the ring because it has the copy, and its reply may be on the way.
+		r.message.deadline = min(r.message.deadline, m.now+m.limit/100)
+		m.isDue(r.message.deadline)
 	}
 	if m.isFree(r) {
 		m.number++

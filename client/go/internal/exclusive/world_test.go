@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-var seeds = flag.Uint64("seeds", 10, "the number of histories of each scenario")
+var seeds = flag.Uint64("seeds", 2, "the number of histories of each scenario")
 
 const (
 	hop        = 20 * time.Millisecond // the mean delay of a message
