@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: MIT
-file(GLOB_RECURSE sources CONFIGURE_DEPENDS replica/*.c connection/*.c lease/*.c load/*.c handover/*.c calls/*.c)
+file(GLOB_RECURSE sources CONFIGURE_DEPENDS replica/*.c connection/*.c lease/*.c load/*.c handover/*.c
+     exclusive/*.c calls/*.c)
 add_library(rf_client_objects OBJECT ${sources})
 target_link_libraries(rf_client_objects PRIVATE rf_core rf_gossip PkgConfig::SSL)
 # Its lookups are leaf functions in which every instruction counts.

@@ -100,6 +100,7 @@ enum {
 #include "regfast/load.h"
 #include "regfast/register.h"
 #include "regfast/handover.h"
+#include "regfast/exclusive.h"
 #include "regfast/rebalance.h"
 #include "regfast/error.h"
 /* clang-format on */

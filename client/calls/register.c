@@ -14,6 +14,8 @@
 #include "client/calls/register_options.h"
 #include "client/calls/request.h"
 #include "client/calls/slow_start.h"
+#include "client/connection/watches.h"
+#include "client/exclusive/exclusive.h"
 #include "client/handover/handover.h"
 #include "client/lease/renewer.h"
 #include "client/load/reporter.h"
@@ -104,9 +106,9 @@ static int start_lease(struct regfast_registration *registration,
         (code = rf_register_read_meta(options, meta, &member->meta, err)) < 0) {
         return code;
     }
-    return rf_lease_renewer_start(&request, options->slow_start_ms > 0, options->registries,
-                                  options->lease, state_changed, registration, &registration->lease,
-                                  err);
+    const bool awaits_weight = options->slow_start_ms > 0 || registration->exclusive != NULL;
+    return rf_lease_renewer_start(&request, awaits_weight, options->registries, options->lease,
+                                  state_changed, registration, &registration->lease, err);
 }
 
 /* ---- weights ---- */
@@ -221,8 +223,8 @@ static bool is_joined(void *context)
 
 static bool is_moving(void *context)
 {
-    (void)context;
-    return false;
+    const struct regfast_registration *registration = context;
+    return rf_exclusive_is_moving(registration->exclusive);
 }
 
 /* It does not check the process, which would take a system call. */
@@ -234,6 +236,72 @@ int regfast_served(struct regfast_registration *registration, const void *key, s
         return -EINVAL;
     }
     return rf_reporter_served(registration->reporter, key, key_size, cost);
+}
+
+/* ---- the exclusive handover ---- */
+
+static int exclusive_new(struct regfast_registration *registration,
+                         const struct regfast_register_options *options, struct rf_error *err)
+{
+    if (options->handover_watch == NULL) {
+        return rf_error_set(err, -EINVAL,
+                            "handover_watch is NULL: the exclusive handover needs a watch");
+    }
+    struct regfast_exclusive_options known;
+    char buffer[RF_META_TEXT_SIZE];
+    const char *meta;
+    int code;
+    if ((code = rf_client_read_options("exclusive options", options->exclusive,
+                                       RF_EXCLUSIVE_OPTIONS_SIZE_MIN, &known, sizeof(known), err)) <
+            0 ||
+        (code = rf_watch_check_background(options->handover_watch, "handover_watch", options->group,
+                                          err)) < 0 ||
+        (code = rf_register_read_meta(options, buffer, &meta, err)) < 0 ||
+        (code = rf_meta_add_handover(meta, RF_REPLICAS_MAX, RF_HANDOVER_JOINING, buffer, &meta,
+                                     err)) < 0) {
+        return code;
+    }
+    return rf_exclusive_new(options, &known, &registration->exclusive, err);
+}
+
+static int check_exclusive(const struct regfast_registration *registration, const void *ret)
+{
+    const int code = check_handle(registration, NULL);
+    return code == 0 && (registration->exclusive == NULL || ret == NULL) ? -EINVAL : code;
+}
+
+int regfast_acquire(struct regfast_registration *registration, const void *key, size_t key_size,
+                    uint32_t timeout_ms, struct regfast_permit **ret_permit)
+{
+    if (key_size > REGFAST_KEY_SIZE_MAX || (key == NULL && key_size > 0)) {
+        return -EINVAL;
+    }
+    const int code = check_exclusive(registration, ret_permit);
+    return code < 0 ? code
+                    : rf_exclusive_acquire(registration->exclusive, key, key_size, timeout_ms,
+                                           ret_permit);
+}
+
+int regfast_receiver_new(struct regfast_registration *registration,
+                         struct regfast_receiver **ret_receiver)
+{
+    const int code = check_exclusive(registration, ret_receiver);
+    return code < 0 ? code : rf_exclusive_receiver_new(registration->exclusive, ret_receiver);
+}
+
+int regfast_exclusive_status(struct regfast_registration *registration,
+                             struct regfast_exclusive_status *ret_status)
+{
+    const int code = check_exclusive(registration, ret_status);
+    if (code < 0 || ret_status->size < RF_EXCLUSIVE_STATUS_SIZE_MIN) {
+        return code < 0 ? code : -EINVAL;
+    }
+    struct regfast_exclusive_status status;
+    rf_exclusive_get_status(registration->exclusive, &status);
+    status.size = ret_status->size;
+    memset(ret_status, 0, status.size);
+    memcpy(ret_status, &status, status.size < sizeof(status) ? status.size : sizeof(status));
+    return 0;
 }
 
 /* ---- registrations ---- */
@@ -264,6 +332,9 @@ static int registration_new(const struct regfast_register_options *options,
     if (code < 0) {
         return code;
     }
+    if (options->exclusive != NULL) {
+        return exclusive_new(registration, options, err);
+    }
     const struct rf_handover_member member = {registration, get_state, announce_next, take_weight};
     return rf_handover_new(options, member, &registration->handover, err);
 }
@@ -274,6 +345,7 @@ void regfast_registration_free(struct regfast_registration *registration)
         rf_reporter_free(registration->reporter);
         rf_slow_start_free(registration->slow_start);
         rf_handover_free(registration->handover);
+        rf_exclusive_free(registration->exclusive);
         rf_gossip_free(registration->gossip);
         rf_lease_renewer_free(registration->lease);
         (void)close(registration->state_fd);
@@ -340,7 +412,9 @@ int regfast_register(const struct regfast_register_options *options,
                    : rf_register_start_gossip(registration, &known, registries, state_set, &err);
         free(registries);
     }
-    if (code == 0 && registration->handover != NULL) {
+    if (code == 0 && registration->exclusive != NULL) {
+        code = rf_exclusive_start(registration->exclusive, registration->lease, &err);
+    } else if (code == 0 && registration->handover != NULL) {
         code = rf_handover_start(registration->handover, &err);
     } else if (code == 0 && known.slow_start_ms > 0) {
         const struct rf_slow_start_member member = {registration, is_ready, is_refused,
@@ -397,6 +471,11 @@ static int check_joined(struct regfast_registration *registration, struct rf_err
 static int check_started(struct regfast_registration *registration, struct rf_error *err)
 {
     int code = check_joined(registration, err);
+    if (code == -ETIMEDOUT && registration->exclusive != NULL) {
+        const int watch_code =
+            rf_handover_watch_refusal(rf_exclusive_watch(registration->exclusive), err);
+        return watch_code < 0 ? watch_code : code;
+    }
     if (code == 0 || (code == -ETIMEDOUT && registration->lease != NULL)) {
         const int ramp_code = rf_slow_start_status(registration->slow_start, err);
         code = ramp_code < 0 ? ramp_code : code;
@@ -436,7 +515,9 @@ int regfast_set_weight(struct regfast_registration *registration, uint32_t weigh
         return rf_client_report(code, &err, errbuf, errbuf_size);
     }
     code = check_open(registration, &err);
-    if (code == 0) {
+    if (code == 0 && registration->exclusive != NULL) {
+        rf_exclusive_set_weight(registration->exclusive, weight, false);
+    } else if (code == 0) {
         rf_handover_end_join(registration->handover);
         rf_slow_start_end(registration->slow_start, false);
         code = announce(registration, weight, &err);
@@ -452,7 +533,11 @@ int regfast_set_next_weight(struct regfast_registration *registration, int32_t n
                    ? rf_error_set(&err, -EINVAL, "next weight %d, allowed 0..%d, or -1 for none",
                                   next_weight, RF_REPLICAS_MAX)
                    : check_open(registration, &err);
-    if (code == 0) {
+    if (code == 0 && registration->exclusive != NULL) {
+        code =
+            rf_error_set(&err, -EINVAL,
+                         "an exclusive member announces its weights itself: call regfast_handover");
+    } else if (code == 0) {
         rf_handover_end_join(registration->handover);
         rf_slow_start_end(registration->slow_start, true);
         code = announce_next(registration, next_weight, &err);
@@ -469,6 +554,10 @@ int regfast_handover(struct regfast_registration *registration, uint32_t weight,
         return rf_client_report(code, &err, errbuf, errbuf_size);
     }
     code = check_open(registration, &err);
+    if (code == 0 && registration->exclusive != NULL) {
+        rf_exclusive_set_weight(registration->exclusive, weight, true);
+        return 0;
+    }
     if (code == 0 && registration->handover == NULL) {
         code = rf_error_set(&err, -EINVAL,
                             "handover is off: register with handover_send and handover_watch");
@@ -534,7 +623,8 @@ static int leave(struct regfast_registration *registration, uint32_t timeout_ms)
     rf_handover_stop(registration->handover);
     rf_reporter_stop(registration->reporter);
     if (registration->lease != NULL) {
-        const int code = rf_lease_renewer_leave(registration->lease, false, timeout_ms);
+        const bool has_lost_keys = rf_exclusive_stop(registration->exclusive);
+        const int code = rf_lease_renewer_leave(registration->lease, has_lost_keys, timeout_ms);
         rf_lease_renewer_free(registration->lease);
         registration->lease = NULL;
         state_changed(registration, REGFAST_REGISTRATION_LEFT);
@@ -587,6 +677,10 @@ int rf_registration_report_crash(struct regfast_registration *registration, uint
 static int drain_and_leave(struct regfast_registration *registration, uint32_t drain_ms,
                            uint32_t leave_timeout_ms)
 {
+    if (registration->exclusive != NULL) {
+        rf_exclusive_leave(registration->exclusive, drain_ms); /* it may hold keys in any state */
+        return leave(registration, leave_timeout_ms);
+    }
     const int status = check_joined(registration, NULL);
     if (status == -ESHUTDOWN || status == -EPERM || status == -EACCES || status == -EIDRM ||
         rf_is_refusal(status)) {

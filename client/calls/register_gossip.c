@@ -238,8 +238,8 @@ int rf_register_start_gossip(struct regfast_registration *registration,
     if (code == 0) {
         struct rf_gossip_status status;
         strcpy(registration->advertised_addr, registration->addr);
-        (void)rf_register_gossip_status(registration,
-                                        &status); /* on failure, a later call updates the address */
+        /* After a failure, a later call updates the address. */
+        (void)rf_register_gossip_status(registration, &status);
     }
     return code;
 }

@@ -19,6 +19,7 @@ struct regfast_registration {
     struct rf_gossip *gossip; /* one of these two; both are NULL once it has left */
     struct rf_lease_renewer *lease;
     struct rf_handover *handover;     /* NULL: off */
+    struct rf_exclusive *exclusive;   /* NULL: off */
     struct rf_slow_start *slow_start; /* NULL: off */
     struct rf_reporter *reporter;     /* NULL: it gossips */
     pid_t process;                    /* that has its threads */
@@ -31,8 +32,8 @@ struct regfast_registration {
     bool was_healthy;                           /* ever */
     char addr[RF_NAME_SIZE_MAX + 1];            /* as configured */
     char advertised_addr[RF_NAME_SIZE_MAX + 1]; /* as advertised, with the host filled in */
-    char values[RF_FIELDS_MAX]
-               [RF_NAME_SIZE_MAX + 1]; /* of the tags in rf_member_fields; "": unset */
+    /* Of the tags in rf_member_fields; "": unset. */
+    char values[RF_FIELDS_MAX][RF_NAME_SIZE_MAX + 1];
     char weight[RF_WEIGHT_TEXT_SIZE];
     const char *default_replicas; /* the tag `replicas` while `weight` is unset */
     bool has_weight;              /* in the options */

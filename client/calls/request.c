@@ -191,6 +191,8 @@ const char *regfast_strerror(int code)
         return "the list kept changing: retry";
     case REGFAST_EFORKED:
         return "the handle belongs to the parent process: create another one after the fork";
+    case REGFAST_EMISDIRECTED:
+        return "another member should serve the key: retry at its owner";
     default:
         return rf_strerror(code);
     }

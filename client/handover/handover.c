@@ -305,28 +305,6 @@ int regfast_transfer_includes(const struct regfast_transfer *transfer, const voi
 
 /* ---- for the registration ---- */
 
-static int check_options(const struct regfast_register_options *options, struct rf_error *err)
-{
-    const struct regfast_watch *watch = options->handover_watch;
-    if (options->handover_send == NULL || watch == NULL) {
-        return rf_error_set(err, -EINVAL, "%s is NULL: handover needs a callback and a watch",
-                            watch == NULL ? "handover_watch" : "handover_send");
-    }
-    if (rf_replica_is_inherited(watch->replica)) {
-        return rf_error_set(err, REGFAST_EFORKED,
-                            "handover_watch belongs to the parent process: create another one");
-    }
-    if (watch->client->lock == NULL) {
-        return rf_error_set(err, -EINVAL,
-                            "handover_watch: open its client with the option background");
-    }
-    if (options->group != NULL && strcmp(watch->group, options->group) != 0) {
-        return rf_error_set(err, -EINVAL, "handover_watch follows the group %s, expected %s",
-                            RF_QUOTED(watch->group), RF_QUOTED(options->group));
-    }
-    return 0;
-}
-
 int rf_handover_new(const struct regfast_register_options *options,
                     struct rf_handover_member member, struct rf_handover **ret_handover,
                     struct rf_error *err)
@@ -335,7 +313,12 @@ int rf_handover_new(const struct regfast_register_options *options,
     if (options->handover_send == NULL && options->handover_watch == NULL) {
         return 0;
     }
-    if (check_options(options, err) < 0) {
+    if (options->handover_send == NULL || options->handover_watch == NULL) {
+        return rf_error_set(err, -EINVAL, "%s is NULL: handover needs a callback and a watch",
+                            options->handover_watch == NULL ? "handover_watch" : "handover_send");
+    }
+    if (rf_watch_check_background(options->handover_watch, "handover_watch", options->group, err) <
+        0) {
         return -EINVAL;
     }
     struct rf_handover *handover = malloc(sizeof(*handover));
@@ -374,16 +357,26 @@ int rf_handover_start(struct rf_handover *handover, struct rf_error *err)
     return code < 0 ? rf_error_set(err, code, "no thread for handover: %s", rf_strerror(code)) : 0;
 }
 
+int rf_handover_watch_refusal(struct regfast_watch *watch, struct rf_error *err)
+{
+    struct regfast_watch_status status = {.size = sizeof(status)};
+    (void)regfast_watch_status(watch, &status); /* the arguments are valid */
+    if (status.error == 0) {
+        return 0;
+    }
+    char text[REGFAST_ERROR_SIZE] = "";
+    (void)regfast_watch_wait(watch, status.updates, BUSY_WAIT_MS, text, sizeof(text));
+    return rf_error_set(err, status.error, "handover needs to watch the group: %s", text);
+}
+
 int rf_handover_status(struct rf_handover *handover, struct rf_error *err)
 {
     (void)pthread_mutex_lock(&handover->mutex);
     const bool has_begun = !handover->is_joining || handover->join_weight != 0;
     (void)pthread_mutex_unlock(&handover->mutex);
-    const struct regfast_watch_status status = watch_status(handover);
-    if (status.error != 0) {
-        char text[REGFAST_ERROR_SIZE] = "";
-        (void)regfast_watch_wait(handover->watch, status.updates, BUSY_WAIT_MS, text, sizeof(text));
-        return rf_error_set(err, status.error, "handover needs to watch the group: %s", text);
+    const int code = rf_handover_watch_refusal(handover->watch, err);
+    if (code < 0) {
+        return code;
     }
     return has_begun ? 0
                      : rf_error_set(err, -ETIMEDOUT,

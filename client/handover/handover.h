@@ -30,6 +30,9 @@ struct rf_handover_member {
     int (*take_weight)(void *context, uint32_t weight);
 };
 
+/* Errors: the refusal of a watch, with its message. Returns 0 while there is none. */
+int rf_handover_watch_refusal(struct regfast_watch *watch, struct rf_error *err);
+
 /*
  * Validates the options for handover. The member must then start with weight 0.
  * Ownership: free *ret_handover with rf_handover_free. It is NULL if handover is off.

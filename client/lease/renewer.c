@@ -734,6 +734,40 @@ int rf_lease_renewer_set_next_weight(struct rf_lease_renewer *renewer, int32_t n
     return code;
 }
 
+void rf_lease_renewer_set_handover(struct rf_lease_renewer *renewer, int32_t weight,
+                                   int32_t next_weight, const char *status)
+{
+    struct rf_member *member = &renewer->request.lease.member;
+    const uint32_t number = weight < 0 ? 0 : (uint32_t)weight;
+    (void)pthread_mutex_lock(&lock);
+    if (renewer->awaits_weight || member->has_weight != (weight >= 0) || member->weight != number ||
+        rf_meta_next_weight(member->meta) != next_weight ||
+        !rf_slice_equal_text(rf_meta_handover_status(member->meta), status)) {
+        const int code = rf_meta_add_handover(renewer->meta, next_weight, status,
+                                              renewer->next_meta, &member->meta, NULL);
+        RF_ASSERT(code == 0);
+        renewer->awaits_weight = false;
+        member->has_weight = weight >= 0;
+        member->weight = number;
+        request_changed(renewer);
+    }
+    (void)pthread_mutex_unlock(&lock);
+}
+
+uint64_t rf_lease_renewer_instance(const struct rf_lease_renewer *renewer)
+{
+    return renewer->request.lease.member.instance;
+}
+
+bool rf_lease_renewer_is_secured(struct rf_lease_renewer *renewer)
+{
+    (void)pthread_mutex_lock(&lock);
+    const bool is_secured =
+        renewer->credentials.tls != NULL || renewer->credentials.token[0] != '\0';
+    (void)pthread_mutex_unlock(&lock);
+    return is_secured;
+}
+
 void rf_lease_renewer_set_health(struct rf_lease_renewer *renewer, bool is_unhealthy,
                                  enum rf_failure failure, const char *output)
 {

@@ -70,6 +70,18 @@ bool rf_lease_renewer_set_load(struct rf_lease_renewer *renewer, uint64_t load,
 RF_NODISCARD int rf_lease_renewer_set_next_weight(struct rf_lease_renewer *renewer,
                                                   int32_t next_weight, struct rf_error *err);
 
+/*
+ * For an exclusive member: sets the weight (-1: the default), the next weight and the value of
+ * RF_HANDOVER_KEY in one change. The metadata must have room for them.
+ */
+void rf_lease_renewer_set_handover(struct rf_lease_renewer *renewer, int32_t weight,
+                                   int32_t next_weight, const char *status);
+
+uint64_t rf_lease_renewer_instance(const struct rf_lease_renewer *renewer);
+
+/* Whether it has a token, or uses TLS. */
+bool rf_lease_renewer_is_secured(struct rf_lease_renewer *renewer);
+
 /* Deletes the instance, as crashed or as stopped. Only rf_lease_renewer_free may follow.
  * Errors: no registry has stored the DELETE: -ETIMEDOUT, -EHOSTUNREACH, a refusal. */
 RF_NODISCARD int rf_lease_renewer_leave(struct rf_lease_renewer *renewer, bool has_crashed,

@@ -24,6 +24,7 @@ enum {
     REGFAST_EQUEUEFULL = -5101,       /* too many requests are submitted and not yet collected */
     REGFAST_ERETRY = -5102,           /* a list kept changing while it was read */
     REGFAST_EFORKED = -5103,          /* the handle belongs to the parent of this process */
+    REGFAST_EMISDIRECTED = -5104,     /* another member should serve the key */
 };
 
 /* Describes a code in a few words.

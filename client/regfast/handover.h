@@ -52,7 +52,8 @@ REGFAST_API void regfast_handover_received(struct regfast_registration *registra
 
 /*
  * Changes the weight with a handover: announces `weight`, waits for the transfers in both
- * directions, and then sets it. It blocks for at most `handover_timeout_ms`.
+ * directions, and then sets it. It blocks for at most `handover_timeout_ms`. An exclusive member
+ * waits only for its first copies, if it has that option, and returns 0.
  * Returns the number of transfers that were incomplete when the time was up, normally 0.
  * Errors: -EINVAL handover is off; and those of regfast_set_weight.
  */
@@ -63,9 +64,9 @@ REGFAST_API int regfast_handover(struct regfast_registration *registration, uint
  * Only announces a weight, 0..65535, for a program that takes the steps itself. -1 withdraws the
  * announcement, and so does regfast_set_weight. Both functions end a join that is still waiting for
  * transfers.
- * Errors: -EINVAL the weight is out of range, or the metadata has no room for it; REGFAST_ELIMIT
- * the gossip tags have no room; -EPERM a Go registry is in the cluster; -ESHUTDOWN it has left;
- * -ETIMEDOUT the gossip thread did not respond.
+ * Errors: -EINVAL the weight is out of range, the metadata has no room for it, or the member is
+ * exclusive; REGFAST_ELIMIT the gossip tags have no room; -EPERM a Go registry is in the cluster;
+ * -ESHUTDOWN it has left; -ETIMEDOUT the gossip thread did not respond.
  */
 REGFAST_API int regfast_set_next_weight(struct regfast_registration *registration,
                                         int32_t next_weight, char *errbuf, size_t errbuf_size);

@@ -7,6 +7,7 @@
 
 struct regfast_registration;
 struct regfast_transfer;
+struct regfast_exclusive_options;
 
 /* The state of a registration. */
 enum regfast_registration_state {
@@ -92,8 +93,8 @@ struct regfast_register_options {
      * receiver has it. NULL: no handover */
     int (*handover_send)(void *context, const struct regfast_transfer *transfer);
     void *handover_context; /* the `context` of `handover_send` */
-    /* For handover: a watch of `group` on a `background` client. Close it after the registration
-     * is freed */
+    /* For either handover: a watch of `group` on a `background` client. Close it after the
+     * registration is freed */
     struct regfast_watch *handover_watch;
     uint32_t handover_timeout_ms; /* time limit of one handover; 0: 10000 */
     /* Turns on slow start: the time in which the weight rises from a tenth to its full value, at
@@ -113,6 +114,10 @@ struct regfast_register_options {
     /* How often the load is measured, 10..3600000. All times of rebalancing are multiples of it, so
      * a test can shorten them. 0: 10000 */
     uint32_t load_interval_ms;
+    /* Turns on the exclusive handover: see regfast_acquire. It needs `lease` and `handover_watch`,
+     * and excludes `handover_send`, slow start and the metadata key exclusive-handover. NULL: off
+     */
+    const struct regfast_exclusive_options *exclusive;
 };
 
 /*

@@ -32,11 +32,12 @@ struct rf_replica {
     struct rf_member_table *table; /* the received state; NULL: needs a snapshot */
     uint64_t instance;             /* of the last complete update; 0: the next must be a snapshot */
     uint64_t version;
-    bool is_disconnected; /* no usable connection: pages are rejected */
-    bool is_updating;     /* an update is partly received */
-    bool is_snapshot;     /* that update is a snapshot */
-    bool has_skipped;     /* a stale page was not applied, so the next deltas have no base */
-    bool is_deferred;     /* complete deltas are waiting for rf_replica_flush */
+    bool is_disconnected;       /* no usable connection: pages are rejected */
+    bool is_updating;           /* an update is partly received */
+    bool is_snapshot;           /* that update is a snapshot */
+    atomic_bool has_met_unsure; /* see rf_replica_has_met_unsure */
+    bool has_skipped;           /* a stale page was not applied, so the next deltas have no base */
+    bool is_deferred;           /* complete deltas are waiting for rf_replica_flush */
     uint64_t updating_instance;
     bool is_current;              /* an update was accepted on this connection */
     enum rf_cluster_state state;  /* of the registry, for the pages that follow */

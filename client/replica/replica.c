@@ -600,6 +600,11 @@ void rf_replica_set_state(struct rf_replica *replica, enum rf_cluster_state stat
     }
 }
 
+bool rf_replica_has_met_unsure(const struct rf_replica *replica)
+{
+    return atomic_load(&replica->has_met_unsure);
+}
+
 int rf_replica_stale_page(struct rf_replica *replica, const struct rf_wire_watch_reply *page,
                           uint64_t now_ns, struct rf_error *err)
 {
@@ -611,6 +616,7 @@ int rf_replica_stale_page(struct rf_replica *replica, const struct rf_wire_watch
         code = rf_replica_page(replica, page, now_ns, err);
     } else {
         replica->has_skipped = true;
+        atomic_store(&replica->has_met_unsure, true);
     }
     if (code >= 0) {
         mark_stale(replica);

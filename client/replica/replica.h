@@ -97,6 +97,10 @@ RF_NODISCARD int rf_replica_stale_page(struct rf_replica *replica,
                                        const struct rf_wire_watch_reply *page, uint64_t now_ns,
                                        struct rf_error *err);
 
+/* Without a copy: whether a registry has answered that it does not know the group yet, as in its
+ * first 30 seconds. Threads: any. */
+bool rf_replica_has_met_unsure(const struct rf_replica *replica);
+
 /* False if `page` continues one that rf_replica_stale_page has skipped. Watch again then. */
 bool rf_replica_can_apply(const struct rf_replica *replica, const struct rf_wire_watch_reply *page);
 

@@ -473,6 +473,14 @@ uint16_t rf_ring_next_member(const struct rf_ring *ring, uint64_t position)
     return point_at(ring, position + 1).slot;
 }
 
+uint64_t rf_ring_arc_end(const struct rf_ring *ring, uint64_t position)
+{
+    struct rf_ring_point point = point_at(ring, position);
+    uint64_t end = point.hash < position ? UINT64_MAX : point.hash;
+    cut_at_pin(ring, position, &end, &point.slot);
+    return end;
+}
+
 /*
  * Finds the owner's point that is stored at `stored`: the point at that position, or the last one
  * before it (see rf_ring_takes_nearest).

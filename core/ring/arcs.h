@@ -69,6 +69,10 @@ bool rf_ring_each_lost(const struct rf_ring *before, uint16_t slot, const struct
 uint64_t rf_ring_previous_point(const struct rf_ring *ring, uint64_t position);
 uint16_t rf_ring_next_member(const struct rf_ring *ring, uint64_t position);
 
+/* The end of the arc or the pin that has `position`, or UINT64_MAX. Up to it, the owner is the
+ * same. */
+uint64_t rf_ring_arc_end(const struct rf_ring *ring, uint64_t position);
+
 /* The location of a hash in a ring. */
 struct rf_ring_location {
     uint64_t point;  /* position of the point that owns the hash */

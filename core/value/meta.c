@@ -157,6 +157,16 @@ bool rf_meta_next(const char **at, struct rf_meta_pair *ret_pair)
     return true;
 }
 
+struct rf_slice rf_meta_handover_status(const char *meta)
+{
+    for (struct rf_meta_pair pair; rf_meta_next(&meta, &pair);) {
+        if (rf_slice_equal_text(pair.key, RF_HANDOVER_KEY)) {
+            return pair.value;
+        }
+    }
+    return (struct rf_slice){0};
+}
+
 const char *rf_meta_zone(const char *meta, char zone[RF_ZONE_SIZE])
 {
     zone[0] = '\0';
@@ -220,12 +230,13 @@ uint32_t rf_meta_slow_start_percent(const char *meta)
     return percent > 0 && percent < 100 ? (uint32_t)percent : 100;
 }
 
-int rf_meta_add_next_weight(const char *meta, int32_t next_weight, char buffer[RF_META_TEXT_SIZE],
-                            const char **ret_meta, struct rf_error *err)
+int rf_meta_add_handover(const char *meta, int32_t next_weight, const char *status,
+                         char buffer[RF_META_TEXT_SIZE], const char **ret_meta,
+                         struct rf_error *err)
 {
     char copy[RF_META_TEXT_SIZE];
     char number[sizeof("-2147483648")];
-    struct rf_meta_pair pairs[RF_META_PAIRS_MAX + 1]; /* rf_meta_build refuses the last */
+    struct rf_meta_pair pairs[RF_META_PAIRS_MAX + 2]; /* rf_meta_build refuses the last two */
     size_t count = 0;
     (void)snprintf(copy, sizeof(copy), "%s", meta != NULL ? meta : "");
     for (const char *at = copy; rf_meta_next(&at, &pairs[count]); count++) {
@@ -238,8 +249,21 @@ int rf_meta_add_next_weight(const char *meta, int32_t next_weight, char buffer[R
         pairs[count++] =
             (struct rf_meta_pair){rf_slice_text(RF_NEXT_WEIGHT_KEY), rf_slice_text(number)};
     }
+    if (status != NULL) {
+        pairs[count++] =
+            (struct rf_meta_pair){rf_slice_text(RF_HANDOVER_KEY), rf_slice_text(status)};
+    }
     const int code = rf_meta_build(pairs, count, buffer, ret_meta, err);
-    return code < 0 ? rf_error_prefix(err, code, "with the next weight") : 0;
+    return code < 0 ? rf_error_prefix(err, code,
+                                      status != NULL ? "with the exclusive handover"
+                                                     : "with the next weight")
+                    : 0;
+}
+
+int rf_meta_add_next_weight(const char *meta, int32_t next_weight, char buffer[RF_META_TEXT_SIZE],
+                            const char **ret_meta, struct rf_error *err)
+{
+    return rf_meta_add_handover(meta, next_weight, NULL, buffer, ret_meta, err);
 }
 
 int rf_meta_check(const char *meta, struct rf_error *err)

@@ -18,10 +18,16 @@
 #define RF_NEXT_WEIGHT_KEY "next-weight"
 #define RF_SLOW_START_KEY "slow-start-percent"
 #define RF_ZONE_KEY "zone"
+/* Marks an exclusive member. Its value is one of these two words, or a share of the group's keys.
+ */
+#define RF_HANDOVER_KEY "exclusive-handover"
+#define RF_HANDOVER_JOINING "joining"
+#define RF_HANDOVER_EMPTY "empty"
 
 enum {
     RF_NO_NEXT_WEIGHT = -1,
-    RF_META_BYTES_MAX = 4096, /* bytes of all keys and values */
+    RF_HANDOVER_STATUS_SIZE = sizeof(RF_HANDOVER_JOINING), /* the longest value, with its NUL */
+    RF_META_BYTES_MAX = 4096,                              /* bytes of all keys and values */
     RF_META_PAIRS_MAX = 256,
     RF_ZONE_SIZE = 256, /* of a zone's name and NUL: one length byte on the wire */
     RF_META_TEXT_SIZE = RF_META_BYTES_MAX + 2 * RF_META_PAIRS_MAX + 1, /* of the string and NUL */
@@ -73,6 +79,9 @@ void rf_meta_split(const char *meta, struct rf_meta_strings *ret_strings);
 /* Copies the zone of valid metadata, or "" if it has none. Returns `zone`. */
 const char *rf_meta_zone(const char *meta, char zone[RF_ZONE_SIZE]);
 
+/* The value of RF_HANDOVER_KEY in valid metadata. It is absent unless the member is exclusive. */
+struct rf_slice rf_meta_handover_status(const char *meta);
+
 /* Validates the name of a zone, which may be empty. Errors: -EINVAL. */
 RF_NODISCARD int rf_zone_check(struct rf_slice zone, struct rf_error *err);
 
@@ -90,5 +99,10 @@ uint32_t rf_meta_slow_start_percent(const char *meta);
 RF_NODISCARD int rf_meta_add_next_weight(const char *meta, int32_t next_weight,
                                          char buffer[RF_META_TEXT_SIZE], const char **ret_meta,
                                          struct rf_error *err);
+
+/* The same, and adds `status` under RF_HANDOVER_KEY unless it is NULL. */
+RF_NODISCARD int rf_meta_add_handover(const char *meta, int32_t next_weight, const char *status,
+                                      char buffer[RF_META_TEXT_SIZE], const char **ret_meta,
+                                      struct rf_error *err);
 
 #endif

@@ -26,8 +26,9 @@ from ._asgi import ASGIMiddleware
 from ._async_client import AsyncClient
 from ._changes import Change
 from ._client import Client, watch
+from ._exclusive import Exclusive, ExclusiveStatus, Keys, Permit, Receiver
 from ._handover import Transfer
-from ._library import DeniedError, Error, ForkedError, NotFoundError, RefusedError, TLSError
+from ._library import DeniedError, Error, ForkedError, MisdirectedError, NotFoundError, RefusedError, TLSError
 from ._library import UnauthenticatedError, UnavailableError, version
 from ._register import Registration, RegistrationState, register
 from ._tracker import Move, Moves, Tracker
@@ -44,20 +45,26 @@ __all__ = [
     "ClusterState",
     "DeniedError",
     "Error",
+    "Exclusive",
+    "ExclusiveStatus",
     "Failure",
     "ForkedError",
     "Group",
     "GroupList",
     "Health",
+    "Keys",
     "Member",
     "MemberList",
     "MemberState",
+    "MisdirectedError",
     "Move",
     "Moves",
     "NotFoundError",
     "Owner",
     "Ownership",
+    "Permit",
     "Reason",
+    "Receiver",
     "RefusedError",
     "Registration",
     "RegistrationState",

@@ -1,10 +1,12 @@
 # SPDX-License-Identifier: MIT
 """ASGI middleware that refuses the keys of other members."""
 
+import asyncio
 from collections.abc import Awaitable, Callable, MutableMapping
 from typing import Any, Literal
 
-from ._library import Error
+from ._exclusive import PATH, Exclusive, Permit
+from ._library import Error, MisdirectedError
 from ._load import Meter, meters
 from ._values import Member, WatchState
 from ._watch import Watch
@@ -20,6 +22,9 @@ TEXTS = {
     MISDIRECTED: b"regfast: this member does not own the key; retry at its owner\n",
     UNAVAILABLE: b"regfast: this member cannot find the owner of the key; it has no copy of its group\n",
 }
+NOT_ARRIVED = b"regfast: the state of the key has not arrived at this member; see its log\n"
+CANCELED = b"regfast: the request was canceled because its key has moved\n"
+SERVICE_RESTART = 1012  # the code with which a WebSocket is closed
 
 
 class ASGIMiddleware:
@@ -38,6 +43,11 @@ class ASGIMiddleware:
     `accept` is for clients that use `match_with`. With "zone" the member also serves the keys that
     it owns within its zone. With "spread" it serves all keys while it is in the ring.
 
+    With `exclusive` in place of `watch`, `id` and `accept`, a request passes only if the member holds
+    its key, and waits while the key is on its way. The middleware then also receives the transfers.
+    When a key is to move, the task of a WebSocket is canceled at once, and that of another request
+    after a tenth of `handover_timeout`. A handler in a thread cannot be canceled, so keep it short.
+
     If this process has registered the member by lease, each request with a key that passes counts
     toward its load: see Registration.served. `cost` gets the scope, and returns the request's cost
     instead of 1. With 0 the application can report it later.
@@ -47,29 +57,58 @@ class ASGIMiddleware:
         self,
         app: Application,
         *,
-        watch: Watch,
-        id: str,
+        watch: Watch | None = None,
+        id: str | None = None,
         key: Callable[[Message], bytes | str | None],
         accept: Literal["zone", "spread"] | None = None,
         cost: Callable[[Message], int] | None = None,
+        exclusive: Exclusive | None = None,
     ) -> None:
+        if (watch is None or id is None) if exclusive is None else (watch, id, accept) != (None, None, None):
+            raise TypeError("expected either `watch` and `id`, or `exclusive` without them and `accept`")
         if accept not in (None, "zone", "spread"):
             raise ValueError(f"accept {accept!r}: expected 'zone', 'spread' or None")
         if not callable(key):
             raise TypeError(f"key {key!r}: expected a function that takes the ASGI scope")
-        self._app, self._watch, self._id, self._key, self._accept = app, watch, id, key, accept
+        self._app, self._key, self._accept, self._exclusive = app, key, accept, exclusive
+        if watch is not None and id is not None:
+            self._watch, self._id = watch, id
         self._cost = cost
         self._self: tuple[int, Member | None] = (0, None)  # with the watch's count of updates
 
     async def __call__(self, scope: Message, receive: Receive, send: Send) -> None:
+        if self._exclusive is not None and scope["type"] == "http" and scope["path"] == PATH:
+            await receive_message(self._exclusive, scope, receive, send)
+            return
         key = self._key(scope) if scope["type"] in ("http", "websocket") else None
+        if key and self._exclusive is not None:
+            await self._serve_exclusively(self._exclusive, key, scope, receive, send)
+            return
         status = self._refusal(key) if key else None
         if status is None:
             if key:
                 self._count(meters.get((self._watch.group, self._id)), key, scope)
             await self._app(scope, receive, send)
         else:
-            await refuse(scope, send, status)
+            await respond(scope, send, status, TEXTS[status])
+
+    async def _serve_exclusively(
+        self, exclusive: Exclusive, key: bytes | str, scope: Message, receive: Receive, send: Send
+    ) -> None:
+        permit = exclusive.acquire(key)
+        try:
+            await permit.__aenter__()
+        except MisdirectedError:
+            await respond(scope, send, MISDIRECTED, TEXTS[MISDIRECTED])
+        except Error:
+            await respond(scope, send, UNAVAILABLE, NOT_ARRIVED)
+        else:
+            try:
+                self._count(exclusive._meter, key, scope)
+                grace = 0 if scope["type"] == "websocket" else exclusive._limit / 10
+                await run_until_stopped(self._app, permit, grace, scope, receive, send)
+            finally:
+                await permit.__aexit__()
 
     def _count(self, meter: Meter | None, key: bytes | str, scope: Message) -> None:
         if meter is not None:
@@ -98,14 +137,59 @@ class ASGIMiddleware:
         return self._self[1]
 
 
-async def refuse(scope: Message, send: Send, status: int) -> None:
+async def run_until_stopped(
+    app: Application, permit: Permit, grace: float, scope: Message, receive: Receive, send: Send
+) -> None:
+    """Runs `app`, and cancels it `grace` seconds after its key has stopped."""
+    loop, limit = asyncio.get_running_loop(), asyncio.timeout(None)
+    has_responded = False
+
+    def check() -> None:
+        if permit._on_change is not None and limit.when() is None and permit.is_stopped:
+            limit.reschedule(loop.time() + grace)
+
+    async def note_and_send(message: Message) -> None:
+        nonlocal has_responded
+        has_responded = True
+        await send(message)
+
+    try:
+        async with limit:
+            permit._on_change = lambda: loop.call_soon_threadsafe(check)
+            try:
+                check()
+                await app(scope, receive, note_and_send)
+            finally:
+                permit._on_change = None
+    except TimeoutError:
+        if not limit.expired():
+            raise
+        if not has_responded:  # not 421, because the request may have had effects
+            await respond(scope, send, UNAVAILABLE, CANCELED)
+        elif scope["type"] == "websocket":
+            await send({"type": "websocket.close", "code": SERVICE_RESTART})
+
+
+async def receive_message(exclusive: Exclusive, scope: Message, receive: Receive, send: Send) -> None:
+    """The receiver calls the application and takes a lock, so it runs outside the event loop."""
+    receiver = exclusive.receiver()
+    try:
+        while (event := await receive())["type"] == "http.request":
+            if not await asyncio.to_thread(receiver.write, event.get("body", b"")) or not event.get("more_body"):
+                break
+    finally:
+        status, body = await asyncio.to_thread(receiver.finish)
+    await respond(scope, send, status, body)
+
+
+async def respond(scope: Message, send: Send, status: int, body: bytes) -> None:
     is_websocket = scope["type"] == "websocket"
     if is_websocket and "websocket.http.response" not in (scope.get("extensions") or {}):
         await send({"type": "websocket.close"})  # the server then answers 403
         return
     prefix = "websocket.http.response" if is_websocket else "http.response"
-    headers = [(b"content-type", b"text/plain"), (b"cache-control", b"no-store")]
+    headers = [(b"content-type", b"text/plain"), (b"cache-control", b"no-store"), (b"content-length", b"%d" % len(body))]
     if status == MISDIRECTED:
         headers.append((b"regfast-misdirected", b"1"))
     await send({"type": f"{prefix}.start", "status": status, "headers": headers})
-    await send({"type": f"{prefix}.body", "body": TEXTS[status]})
+    await send({"type": f"{prefix}.body", "body": body})

@@ -27,6 +27,7 @@ ENOTREADY = -5100
 EQUEUEFULL = -5101
 ERETRY = -5102
 EFORKED = -5103
+EMISDIRECTED = -5104
 INFO_TEXT = 0
 INFO_U64 = 1
 
@@ -190,6 +191,50 @@ HandoverSend = ctypes.CFUNCTYPE(c_int, c_void_p, POINTER(CTransfer))
 OnState = ctypes.CFUNCTYPE(None, c_void_p, c_int)
 
 
+class CMessage(Structure):
+    _fields_ = [("id", c_char_p), ("addr", c_char_p), ("timeout_ms", c_uint32), ("reply", c_char * ERROR_SIZE)]
+
+
+class CExclusiveStatus(Structure):
+    _fields_ = [
+        ("size", c_size_t),
+        ("held_share", ctypes.c_double),
+        ("pending_share", ctypes.c_double),
+        ("transfers_sent", c_uint64),
+        ("transfers_received", c_uint64),
+        ("transfers_failed", c_uint64),
+        ("messages_failed", c_uint64),
+        ("resets", c_uint64),
+    ]
+
+
+Pack = ctypes.CFUNCTYPE(c_int, c_void_p, c_void_p, POINTER(CMessage))
+Install = ctypes.CFUNCTYPE(c_int, c_void_p, c_void_p, c_size_t, c_void_p, c_size_t)
+Drop = ctypes.CFUNCTYPE(None, c_void_p, c_void_p)
+Reset = ctypes.CFUNCTYPE(None, c_void_p, c_void_p, c_char_p)
+Send = ctypes.CFUNCTYPE(None, c_void_p, POINTER(CMessage))
+OnChange = ctypes.CFUNCTYPE(None, c_void_p)
+Log = ctypes.CFUNCTYPE(None, c_void_p, c_char_p)
+Write = ctypes.CFUNCTYPE(c_int, c_void_p, c_void_p, c_size_t)
+
+
+class ExclusiveOptions(Structure):
+    _fields_ = [
+        ("size", c_size_t),
+        ("context", c_void_p),
+        ("pack", Pack),
+        ("install", Install),
+        ("drop", Drop),
+        ("reset", Reset),
+        ("send", Send),
+        ("on_change", OnChange),
+        ("log", Log),
+        ("secret", c_char_p),
+        ("other_secret", c_char_p),
+        ("first_copy", c_uint64),
+    ]
+
+
 class GossipOptions(Structure):
     _fields_ = [
         ("size", c_size_t),
@@ -241,6 +286,7 @@ class RegisterOptions(Structure):
         ("rebalance_watch", c_void_p),
         ("rebalance_hold_ms", c_uint32),
         ("load_interval_ms", c_uint32),
+        ("exclusive", POINTER(ExclusiveOptions)),
     ]
 
 
@@ -261,6 +307,9 @@ STRUCTS: dict[str, type[Structure]] = {
     "regfast_info_list": CInfoList,
     "regfast_watch_status": CWatchStatus,
     "regfast_transfer": CTransfer,
+    "regfast_message": CMessage,
+    "regfast_exclusive_status": CExclusiveStatus,
+    "regfast_exclusive_options": ExclusiveOptions,
     "regfast_gossip_options": GossipOptions,
     "regfast_lease_options": LeaseOptions,
     "regfast_register_options": RegisterOptions,
@@ -333,6 +382,17 @@ FUNCTIONS: dict[str, tuple[Any, list[Any]]] = {
     "regfast_handover_received": (None, [c_void_p, c_char_p]),
     "regfast_transfer_includes": (c_int, [POINTER(CTransfer), c_char_p, c_size_t]),
     "regfast_served": (c_int, [c_void_p, c_char_p, c_size_t, c_uint32]),
+    "regfast_keys_include": (c_int, [c_void_p, c_char_p, c_size_t]),
+    "regfast_keys_share": (ctypes.c_double, [c_void_p]),
+    "regfast_acquire": (c_int, [c_void_p, c_char_p, c_size_t, c_uint32, POINTER(c_void_p)]),
+    "regfast_permit_is_stopped": (c_int, [c_void_p]),
+    "regfast_release": (None, [c_void_p]),
+    "regfast_exclusive_status": (c_int, [c_void_p, POINTER(CExclusiveStatus)]),
+    "regfast_message_write": (c_int, [POINTER(CMessage), Write, c_void_p]),
+    "regfast_message_add": (c_int, [POINTER(CMessage), c_char_p, c_size_t, c_char_p, c_size_t]),
+    "regfast_receiver_new": (c_int, [c_void_p, POINTER(c_void_p)]),
+    "regfast_receiver_write": (c_int, [c_void_p, c_char_p, c_size_t]),
+    "regfast_receiver_finish": (c_int, [c_void_p, POINTER(c_char_p)]),
     "regfast_set_healthy": (c_int, [c_void_p, c_int, *ERRBUF]),
     "regfast_set_unhealthy": (c_int, [c_void_p, c_char_p, *ERRBUF]),
     "regfast_leave": (c_int, [c_void_p, c_uint32, *ERRBUF]),
@@ -369,6 +429,7 @@ declare(local, "regfast_local_")
 declare(local, "regfast_moves_")
 declare(local, "regfast_transfer_")
 declare(local, "regfast_served")
+declare(local, "regfast_keys_")
 # Without `argtypes`, whose conversions cost more than the lookup. The caller passes exact types.
 unchecked_local_match = local["regfast_local_match"]
 unchecked_local_match_with = local["regfast_local_match_with"]
@@ -420,6 +481,10 @@ class ForkedError(Error):
     """A forked child has used a registration or a tracker of its parent."""
 
 
+class MisdirectedError(Error):
+    """Another member should serve the key. Refuse the request, so that its client retries."""
+
+
 REFUSALS = {EUNAUTHENTICATED: UnauthenticatedError, EDENIED: DeniedError, ETLS: TLSError}
 NAMES = {
     EMALFORMED: "REGFAST_EMALFORMED",
@@ -435,6 +500,7 @@ NAMES = {
     EQUEUEFULL: "REGFAST_EQUEUEFULL",
     ERETRY: "REGFAST_ERETRY",
     EFORKED: "REGFAST_EFORKED",
+    EMISDIRECTED: "REGFAST_EMISDIRECTED",
 }
 
 
@@ -443,6 +509,8 @@ def error_of(code: int, text: str) -> Error:
         return NotFoundError(code, text)
     if code == EFORKED:
         return ForkedError(code, text)
+    if code == EMISDIRECTED:
+        return MisdirectedError(code, text)
     if code in (EUNAVAILABLE, -errno.ETIMEDOUT, -errno.EHOSTUNREACH):
         return UnavailableError(code, text)
     return REFUSALS.get(code, Error)(code, text)

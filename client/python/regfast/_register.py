@@ -17,6 +17,7 @@ from typing import Self
 
 from . import _library
 from ._client import Client, milliseconds
+from ._exclusive import Exclusive
 from ._guard import ClosedError, Guard, T
 from ._handover import NEEDS_LOOP, Sender, Transfer
 from ._library import FilePath, Registries, bytes_of, call, error_of, lib, registries_of
@@ -78,8 +79,9 @@ class Registration:
         drain: float,
         timeout: float,
         meter: Meter | None = None,
+        exclusive: Exclusive | None = None,
     ) -> None:
-        self._meter = meter
+        self._meter, self._exclusive = meter, exclusive
         self._handle = ctypes.c_void_p()
         self._process = os.getpid()
         self._guard = Guard("the registration", is_exclusive=True)
@@ -102,6 +104,8 @@ class Registration:
             self._unfreed = self._handle.value
             if meter is not None:
                 meter.start(self._unfreed)
+            if exclusive is not None:
+                exclusive._start(self._unfreed, meter)
         except BaseException:
             self._end(0, 0)  # a traceback would keep it registered
             raise
@@ -151,6 +155,8 @@ class Registration:
         self._guard.close(lambda: self._end(0, 0))
 
     def _is_in_callback(self) -> bool:
+        if self._exclusive is not None and self._exclusive._is_in_callback():
+            return True
         return threading.get_ident() in (caller.thread for caller in (self._reporter, self._sender) if caller)
 
     def _close(self, drain: float, timeout: float = LEAVE_TIMEOUT_S) -> None:
@@ -168,6 +174,8 @@ class Registration:
     def _check_may_block(self) -> None:
         if self._sender is not None:
             self._sender.check_may_block()
+        if self._exclusive is not None and running_loop() is not None:
+            raise RuntimeError("this would block the event loop during transfers: use `async with` or asyncio.to_thread")
 
     def _run(self, function: Callable[..., T], *arguments: object) -> T:
         self._check_process()
@@ -270,7 +278,7 @@ class Registration:
         try:
             if self._handle:
                 self._unfreed, self._handle.value = self._handle.value, None  # no call, and so no exception
-                if drain_ms > 0 or (self._sender is not None and timeout_ms > 0):
+                if drain_ms > 0 or ((self._sender or self._exclusive) is not None and timeout_ms > 0):
                     call("regfast_drain_and_leave", self._unfreed, drain_ms, timeout_ms)
                 else:
                     call("regfast_leave", self._unfreed, timeout_ms)
@@ -285,7 +293,11 @@ class Registration:
         handle, self._unfreed = self._unfreed, None
         if self._meter is not None:
             self._meter.stop()
+        if self._exclusive is not None and self._process == os.getpid():
+            self._exclusive._stop()
         lib.regfast_registration_free(handle)
+        if self._exclusive is not None:
+            self._exclusive._close()
         if self._meter is not None:
             self._meter.close()
         if self._sender is not None:
@@ -327,6 +339,7 @@ def register(
     rebalance: bool = False,
     rebalance_hold: float | None = None,
     load_interval: float | None = None,
+    exclusive: Exclusive | None = None,
 ) -> Registration:
     """Makes this process a member of the group, usually for a `with` or `async with` block:
 
@@ -363,9 +376,16 @@ def register(
     `async def` in the event loop that calls `register`. It sends the entries and an end mark, on
     which the receiver calls `handover_received`. If it raises an exception, that is logged, and it
     is called again. It must not use this registration.
+
+    `exclusive` turns on the exclusive handover instead, which loses no write. It needs `lease`, and
+    its time limit is `handover_timeout`.
     """
-    if handover is None and handover_timeout is not None:
-        raise ValueError("handover_timeout needs handover")
+    if handover is None and exclusive is None and handover_timeout is not None:
+        raise ValueError("handover_timeout needs handover or exclusive")
+    if exclusive is not None and not isinstance(exclusive, Exclusive):
+        raise TypeError(f"exclusive {exclusive!r}: expected a regfast.Exclusive")
+    if exclusive is not None and (not lease or handover is not None):
+        raise ValueError("exclusive needs lease=True, and excludes handover")
     if handover is not None and not callable(handover):
         raise TypeError(f"handover {handover!r}: expected a function that takes a Transfer")
     if inspect.iscoroutinefunction(handover) and running_loop() is None:
@@ -441,9 +461,11 @@ def register(
     sender = None
     if handover is not None:
         sender = Sender(handover, connect(), group)
+    if exclusive is not None:
+        exclusive._attach(options, connect())
     meter = Meter(group, id, connect if rebalance else None) if lease else None
     reporter = StateReporter(id, on_state) if lease or on_state is not None else None
-    return Registration(options, reporter, sender, drain, math.inf if timeout is None else timeout, meter)
+    return Registration(options, reporter, sender, drain, math.inf if timeout is None else timeout, meter, exclusive)
 
 
 def checked(weight: int) -> int:

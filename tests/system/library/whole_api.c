@@ -274,6 +274,83 @@ static void check_fork_without_thread(const char *registry, struct regfast_regis
     close_watch();
 }
 
+static int pack_nothing(void *context, const struct regfast_keys *set,
+                        struct regfast_message *message)
+{
+    (void)context;
+    return set != NULL && message->timeout_ms > 0 ? 0 : -EINVAL;
+}
+
+static int install_nothing(void *context, const void *key, size_t key_size, const void *value,
+                           size_t value_size)
+{
+    return context == key || key_size + value_size == 0 || value == NULL ? -EINVAL : 0;
+}
+
+static void drop_nothing(void *context, const struct regfast_keys *set)
+{
+    (void)context;
+    CHECK(regfast_keys_share(set) > 0);
+}
+
+static int pass_on(void *receiver, const void *data, size_t size)
+{
+    return regfast_receiver_write(receiver, data, size);
+}
+
+/* `context` has the registrations of the members "x" and "y". */
+static void deliver(void *context, struct regfast_message *message)
+{
+    _Atomic(struct regfast_registration *) *members = context;
+    struct regfast_receiver *receiver;
+    const char *reply = "";
+    if (regfast_receiver_new(members[message->id[0] - 'x'], &receiver) == 0) {
+        (void)regfast_message_write(message, pass_on, receiver);
+        CHECK(regfast_receiver_finish(receiver, &reply) >= 200);
+    }
+    strcpy(message->reply, reply);
+}
+
+static void check_exclusive(const char *registry)
+{
+    static _Atomic(struct regfast_registration *) members[2];
+    struct regfast_exclusive_options *exclusive = NEW(regfast_exclusive_options, 1);
+    *exclusive = (struct regfast_exclusive_options){.size = sizeof(*exclusive),
+                                                    .context = (void *)members,
+                                                    .pack = pack_nothing,
+                                                    .install = install_nothing,
+                                                    .drop = drop_nothing,
+                                                    .send = deliver};
+    const struct regfast_lease_options lease = {.size = sizeof(lease)};
+    struct regfast_register_options options = {.size = sizeof(options),
+                                               .group = "state",
+                                               .addr = "10.0.0.1:80",
+                                               .registries = registry,
+                                               .lease = &lease,
+                                               .exclusive = exclusive,
+                                               .handover_timeout_ms = TIMEOUT_MS};
+    CHECK(regfast_watch(client, "state", &options.handover_watch, ERRBUF) == 0);
+    for (size_t i = 0; i < 2; i++) {
+        struct regfast_registration *member;
+        options.id = i == 0 ? "x" : "y";
+        CHECK(regfast_register(&options, &member, ERRBUF) == 0);
+        members[i] = member;
+    }
+    await_ring(options.handover_watch, 2);
+    CHECK(regfast_drain_and_leave(members[0], 0, TIMEOUT_MS, ERRBUF) == 0);
+    struct regfast_permit *permit;
+    CHECK(regfast_acquire(members[0], "k", 1, 0, &permit) == REGFAST_EMISDIRECTED);
+    CHECK(regfast_acquire(members[1], "k", 1, TIMEOUT_MS, &permit) == 0);
+    regfast_release(permit);
+    struct regfast_exclusive_status *status = NEW(regfast_exclusive_status, 1);
+    status->size = sizeof(*status);
+    CHECK(regfast_exclusive_status(members[1], status) == 0 && status->transfers_received > 0 &&
+          status->resets == 0);
+    regfast_registration_free(members[0]);
+    regfast_registration_free(members[1]);
+    regfast_watch_close(options.handover_watch);
+}
+
 int main(int argc, char **argv)
 {
     CHECK(argc == 4);
@@ -290,6 +367,7 @@ int main(int argc, char **argv)
     CHECK(regfast_handover(a, 0, ERRBUF) == 0 && transfers_count >= 2);
     CHECK(regfast_leave(a, TIMEOUT_MS, ERRBUF) == 0);
     regfast_registration_free(a);
+    check_exclusive(argv[1]);
     close_watch();
     check_fork_without_thread(argv[1], b);
     regfast_registration_free(b);

@@ -1,0 +1,371 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * counter.c - counts the requests for each key in memory, and loses none when its members restart:
+ *
+ *     HANDOVER_SECRET=... counter counter-1 10.0.3.7:8080 10.0.0.1:9800,10.0.0.2:9800
+ *
+ * It joins the group "counters", and stops on SIGTERM. POST /KEY answers with the member's id and
+ * the new count. For brevity it speaks just enough HTTP/1.1, with a thread for each connection.
+ *
+ * Shown in regfast_acquire(3).
+ */
+#include <err.h>
+#include <errno.h>
+#include <netdb.h>
+#include <netinet/tcp.h>
+#include <pthread.h>
+#include <regfast.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+enum { BUCKETS = 4096, COUNTERS_MAX = 1 << 20, KEY_SIZE = 64, WAIT_MS = 12000, DRAIN_MS = 2000 };
+
+struct counter {
+    struct counter *next;
+    unsigned long count;
+    char key[KEY_SIZE];
+};
+
+static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER; /* guards the next two */
+static struct counter *buckets[BUCKETS];
+static size_t counters_count;
+
+static struct regfast_registration *registration;
+static const char *id;
+
+/* ---- the state ---- */
+
+/* Returns the new count, or 0 if there is no room. */
+static unsigned long add(const char *key, unsigned long count)
+{
+    unsigned hash = 0;
+    for (const char *at = key; *at != '\0'; at++) {
+        hash = hash * 31 + (unsigned char)*at;
+    }
+    pthread_mutex_lock(&mutex);
+    struct counter **link = &buckets[hash % BUCKETS];
+    while (*link != NULL && strcmp((*link)->key, key) != 0) {
+        link = &(*link)->next;
+    }
+    if (*link == NULL && counters_count < COUNTERS_MAX &&
+        (*link = calloc(1, sizeof(**link))) != NULL) {
+        snprintf((*link)->key, KEY_SIZE, "%s", key);
+        counters_count++;
+    }
+    count = *link == NULL ? 0 : ((*link)->count += count);
+    pthread_mutex_unlock(&mutex);
+    return count;
+}
+
+/* Adding an entry may wait for the network, so the lock is released meanwhile. A bucket may then
+ * change, so its entries are copied first. */
+static int pack(void *context, const struct regfast_keys *keys, struct regfast_message *message)
+{
+    (void)context;
+    int code = 0;
+    for (size_t i = 0; i < BUCKETS && code == 0; i++) {
+        struct counter *copies = NULL;
+        pthread_mutex_lock(&mutex);
+        for (const struct counter *counter = buckets[i]; counter != NULL; counter = counter->next) {
+            if (!regfast_keys_include(keys, counter->key, strlen(counter->key))) {
+                continue;
+            }
+            struct counter *copy = malloc(sizeof(*copy));
+            if (copy == NULL) {
+                code = -ENOMEM;
+                break;
+            }
+            *copy = *counter;
+            copy->next = copies;
+            copies = copy;
+        }
+        pthread_mutex_unlock(&mutex);
+        while (copies != NULL) {
+            struct counter *copy = copies;
+            char value[24];
+            const int size = snprintf(value, sizeof(value), "%lu", copy->count);
+            if (code == 0) {
+                code =
+                    regfast_message_add(message, copy->key, strlen(copy->key), value, (size_t)size);
+            }
+            copies = copy->next;
+            free(copy);
+        }
+    }
+    return code;
+}
+
+static int install(void *context, const void *key, size_t key_size, const void *value,
+                   size_t value_size)
+{
+    (void)context;
+    char key_text[KEY_SIZE];
+    char value_text[24];
+    snprintf(key_text, sizeof(key_text), "%.*s", (int)key_size, (const char *)key);
+    snprintf(value_text, sizeof(value_text), "%.*s", (int)value_size, (const char *)value);
+    return add(key_text, strtoul(value_text, NULL, 10)) > 0 ? 0 : -ENOMEM;
+}
+
+static void drop(void *context, const struct regfast_keys *keys)
+{
+    (void)context;
+    pthread_mutex_lock(&mutex);
+    for (size_t i = 0; i < BUCKETS; i++) {
+        for (struct counter **link = &buckets[i], *counter; (counter = *link) != NULL;) {
+            if (regfast_keys_include(keys, counter->key, strlen(counter->key))) {
+                *link = counter->next;
+                counters_count--;
+                free(counter);
+            } else {
+                link = &counter->next;
+            }
+        }
+    }
+    pthread_mutex_unlock(&mutex);
+}
+
+static void write_log(void *context, const char *line)
+{
+    (void)context;
+    warnx("%s", line);
+}
+
+/* ---- HTTP ---- */
+
+/* Returns a connected or a listening socket, or -1. */
+static int open_socket(const char *addr, int is_listener, uint32_t timeout_ms)
+{
+    char host[REGFAST_NAME_SIZE];
+    const char *colon = strrchr(addr, ':');
+    struct addrinfo *found;
+    if (colon == NULL) {
+        return -1;
+    }
+    const int brackets = addr[0] == '[';
+    snprintf(host, sizeof(host), "%.*s", (int)(colon - addr) - 2 * brackets, addr + brackets);
+    if (getaddrinfo(host, colon + 1, &(struct addrinfo){.ai_socktype = SOCK_STREAM}, &found) != 0) {
+        return -1;
+    }
+    const struct timeval timeout = {timeout_ms / 1000, timeout_ms % 1000 * 1000L};
+    int fd = socket(found->ai_family, SOCK_STREAM, 0);
+    if (fd >= 0 &&
+        (setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof(timeout)) < 0 ||
+         setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof(timeout)) < 0 ||
+         setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)) < 0 ||
+         setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int)) < 0 ||
+         (is_listener ? bind(fd, found->ai_addr, found->ai_addrlen) < 0 || listen(fd, SOMAXCONN) < 0
+                      : connect(fd, found->ai_addr, found->ai_addrlen) < 0))) {
+        close(fd);
+        fd = -1;
+    }
+    freeaddrinfo(found);
+    return fd;
+}
+
+/* Reads the header lines. Returns the size of the body, or -1 if it is chunked. */
+static long read_headers(FILE *stream)
+{
+    long size = 0;
+    for (char line[1024]; fgets(line, sizeof(line), stream) != NULL && line[0] != '\r';) {
+        if (strncasecmp(line, "Content-Length:", 15) == 0) {
+            size = labs(strtol(line + 15, NULL, 10));
+        } else if (strncasecmp(line, "Transfer-Encoding:", 18) == 0) {
+            size = -1;
+        }
+    }
+    return size;
+}
+
+/* Passes `size` bytes to the receiver, or skips them if that is NULL. Returns whether all went
+ * well. */
+static int read_bytes(FILE *stream, size_t size, struct regfast_receiver *receiver)
+{
+    for (char buffer[16384]; size > 0;) {
+        const size_t count =
+            fread(buffer, 1, size < sizeof(buffer) ? size : sizeof(buffer), stream);
+        if (count == 0 ||
+            (receiver != NULL && regfast_receiver_write(receiver, buffer, count) < 0)) {
+            return 0;
+        }
+        size -= count;
+    }
+    return 1;
+}
+
+static int read_body(FILE *stream, long size, struct regfast_receiver *receiver)
+{
+    if (size >= 0) {
+        return read_bytes(stream, (size_t)size, receiver);
+    }
+    for (char line[32]; fgets(line, sizeof(line), stream) != NULL;) {
+        const size_t chunk_size = strtoul(line, NULL, 16);
+        if (!read_bytes(stream, chunk_size, receiver) || !read_bytes(stream, 2, NULL)) {
+            return 0;
+        }
+        if (chunk_size == 0) {
+            return 1;
+        }
+    }
+    return 0;
+}
+
+static int write_chunk(void *context, const void *data, size_t size)
+{
+    const int fd = *(int *)context;
+    const int is_sent = dprintf(fd, "%zx\r\n", size) > 0 &&
+                        write(fd, data, size) == (ssize_t)size && dprintf(fd, "\r\n") > 0;
+    return is_sent ? 0 : -EIO;
+}
+
+static void send_message(void *context, struct regfast_message *message)
+{
+    (void)context;
+    int fd = open_socket(message->addr, 0, message->timeout_ms);
+    FILE *stream = fd < 0 ? NULL : fdopen(fd, "r");
+    if (stream == NULL) {
+        snprintf(message->reply, sizeof(message->reply), "cannot connect to %s", message->addr);
+        close(fd);
+        return;
+    }
+    dprintf(fd,
+            "POST /.regfast/handover HTTP/1.1\r\nHost: %s\r\nContent-Type: "
+            "application/octet-stream\r\nTransfer-Encoding: chunked\r\n\r\n",
+            message->addr);
+    const int code = regfast_message_write(message, write_chunk, &fd);
+    dprintf(fd, "0\r\n\r\n"); /* after an error, the message lacks its end mark */
+    const long size = read_headers(stream);
+    if (size <= 0 || size >= (long)sizeof(message->reply) ||
+        fread(message->reply, (size_t)size, 1, stream) != 1) {
+        snprintf(message->reply, sizeof(message->reply), "%s",
+                 code < 0 ? regfast_strerror(code) : "no reply");
+    }
+    fclose(stream);
+}
+
+static void respond(FILE *stream, int status, const char *body)
+{
+    dprintf(fileno(stream), "HTTP/1.1 %d \r\n%sContent-Length: %zu\r\n\r\n%s", status,
+            status == 421 ? "Regfast-Misdirected: 1\r\n" : "", strlen(body), body);
+}
+
+/* Returns whether the connection can go on. */
+static int receive_message(FILE *stream, long size)
+{
+    struct regfast_receiver *receiver;
+    if (regfast_receiver_new(registration, &receiver) < 0) {
+        return 0;
+    }
+    const int is_read = read_body(stream, size, receiver);
+    const char *reply = "";
+    const int status = regfast_receiver_finish(receiver, &reply);
+    respond(stream, status, reply);
+    return is_read;
+}
+
+static void count(FILE *stream, const char *key)
+{
+    struct regfast_permit *permit;
+    const int code = regfast_acquire(registration, key, strlen(key), WAIT_MS, &permit);
+    if (code < 0) {
+        respond(stream, code == REGFAST_EMISDIRECTED ? 421 : 503, regfast_strerror(code));
+        return;
+    }
+    const unsigned long value = add(key, 1); /* your own work goes here */
+    regfast_release(permit);
+    char body[REGFAST_NAME_SIZE + 24];
+    snprintf(body, sizeof(body), "%s %lu\n", id, value);
+    respond(stream, value > 0 ? 200 : 507, body);
+}
+
+static void *serve(void *stream)
+{
+    char line[256];
+    char key[KEY_SIZE];
+    while (fgets(line, sizeof(line), stream) != NULL &&
+           sscanf(line, "POST /%63s HTTP/1.", key) == 1) {
+        const long size = read_headers(stream);
+        const int is_message = strcmp(key, ".regfast/handover") == 0;
+        if (is_message ? !receive_message(stream, size) : !read_body(stream, size, NULL)) {
+            break;
+        }
+        if (!is_message) {
+            count(stream, key);
+        }
+    }
+    fclose(stream);
+    return NULL;
+}
+
+static void *accept_all(void *listener)
+{
+    for (;;) {
+        pthread_t thread;
+        const int fd = accept(*(int *)listener, NULL, NULL);
+        FILE *stream = fd < 0 ? NULL : fdopen(fd, "r");
+        if (stream != NULL && pthread_create(&thread, NULL, serve, stream) == 0) {
+            pthread_detach(thread);
+        } else if (stream != NULL) {
+            fclose(stream);
+        } else {
+            close(fd);
+        }
+    }
+    return NULL;
+}
+
+int main(int argc, char **argv)
+{
+    if (argc != 4) {
+        errx(2, "usage: counter ID HOST:PORT REGISTRIES");
+    }
+    id = argv[1];
+    int listener = open_socket(argv[2], 1, 0);
+    if (listener < 0) {
+        errx(1, "cannot listen on %s", argv[2]);
+    }
+    sigset_t signals;
+    sigemptyset(&signals);
+    sigaddset(&signals, SIGTERM);
+    sigaddset(&signals, SIGINT);
+    pthread_sigmask(SIG_BLOCK, &signals, NULL); /* before any thread starts */
+    signal(SIGPIPE, SIG_IGN);
+
+    const struct regfast_options background = {.size = sizeof(background), .background = 1};
+    const struct regfast_lease_options lease = {.size = sizeof(lease), .ttl_s = 10};
+    const struct regfast_exclusive_options exclusive = {.size = sizeof(exclusive),
+                                                        .pack = pack,
+                                                        .install = install,
+                                                        .drop = drop,
+                                                        .send = send_message,
+                                                        .log = write_log,
+                                                        .secret = getenv("HANDOVER_SECRET")};
+    struct regfast_register_options options = {.size = sizeof(options),
+                                               .group = "counters",
+                                               .id = id,
+                                               .addr = argv[2],
+                                               .registries = argv[3],
+                                               .lease = &lease,
+                                               .exclusive = &exclusive};
+    char error[REGFAST_ERROR_SIZE];
+    struct regfast_client *client;
+    if (regfast_open(options.registries, &background, &client, error, sizeof(error)) < 0 ||
+        regfast_watch(client, options.group, &options.handover_watch, error, sizeof(error)) < 0 ||
+        regfast_register(&options, &registration, error, sizeof(error)) < 0) {
+        errx(1, "%s", error);
+    }
+    pthread_t thread;
+    if (pthread_create(&thread, NULL, accept_all, &listener) != 0) {
+        errx(1, "cannot start a thread");
+    }
+
+    int signal_number;
+    sigwait(&signals, &signal_number);
+    const int code = regfast_drain_and_leave(registration, DRAIN_MS, 12000, error, sizeof(error));
+    if (code < 0) {
+        warnx("%s", error);
+    }
+    _exit(code < 0); /* other threads still serve */
+}
