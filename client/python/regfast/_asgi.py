@@ -145,7 +145,7 @@ async def run_until_stopped(
     has_responded = False
 
     def check() -> None:
-        if permit._on_change is not None and limit.when() is None and permit.is_stopped:
+        if limit.when() is None and permit.is_stopped:
             limit.reschedule(loop.time() + grace)
 
     async def note_and_send(message: Message) -> None:
@@ -155,12 +155,9 @@ async def run_until_stopped(
 
     try:
         async with limit:
-            permit._on_change = lambda: loop.call_soon_threadsafe(check)
-            try:
+            with permit._exclusive._listening(check):
                 check()
                 await app(scope, receive, note_and_send)
-            finally:
-                permit._on_change = None
     except TimeoutError:
         if not limit.expired():
             raise

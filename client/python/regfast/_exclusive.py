@@ -10,8 +10,8 @@ import logging
 import ssl
 import threading
 import time
-from collections.abc import Callable, Iterable
-from contextlib import closing, suppress
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, fields
 from typing import Any, Self
 
@@ -70,7 +70,6 @@ class Permit:
     def __init__(self, exclusive: "Exclusive", key: bytes, timeout: float) -> None:
         self._exclusive, self._key, self._timeout = exclusive, key, timeout
         self._handle = ctypes.c_void_p()
-        self._on_change: Callable[[], object] | None = None  # runs on a thread of the library
 
     @property
     def is_stopped(self) -> bool:
@@ -98,17 +97,12 @@ class Permit:
         deadline = time.monotonic() + self._timeout
         if self._try(deadline, 0):
             return self
-        loop, has_changed = asyncio.get_running_loop(), asyncio.Event()
-        self._on_change = lambda: loop.call_soon_threadsafe(has_changed.set)
-        self._exclusive._waiting.add(self)
-        try:
+        has_changed = asyncio.Event()
+        with self._exclusive._listening(has_changed.set):
             while not self._try(deadline, 0):
                 with suppress(TimeoutError):
                     await asyncio.wait_for(has_changed.wait(), deadline - time.monotonic())
                 has_changed.clear()
-        finally:
-            self._exclusive._waiting.discard(self)
-            self._on_change = None
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -186,7 +180,8 @@ class Exclusive:
         self._is_started = threading.Event()
         self._lock = threading.RLock()  # guards the handles of the permits
         self._permits: set[Permit] = set()
-        self._waiting: set[Permit] = set()
+        self._listeners: dict[Callable[[], object], asyncio.AbstractEventLoop] = {}
+        self._notified: set[asyncio.AbstractEventLoop] = set()  # these have yet to call their listeners
         self._receivers: set[Receiver] = set()
         self._thread = threading.local()
         self._options = _library.ExclusiveOptions(
@@ -255,11 +250,27 @@ class Exclusive:
             permit._handle.value = None
         self._permits.discard(permit)
 
+    @contextmanager
+    def _listening(self, listener: Callable[[], object]) -> Iterator[None]:
+        """During the block, the running event loop calls `listener` when keys have stopped or arrived."""
+        self._listeners[listener] = asyncio.get_running_loop()
+        try:
+            yield
+        finally:
+            del self._listeners[listener]
+
     def _notify(self) -> None:
-        for permit in self._waiting.copy() | self._permits.copy():
-            if (on_change := permit._on_change) is not None:
-                with suppress(RuntimeError):  # its event loop is closed
-                    on_change()
+        """Wakes each loop once. Signals reach a loop through the same socket, and are lost while it is full."""
+        for loop in set(self._listeners.copy().values()) - self._notified:
+            self._notified.add(loop)
+            with suppress(RuntimeError):  # it is closed
+                loop.call_soon_threadsafe(self._call_listeners, loop)
+
+    def _call_listeners(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._notified.discard(loop)
+        for listener, its_loop in self._listeners.copy().items():
+            if its_loop is loop:
+                listener()
 
     # ---- callbacks of the library ----
 

@@ -4,6 +4,7 @@ import asyncio
 import collections
 import concurrent.futures
 import contextlib
+import signal
 import ssl
 import threading
 import time
@@ -172,6 +173,27 @@ def test_long_requests_and_websockets_end_when_their_key_stops(cluster, registry
     assert events[-1] == {"type": "websocket.close", "code": 1012}
     until(lambda: a.state.status.pending_share == a.state.status.held_share == 0)
     assert sum(len(transfer.entries) for transfer in peer.of_kind("transfer")) == len(KEYS)
+
+
+def test_many_waiting_requests_cost_no_signal(regfast, cluster, registry):
+    """A wake-up for each request would fill the socket through which signals reach the event loop."""
+    state = regfast.Exclusive(pack=list, install=max, drop=id)
+
+    async def request():
+        async with state.acquire("key", TIMEOUT_S):
+            pass
+
+    async def main():
+        has_signal = asyncio.Event()
+        asyncio.get_running_loop().add_signal_handler(signal.SIGUSR1, has_signal.set)
+        requests = asyncio.gather(*(request() for _ in range(5000)))
+        await asyncio.sleep(0)
+        member = regfast.register(GROUP, id="a", addr="a:1", registries=registry.addr, lease=True, exclusive=state)
+        cluster.defer(member._abandon)
+        until(lambda: state.status.held_share == 1)  # the loop is blocked meanwhile
+        signal.raise_signal(signal.SIGUSR1)
+        await asyncio.wait_for(asyncio.gather(requests, has_signal.wait()), TIMEOUT_S)
+    asyncio.run(main())
 
 
 def test_a_secret_can_be_changed_and_a_wrong_one_is_reported(start, caplog):

@@ -4,11 +4,12 @@ import concurrent.futures
 import contextlib
 import itertools
 import statistics
+import sys
 import time
 
 import pytest
 from counters import GROUP, KEYS, SECRET, Counters, acknowledged, lost_writes, stats, unreported_losses
-from harness import Cluster, refuses, until
+from harness import TOP, Cluster, refuses, until
 from harness.certificates import Certificate
 from harness.go import MODULE, go
 
@@ -16,14 +17,15 @@ pytestmark = [pytest.mark.unsanitized, pytest.mark.realtime, pytest.mark.timeout
 full = pytest.mark.full
 
 # The languages of the members, and their environment.
-GROUPS = {"http": (["go"], {}), "grpc": (["go"], {"GRPC": 1}), "copies": (["go"], {"FIRST_COPY": 1})}
+GROUPS = {"http": (["go"], {}), "grpc": (["go"], {"GRPC": 1}), "copies": (["go"], {"FIRST_COPY": 1}),
+          "mixed": (["c", "python", "go"], {})}
 
 
 @pytest.fixture(scope="module")
-def commands(tmp_path_factory):
+def commands(build, regfast, tmp_path_factory):
     program = tmp_path_factory.mktemp("go") / "counters"
     go("build", "-o", program, "./internal/counters", cwd=MODULE / "regfastgrpc")
-    return {"go": [program]}
+    return {"go": [program], "c": [build.dir / "examples/counter"], "python": [sys.executable, TOP / "client/examples/counter.py"]}
 
 
 @pytest.fixture
