@@ -497,6 +497,11 @@ static void set_defaults(const struct rf_options *options)
     }
 }
 
+bool rf_option_is_implied(const struct rf_option *option, const char *next_argument)
+{
+    return option->implied_value != NULL && !isdigit((unsigned char)next_argument[0]);
+}
+
 int rf_options_parse(const struct rf_options *options, int argc, char **argv,
                      struct rf_options_given *given, struct rf_error *err)
 {
@@ -516,6 +521,9 @@ int rf_options_parse(const struct rf_options *options, int argc, char **argv,
         const struct rf_option *option = rf_options_find(options, argv[i], &value);
         if (option == NULL) {
             return refuse_unknown(options, argv[i], without_dashes(argv[i]), err);
+        }
+        if (value == NULL && rf_option_is_implied(option, i + 1 < argc ? argv[i + 1] : "")) {
+            value = option->implied_value;
         }
         if (value == NULL && option->type != RF_OPTION_FLAG) {
             if (++i == argc) {

@@ -52,6 +52,7 @@ struct rf_option {
     uint64_t min, max;          /* inclusive */
     const char *const *choices; /* NULL-terminated */
     const char *default_value;  /* as on the command line; NULL: the destination is not written */
+    const char *implied_value;  /* used unless the next argument starts with a digit; may be NULL */
     const char *short_name;     /* may be NULL */
     const char *parent;         /* name of the NESTED option that sets this one; usually NULL */
     bool *flag;
@@ -143,5 +144,8 @@ RF_NODISCARD int rf_options_parse_number(const char *name, const char *text, uin
 
 /* Returns -EINVAL, with the remedy for a gossip key in `source`, an option or a variable. */
 RF_NODISCARD int rf_options_refuse_key(const char *source, struct rf_error *err);
+
+/* Whether the option takes its `implied_value` rather than the next argument, which may be "". */
+bool rf_option_is_implied(const struct rf_option *option, const char *next_argument);
 
 #endif

@@ -144,7 +144,8 @@ In a pipe, lists are tab-separated and have no header.
 
 *drain* [GROUP ID]
 	Moves the keys of a member to the others, until regfast undrain. The mark outlasts restarts of the member and of the
-	registries, and expires when the member has been absent for 7 days. Without arguments, lists the marks.
+	registries, and expires when the member has been absent for 7 days. Without arguments, lists the marks. The keys' state
+	moves only if the member uses the exclusive handover.
 
 	Needs the admin socket, a token with the grant operate, or registries with -allow-leases and no tokens.
 
@@ -488,6 +489,10 @@ Options take one dash or two, before or after the command. *--* ends the options
 
 *-force*
 	Drain even the last member of a ring, a member that has not joined yet, or at a registry that hears no majority.
+
+*-wait* [DURATION]
+	Wait until a member with the exclusive handover holds no keys, and show its progress. Fail after this long; without a
+	value, after 1m. It needs the grant read.
 
 ## Options of weight and pin and rebalancing
 

@@ -311,6 +311,7 @@ static const struct cli_command commands[] = {
         .help = "Moves the keys of a member to the others, until regfast undrain. The mark\n"
                 "outlasts restarts of the member and of the registries, and expires when the\n"
                 "member has been absent for 7 days. Without arguments, lists the marks.\n"
+                "The keys' state moves only if the member uses the exclusive handover.\n"
                 "\n"
                 "Needs the admin socket, a token with the grant operate, or registries with\n"
                 "-allow-leases and no tokens.",

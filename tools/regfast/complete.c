@@ -52,6 +52,9 @@ static void read_value(struct input *input, const struct rf_option *option, cons
 
 static void read_word(struct input *input, const char *word)
 {
+    if (input->open_option != NULL && rf_option_is_implied(input->open_option, word)) {
+        input->open_option = NULL;
+    }
     if (input->open_option != NULL) {
         read_value(input, input->open_option, word);
         input->open_option = NULL;

@@ -96,7 +96,8 @@ struct cli_options {
     bool prune;
     /* doctor */
     bool agreement;
-    uint64_t wait_ms;
+    uint64_t wait_ms; /* also for drain */
+    bool has_wait;
     /* what-if */
     struct rf_option_list remove;
     struct rf_option_list remove_zone;

@@ -302,3 +302,37 @@ def test_two_hosts_with_one_id_do_not_harm_each_other(registry):
     instance = int(time.time() * 1000) + 10000
     assert put(registry, "app", instance=instance, **first) == put(registry, "app", instance=instance, **second) == 200
     registry.wait_for(r"warn .*lease_address_changed group='web' id='app' from='10.0.0.1:80' to='10.0.0.2:80'")
+
+
+def test_the_command_says_that_nothing_is_handed_over(registry):
+    for options in [], ["-wait"]:
+        done = registry.regfast("drain", *options, "web", "a")
+        assert (done.stdout, done.stderr) == ("drained 'a' in group 'web'\n", "nothing is handed over: the member does not use the exclusive handover\n")
+
+
+@pytest.mark.embedded_only("the command reads only the listing")
+@pytest.mark.parametrize("end, code, text", [("empty", 0, "holds no keys now"), ("undrain", 1, "no longer drained"), ("timeout", 1, "still holds keys")])
+def test_the_command_waits_for_an_exclusive_member(cluster, registry, end, code, text):
+    def publish(status):
+        assert put(registry, "c", meta={"exclusive-handover": status}) == 200
+    publish("0.25" if end == "timeout" else "0")
+    waiting = cluster.start(cluster.build.regfast, "-s", registry.addr, "drain", "web", "c", "-wait", *["2s"] * (end == "timeout"))
+    waiting.wait_for("drained 'c'")
+    publish("0.25")
+    waiting.wait_for("'c' has still to hand over 25.00% of the group's keys")
+    if end == "empty":
+        publish("empty")
+    elif end == "undrain":
+        registry.regfast("undrain", "web", "c")
+    assert waiting.wait() == code and text in waiting.log()
+
+
+@pytest.mark.embedded_only("the command reads only the listing")
+def test_waiting_needs_the_grant_to_read(cluster):
+    secure = cluster.secure()
+    secure.add("operator", "operate:web")
+    registry = cluster.registry(*secure.options)
+    assert [put(registry, name) for name in ("a", "b")] == [200, 200]
+    assert "nothing was drained" in registry.regfast("drain", "-wait", "web", "a", env=secure.variables("operator"), code=5).stderr
+    assert registry.members("web")["a"]["in_ring"]
+    assert "unless the member uses" in registry.regfast("drain", "web", "a", env=secure.variables("operator")).stderr

@@ -3,30 +3,17 @@
  * drain.c - regfast drain and undrain.
  */
 #include <errno.h>
+#include <stdlib.h>
 
+#include "core/base/clock.h"
 #include "core/base/text.h"
+#include "core/value/meta.h"
 #include "tools/regfast/query/api.h"
 
-struct exchange {
-    const char *method;
-    char path[CLI_PATH_SIZE];
-    json_t *body;
-    json_t *result; /* of the last registry that has accepted the request */
+enum {
+    POLL_MS = 200,
+    STATUS_AGE_MS = 2000, /* a member's status may be this old: it changes at most once a second */
 };
-
-/* An unconfirmed write goes to the next registry too. */
-static int send_request(const struct cli_api *api, void *context, struct rf_error *err)
-{
-    struct exchange *exchange = context;
-    json_t *result = NULL;
-    const int status =
-        rf_cli_api_call(api, exchange->method, exchange->path, exchange->body, &result, err);
-    if (status > 0) {
-        json_decref(exchange->result);
-        exchange->result = result;
-    }
-    return status == 202 ? rf_error_set(err, REGFAST_EUNAVAILABLE, "unconfirmed") : status;
-}
 
 static void print_drains(const json_t *drains)
 {
@@ -45,62 +32,136 @@ static void print_drains(const json_t *drains)
 
 static int list(const struct cli_options *options)
 {
-    if (options->arguments_count > 0 || options->reason != NULL || options->force) {
+    if (options->arguments_count > 0 || options->reason != NULL || options->force ||
+        options->has_wait) {
         return rf_cli_fail(-EINVAL,
                            "drain: expected GROUP and ID, or nothing to list the drained members");
     }
-    struct exchange exchange = {.method = "GET", .path = "/v1/drains"};
     struct rf_error err = {0};
-    const int code = rf_cli_api_try(options, true, send_request, &exchange, &err);
+    json_t *result;
+    const int code = rf_cli_api_send(options, "GET", "/v1/drains", NULL, &result, &err);
     if (code < 0) {
-        json_decref(exchange.result);
+        json_decref(result);
         return rf_cli_fail(code, "%s", err.text);
     }
     if (options->json) {
-        return rf_cli_print_json(exchange.result);
+        return rf_cli_print_json(result);
     }
-    print_drains(json_object_get(exchange.result, "drains"));
-    json_decref(exchange.result);
+    print_drains(json_object_get(result, "drains"));
+    json_decref(result);
     return CLI_OK;
 }
 
-static int report(const struct cli_options *options, bool is_drain, json_t *result,
-                  bool is_confirmed)
-{
-    int status = CLI_OK;
-    if (options->json) {
-        status = rf_cli_print_json(json_incref(result));
-    } else {
-        rf_cli_print("%s '%s' in group '%s'\n", is_drain ? "drained" : "undrained",
-                     options->arguments[1], options->arguments[0]);
-    }
-    if (is_confirmed || status != CLI_OK) {
-        return status;
-    }
-    return rf_cli_fail(REGFAST_EUNAVAILABLE,
-                       "no majority of the registries has confirmed this; the others follow "
-                       "when they are reached. regfast doctor shows why they are not");
-}
-
-/* Takes `body`, which is NULL for undrain. */
-static int change(const struct cli_options *options, json_t *body)
+/* Returns an exit code. */
+static int make_path(const struct cli_options *options, char ret_path[CLI_PATH_SIZE])
 {
     char group[CLI_ESCAPED_SIZE];
     char id[CLI_ESCAPED_SIZE];
-    struct exchange exchange = {.method = body != NULL ? "PUT" : "DELETE", .body = body};
-    int status = CLI_USAGE;
-    if (rf_cli_escape("GROUP", options->arguments[0], group) == CLI_OK &&
-        rf_cli_escape("ID", options->arguments[1], id) == CLI_OK) {
-        (void)snprintf(exchange.path, sizeof(exchange.path), "/v1/groups/%s/members/%s/drain",
-                       group, id);
-        struct rf_error err = {0};
-        const int code = rf_cli_api_try(options, true, send_request, &exchange, &err);
-        status = exchange.result != NULL ? report(options, body != NULL, exchange.result, code > 0)
-                                         : rf_cli_fail(code, "%s", err.text);
+    if (rf_cli_escape("GROUP", options->arguments[0], group) != CLI_OK ||
+        rf_cli_escape("ID", options->arguments[1], id) != CLI_OK) {
+        return CLI_USAGE;
     }
-    json_decref(exchange.result);
+    (void)snprintf(ret_path, CLI_PATH_SIZE, "/v1/groups/%s/members/%s", group, id);
+    return CLI_OK;
+}
+
+/* Takes `body`, which is NULL for undrain. */
+static int change(const struct cli_options *options, const char *member_path, json_t *body)
+{
+    char path[CLI_PATH_SIZE];
+    (void)snprintf(path, sizeof(path), "%s/drain", member_path);
+    struct rf_error err = {0};
+    json_t *result;
+    const int code =
+        rf_cli_api_send(options, body != NULL ? "PUT" : "DELETE", path, body, &result, &err);
+    int status = CLI_OK;
+    if (result != NULL && options->json) {
+        status = rf_cli_print_json(json_incref(result));
+    } else if (result != NULL) {
+        rf_cli_print("%s '%s' in group '%s'\n", body != NULL ? "drained" : "undrained",
+                     options->arguments[1], options->arguments[0]);
+    }
+    json_decref(result);
     json_decref(body);
-    return status;
+    return code < 0 && status == CLI_OK ? rf_cli_fail(code, "%s", err.text) : status;
+}
+
+/* ---- the handover ---- */
+
+/* What a registry lists of the member. */
+struct progress {
+    char state[16];
+    char status[RF_HANDOVER_STATUS_SIZE]; /* "": it is not exclusive */
+    bool is_running;
+    bool is_drained;
+};
+
+static int read_progress(const struct cli_options *options, const char *path,
+                         struct progress *ret_progress, struct rf_error *err)
+{
+    json_t *member;
+    const int code = rf_cli_api_send(options, "GET", path, NULL, &member, err);
+    if (code >= 0) {
+        const char *state = rf_cli_field(member, "state", "");
+        (void)snprintf(ret_progress->state, sizeof(ret_progress->state), "%s", state);
+        (void)snprintf(ret_progress->status, sizeof(ret_progress->status), "%s",
+                       rf_cli_field(json_object_get(member, "meta"), RF_HANDOVER_KEY, ""));
+        ret_progress->is_running = strcmp(state, "left") != 0 && strcmp(state, "failed") != 0;
+        ret_progress->is_drained = strcmp(rf_cli_field(member, "reason", ""), "drained") == 0;
+    }
+    json_decref(member);
+    return code;
+}
+
+static bool holds_nothing(const struct progress *progress)
+{
+    return strcmp(progress->status, RF_HANDOVER_EMPTY) == 0 ||
+           strcmp(progress->status, RF_HANDOVER_JOINING) == 0 ||
+           strcmp(progress->state, "left") == 0;
+}
+
+/* Progress goes to standard error, so that standard output stays as it is without -wait. */
+static int await_handover(const struct cli_options *options, const char *path)
+{
+    const char *id = options->arguments[1];
+    const uint64_t start_ns = rf_clock_ns();
+    const uint64_t wait_ms = options->wait_ms > STATUS_AGE_MS ? options->wait_ms : STATUS_AGE_MS;
+    double shown_share = 0;
+    struct rf_error err = {0};
+    (void)fflush(stdout);
+    for (;; rf_clock_sleep(POLL_MS * RF_MS)) {
+        const uint64_t elapsed_ms = (rf_clock_ns() - start_ns) / RF_MS;
+        struct progress progress = {0};
+        const int code = read_progress(options, path, &progress, &err);
+        const double share = strtod(progress.status, NULL);
+        if (code >= 0 && strcmp(progress.state, "failed") == 0) {
+            return rf_cli_fail(-EIO, "%s has failed; keys that it still held start empty",
+                               RF_QUOTED(id));
+        }
+        if (code >= 0 && elapsed_ms >= STATUS_AGE_MS && progress.is_running &&
+            !progress.is_drained) {
+            return rf_cli_fail(-EIO, "%s is no longer drained; see regfast history", RF_QUOTED(id));
+        }
+        if (code >= 0 && elapsed_ms >= STATUS_AGE_MS && holds_nothing(&progress)) {
+            (void)fprintf(stderr, "%s holds no keys now\n", RF_QUOTED(id));
+            return CLI_OK;
+        }
+        if (share > 0 && share != shown_share) {
+            (void)fprintf(stderr, "%s has still to hand over %.2f%% of the group's keys\n",
+                          RF_QUOTED(id), 100 * share);
+            shown_share = share;
+        }
+        if (elapsed_ms >= wait_ms && code < 0) {
+            return rf_cli_fail(code, "%s is drained, but its progress is unknown: %s",
+                               RF_QUOTED(id), err.text);
+        }
+        if (elapsed_ms >= wait_ms) {
+            return rf_cli_fail(-EIO,
+                               "%s is drained, but still holds keys; check that another member is "
+                               "in the ring, and see the logs of both",
+                               RF_QUOTED(id));
+        }
+    }
 }
 
 int rf_cli_drain(const struct cli_options *options)
@@ -112,11 +173,38 @@ int rf_cli_drain(const struct cli_options *options)
         return rf_cli_fail(-EINVAL, "-reason %s: only printable characters are allowed",
                            RF_QUOTED(options->reason));
     }
-    return change(options,
-                  json_pack("{s:s*, s:b}", "reason", options->reason, "force", options->force));
+    char path[CLI_PATH_SIZE];
+    if (make_path(options, path) != CLI_OK) {
+        return CLI_USAGE;
+    }
+    struct progress member = {0};
+    struct rf_error err = {0};
+    int code = options->has_wait ? read_progress(options, path, &member, &err) : 0;
+    if (code < 0 && code != REGFAST_ENOTFOUND) {
+        return rf_cli_fail(code, "-wait needs to read the member, so nothing was drained: %s",
+                           err.text);
+    }
+    const int status =
+        change(options, path,
+               json_pack("{s:s*, s:b}", "reason", options->reason, "force", options->force));
+    if (status == CLI_OK && !options->has_wait) {
+        code = read_progress(options, path, &member, &err);
+    }
+    if (status != CLI_OK || (code >= 0 && !member.is_running) || code == REGFAST_ENOTFOUND) {
+        return status;
+    }
+    if (member.status[0] == '\0') {
+        (void)fflush(stdout);
+        (void)fprintf(stderr, "nothing is handed over%s\n",
+                      code < 0 ? ", unless the member uses the exclusive handover"
+                               : ": the member does not use the exclusive handover");
+        return CLI_OK;
+    }
+    return options->has_wait ? await_handover(options, path) : CLI_OK;
 }
 
 int rf_cli_undrain(const struct cli_options *options)
 {
-    return change(options, NULL);
+    char path[CLI_PATH_SIZE];
+    return make_path(options, path) != CLI_OK ? CLI_USAGE : change(options, path, NULL);
 }
