@@ -107,10 +107,10 @@ static void delay(void *context, const struct regfast_keys *keys)
     exclusive->has_gate_changed |= rf_gate_delay(&exclusive->gate, keys) != 0;
 }
 
-static bool is_busy(void *context, const struct regfast_keys *keys)
+static bool find_request(void *context, const struct regfast_keys *keys, uint64_t *ret_position)
 {
     struct rf_exclusive *exclusive = context;
-    return rf_gate_is_busy(&exclusive->gate, keys);
+    return rf_gate_find_request(&exclusive->gate, keys, ret_position);
 }
 
 static void forget_changes(void *context)
@@ -346,7 +346,7 @@ int rf_exclusive_receiver_new(struct rf_exclusive *exclusive,
     }
     *receiver = (struct regfast_receiver){
         .exclusive = exclusive,
-        .parser = {.secrets = {exclusive->options.secret, exclusive->options.other_secret}}};
+        .parser = {.secrets = {exclusive->options.secret, exclusive->options.second_secret}}};
     *ret_receiver = receiver;
     return 0;
 }
@@ -469,7 +469,7 @@ static int check_options(const struct regfast_register_options *options,
                             (unsigned long long)exclusive->first_copy);
     }
     const int code = check_secret("secret", exclusive->secret, err);
-    return code < 0 ? code : check_secret("other_secret", exclusive->other_secret, err);
+    return code < 0 ? code : check_secret("second_secret", exclusive->second_secret, err);
 }
 
 /* ---- for the registration ---- */
@@ -480,8 +480,8 @@ static void copy_options(struct rf_exclusive *exclusive,
     exclusive->options = *options;
     exclusive->options.secret =
         strcpy(exclusive->secrets[0], options->secret != NULL ? options->secret : "");
-    if (options->other_secret != NULL) {
-        exclusive->options.other_secret = strcpy(exclusive->secrets[1], options->other_secret);
+    if (options->second_secret != NULL) {
+        exclusive->options.second_secret = strcpy(exclusive->secrets[1], options->second_secret);
     }
     exclusive->log = (struct rf_log){.level_max = RF_LOG_WARN,
                                      .write = options->log != NULL ? write_log : NULL,
@@ -511,7 +511,7 @@ int rf_exclusive_new(const struct regfast_register_options *options,
         (struct rf_holding){.limit_ns = (limit_ms != 0 ? limit_ms : LIMIT_MS_DEFAULT) * RF_MS,
                             .announces = exclusive_options->first_copy != 0,
                             .weight = options->weight != 0 ? (int32_t)options->weight : -1,
-                            .effects = {exclusive, admit, delay, is_busy, forget_changes, drop,
+                            .effects = {exclusive, admit, delay, find_request, forget_changes, drop,
                                         reset, send_message, cancel, report_transfer}};
     (void)snprintf(holding->group, sizeof(holding->group), "%s", exclusive->watch->group);
     (void)snprintf(holding->self.id, sizeof(holding->self.id), "%s",

@@ -142,12 +142,17 @@ void regfast_release(struct regfast_permit *permit)
     free(permit);
 }
 
-bool rf_gate_is_busy(struct rf_gate *gate, const struct regfast_keys *keys)
+bool rf_gate_find_request(struct rf_gate *gate, const struct regfast_keys *keys,
+                          uint64_t *ret_position)
 {
     bool is_busy = false;
     (void)pthread_mutex_lock(&gate->mutex);
     RF_LIST_EACH(permit, &gate->permits, struct regfast_permit, link) {
-        is_busy |= permit->placement != keys->placement || rf_keys_have(keys, permit->position);
+        if (permit->placement != keys->placement || rf_keys_have(keys, permit->position)) {
+            *ret_position = permit->position;
+            is_busy = true;
+            break;
+        }
     }
     (void)pthread_mutex_unlock(&gate->mutex);
     return is_busy;

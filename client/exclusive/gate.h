@@ -41,8 +41,10 @@ int rf_gate_delay(struct rf_gate *gate, const struct regfast_keys *keys);
 int rf_gate_acquire(struct rf_gate *gate, const void *key, size_t key_size, uint32_t timeout_ms,
                     struct regfast_permit **ret_permit);
 
-/* Whether a request for one of the keys has been admitted, and has not finished. */
-bool rf_gate_is_busy(struct rf_gate *gate, const struct regfast_keys *keys);
+/* Finds a request for one of the keys that has been admitted, and has not finished. One that was
+ * admitted in another placement counts for all keys. */
+bool rf_gate_find_request(struct rf_gate *gate, const struct regfast_keys *keys,
+                          uint64_t *ret_position);
 
 /* The bitmap of the requests that have finished since it was cleared. */
 void rf_gate_get_changes(struct rf_gate *gate, uint8_t ret_bitmap[RF_BITMAP_SIZE]);

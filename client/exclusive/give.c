@@ -71,13 +71,18 @@ static void withdraw(struct rf_holding *holding, struct rf_counterpart *other)
     other->out.phase = RF_GIVING_NOTHING;
 }
 
+static void select_outgoing(struct rf_holding *holding, const struct rf_counterpart *other)
+{
+    RF_SEGMENTS_SELECT(segment, &holding->segments,
+                       segment->state == RF_SEGMENT_OUTGOING && segment->other == other);
+}
+
 /* The keys never come back from here: after a failure, the receiver may be serving them. */
 static void end_transfer(struct rf_holding *holding, struct rf_counterpart *other,
                          const char *failure)
 {
     cancel_message(holding, other);
-    RF_SEGMENTS_SELECT(segment, &holding->segments,
-                       segment->state == RF_SEGMENT_OUTGOING && segment->other == other);
+    select_outgoing(holding, other);
     if (other->out.phase == RF_GIVING_TRANSFER) {
         rf_holding_drop(holding);
     }
@@ -212,11 +217,35 @@ void rf_give_begin(struct rf_holding *holding)
     }
 }
 
+/* Gives up the keys whose requests do not finish, so that they do not cost the whole transfer. */
+static void leave_out_busy_keys(struct rf_holding *holding, struct rf_counterpart *other)
+{
+    for (;;) {
+        select_outgoing(holding, other);
+        const struct regfast_keys keys = rf_holding_selected(holding);
+        uint64_t position;
+        if (!holding->effects.find_request(holding->effects.context, &keys, &position) ||
+            !rf_keys_have(&keys, position) ||
+            !rf_segments_split(&holding->segments, &(struct rf_range){position, position}, 1)) {
+            return;
+        }
+        RF_SEGMENTS_EACH(segment, &holding->segments) {
+            if (segment->is_selected) {
+                rf_holding_set(holding, segment, RF_SEGMENT_DROPPING, NULL);
+            }
+        }
+        holding->effects.report(holding->effects.context, other->process.id,
+                                "a key is left out, because its request did not finish");
+    }
+}
+
 /* Fixes the ranges of the ticket once their requests have finished. */
 static bool finish_stopping(struct rf_holding *holding, struct rf_counterpart *other)
 {
-    RF_SEGMENTS_SELECT(segment, &holding->segments,
-                       segment->state == RF_SEGMENT_OUTGOING && segment->other == other);
+    if (rf_holding_is_due(holding, other->out.stopped_ns + holding->limit_ns / 2)) {
+        leave_out_busy_keys(holding, other);
+    }
+    select_outgoing(holding, other);
     if (rf_holding_is_busy(holding)) {
         return false;
     }
@@ -260,6 +289,7 @@ void rf_give_abandon(struct rf_holding *holding)
 static void stop_offered(struct rf_holding *holding, struct rf_counterpart *other)
 {
     other->out.phase = RF_GIVING_STOPPING;
+    other->out.stopped_ns = holding->now_ns;
     other->out.deadline_ns = holding->now_ns + holding->limit_ns;
     other->out.uses_copy = other->out.copy != 0;
     RF_SEGMENTS_EACH(segment, &holding->segments) {

@@ -230,7 +230,7 @@ static bool reset_keys(struct rf_holding *holding, enum rf_reset_reason reason)
     RF_SEGMENTS_SELECT(segment, &holding->segments,
                        segment->state == RF_SEGMENT_RESETTING && segment->reason == reason);
     const struct regfast_keys keys = rf_holding_selected(holding);
-    if (keys.count == 0 || holding->effects.is_busy(holding->effects.context, &keys)) {
+    if (keys.count == 0 || rf_holding_is_busy(holding)) {
         return false;
     }
     holding->effects.drop(holding->effects.context, &keys);
@@ -368,7 +368,11 @@ uint64_t rf_holding_step(struct rf_holding *holding, const struct rf_holding_vie
         publish_keys(holding);
         return holding->wake_ns;
     }
-    if (!is_current || now_ns - holding->stepped_ns > holding->limit_ns / 5) {
+    const bool was_paused = now_ns - holding->stepped_ns > holding->limit_ns / 5;
+    RF_COUNTERPARTS_EACH(other, holding) {
+        other->out.stopped_ns = was_paused ? now_ns : other->out.stopped_ns;
+    }
+    if (!is_current || was_paused) {
         restart_limits(holding);
         holding->is_current = false;
     }

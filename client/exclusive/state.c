@@ -70,7 +70,9 @@ struct regfast_keys rf_holding_selected(struct rf_holding *holding)
 bool rf_holding_is_busy(struct rf_holding *holding)
 {
     const struct regfast_keys keys = rf_holding_selected(holding);
-    return keys.count > 0 && holding->effects.is_busy(holding->effects.context, &keys);
+    uint64_t position;
+    return keys.count > 0 &&
+           holding->effects.find_request(holding->effects.context, &keys, &position);
 }
 
 void rf_holding_drop(struct rf_holding *holding)

@@ -32,8 +32,8 @@ struct rf_holding_effects {
     bool (*admit)(void *context, const struct regfast_keys *keys);
     /* From now on, other requests for `keys` wait. */
     void (*delay)(void *context, const struct regfast_keys *keys);
-    /* Whether an admitted request for one of the keys has not finished. */
-    bool (*is_busy)(void *context, const struct regfast_keys *keys);
+    /* Whether an admitted request for one of the keys has not finished, and if so its position. */
+    bool (*find_request)(void *context, const struct regfast_keys *keys, uint64_t *ret_position);
     /* Clears the bitmap of finished requests. */
     void (*forget_changes)(void *context);
     void (*drop)(void *context, const struct regfast_keys *keys);
@@ -44,7 +44,8 @@ struct rf_holding_effects {
                  uint64_t deadline_ns);
     /* From now on that message must not get its end mark. */
     void (*cancel)(void *context, uint64_t attempt);
-    /* A transfer has ended. `failure` says why it got no `ok`, or is NULL. */
+    /* The selected keys have gone. `failure` says why no transfer of them got an `ok`, or is NULL.
+     */
     void (*report)(void *context, const char *receiver, const char *failure);
 };
 
@@ -69,6 +70,7 @@ struct rf_counterpart {
         uint64_t number;      /* of the offer or the copy */
         uint64_t attempt;     /* of the message that is under way, or 0 */
         uint64_t deadline_ns; /* of the phase */
+        uint64_t stopped_ns;  /* since when it waits for requests, without a pause */
         uint64_t retry_ns;
         unsigned failures_count;
         struct rf_range *ranges; /* of the transfer's ticket */

@@ -64,7 +64,7 @@ struct regfast_exclusive_options {
     /* Shared by the members of the group: 16 to 1024 bytes. A message without proof of it is
      * refused. NULL is allowed only without a token and TLS toward the registries */
     const char *secret;
-    const char *other_secret; /* accepted too, while the secret is being changed; NULL: none */
+    const char *second_secret; /* accepted too, while the secret is being changed; NULL: none */
     /* 1: before this member joins, leaves or calls regfast_handover, the entries are copied while
      * their keys are still served. The keys then pause only for what has changed since */
     uint64_t first_copy;
@@ -94,8 +94,9 @@ REGFAST_API int regfast_acquire(struct regfast_registration *registration, const
                                 struct regfast_permit **ret_permit);
 
 /*
- * Tests whether the key is to move. All keys of its transfer then wait for the release, and lose
- * their state if the time limit passes. So a stream or a long request must end.
+ * Tests whether the key is to move. All keys of its transfer then wait for the release. After half
+ * of the time limit they move, and this key loses its state. So a stream or a long request must
+ * end.
  * Returns 1 if it is, otherwise 0.
  * Threads: any.
  */
@@ -114,7 +115,7 @@ struct regfast_exclusive_status {
     double pending_share; /* that it has still to hand over */
     uint64_t transfers_sent;
     uint64_t transfers_received;
-    uint64_t transfers_failed; /* were given up; their state is probably lost */
+    uint64_t transfers_failed; /* were given up, or left a key out; that state is probably lost */
     uint64_t messages_failed; /* could not be sent, authenticated or installed; they are repeated */
     uint64_t resets;          /* for any reason but "new_group" */
 };

@@ -151,7 +151,7 @@ class Exclusive:
     `install`, the transfer is repeated. Lost state is also a warning of the logger "regfast".
 
     All members of the group share `secret`, of at least 16 ASCII characters. It may be None only
-    without a token and TLS toward the registries. `other_secret` is accepted too, for a change of
+    without a token and TLS toward the registries. `second_secret` is accepted too, for a change of
     the secret. With `tls`, transfers are sent by HTTPS. With `first_copy`, a member that starts or
     stops has the entries copied ahead, so that keys pause only for what has changed since.
     """
@@ -164,7 +164,7 @@ class Exclusive:
         drop: Callable[[Keys], object],
         reset: Callable[[Keys, str], object] | None = None,
         secret: str | None = None,
-        other_secret: str | None = None,
+        second_secret: str | None = None,
         tls: ssl.SSLContext | None = None,
         first_copy: bool = False,
     ) -> None:
@@ -194,7 +194,7 @@ class Exclusive:
             on_change=_library.OnChange(self._callback("on_change", self._notify)),
             log=_library.Log(self._callback("log", lambda line: logger.warning("%s", text_of(line)))),
             secret=secret_of(secret, "secret"),
-            other_secret=secret_of(other_secret, "other_secret"),
+            second_secret=secret_of(second_secret, "second_secret"),
             first_copy=bool(first_copy),
         )
 

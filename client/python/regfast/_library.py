@@ -230,7 +230,7 @@ class ExclusiveOptions(Structure):
         ("on_change", OnChange),
         ("log", Log),
         ("secret", c_char_p),
-        ("other_secret", c_char_p),
+        ("second_secret", c_char_p),
         ("first_copy", c_uint64),
     ]
 

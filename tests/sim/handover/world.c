@@ -268,9 +268,9 @@ static void delay(void *context, const struct regfast_keys *keys)
     (void)rf_gate_delay(&((struct member *)context)->gate, keys);
 }
 
-static bool is_busy(void *context, const struct regfast_keys *keys)
+static bool find_request(void *context, const struct regfast_keys *keys, uint64_t *ret_position)
 {
-    return rf_gate_is_busy(&((struct member *)context)->gate, keys);
+    return rf_gate_find_request(&((struct member *)context)->gate, keys, ret_position);
 }
 
 static void forget_changes(void *context)
@@ -483,8 +483,8 @@ struct member *world_start(struct world *world, int id)
                             .limit_ns = LIMIT_MS * RF_MS,
                             .announces = world->has_first_copies && world_below(world, 4) > 0,
                             .weight = -1,
-                            .effects = {member, admit, delay, is_busy, forget_changes, drop, reset,
-                                        send_message, cancel, report}};
+                            .effects = {member, admit, delay, find_request, forget_changes, drop,
+                                        reset, send_message, cancel, report}};
     const bool has_memory = rf_holding_init(&member->holding);
     RF_ASSERT(has_memory);
     (void)sem_init(&member->on_release, 0, 0);

@@ -139,18 +139,18 @@ def test_a_transfer_is_repeated_after_an_exception(start, caplog, failing):
 
 
 @pytest.mark.realtime
-def test_a_permit_that_is_never_released_costs_its_transfer_and_is_reported(start, caplog):
-    a = start("a", limit=1).fill(b"1")
+def test_a_permit_that_is_not_released_costs_only_its_key_and_is_reported(start, caplog):
+    a = start("a", limit=3).fill(b"1")
     with contextlib.ExitStack() as stack:
-        permits = {key: stack.enter_context(a.state.acquire(key)) for key in KEYS}
-        b = start("b", limit=1).await_keys()
-        until(lambda: a.state.status.transfers_failed == 1)
+        permits = {key: stack.enter_context(a.state.acquire(key)) for key in KEYS[:20]}
+        b = start("b", limit=3)
+        until(lambda: b.resets and a.state.status.transfers_sent == 1)
         lost = {key for key, permit in permits.items() if permit.is_stopped}
-        assert b.resets == [("timeout", lost)] and b.state.status.resets == 1
-        assert len(a.entries) == len(KEYS)  # nothing is dropped during a request
-    until(lambda: a.entries.keys() == set(KEYS) - lost)
+        assert b.resets == [("timeout", lost)] and (a.state.status.transfers_failed, b.state.status.resets) == (len(lost), 1)
+        assert a.entries.keys() | b.entries.keys() == set(KEYS) and b.entries  # nothing is dropped during a request
+    until(lambda: a.entries.keys() | b.entries.keys() == set(KEYS) - lost)
     assert "keys_reset reason=timeout" in caplog.text
-    assert "transfer_failed member='b' error='a request did not finish within the time limit'" in caplog.text
+    assert "transfer_failed member='b' error='a key is left out, because its request did not finish'" in caplog.text
 
 
 @pytest.mark.realtime
@@ -198,8 +198,8 @@ def test_many_waiting_requests_cost_no_signal(regfast, cluster, registry):
 
 def test_a_secret_can_be_changed_and_a_wrong_one_is_reported(start, caplog):
     new = "a new secret of the tests"
-    a = start("a", other_secret=new).fill(b"1")
-    b = start("b", secret=new, other_secret=SECRET).await_keys()
+    a = start("a", second_secret=new).fill(b"1")
+    b = start("b", secret=new, second_secret=SECRET).await_keys()
     b.registration.leave()
     assert len(a.entries) == len(KEYS) and not caplog.text
     c = start("c", secret=new)

@@ -97,9 +97,9 @@ static int parse(struct rf_parser *parser, struct rf_slice message, size_t piece
     return last;
 }
 
-static int parse_whole(struct rf_slice message, const char *secret, const char *other_secret)
+static int parse_whole(struct rf_slice message, const char *secret, const char *second_secret)
 {
-    struct rf_parser parser = {.secrets = {secret, other_secret}};
+    struct rf_parser parser = {.secrets = {secret, second_secret}};
     const int last = parse(&parser, message, SIZE_MAX, NULL);
     rf_parser_fini(&parser);
     return last;
