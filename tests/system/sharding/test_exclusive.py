@@ -209,9 +209,9 @@ def test_a_fault_during_a_transfer_is_reported(repeat, fault, role, group):
         counters.await_ring(*alive)
 
         def has_settled():
-            """For two seconds, each key has been served by its owner, and nothing has been reset."""
+            """For three seconds, each key has been served by its owner, and nothing has been reset."""
             start = time.time()
-            time.sleep(2)
+            time.sleep(3)
             recent = {(request.key, request.member) for request in counters.requests(counters.clients[0]) if request.start > start}
             owners = {key: counters.registries[0].get(f"/v1/match/{GROUP}/{key}").get("id") for key, _ in sorted(recent)[:20]}
             return (len(recent) == len(dict(recent)) == KEYS and owners.items() <= recent and "error" not in dict(recent).values()

@@ -37,8 +37,11 @@ import (
 
 const (
 	group             = "counters"
-	keyCount, hotKeys = 1000, 10
-	period, hotPeriod = time.Second, 20 * time.Millisecond
+	keyCount, hotKeys = 1000, 5
+	period, hotPeriod = 1500 * time.Millisecond, 20 * time.Millisecond
+
+	// Without a limit, a client that is short of CPU time falls behind its watch by more than the drain delay.
+	maxInFlight = 32
 )
 
 func check(err error) {
@@ -113,8 +116,10 @@ func addByHTTP(client *regfast.Client) adder {
 }
 
 func send(stopping context.Context, add adder) {
-	timeout := duration("TIMEOUT", time.Minute)
+	timeout, slots := duration("TIMEOUT", time.Minute), make(chan bool, maxInFlight)
 	request := func(key string) {
+		slots <- true
+		defer func() { <-slots }()
 		ctx, cancel := context.WithTimeout(regfast.WithKey(context.Background(), key), timeout)
 		defer cancel()
 		start := now()
