@@ -261,6 +261,12 @@ func (e *exclusiveMember) join() {
 	})
 }
 
+func (e *exclusiveMember) isSettled() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.machine.IsSettled()
+}
+
 // wantsCopies is false beside another running instance with this id, because only one of them is listed.
 func (e *exclusiveMember) wantsCopies(s *Snapshot) bool {
 	r := e.registration

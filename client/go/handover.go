@@ -129,6 +129,7 @@ func (r *Registration) handOver(ctx context.Context, weight int) {
 func (r *Registration) takeWeight(weight int) {
 	r.mu.update(func() {
 		r.fields.weight, r.fields.nextWeight, r.awaitsWeight = weight, unset, false
+		r.fields.slowStartPercent = 0
 		r.handover.received, r.handover.isStarting = nil, false
 	})
 }

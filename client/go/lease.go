@@ -52,6 +52,9 @@ type fields struct {
 	failure            uint8
 	output             string
 	progress           string // of the exclusive handover
+	slowStartPercent   int    // 0 with the full weight
+	load               uint64
+	disabled           string
 }
 
 // A write is one REGISTER or DEREGISTER, with its result.
@@ -89,7 +92,7 @@ func (w write) send(ctx context.Context, cn *conn, op uint8, request []byte) (wr
 
 // put sends the latest fields with the next sequence number.
 func (r *Registration) put(ctx context.Context, cn *conn, hold bool) (write, ClusterState, error) {
-	const holdFlag, weightFlag, unhealthyFlag, holdUnconfirmedFlag = 1, 2, 4, 8
+	const holdFlag, weightFlag, unhealthyFlag, holdUnconfirmedFlag, loadFlag = 1, 2, 4, 8, 16
 	s := &r.service
 	if r.guess != nil {
 		r.updateAddr(cn)
@@ -106,6 +109,9 @@ func (r *Registration) put(ctx context.Context, cn *conn, hold bool) (write, Clu
 	if !cn.isPlain { // also without hold, so that a connection's first request finds an older registry
 		flags |= holdUnconfirmedFlag
 	}
+	if !cn.isPlain && (w.fields.load != 0 || w.fields.disabled != "") {
+		flags |= loadFlag
+	}
 	if w.fields.weight != unset {
 		flags |= weightFlag
 	}
@@ -118,18 +124,35 @@ func (r *Registration) put(ctx context.Context, cn *conn, hold bool) (write, Clu
 	b = le.AppendUint16(b, uint16(s.CloseGrace/time.Second))
 	b = append(b, make([]byte, 4+4+1+1)...) // the settings of a check by the registry, which is off
 	b = appendNames(append(b, w.fields.failure), "", s.Placement, s.HashKey, w.fields.output)
-	meta := map[string]string{}
-	maps.Copy(meta, s.Meta)
-	if w.fields.nextWeight != unset {
-		meta[nextWeightKey] = strconv.Itoa(w.fields.nextWeight)
+	if flags&loadFlag != 0 {
+		b = append(le.AppendUint16(le.AppendUint64(b, w.fields.load), uint16(len(w.fields.disabled))), w.fields.disabled...)
+	} else if w.fields.load != 0 && s.Rebalance && !r.hasWarned.Swap(true) {
+		r.log.Warn("regfast: the member cannot report its load or rebalance; upgrade this registry to release 0.2", "registry", cn.addr)
 	}
-	if w.fields.progress != "" {
-		meta[exclusiveKey] = w.fields.progress
+	return w.send(ctx, cn, opRegister, append(b, w.fields.encodeMeta(s.Meta)...))
+}
+
+// encodeMeta adds the library's own pairs to those of the application.
+func (f fields) encodeMeta(given map[string]string) (b []byte) {
+	meta := map[string]string{}
+	maps.Copy(meta, given)
+	if f.nextWeight != unset {
+		meta[nextWeightKey] = strconv.Itoa(f.nextWeight)
+	}
+	if f.progress != "" {
+		meta[exclusiveKey] = f.progress
+	}
+	if f.slowStartPercent != 0 {
+		meta[slowStartKey] = strconv.Itoa(f.slowStartPercent)
 	}
 	for _, key := range slices.Sorted(maps.Keys(meta)) {
 		b = fmt.Appendf(b, "%s=%s\n", key, meta[key])
 	}
-	return w.send(ctx, cn, opRegister, b)
+	if f.slowStartPercent != 0 && (len(meta) > maxMetaPairs || len(b)-2*len(meta) > maxMetaText) {
+		f.slowStartPercent = 0 // an application may use all the room, and only an operator's weight needs this pair
+		return f.encodeMeta(given)
+	}
+	return b
 }
 
 func (r *Registration) encodeIdentity(addr string) []byte {
@@ -151,6 +174,9 @@ func (r *Registration) newSearch(period time.Duration) *search[write] {
 func (r *Registration) renew() {
 	if r.mu.await(r.ctx, func() bool { return !r.awaitsWeight }) != nil {
 		return
+	}
+	if r.service.Rebalance {
+		r.inherit()
 	}
 	expiry := time.AfterFunc(r.service.TTL, func() { r.mu.update(r.checkExpiry) })
 	defer expiry.Stop()

@@ -65,7 +65,7 @@ func (r *Registration) isAccepted(ctx context.Context, key string, accept []Acce
 //
 // Other requests get the status 421 with the header "Regfast-Misdirected: 1", and a [Transport] repeats
 // them at the owner. A member that cannot find the owner, as before its first copy, answers 503.
-// A request that has reached next may finish, even if its key moves.
+// A request that has reached next may finish, even if its key moves. It counts for [Registration.Served].
 //
 // With [Exclusive] it admits requests by [Registration.AcquireContext]. A request is a stream if it has the
 // header Upgrade, or accepts text/event-stream. It also receives the transfers, which are POST requests for
@@ -82,6 +82,9 @@ func Middleware(member *Registration, keyOf func(*http.Request) string, next htt
 			var admission Admission
 			r, admission, err = member.acquireHTTP(r, key, accept)
 			defer admission.Release()
+			if err == nil {
+				member.Served(key, 1)
+			}
 		}
 		// The replies name no address, since a proxy may pass them to a visitor.
 		switch {

@@ -113,6 +113,13 @@ type Member struct {
 	Instance   uint64        // of its lease, or 0
 	TTL        time.Duration // of its lease, or 0
 
+	// These are described in docs/reference/rebalancing.md and docs/reference/placements.md.
+	Load           uint64   // the cost that it serves per minute, or 0 without a report
+	DisabledPoints string   // a bitmap in hexadecimal digits, or empty
+	Pins           []uint64 // the positions of the keys that an operator has pinned to it, ascending
+	MarkedWeight   int      // that an operator has set, or 0; Weight already follows it
+	RebalancingOff bool     // by an operator, in the whole group
+
 	zone   string
 	size   int64  // in a copy
 	digest uint64 // its term of the group's digest

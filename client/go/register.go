@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"regfast/internal/balance"
 	"regfast/internal/ring"
 )
 
@@ -78,6 +79,18 @@ type Service struct {
 
 	// HandoverTimeout limits one handover of either kind. The default is 10 seconds.
 	HandoverTimeout time.Duration
+
+	// Rebalance lets the member give keys away while it has more than its share of the group's load, and take
+	// them back later: see [Registration.Served] and docs/reference/rebalancing.md. It needs the placement
+	// v2, a Weight of at most 4000, and the grant read. Only Exclusive moves the entries of those keys.
+	Rebalance bool
+
+	// RebalanceHold is how long the member moves nothing after it has given or received load. It must last
+	// as long as a key stays expensive after a move. The default is 30 times the LoadInterval.
+	RebalanceHold time.Duration
+
+	// LoadInterval, 10 ms to an hour, is how often the member measures its load. The default is 10 seconds.
+	LoadInterval time.Duration
 }
 
 func (s *Service) check() error {
@@ -92,6 +105,7 @@ func (s *Service) check() error {
 		checkRange("CloseGrace", s.CloseGrace, 0, s.TTL),
 		checkRange("SlowStart", s.SlowStart, 0, time.Hour),
 		s.checkSlowStart(cmp.Or(s.Placement, "v2")),
+		s.checkRebalancing(),
 		checkRange("DrainDelay", s.DrainDelay, 0, time.Hour),
 		checkRange("HandoverTimeout", s.HandoverTimeout, 0, time.Hour),
 	}
@@ -144,6 +158,9 @@ type Registration struct {
 	endJoin   func()                // ends the slow start, or the handover of the start
 	weighing  chan struct{}         // is held during a change of the weight
 
+	balance   atomic.Pointer[balance.Member] // is created on first use, with mu held
+	hasWarned atomic.Bool                    // of a registry that takes no load reports
+
 	mu       monitor
 	fields   fields // that the member should have
 	stored   fields // that a registry has last stored
@@ -181,6 +198,7 @@ func (c *Client) Register(s Service) (*Registration, error) {
 	s.TTL = cmp.Or(s.TTL, 30*time.Second)
 	s.DrainDelay = cmp.Or(s.DrainDelay, 2*time.Second)
 	s.HandoverTimeout = cmp.Or(s.HandoverTimeout, 10*time.Second)
+	s.LoadInterval = cmp.Or(s.LoadInterval, 10*time.Second)
 	if err := cmp.Or(s.check(), s.checkExclusive(c.credentials)); err != nil {
 		return nil, err
 	}

@@ -174,8 +174,8 @@ func (p *ramp) weightAt(step int) int {
 
 func (p *ramp) takeStep(step int) {
 	p.step, p.fields.weight, p.awaitsWeight = step, p.weightAt(step), false
-	if step == rampSteps {
-		p.fields.weight = cmp.Or(p.service.Weight, unset)
+	if p.fields.slowStartPercent = 100 * step / rampSteps; step == rampSteps {
+		p.fields.weight, p.fields.slowStartPercent = cmp.Or(p.service.Weight, unset), 0
 	}
 	p.mu.broadcast()
 }

@@ -3,6 +3,7 @@
 package regfast
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -15,12 +16,13 @@ import (
 // A Snapshot is one version of a group. It never changes, and must not be modified.
 type Snapshot struct {
 	Group        string
-	Placement    string    // the algorithm that maps keys to members, such as "v2"
+	Placement    string    // the algorithm that maps keys to members, such as "v2", also if that has exceptions
 	Members      []*Member // sorted by id, including those that have recently left or failed
 	Digest       uint64    // equal digests mean equal owners
 	FencingToken uint64    // as in Owner
 
 	instance, version uint64 // of the registry that has sent it
+	listedPlacement   string // as the registry has named it
 	maxSize           int64  // see stream
 	owners            *owners
 	nextOwners        func() (*owners, error) // those of the next ring, computed on first use
@@ -48,7 +50,7 @@ func newOwners(placement string, members []*Member, previous *owners) (*owners, 
 	}
 	weights := make([]ring.Member, len(members))
 	for i, m := range members {
-		weights[i] = ring.Member{ID: m.ID, Weight: m.Weight}
+		weights[i] = ring.Member{ID: m.ID, Weight: m.Weight, Disabled: m.DisabledPoints, Pins: m.Pins}
 	}
 	var err error
 	o.ring, err = ring.New(placement, weights, previousRing)
@@ -57,7 +59,8 @@ func newOwners(placement string, members []*Member, previous *owners) (*owners, 
 
 func isSameOwner(a, b *Member) bool {
 	return a == b || a.ID == b.ID && a.Addr == b.Addr && a.Weight == b.Weight &&
-		a.HashKey == b.HashKey && a.Instance == b.Instance && a.zone == b.zone
+		a.HashKey == b.HashKey && a.Instance == b.Instance && a.zone == b.zone &&
+		a.DisabledPoints == b.DisabledPoints && slices.Equal(a.Pins, b.Pins)
 }
 
 // of returns the owner of a key. There must be a ring.
@@ -88,7 +91,7 @@ func nextMembers(members []*Member) []*Member {
 		hasHealthy = hasHealthy || m.Healthy && m.InRing
 		if m.NextWeight > 0 {
 			changed := *m
-			changed.Weight = m.NextWeight
+			changed.Weight = cmp.Or(m.MarkedWeight, m.NextWeight)
 			m = &changed
 		} else if m.NextWeight == 0 || !m.isActive() {
 			continue

@@ -19,7 +19,7 @@ const defaultCopyMemory = 256 << 20
 // The approximate bytes that a copy needs beside the texts.
 const (
 	changeOverhead = 64
-	memberOverhead = 320
+	memberOverhead = 384
 	metaOverhead   = 320 // for the smallest map
 	pairOverhead   = 80
 	pointSize      = 13
@@ -40,13 +40,16 @@ func (s *stream) apply(page []byte) (isComplete bool, err error) {
 	next := &Snapshot{Group: s.received.Group, instance: d.u64(), version: d.u64(), Digest: d.u64()}
 	isSnapshot, hasMore, count := d.flag(), d.flag(), d.u16()
 	next.maxSize = cmp.Or(s.maxSize, defaultCopyMemory)
-	next.Placement, next.FencingToken = d.name(), fencingToken(next.version)
+	next.listedPlacement, next.FencingToken = d.name(), fencingToken(next.version)
+	if next.Placement = next.listedPlacement; next.Placement == withExceptions {
+		next.Placement = "v2"
+	}
 	if isSnapshot {
 		s.base, s.changes, s.size = next, map[string]*Member{}, 0
 	} else if s.base == nil {
 		s.base, s.changes, s.size = s.received, map[string]*Member{}, 0
 	}
-	d.require(next.instance == s.base.instance && next.Placement == s.base.Placement)
+	d.require(next.instance == s.base.instance && next.listedPlacement == s.base.listedPlacement)
 	for ; count > 0 && d.err == nil; count-- {
 		if s.size > next.maxSize {
 			return false, next.tooLarge(s.size, "members", "less metadata")
@@ -145,7 +148,14 @@ func (s *Snapshot) digestOf(m *Member) uint64 {
 	if m.zone != "" {
 		b = appendNames(b, m.zone)
 	}
-	return xxh3.Hash(b)
+	digest := xxh3.Hash(b)
+	if m.DisabledPoints != "" {
+		digest += xxh3.Hash(append(append(appendNames(b[:0], m.ID), 'd'), m.DisabledPoints...))
+	}
+	for _, position := range m.Pins {
+		digest += xxh3.Hash(le.AppendUint64(append(appendNames(b[:0], m.ID), 'p'), position))
+	}
+	return digest
 }
 
 func (s *Snapshot) computeDigest() uint64 {
@@ -156,5 +166,5 @@ func (s *Snapshot) computeDigest() uint64 {
 	if sum == 0 {
 		return 0
 	}
-	return xxh3.Hash(appendNames(le.AppendUint64(nil, sum), s.Placement))
+	return xxh3.Hash(appendNames(le.AppendUint64(nil, sum), s.listedPlacement))
 }

@@ -19,6 +19,15 @@ func record(id string, status byte, meta string, extra ...byte) []byte {
 	return append(le.AppendUint16([]byte{0}, uint16(len(b))), b...)
 }
 
+// tail has the fields after the failure: the marked weight 5, pins, the load 60 and disabled points.
+func tail(disabled string, pins ...uint64) []byte {
+	b := le.AppendUint16(le.AppendUint16(nil, 5), uint16(len(pins)))
+	for _, position := range pins {
+		b = le.AppendUint64(b, position)
+	}
+	return append(le.AppendUint16(le.AppendUint64(b, 60), uint16(len(disabled))), disabled...)
+}
+
 func removal(id string) []byte { return appendNames([]byte{1}, id) }
 
 func page(placement string, isSnapshot, hasMore byte, changes ...[]byte) []byte {
@@ -31,7 +40,7 @@ func page(placement string, isSnapshot, hasMore byte, changes ...[]byte) []byte 
 func applySealed(s *stream, page []byte) (bool, error) {
 	isComplete, err := s.apply(page)
 	if err != nil && err != errMalformed && !errors.Is(err, ErrLimit) {
-		want := Snapshot{Placement: s.base.Placement, Members: merge(s.base.Members, s.changes)}
+		want := Snapshot{listedPlacement: s.base.listedPlacement, Members: merge(s.base.Members, s.changes)}
 		le.PutUint64(page[16:], want.computeDigest())
 		return s.apply(page)
 	}
@@ -42,7 +51,7 @@ func validPages(placement string) [][]byte {
 	return [][]byte{
 		page(placement, 1, 1, record("abandoned", 0, "")),
 		page(placement, 1, 1, record("b", 0, "next-weight=0\nzone=a\n"), record("gone", 0x30, "")),
-		page(placement, 0, 0, record("a", 0xc0, "", 1, 2, 3)),
+		page(placement, 0, 0, record("a", 0xc0, "", append(tail("2c", 7, 9), 1, 2, 3)...)),
 		page(placement, 0, 0, removal("gone"), removal("unknown"), record("c", 0x29, "next-weight=5\n")),
 	}
 }
@@ -56,8 +65,15 @@ func TestStreamAcceptsTheRecordsOfANewerRegistry(t *testing.T) {
 	}
 	m := s.received.Members
 	if len(m) != 3 || !m[0].InRing || m[1].NextWeight != 0 || len(m[1].Meta) != 1 || m[2].State != "draining" ||
-		s.received.FencingToken != 42 {
+		s.received.FencingToken != 42 || !m[0].RebalancingOff || m[0].Load != 60 || !slices.Equal(m[0].Pins, []uint64{7, 9}) {
 		t.Errorf("got %+v", s.received)
+	}
+}
+
+func TestTheNextRingHasTheMarkedWeight(t *testing.T) {
+	next := nextMembers([]*Member{{State: "draining", Healthy: true, NextWeight: 1000, MarkedWeight: 7}})
+	if len(next) != 1 || next[0].Weight != 7 {
+		t.Errorf("got %+v", next)
 	}
 }
 
@@ -70,6 +86,9 @@ func TestStreamRejects(t *testing.T) {
 		"a healthy member in panic":  page("v2", 1, 1, record("a", 0x20, "")),
 		"too much metadata":          page("v2", 1, 1, record("a", 0, "k="+strings.Repeat("v", maxMetaSize-2)+"\n")),
 		"too many pairs":             page("v2", 1, 1, record("a", 0, strings.Repeat("k=v\n", maxMetaPairs+1))),
+		"pins out of order":          page("v2", 1, 1, record("a", 0, "", tail("", 9, 7)...)),
+		"a disabled point 0":         page("v2", 1, 1, record("a", 0, "", tail("1")...)),
+		"an invalid digit":           page("v2", 1, 1, record("a", 0, "", tail("2G2")...)),
 		"a control character":        page("v2", 1, 1, record("\n", 0, "")),
 	} {
 		s := stream{received: &Snapshot{Group: "web"}}
@@ -106,7 +125,7 @@ func TestTheDefaultBudgetAdmitsTheRingsOfARegistry(t *testing.T) {
 
 // FuzzWatchStream takes the bytes that a registry sends, and uses each snapshot that results.
 func FuzzWatchStream(f *testing.F) {
-	for _, placement := range []string{"v2", "crc32", "nginx"} {
+	for _, placement := range []string{"v2", withExceptions, "crc32", "nginx"} {
 		var data []byte
 		for _, page := range validPages(placement) {
 			data = append(data, frame{op: opWatch, payload: page}.encode()...)

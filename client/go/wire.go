@@ -13,17 +13,23 @@ import (
 	"strings"
 	"time"
 	"unicode"
+
+	"regfast/internal/ring"
 )
 
 const (
-	preface       = "\xabRFB\x01\x00\x00\x00"
-	headerSize    = 12
-	maxReplySize  = 1<<20 - headerSize
-	maxNameSize   = 255
-	maxMetaPairs  = 256
-	maxMetaSize   = 4096 + 2*maxMetaPairs // with "=" and a newline for each pair
-	maxBatchKeys  = 1024
-	nextWeightKey = "next-weight"
+	preface        = "\xabRFB\x01\x00\x00\x00"
+	headerSize     = 12
+	maxReplySize   = 1<<20 - headerSize
+	maxNameSize    = 255
+	maxMetaPairs   = 256
+	maxMetaText    = 4096
+	maxMetaSize    = maxMetaText + 2*maxMetaPairs // with "=" and a newline for each pair
+	maxBatchKeys   = 1024
+	maxPins        = 1000
+	nextWeightKey  = "next-weight"
+	slowStartKey   = "slow-start-percent"
+	withExceptions = "v2_exceptions" // the name of v2 while a member has disabled points or pins
 )
 
 const (
@@ -189,7 +195,7 @@ func (d *decoder) end() error {
 
 // decodeMember reads a member record. It skips fields that a newer registry has appended.
 func decodeMember(record []byte) (*Member, error) {
-	const stateMask, draining, unhealthyFlag, panicFlag = 0x0f, 4, 0x10, 0x20
+	const stateMask, draining, unhealthyFlag, panicFlag, rebalancingOffFlag = 0x0f, 4, 0x10, 0x20, 0x40
 	d := decoder{rest: record}
 	m := &Member{ID: d.name(), Addr: d.name(), Weight: d.u16(), NextWeight: -1}
 
@@ -200,6 +206,7 @@ func decodeMember(record []byte) (*Member, error) {
 	}
 	m.State = nameOf(state, "alive", "leaving", "left", "failed", "draining")
 	m.Healthy = status&unhealthyFlag == 0
+	m.RebalancingOff = status&rebalancingOffFlag != 0
 	m.InRing = m.isActive() && (m.Healthy || inPanic)
 	d.require(!inPanic || m.isActive() && !m.Healthy)
 	d.require(!m.isActive() || m.Weight > 0)
@@ -228,7 +235,24 @@ func decodeMember(record []byte) (*Member, error) {
 	if !m.Healthy {
 		m.Failure = nameOf(failure, "error", "timeout", "never_passed")
 	}
+	if len(d.rest) > 0 {
+		m.decodeMarks(&d)
+	}
+	if len(d.rest) > 0 {
+		m.Load, m.DisabledPoints = d.u64(), string(d.take(d.u16()))
+		d.require(ring.IsValidSet(m.DisabledPoints))
+	}
 	return m, d.err
+}
+
+func (m *Member) decodeMarks(d *decoder) {
+	m.MarkedWeight = d.u16()
+	count := d.u16()
+	d.require(count <= maxPins)
+	for i := 0; i < count && d.err == nil; i++ {
+		m.Pins = append(m.Pins, d.u64())
+		d.require(i == 0 || m.Pins[i-1] < m.Pins[i])
+	}
 }
 
 func (m *Member) addMeta(key, value string) {

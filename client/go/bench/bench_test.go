@@ -66,14 +66,17 @@ func compare(b *testing.B, operations int, ours, peer func()) {
 	}
 }
 
+func put(cluster *Cluster, id, body string) {
+	url := "http://" + cluster.Addrs[0] + "/v1/groups/web/members/" + id
+	response := Must(http.DefaultClient.Do(Must(http.NewRequest("PUT", url, strings.NewReader(body)))))
+	Must(io.Copy(io.Discard, response.Body))
+	response.Body.Close()
+}
+
 // watchGroup registers members that need no renewals, and watches them.
 func watchGroup(b *testing.B, cluster *Cluster, ids []string) *regfast.Watch {
 	for _, id := range ids {
-		url := "http://" + cluster.Addrs[0] + "/v1/groups/web/members/" + id
-		body := strings.NewReader(`{"addr": "10.0.0.1:80", "ttl": 3600}`)
-		response := Must(http.DefaultClient.Do(Must(http.NewRequest("PUT", url, body))))
-		Must(io.Copy(io.Discard, response.Body))
-		response.Body.Close()
+		put(cluster, id, `{"addr": "10.0.0.1:80", "ttl": 3600}`)
 	}
 	watch := Must(cluster.Client().Watch("web"))
 	AwaitRing(b, watch, ids...)
@@ -106,6 +109,38 @@ func BenchmarkMatch(b *testing.B) {
 				}
 			})
 			b.ReportMetric(testing.AllocsPerRun(1, ours)/float64(len(keys)), "allocs/match")
+		})
+	}
+}
+
+// BenchmarkExceptions compares a lookup in a group that has 5 % of its points disabled and 100 pins with one in
+// a plain group.
+func BenchmarkExceptions(b *testing.B) {
+	for _, count := range []int{10, 100} {
+		b.Run(fmt.Sprint(count), func(b *testing.B) {
+			ctx, cluster, ids := b.Context(), Start(b, 1), names("web-%04d", count)
+			for _, id := range ids {
+				disabled := strings.Repeat("00008", 51) // one point of 20
+				put(cluster, id, `{"addr": "10.0.0.1:80", "ttl": 3600, "disabled_points": "`+disabled+`"}`)
+			}
+			for i, key := range keys[:100] {
+				Check(Command("regfast", "-s", cluster.Addrs[0], "pin", "web", key, ids[i%count]).Run())
+			}
+			watch := Must(cluster.Client().Watch("web"))
+			AwaitRing(b, watch, ids...)
+			lookUp := func(watch *regfast.Watch) func() {
+				return func() {
+					for _, key := range keys {
+						if owner, _ := watch.Match(ctx, key); owner.ID == "" {
+							b.Fatal("no owner")
+						}
+					}
+				}
+			}
+			if m := watch.Snapshot().Members[0]; m.DisabledPoints == "" || m.Pins == nil {
+				b.Fatal("the group has no exceptions")
+			}
+			compare(b, len(keys), lookUp(watch), lookUp(watchGroup(b, Start(b, 1), ids)))
 		})
 	}
 }

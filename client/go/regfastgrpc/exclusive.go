@@ -27,6 +27,7 @@ func admitCall(ctx context.Context, member *regfast.Registration, key string, ac
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
 	defer admission.Release()
+	member.Served(key, 1)
 	reply, err := handler(ctx, request)
 	if err != nil {
 		_ = grpc.SetTrailer(ctx, noRetry) // it fails only for a call that has ended
@@ -104,6 +105,7 @@ func (s *admittedStream) admit(m any) error {
 		s.cancel(status.Error(codes.Unavailable, err.Error()))
 		return s.reason()
 	}
+	s.member.Served(key, 1)
 	context.AfterFunc(ctx, func() {
 		if cause := context.Cause(ctx); errors.Is(cause, regfast.ErrKeyMoved) {
 			s.cancel(status.Error(codes.Unavailable, cause.Error()))

@@ -47,7 +47,7 @@ func checkOwner(ctx context.Context, member *regfast.Registration, key string, a
 }
 
 // UnaryServerInterceptor refuses calls with UNAVAILABLE if the member does not own their key.
-// The token needs the grant read.
+// Other calls count for [regfast.Registration.Served]. The token needs the grant read.
 //
 // Put it before any interceptor that sets headers, or the client will not retry. While the registries
 // are unreachable, it goes by the last copy of the group. A handler that must stop then checks the
@@ -69,6 +69,7 @@ func UnaryServerInterceptor(member *regfast.Registration, keyOf KeyFunc, options
 		if err := checkOwner(ctx, member, key, accept); err != nil {
 			return nil, err
 		}
+		member.Served(key, 1)
 		return handler(ctx, request)
 	}
 }
@@ -141,6 +142,7 @@ func (s *ownedStream) RecvMsg(m any) error {
 				return context.Cause(s.ctx)
 			}
 			s.keyOf = nil
+			s.member.Served(key, 1)
 			go s.follow(key)
 		}
 	}

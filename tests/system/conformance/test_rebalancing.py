@@ -2,7 +2,6 @@
 """What every client library must do with exceptions and load: see docs/reference/rebalancing.md."""
 import pytest
 from harness import until
-from harness.drivers import driver_command
 from harness.placements import exceptions
 from test_conformance import CLOSED, OPTIONS, SAMPLE, joined, keys_of, put, watching
 from test_library_outages import OK, STALE, WATCH, Relay, frame, frames, tracking
@@ -10,13 +9,6 @@ from test_library_outages import OK, STALE, WATCH, Relay, frame, frames, trackin
 INTERVAL_MS, ONLY_REPORTS, LONG_HOLD_MS, SHORT_HOLD_MS = 100, 0, 3_600_000, 300
 RATE = 20  # a second for each key
 LOAD_FLAG = 16
-
-
-@pytest.fixture(scope="session", params=["c", pytest.param("python", marks=pytest.mark.unsanitized)])
-def command(request, build):
-    if request.param == "python":
-        request.getfixturevalue("regfast")
-    return driver_command(build, request.param)
 
 
 @pytest.fixture

@@ -27,6 +27,8 @@ var (
 	tracker      *regfast.Tracker
 	registration *regfast.Registration
 	gaps         int
+	service      regfast.Service
+	stopServing  = func() {}
 
 	refusals = map[error]string{regfast.ErrUnauthenticated: "unauthenticated", regfast.ErrDenied: "denied", regfast.ErrTLS: "tls"}
 	failures = map[error]string{regfast.ErrNotFound: "not_found", regfast.ErrUnavailable: "unavailable", regfast.ErrInvalid: "invalid"}
@@ -110,6 +112,18 @@ func send(_ context.Context, t *regfast.Transfer) error {
 	return err
 }
 
+func serve(ctx context.Context, id string, rate int, words []string) {
+	for start, count := time.Now(), 0; ctx.Err() == nil; time.Sleep(5 * time.Millisecond) {
+		for ; float64(count) < time.Since(start).Seconds()*float64(rate); count++ {
+			for _, word := range words {
+				if o, _ := watch.Ownership(ctx, id, key(word)); o.Mine {
+					registration.Served(key(word), 1)
+				}
+			}
+		}
+	}
+}
+
 func run(name string, args []string) (reply string, err error) {
 	switch name {
 	case "remote", "local":
@@ -151,13 +165,21 @@ func run(name string, args []string) (reply string, err error) {
 	case "gaps":
 		reply = strconv.Itoa(gaps)
 	case "register":
-		service := regfast.Service{Group: group, ID: args[0], Addr: args[1], TTL: seconds(args[2]),
-			HandoverTimeout: seconds(args[3]), SlowStart: seconds(args[4]), DrainDelay: 100 * time.Millisecond}
+		service = regfast.Service{Group: group, ID: args[0], Addr: args[1], TTL: seconds(args[2]),
+			HandoverTimeout: seconds(args[3]), SlowStart: seconds(args[4]), DrainDelay: 100 * time.Millisecond,
+			LoadInterval: service.LoadInterval, RebalanceHold: service.RebalanceHold, Rebalance: service.RebalanceHold > 0}
 		service.Meta = map[string]string{"zone": "home"}
 		if service.HandoverTimeout > 0 {
 			service.Handover = send
 		}
 		registration, err = client.Register(service)
+	case "rebalance":
+		service.LoadInterval, service.RebalanceHold = seconds(args[0])/1000, seconds(args[1])/1000
+	case "serve":
+		stopServing()
+		serving, stop := context.WithCancel(ctx)
+		stopServing = stop
+		go serve(serving, service.ID, number(args[0]), args[1:])
 	case "state":
 		reply = nameOf(registration.Err(), states, "joining")
 	case "weight":

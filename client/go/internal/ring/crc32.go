@@ -22,21 +22,25 @@ func crcPoints(members []Member, previous *Ring) []uint64 {
 	if previous == nil || previous.points == nil {
 		previous = &Ring{}
 	}
-	oldIndex := make(map[Member]int, len(previous.members))
+	type key struct {
+		id     string
+		weight int
+	}
+	oldIndex := make(map[key]int, len(previous.members))
 	for i, m := range previous.members {
-		oldIndex[m] = i
+		oldIndex[key{m.ID, m.Weight}] = i
 	}
 	newIndex := slices.Repeat([]int{-1}, len(previous.members))
 	count := 0
 	for _, m := range members {
-		if _, ok := oldIndex[m]; !ok {
+		if _, ok := oldIndex[key{m.ID, m.Weight}]; !ok {
 			count += m.Weight
 		}
 	}
 	added := make([]uint64, 0, count)
 	var text []byte
 	for i, m := range members {
-		if old, ok := oldIndex[m]; ok {
+		if old, ok := oldIndex[key{m.ID, m.Weight}]; ok {
 			newIndex[old] = i
 			continue
 		}

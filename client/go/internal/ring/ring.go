@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: MIT
 
-// Package ring computes the placements v2 and crc32 of docs/reference/placements.md.
+// Package ring computes the placements v2, with its exceptions, and crc32 of docs/reference/placements.md.
 //
 // Both use a circle of 2^64 positions in 1024 sectors. Only the upper 42 bits of a position count,
 // so a point is one integer: its position, with the index of its member in the lower bits. Points
@@ -34,14 +34,20 @@ const (
 type Member struct {
 	ID     string
 	Weight int
+
+	// These count only in v2.
+	Disabled string   // a valid set of disabled points
+	Pins     []uint64 // positions
 }
 
 // A Ring maps hashes to the indexes of its members. It is safe for concurrent use.
 type Ring struct {
 	members       []Member
 	weight        int
-	full, partial []layer  // of v2
-	points        []uint64 // of crc32, sorted
+	full, partial []layer       // of v2
+	gapped        []gappedLayer // of v2
+	pins          *pinSet       // nil without any
+	points        []uint64      // of crc32, sorted
 
 	scans atomic.Uint32 // lookups since the ring has been without a cache
 	cache atomic.Pointer[[sectors]table]
@@ -62,14 +68,15 @@ func New(placement string, members []Member, previous *Ring) (*Ring, error) {
 	if placement == "crc32" {
 		r.points = crcPoints(members, previous)
 	} else {
-		r.full, r.partial = layersOf(members)
+		r.addLayers()
+		r.pins = pinsOf(members)
 	}
 	return r, nil
 }
 
 // Size returns the approximate number of bytes that the ring uses without its cache.
 func (r *Ring) Size() int {
-	return 24*len(r.members) + 16*(len(r.full)+len(r.partial)) + 8*len(r.points)
+	return 64*len(r.members) + 16*(len(r.full)+len(r.partial)) + 32*len(r.gapped) + 8*len(r.points)
 }
 
 // Hash returns the position of a key.
@@ -77,7 +84,7 @@ func (r *Ring) Hash(key string) uint64 {
 	if r.points != nil {
 		return crcHash(key)
 	}
-	return xxh3.HashString(key) &^ memberMask
+	return xxh3.HashString(key)
 }
 
 // Position returns all 64 bits of a key's position in crc32, or else in v2.
@@ -88,15 +95,19 @@ func Position(isCRC bool, key string) uint64 {
 	return xxh3.HashString(key)
 }
 
-// Owner returns the member that has the first point at or after a result of Hash.
+// Owner returns the member that a result of Hash is pinned to, or that has the first point at or after it.
 func (r *Ring) Owner(hash uint64) int {
+	if r.pins.mayHave(hash) {
+		return r.pins.find(hash, r.search(hash&^memberMask))
+	}
+	hash &^= memberMask
 	if points := r.cached(hash); points != nil {
 		return int(points[0] & memberMask)
 	}
 	return r.search(hash)
 }
 
-// search is Owner without the cache.
+// search is Owner without the cache and the pins. The lower bits of the hash are 0.
 func (r *Ring) search(hash uint64) int {
 	if r.points == nil {
 		return r.scan(hash)
@@ -116,7 +127,7 @@ func (r *Ring) Owners(hash uint64, n int) []int {
 	return owners
 }
 
-// Walk yields each member once, in the order of their first points from a hash on.
+// Walk yields each member once, in the order of their first points from a hash on. A pinned one is first.
 func (r *Ring) Walk(hash uint64) iter.Seq[int] {
 	return func(yield func(int) bool) { r.walk(hash, yield) }
 }
@@ -124,8 +135,14 @@ func (r *Ring) Walk(hash uint64) iter.Seq[int] {
 func (r *Ring) walk(hash uint64, yield func(int) bool) {
 	left := len(r.members)
 	seen := make([]uint64, len(r.members)/64+1)
+	if member := r.pins.find(hash, -1); member >= 0 {
+		seen[member/64] |= 1 << (member % 64)
+		if left--; !yield(member) || left == 0 {
+			return
+		}
+	}
 	var buffer sorter
-	for ; ; hash = nextSector(hash) {
+	for hash &^= memberMask; ; hash = nextSector(hash) {
 		points := r.cached(hash)
 		if points == nil {
 			points = r.sector(hash>>sectorShift, &buffer)
@@ -171,8 +188,8 @@ type Arc struct {
 // Share returns the arc's fraction of the circle.
 func (a Arc) Share() float64 { return (float64(a.Last-a.First) + 1) / (1 << 64) }
 
-// Arcs divides the circle at the points of two rings of one placement, in ascending order.
-func Arcs(from, to *Ring) iter.Seq[Arc] {
+// plainArcs is Arcs without the pins.
+func plainArcs(from, to *Ring) iter.Seq[Arc] {
 	return func(yield func(Arc) bool) {
 		var buffers [2]sorter
 		for sector := range uint64(sectors) {

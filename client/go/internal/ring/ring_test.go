@@ -3,6 +3,7 @@
 package ring
 
 import (
+	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -27,7 +28,7 @@ func parse(placement string, pairs []string, previous *Ring) *Ring {
 	for _, pair := range pairs {
 		id, number, _ := strings.Cut(pair, "=")
 		weight, _ := strconv.Atoi(number)
-		members = append(members, Member{id, weight})
+		members = append(members, Member{ID: id, Weight: weight})
 	}
 	slices.SortFunc(members, func(a, b Member) int { return strings.Compare(a.ID, b.ID) })
 	r, _ := New(placement, members, previous)
@@ -79,6 +80,57 @@ func TestVectors(t *testing.T) {
 	}
 	if count < 300 {
 		t.Errorf("found only %d vectors", count)
+	}
+}
+
+func TestVectorsWithExceptions(t *testing.T) {
+	var vectors []struct {
+		Name    string
+		Members []struct {
+			ID       string
+			Weight   int
+			Disabled string `json:"disabled_points"`
+			Pins     []string
+		}
+		Owners map[string][]string
+	}
+	text := strings.Join(lines(t, "tests/vectors/placements/v2_exceptions.json"), "")
+	if err := json.Unmarshal([]byte(text), &vectors); err != nil || len(vectors) == 0 {
+		t.Fatal("found no vectors:", err)
+	}
+	plain := parse("v2", []string{"a=1000", "z=7"}, nil)
+	for _, v := range vectors {
+		var members []Member
+		for _, m := range v.Members {
+			member := Member{ID: m.ID, Weight: m.Weight, Disabled: m.Disabled}
+			for _, digits := range m.Pins {
+				position, _ := strconv.ParseUint(digits, 16, 64)
+				member.Pins = append(member.Pins, position)
+			}
+			if m.Weight > 0 {
+				members = append(members, member)
+			}
+		}
+		r, _ := New("v2", members, nil)
+		for range 2 { // without the tables, and with them
+			for key, want := range v.Owners {
+				var got []string
+				for _, i := range r.Owners(r.Hash(key), 3) {
+					got = append(got, members[i].ID)
+				}
+				if !slices.Equal(got, want) || members[r.Owner(r.Hash(key))].ID != want[0] {
+					t.Errorf("%s, key %q: got %v, want %v", v.Name, key, got, want)
+				}
+			}
+			fill(r)
+		}
+		var next uint64
+		for a := range Arcs(plain, r) {
+			if a.First != next || a.Last < a.First || plain.Owner(a.First) != a.From || r.Owner(a.First) != a.To || r.Owner(a.Last) != a.To {
+				t.Fatalf("%s: wrong arc %+v", v.Name, a)
+			}
+			next = a.Last + 1
+		}
 	}
 }
 

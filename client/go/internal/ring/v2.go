@@ -25,29 +25,36 @@ func splitMix(seed, n uint64) (low, high uint32) {
 	return uint32(x), uint32(x >> 32)
 }
 
-func layersOf(members []Member) (full, partial []layer) {
-	full = make([]layer, 0, len(members))
-	for i, m := range members {
-		seed := xxh3.HashString(m.ID)
-		points := (m.Weight*sectors + 500) / 1000
+func countPoints(weight int) int { return (weight*sectors + 500) / 1000 }
+
+func (r *Ring) addLayers() {
+	r.full = make([]layer, 0, len(r.members))
+	for i, m := range r.members {
+		seed, points := xxh3.HashString(m.ID), countPoints(m.Weight)
 		for n := uint64(0); points > 0; n++ {
 			a, b := splitMix(seed, n)
-			if points >= sectors {
-				full = append(full, layer{a, b, uint32(i), sectors})
-			} else {
-				partial = append(partial, layer{a, b, uint32(i), uint32(points)})
+			l := layer{a, b, uint32(i), uint32(min(points, sectors))}
+			switch first := int(n) * sectors / 4; {
+			case first < len(m.Disabled):
+				r.gapped = append(r.gapped, gappedLayer{l, m.Disabled[first:]})
+			case points >= sectors:
+				r.full = append(r.full, l)
+			default:
+				r.partial = append(r.partial, l)
 			}
 			points -= sectors
 		}
 	}
-	return full, partial
 }
 
 // covers reports whether the layer has a point in the sector.
-func (l layer) covers(sector uint64) bool {
+func (l layer) covers(sector uint64) bool { return l.rank(sector) < l.points }
+
+// rank returns the number, within the layer, of its point in a sector.
+func (l layer) rank(sector uint64) uint32 {
 	x := (uint32(sector) ^ l.a) * (l.a>>10 | 1) % sectors
 	x = (x ^ x>>5 ^ l.b) * (l.b>>10 | 1) % sectors
-	return ((x^x>>5)+l.a>>20)%sectors < l.points
+	return ((x ^ x>>5) + l.a>>20) % sectors
 }
 
 // point returns the layer's point, relative to the start of the sector with the words p and q.
@@ -70,6 +77,11 @@ func (r *Ring) scan(hash uint64) int {
 				nearest = distance
 			}
 		}
+		for i := range r.gapped {
+			if l := &r.gapped[i]; l.point(p, q)-from < nearest && l.covers(sector) {
+				nearest = l.point(p, q) - from
+			}
+		}
 		if nearest < 1<<sectorShift {
 			return int(nearest & memberMask)
 		}
@@ -78,12 +90,17 @@ func (r *Ring) scan(hash uint64) int {
 
 // appendPoints appends the points of a sector, in no particular order.
 func (r *Ring) appendPoints(points []uint64, sector uint64) []uint64 {
-	points = slices.Grow(points, len(r.full)+len(r.partial))
+	points = slices.Grow(points, len(r.full)+len(r.partial)+len(r.gapped))
 	p, q := splitMix(0, sector)
 	for _, l := range r.full {
 		points = append(points, sector<<sectorShift|l.point(p, q))
 	}
 	for _, l := range r.partial {
+		if l.covers(sector) {
+			points = append(points, sector<<sectorShift|l.point(p, q))
+		}
+	}
+	for _, l := range r.gapped {
 		if l.covers(sector) {
 			points = append(points, sector<<sectorShift|l.point(p, q))
 		}

@@ -1,0 +1,106 @@
+// SPDX-License-Identifier: MIT
+
+// Package balance has the rules of docs/reference/rebalancing.md, without clocks or connections. A load is a
+// cost per minute.
+package balance
+
+import (
+	"cmp"
+	"slices"
+)
+
+// Fractions of the mean.
+const (
+	bandAbove   = 0.10
+	bandBelow   = 0.05
+	significant = 0.05
+)
+
+const maxEnabled = 64 // by one decision, because remembered loads may be outdated
+
+// A Report is the load of a member that takes part. The zero value stands for any other member.
+type Report struct{ Load, Weight float64 }
+
+func (r Report) perWeight() float64 { return r.Load / r.Weight }
+
+// meanOf returns the trimmed mean of the load for each unit of weight, or 0.
+func meanOf(reports []Report) float64 {
+	reports = slices.DeleteFunc(slices.Clone(reports), func(r Report) bool { return r == Report{} })
+	slices.SortFunc(reports, func(a, b Report) int {
+		return cmp.Or(cmp.Compare(a.perWeight(), b.perWeight()), cmp.Compare(a.Weight, b.Weight))
+	})
+	if n := len(reports); n >= 3 {
+		reports = reports[(n+9)/10 : n-(n+9)/10]
+	}
+	var sum Report
+	for _, r := range reports {
+		sum = Report{sum.Load + r.Load, sum.Weight + r.Weight}
+	}
+	return sum.Load / max(sum.Weight, 1)
+}
+
+// A candidate is a point that a decision may change.
+type candidate struct {
+	number     int
+	isDisabled bool
+	load       float64 // as remembered, if it is disabled
+	peer       int     // that would get its keys, or has them
+}
+
+// A decision has the loads from which a member chooses points. Its products are converted explicitly, which
+// keeps the compiler from fusing them with sums, and so from rounding differently on some CPUs.
+type decision struct {
+	Report
+	mean, noise float64
+	peers       []Report
+}
+
+func (d decision) fair(factor float64) float64 { return float64(float64(d.mean*d.Weight) * factor) }
+func (d decision) isAbove() bool               { return d.Load > d.fair(1+bandAbove)+d.noise }
+func (d decision) isBelow() bool               { return d.Load < d.fair(1-bandBelow)-d.noise }
+
+// choose returns the numbers of the points to disable, or else of those to enable. It reorders the candidates.
+func (d decision) choose(candidates []candidate, start int) []int {
+	switch {
+	case d.isAbove():
+		return d.shed(slices.DeleteFunc(candidates, func(c candidate) bool { return c.isDisabled || c.load == 0 }))
+	case d.isBelow():
+		return d.reclaim(slices.DeleteFunc(candidates, func(c candidate) bool { return !c.isDisabled }), start)
+	}
+	return nil
+}
+
+func (d decision) shed(candidates []candidate) (numbers []int) {
+	slices.SortFunc(candidates, func(a, b candidate) int { return cmp.Or(cmp.Compare(b.load, a.load), a.number-b.number) })
+	given := make([]float64, len(d.peers))
+	for _, c := range candidates {
+		if d.Load <= d.fair(1+significant) {
+			break
+		}
+		peer := d.peers[c.peer]
+		after := (peer.Load + given[c.peer] + c.load) / peer.Weight
+		helps := after <= (d.Load-d.noise)/d.Weight-float64(significant*d.mean)
+		leavesRoom := given[c.peer] == 0 || after <= (peer.perWeight()+float64(d.mean*(1+bandAbove)))/2
+		if helps && leavesRoom && d.Load-c.load >= d.fair(1-bandBelow) {
+			given[c.peer] += c.load
+			d.Load -= c.load
+			numbers = append(numbers, c.number)
+		}
+	}
+	return numbers
+}
+
+func (d decision) reclaim(candidates []candidate, start int) (numbers []int) {
+	slices.SortFunc(candidates, func(a, b candidate) int { return cmp.Compare(uint(a.number-start), uint(b.number-start)) })
+	goal := (d.Load + d.fair(1)) / 2
+	for _, c := range candidates {
+		if d.Load >= goal || len(numbers) == maxEnabled {
+			break
+		}
+		if after := d.Load + max(c.load, d.mean); after <= d.fair(1) && after/d.Weight <= d.peers[c.peer].perWeight() {
+			d.Load = after
+			numbers = append(numbers, c.number)
+		}
+	}
+	return numbers
+}

@@ -1,0 +1,187 @@
+// SPDX-License-Identifier: MIT
+
+package balance
+
+import (
+	"math"
+	"math/rand/v2"
+	"slices"
+
+	"regfast/internal/ring"
+)
+
+// Numbers of rounds.
+const (
+	smoothingRounds   = 4
+	settledAge        = 2
+	streakRounds      = 3
+	maxUnlistedRounds = 6
+)
+
+const (
+	forgetting     = 0.998
+	inheritedShare = 0.25 // of the fair load
+	maxReport      = 1<<53 - 1
+)
+
+// An average is exponential, but starts as a plain mean.
+type average struct {
+	value float64
+	age   int
+}
+
+func (a *average) add(sample float64) {
+	a.age = min(a.age+1, smoothingRounds)
+	a.value += (sample - a.value) / float64(a.age)
+}
+
+// A Group is what a member's copy shows. The zero value is that of a member which only reports.
+type Group struct {
+	Ring    *ring.Ring // nil unless the member is in a v2 ring
+	Self    int        // the member's index in it
+	Reports []Report   // by index in the ring
+	Pins    []uint64   // of the member
+
+	IsCurrent bool   // so is the copy, and it lists this instance
+	IsOff     bool   // an operator has turned rebalancing off
+	Disabled  string // in the member's listing
+	IsMoving  bool   // the member sends or awaits a transfer, or any member has a next weight
+}
+
+// A Member runs the rounds of one registration.
+type Member struct {
+	Meter
+	Report   uint64 // 0 before the first round
+	Disabled string
+
+	holdRounds int
+	random     *rand.Rand
+	ring       *ring.Ring
+	points     []ring.Point // in that ring, by number
+	pins       int
+
+	loads                  []average       // by number
+	remembered             map[int]float64 // by number; an inherited point has none at first
+	other, squares         average
+	hold, streak, unlisted int
+}
+
+// NewMember returns a member without load. Set Disabled to inherit the points of an earlier instance.
+func NewMember(holdRounds int, random *rand.Rand) *Member {
+	return &Member{holdRounds: holdRounds, random: random, remembered: map[int]float64{}}
+}
+
+func isNear(load, report, margin float64) bool {
+	return math.Abs(load-report) <= significant*report+margin
+}
+
+// Round takes the costs of the last minutes from the meter, and updates Report and Disabled.
+func (m *Member) Round(minutes float64, g Group) {
+	m.hold--
+	m.smooth(minutes)
+	m.follow(g)
+	load, deviation := m.other.value, math.Sqrt(m.squares.value/(2*smoothingRounds))
+	for _, a := range m.loads {
+		load += a.value
+	}
+	if m.Report == 0 || !isNear(load, float64(m.Report), 2*deviation) {
+		m.Report = uint64(min(max(math.Round(load), 1), maxReport))
+	}
+
+	streak := m.streak
+	m.streak = 0
+	if !g.IsCurrent || !m.isListed(g) || g.IsMoving || g.Ring == nil || g.Reports[g.Self] == (Report{}) {
+		return
+	}
+	listed := g.Reports[g.Self]
+	d := decision{Report{load, listed.Weight}, meanOf(g.Reports), 3 * deviation, g.Reports}
+	if !isNear(load, listed.Load, d.noise) || !d.isAbove() && !d.isBelow() {
+		return
+	}
+	if m.streak = min(streak+1, streakRounds); m.streak == streakRounds && m.hold < 0 && m.random.IntN(2) == 0 {
+		m.decide(d, g)
+	}
+}
+
+func (m *Member) smooth(minutes float64) {
+	var total, other float64
+	for number := range m.loads {
+		cost := take(&m.Meter.points[number])
+		m.loads[number].add(cost / minutes)
+		total += cost
+	}
+	for i := range m.others {
+		other += take(&m.others[i])
+	}
+	m.other.add(other / minutes)
+	m.squares.add((total + other + take(&m.excess)) / (minutes * minutes))
+	for number := range m.remembered {
+		m.remembered[number] *= forgetting
+	}
+}
+
+// follow computes the arcs, and starts a hold if the member has received load.
+func (m *Member) follow(g Group) {
+	if g.Ring == m.ring {
+		return
+	}
+	old := m.points
+	if m.ring, m.points = g.Ring, nil; g.Ring != nil {
+		m.points = g.Ring.PointsOf(g.Self)
+	}
+	m.loads = append(m.loads, make([]average, max(len(m.points)-len(m.loads), 0))...)
+	arcOf := func(points []ring.Point, number int) uint64 {
+		if number >= len(points) {
+			return 0
+		}
+		return points[number].Arc
+	}
+	hasReceived := len(g.Pins) > m.pins
+	for number := range m.loads {
+		before, after := arcOf(old, number), arcOf(m.points, number)
+		if before != after {
+			m.loads[number].age, m.other.age = 0, 0
+		}
+		if after == 0 {
+			m.loads[number].value = 0
+		}
+		hasReceived = hasReceived || after > before
+	}
+	if m.pins = len(g.Pins); hasReceived {
+		m.hold = m.holdRounds
+	}
+	m.setArcs(m.points)
+}
+
+// isListed reports whether the member may decide. It gives up a set that the registries do not take.
+func (m *Member) isListed(g Group) bool {
+	if m.unlisted++; g.Disabled == m.Disabled {
+		m.unlisted = 0
+	}
+	if g.IsOff || m.unlisted >= maxUnlistedRounds {
+		m.Disabled = ""
+	}
+	return m.unlisted == 0 && !g.IsOff
+}
+
+func (m *Member) decide(d decision, g Group) {
+	var candidates []candidate
+	for number, p := range m.points {
+		c := candidate{number, ring.IsDisabled(m.Disabled, number), m.loads[number].value, p.Next}
+		if c.isDisabled {
+			if _, isKnown := m.remembered[number]; !isKnown {
+				m.remembered[number] = d.fair(inheritedShare)
+			}
+			c.load = m.remembered[number]
+		} else if m.loads[number].age < settledAge || slices.ContainsFunc(g.Pins, p.Owns) {
+			continue
+		}
+		if number > 0 && p.Next != g.Self && g.Reports[p.Next] != (Report{}) {
+			candidates = append(candidates, c)
+		}
+	}
+	for _, number := range d.choose(candidates, m.random.IntN(len(m.points))) {
+		m.Disabled, m.remembered[number] = ring.Toggle(m.Disabled, number), m.loads[number].value
+		m.hold, m.streak = m.holdRounds, 0
+	}
+}
