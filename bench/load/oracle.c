@@ -178,6 +178,12 @@ static int build_from_list(const struct rf_bench_workload *workload, struct rf_p
                            const struct regfast_member_list *list,
                            struct rf_bench_oracle **ret_oracle, struct rf_error *err)
 {
+    if (strcmp(list->placement, RF_V2_EXCEPTIONS_NAME) == 0) {
+        return rf_error_set(err, -EINVAL,
+                            "group '%s' has pins or disabled points, so its answers cannot be "
+                            "checked; use another group",
+                            workload->config.group);
+    }
     struct rf_bench_member *members = calloc(list->count + 1, sizeof(*members));
     if (members == NULL) {
         return rf_error_set(err, -ENOMEM, "%zu members: out of memory", list->count);

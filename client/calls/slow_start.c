@@ -60,7 +60,7 @@ struct rf_slow_start {
 static int check_placement(const char *placement, uint32_t weight, struct rf_error *err)
 {
     struct rf_placement_spec spec = {0};
-    if (placement != NULL && rf_placement_spec_parse(placement, &spec, err) < 0) {
+    if (placement != NULL && rf_placement_listed_parse(placement, &spec, err) < 0) {
         return -EINVAL;
     }
     if (rf_placement_counts_by_group(spec.placement)) {

@@ -135,6 +135,12 @@ def test_an_overloaded_member_gives_keys_away_until_the_mark_undoes_that(start, 
     assert field(registry, "disabled_points") is None
 
 
+def test_slow_start_works_in_a_group_with_exceptions(start, registry):
+    put(registry, "b", disabled_points="2")
+    joined(start(registry), slow_start=3600)
+    until(lambda: field(registry, "weight") == 100, "it has a tenth of its weight")
+
+
 def test_a_restart_keeps_the_disabled_points(start, registry):
     put(registry, "b")
     put(registry, "a", addr=CLOSED, instance=1, disabled_points="2c")

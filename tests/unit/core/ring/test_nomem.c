@@ -12,7 +12,7 @@
 #include "tests/support/failing_alloc.h"
 
 static const struct rf_ring_member members[] = {{"a", 400, NULL, NULL, NULL},
-                                                {"b", 300, NULL, NULL, NULL},
+                                                {"b", 300, NULL, "0c1", "4da10dd61a0116b0"},
                                                 {"c", 20, NULL, NULL, NULL},
                                                 {"d", 20, NULL, NULL, NULL},
                                                 {"e", 20, NULL, NULL, NULL}};
