@@ -85,7 +85,7 @@ static bool is_running(const struct world *world, int id)
 
 static void leave(struct member *member)
 {
-    rf_membership_leave(&member->holding, DRAIN_MS * RF_MS);
+    rf_membership_leave(&member->holding, world_below(member->world, 2) * DRAIN_MS * RF_MS);
     member->wake_ms = 0;
 }
 
@@ -147,7 +147,10 @@ static void change_often(struct world *world, const struct scenario *scenario)
             const bool is_v2 = world->tables[0].placement == RF_PLACEMENT_V2;
             world_set_placement(world, is_v2 ? RF_PLACEMENT_CRC32 : RF_PLACEMENT_V2);
         }
-        if (i == 12 && scenario->has_outage) {
+        if (i == 12 && scenario->has_outage) { /* when only some members have seen a change */
+            act(world, LEAVE);
+            act(world, WEIGHT);
+            world_run(world, DELAY_MS + world_below(world, 2 * (uint64_t)DELAY_MS));
             world->outage_ms = world->now_ms + 3 * LIMIT_MS / 2;
             world_run(world, 3 * LIMIT_MS / 2);
         }
