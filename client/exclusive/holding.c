@@ -13,13 +13,11 @@ enum { STEPS_PER_LIMIT = 50 }; /* a pause is then easy to tell from an idle time
 
 const char *rf_reset_reason_name(enum rf_reset_reason reason)
 {
-    static const char *const names[RF_RESET_REASONS_COUNT] = {[RF_RESET_NEW_GROUP] = "new_group",
-                                                              [RF_RESET_CRASH] = "crash",
-                                                              [RF_RESET_TIMEOUT] = "timeout",
-                                                              [RF_RESET_CONFLICT] = "conflict",
-                                                              [RF_RESET_NOT_EXCLUSIVE] =
-                                                                  "not_exclusive",
-                                                              [RF_RESET_PLACEMENT] = "placement"};
+    static const char *const names[RF_RESET_REASONS_COUNT] = {
+        [RF_RESET_NEW_GROUP] = "new_group", [RF_RESET_CRASH] = "crash",
+        [RF_RESET_PREDECESSOR] = "crash",   [RF_RESET_TIMEOUT] = "timeout",
+        [RF_RESET_CONFLICT] = "conflict",   [RF_RESET_NOT_EXCLUSIVE] = "not_exclusive",
+        [RF_RESET_PLACEMENT] = "placement"};
     return names[reason];
 }
 
@@ -174,7 +172,7 @@ static enum rf_reset_reason judge(const struct rf_holding *holding,
     }
     const bool is_successor = rf_process_is(&holding->self, now->id, now->instance) &&
                               strcmp(now->addr, previous->addr) == 0;
-    return is_successor && were_current ? RF_RESET_CRASH : RF_RESET_NONE;
+    return is_successor && were_current ? RF_RESET_PREDECESSOR : RF_RESET_NONE;
 }
 
 /* Without memory, the keys wait for the limit. */
@@ -190,6 +188,20 @@ static void judge_previous_owners(struct rf_holding *holding, const struct rf_ho
         if (segment->is_selected) {
             segment->reason = judge(holding, owner_in(before, before->ring, segment), were_current);
         }
+    }
+}
+
+static uint64_t wait_before(const struct rf_holding *holding, enum rf_reset_reason reason)
+{
+    switch (reason) {
+    case RF_RESET_NONE:
+        return holding->limit_ns;
+    case RF_RESET_PLACEMENT: /* a member that has not seen it yet still takes writes */
+        return holding->limit_ns / 5;
+    case RF_RESET_PREDECESSOR: /* it may have handed its keys over, and left a moment ago */
+        return holding->limit_ns / 10;
+    default:
+        return 0;
     }
 }
 
@@ -213,11 +225,8 @@ static void find_due_resets(struct rf_holding *holding)
         if (!is_idle || !holding->is_current) {
             continue;
         }
-        /* A member that has not seen the new placement yet still takes writes. */
-        const uint64_t wait_ns = segment->reason == RF_RESET_NONE        ? holding->limit_ns
-                                 : segment->reason == RF_RESET_PLACEMENT ? holding->limit_ns / 5
-                                                                         : 0;
-        if (rf_holding_is_due(holding, segment->missing_ns + wait_ns)) {
+        if (rf_holding_is_due(holding,
+                              segment->missing_ns + wait_before(holding, segment->reason))) {
             rf_holding_set(holding, segment, RF_SEGMENT_RESETTING, NULL);
             segment->reason = segment->reason == RF_RESET_NONE ? RF_RESET_TIMEOUT : segment->reason;
         }

@@ -28,6 +28,7 @@ enum RF_ONE_BYTE rf_reset_reason {
     RF_RESET_NONE,
     RF_RESET_NEW_GROUP,
     RF_RESET_CRASH,
+    RF_RESET_PREDECESSOR, /* a crash that no watch has shown */
     RF_RESET_TIMEOUT,
     RF_RESET_CONFLICT,
     RF_RESET_NOT_EXCLUSIVE,

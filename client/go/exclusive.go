@@ -84,7 +84,7 @@ type HandoverStats struct {
 	Sent     uint64 // transfers that their receivers have installed
 	Received uint64 // transfers that this member has installed
 	Failed   uint64 // times that it has given up keys without an acknowledged transfer
-	Resets   uint64 // times that keys have started without entries, including those of a new group
+	Resets   uint64 // times that keys have started without entries, other than in a new group
 	Refused  uint64 // messages that it has refused as malformed, or for a wrong secret
 }
 
@@ -366,8 +366,9 @@ func (e *exclusiveMember) Clear(c *exclusive.Cleanup) {
 		level := slog.LevelWarn
 		if c.Reason == exclusive.NewGroup {
 			level = slog.LevelInfo
+		} else {
+			e.stats.Resets++
 		}
-		e.stats.Resets++
 		e.log.Log(e.ctx, level, "regfast: keys start without their state", "reason", c.Reason, "share", c.Ranges.Share())
 	}
 	e.tasks.Go(func() {

@@ -203,7 +203,7 @@ static void histories_keep_every_write(void **state)
 {
     const struct scenario *scenario = *state;
     const uint64_t first = setting("RF_SIM_SEED", 0);
-    const uint64_t count = setting("RF_SIM_SEEDS", getenv("RF_SIM_SEED") != NULL ? 1 : 15);
+    const uint64_t count = setting("RF_SIM_SEEDS", getenv("RF_SIM_SEED") != NULL ? 1 : 25);
     unsigned failures_count = 0;
     unsigned transfers_count = 0;
     unsigned partial_count = 0;

@@ -238,7 +238,7 @@ def test_tls_and_a_change_of_the_secret(repeat, group):
         counters.stop(new)
         assert_nothing_is_lost(counters)
         counters.stop(old)
-        assert stats(old) == stats(new) | {"Resets": 1} == {"Sent": 1, "Received": 1, "Failed": 0, "Resets": 1, "Refused": 0}
+        assert stats(old) == stats(new) == {"Sent": 1, "Received": 1, "Failed": 0, "Resets": 0, "Refused": 0}
     repeat(scenario, **GROUPS[group][1])
 
 
@@ -255,7 +255,7 @@ def test_members_with_different_secrets_take_nothing_from_each_other(repeat, gro
         until(lambda: counters.listing(b)["reason"] == "crashed", "it is listed as crashed")
         counters.stop(a)
         assert stats(a)["Refused"] > 0 and stats(b)["Failed"] == 1
-        assert (stats(a)["Resets"], stats(a)["Received"], stats(b)["Received"]) == (1, 0, 0)
+        assert (stats(a)["Resets"], stats(a)["Received"], stats(b)["Received"]) == (0, 0, 0)
     repeat(scenario, DRAIN_DELAY="100ms", **GROUPS[group][1])
 
 

@@ -20,17 +20,20 @@ func (m *Machine) findOrphans(old *View) {
 		// Two running processes cannot have one address.
 		isPredecessor := p.ID == m.self.ID && p.Name != m.self && p.Addr == m.view.find(m.self).Addr
 		switch {
-		case m.view.find(p.Name).State == Failed, isPredecessor && old.IsCurrent && m.view.IsCurrent:
+		case m.view.find(p.Name).State == Failed:
 			m.addOrphans(p.keys, Crash)
 		case !p.IsExclusive:
 			m.addOrphans(p.keys, NotExclusive)
+		case isPredecessor && old.IsCurrent && m.view.IsCurrent:
+			// It may have handed its keys over, and left a moment ago.
+			m.missing = append(m.missing, missing{p.keys, Crash, m.now + m.limit/10})
 		}
 	}
 }
 
 // addOrphans keeps one element for each reason, so that the list stays short while the watch is stale.
 func (m *Machine) addOrphans(keys Set, reason Reason) {
-	if i := slices.IndexFunc(m.missing, func(g missing) bool { return g.reason == reason }); i >= 0 {
+	if i := slices.IndexFunc(m.missing, func(g missing) bool { return g.reason == reason && g.at == 0 }); i >= 0 {
 		m.missing[i].keys = m.missing[i].keys.union(keys)
 	} else {
 		m.missing = slices.Insert(m.missing, 0, missing{keys: keys, reason: reason})
