@@ -173,8 +173,8 @@ func TestAnAdmissionDelaysTheTransferOfItsKey(t *testing.T) {
 			}
 			successor.awaitAll(ctx, t)
 			successor.want(t, entries)
+			Until(t, "the old entries are dropped", func() bool { return len(old.all()) == 0 })
 			Check(old.Shutdown(ctx))
-			old.want(t, nil)
 			if got := successor.HandoverStats(); got != (regfast.HandoverStats{Received: 1}) {
 				t.Errorf("got %+v", got)
 			}
@@ -244,7 +244,7 @@ func TestAFirstCopyIsNotPackedAgain(t *testing.T) {
 	entries := a.fill(ctx, t)
 	s.ID, s.Exclusive = "b", &regfast.Exclusive{FirstCopy: true}
 	b := startKeeper(t, client, s, nil)
-	Until(t, "b has its keys", func() bool { return b.HandoverStats().Received == 1 })
+	Until(t, "b has its keys", func() bool { return b.HandoverStats().Received == 1 && len(a.all())+len(b.all()) == len(entries) })
 	moved := int64(2 * len(b.all()))
 	Check(b.Shutdown(ctx))
 	a.awaitAll(ctx, t)
