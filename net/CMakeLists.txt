@@ -17,7 +17,7 @@ endfunction()
 rf_embed(rf_openapi api/v1/openapi.json)
 
 add_custom_command(OUTPUT ${generated}/ui.html ${generated}/ui_policy.c
-    DEPENDS api/ui/bundle.py api/ui/ui.html api/ui/ui.css api/ui/ui.js
+    DEPENDS api/ui/bundle.py api/ui/ui.html api/ui/ui.css api/ui/marks.js api/ui/ui.js
     COMMAND ${PYTHON3} ${CMAKE_CURRENT_SOURCE_DIR}/api/ui/bundle.py ${generated})
 target_sources(rf_generated PRIVATE ${generated}/ui_policy.c)
 rf_embed(rf_ui_file ${generated}/ui.html)

@@ -13,7 +13,8 @@ def allowed(text):
     return f"'sha256-{base64.b64encode(hashlib.sha256(text.encode()).digest()).decode()}'"
 
 
-page, style, script = (Path(__file__).with_name(f"ui.{kind}").read_text(encoding="utf-8") for kind in ("html", "css", "js"))
+page, style, *scripts = (Path(__file__).with_name(name).read_text(encoding="utf-8") for name in ("ui.html", "ui.css", "marks.js", "ui.js"))
+script = "".join(scripts)
 page = page.replace('<link rel="stylesheet" href="ui.css">', f"<style>{style}</style>")
 page = page.replace(' src="ui.js">', f">{script}")
 policy = (f"default-src 'none'; script-src {allowed(script)}; style-src {allowed(style)}; connect-src 'self'; img-src data:; "

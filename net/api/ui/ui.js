@@ -46,6 +46,9 @@ const CHANGES = {
   check_failed: ["is unhealthy", "bad"], check_passed: ["passed its first check"], recovered: ["is healthy"],
   panic: ["keeps its keys in panic mode", "bad"], panic_ended: ["is out of panic mode"],
   draining: ["is draining"], drained: ["was drained", "warn"], undrained: ["was undrained"],
+  weight_set: ["got a weight from an operator"], weight_lifted: ["has its own weight again"],
+  pinned: ["got a pinned key"], unpinned: ["lost a pinned key"], rebalanced: ["gave keys away or took them back"],
+  rebalancing_off: ["Rebalancing was turned off"], rebalancing_on: ["Rebalancing was turned on"],
   stopped: ["stopped"], crashed: ["crashed", "bad"], expired: ["expired", "bad"], removed: ["was removed"],
   placement_changed: ["The placement changed"], registry_restarted: ["The ring changed while this registry was down"],
 };
@@ -72,7 +75,7 @@ const view = {
 const noData = () => ({
   status: null, catalog: null, changes: null, digests: null,
   group: null, ring: null, answer: null, preview: null, history: null, hot: null,
-  drains: [],
+  marks: [],
   problems: new Map(), // name of a group -> its unhealthy and failed members
   clockOffset: 0, // the registry's time minus the browser's, in ms
   colors: new Map(), // id -> number
@@ -203,7 +206,7 @@ const isRefusal = ({ code }) => code === "unauthenticated" || code === "permissi
 
 const groups = () => data.catalog?.groups ?? [];
 const isDown = (group) => group.panic
-  || (!group.in_ring && (group.unhealthy + group.failed > 0 || data.drains.some((drain) => drain.group === group.name)));
+  || (!group.in_ring && (group.unhealthy + group.failed > 0 || drains().some((drain) => drain.group === group.name)));
 const isTroubled = (group) => isDown(group) || group.unhealthy + group.failed > 0;
 
 function sortGroups() {
@@ -219,7 +222,7 @@ async function loadProblems() {
 }
 
 async function loadRegistry() {
-  const [drains, ...answers] = await Promise.all([ask(["drains"]), ask(["history"], `?limit=${HISTORY_MAX}`), ask(["status"]), ask(["registries"])]);
+  const [marks, ...answers] = await Promise.all([ask(["marks"]), ask(["history"], `?limit=${HISTORY_MAX}`), ask(["status"]), ask(["registries"])]);
   const failure = answers.find((answer) => answer.message && !isRefusal(answer));
   if (failure) throw new Error(failure.message);
   if (isRefusal(answers[0])) return Object.assign(data, noData(), { refusal: answers[0] });
@@ -227,7 +230,7 @@ async function loadRegistry() {
   const clockOffset = Date.parse(now) - Date.now();
   const catalog = await renew(status && data.catalog, [status?.version], () => ask(["groups"]));
   if (status) recordTraffic(data.status, status);
-  Object.assign(data, { status, changes, digests, catalog, clockOffset, drains: drains.drains ?? [], offlineSince: null, refusal: null });
+  Object.assign(data, { status, changes, digests, catalog, clockOffset, marks: marks.marks ?? [], offlineSince: null, refusal: null });
   sortGroups();
   await loadProblems();
 }
@@ -377,34 +380,47 @@ function drawRing(out) {
 // ---- a group ----
 
 function drawAnswer(out) {
+  if (!data.answer?.owner) fill("key-actions");
   if (!data.answer?.owner) return fill("answer", data.answer && name(data.answer.message));
   const { owner, next, position, hash } = data.answer;
   const fact = (id, title, value, detail) => html("div", {}, note(title), html("b", { id }, value), note(name(detail)));
   const moves = owner.id === out?.id;
   const hot = data.hot?.keys?.find(({ matches }) => matches);
+  const isPinned = Boolean(owner.pins?.includes(hash));
+  const pin = /^v2/.test(data.answer.placement) && markButton({ kind: "pin", group: data.group.name, key: $("key").value, id: owner.id }, isPinned, "pin");
   fill("answer",
-    fact("owner", moves ? "Owner now" : "Owner", dotted(owner.id), owner.addr),
+    fact("owner", moves ? "Owner now" : isPinned ? "Owner, by a pin" : "Owner", dotted(owner.id), owner.addr),
     fact("next", moves && passesToNext() ? "Would move to" : "Next in line", next ? dotted(next.id) : "none", next?.addr ?? "the owner is alone"),
     fact("position", "Position on the ring", percent(position), `hash ${hash}`),
     hot && fact("hot-share", "A hot key", percent(hot.share), `of the lookups; listed as ${hot.hash}`));
+  fill("key-actions", pin);
 }
 
 const metaTexts = (meta) => Object.entries(meta).map(([key, value]) => `${key}=${value}`);
 const cause = ({ reason, output }) => [reason.replace("_", " "), output && ": ", output && name(output)];
 
+function loadNote({ load, weight, in_ring, disabled_points, pins }) {
+  const mean = data.group.mean_load * weight;
+  const facts = [load && `load ${compact(load)} a minute${in_ring && mean ? `, ${(load / mean).toFixed(2)} times the mean` : ""}`,
+    disabled_points && "has given keys away", pins && counted(pins.length, "pinned key")].filter(Boolean);
+  return facts.length && note(facts.join(" · "));
+}
+
 function memberRow(member) {
-  const { id, addr, in_ring, weight, next_weight, share, since, source, meta } = member;
+  const { id, addr, in_ring, weight, next_weight, marked_weight, share, since, source, meta } = member;
   const next = next_weight === undefined ? "" : `, next\u00a0${next_weight}`;
   const target = { group: data.group.name, id };
-  const isDrained = sectionOf(member) === "drained" || data.drains.some((drain) => drain.group === target.group && drain.id === id);
+  const isDrained = sectionOf(member) === "drained" || hasMark("drain", target.group, id);
   const [text, style] = id === view.without ? ["End simulation", "chosen"] : ["Simulate removal", ""];
   return row([
     bold(dot(id), memberLink(target)), " ", html("span", { class: "note" }, name(addr)),
-    note(html("span", { class: STATES[sectionOf(member)].tone === "bad" ? "failed" : "" }, ...cause(member)), ` · ${age(since)} · weight\u00a0${weight}${next} · ${source}`),
+    note(html("span", { class: STATES[sectionOf(member)].tone === "bad" ? "failed" : "" }, ...cause(member)), ` · ${age(since)} · weight\u00a0${weight}${marked_weight ? " by an operator" : ""}${next} · ${source}`),
+    loadNote(member),
     Object.keys(meta).length && html("p", { class: "meta" }, metaTexts(meta).map(name))],
   html("p", { class: "actions" }, in_ring && [html("span", {}, percent(share)),
     button("simulate", id, text, { class: style, "aria-label": `${text}: ${id}` })],
-  isDrained ? drainButton("undrain", target) : !hasDeparted(member) && drainButton("drain", target)));
+  view.member && !hasDeparted(member) && markButton({ kind: "weight", ...target, weight: marked_weight ?? weight }, false),
+  (isDrained || !hasDeparted(member)) && markButton({ kind: "drain", ...target }, isDrained)));
 }
 
 // Each word must occur. One that is a whole pair of some member, such as rack=1, must equal a pair.
@@ -432,7 +448,9 @@ function drawMembers() {
   const omitted = Object.entries(data.group.omitted ?? {}).filter(([, count]) => count).map(([state, count]) => `${count} ${state}`);
   $("filters").hidden = Boolean(view.member);
   fill("members-title", view.member ? ["Member of ", name(data.group.name)] : ["Members of ", name(data.group.name)]);
-  fill("members-back", view.member && link({ group: data.group.name }, "All members"));
+  const reportsLoad = owners().some(({ load }) => load);
+  fill("members-back", view.member ? link({ group: data.group.name }, "All members")
+    : reportsLoad && markButton({ kind: "rebalancing_off", group: data.group.name }, hasMark("rebalancing_off", data.group.name)));
   fill("members", members.length ? sections : html("p", { class: "quiet" }, name(data.group.message ?? "No member matches.")),
     omitted.length && !view.member && html("p", { id: "omitted", class: "line note" },
       `Not shown or searched: ${omitted.join(" and ")} earlier.`, button("all", "", "Load them")));
@@ -527,7 +545,7 @@ const sourceWarning = ({ name, state, error }) =>
   `No contact with ${SOURCES[name]}${error && ` (${error})`}. ${state === "stale" ? "You see its last members." : "Its groups may be missing."}`;
 
 function groupLink(group) {
-  const drained = data.drains.filter((drain) => drain.group === group.name).length;
+  const drained = drains().filter((drain) => drain.group === group.name).length;
   const faults = [isDown(group) && (group.panic ? "panic" : "no owner"), group.unhealthy && `${group.unhealthy}\u00a0unhealthy`, group.failed && `${group.failed}\u00a0failed`];
   const node = link({ group: group.name }, bold(name(group.name)),
     note(`${group.in_ring} in ring`, group.cluster_state !== "current" && ` · ${group.cluster_state}`,
@@ -586,7 +604,7 @@ function drawRegistries() {
     differing.length && row([note("This is normal for some seconds after a change. If it lasts, run “regfast doctor -agreement”.")]));
 }
 
-// ---- problems, drains and history ----
+// ---- problems and history ----
 
 function problemRow(member) {
   const { tone, label } = STATES[sectionOf(member)];
@@ -611,13 +629,6 @@ function drawProblems() {
   fill("problems-summary", [...totals.filter(([count]) => count).map((total) => total.join(" ")), counted(troubled.length + lost.length, "group")].join(" · "),
     troubled.length > PROBLEM_GROUPS_MAX && `, of which the worst ${PROBLEM_GROUPS_MAX} are shown`);
   fill("problems", firstRows("problems", items, (item) => item.id ? problemRow(item) : outageRow(item)));
-}
-
-function drawDrains() {
-  $("drains-card").hidden = !data.drains.length;
-  fill("drains", firstRows("drains", [...data.drains].sort(newestFirst), (drain) => row(
-    [bold(memberLink(drain)), note("in ", name(drain.group), ` · ${age(drain.since)}`), drain.reason && note(name(drain.reason))],
-    drainButton("undrain", drain, `lift:${drain.group}:${drain.id}`))));
 }
 
 function changeRow(change, detail) {
@@ -652,44 +663,7 @@ function drawHistory() {
     : `${changes.length ? "All changes" : "No change"} since ${new Date(since).toLocaleString()}.`);
 }
 
-// ---- drain and undrain ----
-
-function drainButton(action, { group, id }, elementId = `${action}:${id}`) {
-  const text = action === "drain" ? "Drain" : "Undrain";
-  return button(action, JSON.stringify([group, id]), text, { id: elementId, "aria-label": `${text} ${id}` });
-}
-
-function openDialog(isDrain, value) {
-  const [group, id] = JSON.parse(value);
-  const isLast = isDrain && owners().length === 1 && owners()[0].id === id;
-  view.write = { isDrain, group, id };
-  fill("write-title", isDrain ? "Drain " : "Undrain ", name(id), " in ", name(group), "?");
-  fill("write-effect", !isDrain ? "It gets its keys back whenever it runs and is healthy."
-    : isLast ? "This is the last member with keys. Without it, lookups of this group may fail."
-    : "Its keys move to other members. It keeps running, and stays drained across restarts until it is undrained.");
-  fill("write-confirm", isDrain ? "Drain" : "Undrain");
-  fill("write-error");
-  $("write-reason").value = "";
-  $("write-force").checked = false;
-  $("write-reason-field").hidden = !isDrain;
-  $("write-force-field").hidden = !isLast;
-  $("write").showModal();
-}
-
-// An unconfirmed write has a message too, so the dialog stays open for it.
-async function write() {
-  const sent = view.write;
-  if (sent.isPending) return;
-  sent.isPending = true;
-  const body = sent.isDrain && { reason: $("write-reason").value, force: $("write-force").checked };
-  const { message } = await ask(["groups", sent.group, "members", sent.id, "drain"], "", body, sent.isDrain ? "PUT" : "DELETE")
-    .catch(() => ({ message: "The registry did not answer, so the outcome is unknown. It is safe to try again." }));
-  sent.isPending = false;
-  if (sent !== view.write) return;
-  fill("write-error", message && name(message));
-  if (message?.includes("-force")) $("write-force-field").hidden = !sent.isDrain;
-  if (!message) $("write").close();
-}
+// ---- the page ----
 
 function drawSignIn() {
   const isShown = view.asksForToken || Boolean(data.refusal);
@@ -723,7 +697,7 @@ function draw() {
   drawGroups();
   drawGroup();
   drawProblems();
-  drawDrains();
+  drawMarks();
   drawChanges();
   if (!focused.isConnected) $(focused.id)?.focus({ preventScroll: true });
 }
@@ -743,8 +717,7 @@ const ACTIONS = {
   more: (list) => view.rows.set(list, (view.rows.get(list) ?? ROWS_FIRST) + ROWS_MORE),
   fewer: (list) => view.rows.delete(list),
   all: () => { view.wantsAll = true; },
-  drain: (value) => openDialog(true, value),
-  undrain: (value) => openDialog(false, value),
+  mark: openDialog,
   write,
   cancel: () => $("write").close(),
   simulate: (id) => { view.without = view.without === id ? null : id; },

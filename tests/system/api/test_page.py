@@ -348,6 +348,40 @@ class TestPage:
         self.browser.press("Enter")
         self.see_part("#write-error", "the outcome is unknown")
 
+    def test_weights_pins_load_and_rebalancing(self):
+        registry = self.cluster.registry("-allow-leases")
+        for name, load in ("a", 3000), ("b", 1000):
+            assert registry.request("PUT", f"/v1/groups/web/members/{name}", {"addr": "h:80", "ttl": 600, "load": load}).status == 200
+        self.open(registry)
+        self.see_part("#alive", "load 3K a minute, 1.50 times the mean")
+        self.choose("rebalancing_off:web")
+        self.browser.press("Enter")
+        self.see_part("#marks", "Rebalancing is off")
+
+        other = {"a": "b", "b": "a"}[registry.get("/v1/match/web/alice")["id"]]
+        self.choose("key")
+        self.browser.press(*"alice")
+        self.choose("pin")
+        self.see("#write-title", "Pin alice in web?")
+        self.browser.press(other, "Enter")
+        self.see_part("#answer", "Owner, by a pin")
+        assert registry.get("/v1/match/web/alice")["id"] == other
+
+        self.browser.evaluate("location.hash = 'group=web&member=a'")
+        self.choose("weight:a")
+        self.browser.press(*"0", "Enter")
+        self.see_part("#write-error", "a drain takes a member out of the ring")
+        self.check("weight")
+        self.browser.press(*"50", "Enter")
+        self.see_part("#alive", "50 by an operator")
+        self.see_part("#history", "a got a weight from an operator")
+        self.check("marks")
+        for left, kind in enumerate(("weight", "pin", "rebalancing_off")):
+            self.choose(f"lift-{kind}:web")
+            self.choose("write-confirm")
+            until(lambda: len(registry.get("/v1/marks")["marks"]) == 2 - left)
+        self.see("#marks-card")
+
     def test_a_refused_drain_shows_the_reason(self):
         registry = self.cluster.registry()
         registry.service("web", "web-1", "10.0.0.1:80")
