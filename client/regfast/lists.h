@@ -91,6 +91,10 @@ struct regfast_member {
     /* The points that it has taken off the ring to rebalance: a bitmap in hexadecimal digits, as
      * the reference of placements defines it. NULL: none */
     const char *disabled_points;
+    /* The keys that an operator has pinned to it: for each, the 16 hexadecimal digits of its hash,
+     * in ascending order. NULL: none */
+    const char *pins;
+    uint32_t marked_weight; /* as an operator has set it; `weight` follows it. 0: none */
 };
 
 struct regfast_member_list {

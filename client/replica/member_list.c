@@ -61,6 +61,7 @@ void rf_member_list_add(struct rf_member_list_builder *builder, const struct rf_
         .next_weight = rf_member_next_weight(member),
         .failure = (enum regfast_failure)member->failure,
         .load = member->load,
+        .marked_weight = member->marked_weight,
     };
     char **strings = &builder->next_string;
     out->id = rf_text_put(strings, member->id);
@@ -68,6 +69,7 @@ void rf_member_list_add(struct rf_member_list_builder *builder, const struct rf_
     out->hash_key = rf_text_put(strings, member->hash_key);
     out->output = rf_text_put(strings, member->output);
     out->disabled_points = rf_text_put(strings, member->disabled_points);
+    out->pins = rf_text_put(strings, member->pins);
     for (size_t i = 0; i < meta.count; i++, builder->next_pair++) {
         builder->next_pair->key = rf_text_put(strings, meta.keys[i]);
         builder->next_pair->value = rf_text_put(strings, meta.values[i]);
@@ -84,6 +86,8 @@ struct rf_member rf_member_from_public(const struct regfast_member *member)
         .hash_key = member->hash_key,
         .output = member->output,
         .disabled_points = member->disabled_points,
+        .pins = member->pins,
+        .marked_weight = member->marked_weight,
         .load = member->load,
         .instance = member->instance,
         .ttl_s = member->ttl_s,

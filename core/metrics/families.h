@@ -50,6 +50,10 @@
     X(GAUGE, regfast_group_next_weight_members, "group",                                           \
       "Members of a group that have announced a next weight, as in a handover. Absent if none "    \
       "has.")                                                                                      \
+    X(GAUGE, regfast_group_load, "group,kind",                                                     \
+      "Cost per minute that the members of a group report, for each 1000 of weight: of the "       \
+      "busiest "                                                                                   \
+      "member (largest), and the mean. Absent without reports.")                                   \
     X(GAUGE, regfast_group_panic, "group",                                                         \
       "1 if a group is in panic mode: too few members are healthy, so unhealthy ones stay in the " \
       "ring.")                                                                                     \

@@ -153,7 +153,7 @@ enum {
     RF_MEMBER_FIELD("is_kept", is_kept, FLAG, .uses = 0),                                          \
     RF_MEMBER_FIELD("go_registry", is_go_registry, FLAG, .uses = 0),                               \
     RF_MEMBER_FIELD("pins", pins, PINS, .uses = 0),                                                \
-    RF_MEMBER_FIELD("marked_weight", marked_weight, U32, .uses = 0),                               \
+    RF_MEMBER_FIELD("marked_weight", marked_weight, U32, .uses = RF_FIELD_LISTED),                               \
     RF_MEMBER_FIELD("rebalancing_off", is_rebalancing_off, FLAG, .uses = 0),                       \
     RF_MEMBER_FIELD("state", state, ENUM, .max = RF_MEMBER_STATES_COUNT - 1,                       \
                     .names = rf_member_state_names),                                               \

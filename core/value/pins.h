@@ -9,6 +9,7 @@
 #ifndef RF_CORE_VALUE_PINS_H
 #define RF_CORE_VALUE_PINS_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
@@ -33,6 +34,18 @@ static inline uint64_t rf_pins_at(const char *pins, size_t index)
         position = position << 4 | (uint64_t)(digit <= '9' ? digit - '0' : digit - 'a' + 10);
     }
     return position;
+}
+
+/* Cost: O(pins). */
+static inline bool rf_pins_contain(const char *pins, uint64_t position)
+{
+    const size_t count = rf_pins_count(pins);
+    for (size_t i = 0; i < count; i++) {
+        if (rf_pins_at(pins, i) == position) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* Writes the position with this index, and ends the string after it. Returns `pins`. */

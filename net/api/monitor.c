@@ -6,6 +6,7 @@
 #include <string.h>
 #include <xxhash.h>
 
+#include "core/balance/load.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
 #include "core/value/meta.h"
@@ -294,6 +295,24 @@ static void write_next_weights_count(struct rf_writer *out, const struct rf_grou
     }
 }
 
+/* A series for each member would be unbounded; member lists have those loads. */
+static void write_load(struct rf_writer *out, const struct rf_group *group)
+{
+    double largest = 0;
+    RF_GROUP_EACH(member, group) {
+        if (rf_load_takes_part(member) && (double)member->load / member->weight > largest) {
+            largest = (double)member->load / member->weight;
+        }
+    }
+    if (largest > 0) {
+        write_label(out, "regfast_group_load{group=", group->name);
+        rf_write_format(out, ",kind=\"largest\"} %.1f\n", largest * RF_REPLICAS_DEFAULT);
+        write_label(out, "regfast_group_load{group=", group->name);
+        rf_write_format(out, ",kind=\"mean\"} %.1f\n",
+                        rf_group_load_mean(group) * RF_REPLICAS_DEFAULT);
+    }
+}
+
 static void write_panic(struct rf_writer *out, const struct rf_group *group)
 {
     write_label(out, "regfast_group_panic{group=", group->name);
@@ -379,6 +398,7 @@ static void encode_groups(struct rf_writer *out, const struct rf_body_view *view
         {RF_METRIC_regfast_group_unhealthy_members, write_unhealthy_count},
         {RF_METRIC_regfast_group_drain_timestamp_seconds, write_drain_time},
         {RF_METRIC_regfast_group_next_weight_members, write_next_weights_count},
+        {RF_METRIC_regfast_group_load, write_load},
         {RF_METRIC_regfast_group_panic, write_panic},
         {RF_METRIC_regfast_group_largest_share_ratio, write_largest_share},
     };

@@ -270,10 +270,30 @@ static const char *reason_of(const struct rf_member *before, const struct rf_mem
     if (before->in_panic != after->in_panic) {
         return after->in_panic ? "panic" : "panic_ended";
     }
+    if (before->marked_weight != after->marked_weight) {
+        return after->marked_weight != 0 ? "weight_set" : "weight_lifted";
+    }
+    if (!rf_text_is_equal(before->pins, after->pins)) {
+        return rf_pins_count(after->pins) < rf_pins_count(before->pins) ? "unpinned" : "pinned";
+    }
     if (rf_load_is_move(before, after)) {
         return "rebalanced";
     }
     return rf_digest_member(before) != rf_digest_member(after) ? "updated" : NULL;
+}
+
+/* The mark is a field of each running member. Returns NULL if it has not changed. */
+static const char *rebalancing_reason_of(const struct rf_group_diff *diff)
+{
+    for (size_t i = 0; i < diff->members_count; i++) {
+        const struct rf_member *old = diff->members[i].before;
+        const struct rf_member *new = diff->members[i].after;
+        if (is_running(old) && is_running(new) &&
+            old->is_rebalancing_off != new->is_rebalancing_off) {
+            return new->is_rebalancing_off ? "rebalancing_off" : "rebalancing_on";
+        }
+    }
+    return NULL;
 }
 
 static void add_group(struct rf_history *history, const struct rf_group_diff *diff, uint64_t now_ms)
@@ -288,6 +308,10 @@ static void add_group(struct rf_history *history, const struct rf_group_diff *di
                                .ring_before = ring_of(before),
                                .ring_after = ring_of(after)};
     if (before != NULL && rf_placement_spec_compare(before->spec, group->spec) != 0) {
+        (void)append(history, &change);
+    }
+    change.reason = rebalancing_reason_of(diff);
+    if (change.reason != NULL) {
         (void)append(history, &change);
     }
     double mean = RF_LOAD_UNKNOWN;

@@ -230,6 +230,7 @@ size_t rf_info_reply_encode(uint8_t *out, size_t out_size, uint32_t request_id,
     add_lost_groups(&rows, catalog->exits, now_ns);
     add_u64(&rows, "members", catalog->members_count);
     add_u64(&rows, "in_ring", catalog->in_ring_count);
+    add_u64(&rows, "marks", rf_tree_count(catalog->marks));
     add_text(&rows, "engine", source->engine);
     add_text(&rows, "engine_reason", source->engine_reason);
     add_u64(&rows, "workers", source->workers_count);

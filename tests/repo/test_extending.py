@@ -49,7 +49,7 @@ def test_the_schemas_have_the_fields_of_the_table():
     assert set(put["properties"]) == stated | {"healthy", "hold", "hold_unconfirmed", "meta", "next_weight"}
     assert message(grpc, "RegisterRequest") == stated | {"group", "id", "draining", "unhealthy", "hold", "hold_unconfirmed",
                                                          "meta", "next_weight"}
-    written_by_hand = {"id", "addr", "state", "health", "in_ring", "weight", "next_weight", "meta", "share", "fencing_token"}
+    written_by_hand = {"id", "addr", "state", "health", "in_ring", "weight", "next_weight", "pins", "meta", "share", "fencing_token"}
     assert message(grpc, "Member") == listed | written_by_hand
     assert set(openapi["components"]["schemas"]["Member"]["properties"]) == {name.removesuffix("_ms") for name in listed} | written_by_hand
     # The registry that holds the connection applies the close grace, so its peers do not need it.

@@ -68,7 +68,8 @@ In a pipe, lists are tab-separated and have no header.
 
 	HEALTH is the result of the health check. Only members IN RING own keys. An unhealthy member is not in the ring, unless
 	too few are healthy (panic mode). REASON tells why a member got its state and health, and AGE when. A terminal omits
-	SOURCE (gossip or lease) and META if no member has a lease or metadata.
+	SOURCE (gossip or lease) and META if no member has a lease or metadata. If members report their load, LOAD is their cost
+	per minute, and X MEAN is their load for each unit of weight, as a multiple of the group's mean.
 
 	Unhealthy members come first, then those that failed, drain, are alive and left. Without -all it prints the 20 most
 	recent that failed and that left, and a terminal gets 20 that are alive and 20 that drain. Standard error tells how many
@@ -99,9 +100,9 @@ In a pipe, lists are tab-separated and have no header.
 
 *doctor*
 	Asks all registries, and checks their agreement, peer streams, clocks, ports, descriptors, versions, certificates and
-	files, and the members and shares of each group. Prints what is wrong, worst first, each with a command and a section of
-	docs/operations/runbook.md. Run a command after HOST# as root on that host. Nothing is changed. Problems that end within
-	\-wait are left out. Name all registries in -registries, so that a split cluster is noticed.
+	files, and the members, shares, load and pins of each group. Prints what is wrong, worst first, with a command and a
+	section of docs/operations/runbook.md. Run a command after HOST# as root on that host. Nothing is changed. Problems that
+	end within -wait are left out. Name all registries in -registries, so that a split cluster is noticed.
 
 	Exits with 0 if there is no problem, 1 if there is one, and 4 if no registry answers. A token needs the grants monitor
 	and read:\*; without them, the exit status is 5 instead of 0.
@@ -112,7 +113,8 @@ In a pipe, lists are tab-separated and have no header.
 
 *explain* GROUP KEY
 	Prints the owner of a key, the member that would take over, and their shares of all keys. The result is computed from
-	the member list; the command fails if the registry's answer differs.
+	the member list; the command fails if the registry's answer differs. If a pin or rebalancing has moved the key, it says
+	so, and names the plain owner.
 
 *history* GROUP [ID]
 	Prints the latest changes of a group or of one member, oldest first, as the registry has seen them. It keeps 1000 for
@@ -128,6 +130,9 @@ In a pipe, lists are tab-separated and have no header.
 *what-if* GROUP [-remove ID]... [-add ID]... [-weight ID=N]...
 	Prints how many keys a change to the group would move between which members, and the shares before and after. The tables
 	have the 10 largest moves and changes of a share; -all and -json have all. Nothing is changed.
+
+	\-weight and -pin preview regfast weight and regfast pin. With -key, it also prints the owners of given keys before and
+	after.
 
 	The next weights that members have announced count as changes too. Without an option, it shows what the handovers in
 	progress will move.
@@ -468,6 +473,15 @@ Options take one dash or two, before or after the command. *--* ends the options
 
 *-weight* ID=N
 	Change the weight of a member. May be repeated.
+
+*-pin* KEY=ID
+	Pin a key to a member. May be repeated.
+
+*-unpin* KEY
+	Lift the pin of a key. May be repeated.
+
+*-key* KEY
+	Show the owner of this key before and after. May be repeated.
 
 ## Options of import
 

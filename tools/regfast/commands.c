@@ -65,6 +65,8 @@ static const struct cli_command commands[] = {
                 "unhealthy member is not in the ring, unless too few are healthy (panic mode).\n"
                 "REASON tells why a member got its state and health, and AGE when. A terminal\n"
                 "omits SOURCE (gossip or lease) and META if no member has a lease or metadata.\n"
+                "If members report their load, LOAD is their cost per minute, and X MEAN is\n"
+                "their load for each unit of weight, as a multiple of the group's mean.\n"
                 "\n"
                 "Unhealthy members come first, then those that failed, drain, are alive and\n"
                 "left. Without -all it prints the 20 most recent that failed and that left, and\n"
@@ -157,8 +159,8 @@ static const struct cli_command commands[] = {
         .arguments = "",
         .summary = "find what is wrong with the cluster, and how to fix it",
         .help = "Asks all registries, and checks their agreement, peer streams, clocks, ports,\n"
-                "descriptors, versions, certificates and files, and the members and shares of\n"
-                "each group. Prints what is wrong, worst first, each with a command and a\n"
+                "descriptors, versions, certificates and files, and the members, shares, load\n"
+                "and pins of each group. Prints what is wrong, worst first, with a command and a\n"
                 "section of docs/operations/runbook.md. Run a command after HOST# as root on\n"
                 "that host. Nothing is changed. Problems that end within -wait are left out.\n"
                 "Name all registries in -registries, so that a split cluster is noticed.\n"
@@ -193,7 +195,8 @@ static const struct cli_command commands[] = {
         .summary = "show why a key belongs to a member",
         .help = "Prints the owner of a key, the member that would take over, and their shares\n"
                 "of all keys. The result is computed from the member list; the command\n"
-                "fails if the registry's answer differs.",
+                "fails if the registry's answer differs. If a pin or rebalancing has moved the\n"
+                "key, it says so, and names the plain owner.",
         .example = "$ regfast explain web alice\n"
                    "alice -> web-1 (alive), next web-3\n"
                    "\n"
@@ -250,6 +253,9 @@ static const struct cli_command commands[] = {
         .help = "Prints how many keys a change to the group would move between which members,\n"
                 "and the shares before and after. The tables have the 10 largest moves and\n"
                 "changes of a share; -all and -json have all. Nothing is changed.\n"
+                "\n"
+                "-weight and -pin preview regfast weight and regfast pin. With -key, it also\n"
+                "prints the owners of given keys before and after.\n"
                 "\n"
                 "The next weights that members have announced count as changes too. Without an\n"
                 "option, it shows what the handovers in progress will move.",

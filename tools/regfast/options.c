@@ -227,6 +227,12 @@ static const struct rf_option table[] = {
      RF_OPTION_TEXT_LIST, .scope = CLI_SCOPE_WHAT_IF, .list = &rf_cli_values.add},
     {"weight", "ID=N", "Change the weight of a member. May be repeated.", RF_OPTION_TEXT_LIST,
      .scope = CLI_SCOPE_WHAT_IF, .list = &rf_cli_values.weight},
+    {"pin", "KEY=ID", "Pin a key to a member. May be repeated.", RF_OPTION_TEXT_LIST,
+     .scope = CLI_SCOPE_WHAT_IF, .list = &rf_cli_values.pin},
+    {"unpin", "KEY", "Lift the pin of a key. May be repeated.", RF_OPTION_TEXT_LIST,
+     .scope = CLI_SCOPE_WHAT_IF, .list = &rf_cli_values.unpin},
+    {"key", "KEY", "Show the owner of this key before and after. May be repeated.",
+     RF_OPTION_TEXT_LIST, .scope = CLI_SCOPE_WHAT_IF, .list = &rf_cli_values.keys},
     {"registries", "HOST:PORT,...",
      "Registries to contact: in order, but for a lease in random order. A host without a port "
      "means the default ports. May be repeated, or set by REGFAST_REGISTRIES.",

@@ -103,6 +103,7 @@ struct cli_options {
     struct rf_option_list remove_zone;
     struct rf_option_list add;
     struct rf_option_list weight;
+    struct rf_option_list pin, unpin, keys;
 };
 
 /* Runs a command. Returns an exit code, after printing the reason unless it is CLI_OK. */

@@ -119,6 +119,8 @@ class CMember(Structure):
         ("failure", c_int),
         ("load", c_uint64),
         ("disabled_points", c_char_p),
+        ("pins", c_char_p),
+        ("marked_weight", c_uint32),
     ]
 
 

@@ -150,6 +150,8 @@ class Member:
     failure: Failure | None = None  # None: it is healthy
     load: int = field(default=0, compare=False)  # the cost that it serves per minute; 0: no report
     disabled_points: str | None = None  # taken off the ring to rebalance: a hexadecimal bitmap
+    pins: tuple[int, ...] = ()  # the 64-bit hashes of the keys that an operator has pinned to it
+    marked_weight: int | None = None  # as an operator has set it; `weight` follows it
 
     @property
     def is_running(self) -> bool:
@@ -233,9 +235,11 @@ class Owners(dict[tuple[bytes, bytes, int, int], Owner]):
 
 
 def member_of(m: _library.CMember) -> Member:
+    pins = m.pins or b""
     return Member(
-        id=text_of(m.id),
-        addr=text_of(m.addr),
+        # With exactly 20 keywords, each call would add a tuple to a free list that CPython 3.11 never uses.
+        text_of(m.id),
+        text_of(m.addr),
         weight=m.weight,
         state=MemberState._of(m.state),
         health=Health._of(m.health),
@@ -252,6 +256,8 @@ def member_of(m: _library.CMember) -> Member:
         failure=Failure._of(m.failure) if m.health else None,
         load=m.load,
         disabled_points=text_of(m.disabled_points) if m.disabled_points else None,
+        pins=tuple_of(int(pins[at : at + 16], 16) for at in range(0, len(pins), 16)),
+        marked_weight=m.marked_weight or None,
     )
 
 

@@ -275,6 +275,7 @@ struct member_message {
     struct rf_meta_strings meta;
     Regfast__V1__Member__MetaEntry entries[RF_META_PAIRS_MAX];
     Regfast__V1__Member__MetaEntry *pointers[RF_META_PAIRS_MAX];
+    uint64_t pins[RF_PINS_MAX];
 };
 
 static void fill_meta(struct member_message *message, const char *meta)
@@ -315,6 +316,11 @@ static void fill_member(struct member_message *message, const struct rf_member *
     item->health = rf_protobuf_text(rf_member_health_name(member->is_unhealthy));
     item->in_ring = rf_member_is_in_ring(member);
     item->weight = member->weight;
+    item->n_pins = rf_pins_count(member->pins);
+    item->pins = message->pins;
+    for (size_t i = 0; i < item->n_pins; i++) {
+        item->pins[i] = rf_pins_at(member->pins, i);
+    }
     const int32_t next_weight = rf_member_next_weight(member);
     if (next_weight != RF_NO_NEXT_WEIGHT) {
         item->announced_case = REGFAST__V1__MEMBER__ANNOUNCED_NEXT_WEIGHT;

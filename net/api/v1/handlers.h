@@ -11,6 +11,9 @@
 rf_handler rf_v1_match, rf_v1_match_many, rf_v1_owners, rf_v1_explain, rf_v1_hot_keys;
 rf_handler rf_v1_groups, rf_v1_group, rf_v1_member, rf_v1_openapi;
 
+/* Adds the field "pins" to a member's object, unless it has none. */
+void rf_v1_write_pins(struct rf_writer *out, const char *pins);
+
 /* registration.c: PUT and DELETE /v1/groups/{group}/members/{id} */
 rf_handler rf_v1_registration;
 

@@ -235,11 +235,7 @@ static void write_summary(struct rf_writer *out, const char *before,
                     member->weight);
     write_optional(out, ",\"hash_key\":", member->hash_key);
     write_optional(out, ",\"disabled_points\":", member->disabled_points);
-    const size_t pins_count = rf_pins_count(member->pins);
-    for (size_t i = 0; i < pins_count; i++) {
-        rf_write_format(out, "%s\"%016" PRIx64 "\"%s", i == 0 ? ",\"pins\":[" : ",",
-                        rf_pins_at(member->pins, i), i + 1 == pins_count ? "]" : "");
-    }
+    rf_v1_write_pins(out, member->pins);
     if (member->zone != NULL) {
         rf_write_json(out, ",\"meta\":{\"" RF_ZONE_KEY "\":", member->zone);
         rf_write(out, "}");

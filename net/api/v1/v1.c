@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <inttypes.h>
 
+#include "core/balance/load.h"
 #include "core/base/clock.h"
 #include "core/value/meta.h"
 #include "net/api/find.h"
@@ -57,6 +58,15 @@ static void write_field(struct rf_writer *out, const struct rf_member *member,
     }
 }
 
+void rf_v1_write_pins(struct rf_writer *out, const char *pins)
+{
+    const size_t count = rf_pins_count(pins);
+    for (size_t i = 0; i < count; i++) {
+        rf_write_format(out, "%s\"%016" PRIx64 "\"%s", i == 0 ? ",\"pins\":[" : ",",
+                        rf_pins_at(pins, i), i + 1 == count ? "]" : "");
+    }
+}
+
 /* Leaves the object open. */
 static void begin_member(struct rf_writer *out, const struct rf_member *member)
 {
@@ -77,6 +87,7 @@ static void begin_member(struct rf_writer *out, const struct rf_member *member)
             write_field(out, member, field);
         }
     }
+    rf_v1_write_pins(out, member->pins);
     write_meta(out, member->meta);
 }
 
@@ -516,6 +527,10 @@ static void encode_group(struct rf_writer *out, const struct rf_body_view *view)
     rf_write_json(out, "{\"name\":", group->name);
     rf_write(out, ",");
     write_group_head(out, view, group);
+    const double mean_load = rf_group_load_mean(group);
+    if (mean_load > 0) {
+        rf_write_format(out, ",\"mean_load\":%.6g", mean_load);
+    }
     struct rf_member_list list;
     rf_member_list_init(&list, group, &view->filter);
     rf_write_format(out, ",\"omitted\":{\"failed\":%zu,\"left\":%zu},\"members\":[",

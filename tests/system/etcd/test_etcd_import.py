@@ -163,13 +163,17 @@ def test_a_member_without_keys_does_not_displace_it(cluster, etcd):
         await_token(registry, "leased")
 
 
-def test_a_drain_is_not_written_to_etcd(cluster, etcd):
+def test_marks_are_not_written_to_etcd(cluster, etcd):
     etcd.put_all({"web/1": A, "web/2": B})
     registry = importing(cluster, etcd, "go-zero:web", "-allow-leases", "-data-dir", cluster.dir / "data")
     registry.await_alive(A, B, group="web")
     cluster.regfast("drain", "-admin", cluster.dir / "data/admin.sock", "web", A)
     registry.await_state("web", A, "draining")
-    assert not etcd.get("regfast/drains/")
+    for command in ("weight", "web", B, "1"), ("undrain", "web", A), ("pin", "web", "key", B):
+        assert not etcd.get("regfast/drains/")
+        cluster.regfast(*command, "-admin", cluster.dir / "data/admin.sock")
+    assert (registry.members("web")[B]["weight"], registry.get("/v1/match/web/key")["id"]) == (1, B)
+    assert not etcd.get("regfast/weights/") and not etcd.get("regfast/pins/")
 
 
 def test_a_key_of_no_format_is_logged_once_and_shown_until_it_is_corrected(cluster, etcd):

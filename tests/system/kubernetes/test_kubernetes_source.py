@@ -230,6 +230,15 @@ def test_one_namespace_stops_all(cluster, server):
         until(lambda: match(registry, "web.shop") == (200, True) and match(registry) == (200, False), seconds=30 + TIMEOUT_S)
 
 
+def test_pods_have_weight_marks_and_pins(cluster, server):
+    registry = start(cluster, server, "-allow-leases")
+    registry.regfast("pin", WEB, "key", "web-1", "-force")
+    registry.regfast("weight", WEB, "web-1", "1", "-force")
+    server.put(endpoint_slice("web", "web-0", "web-1"))
+    registry.await_alive("web-0", "web-1", group=WEB)
+    assert (registry.members(WEB)["web-1"]["weight"], registry.get(f"/v1/match/{WEB}/key")["id"]) == (1, "web-1")
+
+
 def test_drained_pod_gets_keys(cluster, server):
     """Drain marks come from the other registries, so a registry without them must not call the group current."""
     registry, peer = cluster.registries(2, *server.options)

@@ -68,6 +68,21 @@ def test_the_next_owner_becomes_the_owner(regfast, join, watch):
     until(lambda: watch.members().members[0].next_weight is None)
 
 
+def test_the_first_pin_takes_only_its_key_from_a_member(registry, join, watch):
+    join("a"), join("b")
+    until(lambda: watch.status.in_ring_count == 2)
+    key = next(key for key in KEYS if watch.match(key).id == "a")
+    with watch.track("a") as tracker:
+        tracker.wait(TIMEOUT_S)
+        registry.regfast("pin", "web", key, "b")
+        moves = tracker.wait(TIMEOUT_S)
+        assert [each for each in KEYS if moves.lost_to(each)] == [key] and moves.lost_to(key).id == "b"
+        assert (moves.gained, watch.match(key).id, watch.next_owner(key).id) == ((), "b", "b")
+        registry.regfast("unpin", "web", key)
+        moves = tracker.wait(TIMEOUT_S)
+        assert ([each for each in KEYS if moves.gained_from(each)], moves.lost) == ([key], ())
+
+
 @pytest.mark.parametrize("lease", (True, False))
 def test_entries_follow_their_keys(registry, join, watch, lease):
     entries = {"a": set(KEYS), "b": set()}

@@ -191,7 +191,7 @@ def test_what_if_at_the_extremes(ask):
     ("-s {addr} explain nowhere k", 3, NO_GROUP),
     ("-s {addr} explain web", 2, "explain: 1 argument, expected GROUP KEY; see regfast explain --help"),
 
-    ("-s {addr} what-if web", 2, "what-if: no change given, and no member of 'web' has a next weight; use -remove ID, -add ID[:WEIGHT] or -weight ID=N"),
+    ("-s {addr} what-if web", 2, "what-if: no change given, and no member of 'web' has a next weight; use -remove ID, -add ID[:WEIGHT], -weight ID=N or -pin KEY=ID"),
     ("-s {addr} what-if web -add web-9:0", 2, "what-if: weight of -add '0': allowed 1..65535"),
     ("-s {addr} what-if web -add :5", 2, "what-if: -add ':5': expected an ID of 1 to 255 bytes"),
     ("-s {addr} what-if web -weight web-1", 2, "what-if: -weight 'web-1': expected ID=N"),

@@ -98,7 +98,9 @@ static bool has_in_ring(const struct regfast_member_list *list, const struct reg
     return other != NULL && other->in_ring && other->weight == member->weight &&
            strcmp(other->addr, member->addr) == 0 &&
            strcmp(rf_cli_zone(other), rf_cli_zone(member)) == 0 &&
-           rf_text_is_equal(other->hash_key, member->hash_key);
+           rf_text_is_equal(other->hash_key, member->hash_key) &&
+           rf_text_is_equal(other->pins, member->pins) &&
+           rf_text_is_equal(other->disabled_points, member->disabled_points);
 }
 
 static void report_difference(const struct scan *scan, const struct cli_registry *registry,
@@ -396,7 +398,8 @@ static void check_shares(const struct scan *scan, const char *group,
     size_t count = 0;
     for (size_t i = 0; i < list->count; i++) {
         const struct regfast_member *member = list->members[i];
-        if (member->in_ring) {
+        const bool is_dedicated = member->weight == 1 && member->pins != NULL;
+        if (member->in_ring && !is_dedicated) {
             members[count++] = (struct rf_weighted_member){member->id, member->hash_key,
                                                            member->weight, NULL, NULL};
         }
@@ -436,9 +439,9 @@ static void check_token(const struct scan *scan, const char *group,
 static bool was_reported(const struct cli_findings *earlier, const char *group)
 {
     static const enum cli_check checks[] = {
-        CLI_CHECK_GROUP_DOWN, CLI_CHECK_PANIC,         CLI_CHECK_FAILED,
-        CLI_CHECK_UNHEALTHY,  CLI_CHECK_DRAINED,       CLI_CHECK_SHARES,
-        CLI_CHECK_EMPTY,      CLI_CHECK_FENCING_TOKEN, CLI_CHECK_LOOPBACK};
+        CLI_CHECK_GROUP_DOWN, CLI_CHECK_PANIC,  CLI_CHECK_FAILED, CLI_CHECK_UNHEALTHY,
+        CLI_CHECK_DRAINED,    CLI_CHECK_SHARES, CLI_CHECK_EMPTY,  CLI_CHECK_FENCING_TOKEN,
+        CLI_CHECK_LOOPBACK,   CLI_CHECK_LOAD};
     bool is_found = false;
     for (size_t i = 0; i < sizeof(checks) / sizeof(checks[0]) && !is_found; i++) {
         is_found = rf_cli_findings_have(earlier, checks[i], group);
@@ -521,6 +524,7 @@ static void check_each_group(struct scan *scan)
             check_members(scan, group->name, list);
             check_loopback(scan, group->name, list);
             check_shares(scan, group->name, list);
+            rf_cli_check_load(group->name, list, scan->findings);
             check_zones(scan, group->name, list);
             check_token(scan, group->name, list);
         } else if (scan->changing_count > changing_count) {
@@ -608,6 +612,9 @@ bool rf_cli_check_groups(const struct cli_cluster *cluster, const struct cli_fin
         rf_cli_cluster_each_difference(cluster, compare_group, &scan);
     }
     check_each_group(&scan);
+    if (scan.silent == NULL) {
+        rf_cli_check_pins(cluster, scan.source, findings);
+    }
     check_lost_groups(&scan);
     check_coverage(&scan);
     return scan.silent == NULL && scan.changing_count == 0;

@@ -17,6 +17,14 @@ void rf_cli_check_registries(const struct cli_cluster *cluster, const char *stop
 bool rf_cli_check_groups(const struct cli_cluster *cluster, const struct cli_findings *earlier,
                          struct cli_findings *findings);
 
+/* Names the busiest member of a group if it is far above the mean. */
+void rf_cli_check_load(const char *group, const struct regfast_member_list *list,
+                       struct cli_findings *findings);
+
+/* Fetches the pins from `source`, and names those that have no effect. */
+void rf_cli_check_pins(const struct cli_cluster *cluster, const struct cli_registry *source,
+                       struct cli_findings *findings);
+
 /* Whether all registries of a queried cluster answer, with equal digests and tokens files. */
 bool rf_cli_all_agree(const struct cli_cluster *cluster);
 

@@ -44,6 +44,8 @@ enum cli_severity { CLI_CRITICAL, CLI_WARNING, CLI_NOTICE };
     X(DRAINED, "drained_members", "RegfastDrainForgotten", true)        \
     X(LOOPBACK, "loopback_members", NULL, true)                         \
     X(SHARES, "shares", "RegfastSharesUneven", true)                    \
+    X(LOAD, "load", NULL, true)                                         \
+    X(PINS, "pins", NULL, true)                                         \
     X(ZONES, "zones", NULL, true)                                       \
     X(EMPTY, "empty_group", "RegfastRequestsFailing", true)             \
     X(VERSIONS, "versions", "RegfastVersionsDiffer", false)             \

@@ -125,12 +125,9 @@ static size_t list_sources(const struct cli_cluster *cluster, const char *path,
         const struct cli_seed *seed =
             i < cluster->count ? NULL : &cluster->seeds[i - cluster->count];
         const char *addr = seed != NULL ? seed->addr : cluster->registries[i].addr;
-        struct cli_api api = {.options = options, .credentials = &options->client->credentials};
+        struct cli_api api;
         if ((seed == NULL || seed->list != NULL) &&
-            rf_host_port_parse(addr, CLI_PORT_DEFAULT, &api.address, NULL) == 0) {
-            (void)rf_host_port_format(&api.address, api.name);
-            (void)snprintf(api.trusted_host, sizeof(api.trusted_host), "%s",
-                           rf_cli_trusted_host(cluster, addr));
+            rf_cli_cluster_api(cluster, addr, &api, NULL) == 0) {
             ret_sources[count++] = (struct source){.api = api, .path = path};
         }
     }

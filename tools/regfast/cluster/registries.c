@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: MIT */
 #include "tools/regfast/cluster/registries.h"
 
+#include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -50,6 +52,20 @@ const char *rf_cli_trusted_host(const struct cli_cluster *cluster, const char *a
         }
     }
     return first != NULL ? first : cluster->seeds[0].trusted_host;
+}
+
+int rf_cli_cluster_api(const struct cli_cluster *cluster, const char *addr, struct cli_api *ret_api,
+                       struct rf_error *err)
+{
+    const struct cli_options *options = cluster->options;
+    *ret_api = (struct cli_api){.options = options, .credentials = &options->client->credentials};
+    if (rf_host_port_parse(addr, CLI_PORT_DEFAULT, &ret_api->address, err) < 0) {
+        return -EINVAL;
+    }
+    (void)rf_host_port_format(&ret_api->address, ret_api->name);
+    (void)snprintf(ret_api->trusted_host, sizeof(ret_api->trusted_host), "%s",
+                   rf_cli_trusted_host(cluster, addr));
+    return 0;
 }
 
 /* Replaces the registry's client. Its address was only learned, so its certificate must have the

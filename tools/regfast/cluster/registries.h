@@ -10,6 +10,7 @@
 
 #include "core/value/address.h"
 #include "tools/regfast/program.h"
+#include "tools/regfast/query/api.h"
 
 struct cli_registry {
     const struct cli_cluster *cluster;
@@ -61,6 +62,10 @@ struct cli_cluster {
 /* The host of -registries that the certificate at a learned address may have instead of the server
  * name: the address's own if it is among them, or else the first that has answered. */
 const char *rf_cli_trusted_host(const struct cli_cluster *cluster, const char *addr);
+
+/* Prepares HTTP requests to the registry at `addr`. Errors: -EINVAL. */
+RF_NODISCARD int rf_cli_cluster_api(const struct cli_cluster *cluster, const char *addr,
+                                    struct cli_api *ret_api, struct rf_error *err);
 
 /*
  * Replaces the registries by those that any entry of -registries lists, because each side of a

@@ -13,6 +13,7 @@
 #include "core/base/clock.h"
 #include "core/base/text.h"
 #include "core/value/meta.h"
+#include "core/value/pins.h"
 #include "tools/common/terminal.h"
 #include "tools/regfast/program.h"
 
@@ -138,6 +139,13 @@ json_t *rf_cli_json_member(const struct regfast_member *member)
             set_field(object, &fields, field);
         }
     }
+    if (member->pins != NULL) {
+        json_t *pins = json_array();
+        for (const char *at = member->pins; *at != '\0'; at += RF_PIN_DIGITS) {
+            (void)json_array_append_new(pins, json_stringn(at, RF_PIN_DIGITS));
+        }
+        (void)json_object_set_new(object, "pins", pins);
+    }
     json_t *meta = json_object();
     for (size_t i = 0; i < member->meta_count; i++) {
         (void)json_object_set_new(meta, member->meta[i].key,
@@ -153,8 +161,10 @@ void rf_cli_add_reason(struct rf_table *table, const struct regfast_member *memb
     if (member->next_weight >= 0) {
         (void)snprintf(next, sizeof(next), ", next weight %d", member->next_weight);
     }
-    rf_table_add(table, "%s%s%s%s", regfast_reason_name(member->reason), next,
-                 member->output != NULL ? ": " : "", member->output != NULL ? member->output : "");
+    rf_table_add(table, "%s%s%s%s%s%s", regfast_reason_name(member->reason), next,
+                 member->marked_weight != 0 ? ", weight set" : "",
+                 member->pins != NULL ? ", pins" : "", member->output != NULL ? ": " : "",
+                 member->output != NULL ? member->output : "");
 }
 
 void rf_cli_add_meta(struct rf_table *table, const struct regfast_member *member)

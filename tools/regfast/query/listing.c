@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client/replica/member_list.h"
+#include "core/balance/load.h"
 #include "core/value/meta.h"
 #include "tools/common/terminal.h"
 
@@ -23,19 +25,51 @@ enum cli_rank rf_cli_rank(const struct regfast_member *member)
     }
 }
 
-bool rf_cli_matches(const struct rf_member_filter *filter, const struct regfast_member *member)
+/* The member with its metadata, which is written to `meta`. */
+static struct rf_member with_meta(const struct regfast_member *member, char meta[RF_META_TEXT_SIZE])
 {
-    char meta[RF_META_TEXT_SIZE];
+    struct rf_member whole = rf_member_from_public(member);
     char *at = meta;
-    for (size_t i = 0; filter->meta != NULL && i < member->meta_count; i++) {
+    for (size_t i = 0; i < member->meta_count; i++) {
         at = stpcpy(stpcpy(at, member->meta[i].key), "="); /* the library has checked the size */
         at = stpcpy(stpcpy(at, member->meta[i].value), "\n");
     }
-    return rf_member_filter_matches(
-        filter, &(struct rf_member){.state = (enum rf_member_state)member->state,
-                                    .is_unhealthy = member->health == REGFAST_UNHEALTHY,
-                                    .reason = (enum rf_member_reason)member->reason,
-                                    .meta = at == meta ? NULL : meta});
+    whole.meta = at == meta ? NULL : meta;
+    return whole;
+}
+
+bool rf_cli_matches(const struct rf_member_filter *filter, const struct regfast_member *member)
+{
+    char meta[RF_META_TEXT_SIZE];
+    const struct rf_member whole = with_meta(member, meta);
+    return rf_member_filter_matches(filter, &whole);
+}
+
+static bool takes_part(const struct regfast_member *member)
+{
+    char meta[RF_META_TEXT_SIZE];
+    const struct rf_member whole = with_meta(member, meta);
+    return rf_load_takes_part(&whole);
+}
+
+double rf_cli_load_mean(const struct regfast_member_list *list)
+{
+    struct rf_load_report *reports = rf_alloc(list->count * sizeof(*reports));
+    size_t count = 0;
+    for (size_t i = 0; i < list->count; i++) {
+        const struct regfast_member *member = list->members[i];
+        if (takes_part(member)) {
+            reports[count++] = (struct rf_load_report){(double)member->load, member->weight};
+        }
+    }
+    const double mean = rf_load_mean(reports, count);
+    free(reports);
+    return mean;
+}
+
+double rf_cli_load_ratio(const struct regfast_member *member, double mean)
+{
+    return takes_part(member) ? (double)member->load / member->weight / mean : 0;
 }
 
 static bool is_departed(enum cli_rank rank)

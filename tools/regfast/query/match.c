@@ -243,7 +243,8 @@ static int match_group(struct batch *batch)
     if (options->next_owner) {
         status = rf_cli_ring_load(options, batch->group, &batch->listed);
         if (status == CLI_OK) {
-            status = rf_cli_next_ring_build(&batch->listed, NULL, 0, &batch->next);
+            status =
+                rf_cli_next_ring_build(&batch->listed, &(struct cli_ring_changes){0}, &batch->next);
         }
     } else if (has_match_options(options)) {
         batch->table = (struct rf_table){RF_TABLE(choice_columns)};

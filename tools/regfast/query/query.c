@@ -70,21 +70,47 @@ int rf_cli_owners(const struct cli_options *options)
 
 /* ---- members ---- */
 
-static int print_members(const struct cli_listing *listing)
+static void add_load(struct rf_table *table, const struct regfast_member *member, double mean)
 {
-    static const struct rf_column columns[] = {
-        {"MEMBER", RF_TEXT},     {"ADDR", RF_TEXT},    {"WEIGHT", RF_NUMBER},  {"STATE", RF_STATE},
-        {"HEALTH", RF_STATE},    {"IN RING", RF_TEXT}, {"REASON", RF_MESSAGE}, {"AGE", RF_NUMBER},
-        {"SOURCE", RF_VERBATIM}, {"META", RF_TEXT}};
-    struct rf_table table = {RF_TABLE(columns), .is_list = true};
-    bool has_meta = !rf_terminal(stdout).is_tty; /* a script gets every column */
+    const double ratio = rf_cli_load_ratio(member, mean);
+    if (member->load != 0) {
+        rf_table_add(table, "%" PRIu64, member->load);
+    } else {
+        rf_table_add(table, "-");
+    }
+    if (ratio > 0) {
+        rf_table_add(table, "%.2f", ratio);
+    } else {
+        rf_table_add(table, "-");
+    }
+}
+
+static int print_members(const struct regfast_member_list *list, const struct cli_listing *listing)
+{
+    bool has_meta = !rf_terminal(stdout).is_tty; /* a script gets these two columns in any case */
     bool has_leases = false;
+    bool has_load = false;
     for (size_t i = 0; i < listing->count; i++) {
         has_meta |= listing->members[i]->meta_count > 0;
         has_leases |= listing->members[i]->source != REGFAST_SOURCE_GOSSIP;
+        has_load |= listing->members[i]->load != 0;
     }
     const bool has_source = has_meta || has_leases;
-    table.columns_count -= (size_t)(!has_meta + !has_source);
+    const double mean = rf_cli_load_mean(list);
+    struct rf_column columns[12] = {
+        {"MEMBER", RF_TEXT},  {"ADDR", RF_TEXT},    {"WEIGHT", RF_NUMBER},  {"STATE", RF_STATE},
+        {"HEALTH", RF_STATE}, {"IN RING", RF_TEXT}, {"REASON", RF_MESSAGE}, {"AGE", RF_NUMBER}};
+    struct rf_table table = {.columns = columns, .columns_count = 8, .is_list = true};
+    if (has_source) {
+        columns[table.columns_count++] = (struct rf_column){"SOURCE", RF_VERBATIM};
+    }
+    if (has_meta) {
+        columns[table.columns_count++] = (struct rf_column){"META", RF_TEXT};
+    }
+    if (has_load) {
+        columns[table.columns_count++] = (struct rf_column){"LOAD", RF_NUMBER};
+        columns[table.columns_count++] = (struct rf_column){"X MEAN", RF_NUMBER};
+    }
     for (size_t i = 0; i < listing->count; i++) {
         const struct regfast_member *member = listing->members[i];
         rf_table_add(&table, "%s", member->id);
@@ -100,6 +126,9 @@ static int print_members(const struct cli_listing *listing)
         }
         if (has_meta) {
             rf_cli_add_meta(&table, member);
+        }
+        if (has_load) {
+            add_load(&table, member, mean);
         }
     }
     if (listing->count > 0) {
@@ -131,7 +160,7 @@ int rf_cli_members(const struct cli_options *options)
     struct cli_listing listing;
     rf_cli_listing_init(&listing, options, list);
     const int status = options->json ? print_members_json(options->arguments[0], list, &listing)
-                                     : print_members(&listing);
+                                     : print_members(list, &listing);
     rf_cli_listing_fini(&listing);
     regfast_member_list_free(list);
     return status;

@@ -11,6 +11,7 @@
 
 #include "core/base/text.h"
 #include "core/ring/arcs.h"
+#include "core/value/pins.h"
 #include "tools/common/table.h"
 #include "tools/regfast/print/failure.h"
 #include "tools/regfast/ring/group.h"
@@ -29,6 +30,9 @@ struct explanation {
     size_t owners_count;
     const struct regfast_member
         *successor; /* owns the key if the owner is removed; NULL if there is no other member */
+    const struct regfast_member *plain_owner; /* without pins and disabled points */
+    uint32_t plain_number;                    /* of its point */
+    const struct regfast_member *pinned;      /* NULL: no running member has a pin for the key */
     /* The registry's answers. */
     struct regfast_owner match;
     struct regfast_owner reported[OWNERS_MAX];
@@ -115,6 +119,38 @@ static int find_successor(struct explanation *explanation)
     return CLI_OK;
 }
 
+static int find_plain_owner(struct explanation *explanation)
+{
+    const struct cli_ring *ring = &explanation->ring;
+    for (size_t i = 0; i < ring->list->count; i++) {
+        if (rf_pins_contain(ring->list->members[i]->pins, explanation->hash)) {
+            explanation->pinned = ring->list->members[i];
+        }
+    }
+    explanation->plain_owner = owner_at(explanation, 0);
+    if (ring->spec.placement != RF_PLACEMENT_V2) {
+        return CLI_OK;
+    }
+    struct rf_weighted_member *members = rf_alloc(ring->members_count * sizeof(*members));
+    for (size_t i = 0; i < ring->members_count; i++) {
+        members[i] = (struct rf_weighted_member){.id = ring->members[i].id,
+                                                 .weight = ring->members[i].weight};
+    }
+    struct rf_error err;
+    struct rf_weighted_ring plain;
+    const int code = rf_weighted_ring_init(ring->spec, members, ring->members_count, &plain, &err);
+    free(members);
+    if (code < 0) {
+        return rf_cli_fail(code, "explain: %s", err.text);
+    }
+    struct rf_ring_location location;
+    rf_ring_locate(plain.ring, explanation->hash, &location);
+    explanation->plain_owner = ring->in_ring[plain.indexes[location.slot]];
+    explanation->plain_number = location.number;
+    rf_weighted_ring_fini(&plain);
+    return CLI_OK;
+}
+
 static int compute(struct explanation *explanation)
 {
     struct rf_ring *ring = explanation->ring.placed.ring;
@@ -127,6 +163,10 @@ static int compute(struct explanation *explanation)
     rf_ring_locate(ring, explanation->hash, &explanation->location);
     explanation->owners_count =
         rf_ring_owners(ring, explanation->hash, OWNERS_MAX, explanation->owners);
+    const int status = find_plain_owner(explanation);
+    if (status != CLI_OK) {
+        return status;
+    }
     return find_successor(explanation);
 }
 
@@ -201,6 +241,33 @@ static void print_answer(const struct explanation *explanation)
                  has_next ? explanation->successor->id : "");
 }
 
+/* What keeps the key from its plain owner: "pin" or "disabled_point". NULL: nothing. */
+static const char *exception_of(const struct explanation *explanation)
+{
+    if (explanation->pinned == owner_at(explanation, 0)) {
+        return "pin";
+    }
+    return explanation->plain_owner != owner_at(explanation, 0) ? "disabled_point" : NULL;
+}
+
+static void print_exception(const struct explanation *explanation)
+{
+    const struct regfast_member *pinned = explanation->pinned;
+    if (pinned == owner_at(explanation, 0)) {
+        rf_cli_print("An operator has pinned the key. Its plain owner is %s.\n",
+                     explanation->plain_owner->id);
+        return;
+    }
+    if (pinned != NULL) {
+        rf_cli_print("An operator has pinned the key to %s, which is not in the ring.\n",
+                     pinned->id);
+    }
+    if (explanation->plain_owner != owner_at(explanation, 0)) {
+        rf_cli_print("Its plain owner %s has disabled the point %" PRIu32 ", to rebalance.\n",
+                     explanation->plain_owner->id, explanation->plain_number);
+    }
+}
+
 static void print_ring(const struct explanation *explanation)
 {
     const struct cli_ring *ring = &explanation->ring;
@@ -225,6 +292,7 @@ static void print_ring(const struct explanation *explanation)
 static int print_text(const struct cli_options *options, const struct explanation *explanation)
 {
     print_answer(explanation);
+    print_exception(explanation);
     if (options->verbose) {
         print_ring(explanation);
     }
@@ -263,10 +331,15 @@ static int print_json(const struct explanation *explanation)
         explanation->successor != NULL
             ? rf_cli_json_owner(explanation->successor->id, explanation->successor->addr)
             : json_null();
+    const char *by = exception_of(explanation);
+    json_t *exception = by == NULL ? NULL
+                                   : json_pack("{s:s, s:o}", "by", by, "plain_owner",
+                                               rf_cli_json_owner(explanation->plain_owner->id,
+                                                                 explanation->plain_owner->addr));
     return rf_cli_print_json(rf_cli_json_with_token(
         json_pack("{s:o, s:o, s:s, s:I, s:s, s:I, s:I, s:s, s:{s:s, s:I}, s:o, "
                   "s:o, s:o, "
-                  "s:{s:b, s:o}}",
+                  "s:{s:b, s:o}, s:o*}",
                   "group", rf_cli_json_name(ring->group), "key", rf_cli_json_name(explanation->key),
                   "server", ring->server, "version", (json_int_t)ring->list->version, "placement",
                   ring->list->placement, "members", (json_int_t)ring->members_count, "points",
@@ -274,7 +347,8 @@ static int print_json(const struct explanation *explanation)
                   "hash", point, "number", (json_int_t)location->number, "owners", owners,
                   "takes_over", successor, "shares", json_shares(explanation), "registry", "agrees",
                   registry_agrees(explanation), "owner",
-                  rf_cli_json_owner(explanation->match.id, explanation->match.addr)),
+                  rf_cli_json_owner(explanation->match.id, explanation->match.addr), "exception",
+                  exception),
         ring->list->fencing_token));
 }
 

@@ -31,12 +31,23 @@ struct cli_next_ring {
     struct rf_weighted_ring placed;
 };
 
-/*
- * Builds the ring in which all members have their next weights. `changes` override those, and may
- * add members, which are healthy. Returns an exit code, as cli_run does.
- */
-int rf_cli_next_ring_build(const struct cli_ring *ring, const struct rf_weighted_member *changes,
-                           size_t changes_count, struct cli_next_ring *next);
+struct cli_pin {
+    uint64_t position;
+    const char *id; /* NULL: the pin is lifted */
+};
+
+struct cli_ring_changes {
+    /* They override the next weights, and may add members, which are healthy. */
+    const struct rf_weighted_member *members;
+    size_t members_count;
+    const struct cli_pin *pins; /* with distinct positions */
+    size_t pins_count;
+};
+
+/* Builds the ring in which all members have their next weights, after further changes. Returns an
+ * exit code, as cli_run does. */
+int rf_cli_next_ring_build(const struct cli_ring *ring, const struct cli_ring_changes *changes,
+                           struct cli_next_ring *next);
 
 /* Finds a member, in the ring or not. Returns NULL if there is none. */
 const struct regfast_member *rf_cli_ring_find(const struct cli_ring *ring, const char *id);

@@ -28,6 +28,10 @@ struct plan {
      */
     struct rf_weighted_member *changes;
     size_t changes_count, changes_capacity;
+    struct cli_pin *pins; /* from -pin and -unpin */
+    size_t pins_count;
+    const char **keys; /* whose owners are shown: those of `pins`, and then those of -key */
+    size_t keys_count;
     struct cli_next_ring after;
     struct rf_ring_move *moves;
     size_t moves_count;
@@ -229,6 +233,80 @@ static int remove_zone(struct plan *plan, const char *zone)
                      plan->ring.group, zone);
 }
 
+/* ---- keys ---- */
+
+static uint64_t hash_of(const struct plan *plan, const char *key)
+{
+    return rf_placement_spec_hash(plan->ring.spec, key, strlen(key));
+}
+
+static bool has_key(const struct plan *plan, const char *key)
+{
+    for (size_t i = 0; i < plan->keys_count; i++) {
+        if (strcmp(plan->keys[i], key) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_known(const struct plan *plan, const char *id)
+{
+    for (size_t i = 0; i < plan->changes_count; i++) {
+        if (strcmp(plan->changes[i].id, id) == 0) {
+            return true;
+        }
+    }
+    return rf_cli_ring_find(&plan->ring, id) != NULL;
+}
+
+/* `id` is NULL for -unpin. */
+static int add_pin(struct plan *plan, const char *key, const char *id)
+{
+    const char *option = id != NULL ? "pin" : "unpin";
+    if (plan->ring.spec.placement != RF_PLACEMENT_V2) {
+        return rf_cli_fail(-EINVAL,
+                           "what-if: -%s: group '%s' has the placement %s, but only v2 has pins",
+                           option, plan->ring.group, plan->ring.list->placement);
+    }
+    if (has_key(plan, key)) {
+        return fail_usage(option, key, "this key is named twice");
+    }
+    if (id != NULL && !is_known(plan, id)) {
+        return rf_cli_fail(REGFAST_ENOTFOUND, "group '%s': no member '%s'", plan->ring.group, id);
+    }
+    plan->pins[plan->pins_count++] = (struct cli_pin){hash_of(plan, key), id};
+    plan->keys[plan->keys_count++] = key;
+    return CLI_OK;
+}
+
+static int read_keys(struct plan *plan, const struct cli_options *options)
+{
+    const size_t pins_count = options->pin.count + options->unpin.count;
+    plan->pins = rf_alloc(pins_count * sizeof(plan->pins[0]));
+    plan->keys = rf_alloc((pins_count + options->keys.count) * sizeof(plan->keys[0]));
+    int status = CLI_OK;
+    for (size_t i = 0; status == CLI_OK && i < options->pin.count; i++) {
+        const char *text = options->pin.texts[i];
+        const char *equals = strrchr(text, '=');
+        if (equals == NULL) {
+            return fail_usage("pin", text, "expected KEY=ID");
+        }
+        /* The plan keeps the key also if it is refused. */
+        plan->keys[plan->keys_count] = RF_MUST(strndup(text, (size_t)(equals - text)));
+        status = add_pin(plan, plan->keys[plan->keys_count], equals + 1);
+    }
+    for (size_t i = 0; status == CLI_OK && i < options->unpin.count; i++) {
+        status = add_pin(plan, options->unpin.texts[i], NULL);
+    }
+    for (size_t i = 0; status == CLI_OK && i < options->keys.count; i++) {
+        if (!has_key(plan, options->keys.texts[i])) {
+            plan->keys[plan->keys_count++] = options->keys.texts[i];
+        }
+    }
+    return status;
+}
+
 /* ---- the new ring ---- */
 
 static bool has_next_weights(const struct regfast_member_list *list)
@@ -243,14 +321,15 @@ static bool has_next_weights(const struct regfast_member_list *list)
 
 static int make_after(struct plan *plan)
 {
-    if (plan->changes_count == 0 && !has_next_weights(plan->ring.list)) {
+    if (plan->changes_count == 0 && plan->pins_count == 0 && !has_next_weights(plan->ring.list)) {
         return rf_cli_fail(-EINVAL,
                            "what-if: no change given, and no member of '%s' has a next weight; use "
-                           "-remove ID, -add ID[:WEIGHT] or -weight ID=N",
+                           "-remove ID, -add ID[:WEIGHT], -weight ID=N or -pin KEY=ID",
                            plan->ring.group);
     }
-    const int status =
-        rf_cli_next_ring_build(&plan->ring, plan->changes, plan->changes_count, &plan->after);
+    const struct cli_ring_changes changes = {plan->changes, plan->changes_count, plan->pins,
+                                             plan->pins_count};
+    const int status = rf_cli_next_ring_build(&plan->ring, &changes, &plan->after);
     struct rf_error err;
     if (status == CLI_OK && (rf_ring_add_shares(plan->ring.placed.ring, &err) < 0 ||
                              rf_ring_add_shares(plan->after.placed.ring, &err) < 0 ||
@@ -400,6 +479,28 @@ static void print_rows(struct plan *plan, size_t rows_max)
     }
 }
 
+/* Returns NULL if the ring is empty. */
+static const char *owner_of(const struct plan *plan, const struct rf_ring *ring, const char *key)
+{
+    return ring == NULL ? NULL : id_of(ring, rf_ring_owner(ring, hash_of(plan, key)));
+}
+
+static void print_keys(const struct plan *plan)
+{
+    static const struct rf_column columns[] = {
+        {"KEY", RF_TEXT}, {"OWNER", RF_TEXT}, {"OWNER AFTER", RF_TEXT}};
+    struct rf_table table = {RF_TABLE(columns)};
+    for (size_t i = 0; i < plan->keys_count; i++) {
+        const char *before = owner_of(plan, plan->ring.placed.ring, plan->keys[i]);
+        const char *after = owner_of(plan, plan->after.placed.ring, plan->keys[i]);
+        rf_table_add(&table, "%s", plan->keys[i]);
+        rf_table_add(&table, "%s", before != NULL ? before : "(none)");
+        rf_table_add(&table, "%s", after != NULL ? after : "(none)");
+    }
+    (void)putchar('\n');
+    rf_table_print(&table, stdout);
+}
+
 static int print_text(struct plan *plan, size_t rows_max)
 {
     rf_cli_print("%.1f %% of the keys of '%s' move.\n", 100 * rf_cli_share(sum_of(plan)),
@@ -408,6 +509,9 @@ static int print_text(struct plan *plan, size_t rows_max)
         print_moves(plan, rows_max);
     }
     print_rows(plan, rows_max);
+    if (plan->keys_count > 0) {
+        print_keys(plan);
+    }
     return CLI_OK;
 }
 
@@ -427,6 +531,20 @@ static json_t *json_moves(const struct plan *plan)
                             json_id(id_of(plan->after.placed.ring, move->to)), "share",
                             rf_cli_share(move->positions), "positions",
                             rf_cli_json_positions(move->positions)));
+    }
+    return list;
+}
+
+/* NULL if no key is followed. */
+static json_t *json_keys(const struct plan *plan)
+{
+    json_t *list = plan->keys_count > 0 ? json_array() : NULL;
+    for (size_t i = 0; i < plan->keys_count; i++) {
+        const char *key = plan->keys[i];
+        (void)json_array_append_new(
+            list, json_pack("{s:o, s:o, s:o}", "key", rf_cli_json_name(key), "before",
+                            json_id(owner_of(plan, plan->ring.placed.ring, key)), "after",
+                            json_id(owner_of(plan, plan->after.placed.ring, key))));
     }
     return list;
 }
@@ -451,11 +569,12 @@ static int print_json(const struct plan *plan)
                                               json_state(row->weight_after, row->after)));
     }
     unsigned __int128 sum = sum_of(plan);
-    return rf_cli_print_json(json_pack(
-        "{s:o, s:s, s:I, s:s, s:f, s:o, s:o, s:o}", "group", json_id(plan->ring.group), "server",
-        plan->ring.server, "version", (json_int_t)plan->ring.list->version, "placement",
-        plan->ring.list->placement, "moves_share", rf_cli_share(sum), "moves_positions",
-        rf_cli_json_positions(sum), "moves", json_moves(plan), "members", members));
+    return rf_cli_print_json(
+        json_pack("{s:o, s:s, s:I, s:s, s:f, s:o, s:o, s:o, s:o*}", "group",
+                  json_id(plan->ring.group), "server", plan->ring.server, "version",
+                  (json_int_t)plan->ring.list->version, "placement", plan->ring.list->placement,
+                  "moves_share", rf_cli_share(sum), "moves_positions", rf_cli_json_positions(sum),
+                  "moves", json_moves(plan), "members", members, "keys", json_keys(plan)));
 }
 
 int rf_cli_what_if(const struct cli_options *options)
@@ -473,6 +592,10 @@ int rf_cli_what_if(const struct cli_options *options)
     for (size_t i = 0; status == CLI_OK && i < options->remove_zone.count; i++) {
         status = remove_zone(&plan, options->remove_zone.texts[i]);
     }
+    if (status != CLI_OK) {
+        return status;
+    }
+    status = read_keys(&plan, options);
     if (status != CLI_OK) {
         return status;
     }

@@ -1,0 +1,198 @@
+# SPDX-License-Identifier: MIT
+"""What a pin does to each kind of lookup, and how the tools show pins and load. test_marks.py has the marks themselves."""
+import json
+import re
+
+import pytest
+from harness import until
+from test_dns import Dns
+from test_history import explain, instant
+from test_marks import KEYS, mark, marks, owners
+
+HALF = "a" * 256  # every second point
+KEY = KEYS[0]
+
+
+def put(registry, name, **fields):
+    body = {"addr": f"10.0.0.{ord(name)}:80", "ttl": 600, "instance": 1, "meta": {"zone": "y" if name == "c" else "x"}}
+    assert registry.write("PUT", f"/v1/groups/web/members/{name}", body | fields).status == 200
+
+
+def replicas(registry, query=""):
+    return [owner["id"] for owner in registry.get(f"/v1/owners/web/{KEY}?n=3{query}")["owners"]]
+
+
+def findings(registry, check):
+    output = until(lambda: registry.regfast("doctor", "-json", "-wait", "0", code=None).stdout)
+    return [finding for finding in json.loads(output)["findings"] if finding["check"] == check]
+
+
+@pytest.fixture
+def registry(cluster):
+    """Its members a and b are in the zone x, and c is in the zone y."""
+    registry = cluster.registry("-allow-leases", "-data-dir", cluster.dir / "data")
+    for name in "abc":
+        put(registry, name)
+    return registry
+
+
+@pytest.mark.both_backends
+def test_a_pin_moves_only_its_key_and_only_while_its_member_is_in_the_ring(registry):
+    plain, digest, (first, second, last) = owners(registry), registry.get("/v1/groups/web")["digest"], replicas(registry)
+    registry.regfast("pin", "web", KEY, last)
+    assert (owners(registry), replicas(registry)) == (plain | {KEY: last}, [last, first, second])
+    assert registry.get(f"/v1/match/web/{KEY}?without={last}")["id"] == first
+    assert registry.regfast("match", "web", KEY, "-next-owner").stdout.split()[-2] == last
+    assert registry.request("GET", "/v1/route/web?header=key", headers={"key": KEY}).getheader("regfast-id") == last
+    for fields in {"weight": 0}, {"healthy": False}:
+        put(registry, last, **fields)
+        assert (replicas(registry), marks(registry, "state")) == ([first, second], [("not_in_ring",)])
+    put(registry, last, instance=2, weight=1)
+    assert replicas(registry) == [last, first, second]
+    put(registry, last, instance=2)
+    registry.regfast("pin", "web", KEY, second)
+    assert (owners(registry), marks(registry, "id")) == (plain | {KEY: second}, [(second,)])
+    registry.regfast("unpin", "web", KEY)
+    assert (owners(registry), registry.get("/v1/groups/web")["digest"]) == (plain, digest)
+
+
+def test_a_pin_applies_only_in_the_zone_of_its_member(registry):
+    def owner(zone):
+        return registry.get(f"/v1/match/web/{KEY}?zone={zone}")["id"]
+
+    for name in "ab":
+        registry.regfast("pin", "web", KEY, name)
+        assert (owner("x"), owner("y")) == (name, "c")
+
+
+def test_dns_and_gossiping_members(cluster):
+    dns = Dns(cluster, "-allow-leases")
+    for number in 1, 2:
+        dns.registry.service("web", f"m{number}", f"10.0.0.{number}:80")
+    for number in 1, 2:
+        dns.registry.regfast("pin", "web", "alice", f"m{number}")
+        dns.registry.regfast("weight", "web", f"m{number}", "7")
+        assert dns.short("alice.web.regfast") == [f"10.0.0.{number}"]
+        assert dns.short("alice.web.regfast SRV")[0].startswith("0 7 80 ")
+
+
+def test_one_fencing_token_names_one_owner(cluster):
+    def answer(registry):
+        reply = registry.get(f"/v1/match/web/{KEY}")
+        seen.add((reply.get("fencing_token"), reply.get("id")))
+        return "fencing_token" in reply and (reply["fencing_token"], reply["id"])
+
+    def await_owner(name, after):
+        until(lambda: all([(each := answer(registry)) and each[0] > after and each[1] == name for registry in registries]))
+        return answer(registries[0])[0]
+
+    seen = set()
+    etcd = cluster.etcd()
+    etcd.put_all({f"regfast/members/web/{name}": {"Addr": "10.0.0.1:80"} for name in "ab"})
+    registries = cluster.registries(2, "-etcd", etcd.urls, "-allow-leases")
+    until(lambda: len(registries[0].members("web")) == 2)
+    token, plain = until(lambda: answer(registries[0]))
+    other = "b" if plain == "a" else "a"
+    for path, body, method, owner in ((f"pins/{KEY}", {"id": other}, "PUT", other), (f"pins/{KEY}", {"id": plain}, "PUT", plain),
+                                      (f"pins/{KEY}", None, "DELETE", plain), (f"members/{plain}/weight", {"weight": 1}, "PUT", other),
+                                      (f"members/{plain}/weight", None, "DELETE", plain)):
+        until(lambda: mark(registries[1], path, body, method)[0] == 200)
+        token = await_owner(owner, token)
+    tokens = [token for token, _ in seen if token]
+    assert len(tokens) == len(set(tokens)), seen
+
+
+@pytest.mark.both_backends
+def test_the_mark_on_a_group_returns_all_moved_keys(registry):
+    plain = owners(registry)
+    put(registry, "a", load=900, disabled_points=HALF)
+    moved = owners(registry)
+    registry.regfast("rebalancing", "web", "off")
+    put(registry, "b", load=900, disabled_points=HALF)
+    assert owners(registry) == plain != moved and registry.get("/v1/groups/web")["placement"] == "v2"
+    put(registry, "b")
+    registry.regfast("rebalancing", "web", "on")
+    assert owners(registry) == moved
+    changes = registry.get("/v1/groups/web/history")["changes"]
+    assert [change["reason"] for change in changes if change["reason"].startswith("rebalancing")] == ["rebalancing_on", "rebalancing_off"]
+
+
+def test_the_history_has_the_marks(registry):
+    first, _, last = replicas(registry)
+    before = instant()
+    registry.regfast("pin", "web", KEY, last)
+    pinned = instant()
+    for command in ("unpin", "web", KEY), ("weight", "web", last, "5"), ("unweight", "web", last):
+        registry.regfast(*command)
+    changes = registry.get("/v1/groups/web/history")["changes"]
+    assert [change["reason"] for change in changes[:4]] == ["weight_lifted", "weight_set", "unpinned", "pinned"]
+    for moment, owner in (before, first), (pinned, last):
+        assert explain(registry, KEY, moment).stdout.startswith(f"{KEY} -> {owner} ")
+
+
+def test_explain_says_why_a_key_is_not_at_its_plain_owner(registry):
+    def explained(key):
+        exception = json.loads(registry.regfast("explain", "web", key, "-json").stdout).get("exception")
+        return exception and (exception["by"], exception["plain_owner"]["id"]), registry.regfast("explain", "web", key).stdout
+
+    plain, (first, _, last) = owners(registry), replicas(registry)
+    assert explained(KEY)[0] is None
+    registry.regfast("pin", "web", KEY, last)
+    exception, text = explained(KEY)
+    assert exception == ("pin", first) and f"An operator has pinned the key. Its plain owner is {first}." in text
+    put(registry, last, weight=0)
+    exception, text = explained(KEY)
+    assert exception is None and f"pinned the key to {last}, which is not in the ring." in text
+    put(registry, last, disabled_points=HALF)
+    key = next(key for key, owner in owners(registry).items() if plain[key] == last != owner)
+    exception, text = explained(key)
+    assert exception == ("disabled_point", last) and re.search(rf"Its plain owner {last} has disabled the point \d*[13579],", text)
+
+
+def test_what_if_predicts_the_owners(registry):
+    def predict(*options):
+        keys = json.loads(registry.regfast("what-if", "web", "-json", *options, *(f"-key={key}" for key in KEYS[:30])).stdout)["keys"]
+        assert {key["key"]: key["before"] for key in keys}.items() <= owners(registry).items()
+        return {key["key"]: key["after"] for key in keys}
+
+    first, _, last = replicas(registry)
+    assert re.search(rf"(?m)^{KEY}\s+{first}\s+{last}$", registry.regfast("what-if", "web", f"-pin={KEY}={last}").stdout)
+    for options, command in (((f"-pin={KEY}={last}",), ("pin", "web", KEY, last)), ((f"-weight={last}=1",), ("weight", "web", last, "1")),
+                             ((f"-unpin={KEY}",), ("unpin", "web", KEY))):
+        predicted = predict(*options)
+        assert not predicted.items() <= owners(registry).items()
+        registry.regfast(*command)
+        assert len(predicted) == 30 and predicted.items() <= owners(registry).items()
+    assert "no member 'z'" in registry.regfast("what-if", "web", "-pin=k=z", code=3).stderr
+    assert "expected KEY=ID" in registry.regfast("what-if", "web", "-pin=k", code=2).stderr
+
+
+def test_doctor_reports_a_pin_whose_member_is_gone(registry):
+    registry.regfast("pin", "web", KEY, "a")
+    assert findings(registry, "pins") == []
+    assert registry.write("DELETE", "/v1/groups/web/members/a?instance=1").status == 200
+    [finding] = findings(registry, "pins")
+    assert "has a pin to 'a', which is gone" in finding["problem"]
+
+
+def test_the_tools_show_the_load(registry):
+    def metrics():
+        return re.findall(r'(?m)^regfast_group_load\{group="web",kind="(\w+)"\} (\S+)$', registry.request("GET", "/metrics").body.decode())
+
+    plain = registry.regfast("members", "web").stdout
+    assert metrics() == [] and "mean_load" not in registry.get("/v1/groups/web")
+    for name, load in {"a": 6000, "b": 6000, "c": 7200}.items():
+        put(registry, name, load=load)
+    assert findings(registry, "load") == []
+    put(registry, "c", load=12000)
+    rows = [row.split("\t") for row in registry.regfast("members", "web").stdout.splitlines()]
+    assert [row[len(plain.splitlines()[0].split("\t")):] for row in rows] == [["6000", "1.00"], ["6000", "1.00"], ["12000", "2.00"]]
+    assert registry.get("/v1/groups/web")["mean_load"] == 6
+    until(lambda: metrics() == [("largest", "12000.0"), ("mean", "6000.0")])
+    [finding] = findings(registry, "load")
+    assert "'c' has 2.00 times the mean" in finding["problem"] and "regfast pin" in finding["advice"]
+    registry.regfast(*finding["command"].split()[1:])
+
+    registry.regfast("pin", "web", KEY, "c")
+    registry.regfast("weight", "web", "c", "1")
+    assert findings(registry, "load") == []  # it is a dedicated host now
