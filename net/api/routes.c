@@ -14,7 +14,7 @@
 #define ALLOW_PUT {1U << RF_HTTP_PUT, "PUT", RF_SEE_SCHEMA}
 #define ALLOW_DELETE {1U << RF_HTTP_DELETE, "DELETE", RF_SEE_SCHEMA}
 #define ALLOW_DELETE_BESIDE_PUT {1U << RF_HTTP_DELETE, "PUT, DELETE", "GET /v1/drains lists the drains"}
-#define ALLOW_MARK_DELETE {1U << RF_HTTP_DELETE, "PUT, DELETE", "GET /v1/marks lists the marks"}
+#define ALLOW_DELETE_MARK {1U << RF_HTTP_DELETE, "PUT, DELETE", "GET /v1/marks lists the marks"}
 #define ALLOW_GET_BESIDE_WRITES {1U << RF_HTTP_GET | 1U << RF_HTTP_HEAD, \
                                  "GET, HEAD, PUT, DELETE", RF_SEE_SCHEMA}
 /* HAProxy's health checks use OPTIONS by default. */
@@ -59,16 +59,17 @@ const struct rf_route rf_routes[] = {
     {"/v1/groups/{group}/members/{id}/drain", ALLOW_DELETE_BESIDE_PUT, RF_METHOD_DRAIN,
      RF_ACCESS_OPERATE, rf_v1_drain, 0, ""},
     {"/v1/drains", RF_ALLOW_GET, RF_METHOD_DRAIN, RF_ACCESS_LIST, rf_v1_drains, 0, ""},
-    {MEMBER "/weight", ALLOW_PUT, RF_METHOD_MARK, RF_ACCESS_OPERATE, rf_v1_weight, RF_ROUTE_SHARED,
-     ""},
-    {MEMBER "/weight", ALLOW_MARK_DELETE, RF_METHOD_MARK, RF_ACCESS_OPERATE, rf_v1_weight, 0, ""},
+    {"/v1/groups/{group}/members/{id}/weight", ALLOW_PUT, RF_METHOD_MARK, RF_ACCESS_OPERATE,
+     rf_v1_weight, RF_ROUTE_SHARED, ""},
+    {"/v1/groups/{group}/members/{id}/weight", ALLOW_DELETE_MARK, RF_METHOD_MARK, RF_ACCESS_OPERATE,
+     rf_v1_weight, 0, ""},
     {"/v1/groups/{group}/pins/{key...}", ALLOW_PUT, RF_METHOD_MARK, RF_ACCESS_OPERATE, rf_v1_pin,
      RF_ROUTE_SHARED, ""},
-    {"/v1/groups/{group}/pins/{key...}", ALLOW_MARK_DELETE, RF_METHOD_MARK, RF_ACCESS_OPERATE,
+    {"/v1/groups/{group}/pins/{key...}", ALLOW_DELETE_MARK, RF_METHOD_MARK, RF_ACCESS_OPERATE,
      rf_v1_pin, 0, ""},
     {"/v1/groups/{group}/rebalancing-off", ALLOW_PUT, RF_METHOD_MARK, RF_ACCESS_OPERATE,
      rf_v1_rebalancing_off, RF_ROUTE_SHARED, ""},
-    {"/v1/groups/{group}/rebalancing-off", ALLOW_MARK_DELETE, RF_METHOD_MARK, RF_ACCESS_OPERATE,
+    {"/v1/groups/{group}/rebalancing-off", ALLOW_DELETE_MARK, RF_METHOD_MARK, RF_ACCESS_OPERATE,
      rf_v1_rebalancing_off, 0, ""},
     {"/v1/marks", RF_ALLOW_GET, RF_METHOD_MARK, RF_ACCESS_LIST, rf_v1_marks, 0, "group, kind"},
     {"/v1/groups/{group}/history", RF_ALLOW_GET, RF_METHOD_HISTORY, RF_ACCESS_READ,

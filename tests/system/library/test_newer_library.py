@@ -15,6 +15,7 @@ pytestmark = pytest.mark.unsanitized  # a sanitizer's allocator is not safe in t
 
 PAIRS = {"regfast_key", "regfast_meta"}  # regfast.h promises that these never grow
 MEMBERS, WATCH = 4, 8
+OPTIONAL_FIELDS_SIZE = 14  # of a member record without marks, load and disabled points
 
 
 def add_field(found):
@@ -58,7 +59,7 @@ def extend_records(operation, payload):
             if is_removal:
                 continue
         size, = struct.unpack_from("<H", payload, at)
-        record = bytearray(payload[at + 2:at + 2 + size]) + b"\x05later"
+        record = bytearray(payload[at + 2:at + 2 + size]) + bytes(OPTIONAL_FIELDS_SIZE) + b"\x05later"
         status = 2 + record[0] + record[1 + record[0]] + 2  # after the id, the address and the weight
         record[status] |= 0x88 if record[status] & 0x0f == 4 else 0x80
         extended, at = extended + struct.pack("<H", len(record)) + record, at + 2 + size
