@@ -94,3 +94,25 @@ def test_beside_its_registry_a_member_stays_plain_until_the_upgrade(cluster, fir
     old.again()
     until(lambda: "load" in new.members("web")["a"], "the report arrives")
     until(lambda: put(new, "b", load=600) or "disabled_points" in new.members("web")["a"], "a rebalances")
+
+
+@pytest.mark.both_backends
+def test_a_downgrade_with_marks_keeps_the_drains(cluster, first):
+    def ring():
+        return {name: member["weight"] for name, member in registry.members("web").items() if member["in_ring"]}
+
+    options = "-allow-leases", "-data-dir", cluster.dir / "data"
+    registry = cluster.registry(*options, name="r")
+    for name in "abc":
+        put(registry, name)
+    for command in ("pin", "web", "alice", "b"), ("weight", "web", "b", "5"), ("drain", "web", "a"), ("rebalancing", "web", "off"):
+        registry.regfast(*command)
+    registry.stop()
+    registry = cluster.registry(*options, name="r", wrapper=("sh", "-c", f'exec {first}/bin/registry "$@"'))
+    for name in "abc":
+        until(lambda: registry.request("PUT", f"/v1/groups/web/members/{name}", {"addr": "h:80", "ttl": 600, "instance": 1}).status == 200)
+    until(lambda: ring() == {"b": 1000, "c": 1000}, "only the drain applies")
+    assert [drain["id"] for drain in registry.get("/v1/drains")["drains"]] == ["a"]
+
+    new = cluster.registry("-allow-leases", join=registry)
+    until(lambda: "needs release 0.2 on every registry, but 'r' is older" in new.regfast("pin", "web", "bob", "c", "-force", code=None).stderr)

@@ -5,6 +5,7 @@ import re
 
 import pytest
 from harness import until
+from harness.handover import GROUP, SECRET, post
 from test_dns import Dns
 from test_history import explain, instant
 from test_marks import KEYS, mark, marks, owners
@@ -74,6 +75,28 @@ def test_dns_and_gossiping_members(cluster):
         dns.registry.regfast("weight", "web", f"m{number}", "7")
         assert dns.short("alice.web.regfast") == [f"10.0.0.{number}"]
         assert dns.short("alice.web.regfast SRV")[0].startswith("0 7 80 ")
+
+
+@pytest.mark.realtime  # a handover has a time limit
+def test_the_exclusive_handover_moves_the_state_with_a_pin_and_a_weight(cluster):
+    def add(key):
+        name = registry.get(f"/v1/match/{GROUP}/{key}").get("id")
+        response = name and post(addrs[name], f"/{key}")
+        return name and response.status == 200 and response.text.split()
+
+    registry = cluster.registry("-allow-leases")
+    addrs = {name: f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}" for name in "ab"}
+    for name, addr in addrs.items():
+        cluster.start(cluster.build.dir / "examples/counter", name, addr, registry.addr, name=name, env={"HANDOVER_SECRET": SECRET})
+        until(lambda: registry.members(GROUP).get(name, {}).get("in_ring"), f"{name} is in the ring")
+    keys = KEYS[:20]
+    plain = {key: until(lambda: add(key))[0] for key in keys}
+    key = next(key for key in keys if plain[key] == "a")
+    steps = ((("pin", key, "b"), plain | {key: "b"}), (("weight", "b", "1"), dict.fromkeys(keys, "a") | {key: "b"}),
+             (("unpin", key), dict.fromkeys(keys, "a")), (("unweight", "b"), plain))
+    for count, ((command, *arguments), expected) in enumerate(steps, 2):
+        registry.regfast(command, GROUP, *arguments)
+        assert {key: until(lambda: add(key)) for key in keys} == {key: [name, str(count)] for key, name in expected.items()}
 
 
 def test_one_fencing_token_names_one_owner(cluster):
