@@ -124,9 +124,9 @@ static int check_open(const struct regfast_registration *registration, struct rf
 
 /*
  * Advertises a new weight, and withdraws the next one. A failure changes nothing, except that after
- * a timeout the gossip thread may still apply the change.
+ * a timeout the gossip thread may still apply the change. `percent` is 100, except in a slow start.
  */
-static int announce(struct regfast_registration *registration, uint32_t weight,
+static int announce(struct regfast_registration *registration, uint32_t weight, uint32_t percent,
                     struct rf_error *err)
 {
     int code = check_open(registration, err);
@@ -134,9 +134,11 @@ static int announce(struct regfast_registration *registration, uint32_t weight,
         return code;
     }
     if (registration->lease != NULL) {
-        rf_lease_renewer_set_weight(registration->lease, true, weight);
+        rf_lease_renewer_set_weight(registration->lease, true, weight, percent);
         return 0;
     }
+    const uint32_t percent_before = registration->slow_start_percent;
+    registration->slow_start_percent = percent % 100;
     char before[RF_WEIGHT_TEXT_SIZE];
     strcpy(before, registration->weight);
     snprintf(registration->weight, sizeof(registration->weight), "%u", weight);
@@ -144,6 +146,7 @@ static int announce(struct regfast_registration *registration, uint32_t weight,
                               rf_register_list_tags(registration), err);
     if (code < 0) {
         strcpy(registration->weight, before);
+        registration->slow_start_percent = percent_before;
     }
     return code;
 }
@@ -171,6 +174,7 @@ static int set_default_replicas(struct regfast_registration *registration, const
 {
     registration->default_replicas = replicas;
     registration->weight[0] = '\0';
+    registration->slow_start_percent = 0;
     return rf_gossip_set_tags(registration->gossip, registration->tags,
                               rf_register_list_tags(registration), NULL);
 }
@@ -180,10 +184,10 @@ static int take_weight(void *context, uint32_t weight)
 {
     struct regfast_registration *registration = context;
     if (registration->has_weight) {
-        return announce(registration, weight, NULL);
+        return announce(registration, weight, 100, NULL);
     }
     if (registration->lease != NULL) {
-        rf_lease_renewer_set_weight(registration->lease, false, 0);
+        rf_lease_renewer_set_weight(registration->lease, false, 0, 100);
         return 0;
     }
     const int code = weight == RF_REPLICAS_GO
@@ -208,9 +212,9 @@ static bool is_refused(void *context)
            atomic_load(&registration->state) == REGFAST_REGISTRATION_JOINING;
 }
 
-static int set_step_weight(void *context, uint32_t weight, bool is_full)
+static int set_step_weight(void *context, uint32_t weight, uint32_t percent)
 {
-    return is_full ? take_weight(context, weight) : announce(context, weight, NULL);
+    return percent == 100 ? take_weight(context, weight) : announce(context, weight, percent, NULL);
 }
 
 /* ---- load: see struct rf_reporter_member ---- */
@@ -520,7 +524,7 @@ int regfast_set_weight(struct regfast_registration *registration, uint32_t weigh
     } else if (code == 0) {
         rf_handover_end_join(registration->handover);
         rf_slow_start_end(registration->slow_start, false);
-        code = announce(registration, weight, &err);
+        code = announce(registration, weight, 100, &err);
     }
     return rf_client_report(code, &err, errbuf, errbuf_size);
 }
@@ -566,7 +570,7 @@ int regfast_handover(struct regfast_registration *registration, uint32_t weight,
         return rf_client_report(code, &err, errbuf, errbuf_size);
     }
     const int incomplete_count = rf_handover_run(registration->handover, weight);
-    code = announce(registration, weight, &err);
+    code = announce(registration, weight, 100, &err);
     return code < 0 ? rf_client_report(code, &err, errbuf, errbuf_size) : incomplete_count;
 }
 
@@ -667,7 +671,7 @@ int rf_registration_report_crash(struct regfast_registration *registration, uint
     }
     /* A Go registry ignores the health tag. While one is in the cluster, weight 0 is refused, and
      * only a leave moves the keys. */
-    if (announce(registration, 0, NULL) == -EPERM) {
+    if (announce(registration, 0, 100, NULL) == -EPERM) {
         return leave(registration, timeout_ms);
     }
     wait_ms(timeout_ms < CRASH_GOSSIP_MS ? timeout_ms : CRASH_GOSSIP_MS);
@@ -688,7 +692,7 @@ static int drain_and_leave(struct regfast_registration *registration, uint32_t d
     }
     rf_slow_start_end(registration->slow_start, false);
     (void)rf_handover_run(registration->handover, 0); /* what is not sent in time is lost */
-    int code = announce(registration, 0, NULL);
+    int code = announce(registration, 0, 100, NULL);
     if (code == -EPERM) {
         /* The Go registry does not support weight 0, so only leaving moves the keys. */
         code = leave(registration, leave_timeout_ms);

@@ -61,6 +61,44 @@ static int tags_set(struct regfast_registration *registration,
     return 0;
 }
 
+/* Of the encoded tags, and of what the gossip node may add to them. */
+enum {
+    HEAD_SIZE = 4,
+    CHECK_SIZE = 13,
+    WEIGHT_TAGS_SIZE = 14,
+    NEXT_WEIGHT_SIZE = 18,
+    HOST_SIZE = 49
+};
+
+/* An upper bound on the encoded size of tags. */
+static size_t tags_size(const struct rf_gossip_tag *tags, size_t count)
+{
+    size_t size = 0;
+    for (size_t i = 0; i < count; i++) {
+        const size_t name_size = strlen(tags[i].name);
+        const size_t value_size = strlen(tags[i].value);
+        size += name_size + (name_size < 32 ? 1 : 3) + value_size + (value_size < 32 ? 1 : 3);
+    }
+    return size;
+}
+
+/* Appends the tag to `count` others, unless there is no room or the user has it. Returns the new
+ * count. */
+static size_t add_slow_start_tag(struct regfast_registration *registration, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (strcmp(registration->tags[i].name, RF_SLOW_START_KEY) == 0) {
+            return count;
+        }
+    }
+    char *text = registration->slow_start_text;
+    snprintf(text, sizeof(registration->slow_start_text), "%u", registration->slow_start_percent);
+    registration->tags[count] = (struct rf_gossip_tag){RF_SLOW_START_KEY, text};
+    const size_t size = tags_size(registration->tags, count + 1) + HEAD_SIZE + CHECK_SIZE +
+                        (registration->addr[0] == ':' ? HOST_SIZE : 0);
+    return size <= RF_GOSSIP_META_SIZE_MAX ? count + 1 : count;
+}
+
 size_t rf_register_list_tags(struct regfast_registration *registration)
 {
     const char *weight = registration->weight;
@@ -82,32 +120,13 @@ size_t rf_register_list_tags(struct regfast_registration *registration)
     for (size_t i = 0; i < meta->count; i++) {
         registration->tags[count++] = (struct rf_gossip_tag){meta->keys[i], meta->values[i]};
     }
-    return count;
-}
-
-/* An upper bound on the encoded size of tags. */
-static size_t tags_size(const struct rf_gossip_tag *tags, size_t count)
-{
-    size_t size = 0;
-    for (size_t i = 0; i < count; i++) {
-        const size_t name_size = strlen(tags[i].name);
-        const size_t value_size = strlen(tags[i].value);
-        size += name_size + (name_size < 32 ? 1 : 3) + value_size + (value_size < 32 ? 1 : 3);
-    }
-    return size;
+    return registration->slow_start_percent > 0 ? add_slow_start_tag(registration, count) : count;
 }
 
 /* Adds the metadata to the tags. It must leave room for the tags that may be set later. */
 static int meta_tags_set(struct regfast_registration *registration,
                          const struct regfast_register_options *options, struct rf_error *err)
 {
-    enum {
-        HEAD_SIZE = 4,
-        CHECK_SIZE = 13,
-        WEIGHT_TAGS_SIZE = 14,
-        NEXT_WEIGHT_SIZE = 18,
-        HOST_SIZE = 49
-    };
     char buffer[RF_META_TEXT_SIZE];
     const char *meta = NULL;
     const int code = rf_register_read_meta(options, buffer, &meta, err);

@@ -37,6 +37,8 @@ struct regfast_registration {
     char weight[RF_WEIGHT_TEXT_SIZE];
     const char *default_replicas; /* the tag `replicas` while `weight` is unset */
     bool has_weight;              /* in the options */
+    uint32_t slow_start_percent;  /* 0: it has its full weight */
+    char slow_start_text[sizeof("4294967295")];
     struct rf_meta_strings meta;
     struct rf_gossip_tag tags[RF_FIELDS_MAX + RF_META_PAIRS_MAX]; /* see rf_register_list_tags */
 };

@@ -312,7 +312,7 @@ static void read_group(struct rf_slow_start *ramp)
 static void take_step(struct rf_slow_start *ramp, unsigned step)
 {
     const uint32_t weight = weight_at(ramp, step);
-    const int code = ramp->member.set_weight(ramp->member.context, weight, step == STEPS);
+    const int code = ramp->member.set_weight(ramp->member.context, weight, 100 * step / STEPS);
     if (code == 0 || (code == -EPERM && step == STEPS)) {
         ramp->step = step;
         ramp->status.code = 0;

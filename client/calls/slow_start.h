@@ -25,8 +25,8 @@ struct rf_slow_start_member {
     bool (*is_ready)(void *context);
     /* Whether the registries refuse its latest weight, as they do above a quota. */
     bool (*is_refused)(void *context);
-    /* `is_full`: take the configured or default weight. Errors: -EPERM beside a Go registry. */
-    int (*set_weight)(void *context, uint32_t weight, bool is_full);
+    /* `percent` 100: take the configured or default weight. Errors: -EPERM beside a Go registry. */
+    int (*set_weight)(void *context, uint32_t weight, uint32_t percent);
     /* Without a lease: writes the registries' client addresses as "HOST:PORT,...".
      * Errors: -EAGAIN it has not joined yet; -EPERM the cluster has a Go registry; others. */
     int (*find_registries)(void *context, char *text, size_t size);

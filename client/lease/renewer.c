@@ -46,7 +46,7 @@ struct rf_lease_renewer {
     char addr[NAME_SIZE];
     char output[NAME_SIZE];
     char disabled[RF_DISABLED_SIZE_MAX + 1];
-    const char *meta; /* the user's; with a next weight, the request has `next_meta` */
+    const char *meta; /* the user's; with the library's pairs, the request has `next_meta` */
     char next_meta[RF_META_TEXT_SIZE];
     struct rf_lease_guess guess; /* port 0: `addr` was given with its host */
 
@@ -688,16 +688,17 @@ bool rf_lease_renewer_is_answered(struct rf_lease_renewer *renewer)
     return is_answered;
 }
 
-void rf_lease_renewer_set_weight(struct rf_lease_renewer *renewer, bool has_weight, uint32_t weight)
+void rf_lease_renewer_set_weight(struct rf_lease_renewer *renewer, bool has_weight, uint32_t weight,
+                                 uint32_t percent)
 {
-    struct rf_lease_request *request = &renewer->request;
+    struct rf_member *member = &renewer->request.lease.member;
     (void)pthread_mutex_lock(&lock);
-    if (request->lease.member.has_weight != has_weight || request->lease.member.weight != weight ||
-        request->lease.member.meta != renewer->meta || renewer->awaits_weight) {
+    if (member->has_weight != has_weight || member->weight != weight ||
+        member->meta != renewer->meta || percent < 100 || renewer->awaits_weight) {
         renewer->awaits_weight = false;
-        request->lease.member.has_weight = has_weight;
-        request->lease.member.weight = weight;
-        request->lease.member.meta = renewer->meta;
+        member->has_weight = has_weight;
+        member->weight = weight;
+        member->meta = rf_meta_add_slow_start(renewer->meta, percent, renewer->next_meta);
         request_changed(renewer);
     }
     (void)pthread_mutex_unlock(&lock);

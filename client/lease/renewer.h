@@ -55,9 +55,10 @@ int rf_lease_renewer_status(struct rf_lease_renewer *renewer, char addr[RF_NAME_
 /* Whether a registry has stored the latest change, or reported a conflict. */
 bool rf_lease_renewer_is_answered(struct rf_lease_renewer *renewer);
 
-/* These return at once. `output` may be NULL, and is truncated. */
-void rf_lease_renewer_set_weight(struct rf_lease_renewer *renewer, bool has_weight,
-                                 uint32_t weight);
+/* These return at once. `percent` is 100, except in a slow start. `output` may be NULL, and is
+ * truncated. */
+void rf_lease_renewer_set_weight(struct rf_lease_renewer *renewer, bool has_weight, uint32_t weight,
+                                 uint32_t percent);
 void rf_lease_renewer_set_health(struct rf_lease_renewer *renewer, bool is_unhealthy,
                                  enum rf_failure failure, const char *output);
 

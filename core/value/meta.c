@@ -230,13 +230,14 @@ uint32_t rf_meta_slow_start_percent(const char *meta)
     return percent > 0 && percent < 100 ? (uint32_t)percent : 100;
 }
 
-int rf_meta_add_handover(const char *meta, int32_t next_weight, const char *status,
-                         char buffer[RF_META_TEXT_SIZE], const char **ret_meta,
-                         struct rf_error *err)
+enum { ADDED_PAIRS_MAX = 2 };
+
+/* Adds pairs of the library to a user's metadata. */
+static int add_pairs(const char *meta, const struct rf_meta_pair *added, size_t added_count,
+                     char buffer[RF_META_TEXT_SIZE], const char **ret_meta, struct rf_error *err)
 {
     char copy[RF_META_TEXT_SIZE];
-    char number[sizeof("-2147483648")];
-    struct rf_meta_pair pairs[RF_META_PAIRS_MAX + 2]; /* rf_meta_build refuses the last two */
+    struct rf_meta_pair pairs[RF_META_PAIRS_MAX + ADDED_PAIRS_MAX]; /* rf_meta_build limits them */
     size_t count = 0;
     (void)snprintf(copy, sizeof(copy), "%s", meta != NULL ? meta : "");
     for (const char *at = copy; rf_meta_next(&at, &pairs[count]); count++) {
@@ -244,6 +245,27 @@ int rf_meta_add_handover(const char *meta, int32_t next_weight, const char *stat
             return -EINVAL;
         }
     }
+    memcpy(&pairs[count], added, added_count * sizeof(added[0]));
+    return rf_meta_build(pairs, count + added_count, buffer, ret_meta, err);
+}
+
+const char *rf_meta_add_slow_start(const char *meta, uint32_t percent,
+                                   char buffer[RF_META_TEXT_SIZE])
+{
+    char number[sizeof("4294967295")];
+    (void)snprintf(number, sizeof(number), "%u", percent);
+    const struct rf_meta_pair pair = {rf_slice_text(RF_SLOW_START_KEY), rf_slice_text(number)};
+    const char *added;
+    return percent < 100 && add_pairs(meta, &pair, 1, buffer, &added, NULL) == 0 ? added : meta;
+}
+
+int rf_meta_add_handover(const char *meta, int32_t next_weight, const char *status,
+                         char buffer[RF_META_TEXT_SIZE], const char **ret_meta,
+                         struct rf_error *err)
+{
+    char number[sizeof("-2147483648")];
+    struct rf_meta_pair pairs[ADDED_PAIRS_MAX];
+    size_t count = 0;
     if (next_weight != RF_NO_NEXT_WEIGHT) {
         (void)snprintf(number, sizeof(number), "%d", next_weight);
         pairs[count++] =
@@ -253,7 +275,7 @@ int rf_meta_add_handover(const char *meta, int32_t next_weight, const char *stat
         pairs[count++] =
             (struct rf_meta_pair){rf_slice_text(RF_HANDOVER_KEY), rf_slice_text(status)};
     }
-    const int code = rf_meta_build(pairs, count, buffer, ret_meta, err);
+    const int code = add_pairs(meta, pairs, count, buffer, ret_meta, err);
     return code < 0 ? rf_error_prefix(err, code,
                                       status != NULL ? "with the exclusive handover"
                                                      : "with the next weight")

@@ -91,6 +91,11 @@ int32_t rf_meta_next_weight(const char *meta);
 /* The percentage of its weight that a member has during a slow start, 1..99, or else 100. */
 uint32_t rf_meta_slow_start_percent(const char *meta);
 
+/* Returns a user's metadata with that percentage, in `buffer`. It returns `meta` itself for 100,
+ * and if that has no room or has the key already. */
+const char *rf_meta_add_slow_start(const char *meta, uint32_t percent,
+                                   char buffer[RF_META_TEXT_SIZE]);
+
 /*
  * Adds a next weight, which may be RF_NO_NEXT_WEIGHT, to a user's valid metadata. `meta` may be in
  * `buffer`; the result is as for rf_meta_build.

@@ -66,6 +66,20 @@ def test_keys_move_only_to_a_gossiping_member(registry, placement, weight):
     assert_keys_move_only_to_the_new_member(registry, "gossip", placement, weight)
 
 
+@each_method
+def test_it_leads_to_the_weight_that_an_operator_has_set(registry, method):
+    def look():
+        seen.append(weights(registry).get("new", 0))
+        return seen[-1] == 5000
+    seen = []
+    put(registry, "a")
+    registry.regfast("weight", "web", "new", "5000", "-force")
+    start(registry, method, "new", "3s", "-meta", "rack=7")
+    until(look, "it has its full weight")
+    assert seen == sorted(seen) and set(seen) - {0, 5000} and set(seen) <= set(range(0, 5001, 500))
+    assert registry.members("web")["new"]["meta"] == {"rack": "7"}
+
+
 @pytest.mark.threads
 @each_method
 def test_a_default_weight_is_a_default_again_afterwards(registry, method):
