@@ -42,9 +42,9 @@ static void ring_build_without_memory_says_so_and_leaves_nothing(void **state)
         }
         assert_int_equal(code, -ENOMEM);
         assert_null(ring);
-        assert_string_equal(err.text, "ring of 760 points: out of memory");
+        assert_string_equal(err.text, "ring of 757 points: out of memory");
     }
-    assert_int_equal(failures, 7); /* three to work in, the ring, its page, shares and block */
+    assert_int_equal(failures, 8); /* three to work in, the ring, its page, shares, block, pins */
 }
 
 /* Fails each allocation of one update in turn; returns how many there were. */
@@ -79,9 +79,9 @@ static void ring_patch_without_memory_says_so_and_leaves_nothing(void **state)
 {
     (void)state;
     static const uint16_t small = 2;
-    /* The ring, its page and its overlay, two each for the points that go and come, two to work in.
-     */
-    assert_uint_in_range(fail_update(&small, 1, &members[4], 1), 9, 10);
+    /* The ring, its page, overlay and pins, two each for the points that go and come, two to work
+     * in. */
+    assert_uint_in_range(fail_update(&small, 1, &members[4], 1), 10, 11);
 }
 
 static void ring_diff_without_memory_says_so_and_leaves_nothing(void **state)
