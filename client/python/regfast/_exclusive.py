@@ -220,6 +220,8 @@ class Exclusive:
     @property
     def status(self) -> ExclusiveStatus:
         """The counters, for the application's metrics. All are 0 without a registration."""
+        if self._is_in_callback():  # the library holds the lock that this needs
+            raise RuntimeError("a callback cannot read the status")
         status = _library.CExclusiveStatus(size=ctypes.sizeof(_library.CExclusiveStatus))
         with suppress(ClosedError):
             self._guard.run(lib.regfast_exclusive_status, self._registration, status)

@@ -196,6 +196,13 @@ def test_many_waiting_requests_cost_no_signal(regfast, cluster, registry):
     asyncio.run(main())
 
 
+def test_a_callback_cannot_deadlock_on_the_status(start, caplog):
+    members = []
+    members.append(start("a", reset=lambda *_: until(lambda: members)[0].state.status))
+    members[0].fill()
+    assert "a callback cannot read the status" in caplog.text
+
+
 def test_a_secret_can_be_changed_and_a_wrong_one_is_reported(start, caplog):
     new = "a new secret of the tests"
     a = start("a", second_secret=new).fill(b"1")

@@ -63,8 +63,7 @@ def rolling_restart(counters, members):
 
 def drain_and_undrain(counters, members):
     for member in members:
-        counters.registries[0].regfast("drain", GROUP, member.id)
-        counters.await_progress(member, "empty")
+        assert "holds no keys now" in counters.registries[0].regfast("drain", "-wait", GROUP, member.id).stderr
         counters.registries[0].regfast("undrain", GROUP, member.id)
         counters.await_replies(member)
 
