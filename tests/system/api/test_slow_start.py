@@ -175,7 +175,7 @@ def test_run_with_a_zone(cluster, registry):
                         "--", sys.executable, "-m", "http.server", "-b", "127.0.0.1", port)
     assert first_weight(registry, "new") == 100
     listed = json.loads(registry.regfast("members", "web", "-zone", "eu-2", "-json").stdout)["members"]
-    assert [(member["id"], member["meta"]) for member in listed] == [("new", {"rack": "1", "zone": "eu-2"})]
+    assert [(member["id"], member["meta"]) for member in listed] == [("new", {"rack": "1", "slow-start-percent": "10", "zone": "eu-2"})]
     run.terminate()
     assert run.wait() == 143
     registry.await_state("web", "new", "left")
