@@ -4,10 +4,9 @@ import contextlib
 import http.client
 import json
 import re
-import signal
 
 import pytest
-from harness import until
+from harness import run, until
 from harness.placements import exceptions
 from test_history import explain, instant
 
@@ -123,7 +122,8 @@ def test_the_set_outlasts_the_registry_and_is_listed_after_the_member(registry):
 
 
 def test_beside_a_registry_of_the_first_release_a_lease_is_stored_without_them(cluster, registry):
-    old = cluster.serf("old", "-tag=group=registry-group", "-tag=addr=127.0.0.1:1", "-tag=peer-version=2", f"-join={registry.gossip}")
+    rpc = f"-rpc-addr=127.0.0.1:{cluster.reserve_port()}"
+    cluster.serf("old", rpc, "-tag=group=registry-group", "-tag=addr=127.0.0.1:1", "-tag=peer-version=2", f"-join={registry.gossip}")
     registry.await_state("registry-group", "old", "alive")
 
     def fields():
@@ -133,7 +133,7 @@ def test_beside_a_registry_of_the_first_release_a_lease_is_stored_without_them(c
 
     until(lambda: not fields() and "rebalancing_refused group='web' id='a'" in registry.log(), "the fields are refused")
     assert registry.states("web")["a"] == "alive"
-    old.send_signal(signal.SIGINT)
+    run("serf", "tags", rpc, "-set", "peer-version=3")  # the upgrade
     until(lambda: len(fields()) == 2, "the fields are stored")
 
 
