@@ -201,8 +201,11 @@ void rf_give_begin(struct rf_holding *holding)
     find_receivers(holding);
     RF_COUNTERPARTS_EACH(other, holding) {
         if (other->out.has_keys_to_offer && other->out.phase == RF_GIVING_COPY) {
-            withdraw(holding, other);
-            busy_count--;
+            /* The ring may have changed because the copy is complete, and its reply be on the way.
+             */
+            other->out.deadline_ns =
+                rf_earlier(other->out.deadline_ns, holding->now_ns + holding->limit_ns / 100);
+            holding->wake_ns = rf_earlier(holding->wake_ns, other->out.deadline_ns);
         }
         if (other->out.phase != RF_GIVING_NOTHING || busy_count == RECEIVERS_MAX ||
             is_backing_off(holding, other)) {
