@@ -2,11 +2,10 @@
 """Weight marks, pins and the mark that turns rebalancing off. tests/system/failures/test_marks_in_faults.py has the faults."""
 import json
 import re
-import signal
 import subprocess
 
 import pytest
-from harness import TOP, until
+from harness import TOP, run, until
 
 pytestmark = pytest.mark.both_backends
 
@@ -195,11 +194,12 @@ def test_a_put_that_replaces_an_instance_for_its_weight_gets_advice(registry):
 
 def test_they_are_refused_beside_a_registry_of_the_first_release(cluster, registry):
     registry.regfast("weight", "web", "b", "5")
-    other = cluster.serf("old", "-tag=group=registry-group", "-tag=addr=127.0.0.1:1", "-tag=peer-version=2", f"-join={registry.gossip}")
+    rpc = f"-rpc-addr=127.0.0.1:{cluster.reserve_port()}"
+    cluster.serf("old", rpc, "-tag=group=registry-group", "-tag=addr=127.0.0.1:1", "-tag=peer-version=2", f"-join={registry.gossip}")
     registry.await_state("registry-group", "old", "alive")
     for command in ("weight", "web", "a", "5"), ("pin", "web", "alice", "a"), ("rebalancing", "web", "off"):
         until(lambda: "needs release 0.2 on every registry, but 'old' is older" in registry.regfast(*command, "-force", code=None).stderr)
     assert mark(registry, "members/b/weight", method="DELETE")[0] in (200, 202)
     assert weights(registry)["b"] == 1000
-    other.send_signal(signal.SIGINT)
-    until(lambda: mark(registry, "members/a/weight", {"weight": 5, "force": True})[0] in (200, 202), "the other has left")
+    run("serf", "tags", rpc, "-set", "peer-version=3")  # the upgrade
+    until(lambda: mark(registry, "members/a/weight", {"weight": 5, "force": True})[0] in (200, 202), "the other has been upgraded")

@@ -9,6 +9,7 @@
 #include <openssl/crypto.h>
 
 #include "client/exclusive/message.h"
+#include "core/base/assert.h"
 
 static json_t *vectors;
 
@@ -32,7 +33,8 @@ static const char *item_of(const json_t *vector, const char *name, size_t index,
 static struct rf_slice bytes_of(const char *hex)
 {
     long size = 0;
-    const uint8_t *data = hex[0] == '\0' ? NULL : OPENSSL_hexstr2buf(hex, &size);
+    const uint8_t *data = hex[0] == '\0' ? OPENSSL_malloc(1) : OPENSSL_hexstr2buf(hex, &size);
+    RF_ASSERT(data != NULL);
     return rf_slice(data, (size_t)size);
 }
 
