@@ -170,7 +170,7 @@ static void cancel(void *context, uint64_t attempt)
     }
 }
 
-static void report_transfer(void *context, const char *receiver, const char *failure)
+static void report_transfer(void *context, const char *member, const char *failure)
 {
     struct rf_exclusive *exclusive = context;
     if (failure == NULL) {
@@ -178,8 +178,8 @@ static void report_transfer(void *context, const char *receiver, const char *fai
         return;
     }
     exclusive->status.transfers_failed++;
-    rf_log(&exclusive->log, RF_LOG_WARN, "transfer_failed member=%s error='%s'",
-           RF_QUOTED(receiver), failure);
+    rf_log(&exclusive->log, RF_LOG_WARN, "transfer_failed member=%s error='%s'", RF_QUOTED(member),
+           failure);
 }
 
 /* ---- the threads ---- */

@@ -234,7 +234,7 @@ static void leave_out_busy_keys(struct rf_holding *holding, struct rf_counterpar
         }
         RF_SEGMENTS_EACH(segment, &holding->segments) {
             if (segment->is_selected) {
-                rf_holding_set(holding, segment, RF_SEGMENT_DROPPING, NULL);
+                rf_holding_set(holding, segment, RF_SEGMENT_OVERDUE, NULL);
             }
         }
         holding->effects.report(holding->effects.context, other->process.id,

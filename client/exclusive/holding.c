@@ -341,6 +341,26 @@ static void publish_keys(struct rf_holding *holding)
     effects->delay(effects->context, &keys);
 }
 
+static void drop_unless_busy(struct rf_holding *holding)
+{
+    if (!rf_holding_is_busy(holding)) {
+        rf_holding_drop(holding);
+    }
+}
+
+static void drop_stopped_keys(struct rf_holding *holding)
+{
+    struct rf_segments *segments = &holding->segments;
+    RF_SEGMENTS_SELECT(segment, segments, segment->state == RF_SEGMENT_DROPPING);
+    drop_unless_busy(holding);
+    for (size_t i = 0; i < segments->count; i++) {
+        if (segments->items[i].state == RF_SEGMENT_OVERDUE) {
+            RF_SEGMENTS_SELECT(segment, segments, segment == &segments->items[i]);
+            drop_unless_busy(holding);
+        }
+    }
+}
+
 /* Returns whether the member has gained keys, which the rules must then consider. */
 static bool apply_rules(struct rf_holding *holding)
 {
@@ -352,10 +372,7 @@ static bool apply_rules(struct rf_holding *holding)
         return false;
     }
     rf_give_transfer(holding);
-    RF_SEGMENTS_SELECT(segment, &holding->segments, segment->state == RF_SEGMENT_DROPPING);
-    if (!rf_holding_is_busy(holding)) {
-        rf_holding_drop(holding);
-    }
+    drop_stopped_keys(holding);
     if (!holding->is_outdated) {
         find_due_resets(holding);
         forget_counterparts(holding);

@@ -194,9 +194,17 @@ static bool has_duties(const struct rf_holding *holding)
 
 void rf_membership_end(struct rf_holding *holding)
 {
-    if (!holding->has_left) {
-        holding->has_lost_keys = has_duties(holding);
-        holding->has_left = true;
+    if (holding->has_left) {
+        return;
+    }
+    holding->has_lost_keys = has_duties(holding);
+    holding->has_left = true;
+    RF_SEGMENTS_SELECT(segment, &holding->segments, segment->state == RF_SEGMENT_HELD);
+    if (holding->has_lost_keys || has_entries(holding)) {
+        holding->effects.report(holding->effects.context, holding->self.id,
+                                holding->has_lost_keys
+                                    ? "it leaves before its handover has ended"
+                                    : "it leaves, and no other member is in the ring");
     }
 }
 

@@ -143,6 +143,8 @@ static enum rf_reply begin_transfer(struct rf_holding *holding, struct rf_counte
         return RF_REPLY_RETRY;
     }
     RF_SEGMENTS_EACH(segment, &holding->segments) {
+        /* To wait for the request of such a key could cost the state of all others. */
+        segment->is_selected &= segment->state != RF_SEGMENT_OVERDUE;
         if (segment->is_selected && !can_take(segment, sender, ticket)) {
             return RF_REPLY_RETRY;
         }

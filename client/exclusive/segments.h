@@ -21,6 +21,7 @@ enum RF_ONE_BYTE rf_segment_state {
     RF_SEGMENT_ARRIVING,  /* in the message that `other` is sending */
     RF_SEGMENT_COPIED,    /* in the first copy that `other` has sent */
     RF_SEGMENT_DROPPING,  /* stopped, and to be dropped */
+    RF_SEGMENT_OVERDUE,   /* one key that was left out of a transfer, and is to be dropped */
     RF_SEGMENT_RESETTING, /* stopped, and to be reset */
 };
 

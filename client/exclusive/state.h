@@ -46,7 +46,7 @@ struct rf_holding_effects {
     void (*cancel)(void *context, uint64_t attempt);
     /* The selected keys have gone. `failure` says why no transfer of them got an `ok`, or is NULL.
      */
-    void (*report)(void *context, const char *receiver, const char *failure);
+    void (*report)(void *context, const char *member, const char *failure);
 };
 
 enum rf_giving {

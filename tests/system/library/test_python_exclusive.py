@@ -148,7 +148,11 @@ def test_a_permit_that_is_not_released_costs_only_its_key_and_is_reported(start,
         lost = {key for key, permit in permits.items() if permit.is_stopped}
         assert b.resets == [("timeout", lost)] and (a.state.status.transfers_failed, b.state.status.resets) == (len(lost), 1)
         assert a.entries.keys() | b.entries.keys() == set(KEYS) and b.entries  # nothing is dropped during a request
-    until(lambda: a.entries.keys() | b.entries.keys() == set(KEYS) - lost)
+        b.registration.leave()  # nor do these requests hold up the keys that return
+        assert a.entries.keys() == set(KEYS) and len(a.resets) == 1
+    until(lambda: a.state.status.held_share == 1 and a.entries.keys() == set(KEYS) - lost)
+    a.registration.leave()
+    assert "transfer_failed member='a' error='it leaves, and no other member is in the ring'" in caplog.text
     assert "keys_reset reason=timeout" in caplog.text
     assert "transfer_failed member='b' error='a key is left out, because its request did not finish'" in caplog.text
 
