@@ -331,6 +331,9 @@ func (e *exclusiveMember) drain(ctx context.Context) error {
 	}
 	err := e.mu.await(ctx, func() bool {
 		isDone := !e.machine.IsInRing() && e.machine.CanLeave()
+		if isDone && e.machine.Progress() != "empty" {
+			e.log.Warn("regfast: no other member is in the ring, so the state of this member's keys is lost")
+		}
 		if isDone {
 			e.machine.Leave() // before another offer is accepted
 		}

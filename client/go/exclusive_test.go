@@ -237,6 +237,56 @@ func TestARequestThatNeverEndsCostsOnlyItsKey(t *testing.T) {
 	}
 }
 
+func TestARequestThatNeverEndsDoesNotBlockTheReturnOfOtherKeys(t *testing.T) {
+	ctx, client, s := begin(t), Start(t, 1).Client(), service("a")
+	s.HandoverTimeout = 10 * time.Second
+	a := startKeeper(t, client, s, nil)
+	entries, stuck := a.fill(ctx, t), someKeys[0]
+	admission := Must(a.Acquire(ctx, stuck))
+	defer admission.Release()
+	s.ID = "b"
+	b := startKeeper(t, client, s, nil)
+	Check(a.SetWeight(ctx, 0))
+	b.awaitAll(ctx, t)
+
+	Check(a.SetWeight(ctx, 1000))
+	Check(b.Shutdown(ctx))
+	a.want(t, entries)
+	admission.Release()
+	a.awaitAll(ctx, t)
+	delete(entries, stuck)
+	a.want(t, entries)
+	if got := a.reasons(); got[stuck] != "timeout" || got[someKeys[1]] != "new_group" {
+		t.Error("got the resets", got)
+	}
+}
+
+func TestASilentClientDoesNotCostItsKey(t *testing.T) {
+	ctx, client, s := begin(t), Start(t, 1).Client(), service("a")
+	s.HandoverTimeout = 40 * time.Second
+	started := make(chan bool)
+	old := startKeeper(t, client, s, func(w http.ResponseWriter, r *http.Request) {
+		started <- true
+		_, err := io.ReadAll(r.Body)
+		for chunk := make([]byte, 1<<20); err == nil; {
+			_, err = w.Write(chunk)
+		}
+	})
+	entries := old.fill(ctx, t)
+	for i, size := range []int{1, 0} { // one handler waits for the body, and the other for a reader
+		conn := Must(net.Dial("tcp", old.Addr()))
+		defer conn.Close()
+		Must(fmt.Fprintf(conn, "POST /%s HTTP/1.1\r\nHost: web\r\nAccept: text/event-stream\r\nContent-Length: %d\r\n\r\n", someKeys[i], size))
+		<-started
+	}
+	successor := startKeeper(t, client, s, nil)
+	successor.awaitAll(ctx, t)
+	if got := successor.reasons(); len(got) > 0 {
+		t.Error("got the resets", got)
+	}
+	successor.want(t, entries)
+}
+
 func TestAFirstCopyIsNotPackedAgain(t *testing.T) {
 	ctx, client, s := begin(t), Start(t, 1).Client(), service("a")
 	s.HandoverTimeout = time.Hour

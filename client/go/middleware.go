@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 )
 
 // misdirectedHeader tells a refusal from a 421 of the application, whose handler may have had effects.
@@ -68,8 +69,10 @@ func (r *Registration) isAccepted(ctx context.Context, key string, accept []Acce
 // A request that has reached next may finish, even if its key moves. It counts for [Registration.Served].
 //
 // With [Exclusive] it admits requests by [Registration.AcquireContext]. A request is a stream if it has the
-// header Upgrade, or accepts text/event-stream. It also receives the transfers, which are POST requests for
-// the path /.regfast/handover, so let those reach it without other authentication or a limit on their size.
+// header Upgrade, or accepts text/event-stream. If a handler goes on after its key has stopped, its reads and
+// writes fail: after a tenth of the HandoverTimeout for a stream, and otherwise after four tenths.
+// The middleware also receives the transfers, which are POST requests for the path /.regfast/handover, so
+// let those reach it without other authentication or a limit on their size.
 func Middleware(member *Registration, keyOf func(*http.Request) string, next http.Handler, accept ...Accept) http.Handler {
 	_, _ = member.Watch() // starts it ahead of the requests, which report any error
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -84,6 +87,9 @@ func Middleware(member *Registration, keyOf func(*http.Request) string, next htt
 			defer admission.Release()
 			if err == nil {
 				member.Served(key, 1)
+			}
+			if admission.request != nil {
+				defer interruptAfterMove(r.Context(), w, admission.request.isStream, member.exclusive.grace)()
 			}
 		}
 		// The replies name no address, since a proxy may pass them to a visitor.
@@ -107,6 +113,35 @@ func (r *Registration) acquireHTTP(request *http.Request, key string, accept []A
 		request = request.WithContext(ctx)
 	}
 	return request, admission, err
+}
+
+// interruptAfterMove fails the reads and writes of a handler that has not returned some time after ErrKeyMoved.
+// A context does not end those, so a silent client would cost the state of its key. Call stop before the
+// handler returns.
+func interruptAfterMove(ctx context.Context, w http.ResponseWriter, isStream bool, grace time.Duration) (stop func()) {
+	if !isStream {
+		grace *= 3 // its reply may acknowledge a write, so it gets almost all the time that there is
+	}
+	hasReturned, isDone := make(chan struct{}), make(chan struct{})
+	prevent := context.AfterFunc(ctx, func() {
+		defer close(isDone)
+		if context.Cause(ctx) != ErrKeyMoved {
+			return
+		}
+		select {
+		case <-hasReturned:
+		case now := <-time.After(grace):
+			control := http.NewResponseController(w)
+			_ = control.SetWriteDeadline(now) // without support for deadlines, the key is reset
+			_ = control.SetReadDeadline(now)
+		}
+	})
+	return func() {
+		if !prevent() {
+			close(hasReturned)
+			<-isDone
+		}
+	}
 }
 
 // isNotOwner includes a member whose copy has an empty ring, and one whose registration has ended.

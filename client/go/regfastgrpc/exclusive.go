@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -16,6 +17,9 @@ import (
 
 	"regfast"
 )
+
+// sendGrace lets a message be encoded and sent if its key stops meanwhile. A longer send waits for the client.
+const sendGrace = 250 * time.Millisecond
 
 // noRetry keeps a client from repeating a call that has been executed, whatever its status (gRFC A6).
 var noRetry = metadata.Pairs("grpc-retry-pushback-ms", "-1")
@@ -118,5 +122,18 @@ func (s *admittedStream) SendMsg(m any) error {
 	if err := unlessLost(s.ctx, nil); err != nil {
 		return err
 	}
-	return s.ServerStream.SendMsg(m)
+	// As in RecvMsg: a client that does not read must not keep the key.
+	result := make(chan error, 1)
+	go func() { result <- s.ServerStream.SendMsg(m) }()
+	select {
+	case err := <-result:
+		return err
+	case <-s.ctx.Done():
+	}
+	select {
+	case err := <-result:
+		return err
+	case <-time.After(sendGrace):
+		return s.reason()
+	}
 }

@@ -35,6 +35,16 @@ func (y *tally) listen(_ any, stream grpc.ServerStream) error {
 	}
 }
 
+func (y *tally) talk(_ any, stream grpc.ServerStream) error {
+	err := stream.RecvMsg(new(wrapperspb.StringValue))
+	for err == nil {
+		if err = stream.SendMsg(wrapperspb.Bytes(make([]byte, 1<<20))); err == nil {
+			y.count.Store(1)
+		}
+	}
+	return err
+}
+
 func (y *tally) fail(_ any, ctx context.Context, _ func(any) error, intercept grpc.UnaryServerInterceptor) (any, error) {
 	return intercept(ctx, wrapperspb.String("key"), nil, func(context.Context, any) (any, error) {
 		y.count.Add(1)
@@ -65,7 +75,8 @@ func startTally(t *testing.T, client *regfast.Client) *tally {
 		grpc.StreamInterceptor(regfastgrpc.StreamServerInterceptor(y.Registration, keyOf)))
 	server.RegisterService(&grpc.ServiceDesc{ServiceName: "Tally", HandlerType: new(any),
 		Methods: []grpc.MethodDesc{{MethodName: "Fail", Handler: y.fail}},
-		Streams: []grpc.StreamDesc{{StreamName: "Listen", ClientStreams: true, Handler: y.listen}}}, y)
+		Streams: []grpc.StreamDesc{{StreamName: "Listen", ClientStreams: true, Handler: y.listen},
+			{StreamName: "Talk", ServerStreams: true, Handler: y.talk}}}, y)
 	regfastgrpc.RegisterHandover(server, y.Registration)
 	go server.Serve(listener)
 	t.Cleanup(server.Stop)
@@ -88,4 +99,15 @@ func TestASilentStreamEndsAndNothingIsExecutedTwice(t *testing.T) {
 	if count := successor.count.Load(); count != 2 {
 		t.Error("the count is", count)
 	}
+}
+
+func TestAClientThatDoesNotReadDoesNotKeepItsKey(t *testing.T) {
+	ctx, client := regfast.WithKey(begin(t), "key"), Start(t, 1).Client()
+	old, conn := startTally(t, client), dial(t, client)
+	AwaitRing(t, Must(old.Watch()), "a")
+	stream := Must(conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true}, "/Tally/Talk", grpc.WaitForReady(true)))
+	Check(stream.SendMsg(wrapperspb.String("key")))
+	Until(t, "the first reply is on its way", func() bool { return old.count.Load() == 1 })
+	successor := startTally(t, client)
+	Until(t, "the successor has the entry", func() bool { return successor.count.Load() == 1 })
 }

@@ -77,8 +77,8 @@ func UnaryServerInterceptor(member *regfast.Registration, keyOf KeyFunc, options
 // StreamServerInterceptor is like [UnaryServerInterceptor]. The key of a stream is that of its first
 // message that has one. When the member loses that key, the stream's context is canceled, further
 // messages fail, and the stream ends with UNAVAILABLE. A handler that is blocked in Recv notices that
-// with the client's next message. With [regfast.Exclusive] that Recv fails at once, and the key waits until
-// the handler has returned.
+// with the client's next message. With [regfast.Exclusive] that Recv fails at once, and a blocked Send soon
+// afterwards. The key waits until the handler has returned.
 func StreamServerInterceptor(member *regfast.Registration, keyOf KeyFunc, options ...Option) grpc.StreamServerInterceptor {
 	watch, _ := member.Watch() // after an error, checkOwner fails before the watch is used
 	accept := acceptOf(options)

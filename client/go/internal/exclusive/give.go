@@ -236,7 +236,9 @@ func (m *Machine) awaitRequests(r *receiver) bool {
 			return false
 		}
 		t.keys, t.away = t.keys.minus(busy), t.away.minus(busy)
-		m.drop(busy)
+		for _, key := range busy {
+			m.drop(Set{key}).isOverdue = true
+		}
 		m.host.Gave(r.Member, busy, "their requests have not finished")
 	}
 	t.isIdle = true

@@ -60,6 +60,7 @@ type Cleanup struct {
 
 	holds        Set  // afterwards
 	keepsEntries bool // it only waits for the requests
+	isOverdue    bool // the request of its one key has outlasted a transfer
 	isStarted    bool
 	isDone       bool
 }
@@ -286,6 +287,16 @@ func unite[T any](items []T, keysOf func(T) Set) (keys Set) {
 
 func (m *Machine) resetting() Set { return unite(m.cleanups, func(c *Cleanup) Set { return c.holds }) }
 func (m *Machine) clearing() Set  { return unite(m.cleanups, func(c *Cleanup) Set { return c.Ranges }) }
+
+// overdue returns the keys that were left out of a transfer, and whose requests still run.
+func (m *Machine) overdue() Set {
+	return unite(m.cleanups, func(c *Cleanup) Set {
+		if !c.isOverdue || c.isStarted {
+			return nil
+		}
+		return c.Ranges
+	})
+}
 
 // IsFounded reports whether the member may take its weight.
 func (m *Machine) IsFounded() bool { return m.isFounded }

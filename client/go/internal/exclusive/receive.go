@@ -100,7 +100,8 @@ func (m *Machine) beginTransfer(t *Ticket) (*Arrival, Reply) {
 	isBase := func(a *Arrival) bool {
 		return a.isComplete && a.sender == t.Sender && a.number == t.Copy && a.keys.covers(t.Ranges)
 	}
-	if slices.ContainsFunc(m.arrivals, isInTheWay) || m.clearing().minus(m.resetting()).overlaps(t.Ranges) ||
+	wanted := t.Ranges.minus(m.overdue()) // to wait for those could cost the state of all others
+	if slices.ContainsFunc(m.arrivals, isInTheWay) || m.clearing().minus(m.resetting()).overlaps(wanted) ||
 		t.Copy != 0 && !slices.ContainsFunc(m.arrivals, isBase) {
 		return nil, Retry
 	}
@@ -108,7 +109,7 @@ func (m *Machine) beginTransfer(t *Ticket) (*Arrival, Reply) {
 
 	heldTwice := m.held.union(m.resetting()).intersect(t.Ranges)
 	m.reset(heldTwice, Conflict)
-	keys := t.Ranges.minus(heldTwice)
+	keys := wanted.minus(heldTwice)
 	for _, r := range m.receivers {
 		if r.transfer != nil {
 			r.transfer.away = r.transfer.away.minus(keys)
