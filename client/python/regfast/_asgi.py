@@ -45,8 +45,9 @@ class ASGIMiddleware:
 
     With `exclusive` in place of `watch`, `id` and `accept`, a request passes only if the member holds
     its key, and waits while the key is on its way. The middleware then also receives the transfers.
-    When a key is to move, the task of a WebSocket is canceled at once, and that of another request
-    after a tenth of `handover_timeout`. A handler in a thread cannot be canceled, so keep it short.
+    When a key is to move, the task of a WebSocket or of a request that accepts text/event-stream is
+    canceled at once, and that of another request after a tenth of `handover_timeout`. A handler in a
+    thread cannot be canceled, so keep it short.
 
     If this process has registered the member by lease, each request with a key that passes counts
     toward its load: see Registration.served. `cost` gets the scope, and returns the request's cost
@@ -77,7 +78,7 @@ class ASGIMiddleware:
         self._self: tuple[int, Member | None] = (0, None)  # with the watch's count of updates
 
     async def __call__(self, scope: Message, receive: Receive, send: Send) -> None:
-        if self._exclusive is not None and scope["type"] == "http" and scope["path"] == PATH:
+        if self._exclusive is not None and is_message(scope):
             await receive_message(self._exclusive, scope, receive, send)
             return
         key = self._key(scope) if scope["type"] in ("http", "websocket") else None
@@ -105,7 +106,7 @@ class ASGIMiddleware:
         else:
             try:
                 self._count(exclusive._meter, key, scope)
-                grace = 0 if scope["type"] == "websocket" else exclusive._limit / 10
+                grace = 0 if is_stream(scope) else exclusive._limit / 10
                 await run_until_stopped(self._app, permit, grace, scope, receive, send)
             finally:
                 await permit.__aexit__()
@@ -135,6 +136,16 @@ class ASGIMiddleware:
         if updates != self._self[0]:
             self._self = updates, next((member for member in self._watch.members() if member.id == self._id), None)
         return self._self[1]
+
+
+def is_message(scope: Message) -> bool:
+    """Some servers put their option root_path before each path, also if no proxy has removed it."""
+    return scope["type"] == "http" and scope["path"] in (PATH, scope.get("root_path", "") + PATH)
+
+
+def is_stream(scope: Message) -> bool:
+    headers = scope.get("headers", ())
+    return scope["type"] == "websocket" or any(name == b"accept" and b"text/event-stream" in value for name, value in headers)
 
 
 async def run_until_stopped(
@@ -168,14 +179,16 @@ async def run_until_stopped(
 
 
 async def receive_message(exclusive: Exclusive, scope: Message, receive: Receive, send: Send) -> None:
-    """The receiver calls the application and takes a lock, so it runs outside the event loop."""
-    receiver = exclusive.receiver()
+    """The receiver calls the application and takes a lock, so it runs outside the event loop. It does not
+    use the loop's own threads, which may all be waiting for the keys that this message brings."""
+    receiver, loop, threads = exclusive.receiver(), asyncio.get_running_loop(), exclusive._receiving
     try:
         while (event := await receive())["type"] == "http.request":
-            if not await asyncio.to_thread(receiver.write, event.get("body", b"")) or not event.get("more_body"):
+            wants_more = await loop.run_in_executor(threads, receiver.write, event.get("body", b""))
+            if not wants_more or not event.get("more_body"):
                 break
     finally:
-        status, body = await asyncio.to_thread(receiver.finish)
+        status, body = await loop.run_in_executor(threads, receiver.finish)
     await respond(scope, send, status, body)
 
 

@@ -11,6 +11,7 @@ import ssl
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, fields
 from typing import Any, Self
@@ -183,6 +184,7 @@ class Exclusive:
         self._listeners: dict[Callable[[], object], asyncio.AbstractEventLoop] = {}
         self._notified: set[asyncio.AbstractEventLoop] = set()  # these have yet to call their listeners
         self._receivers: set[Receiver] = set()
+        self._receiving = ThreadPoolExecutor(4, "regfast-receiver")  # for the middleware; its threads end with this object
         self._thread = threading.local()
         self._options = _library.ExclusiveOptions(
             size=ctypes.sizeof(_library.ExclusiveOptions),

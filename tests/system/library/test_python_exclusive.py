@@ -179,6 +179,41 @@ def test_long_requests_and_websockets_end_when_their_key_stops(cluster, registry
     assert sum(len(transfer.entries) for transfer in peer.of_kind("transfer")) == len(KEYS)
 
 
+def test_a_message_arrives_behind_a_root_path_while_the_threads_of_the_loop_are_busy(start):
+    a = start("a").fill(b"1")
+    events, may_return = [], threading.Event()
+
+    async def receive():
+        return {"type": "http.request", "body": bytes(4 + 32)}  # an empty ticket with a wrong proof
+
+    async def send(event):
+        events.append(event)
+
+    async def main():
+        asyncio.get_running_loop().set_default_executor(concurrent.futures.ThreadPoolExecutor(1))
+        waiting = asyncio.get_running_loop().run_in_executor(None, may_return.wait, 2 * TIMEOUT_S)
+        scope = {"type": "http", "root_path": "/api", "path": "/api/.regfast/handover", "query_string": b""}
+        await a.app(scope, receive, send)
+        assert not waiting.done()
+        may_return.set()
+    asyncio.run(main())
+    assert events[-1]["body"] == b"denied"
+
+
+def test_an_event_stream_ends_at_once_when_its_key_stops(cluster, registry, start):
+    a = start("a", limit=3600).fill(b"1")
+    events = []
+
+    async def send(event):
+        events.append(event)
+    scope = {"type": "http", "path": "/key-0", "query_string": b"hang", "headers": [(b"accept", b"text/event-stream")]}
+    threading.Thread(target=asyncio.run, args=[a.app(scope, None, send)], daemon=True).start()
+    assert a.hanging.wait(TIMEOUT_S)
+    Peer(cluster, registry).register()
+    a.registration.set_weight(0)
+    assert until(lambda: events)[0]["status"] == 503
+
+
 def test_many_waiting_requests_cost_no_signal(regfast, cluster, registry):
     """A wake-up for each request would fill the socket through which signals reach the event loop."""
     state = regfast.Exclusive(pack=list, install=max, drop=id)
