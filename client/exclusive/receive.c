@@ -109,13 +109,13 @@ static bool cancel_overlapping(struct rf_holding *holding, const struct rf_ticke
     return false;
 }
 
-/* Gives the selected keys to the message, and drops the entries that it replaces. */
+/* Gives the selected keys to the message, and drops their entries. Even empty keys may have some,
+ * from a handler that could not be canceled. */
 static void begin_arrival(struct rf_holding *holding, struct rf_counterpart *sender,
                           const struct rf_ticket *ticket)
 {
     RF_SEGMENTS_EACH(segment, &holding->segments) {
         if (segment->is_selected) {
-            segment->is_selected = segment->state != RF_SEGMENT_EMPTY;
             rf_holding_set(holding, segment, RF_SEGMENT_ARRIVING, sender);
         }
     }

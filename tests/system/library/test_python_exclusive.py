@@ -235,6 +235,15 @@ def test_many_waiting_requests_cost_no_signal(regfast, cluster, registry):
     asyncio.run(main())
 
 
+def test_a_write_after_its_key_has_gone_does_not_come_back(start):
+    a = start("a").fill(b"1")
+    b = start("b").await_keys()
+    until(lambda: a.state.status.transfers_sent == 1)
+    a.entries[next(iter(b.entries))].append(b"from a handler that was not canceled")
+    b.registration.leave()
+    assert a.entries == dict.fromkeys(KEYS, [b"1"])
+
+
 def test_a_callback_cannot_deadlock_on_the_status(start, caplog):
     members = []
     members.append(start("a", reset=lambda *_: until(lambda: members)[0].state.status))
