@@ -76,7 +76,8 @@ const char *rf_load_describe_move(const struct rf_group *group, const struct rf_
         *mean = rf_group_load_mean(group);
     }
     (void)snprintf(ret_text, RF_LOAD_MOVE_TEXT_SIZE,
-                   "disabled points %u to %u, at a load of %" PRIu64 " and a mean of %.0f",
+                   "%u points were disabled and now %u are, at a load of %" PRIu64
+                   " and a mean of %.0f",
                    rf_disabled_count(before->disabled_points, RF_DISABLED_POINTS_MAX),
                    rf_disabled_count(after->disabled_points, RF_DISABLED_POINTS_MAX), after->load,
                    *mean * after->weight);

@@ -92,7 +92,7 @@ def test_a_move_changes_only_the_members_own_keys_and_is_recorded(cluster, regis
     assert {plain[key] for key in KEYS if moved[key] != plain[key]} == {"a"}
     if cluster.lease_store:
         until(lambda: registry.get("/v1/groups/web").get("fencing_token", 0) > group["fencing_token"], "there is a new token")
-    text = "disabled points 0 to 512, at a load of 900 and a mean of 600"
+    text = "0 points were disabled and now 512 are, at a load of 900 and a mean of 600"
     registry.wait_for(re.escape(f"member_rebalanced id='a' group='web' text=\"{text}\""))
     changes = registry.get("/v1/groups/web/history")["changes"]
     assert [change["reason"] for change in changes] == ["rebalanced", *["registered"] * 3]
