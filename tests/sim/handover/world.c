@@ -178,15 +178,15 @@ static const struct rf_ring *build_ring(const struct snapshot *snapshot, bool is
 static void list_member(struct snapshot *snapshot, int id)
 {
     const struct listing *listing = &snapshot->table.listings[id];
-    const struct rf_holding_lease *lease = &listing->record.lease;
+    const struct rf_holding_lease lease = listing->record.lease;
     const size_t at = snapshot->view.members_count++;
-    uint32_t weight = lease->weight < 0 ? DEFAULT_WEIGHT : (uint32_t)lease->weight;
+    uint32_t weight = lease.weight < 0 ? DEFAULT_WEIGHT : (uint32_t)lease.weight;
     weight = weight > 0 && listing->mark.weight > 0 ? listing->mark.weight : weight;
     const bool is_running = rf_member_state_is_running(listing->record.state);
     const bool is_active = is_running && weight > 0 && !listing->mark.is_drained;
     (void)snprintf(snapshot->metas[at], sizeof(snapshot->metas[at]),
-                   RF_HANDOVER_KEY "=%s\n" RF_NEXT_WEIGHT_KEY "=%d\n", lease->status,
-                   lease->next_weight);
+                   RF_HANDOVER_KEY "=%s\n" RF_NEXT_WEIGHT_KEY "=%d\n", lease.status,
+                   lease.next_weight);
     snapshot->members[at] = (struct rf_member){
         .id = ids[id],
         .addr = listing->record.member->holding.self.instance % 2 == 0 ? "even" : "odd",

@@ -272,7 +272,7 @@ def test_a_weight_above_the_quota_is_reported(regfast, join_with, step):
         join_with("root", "b").wait(TIMEOUT_S)
     if step.startswith("set_"):
         a = join_with("small", "a", weight=100)
-        a.wait(TIMEOUT_S)
+        until(lambda: a.state == regfast.RegistrationState.JOINED)  # it follows `wait`
         getattr(a, step)(1000)
         until(lambda: a.state == regfast.RegistrationState.JOINING)
     else:
