@@ -97,7 +97,7 @@ static void log_moves(struct rf_transitions *self, const struct rf_group_diff *g
     double mean = RF_LOAD_UNKNOWN;
     for (size_t i = 0; i < group->members_count; i++) {
         const struct rf_member_diff *member = &group->members[i];
-        if (rf_load_is_move(member->before, member->after) &&
+        if (member->after != NULL && rf_load_is_move(member->before, member->after) &&
             rf_log_admit(&self->moves, self->now_ns, RF_TRANSITION_LINES_MAX, 60)) {
             char text[RF_LOAD_MOVE_TEXT_SIZE];
             rf_log(&self->log, RF_LOG_INFO, "member_rebalanced id=%s group=%s text=\"%s\"%s",
