@@ -7,7 +7,7 @@
  * It joins the group "counters", and stops on SIGTERM. POST /KEY answers with the member's id and
  * the new count. For brevity it speaks just enough HTTP/1.1, with a thread for each connection.
  *
- * Shown in regfast_acquire(3).
+ * Shown in regfast_acquire(3), regfast_message_write(3).
  */
 #include <err.h>
 #include <errno.h>
