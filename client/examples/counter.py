@@ -54,4 +54,6 @@ class Server(uvicorn.Server):
 
 
 host, port = addr.rsplit(":", 1)
-Server(uvicorn.Config(app, host=host, port=int(port), lifespan="off", log_level="warning")).run()
+# A POST fails if the server closes an idle connection just as the client reuses it. Go's clients keep one for 90 s.
+config = uvicorn.Config(app, host=host, port=int(port), lifespan="off", log_level="warning", timeout_keep_alive=120)
+Server(config).run()
