@@ -1,0 +1,8 @@
+// SPDX-License-Identifier: MIT
+
+/** Finds the server that owns a key, and registers servers with a regfast registry. */
+module regfast {
+    requires com.dynatrace.hash4j;
+
+    exports regfast;
+}

@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: MIT
+package regfast.internal;
+
+import static java.lang.System.Logger.Level.ERROR;
+import static java.lang.System.Logger.Level.WARNING;
+
+import java.time.Duration;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.Executor;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
+import java.util.concurrent.RejectedExecutionException;
+import java.util.concurrent.TimeUnit;
+
+/** Owns all threads of one client, so that none is left when the client has been closed. */
+public final class Threads {
+    public static final System.Logger LOG = System.getLogger("regfast");
+
+    /** How long closing waits for a thread that ignores its interrupt. */
+    private static final Duration JOIN_TIMEOUT = Duration.ofSeconds(10);
+
+    private final Set<Thread> threads = ConcurrentHashMap.newKeySet();
+    private final ExecutorService pool =
+            Executors.newCachedThreadPool(task -> create("worker", task));
+
+    /** Starts a daemon thread, which {@link #close} interrupts and joins. */
+    public Thread start(String name, Runnable task) {
+        Thread thread = create(name, task);
+        thread.start();
+        return thread;
+    }
+
+    /**
+     * Returns a pool without a bound, for tasks that may block, such as the user's. Once it has
+     * been closed, a task runs in the calling thread, so that every future still completes.
+     */
+    public Executor callbacks() {
+        return this::execute;
+    }
+
+    private void execute(Runnable task) {
+        try {
+            pool.execute(task);
+        } catch (RejectedExecutionException closed) {
+            task.run();
+        }
+    }
+
+    private Thread create(String name, Runnable task) {
+        threads.removeIf(thread -> thread.getState() == Thread.State.TERMINATED);
+        Thread thread = new Thread(null, task, "regfast-" + name, 0, false);
+        thread.setDaemon(true);
+        thread.setUncaughtExceptionHandler(
+                (failed, error) -> LOG.log(ERROR, failed.getName() + " has failed", error));
+        threads.add(thread);
+        return thread;
+    }
+
+    /** Interrupts and joins all threads but the calling one, which may be a callback's. */
+    public void close() {
+        pool.shutdown();
+        long deadline = System.nanoTime() + JOIN_TIMEOUT.toNanos();
+        boolean interrupted = Thread.interrupted();
+        threads.remove(Thread.currentThread());
+        threads.forEach(Thread::interrupt);
+        try {
+            for (Thread thread : threads) {
+                TimeUnit.NANOSECONDS.timedJoin(thread, deadline - System.nanoTime());
+                if (thread.isAlive()) {
+                    LOG.log(WARNING, thread.getName() + " ignores its interrupt, and still runs");
+                }
+            }
+        } catch (InterruptedException e) {
+            interrupted = true;
+        }
+        if (interrupted) {
+            Thread.currentThread().interrupt();
+        }
+    }
+}
