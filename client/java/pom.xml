@@ -32,6 +32,14 @@
   <dependencyManagement>
     <dependencies>
       <dependency>
+        <!-- Jazzer would otherwise bring older parts of JUnit. -->
+        <groupId>org.junit</groupId>
+        <artifactId>junit-bom</artifactId>
+        <version>5.14.5</version>
+        <type>pom</type>
+        <scope>import</scope>
+      </dependency>
+      <dependency>
         <groupId>org.junit.jupiter</groupId>
         <artifactId>junit-jupiter</artifactId>
         <version>5.14.5</version>

@@ -59,6 +59,12 @@ public interface Registration extends AutoCloseable {
         return ownership(key.getBytes(UTF_8));
     }
 
+    /**
+     * Is like {@link Watch#track} for this member, which loses all keys when another process takes
+     * its id.
+     */
+    Tracker track();
+
     /** Reports that the service's own check passes. The member gets the same keys back. */
     void setHealthy();
 

@@ -118,6 +118,9 @@ public interface Watch extends AutoCloseable {
      */
     Subscription onFailure(String id, String address, Consumer<RegfastException> action);
 
+    /** Starts to collect the keys that the member with an id loses and gains. */
+    Tracker track(String id);
+
     /** Ends the watch and its trackers. */
     @Override
     void close();
