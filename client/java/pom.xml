@@ -18,6 +18,7 @@
 
   <modules>
     <module>regfast</module>
+    <module>regfast-grpc</module>
   </modules>
 
   <properties>
