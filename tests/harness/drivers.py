@@ -7,6 +7,7 @@ import sys
 
 from .cluster import TOP
 from .go import go
+from .java import java_program
 from .process import TIMEOUT_S, Process, until
 
 
@@ -49,11 +50,13 @@ class Driver(Process):
 
 
 def driver_command(build, library, race=True):
-    """The driver of "c", "python" or "go". Python needs the fixture `regfast`. `race` turns on Go's race detector."""
+    """The driver of "c", "python", "java" or "go". Python needs the fixture `regfast`. `race` turns on Go's race detector."""
     if library == "c":
         return [build.dir / "tests/conformance_driver"]
     if library == "python":
         return [sys.executable, "-B", TOP / "tests/system/conformance/drivers/driver.py"]
+    if library == "java":
+        return java_program("regfast.programs.Driver")
     program = build.dir / f"tests/conformance_driver_go{'_race' if race else ''}"
     with program.with_suffix(".lock").open("w") as lock:  # only the first worker has to link it
         fcntl.flock(lock, fcntl.LOCK_EX)

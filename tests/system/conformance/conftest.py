@@ -6,7 +6,7 @@ import shlex
 import pytest
 from harness.drivers import Driver, driver_command
 
-LIBRARIES = ["c", pytest.param("python", marks=pytest.mark.unsanitized), pytest.param("go", marks=pytest.mark.unsanitized)]
+LIBRARIES = ["c", *(pytest.param(name, marks=pytest.mark.unsanitized) for name in ("python", "go", "java"))]
 
 
 @pytest.fixture(scope="session", params=["other"] if "RF_DRIVER" in os.environ else LIBRARIES)

@@ -7,6 +7,7 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
+import regfast.internal.client.ClientBuilder;
 
 /**
  * Talks to the registries of one cluster, and fails over between them. It prefers a current answer,
@@ -17,6 +18,16 @@ import java.util.concurrent.CompletableFuture;
  * most 65264 bytes.
  */
 public interface Client extends AutoCloseable {
+    /**
+     * Starts to configure a client.
+     *
+     * @param registries 1 to 16 addresses, as {@code HOST:PORT,HOST:PORT}. The default port is
+     *     9800. A name may have several IP addresses.
+     */
+    static Builder builder(String registries) {
+        return new ClientBuilder(registries);
+    }
+
     /** Asks a registry for the owner of a key. It fails with {@code NOT_FOUND} if there is none. */
     CompletableFuture<Owner> match(String group, byte[] key);
 

@@ -279,21 +279,9 @@ public final class Service {
                         "closeGrace " + closeGrace + ": must not exceed the ttl " + ttl);
             }
             if (!slowStart.isZero()) {
-                checkSlowStart();
+                Checks.slowStart(placement, weight);
             }
             return new Service(this);
-        }
-
-        private void checkSlowStart() {
-            if (weight.equals(OptionalInt.of(1))) {
-                throw new IllegalArgumentException("slowStart: needs a weight above 1");
-            }
-            if (placement.startsWith("ketama") || placement.startsWith("ring_hash")) {
-                throw new IllegalArgumentException(
-                        "slowStart: in the placement "
-                                + placement
-                                + " each step would move keys between other members; use v2");
-            }
         }
     }
 }

@@ -5,6 +5,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.time.Duration;
 import java.util.Map;
+import java.util.OptionalInt;
 
 /** Validates arguments. Each method returns its value, or throws IllegalArgumentException. */
 public final class Checks {
@@ -66,6 +67,23 @@ public final class Checks {
                     "address '" + address + "': expected HOST:PORT, with a port of 1 to 65535");
         }
         return address;
+    }
+
+    /** Checks that a member with this weight can start slowly in a group with this placement. */
+    public static void slowStart(String placement, OptionalInt weight) {
+        if (placement.startsWith("ketama") || placement.startsWith("ring_hash")) {
+            throw new IllegalArgumentException(
+                    "slowStart with the placement "
+                            + placement
+                            + ": each step would move keys between the other members; turn it off,"
+                            + " or use another placement");
+        }
+        boolean hasPoints = placement.isEmpty() || placement.matches("v2.*|crc32");
+        if (weight.orElse(hasPoints ? 1000 : 1) == 1) {
+            throw new IllegalArgumentException(
+                    "slowStart with the weight 1: there is no lower weight to start from; multiply"
+                            + " the weights of all members by 10");
+        }
     }
 
     /** Returns an immutable copy. */

@@ -6,12 +6,18 @@ import static java.lang.System.Logger.Level.WARNING;
 
 import java.time.Duration;
 import java.util.Set;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Executor;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
+import java.util.concurrent.Future;
 import java.util.concurrent.RejectedExecutionException;
+import java.util.concurrent.ScheduledThreadPoolExecutor;
+import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
+import java.util.function.Supplier;
+import regfast.RegfastException;
 
 /** Owns all threads of one client, so that none is left when the client has been closed. */
 public final class Threads {
@@ -23,6 +29,13 @@ public final class Threads {
     private final Set<Thread> threads = ConcurrentHashMap.newKeySet();
     private final ExecutorService pool =
             Executors.newCachedThreadPool(task -> create("worker", task));
+    private final ScheduledThreadPoolExecutor timer =
+            new ScheduledThreadPoolExecutor(
+                    1, task -> create("timer", task), new ThreadPoolExecutor.DiscardPolicy());
+
+    public Threads() {
+        timer.setRemoveOnCancelPolicy(true);
+    }
 
     /** Starts a daemon thread, which {@link #close} interrupts and joins. */
     public Thread start(String name, Runnable task) {
@@ -37,6 +50,50 @@ public final class Threads {
      */
     public Executor callbacks() {
         return this::execute;
+    }
+
+    /** Runs a task in the pool. It runs even if it is canceled first, but is then interrupted. */
+    public Task submit(Runnable action) {
+        Task task = new Task(action);
+        try {
+            pool.execute(task::run);
+        } catch (RejectedExecutionException closed) {
+            task.cancel();
+            task.run();
+            Thread.currentThread().interrupt();
+        }
+        return task;
+    }
+
+    /** Runs a task in the pool after a delay, unless it is canceled or the client is closed. */
+    public Future<?> schedule(Duration delay, Runnable task) {
+        return timer.schedule(() -> execute(task), delay.toNanos(), TimeUnit.NANOSECONDS);
+    }
+
+    /** Returns a future with the same result, whose dependent stages run in the pool. */
+    public <T> CompletableFuture<T> inPool(CompletableFuture<T> source) {
+        CompletableFuture<T> result = new CompletableFuture<>();
+        var unused =
+                source.whenCompleteAsync(
+                        (value, error) -> {
+                            if (error == null) {
+                                result.complete(value);
+                            } else {
+                                result.completeExceptionally(Errors.unwrap(error));
+                            }
+                        },
+                        this::execute);
+        return result;
+    }
+
+    /** Fails a future with the given error, unless it completes in time. Returns that future. */
+    public <T> CompletableFuture<T> limit(
+            CompletableFuture<T> future, Duration timeout, Supplier<RegfastException> error) {
+        if (!future.isDone()) {
+            Future<?> expiry = schedule(timeout, () -> future.completeExceptionally(error.get()));
+            var unused = future.whenComplete((value, failure) -> expiry.cancel(false));
+        }
+        return future;
     }
 
     private void execute(Runnable task) {
@@ -59,6 +116,7 @@ public final class Threads {
 
     /** Interrupts and joins all threads but the calling one, which may be a callback's. */
     public void close() {
+        timer.shutdownNow();
         pool.shutdown();
         long deadline = System.nanoTime() + JOIN_TIMEOUT.toNanos();
         boolean interrupted = Thread.interrupted();

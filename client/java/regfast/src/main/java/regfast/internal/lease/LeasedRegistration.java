@@ -1,0 +1,290 @@
+// SPDX-License-Identifier: MIT
+package regfast.internal.lease;
+
+import static java.lang.System.Logger.Level.WARNING;
+
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.atomic.AtomicReference;
+import java.util.function.Consumer;
+import regfast.Client;
+import regfast.Member;
+import regfast.Ownership;
+import regfast.RegfastException;
+import regfast.RegfastException.Code;
+import regfast.Registration;
+import regfast.Service;
+import regfast.Subscription;
+import regfast.Tracker;
+import regfast.internal.Checks;
+import regfast.internal.Deadline;
+import regfast.internal.Errors;
+import regfast.internal.Task;
+import regfast.internal.Threads;
+import regfast.internal.net.Cluster;
+import regfast.internal.watch.GroupWatch;
+import regfast.internal.watch.Watches;
+
+/** Implements {@link Registration}: connects a lease with the parts that change it. */
+public final class LeasedRegistration implements Registration {
+    /** A step of the user's that may wait. */
+    private interface Step {
+        void run() throws InterruptedException;
+    }
+
+    private final Client client;
+    private final Watches watches;
+    private final Threads threads;
+    private final Service service;
+    private final Consumer<LeasedRegistration> onClose;
+    private final Lease lease;
+    private final OwnAddress address;
+    private final Renewer renewer;
+    private final SlowStart slowStart; // null if it is off
+    private final List<Task> tasks = new ArrayList<>();
+
+    private final AtomicBoolean isClosing = new AtomicBoolean();
+    private final CompletableFuture<Optional<RegfastException>> closed = new CompletableFuture<>();
+    private CompletableFuture<Void> lastStep = CompletableFuture.completedFuture(null);
+    private CompletableFuture<Void> shutdown;
+    private volatile GroupWatch watch;
+
+    public LeasedRegistration(
+            Client client,
+            Cluster cluster,
+            Watches watches,
+            Service service,
+            Consumer<LeasedRegistration> onClose) {
+        this.client = client;
+        this.watches = watches;
+        this.threads = cluster.threads();
+        this.service = service;
+        this.onClose = onClose;
+        this.lease = new Lease(service, threads);
+        this.address = new OwnAddress(service.address(), cluster.registries(), lease);
+        this.renewer = new Renewer(cluster, service, lease, address);
+        this.slowStart =
+                service.slowStart().isZero() ? null : new SlowStart(service, lease, watches);
+    }
+
+    /** Starts the threads. It is called once, before any other method. */
+    public void start() {
+        if (slowStart != null) {
+            tasks.add(threads.submit(slowStart));
+        }
+        tasks.add(threads.submit(address::awaitServer));
+        renewer.start();
+    }
+
+    @Override
+    public Service service() {
+        return service;
+    }
+
+    @Override
+    public String address() {
+        return lease.wanted().address();
+    }
+
+    @Override
+    public CompletableFuture<Void> registered() {
+        return lease.when(lease::isRegistered);
+    }
+
+    @Override
+    public Optional<RegfastException> error() {
+        return Optional.ofNullable(lease.error());
+    }
+
+    @Override
+    public Subscription onChange(Runnable listener) {
+        AtomicReference<Code> reported = new AtomicReference<>(errorCode());
+        return lease.onChange(
+                () -> {
+                    Code code = errorCode();
+                    if (reported.getAndSet(code) != code) {
+                        listener.run();
+                    }
+                });
+    }
+
+    private Code errorCode() {
+        return error().map(RegfastException::code).orElse(null);
+    }
+
+    @Override
+    public GroupWatch watch() {
+        GroupWatch open = watch;
+        return open != null ? open : openWatch();
+    }
+
+    private synchronized GroupWatch openWatch() {
+        if (watch == null && isClosing.get()) {
+            throw Errors.closed("registration");
+        }
+        if (watch == null) {
+            watch = watches.open(client, service.group());
+        }
+        return watch;
+    }
+
+    @Override
+    public Optional<Member> member() {
+        if (isClosing.get()) {
+            return Optional.empty();
+        }
+        return watch().snapshot()
+                .flatMap(snapshot -> snapshot.member(service.id()))
+                .filter(member -> member.address().equals(address()));
+    }
+
+    @Override
+    public Ownership ownership(byte[] key) {
+        Ownership byId = watch().ownership(service.id(), key);
+        return new Ownership(byId.owner(), byId.mine() && byId.owner().address().equals(address()));
+    }
+
+    @Override
+    public Tracker track() {
+        return watch().track(service.id(), this::isSelf);
+    }
+
+    private boolean isSelf(Member member) {
+        return member.id().equals(service.id()) && member.instance() == lease.instance();
+    }
+
+    @Override
+    public void setHealthy() {
+        if (!lease.wanted().health().isHealthy()) {
+            address.forgetServer();
+        }
+        setHealth(Fields.Health.PASSING);
+    }
+
+    @Override
+    public void setUnhealthy(String output, boolean timedOut) {
+        int failure = timedOut ? Fields.Health.TIMEOUT : Fields.Health.ERROR;
+        setHealth(new Fields.Health(false, failure, Errors.cleanText(output)));
+    }
+
+    private void setHealth(Fields.Health health) {
+        if (slowStart != null) {
+            slowStart.setHealth(health);
+        } else {
+            lease.update(fields -> fields.withHealth(health));
+        }
+    }
+
+    @Override
+    public CompletableFuture<Void> setWeight(int weight) {
+        Checks.range("weight", weight, 0, 65535);
+        return enqueue(() -> changeWeight(weight));
+    }
+
+    private void changeWeight(int weight) {
+        if (slowStart != null) {
+            slowStart.turnOff(weight);
+        } else {
+            lease.update(fields -> fields.withWeights(weight, Fields.UNSET));
+        }
+        CompletableFuture<Void> stored =
+                lease.when(() -> lease.hasStored(f -> f.weight() == weight && f.nextWeight() < 0));
+        Errors.await(threads.limit(stored, client.timeout(), () -> notStored(weight)));
+    }
+
+    private RegfastException notStored(int weight) {
+        return new RegfastException(
+                Code.UNAVAILABLE,
+                "no registry has stored the weight " + weight + " yet; it is still being sent",
+                lease.error());
+    }
+
+    @Override
+    public synchronized CompletableFuture<Void> shutdown() {
+        if (shutdown == null) {
+            shutdown = enqueue(this::drainAndClose);
+        }
+        return threads.inPool(shutdown);
+    }
+
+    private void drainAndClose() throws InterruptedException {
+        RegfastException failure = null;
+        try {
+            if (lease.mayOwnKeys()) {
+                failure = drain();
+            }
+        } finally {
+            close();
+        }
+        failure = closed.join().orElse(failure);
+        if (failure != null && failure.code() != Code.CLOSED) {
+            throw failure;
+        }
+    }
+
+    /** Returns the error if the weight has not been stored, or null. */
+    private RegfastException drain() throws InterruptedException {
+        RegfastException failure = null;
+        try {
+            changeWeight(0);
+        } catch (RegfastException e) {
+            failure = e;
+        }
+        lease.await(lease::hasEnded, Deadline.after(service.drainDelay()));
+        return failure;
+    }
+
+    /** Runs steps one at a time, in the order of the calls. */
+    private synchronized CompletableFuture<Void> enqueue(Step step) {
+        lastStep =
+                lastStep.handleAsync(
+                        (value, earlierError) -> {
+                            try {
+                                step.run();
+                                return null;
+                            } catch (InterruptedException e) {
+                                Thread.currentThread().interrupt();
+                                throw Errors.closed("client");
+                            }
+                        },
+                        threads.callbacks());
+        return threads.inPool(lastStep);
+    }
+
+    @Override
+    public void close() {
+        if (isClosing.getAndSet(true)) {
+            closed.join();
+            return;
+        }
+        // An application that is being stopped often closes in a thread that has been interrupted.
+        boolean wasInterrupted = Thread.interrupted();
+        RegfastException failure = null;
+        try {
+            tasks.forEach(Task::stop);
+            renewer.leave(false);
+        } catch (RegfastException e) {
+            failure = e;
+            String consequence = " stays listed until its lease expires: ";
+            Threads.LOG.log(WARNING, renewer.name() + consequence + e.getMessage());
+        } catch (InterruptedException e) {
+            wasInterrupted = true;
+        } finally {
+            closeWatch();
+            onClose.accept(this);
+            closed.complete(Optional.ofNullable(failure));
+        }
+        if (wasInterrupted) {
+            Thread.currentThread().interrupt();
+        }
+    }
+
+    private synchronized void closeWatch() {
+        if (watch != null) {
+            watch.close();
+        }
+    }
+}

@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: MIT
+package regfast.internal.lease;
+
+import java.net.ProtocolException;
+import java.util.Map;
+import java.util.TreeMap;
+import regfast.RegfastException;
+import regfast.RegfastException.Code;
+import regfast.Service;
+import regfast.internal.Checks;
+import regfast.internal.Errors;
+import regfast.internal.Names;
+import regfast.internal.wire.Decoder;
+import regfast.internal.wire.Encoder;
+
+/** Encodes REGISTER and DEREGISTER for one instance of a service, and decodes their replies. */
+record Writes(Service service, long instance) {
+    private static final int HOLD = 1;
+    private static final int HAS_WEIGHT = 2;
+    private static final int UNHEALTHY = 4;
+    private static final int HOLD_UNCONFIRMED = 8;
+    private static final int HAS_LOAD = 16;
+
+    /** The results, in the order of their numbers. */
+    enum Result {
+        CONFIRMED,
+        UNCONFIRMED,
+        SUPERSEDED,
+        CONFLICT,
+        DELETED,
+        INVALID
+    }
+
+    record Receipt(Result result, String message) {}
+
+    /** The last argument omits what release 0.1.0 refuses. */
+    byte[] register(Fields fields, long sequence, boolean hold, boolean isForOldRegistry) {
+        boolean hasLoad = fields.load() != 0 || !fields.disabledPoints().isEmpty();
+        int flags = hold ? HOLD : 0;
+        flags |= fields.weight() != Fields.UNSET ? HAS_WEIGHT : 0;
+        flags |= fields.health().isHealthy() ? 0 : UNHEALTHY;
+        if (!isForOldRegistry) {
+            // This is sent without HOLD too, so that a first request finds an older registry.
+            flags |= HOLD_UNCONFIRMED;
+            flags |= hasLoad ? HAS_LOAD : 0;
+        }
+        Encoder out = identity().name(fields.address()).u64(sequence).u8(flags);
+        out.u16(Math.max(fields.weight(), 0));
+        out.u16((int) service.ttl().toSeconds()).u16((int) service.closeGrace().toSeconds());
+        out.u32(0).u32(0).u8(0).u8(0); // the settings of a check by the registry, which is off
+        out.u8(fields.health().failure()).name("");
+        out.name(service.placement()).name(service.hashKey()).name(fields.health().output());
+        if ((flags & HAS_LOAD) != 0) {
+            byte[] digits = Names.bytes(fields.disabledPoints());
+            out.u64(fields.load()).u16(digits.length).bytes(digits);
+        }
+        metadata(fields).forEach((key, value) -> out.bytes(Names.bytes(key + "=" + value + "\n")));
+        return out.toBytes();
+    }
+
+    private Map<String, String> metadata(Fields fields) {
+        Map<String, String> pairs = new TreeMap<>(Names.BYTEWISE);
+        pairs.putAll(service.metadata());
+        pairs.putAll(fields.metadata());
+        if (pairs.size() > Checks.MAX_METADATA_PAIRS
+                || Checks.sizeOf(pairs) > Checks.MAX_METADATA_SIZE) {
+            // An application may use all the room, and only an operator's weight needs this pair.
+            pairs.remove(SlowStart.PERCENT_KEY);
+        }
+        return pairs;
+    }
+
+    byte[] deregister() {
+        return identity().name("").toBytes();
+    }
+
+    private Encoder identity() {
+        return new Encoder().name(service.group()).name(service.id()).u64(instance);
+    }
+
+    /** Throws a RegfastException for the result INVALID. */
+    static Receipt receipt(Decoder in) throws ProtocolException {
+        int number = in.u8();
+        Decoder.require(number < Result.values().length, "an unknown result");
+        in.bytes(8 + 2); // the instance and the TTL
+        Receipt receipt =
+                new Receipt(Result.values()[number], Errors.cleanText(Names.string(in.rest())));
+        if (receipt.result == Result.INVALID) {
+            throw new RegfastException(Code.INVALID, receipt.message);
+        }
+        return receipt;
+    }
+}

@@ -1,0 +1,135 @@
+// SPDX-License-Identifier: MIT
+package regfast.internal.net;
+
+import java.io.IOException;
+import java.net.InetAddress;
+import java.net.InetSocketAddress;
+import java.net.Socket;
+import java.net.UnknownHostException;
+import java.nio.channels.SocketChannel;
+import java.time.Duration;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.FutureTask;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
+import java.util.stream.Stream;
+import regfast.RegfastException;
+import regfast.RegfastException.Code;
+import regfast.internal.Deadline;
+import regfast.internal.HostPort;
+import regfast.internal.Threads;
+import regfast.internal.wire.Op;
+
+/** Connects to the registries of one client. Its lookups, watches and leases share this object. */
+public final class Cluster {
+    private final Registries registries;
+    private final Credentials credentials;
+    private final boolean discovery;
+    private final Duration timeout;
+    private final Threads threads = new Threads();
+    private final Map<String, FutureTask<InetAddress[]>> resolving = new ConcurrentHashMap<>();
+
+    public Cluster(
+            Registries registries, Credentials credentials, boolean discovery, Duration timeout) {
+        this.registries = registries;
+        this.credentials = credentials;
+        this.discovery = discovery;
+        this.timeout = timeout;
+    }
+
+    public Registries registries() {
+        return registries;
+    }
+
+    public Credentials credentials() {
+        return credentials;
+    }
+
+    /** Returns the time limit of a request. */
+    public Duration timeout() {
+        return timeout;
+    }
+
+    /** Closing the threads also closes all connections. */
+    public Threads threads() {
+        return threads;
+    }
+
+    /**
+     * Returns a target for each address of a name. The JDK's resolver cannot be interrupted, so it
+     * runs in a thread that all callers for that name share.
+     */
+    List<Target> resolve(Target target, Deadline deadline)
+            throws IOException, InterruptedException {
+        String host = target.address().host();
+        FutureTask<InetAddress[]> own = new FutureTask<>(() -> InetAddress.getAllByName(host));
+        FutureTask<InetAddress[]> lookup =
+                resolving.compute(host, (name, old) -> old == null || old.isDone() ? own : old);
+        threads.callbacks()
+                .execute(
+                        () -> {
+                            lookup.run(); // does nothing if another thread runs it
+                            resolving.values().removeIf(FutureTask::isDone);
+                        });
+        try {
+            return Stream.of(lookup.get(deadline.remainingNanos(), TimeUnit.NANOSECONDS))
+                    .limit(Registries.MAX_GIVEN)
+                    .map(ip -> target.at(HostPort.of(ip, target.address().port())))
+                    .toList();
+        } catch (ExecutionException e) {
+            throw new IOException("cannot resolve " + e.getCause().getMessage(), e.getCause());
+        } catch (TimeoutException e) {
+            throw new UnknownHostException("cannot resolve " + host + " in time");
+        }
+    }
+
+    /** Connects to an IP address, and authenticates. An interrupt ends it at once. */
+    Connection connect(Target target, boolean isForOldRegistry, Deadline deadline)
+            throws IOException, InterruptedException {
+        InetAddress ip = target.address().ip().orElseThrow();
+        String token = credentials.token();
+        boolean isExposed = !token.isEmpty() && !credentials.usesTls();
+        if (isExposed && !ip.isLoopbackAddress()) {
+            throw new RegfastException(
+                    Code.TLS,
+                    "a token is sent in plaintext only to loopback; set caFile or REGFAST_CA");
+        }
+        Socket socket = SocketChannel.open().socket();
+        boolean isUp = false;
+        try {
+            socket.setTcpNoDelay(true);
+            // The JDK lacks TCP_USER_TIMEOUT. Without this, the kernel would still deliver the
+            // renewal of a dead process when a partition ends.
+            socket.setSoLinger(true, 0);
+            socket.connect(new InetSocketAddress(ip, target.address().port()), millis(deadline));
+            socket.setSoTimeout(millis(deadline));
+            Socket stream =
+                    credentials.usesTls() ? credentials.secure(socket, target.givenHost()) : socket;
+            socket.setSoTimeout(0);
+            Connection connection = new Connection(target, socket, isForOldRegistry);
+            connection.start(stream, threads);
+            if (!token.isEmpty()) {
+                connection.authenticate(token, deadline);
+            }
+            // Without TLS, nothing would keep the token from going to a forged address.
+            if (discovery && !isExposed) {
+                connection.subscribe(
+                        Op.REGISTRIES, new byte[0], reply -> registries.learn(target, reply));
+            }
+            isUp = true;
+            return connection;
+        } finally {
+            if (!isUp) {
+                socket.close();
+            }
+        }
+    }
+
+    /** A socket takes 0 for no limit. */
+    private static int millis(Deadline deadline) {
+        return (int) Math.max(deadline.remaining().toMillis(), 1);
+    }
+}

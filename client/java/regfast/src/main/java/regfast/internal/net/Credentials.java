@@ -1,0 +1,181 @@
+// SPDX-License-Identifier: MIT
+package regfast.internal.net;
+
+import static java.nio.charset.StandardCharsets.ISO_8859_1;
+
+import java.io.ByteArrayInputStream;
+import java.io.IOException;
+import java.net.Socket;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.security.GeneralSecurityException;
+import java.security.KeyStore;
+import java.security.cert.Certificate;
+import java.security.cert.CertificateException;
+import java.security.cert.CertificateFactory;
+import java.util.List;
+import java.util.regex.Pattern;
+import javax.net.ssl.SNIHostName;
+import javax.net.ssl.SSLContext;
+import javax.net.ssl.SSLException;
+import javax.net.ssl.SSLParameters;
+import javax.net.ssl.SSLSocket;
+import javax.net.ssl.TrustManager;
+import javax.net.ssl.TrustManagerFactory;
+import regfast.RegfastException;
+import regfast.RegfastException.Code;
+
+/** The CAs and the token of a client. While a file is unusable, its last contents are used. */
+public final class Credentials {
+    /** Instead of a file, selects the CAs of the JVM. */
+    public static final String SYSTEM_CAS = "system";
+
+    private static final String DEFAULT_SERVER_NAME = "registry-group.regfast";
+    private static final Pattern TOKEN = Pattern.compile("[!-~]{1,255}");
+
+    private final String caFile;
+    private final String serverName;
+    private final String tokenFile;
+    private volatile TrustManager[] trust; // null for the CAs of the JVM
+    private volatile String token;
+
+    /**
+     * Each argument may be empty.
+     *
+     * @throws IllegalArgumentException if they contradict each other, or a file is unusable
+     */
+    public Credentials(String caFile, String serverName, String tokenFile, String token) {
+        if (!token.isEmpty() && !tokenFile.isEmpty()) {
+            throw new IllegalArgumentException("set only one of token and tokenFile");
+        }
+        if (!token.isEmpty() && !TOKEN.matcher(token).matches()) {
+            throw new IllegalArgumentException("token: expected 1 to 255 printable characters");
+        }
+        if (!serverName.isEmpty() && caFile.isEmpty()) {
+            throw new IllegalArgumentException(
+                    "serverName '" + serverName + "': needs TLS; set caFile or REGFAST_CA");
+        }
+        this.caFile = caFile;
+        this.serverName = serverName;
+        this.tokenFile = tokenFile;
+        this.token = token;
+        try {
+            readCas();
+            readToken();
+        } catch (IOException e) {
+            throw new IllegalArgumentException(e.getMessage(), e);
+        }
+    }
+
+    public boolean usesTls() {
+        return !caFile.isEmpty();
+    }
+
+    /** Reads the file again, and returns the token or an empty string. */
+    public String token() {
+        try {
+            readToken();
+        } catch (IOException e) {
+            // The last token stays.
+        }
+        return token;
+    }
+
+    private void readToken() throws IOException {
+        if (tokenFile.isEmpty()) {
+            return;
+        }
+        if (tokenFile.contains("rft_") && !Files.exists(Path.of(tokenFile))) {
+            // The message leaves the secret out.
+            throw new IOException("the token file does not exist; expected a path, not a token");
+        }
+        String text = read("token file", tokenFile).strip();
+        if (!TOKEN.matcher(text).matches()) {
+            throw new IOException("token file '" + tokenFile + "': expected one line with a token");
+        }
+        token = text;
+    }
+
+    private static String read(String what, String file) throws IOException {
+        try {
+            return Files.readString(Path.of(file), ISO_8859_1);
+        } catch (IOException e) {
+            throw new IOException(what + " '" + file + "': cannot be read: " + e, e);
+        }
+    }
+
+    private void readCas() throws IOException {
+        if (!usesTls() || caFile.equals(SYSTEM_CAS)) {
+            return;
+        }
+        byte[] pem = read("CA file", caFile).getBytes(ISO_8859_1);
+        try {
+            KeyStore store = KeyStore.getInstance(KeyStore.getDefaultType());
+            store.load(null, null);
+            CertificateFactory parser = CertificateFactory.getInstance("X.509");
+            for (Certificate ca : parser.generateCertificates(new ByteArrayInputStream(pem))) {
+                store.setCertificateEntry("ca-" + store.size(), ca);
+            }
+            if (store.size() == 0) {
+                throw new CertificateException("no certificate");
+            }
+            TrustManagerFactory factory = TrustManagerFactory.getInstance("PKIX");
+            factory.init(store);
+            trust = factory.getTrustManagers();
+        } catch (GeneralSecurityException e) {
+            throw new IOException(
+                    "CA file '" + caFile + "': expected certificates in PEM format", e);
+        }
+    }
+
+    /**
+     * Runs the TLS handshake.
+     *
+     * @param host one that the user has given, and never one that a registry has listed
+     * @throws RegfastException with TLS if the peer has no valid certificate
+     */
+    Socket secure(Socket socket, String host) throws IOException {
+        String peer = serverName.isEmpty() ? host : serverName;
+        SSLSocket tls =
+                (SSLSocket)
+                        newContext()
+                                .getSocketFactory()
+                                .createSocket(socket, peer, socket.getPort(), true);
+        SSLParameters parameters = tls.getSSLParameters();
+        parameters.setProtocols(new String[] {"TLSv1.3"});
+        parameters.setEndpointIdentificationAlgorithm("HTTPS");
+        if (serverName.isEmpty() && !caFile.equals(SYSTEM_CAS)) {
+            // JSSE then accepts a certificate for this name, or for the peer's host.
+            parameters.setServerNames(List.of(new SNIHostName(DEFAULT_SERVER_NAME)));
+        }
+        tls.setSSLParameters(parameters);
+        try {
+            tls.startHandshake();
+            return tls;
+        } catch (SSLException e) {
+            if (e.getCause() instanceof CertificateException) {
+                String remedy = "; check the CA file and the server name";
+                throw new RegfastException(Code.TLS, e.getMessage() + remedy, e);
+            }
+            // A registry that stops also ends handshakes, so this is no refusal.
+            throw new IOException(
+                    "TLS handshake: " + e.getMessage() + "; check that the registry serves TLS", e);
+        }
+    }
+
+    /** A new context has no sessions to resume, so each connection verifies its certificate. */
+    private SSLContext newContext() {
+        try {
+            readCas();
+        } catch (IOException e) {
+            // The last CAs stay.
+        }
+        try {
+            SSLContext context = SSLContext.getInstance("TLSv1.3");
+            context.init(null, trust, null);
+            return context;
+        } catch (GeneralSecurityException e) {
+            throw new RegfastException(Code.TLS, "this JVM offers no TLS 1.3: " + e, e);
+        }
+    }
+}

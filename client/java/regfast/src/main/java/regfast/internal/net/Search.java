@@ -1,0 +1,220 @@
+// SPDX-License-Identifier: MIT
+package regfast.internal.net;
+
+import java.io.IOException;
+import java.net.SocketTimeoutException;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Set;
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.TimeUnit;
+import regfast.ClusterState;
+import regfast.internal.Deadline;
+import regfast.internal.Durations;
+import regfast.internal.Errors;
+import regfast.internal.HostPort;
+import regfast.internal.Task;
+import regfast.internal.wire.Reply;
+
+/**
+ * Tries the registries in turn until one is current. It hedges: a slow registry does not keep it
+ * from trying the next one. Lookups, watches and leases all fail over in this way. A search is used
+ * once, by one thread.
+ */
+public final class Search<T> {
+    /** How long a lookup or a watch waits for one registry before it also tries the next. */
+    public static final Duration HEDGE_DELAY = Duration.ofMillis(250);
+
+    /**
+     * What is asked of each registry. It may throw a RegfastException with the registry's reason.
+     */
+    public interface Request<T> {
+        Outcome<T> send(Connection connection, Deadline deadline)
+                throws IOException, InterruptedException;
+    }
+
+    /**
+     * The time limits of a search.
+     *
+     * @param stagger between the starts of two attempts
+     * @param settle how long it waits for a better answer, once it has one and has tried all
+     * @param attempt of one attempt
+     */
+    public record Timing(Duration stagger, Duration settle, Duration attempt) {
+        public static Timing ofRead(Duration stagger, Duration attempt) {
+            return new Timing(stagger, stagger.multipliedBy(3), attempt);
+        }
+    }
+
+    private final Cluster cluster;
+    private final Connection previous;
+    private final Timing timing;
+    private final Request<T> request;
+
+    private final List<Target> queue;
+    private final Set<HostPort> tried = new HashSet<>();
+    private final List<Task> attempts = new ArrayList<>();
+    private final BlockingQueue<Runnable> results = new LinkedBlockingQueue<>();
+    private int running;
+    private int refusals;
+    private Outcome<T> best;
+
+    /** The previous connection may be null. It is tried first if it is open, and never closed. */
+    public Search(Cluster cluster, Connection previous, Timing timing, Request<T> request) {
+        this.cluster = cluster;
+        this.previous = previous;
+        this.timing = timing;
+        this.request = request;
+        this.queue = cluster.registries().candidates(previous);
+    }
+
+    /** Returns whether all given registries have refused the request on a new connection. */
+    public boolean isRefusedByAll() {
+        return refusals >= cluster.registries().given().size();
+    }
+
+    /** Is like {@link #run(Deadline)}, limited only by the attempts. */
+    public Outcome<T> run() throws InterruptedException {
+        return run(Deadline.after(Duration.ofDays(1)));
+    }
+
+    /** Returns the best outcome, whose connection the caller must close. No attempt outlives it. */
+    public Outcome<T> run(Deadline deadline) throws InterruptedException {
+        Target first = queue.get(0);
+        boolean isComplete = false;
+        try {
+            hedge(deadline);
+            isComplete = true;
+        } finally {
+            attempts.forEach(Task::cancel);
+            attempts.forEach(Task::stop);
+            results.forEach(Runnable::run);
+            if (!isComplete && best != null) {
+                discard(best);
+            }
+        }
+        return best != null ? best : Outcome.failed(first, null, new SocketTimeoutException());
+    }
+
+    private void hedge(Deadline deadline) throws InterruptedException {
+        Deadline next =
+                Connection.isOpen(previous) ? start(previous.target(), previous) : startNext();
+        boolean isSettling = false;
+        while (running > 0) {
+            boolean hasTimer = isSettling || !queue.isEmpty();
+            Deadline wake = hasTimer ? next.orEarlier(deadline) : deadline;
+            Runnable result = results.poll(wake.remainingNanos(), TimeUnit.NANOSECONDS);
+            if (result != null) {
+                result.run();
+            }
+            boolean isCurrent = best != null && best.state() == ClusterState.CURRENT;
+            if (isCurrent || deadline.hasPassed() || (result == null && isSettling)) {
+                return;
+            }
+            queue.removeIf(target -> tried.contains(target.address()));
+            isSettling = queue.isEmpty() && best != null && best.rank() >= Outcome.ANSWER;
+            if (isSettling) {
+                next = Deadline.after(Durations.min(timing.settle, timing.stagger.multipliedBy(3)));
+            } else if (!queue.isEmpty()) {
+                next = startNext();
+            }
+        }
+    }
+
+    private Deadline startNext() {
+        Target target = queue.remove(0);
+        tried.add(target.address());
+        return start(target, null);
+    }
+
+    /** Returns when the next attempt is due. A learned address may be unreachable from here. */
+    private Deadline start(Target target, Connection open) {
+        attempts.add(cluster.threads().submit(() -> report(target, open)));
+        running++;
+        boolean isUnproven = open == null && target.isLearned();
+        return Deadline.after(isUnproven ? timing.stagger.dividedBy(4) : timing.stagger);
+    }
+
+    /** Runs in the thread of an attempt, and leaves what follows from it to that of the search. */
+    private void report(Target target, Connection open) {
+        try {
+            if (target.address().ip().isEmpty()) {
+                Deadline deadline =
+                        Deadline.after(Durations.min(timing.attempt, cluster.timeout()));
+                List<Target> addresses = cluster.resolve(target, deadline);
+                results.add(() -> onResolved(addresses));
+                return;
+            }
+            Outcome<T> outcome = open != null ? send(open) : connectAndSend(target);
+            results.add(() -> onOutcome(outcome));
+        } catch (Exception | Error e) {
+            results.add(() -> onOutcome(Outcome.failed(target, open, e)));
+        }
+    }
+
+    private Outcome<T> connectAndSend(Target target) throws IOException, InterruptedException {
+        Deadline deadline = Deadline.after(timing.attempt);
+        Deadline connected = deadline.orEarlier(Deadline.after(cluster.timeout()));
+        Outcome<T> outcome = send(cluster.connect(target, false, connected), deadline);
+        if (!(outcome.error() instanceof Reply.NotUnderstoodException)) {
+            return outcome;
+        }
+        // Only this connection omits the new flags, because the registry may soon be upgraded.
+        outcome.connection().close();
+        return send(cluster.connect(target, true, connected), deadline);
+    }
+
+    /** Makes one attempt on an open connection. An interrupt fails it, and stays set. */
+    public Outcome<T> send(Connection connection) {
+        return send(connection, Deadline.after(timing.attempt));
+    }
+
+    private Outcome<T> send(Connection connection, Deadline deadline) {
+        try {
+            return request.send(connection, deadline);
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+            return Outcome.failed(connection.target(), connection, e);
+        } catch (Exception | Error e) {
+            return Outcome.failed(connection.target(), connection, e);
+        }
+    }
+
+    private void onResolved(List<Target> addresses) {
+        running--;
+        queue.addAll(0, cluster.registries().arrange(addresses, previous));
+    }
+
+    private void onOutcome(Outcome<T> outcome) {
+        running--;
+        Target target = outcome.target();
+        // Only at a load balancer could a new connection get another answer than the previous one.
+        if (outcome.rank() >= Outcome.ANSWER && cluster.registries().isListed(target.address())) {
+            tried.add(target.address());
+        }
+        if (Errors.isRefusal(outcome.error()) && !target.isLearned() && !isOnPrevious(outcome)) {
+            refusals++;
+        }
+        if (best != null && outcome.rank() <= best.rank()) {
+            discard(outcome);
+            return;
+        }
+        if (best != null) {
+            discard(best);
+        }
+        best = outcome;
+    }
+
+    private boolean isOnPrevious(Outcome<T> outcome) {
+        return previous != null && outcome.connection() == previous;
+    }
+
+    private void discard(Outcome<T> outcome) {
+        if (!isOnPrevious(outcome)) {
+            Connection.closeIfAny(outcome.connection());
+        }
+    }
+}

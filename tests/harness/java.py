@@ -1,0 +1,36 @@
+# SPDX-License-Identifier: MIT
+"""Runs Maven on the modules in client/java, and finds the programs among their tests."""
+import fcntl
+
+from .cluster import TOP
+from .process import need, run
+
+ROOT = TOP / "client/java"
+# A JVM that starts quickly and stays small matters more here than its peak speed.
+JVM = "java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-Xmx512m", "-ea"
+
+
+def maven(*arguments, cwd=ROOT, **options):
+    """Runs `mvn ARGUMENT...`, as harness.run does. The time limit allows for an empty local repository."""
+    __tracebackhide__ = True
+    need("mvn")
+    return run("mvn", "--batch-mode", "--no-transfer-progress", *arguments, cwd=cwd, timeout=1800, **options)
+
+
+def class_path(module):
+    """The class path of a module's tests. It compiles them first if a source has changed."""
+    target = ROOT / module / "target"
+    target.mkdir(exist_ok=True)
+    stamp = target / "compiled"
+    sources = [*ROOT.glob("**/pom.xml"), *ROOT.glob("*/src/**/*")]
+    with (ROOT / "pom.xml").open() as lock:  # only the first worker has to compile
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not stamp.exists() or stamp.stat().st_mtime < max(source.stat().st_mtime for source in sources):
+            maven("test-compile", "--projects", module, "--also-make")
+            stamp.touch()
+    return f"{target / 'test-classes'}:{target / 'classes'}:{(target / 'classpath.txt').read_text()}"
+
+
+def java_program(main_class, *jvm_options, module="regfast"):
+    """The command that starts a program in src/test of a module."""
+    return [*JVM, *jvm_options, "-cp", class_path(module), main_class]
