@@ -207,7 +207,7 @@ final class Follower implements Runnable {
      */
     private Duration missingTtl(Source source) {
         Listing received = source.updates.received();
-        if (source.state == CURRENT || received == published) {
+        if (source.state == CURRENT || received.equals(published)) {
             return Duration.ZERO;
         }
         return published.members().stream()
@@ -262,7 +262,7 @@ final class Follower implements Runnable {
 
     private GroupSnapshot snapshotOf(Listing listing) {
         GroupSnapshot old = replica.view().snapshot();
-        if (listing == published && old != null) {
+        if (listing.equals(published) && old != null) {
             return old;
         }
         return GroupSnapshot.of(
