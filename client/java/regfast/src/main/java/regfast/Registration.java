@@ -65,6 +65,20 @@ public interface Registration extends AutoCloseable {
      */
     Tracker track();
 
+    /**
+     * Adds a request for a key to the member's load, which the library reports from the first call
+     * on. The guards for HTTP and gRPC add the cost 1 for each request that they admit. Only the
+     * first call takes a lock.
+     *
+     * @param cost from 0 to 1 000 000, in the same unit at all members; a greater one is capped.
+     *     Count work, such as bytes or CPU time, but not elapsed time. Count a request that you
+     *     refuse for overload too.
+     */
+    void served(byte[] key, int cost);
+
+    /** Is like {@link #served(byte[], int)}. */
+    void served(String key, int cost);
+
     /** Reports that the service's own check passes. The member gets the same keys back. */
     void setHealthy();
 

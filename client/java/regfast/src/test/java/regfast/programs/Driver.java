@@ -15,6 +15,8 @@ import java.util.Locale;
 import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.CompletionException;
+import java.util.concurrent.locks.LockSupport;
+import java.util.function.Consumer;
 import java.util.function.Predicate;
 import java.util.stream.Collectors;
 import java.util.stream.IntStream;
@@ -42,6 +44,8 @@ public final class Driver {
     private Tracker tracker;
     private Registration registration;
     private int gaps;
+    private Consumer<Service.Builder> rebalancing = service -> {};
+    private volatile Thread serving;
 
     private Driver(Client client, String group) {
         this.client = client;
@@ -63,6 +67,7 @@ public final class Driver {
             for (String line = in.readLine(); line != null; line = in.readLine()) {
                 out.println(driver.answer(line.split(" ", -1)));
             }
+            driver.serving = null;
         }
         requireNoThreads();
     }
@@ -118,6 +123,8 @@ public final class Driver {
             }
             case "track" -> tracker = watch.track(words[0]);
             case "register" -> register(words);
+            case "rebalance" -> rebalance(number(words[0]), number(words[1]));
+            case "serve" -> serve(words);
             case "weight" -> registration.setWeight(number(words[0])).join();
             case "healthy" -> setHealth(words[0].equals("1"));
             case "leave" -> registration.shutdown().join();
@@ -183,7 +190,39 @@ public final class Driver {
                         .slowStart(Duration.ofSeconds(number(words[4])))
                         .drainDelay(Duration.ofMillis(100))
                         .metadata(Map.of("zone", "home"));
+        rebalancing.accept(service);
         registration = client.register(service.build());
+    }
+
+    private void rebalance(int intervalMillis, int holdMillis) {
+        rebalancing =
+                service -> {
+                    service.loadInterval(Duration.ofMillis(intervalMillis));
+                    if (holdMillis > 0) {
+                        service.rebalance(true).rebalanceHold(Duration.ofMillis(holdMillis));
+                    }
+                };
+    }
+
+    private void serve(String[] words) {
+        List<byte[]> keys = Arrays.stream(words).skip(1).map(Driver::key).toList();
+        Thread thread = new Thread(() -> reportRequests(number(words[0]), keys));
+        thread.setDaemon(true);
+        serving = thread;
+        thread.start();
+    }
+
+    /** Runs until another thread serves. */
+    private void reportRequests(long rate, List<byte[]> keys) {
+        String id = registration.service().id();
+        long start = System.nanoTime();
+        for (long count = 0; serving == Thread.currentThread(); LockSupport.parkNanos(5_000_000)) {
+            for (; count * 1_000_000_000 < (System.nanoTime() - start) * rate; count++) {
+                keys.stream()
+                        .filter(key -> owns(id, key).startsWith("mine"))
+                        .forEach(key -> registration.served(key, 1));
+            }
+        }
     }
 
     private void setHealth(boolean isHealthy) {

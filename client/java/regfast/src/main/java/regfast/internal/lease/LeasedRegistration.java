@@ -24,7 +24,9 @@ import regfast.internal.Deadline;
 import regfast.internal.Errors;
 import regfast.internal.Task;
 import regfast.internal.Threads;
+import regfast.internal.load.LoadReporter;
 import regfast.internal.net.Cluster;
+import regfast.internal.ring.Placement;
 import regfast.internal.watch.GroupWatch;
 import regfast.internal.watch.Watches;
 
@@ -44,6 +46,7 @@ public final class LeasedRegistration implements Registration {
     private final OwnAddress address;
     private final Renewer renewer;
     private final SlowStart slowStart; // null if it is off
+    private final LoadReporter load;
     private final List<Task> tasks = new ArrayList<>();
 
     private final AtomicBoolean isClosing = new AtomicBoolean();
@@ -68,6 +71,7 @@ public final class LeasedRegistration implements Registration {
         this.renewer = new Renewer(cluster, service, lease, address);
         this.slowStart =
                 service.slowStart().isZero() ? null : new SlowStart(service, lease, watches);
+        this.load = new LoadReporter(service, lease, threads, this::watch, () -> false);
     }
 
     /** Starts the threads. It is called once, before any other method. */
@@ -76,6 +80,7 @@ public final class LeasedRegistration implements Registration {
             tasks.add(threads.submit(slowStart));
         }
         tasks.add(threads.submit(address::awaitServer));
+        load.start();
         renewer.start();
     }
 
@@ -154,6 +159,16 @@ public final class LeasedRegistration implements Registration {
 
     private boolean isSelf(Member member) {
         return member.id().equals(service.id()) && member.instance() == lease.instance();
+    }
+
+    @Override
+    public void served(byte[] key, int cost) {
+        load.served(Placement.V2.position(key), cost);
+    }
+
+    @Override
+    public void served(String key, int cost) {
+        load.served(Placement.V2.position(key), cost);
     }
 
     @Override
@@ -265,6 +280,7 @@ public final class LeasedRegistration implements Registration {
         RegfastException failure = null;
         try {
             tasks.forEach(Task::stop);
+            load.stop();
             renewer.leave(false);
         } catch (RegfastException e) {
             failure = e;

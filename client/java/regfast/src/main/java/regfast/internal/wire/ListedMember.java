@@ -15,6 +15,7 @@ import java.util.regex.Pattern;
 import regfast.Member;
 import regfast.internal.Checks;
 import regfast.internal.Names;
+import regfast.internal.ring.PointSets;
 
 /** A member as the operations MEMBERS and WATCH encode it. */
 public record ListedMember(
@@ -69,7 +70,6 @@ public record ListedMember(
     private static final Pattern WEIGHT = Pattern.compile("0*[0-9]{1,5}");
 
     /** The first point of a member is never disabled, and the digits do not end with a zero. */
-    private static final Pattern POINTS = Pattern.compile("([02468ace][0-9a-f]{0,1023}(?<!0))?");
 
     /** Reads a record, without its size. It skips the fields that a later release has appended. */
     public static ListedMember decode(byte[] record) throws ProtocolException {
@@ -112,7 +112,7 @@ public record ListedMember(
         if (in.hasMore()) {
             load = in.u64();
             disabledPoints = Names.string(in.bytes(in.u16()));
-            require(POINTS.matcher(disabledPoints).matches(), "invalid disabled points");
+            require(PointSets.isValid(disabledPoints), "invalid disabled points");
         }
         return new ListedMember(
                 id,

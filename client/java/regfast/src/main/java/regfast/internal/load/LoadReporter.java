@@ -1,0 +1,176 @@
+// SPDX-License-Identifier: MIT
+package regfast.internal.load;
+
+import java.time.Duration;
+import java.util.Optional;
+import java.util.SplittableRandom;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
+import java.util.function.BooleanSupplier;
+import java.util.function.Supplier;
+import regfast.ClusterState;
+import regfast.Member;
+import regfast.RegfastException;
+import regfast.Service;
+import regfast.Subscription;
+import regfast.internal.Durations;
+import regfast.internal.Errors;
+import regfast.internal.Task;
+import regfast.internal.Threads;
+import regfast.internal.lease.Lease;
+import regfast.internal.ring.GroupSnapshot;
+import regfast.internal.watch.GroupWatch;
+
+/** Runs the rounds of one registration, and passes their results to its lease. */
+public final class LoadReporter {
+    private static final int MAX_COST = 1_000_000;
+    private static final Duration INHERIT_TIMEOUT = Duration.ofSeconds(2);
+    private static final double NANOS_PER_MINUTE = 60e9;
+
+    private final Service service;
+    private final Lease lease;
+    private final Threads threads;
+    private final Supplier<GroupWatch> watch;
+    private final BooleanSupplier isTransferring;
+    private final Meter meter = new Meter();
+
+    private volatile boolean hasStarted;
+    private Task task;
+    private long roundStart; // belongs to the task
+
+    /**
+     * Creates a reporter, which does nothing yet.
+     *
+     * @param watch gives the watch of the member's group, and is called only with rebalancing
+     * @param isTransferring tells whether the member sends or awaits a transfer
+     */
+    public LoadReporter(
+            Service service,
+            Lease lease,
+            Threads threads,
+            Supplier<GroupWatch> watch,
+            BooleanSupplier isTransferring) {
+        this.service = service;
+        this.lease = lease;
+        this.threads = threads;
+        this.watch = watch;
+        this.isTransferring = isTransferring;
+    }
+
+    /**
+     * Is called before the lease's first request. Without rebalancing, the first cost starts it.
+     */
+    public void start() {
+        if (service.rebalance()) {
+            Runnable release = lease.defer();
+            startOnce(() -> run(release));
+        }
+    }
+
+    /** Counts a request for the key with a position in v2. */
+    public void served(long position, int cost) {
+        if (!hasStarted) {
+            startOnce(() -> run(() -> {}));
+        }
+        if (cost > 0) {
+            meter.add(position, Math.min(cost, MAX_COST));
+        }
+    }
+
+    private synchronized void startOnce(Runnable rounds) {
+        if (!hasStarted) {
+            hasStarted = true;
+            task = threads.submit(rounds);
+        }
+    }
+
+    /** Waits until the rounds have ended. None start afterward. */
+    public void stop() {
+        Task running;
+        synchronized (this) {
+            hasStarted = true;
+            running = task;
+        }
+        if (running != null) {
+            running.stop();
+        }
+    }
+
+    private void run(Runnable releaseLease) {
+        try {
+            try {
+                if (service.rebalance()) {
+                    String disabled = inheritedPoints(watch.get());
+                    lease.update(fields -> fields.withLoad(0, disabled));
+                }
+            } finally {
+                releaseLease.run();
+            }
+            runRounds();
+        } catch (InterruptedException | RegfastException closed) {
+            // The registration is being closed.
+        }
+    }
+
+    /** Reads the points of an earlier instance, before the first write replaces its listing. */
+    private String inheritedPoints(GroupWatch group) throws InterruptedException {
+        var answered = new CompletableFuture<Void>();
+        Runnable check =
+                () -> {
+                    if (group.current() != null || group.isNotSynchronized()) {
+                        answered.complete(null);
+                    }
+                };
+        Subscription subscription = group.listen(check);
+        try (subscription) {
+            check.run();
+            answered.get(INHERIT_TIMEOUT.toNanos(), TimeUnit.NANOSECONDS);
+        } catch (TimeoutException | ExecutionException noCopy) {
+            return "";
+        }
+        return group.snapshot()
+                .flatMap(snapshot -> snapshot.member(service.id()))
+                .map(Member::disabledPoints)
+                .orElse("");
+    }
+
+    private void runRounds() {
+        long holdRounds =
+                service.rebalanceHold().minusNanos(1).dividedBy(service.loadInterval()) + 1;
+        String inherited = lease.wanted().disabledPoints();
+        var balancer = new Balancer(meter, inherited, holdRounds, new SplittableRandom());
+        roundStart = System.nanoTime();
+        Errors.repeat(() -> runRound(balancer));
+    }
+
+    /** Returns whether the registration goes on. */
+    private boolean runRound(Balancer balancer) throws InterruptedException {
+        Durations.sleep(service.loadInterval());
+        long now = System.nanoTime();
+        double minutes = (double) (now - roundStart) / NANOS_PER_MINUTE;
+        roundStart = now;
+        balancer.round(minutes, view());
+        lease.update(fields -> fields.withLoad(balancer.report(), balancer.disabledPoints()));
+        return !lease.hasEnded();
+    }
+
+    private Optional<Balancer.View> view() {
+        if (!service.rebalance()) {
+            return Optional.empty();
+        }
+        GroupWatch group = watch.get();
+        GroupSnapshot snapshot = group.current();
+        Member self = snapshot == null ? null : snapshot.member(service.id()).orElse(null);
+        if (self == null) {
+            return Optional.empty();
+        }
+        boolean isCurrent =
+                group.state() == ClusterState.CURRENT
+                        && self.instance() == lease.instance()
+                        && lease.error() == null;
+        return Optional.of(
+                new Balancer.View(snapshot, self, isCurrent, isTransferring.getAsBoolean()));
+    }
+}
