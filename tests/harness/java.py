@@ -18,15 +18,14 @@ def maven(*arguments, cwd=ROOT, **options):
 
 
 def class_path(module):
-    """The class path of a module's tests. It compiles them first if a source has changed."""
-    target = ROOT / module / "target"
-    target.mkdir(exist_ok=True)
-    stamp = target / "compiled"
+    """The class path of a module's tests. All modules are compiled first if a source has changed, so that no
+    later test replaces classes that are in use."""
+    target, stamp = ROOT / module / "target", ROOT / "regfast/target/compiled"
     sources = [*ROOT.glob("**/pom.xml"), *ROOT.glob("*/src/**/*")]
     with (ROOT / "pom.xml").open() as lock:  # only the first worker has to compile
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not stamp.exists() or stamp.stat().st_mtime < max(source.stat().st_mtime for source in sources):
-            maven("test-compile", "--projects", module, "--also-make")
+            maven("test-compile")
             stamp.touch()
     return f"{target / 'test-classes'}:{target / 'classes'}:{(target / 'classpath.txt').read_text()}"
 

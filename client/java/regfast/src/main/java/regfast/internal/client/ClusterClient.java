@@ -36,7 +36,7 @@ final class ClusterClient implements Client {
     private final Lookups lookups;
     private final Watches watches;
     private final Set<LeasedRegistration> registrations = ConcurrentHashMap.newKeySet();
-    private boolean isClosed;
+    private volatile boolean isClosed;
 
     ClusterClient(Cluster cluster, Duration staleAfter, long maxCopyMemory) {
         this.cluster = cluster;
@@ -88,10 +88,8 @@ final class ClusterClient implements Client {
                 () -> {
                     try {
                         members.complete(watches.read(group).members());
-                    } catch (InterruptedException e) {
-                        members.completeExceptionally(Errors.closed("client"));
-                    } catch (RuntimeException | Error e) {
-                        members.completeExceptionally(e);
+                    } catch (InterruptedException | RuntimeException | Error e) {
+                        members.completeExceptionally(isClosed ? Errors.closed("client") : e);
                     }
                 });
         return members;

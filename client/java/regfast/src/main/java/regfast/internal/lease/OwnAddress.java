@@ -11,6 +11,7 @@ import java.net.SocketTimeoutException;
 import java.nio.channels.SocketChannel;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.Comparator;
 import java.util.List;
 import java.util.concurrent.locks.Lock;
@@ -220,7 +221,9 @@ final class OwnAddress {
                             .toList();
             for (NetworkInterface each : interfaces) {
                 if (each.isUp()) { // unlike a bridge without containers
-                    assigned.addAll(each.inetAddresses().toList());
+                    List<InetAddress> ips = Collections.list(each.getInetAddresses());
+                    Collections.reverse(ips); // the JDK lists the primary address last
+                    assigned.addAll(ips);
                 }
             }
         } catch (IOException e) {

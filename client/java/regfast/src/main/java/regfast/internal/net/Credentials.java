@@ -6,6 +6,7 @@ import static java.nio.charset.StandardCharsets.ISO_8859_1;
 import java.io.ByteArrayInputStream;
 import java.io.IOException;
 import java.net.Socket;
+import java.nio.ByteBuffer;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.security.GeneralSecurityException;
@@ -17,6 +18,7 @@ import java.util.List;
 import java.util.regex.Pattern;
 import javax.net.ssl.SNIHostName;
 import javax.net.ssl.SSLContext;
+import javax.net.ssl.SSLEngine;
 import javax.net.ssl.SSLException;
 import javax.net.ssl.SSLParameters;
 import javax.net.ssl.SSLSocket;
@@ -31,6 +33,7 @@ public final class Credentials {
     public static final String SYSTEM_CAS = "system";
 
     private static final String DEFAULT_SERVER_NAME = "registry-group.regfast";
+    private static final String[] PROTOCOLS = {"TLSv1.3"};
     private static final Pattern TOKEN = Pattern.compile("[!-~]{1,255}");
 
     private final String caFile;
@@ -62,6 +65,9 @@ public final class Credentials {
         try {
             readCas();
             readToken();
+            if (usesTls()) {
+                loadTls();
+            }
         } catch (IOException e) {
             throw new IllegalArgumentException(e.getMessage(), e);
         }
@@ -142,7 +148,7 @@ public final class Credentials {
                                 .getSocketFactory()
                                 .createSocket(socket, peer, socket.getPort(), true);
         SSLParameters parameters = tls.getSSLParameters();
-        parameters.setProtocols(new String[] {"TLSv1.3"});
+        parameters.setProtocols(PROTOCOLS);
         parameters.setEndpointIdentificationAlgorithm("HTTPS");
         if (serverName.isEmpty() && !caFile.equals(SYSTEM_CAS)) {
             // JSSE then accepts a certificate for this name, or for the peer's host.
@@ -153,14 +159,29 @@ public final class Credentials {
             tls.startHandshake();
             return tls;
         } catch (SSLException e) {
+            String reason = "TLS handshake: " + e.getMessage();
             if (e.getCause() instanceof CertificateException) {
-                String remedy = "; check the CA file and the server name";
-                throw new RegfastException(Code.TLS, e.getMessage() + remedy, e);
+                throw new RegfastException(
+                        Code.TLS, reason + "; check the CA file and the server name", e);
             }
-            // A registry that stops also ends handshakes, so this is no refusal.
-            throw new IOException(
-                    "TLS handshake: " + e.getMessage() + "; check that the registry serves TLS", e);
+            reason += "; check that the registry serves TLS";
+            if (e.getCause() instanceof IOException) { // a registry that stops ends handshakes too
+                throw new IOException(reason, e);
+            }
+            throw new RegfastException(Code.TLS, reason, e);
         }
+    }
+
+    /**
+     * Loads the JVM's TLS code, by making a first message that is not sent. That takes seconds with
+     * a small share of a CPU, and would otherwise count against the timeout of the first request.
+     */
+    private void loadTls() throws SSLException {
+        SSLEngine engine = newContext().createSSLEngine();
+        engine.setUseClientMode(true);
+        engine.setEnabledProtocols(PROTOCOLS);
+        int size = engine.getSession().getPacketBufferSize();
+        engine.wrap(ByteBuffer.allocate(0), ByteBuffer.allocate(size));
     }
 
     /** A new context has no sessions to resume, so each connection verifies its certificate. */

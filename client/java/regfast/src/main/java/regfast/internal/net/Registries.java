@@ -32,14 +32,18 @@ public final class Registries {
     /** Parses addresses that are separated by commas, or throws IllegalArgumentException. */
     public static List<Target> parse(String addresses) {
         List<Target> targets =
-                Stream.of(addresses.split(",", -1)).map(Registries::parseOne).distinct().toList();
+                Stream.of(addresses.split(",", -1))
+                        .map(String::strip)
+                        .map(Registries::parseOne)
+                        .distinct()
+                        .toList();
         Checks.range("the number of registries", targets.size(), 1, MAX_GIVEN);
         return targets;
     }
 
     private static Target parseOne(String text) {
-        return HostPort.parse(text.strip())
-                .or(() -> HostPort.parse(text.strip() + ":" + DEFAULT_PORT))
+        return HostPort.parse(text)
+                .or(() -> HostPort.parse(text + ":" + DEFAULT_PORT))
                 .filter(address -> !address.host().isEmpty())
                 .map(address -> new Target(address, address.host(), false))
                 .orElseThrow(

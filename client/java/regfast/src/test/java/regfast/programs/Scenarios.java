@@ -1,0 +1,194 @@
+// SPDX-License-Identifier: MIT
+package regfast.programs;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
+import java.util.concurrent.CountDownLatch;
+import java.util.function.BooleanSupplier;
+import java.util.stream.IntStream;
+import regfast.Client;
+import regfast.ClusterState;
+import regfast.Member;
+import regfast.Owner;
+import regfast.RegfastException;
+import regfast.RegfastException.Code;
+import regfast.Registration;
+import regfast.Service;
+import regfast.Snapshot;
+import regfast.Watch;
+
+/** What the conformance suite cannot show through its driver. The arguments: registries, name. */
+public final class Scenarios {
+    private static final Duration TTL = Duration.ofSeconds(2);
+
+    private final Client client;
+    private final Watch watch;
+    private final List<byte[]> ballast = new ArrayList<>(1 << 16);
+
+    private Scenarios(Client client) {
+        this.client = client;
+        this.watch = client.watch("web");
+    }
+
+    public static void main(String[] arguments) throws InterruptedException {
+        try (Client client = Client.builder(arguments[0]).timeout(Duration.ofSeconds(30)).build()) {
+            Scenarios scenarios = new Scenarios(client);
+            switch (arguments[1]) {
+                case "lookups" -> scenarios.lookups();
+                case "groups" -> client.groups().join().forEach(System.out::println);
+                case "failure" -> scenarios.failure();
+                case "standby" -> scenarios.standby();
+                case "blocked_callbacks" -> scenarios.blockedCallbacks();
+                case "close_in_callback" -> scenarios.closeInCallback();
+                case "out_of_memory" -> scenarios.outOfMemory();
+                default -> throw new IllegalArgumentException(arguments[1]);
+            }
+        }
+    }
+
+    private static void until(BooleanSupplier condition) throws InterruptedException {
+        while (!condition.getAsBoolean()) {
+            Thread.sleep(10);
+        }
+    }
+
+    private Registration join(Service.Builder service) throws InterruptedException {
+        Registration member = client.register(service.build());
+        member.registered().join();
+        until(() -> member.member().filter(Member::inRing).isPresent());
+        return member;
+    }
+
+    private static Service.Builder service(String id, int port) {
+        return Service.builder("web", id, "127.0.0.1:" + port);
+    }
+
+    private void lookups() throws InterruptedException {
+        for (String id : List.of("c", "a", "b")) {
+            join(service(id, id.charAt(0)));
+        }
+        List<byte[]> keys =
+                IntStream.range(0, 3000)
+                        .mapToObj(n -> ("k".repeat(n % 500 == 0 ? 60_000 : 1) + n).getBytes(UTF_8))
+                        .toList();
+        List<String> expected = keys.stream().map(key -> watch.match(key).id()).toList();
+        assertEquals(expected, ids(client.matchMany("web", keys).join()));
+        var pipelined = keys.stream().map(key -> client.match("web", key)).toList();
+        assertEquals(expected, ids(pipelined.stream().map(CompletableFuture::join).toList()));
+        assertEquals(watch.ready().join().members(), client.members("web").join());
+        assertEquals(Code.NOT_FOUND, codeOf(client.match("other", "alice")));
+        assertEquals(Code.NOT_FOUND, codeOf(client.members("other")));
+
+        Snapshot before = watch.ready().join();
+        CompletableFuture<Snapshot> next = watch.next(before);
+        client.watch("web").close(); // this leaves the other watch of the group open
+        join(service("d", 1));
+        assertTrue(before.member("d").isEmpty() && next.join().member("d").isPresent());
+    }
+
+    private static List<String> ids(List<Owner> owners) {
+        return owners.stream().map(Owner::id).toList();
+    }
+
+    private static Code codeOf(CompletableFuture<?> future) {
+        Throwable cause = assertThrows(CompletionException.class, future::join).getCause();
+        return ((RegfastException) cause).code();
+    }
+
+    /** The test stops one member gracefully, and then kills the other. */
+    private void failure() {
+        List<Member> members = watch.ready().join().members();
+        CompletableFuture<RegfastException> first = new CompletableFuture<>();
+        members.forEach(member -> watch.onFailure(member.id(), member.address(), first::complete));
+        System.err.println("waiting");
+        System.out.println(first.join().code() + " " + first.join().getMessage());
+    }
+
+    /** Two registrations with one id stand for the two processes of a deployment. */
+    private void standby() throws InterruptedException {
+        Registration old = join(service("a", 1).ttl(Duration.ofSeconds(3)));
+        CountDownLatch changed = new CountDownLatch(1);
+        old.onChange(changed::countDown);
+        Registration successor = join(service("a", 2));
+        changed.await();
+        until(() -> old.error().filter(error -> error.code() == Code.STANDBY).isPresent());
+        assertTrue(old.member().isEmpty());
+        assertFalse(old.ownership("alice").mine());
+        old.shutdown().join();
+        assertEquals(Code.CLOSED, old.error().orElseThrow().code());
+        assertTrue(successor.ownership("alice").mine());
+    }
+
+    private static void block() {
+        try {
+            new CountDownLatch(1).await();
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+        }
+    }
+
+    private void blockedCallbacks() throws InterruptedException {
+        watch.onChange(Scenarios::block);
+        Registration member = client.register(service("a", 1).ttl(TTL).build());
+        member.onChange(Scenarios::block);
+        // A stage of a future that is already complete would block this thread instead.
+        List<CompletableFuture<?>> futures =
+                List.of(member.registered(), watch.ready(), client.groups(), member.setWeight(5));
+        Thread main = Thread.currentThread();
+        for (CompletableFuture<?> future : futures) {
+            var unused = future.thenRun(() -> blockUnless(main));
+        }
+        until(() -> member.member().filter(listed -> listed.weight() == 5).isPresent());
+        Member before = member.member().orElseThrow();
+        Thread.sleep(3 * TTL.toMillis());
+        assertEquals(before, member.member().orElseThrow());
+        member.setWeight(6).join();
+        until(() -> member.member().orElseThrow().weight() == 6);
+        assertEquals("a", client.match("web", "alice").join().id());
+    }
+
+    private static void blockUnless(Thread thread) {
+        if (Thread.currentThread() != thread) {
+            block();
+        }
+    }
+
+    private void closeInCallback() throws InterruptedException {
+        Registration member = join(service("a", 1));
+        CountDownLatch closed = new CountDownLatch(1);
+        watch.onChange(
+                () -> {
+                    client.close();
+                    closed.countDown();
+                });
+        member.setUnhealthy("a change");
+        closed.await();
+    }
+
+    /** The heap stays full for longer than the TTL. Then the lease and the watch must recover. */
+    private void outOfMemory() throws InterruptedException {
+        Registration member = join(service("a", 1).ttl(TTL));
+        long end = System.nanoTime() + 2 * TTL.toNanos();
+        for (int size = 1 << 20; System.nanoTime() < end; ) {
+            try {
+                ballast.add(new byte[size]);
+            } catch (OutOfMemoryError e) {
+                size = Math.max(size / 2, 1);
+            }
+        }
+        ballast.clear();
+        until(() -> member.error().isEmpty() && watch.state() == ClusterState.CURRENT);
+        member.setWeight(7).join();
+        until(() -> member.member().filter(m -> m.inRing() && m.weight() == 7).isPresent());
+        assertEquals("a", client.match("web", "alice").join().id());
+    }
+}

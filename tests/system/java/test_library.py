@@ -1,0 +1,121 @@
+# SPDX-License-Identifier: MIT
+"""What the conformance suite does not show of the Java library. Its unit tests run in tools/test, before these."""
+import contextlib
+import os
+import re
+import shutil
+import time
+
+import pytest
+from harness import TOP, run, until
+from harness.drivers import Driver, driver_command
+from harness.java import JVM, ROOT, class_path, java_program, maven
+
+pytestmark = pytest.mark.unsanitized  # once is enough
+
+CLOSED = "127.0.0.1:1"
+OPTIONS = "-allow-leases", "-workers", 1
+FUZZ_TARGETS = [f"{path.stem}#{name}" for path in sorted(ROOT.glob("regfast/src/test/**/*.java"))
+                for name in re.findall(r"void (fuzz\w+)\(", path.read_text(encoding="utf-8"))]
+
+
+@pytest.fixture
+def registry(cluster):
+    return cluster.registry(*OPTIONS)
+
+
+def scenario(registry, name, *jvm_options):
+    return [*java_program("regfast.programs.Scenarios", *jvm_options), registry.addr, name]
+
+
+def member(cluster, registries, name, ttl, host=None):
+    driver = cluster.start(*driver_command(cluster.build, "java"), ",".join(registry.addr for registry in registries), "web",
+                           name=name, kind=Driver, host=host)
+    driver.do("register", name, CLOSED, ttl, 0, 0)
+    driver.reaches("joined", "state")
+    return driver
+
+
+@pytest.mark.realtime  # a JVM that gets no CPU for two seconds loses its lease
+@pytest.mark.parametrize("name", ["lookups", "standby", "blocked_callbacks"])
+def test_scenario(registry, name):
+    run(*scenario(registry, name), timeout=120)
+
+
+def test_a_callback_may_close_the_client(registry):
+    assert "still runs" not in run(*scenario(registry, "close_in_callback"), timeout=120).stderr
+    registry.await_state("web", "a", "left")
+
+
+@pytest.mark.realtime
+def test_the_lease_and_the_watch_survive_a_full_heap(registry):
+    run(*scenario(registry, "out_of_memory", "-Xmx24m"), timeout=120)
+
+
+def test_groups_are_listed_across_pages(registry):
+    groups = [f"{number:03}{'g' * 250}" for number in range(300)]
+    for group in groups:
+        registry.write("PUT", f"/v1/groups/{group}/members/a", {"addr": CLOSED, "ttl": 600})
+    until(lambda: registry.members(groups[-1]))
+    assert run(*scenario(registry, "groups"), timeout=120).stdout.split() == [*groups, "registry-group"]
+
+
+def test_only_a_failure_ends_requests(cluster, registry):
+    leaving, crashing = (member(cluster, [registry], name, 600) for name in ("leaving", "crashing"))
+    registry.await_alive("leaving", "crashing", group="web")
+    observer = cluster.start(*scenario(registry, "failure"))
+    observer.wait_for("waiting")
+    leaving.do("leave")
+    crashing.kill()
+    assert observer.wait() == 0
+    assert observer.output() == f"MEMBER_FAILED member 'crashing' of 'web' at {CLOSED} has failed\n"
+
+
+@pytest.mark.realtime
+def test_a_killed_jvm_is_out_within_a_second(cluster):
+    registries = cluster.registries(3, *OPTIONS)
+    driver = member(cluster, registries, "a", 3600)
+    for registry in registries:
+        registry.await_state("web", "a", "alive")
+    driver.do("weight", 7)  # a confirmed write, which the registries need not have had at first
+    killed = time.monotonic()
+    driver.kill()
+    for registry in registries:
+        registry.await_state("web", "a", "failed")
+    seconds = time.monotonic() - killed
+    print(f"out of the ring at all three registries after {seconds:.3f} s")
+    assert seconds < 1
+
+
+@pytest.mark.realtime  # the freeze must come while a renewal is unacknowledged
+@pytest.mark.parametrize("is_partitioned", [False, True], ids=["frozen", "frozen_in_a_partition"])
+def test_a_frozen_jvm_is_back_only_when_it_runs(cluster, is_partitioned):
+    """Java cannot set TCP_USER_TIMEOUT, so the kernel delivers the last renewal when the partition ends."""
+    def unacknowledged():
+        return re.findall(r"(?m)^ESTAB +\d+ +[1-9]", host.run("ss", "-tnH").stdout)
+
+    ttl, host, registry = 3, cluster.host(), cluster.registry(*OPTIONS, host=cluster.host())
+    driver = member(cluster, [registry], "a", ttl, host)
+    member(cluster, [registry], "other", 600, cluster.host())  # a registry keeps a group whose members are all silent
+    time.sleep(ttl / 3)
+    with contextlib.ExitStack() as pause:
+        with cluster.partition(host) if is_partitioned else contextlib.nullcontext():
+            until(lambda: unacknowledged() or not is_partitioned, "a renewal is on its way")
+            pause.enter_context(driver.paused())
+            registry.await_state("web", "a", "failed")
+            time.sleep(1)
+        expired = registry.members("web")["a"]
+        until(lambda: not unacknowledged(), "the renewal is delivered or refused")
+        time.sleep(1)
+        assert registry.members("web")["a"] == expired
+    registry.await_state("web", "a", "alive")
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("target", FUZZ_TARGETS)
+def test_fuzz(tmp_path, target):
+    copy = shutil.copytree(ROOT, tmp_path / "java", ignore=shutil.ignore_patterns("target"))
+    seconds = os.environ.get("RF_FUZZ_SECONDS", "30")
+    output = maven("test", "--projects", "regfast", f"-Dtest={target}", f"-Djazzer.max_duration={seconds}s", f"-Dregfast.root={TOP}",
+                   cwd=copy, env={"JAZZER_FUZZ": 1}).stdout
+    print(output[-3000:])
