@@ -14,6 +14,7 @@ import java.util.ArrayList;
 import java.util.Collections;
 import java.util.Comparator;
 import java.util.List;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.Lock;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.stream.Stream;
@@ -42,6 +43,7 @@ final class OwnAddress {
     private final Registries registries;
     private final Lease lease;
     private final Lock lock = new ReentrantLock();
+    private final AtomicBoolean mayHaveMoved = new AtomicBoolean();
 
     private InetAddress source; // of the latest connection to a registry
     private int registryPort;
@@ -61,7 +63,7 @@ final class OwnAddress {
 
     /** Has the server tried again, because it may listen elsewhere after a restart. */
     void forgetServer() {
-        open = null;
+        mayHaveMoved.set(true);
     }
 
     /** Updates the address until the server listens. From then on the renewals do that. */
@@ -133,7 +135,7 @@ final class OwnAddress {
 
     /** Returns the first address at which the server listens, or else the preferred one. */
     private InetAddress findServer() throws InterruptedException {
-        InetAddress known = open;
+        InetAddress known = mayHaveMoved.getAndSet(false) ? null : open;
         if (preferred.equals(known)) {
             return preferred;
         }
