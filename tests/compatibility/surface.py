@@ -7,11 +7,14 @@ import shutil
 
 from harness import TOP, need, run, until
 from harness.go import MODULE
+from harness.java import ROOT, class_path
 
 HERE = TOP / "tests/compatibility"
 BASELINE = HERE / "baseline"
 OPENAPI = TOP / "net/api/v1/openapi.json"
 GO_MODULES = {"regfast": MODULE, "regfastgrpc": MODULE / "regfastgrpc"}
+# Users implement these interfaces, so a new abstract method would break them.
+JAVA_CALLBACKS = {"regfast.Handover", "regfast.Exclusive$Store", "regfast.Exclusive$Sender"}
 # Users generate code from the first kind, so its names count. Of the second, only the encoding counts.
 PROTOS = {"grpc": ("FILE", ["net/api/grpc/regfast.proto", "net/api/grpc/r.proto"]),
           "internal": ("WIRE", ["core/lease/peer.proto", "net/store/groups.proto", "net/store/history.proto"])}
@@ -100,4 +103,21 @@ def tags(cluster):
             yield f"{member['name']} {name}" + ("" if name == "peer-version" else f"={value}")
 
 
-LISTS = {function.__name__: function for function in (options, metrics, vectors, owners, tags)}
+def java_declarations(classes):
+    """What javap prints for the public types among some class files, each declaration after the name of its type."""
+    text = run("javap", "-protected", "-constants", *classes, timeout=300).stdout
+    for modifiers, name, supertypes, body in re.findall(r"(?ms)^(public [a-z ]*(?:class|interface)) ([\w.$]+)([^\n]*) \{\n(.*?)^\}", text):
+        yield f"{name}: {modifiers}{supertypes}"
+        yield from (f"{name}: {line.strip()}" for line in body.splitlines())
+        if name in JAVA_CALLBACKS:
+            yield f"{name}: {body.count(' abstract ')} abstract methods"
+
+
+def java(_):
+    for module in "regfast", "regfast-grpc":
+        class_path(module)
+        classes = (ROOT / module / "target/classes/regfast").rglob("*.class")
+        yield from java_declarations(path for path in classes if "internal" not in path.relative_to(ROOT).parts)
+
+
+LISTS = {function.__name__: function for function in (options, metrics, vectors, owners, tags, java)}

@@ -8,8 +8,8 @@ import json
 import shutil
 
 import pytest
-from harness import TOP
-from surface import BASELINE, GO_MODULES, HERE, LISTS, OPENAPI, PROTOS, copy_protos, tool
+from harness import TOP, run
+from surface import BASELINE, GO_MODULES, HERE, LISTS, OPENAPI, PROTOS, copy_protos, java_declarations, tool
 
 pytestmark = pytest.mark.unsanitized
 
@@ -60,6 +60,17 @@ def test_a_break_of_go_is_found(tmp_path):
     assert go_breaks("regfast", module) == "- (*Client).OwnersAcrossZones: removed\n"
 
 
+def test_a_break_of_java_is_found(tmp_path):
+    def declarations(methods):
+        (tmp_path / "Handover.java").write_text(f"package regfast; public interface Handover {{ {methods} }}")
+        run("javac", tmp_path / "Handover.java", timeout=300)
+        return set(java_declarations([tmp_path / "Handover.class"]))
+
+    baseline = declarations("void send(int a); default void kept() {}")
+    assert baseline - declarations("void send(long a); void added(); default void kept() {} default void harmless() {}") == {
+        "regfast.Handover: public abstract void send(int);", "regfast.Handover: 1 abstract methods"}
+
+
 def test_python(tmp_path):
     package = shutil.copytree(TOP / "client/python/regfast", tmp_path / "regfast")
     command = "python", HERE / "python_api.py", tmp_path, BASELINE / "python.json"
@@ -73,7 +84,8 @@ def test_python(tmp_path):
 
 @pytest.mark.parametrize("name, example", [
     ("options", "registry -gossip-option probe-interval=VALUE"), ("metrics", "regfast_connections_closed_total{reason} counter idle"),
-    ("vectors", "binary/gossip.reply"), ("owners", "v2 large 10000"), ("tags", "member group=web")])
+    ("vectors", "binary/gossip.reply"), ("owners", "v2 large 10000"), ("tags", "member group=web"),
+    ("java", "regfast.Watch: public abstract regfast.Owner match(java.lang.String);")])
 def test_no_line_is_lost(cluster, name, example):
     baseline = (BASELINE / f"{name}.txt").read_text()
     assert example in baseline

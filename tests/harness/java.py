@@ -1,11 +1,13 @@
 # SPDX-License-Identifier: MIT
 """Runs Maven on the modules in client/java, and finds the programs among their tests."""
 import fcntl
+import re
 
 from .cluster import TOP
 from .process import need, run
 
 ROOT = TOP / "client/java"
+GROUP = re.search(r"<groupId>(.*)</groupId>", (ROOT / "pom.xml").read_text(encoding="utf-8"))[1]
 # A JVM that starts quickly and stays small matters more here than its peak speed.
 JVM = "java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-Xmx512m", "-ea"
 

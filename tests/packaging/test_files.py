@@ -1,11 +1,15 @@
 # SPDX-License-Identifier: MIT
 """The files of a release are complete, pass the checkers of their formats, and can be reproduced."""
+import itertools
 import json
 import re
 import shutil
+import zipfile
+from pathlib import Path
 
 import pytest
 from harness import TOP, need, run
+from harness.java import GROUP, maven
 
 pytestmark = pytest.mark.packages
 
@@ -27,7 +31,7 @@ def release(packages):
 
 def test_the_release_has_these_files_and_their_checksums(build, release):
     version = build.cache["CMAKE_PROJECT_VERSION"]
-    endings = ["source.tar.gz", "site.tar.gz", "chart.tgz", "sbom.cdx.json"]
+    endings = ["source.tar.gz", "site.tar.gz", "chart.tgz", "maven.tar.gz", "sbom.cdx.json"]
     debs = [f"python3-regfast_{version}_all.deb"]
     for processor, architecture in PROCESSORS.items():
         endings += f"linux-{processor}.tar.gz", f"image-{processor}.tar", f"py3-none-manylinux_{processor}.whl"
@@ -90,6 +94,27 @@ def test_a_go_program_builds_with_the_modules_of_the_source_archive(packages, tm
     commands = re.search(r"(?s)## Go\n.*?```\n(.*?)```", (TOP / "docs/install.md").read_text())[1]
     run("bash", "-ec", f"go mod init shop\n{commands}go mod tidy; go build", cwd=tmp_path, timeout=1200,
         env={"GOFLAGS": "-modcacherw -buildvcs=false"})
+
+
+def test_a_maven_project_builds_with_the_jars(build, packages, tmp_path):
+    """It follows the installation page, and has a dependency on each library."""
+    version = build.cache["CMAKE_PROJECT_VERSION"]
+    names = "regfast", "regfast-grpc", "regfast-spring-boot-starter"
+    shutil.copy(*packages("*-maven.tar.gz"), tmp_path)
+    commands, repositories = re.findall(r"(?s)```\w*\n(.*?)```", (TOP / "docs/install.md").read_text().split("## Java\n")[1])[:2]
+    run("bash", "-ec", commands, cwd=tmp_path)
+    for name, kind in itertools.product(names, ("sources", "javadoc")):
+        [jar] = tmp_path.rglob(f"{name}-{version}-{kind}.jar")
+        assert any(entry.endswith(("package-info.java", "package-summary.html")) for entry in zipfile.ZipFile(jar).namelist())
+    for copy in (Path.home() / ".m2/repository" / GROUP.replace(".", "/")).glob(f"regfast*/{version}"):
+        shutil.rmtree(copy)  # Maven would prefer what an earlier run has left
+    dependencies = "".join(f"<dependency><groupId>{GROUP}</groupId><artifactId>{name}</artifactId><version>{version}</version>"
+                           "</dependency>" for name in names)
+    (tmp_path / "pom.xml").write_text("<project><modelVersion>4.0.0</modelVersion><groupId>shop</groupId><artifactId>shop</artifactId>"
+                                      f"<version>1</version>{repositories}<dependencies>{dependencies}</dependencies></project>")
+    maven("org.apache.maven.plugins:maven-dependency-plugin:3.11.0:build-classpath", "-Dmdep.outputFile=path", cwd=tmp_path)
+    (tmp_path / "Lookup.java").write_text(re.search(r"(?s)```java\n(.*?)```", (TOP / "docs/guides/java.md").read_text())[1])
+    run("javac", "-cp", (tmp_path / "path").read_text(), "Lookup.java", cwd=tmp_path, timeout=300)
 
 
 def test_a_second_build_has_the_same_bytes(cluster, packages, release):

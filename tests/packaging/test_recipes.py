@@ -48,6 +48,7 @@ def test_the_registry_takes_the_options_of_the_chart_and_the_image(build, ip):
 
 @pytest.mark.parametrize("name, pattern", [
     ("tools/packaging/chart/Chart.yaml", r"^version: (.*)"), ("tools/packaging/chart/Chart.yaml", r"^appVersion: (.*)"),
+    ("client/java/pom.xml", r"^  <version>(.*)<"), ("docs/guides/java.md", r"`\S+:regfast:(\S+)`"),
     ("client/python/pyproject.toml", r'^version = "(.*)"'), ("CHANGELOG.md", r"^## (\S+), \d{4}-\d\d-\d\d$")])
 def test_each_file_has_the_version_of_the_programs(build, name, pattern):
     assert re.search(pattern, (TOP / name).read_text(encoding="utf-8"), re.MULTILINE)[1] == build.cache["CMAKE_PROJECT_VERSION"]

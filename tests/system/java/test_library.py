@@ -111,11 +111,38 @@ def test_a_frozen_jvm_is_back_only_when_it_runs(cluster, is_partitioned):
     registry.await_state("web", "a", "alive")
 
 
+@pytest.mark.realtime  # the member drains for only two seconds
+def test_the_programs_of_the_guide(cluster, registry):
+    """They run on the module path, with only the library and hash4j."""
+    def source(name, text):
+        (cluster.dir / name).write_text(text.replace("127.0.0.1:9800", registry.addr))
+        return cluster.dir / name
+
+    lookup, registration = re.findall(r"(?ms)^```java\n(.*?)^```", (TOP / "docs/guides/java.md").read_text())
+    modules = [entry for entry in class_path("regfast").split(":") if re.search("/hash4j/|target/classes", entry)]
+    command = *JVM, "--module-path", ":".join(modules), "--add-modules", "regfast"
+    registry.service("web", "web-1", "127.0.0.1:8081")
+    assert run(*command, source("Lookup.java", lookup), timeout=120).stdout == "web-1 is at 127.0.0.1:8081\n"
+
+    service = cluster.start(*command, source("Carts.java", f"""import regfast.*;
+        class Carts {{ public static void main(String[] arguments) throws Exception {{
+            Client client = Client.builder("127.0.0.1:9800").build();
+            {registration}
+            System.err.println("registered");
+            Thread.sleep(Long.MAX_VALUE);
+        }} }}"""))
+    service.wait_for("registered")
+    service.terminate()
+    for state in "draining", "left":
+        registry.await_state("carts", "carts-1", state)
+    service.wait()
+
+
 @pytest.mark.full
 @pytest.mark.parametrize("target", FUZZ_TARGETS)
 def test_fuzz(tmp_path, target):
     copy = shutil.copytree(ROOT, tmp_path / "java", ignore=shutil.ignore_patterns("target"))
     seconds = os.environ.get("RF_FUZZ_SECONDS", "30")
-    output = maven("test", "--projects", "regfast", f"-Dtest={target}", f"-Djazzer.max_duration={seconds}s", f"-Dregfast.root={TOP}",
-                   cwd=copy, env={"JAZZER_FUZZ": 1}).stdout
-    print(output[-3000:])
+    result = maven("test", "--projects", "regfast", f"-Dtest={target}", f"-Djazzer.max_duration={seconds}s", f"-Dregfast.root={TOP}",
+                   cwd=copy, env={"JAZZER_FUZZ": 1})
+    print(re.search(r"Done \d+ runs in \d+ second", result.stdout + result.stderr)[0])
