@@ -1,0 +1,163 @@
+// SPDX-License-Identifier: MIT
+package regfast.grpc.programs;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import io.grpc.InsecureServerCredentials;
+import io.grpc.MethodDescriptor;
+import io.grpc.MethodDescriptor.MethodType;
+import io.grpc.Server;
+import io.grpc.ServerCredentials;
+import io.grpc.ServerServiceDefinition;
+import io.grpc.Status;
+import io.grpc.TlsServerCredentials;
+import io.grpc.netty.shaded.io.grpc.netty.NettyServerBuilder;
+import io.grpc.stub.ServerCalls;
+import io.grpc.stub.StreamObserver;
+import java.io.ByteArrayInputStream;
+import java.io.File;
+import java.io.IOException;
+import java.io.InputStream;
+import java.io.UncheckedIOException;
+import java.net.InetAddress;
+import java.net.InetSocketAddress;
+import java.time.Duration;
+import java.util.Map;
+import java.util.concurrent.atomic.AtomicInteger;
+import regfast.Client;
+import regfast.RegfastException;
+import regfast.Registration;
+import regfast.Service;
+
+/** A member of {@link ChannelDriver} that answers with its id. Its zone has the same name. */
+final class EchoMember {
+    /** The request is a key that the member must own, or empty. */
+    static final MethodDescriptor<String, String> WHO = method("Who", MethodType.UNARY);
+
+    /** An empty message is answered at once. The end is answered with the number of messages. */
+    static final MethodDescriptor<String, String> COUNT =
+            method("Count", MethodType.BIDI_STREAMING);
+
+    /** The number of calls that it will refuse. */
+    final AtomicInteger refusals = new AtomicInteger();
+
+    private final String id;
+    private final Server server;
+    private volatile Registration registration;
+
+    private static final class Text implements MethodDescriptor.Marshaller<String> {
+        @Override
+        public InputStream stream(String value) {
+            return new ByteArrayInputStream(value.getBytes(UTF_8));
+        }
+
+        @Override
+        public String parse(InputStream stream) {
+            try {
+                return new String(stream.readAllBytes(), UTF_8);
+            } catch (IOException e) {
+                throw new UncheckedIOException(e);
+            }
+        }
+    }
+
+    EchoMember(Client client, String group, String id, String address, String placement)
+            throws IOException {
+        this.id = id;
+        String certificate = System.getenv("RF_CERT");
+        ServerCredentials credentials =
+                certificate == null
+                        ? InsecureServerCredentials.create()
+                        : TlsServerCredentials.create(
+                                new File(certificate), new File(System.getenv("RF_KEY")));
+        String[] parts = address.split(":", -1);
+        var local =
+                new InetSocketAddress(
+                        InetAddress.getAllByName(parts[0])[0], Integer.parseInt(parts[1]));
+        server =
+                NettyServerBuilder.forAddress(local, credentials)
+                        .addService(
+                                ServerServiceDefinition.builder("test.Echo")
+                                        .addMethod(WHO, ServerCalls.asyncUnaryCall(this::who))
+                                        .addMethod(
+                                                COUNT,
+                                                ServerCalls.asyncBidiStreamingCall(Counter::new))
+                                        .build())
+                        .build()
+                        .start();
+        registration =
+                client.register(
+                        Service.builder(group, id, parts[0] + ":" + server.getPort())
+                                .placement(placement)
+                                .metadata(Map.of("zone", id))
+                                .ttl(Duration.ofSeconds(Long.getLong("ttl", 600)))
+                                .drainDelay(Duration.ofMillis(300))
+                                .startUnhealthy(true)
+                                .build());
+        registration.watch().ready().join();
+        registration.setHealthy();
+        registration.registered().join();
+    }
+
+    private static MethodDescriptor<String, String> method(String name, MethodType type) {
+        return MethodDescriptor.newBuilder(new Text(), new Text())
+                .setFullMethodName("test.Echo/" + name)
+                .setType(type)
+                .build();
+    }
+
+    void leave() throws InterruptedException {
+        registration.shutdown().join();
+        server.shutdown().awaitTermination();
+    }
+
+    private void who(String key, StreamObserver<String> replies) {
+        if (!key.isEmpty() && !owns(key)) {
+            replies.onError(Status.UNAVAILABLE.withDescription("misdirected").asException());
+        } else {
+            finish(replies, id);
+        }
+    }
+
+    private boolean owns(String key) {
+        try {
+            return registration.ownership(key).mine();
+        } catch (RegfastException closed) {
+            return false;
+        }
+    }
+
+    private void finish(StreamObserver<String> replies, String reply) {
+        if (refusals.getAndUpdate(count -> Math.max(count - 1, 0)) > 0) {
+            replies.onError(Status.UNAVAILABLE.withDescription("refused").asException());
+            return;
+        }
+        replies.onNext(reply);
+        replies.onCompleted();
+    }
+
+    private final class Counter implements StreamObserver<String> {
+        private final StreamObserver<String> replies;
+        private int count;
+
+        Counter(StreamObserver<String> replies) {
+            this.replies = replies;
+        }
+
+        @Override
+        public void onNext(String message) {
+            count++;
+            if (message.isEmpty()) {
+                replies.onNext(id);
+            }
+        }
+
+        @Override
+        public void onError(Throwable error) {}
+
+        @Override
+        public void onCompleted() {
+            finish(replies, id + " " + count);
+        }
+    }
+}

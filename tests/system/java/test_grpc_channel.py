@@ -1,0 +1,146 @@
+# SPDX-License-Identifier: MIT
+"""The gRPC channels of the Java library, with real members and registries."""
+import pytest
+from harness import until
+from harness.certificates import Certificate
+from harness.drivers import Driver
+from harness.java import java_program
+
+KEYS = [f"key-{number}" for number in range(30)]
+ANY_PORT = "127.0.0.1:0"
+
+
+@pytest.fixture
+def start(cluster):
+    def start_driver(*registries, ttl=600, **options):
+        program = java_program("regfast.grpc.programs.ChannelDriver", f"-Dttl={ttl}", module="regfast-grpc")
+        return cluster.start(*program, ",".join(registry.addr for registry in registries), kind=Driver, **options)
+    return start_driver
+
+
+@pytest.fixture
+def registry(cluster):
+    return cluster.registry("-allow-leases")
+
+
+def owner(registry, key, group="web"):
+    return registry.get(f"/v1/match/{group}/{key}")["id"]
+
+
+def key_of(registry, name):
+    return next(key for key in KEYS if owner(registry, key) == name)
+
+
+def serve(driver, registry, *names, group="web", addr=ANY_PORT, placement="v2"):
+    for name in names:
+        driver.do("serve", group, name, addr, placement)
+        registry.await_state(group, name, "alive")
+
+
+def reaches_owners(driver, registry, group="web"):
+    for key in KEYS:
+        driver.reaches(owner(registry, key, group), "call", "text", key)
+
+
+def test_calls_reach_the_owner_and_are_repeated(start, registry):
+    driver = start(registry)
+    driver.do("dial", "regfast:///web", "plain")
+    assert driver.ask("call", "once", "k").startswith("UNAVAILABLE: regfast: ")
+    driver.do("begin", "early", "wait", "k")
+    serve(driver, registry, "a")
+    assert driver.ask("next", "early") == "a"
+    serve(driver, registry, "b", addr="localhost:0")
+    reaches_owners(driver, registry)
+    for variant in "text", "bytes", "header":
+        assert [driver.ask("call", variant, key) for key in KEYS] == [owner(registry, key) for key in KEYS]
+    assert {driver.ask("call", "zone", key) for key in KEYS} == {"b"}
+    assert {driver.ask("call", "none", "k") for _ in range(60)} == {"a", "b"}
+
+    key = key_of(registry, "a")
+    for executor in "plain", "direct":
+        driver.do("dial", "regfast:///web", executor)
+        driver.reaches("READY", "state")
+        for refusals, command, expected in (
+                (2, ("call", "text", key), "a"),
+                (1, ("call", "once", key), "UNAVAILABLE: refused"),
+                (2, ("upload", key, 100, 1000), "a 100"),
+                (1, ("upload", key, 300, 1000), "UNAVAILABLE: refused")):  # too large to be repeated
+            driver.do("refuse", "a", refusals)
+            assert (driver.ask(*command), driver.ask("refusals", "a")) == (expected, "0")
+    driver.do("refuse", "a", 1000)
+    assert (driver.ask("call", "text", key), driver.ask("refusals", "a")) == ("UNAVAILABLE: refused", "995")
+    assert driver.ask("call", "deadline", key).startswith("DEADLINE_EXCEEDED")
+
+    driver.do("dial", "regfast:///web", "hasty")  # the user's service config applies
+    assert driver.ask("call", "text", key).startswith("DEADLINE_EXCEEDED")
+    driver.do("dial", "regfast:///web", "round_robin")
+    assert "needs the load balancing policy regfast" in driver.ask("call", "text", key)
+
+
+def test_tls_a_foreign_placement_and_no_registry(cluster, start, registry):
+    certificate = Certificate(cluster, "members", host="web")
+    driver = start(registry, env={"RF_CERT": certificate.cert, "RF_KEY": certificate.key})
+    serve(driver, registry, "a", "b", placement="nginx")
+    serve(driver, registry, "c", group="other")
+    driver.do("dial", "regfast:///other", "plain")
+    until(lambda: "the owner 'c' at 127.0.0.1" in driver.ask("call", "once", "k"), "the certificate of another group is refused")
+    driver.do("dial", "regfast:///web", "plain")
+    reaches_owners(driver, registry)
+    registry.kill()
+    assert driver.ask("call", "none", "k") in ("a", "b")
+    driver.do("begin", "waiting", "wait", "k")
+    assert driver.ask("call", "once", "k").startswith("UNAVAILABLE: regfast: ")
+    registry.again()
+    assert driver.ask("next", "waiting") in ("a", "b")
+
+
+@pytest.mark.full
+def test_a_frozen_member_loses_its_calls_and_a_killed_one_returns(cluster, start, registry):
+    caller, other, addr = start(registry), start(registry, ttl=5), f"127.0.0.1:{cluster.reserve_port()}"
+    serve(caller, registry, "a", group="my_svc")
+    caller.do("dial", "regfast:///my_svc", "plain")
+    assert caller.ask("call", "text", "k") == "a"
+
+    serve(caller, registry, "a")
+    serve(other, registry, "b", addr=addr)
+    caller.do("dial", "regfast:///web", "plain")
+    key = key_of(registry, "b")
+    caller.reaches("b", "call", "text", key)
+    caller.do("hold", "stream", key)
+    assert caller.ask("next", "stream") == "b"
+    with other.paused():
+        caller.do("begin", "repeated", "text", key)
+        caller.do("begin", "single", "once", key)
+        assert caller.ask("next", "repeated") == "a"
+        for name in "single", "stream":
+            assert caller.ask("next", name) == f"UNAVAILABLE: regfast: member 'b' of 'web' at {addr} has failed"
+    caller.reaches("b", "call", "text", key)
+
+    other.kill()
+    caller.reaches("a", "call", "text", key)
+    serve(start(registry), registry, "b", addr=addr)
+    caller.reaches("b", "call", "text", key)
+    registry.kill()
+    assert caller.ask("call", "text", key) == "b"
+    caller.do("hang-up")
+    assert caller.ask("call", "text", key).startswith("UNAVAILABLE: Channel shutdown")
+
+
+@pytest.mark.full
+def test_a_rolling_restart_of_members_and_secured_registries(cluster, start):
+    secure = cluster.secure()
+    registries = cluster.registries(3, *secure.options)
+    caller, members = (start(*registries, env=secure.variables()) for _ in range(2))
+    serve(members, registries[0], *"abcde")
+    caller.do("dial", "regfast:///web", "plain")
+    caller.do("load")
+    for step, name in enumerate("abcde"):
+        until(lambda: int(caller.ask("calls")) > 4000 * step + 1000, "the calls go on")
+        members.do("leave", name)
+        serve(members, registries[-1], name)
+        if step < len(registries):
+            registries[step].stop()
+            registries[step] = registries[step].again("-registries", registries[step - 1].gossip)
+            registries[step].await_alive(*"abcde", group="web")
+    until(lambda: int(caller.ask("calls")) > 20_000, "the calls go on")
+    assert caller.ask("failures") == "[]"
