@@ -4,6 +4,9 @@ package regfast
 
 import "net/http"
 
+// AsksForStream reports whether a request is ended at once when its key stops.
+var AsksForStream = asksForStream
+
 // DefaultBase lets a test trust its own certificate.
 func (t *Transport) DefaultBase() *http.Transport { return t.base().(*http.Transport) }
 

@@ -68,9 +68,9 @@ func (r *Registration) isAccepted(ctx context.Context, key string, accept []Acce
 // them at the owner. A member that cannot find the owner, as before its first copy, answers 503.
 // A request that has reached next may finish, even if its key moves. It counts for [Registration.Served].
 //
-// With [Exclusive] it admits requests by [Registration.AcquireContext]. A request is a stream if it has the
-// header Upgrade, or accepts text/event-stream. If a handler goes on after its key has stopped, its reads and
-// writes fail: after a tenth of the HandoverTimeout for a stream, and otherwise after four tenths.
+// With [Exclusive] it admits requests by [Registration.AcquireContext]. A request is a stream if it accepts
+// text/event-stream, or asks for an upgrade to a protocol other than HTTP/2 and TLS. If a handler goes on after its key
+// has stopped, its reads and writes fail: after a tenth of the HandoverTimeout for a stream, and otherwise after four tenths.
 // The middleware also receives the transfers, which are POST requests for the path /.regfast/handover, so
 // let those reach it without other authentication or a limit on their size.
 func Middleware(member *Registration, keyOf func(*http.Request) string, next http.Handler, accept ...Accept) http.Handler {
@@ -106,9 +106,15 @@ func Middleware(member *Registration, keyOf func(*http.Request) string, next htt
 	})
 }
 
+// asksForStream ignores the upgrades to HTTP/2 and TLS, which common clients offer with every ordinary request.
+func asksForStream(header http.Header) bool {
+	upgrade := header.Get("Upgrade")
+	return upgrade != "" && !strings.HasPrefix(upgrade, "h2c") && !strings.HasPrefix(upgrade, "TLS/") ||
+		strings.Contains(header.Get("Accept"), "text/event-stream")
+}
+
 func (r *Registration) acquireHTTP(request *http.Request, key string, accept []Accept) (*http.Request, Admission, error) {
-	isStream := request.Header.Get("Upgrade") != "" || strings.Contains(request.Header.Get("Accept"), "text/event-stream")
-	ctx, admission, err := r.AcquireContext(request.Context(), key, isStream, accept...)
+	ctx, admission, err := r.AcquireContext(request.Context(), key, asksForStream(request.Header), accept...)
 	if admission.request != nil {
 		request = request.WithContext(ctx)
 	}
