@@ -180,6 +180,27 @@
       </build>
     </profile>
     <profile>
+      <!-- Without JAZZER_FUZZ the fuzz targets only replay their seeds. Instrumenting classes would slow all tests. -->
+      <id>no-fuzzing</id>
+      <activation>
+        <property>
+          <name>!env.JAZZER_FUZZ</name>
+        </property>
+      </activation>
+      <build>
+        <plugins>
+          <plugin>
+            <artifactId>maven-surefire-plugin</artifactId>
+            <configuration>
+              <systemPropertyVariables>
+                <jazzer.hooks>false</jazzer.hooks>
+              </systemPropertyVariables>
+            </configuration>
+          </plugin>
+        </plugins>
+      </build>
+    </profile>
+    <profile>
       <!-- Fails on warnings, and adds Error Prone and the format check, in their last versions for JDK 17. -->
       <id>strict</id>
       <build>
