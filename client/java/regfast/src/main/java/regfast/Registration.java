@@ -3,6 +3,7 @@ package regfast;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import java.io.InputStream;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 
@@ -50,7 +51,8 @@ public interface Registration extends AutoCloseable {
 
     /**
      * Is like {@link Watch#ownership(String, byte[])} for this member. The keys of a process that
-     * has the same id at another address are not its own.
+     * has the same id at another address are not its own. With the {@link Exclusive} handover, it
+     * says whether the member holds the key, whoever the owner is.
      */
     Ownership ownership(byte[] key);
 
@@ -78,6 +80,56 @@ public interface Registration extends AutoCloseable {
 
     /** Is like {@link #served(byte[], int)}. */
     void served(String key, int cost);
+
+    /**
+     * Admits a request for a key. Close the admission as soon as the request has finished with the
+     * key's entries. Any number of requests may be admitted for one key.
+     *
+     * <p>With the {@link Exclusive} handover, it admits the keys that the member holds. It waits
+     * for a key that is on its way here, for at most twice the handover timeout. Keep a thread of
+     * the server free for that transfer, as {@link regfast.http.OwnershipGuard} does. Otherwise it
+     * only checks {@link #ownership(byte[])}, and the key may move at any time.
+     *
+     * @param accept also admits keys that the member does not own, which come without entries
+     * @throws RegfastException with {@code MISDIRECTED} if the client should retry at the owner, or
+     *     as {@link Watch#match(byte[])} does
+     */
+    Admission acquire(byte[] key, Accept... accept);
+
+    /** Is like {@link #acquire(byte[], Accept...)}. */
+    default Admission acquire(String key, Accept... accept) {
+        return acquire(key.getBytes(UTF_8), accept);
+    }
+
+    /**
+     * Is like {@link #acquire(byte[], Accept...)}, but never blocks. The future is usually complete
+     * already. Canceling it closes a late admission.
+     *
+     * @param isStream whether the request has no end of its own, and must be ended at once when its
+     *     key has to move; see {@link Admission#onKeyMoved}
+     */
+    CompletableFuture<Admission> acquireAsync(byte[] key, boolean isStream, Accept... accept);
+
+    /** Returns whether the member has the {@link Exclusive} handover. */
+    default boolean isExclusive() {
+        return service().exclusive().isPresent();
+    }
+
+    /**
+     * Takes one message of the exclusive handover from another member, and returns the reply. Call
+     * it only for a {@linkplain Exclusive.Sender transport} of your own. It blocks until the
+     * entries are installed, and interrupts a read that goes beyond the handover timeout.
+     */
+    String receive(InputStream message);
+
+    /** Returns the counters of the exclusive handover, which are 0 without it. */
+    HandoverStats handoverStats();
+
+    /**
+     * Reports that a whole transfer of the {@link Handover} has arrived from the member with an id.
+     * It is ignored unless this member is waiting for transfers.
+     */
+    void handoverReceived(String id);
 
     /** Reports that the service's own check passes. The member gets the same keys back. */
     void setHealthy();
@@ -110,12 +162,16 @@ public interface Registration extends AutoCloseable {
      * Leaves the group without losing requests: hands over, sets the weight to 0, waits for the
      * drain delay, and closes. Keep serving until the future completes. To cut it short, call
      * {@link #close}.
+     *
+     * <p>With the {@link Exclusive} handover it also waits until all keys have been handed over. It
+     * fails if that takes longer than the drain delay and twice the handover timeout.
      */
     CompletableFuture<Void> shutdown();
 
     /**
      * Leaves the group at once. It waits until a registry has stored that, for at most the client's
-     * timeout. A failure is logged, and the lease then expires.
+     * timeout. A failure is logged, and the lease then expires. An exclusive member that still
+     * holds keys is listed as crashed, and their state is lost.
      */
     @Override
     void close();

@@ -2,10 +2,14 @@
 package regfast;
 
 import java.time.Duration;
+import java.util.HashMap;
 import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalInt;
 import regfast.internal.Checks;
+import regfast.internal.exclusive.ExclusiveHandover;
+import regfast.internal.ring.Placement;
+import regfast.internal.wire.ListedMember;
 
 /** Describes this process as a member of a group. It is immutable. See {@link Builder}. */
 public final class Service {
@@ -21,6 +25,8 @@ public final class Service {
     private final boolean startUnhealthy;
     private final Duration slowStart;
     private final Duration drainDelay;
+    private final Optional<Handover> handover;
+    private final Optional<Exclusive> exclusive;
     private final Duration handoverTimeout;
     private final boolean rebalance;
     private final Duration rebalanceHold;
@@ -39,6 +45,8 @@ public final class Service {
         startUnhealthy = builder.startUnhealthy;
         slowStart = builder.slowStart;
         drainDelay = builder.drainDelay;
+        handover = builder.handover;
+        exclusive = builder.exclusive;
         handoverTimeout = builder.handoverTimeout;
         rebalance = builder.rebalance;
         loadInterval = builder.loadInterval;
@@ -120,6 +128,16 @@ public final class Service {
         return drainDelay;
     }
 
+    /** Returns the function that warms the next owners of keys, if any. */
+    public Optional<Handover> handover() {
+        return handover;
+    }
+
+    /** Returns the configuration of the exclusive handover, if that is on. */
+    public Optional<Exclusive> exclusive() {
+        return exclusive;
+    }
+
     /** Returns the time limit of one handover. */
     public Duration handoverTimeout() {
         return handoverTimeout;
@@ -154,6 +172,8 @@ public final class Service {
         private boolean startUnhealthy;
         private Duration slowStart = Duration.ZERO;
         private Duration drainDelay = Duration.ofSeconds(2);
+        private Optional<Handover> handover = Optional.empty();
+        private Optional<Exclusive> exclusive = Optional.empty();
         private Duration handoverTimeout = Duration.ofSeconds(10);
         private boolean rebalance;
         private Optional<Duration> rebalanceHold = Optional.empty();
@@ -232,6 +252,25 @@ public final class Service {
             return this;
         }
 
+        /**
+         * Copies the member's entries to the next owners of their keys before the ring changes. It
+         * needs the placement v2 or crc32, and the grant {@code read}.
+         */
+        public Builder handover(Handover handover) {
+            this.handover = Optional.of(handover);
+            return this;
+        }
+
+        /**
+         * Moves the member's entries so that no acknowledged write is lost, also when an operator
+         * moves keys. It needs the placement v2 or crc32, and the grant {@code read}. It is invalid
+         * with {@link #handover}.
+         */
+        public Builder exclusive(Exclusive exclusive) {
+            this.exclusive = Optional.of(exclusive);
+            return this;
+        }
+
         /** Limits one handover of either kind: 1 ms to an hour, by default 10 seconds. */
         public Builder handoverTimeout(Duration timeout) {
             this.handoverTimeout =
@@ -281,7 +320,42 @@ public final class Service {
             if (!slowStart.isZero()) {
                 Checks.slowStart(placement, weight);
             }
+            if (handover.isPresent() || exclusive.isPresent()) {
+                checkHandover();
+            }
             return new Service(this);
+        }
+
+        private void checkHandover() {
+            if (handover.isPresent() && exclusive.isPresent()) {
+                throw new IllegalArgumentException("handover and exclusive: choose one of them");
+            }
+            if (!slowStart.isZero()) {
+                throw new IllegalArgumentException(
+                        "slowStart: is invalid with a handover, which already warms the member");
+            }
+            if (!placement.isEmpty() && Placement.of(placement) == null) {
+                throw new IllegalArgumentException(
+                        "placement '" + placement + "': a handover needs v2 or crc32");
+            }
+            Map<String, String> sent = new HashMap<>(metadata);
+            sent.put(ListedMember.NEXT_WEIGHT_KEY, "65535");
+            String key = ExclusiveHandover.METADATA_KEY;
+            if (exclusive.isPresent() && sent.put(key, ExclusiveHandover.JOINING) != null) {
+                throw new IllegalArgumentException(
+                        "metadata '" + key + "': the library sets this key; remove it");
+            }
+            String suffix = ", with that of the handover,";
+            Checks.range(
+                    "the number of pairs in the metadata" + suffix,
+                    sent.size(),
+                    0,
+                    Checks.MAX_METADATA_PAIRS);
+            Checks.range(
+                    "the size of the metadata" + suffix,
+                    Checks.sizeOf(sent),
+                    0,
+                    Checks.MAX_METADATA_SIZE);
         }
     }
 }

@@ -13,6 +13,11 @@ public record Deadline(long nanos) {
         return now().plus(duration);
     }
 
+    /** Is far enough away for any process, and near enough for the arithmetic. */
+    public static Deadline never() {
+        return after(Duration.ofDays(36500));
+    }
+
     public Deadline plus(Duration duration) {
         return new Deadline(nanos + duration.toNanos());
     }

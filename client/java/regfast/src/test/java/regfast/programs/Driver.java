@@ -32,6 +32,7 @@ import regfast.RegfastException.Code;
 import regfast.Registration;
 import regfast.Service;
 import regfast.Tracker;
+import regfast.Transfer;
 import regfast.Watch;
 
 /** The Java library in the conformance suite: see docs/internals/conformance.md. */
@@ -127,6 +128,7 @@ public final class Driver {
             case "serve" -> serve(words);
             case "weight" -> registration.setWeight(number(words[0])).join();
             case "healthy" -> setHealth(words[0].equals("1"));
+            case "received" -> registration.handoverReceived(words[0]);
             case "leave" -> registration.shutdown().join();
             default -> throw new UnsupportedOperationException(command);
         }
@@ -190,6 +192,9 @@ public final class Driver {
                         .slowStart(Duration.ofSeconds(number(words[4])))
                         .drainDelay(Duration.ofMillis(100))
                         .metadata(Map.of("zone", "home"));
+        if (number(words[3]) > 0) {
+            service.handoverTimeout(Duration.ofSeconds(number(words[3]))).handover(Driver::report);
+        }
         rebalancing.accept(service);
         registration = client.register(service.build());
     }
@@ -223,6 +228,10 @@ public final class Driver {
                         .forEach(key -> registration.served(key, 1));
             }
         }
+    }
+
+    private static void report(Transfer transfer) {
+        System.err.println("transfer " + transfer.id() + sample("", transfer::includes));
     }
 
     private void setHealth(boolean isHealthy) {

@@ -137,6 +137,11 @@ public final class Lease {
         return error() == null && wanted.equals(stored);
     }
 
+    /** Returns whether the member is listed, and is healthy. */
+    public synchronized boolean isReady() {
+        return error() == null && wanted.health().isHealthy();
+    }
+
     /** Returns whether a registry has the lease, if only as a standby, with certain fields. */
     public synchronized boolean hasStored(Predicate<Fields> condition) {
         return (error() == null || isStored()) && condition.test(stored);
@@ -185,7 +190,7 @@ public final class Lease {
     }
 
     /** Waits until a condition holds after a change, or until the deadline. */
-    synchronized void await(BooleanSupplier condition, Deadline deadline)
+    public synchronized void await(BooleanSupplier condition, Deadline deadline)
             throws InterruptedException {
         while (!condition.getAsBoolean() && !deadline.hasPassed()) {
             TimeUnit.NANOSECONDS.timedWait(this, deadline.remainingNanos());

@@ -3,6 +3,7 @@ package regfast.internal.lease;
 
 import static java.lang.System.Logger.Level.WARNING;
 
+import java.io.InputStream;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
@@ -10,7 +11,10 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Consumer;
+import regfast.Accept;
+import regfast.Admission;
 import regfast.Client;
+import regfast.HandoverStats;
 import regfast.Member;
 import regfast.Ownership;
 import regfast.RegfastException;
@@ -24,8 +28,14 @@ import regfast.internal.Deadline;
 import regfast.internal.Errors;
 import regfast.internal.Task;
 import regfast.internal.Threads;
+import regfast.internal.exclusive.ExclusiveHandover;
+import regfast.internal.exclusive.Reply;
+import regfast.internal.handover.Admissions;
+import regfast.internal.handover.Ownerships;
+import regfast.internal.handover.WarmHandover;
 import regfast.internal.load.LoadReporter;
 import regfast.internal.net.Cluster;
+import regfast.internal.net.Credentials;
 import regfast.internal.ring.Placement;
 import regfast.internal.watch.GroupWatch;
 import regfast.internal.watch.Watches;
@@ -47,6 +57,8 @@ public final class LeasedRegistration implements Registration {
     private final Renewer renewer;
     private final SlowStart slowStart; // null if it is off
     private final LoadReporter load;
+    private WarmHandover warm; // null if it is off
+    private ExclusiveHandover exclusive; // null if it is off
     private final List<Task> tasks = new ArrayList<>();
 
     private final AtomicBoolean isClosing = new AtomicBoolean();
@@ -61,6 +73,7 @@ public final class LeasedRegistration implements Registration {
             Watches watches,
             Service service,
             Consumer<LeasedRegistration> onClose) {
+        checkSecret(service, cluster.credentials());
         this.client = client;
         this.watches = watches;
         this.threads = cluster.threads();
@@ -71,13 +84,34 @@ public final class LeasedRegistration implements Registration {
         this.renewer = new Renewer(cluster, service, lease, address);
         this.slowStart =
                 service.slowStart().isZero() ? null : new SlowStart(service, lease, watches);
-        this.load = new LoadReporter(service, lease, threads, this::watch, () -> false);
+        this.load = new LoadReporter(service, lease, threads, this::watch, this::isTransferring);
+    }
+
+    private boolean isTransferring() {
+        return exclusive != null && !exclusive.isSettled();
+    }
+
+    private static void checkSecret(Service service, Credentials credentials) {
+        boolean lacksSecret =
+                service.exclusive().filter(e -> e.secrets().get(0).isEmpty()).isPresent();
+        if (lacksSecret && (credentials.usesTls() || !credentials.token().isEmpty())) {
+            throw new IllegalArgumentException(
+                    "exclusive: the secret is empty, but the cluster is secured; give all members"
+                            + " of the group the same random string");
+        }
     }
 
     /** Starts the threads. It is called once, before any other method. */
     public void start() {
         if (slowStart != null) {
             tasks.add(threads.submit(slowStart));
+        }
+        if (service.handover().isPresent()) {
+            warm = new WarmHandover(service, lease, watch());
+            warm.start();
+        } else if (service.exclusive().isPresent()) {
+            exclusive = new ExclusiveHandover(service, lease, watch());
+            exclusive.start();
         }
         tasks.add(threads.submit(address::awaitServer));
         load.start();
@@ -96,7 +130,15 @@ public final class LeasedRegistration implements Registration {
 
     @Override
     public CompletableFuture<Void> registered() {
-        return lease.when(lease::isRegistered);
+        return lease.when(() -> !awaitsFirstWeight() && lease.isRegistered());
+    }
+
+    /** An unhealthy member may have to wait for ever, and has no keys anyway. */
+    private boolean awaitsFirstWeight() {
+        boolean isStarting =
+                (warm != null && warm.isStarting())
+                        || (exclusive != null && exclusive.isStarting());
+        return isStarting && lease.wanted().health().isHealthy();
     }
 
     @Override
@@ -149,7 +191,44 @@ public final class LeasedRegistration implements Registration {
     @Override
     public Ownership ownership(byte[] key) {
         Ownership byId = watch().ownership(service.id(), key);
+        if (exclusive != null) {
+            return new Ownership(byId.owner(), exclusive.holds(key));
+        }
         return new Ownership(byId.owner(), byId.mine() && byId.owner().address().equals(address()));
+    }
+
+    @Override
+    public Admission acquire(byte[] key, Accept... accept) {
+        return Admissions.await(acquireAsync(key, false, accept));
+    }
+
+    @Override
+    public CompletableFuture<Admission> acquireAsync(
+            byte[] key, boolean isStream, Accept... accept) {
+        if (exclusive != null) {
+            return Ownerships.byHeldKeys(this, exclusive, key, isStream, List.of(accept));
+        }
+        if (isClosing.get()) {
+            return CompletableFuture.failedFuture(Errors.closed("registration"));
+        }
+        return Ownerships.byRing(this, key, isStream, List.of(accept));
+    }
+
+    @Override
+    public String receive(InputStream message) {
+        return (exclusive == null ? Reply.GONE : exclusive.receive(message)).word();
+    }
+
+    @Override
+    public HandoverStats handoverStats() {
+        return exclusive == null ? new HandoverStats(0, 0, 0, 0, 0) : exclusive.stats();
+    }
+
+    @Override
+    public void handoverReceived(String id) {
+        if (warm != null) {
+            warm.received(id);
+        }
     }
 
     @Override
@@ -199,9 +278,13 @@ public final class LeasedRegistration implements Registration {
         return enqueue(() -> changeWeight(weight));
     }
 
-    private void changeWeight(int weight) {
+    private void changeWeight(int weight) throws InterruptedException {
         if (slowStart != null) {
             slowStart.turnOff(weight);
+        } else if (warm != null) {
+            warm.setWeight(weight);
+        } else if (exclusive != null) {
+            exclusive.setWeight(weight);
         } else {
             lease.update(fields -> fields.withWeights(weight, Fields.UNSET));
         }
@@ -228,7 +311,9 @@ public final class LeasedRegistration implements Registration {
     private void drainAndClose() throws InterruptedException {
         RegfastException failure = null;
         try {
-            if (lease.mayOwnKeys()) {
+            if (exclusive != null) {
+                failure = exclusive.drain();
+            } else if (lease.mayOwnKeys()) {
                 failure = drain();
             }
         } finally {
@@ -281,7 +366,11 @@ public final class LeasedRegistration implements Registration {
         try {
             tasks.forEach(Task::stop);
             load.stop();
-            renewer.leave(false);
+            if (warm != null) {
+                warm.close();
+            }
+            boolean hasCrashed = exclusive != null && !exclusive.close();
+            renewer.leave(hasCrashed);
         } catch (RegfastException e) {
             failure = e;
             String consequence = " stays listed until its lease expires: ";

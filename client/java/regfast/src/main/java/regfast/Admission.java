@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: MIT
+package regfast;
+
+/**
+ * The permission to serve one request for a key. With the {@link Exclusive} handover, the key stays
+ * at this member until the admission is closed. If it is still open half the handover timeout after
+ * the key had to move, the key's state is lost. Other keys are not affected.
+ *
+ * <p>Any thread may use it. Actions run on a thread of the client, each at most once, and none
+ * starts after {@link #close}.
+ */
+public interface Admission extends AutoCloseable {
+    /** Returns whether the request should end, as {@link #onKeyMoved} describes. */
+    boolean isKeyMoved();
+
+    /**
+     * Adds an action that asks the request to end, because its key has to move. It runs at once for
+     * a stream, and otherwise after a tenth of the handover timeout. Without the exclusive handover
+     * it runs only for a stream, when the ring gives the key to another member.
+     */
+    void onKeyMoved(Runnable action);
+
+    /**
+     * Adds an action that breaks the blocked reads and writes of a request that has not ended in
+     * time. It runs a tenth of the handover timeout after the key had to move for a stream, and
+     * otherwise after four tenths. It never runs without the exclusive handover.
+     *
+     * <p>The action must not block. {@link #close} waits for it, so it may interrupt the request's
+     * thread without hitting a later request.
+     */
+    void onOverdue(Runnable action);
+
+    /** Ends the admission. Further calls do nothing. */
+    @Override
+    void close();
+}

@@ -1,0 +1,245 @@
+// SPDX-License-Identifier: MIT
+package regfast;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import java.io.IOException;
+import java.io.OutputStream;
+import java.util.List;
+import java.util.Objects;
+import javax.net.ssl.SSLContext;
+import regfast.internal.exclusive.HttpSender;
+
+/**
+ * Configures the exclusive handover of docs/reference/exclusive-handover.md. A member then serves
+ * only the keys that it holds, and sends their entries to the next owner when the ring changes.
+ * Unless a member fails or the handover timeout passes, at most one member holds a key, with all
+ * its acknowledged writes. The group may mix members in Java, Go, Python and C.
+ *
+ * <p>Pass it to {@link Service.Builder#exclusive}. Serve requests through {@link
+ * regfast.http.OwnershipHandler}, the interceptor of regfast-grpc, or {@link
+ * Registration#acquire(byte[], Accept...)}.
+ */
+public final class Exclusive {
+    /**
+     * The state of the application, as entries with a key and a value. Except for {@link #pack},
+     * the methods are called one at a time, while requests for other keys go on. None of them may
+     * close the registration. Their threads are interrupted only when the client is closed.
+     */
+    public interface Store {
+        /**
+         * Adds all entries of the keys to a sink. A key may have many entries. Calls may be
+         * concurrent. The sink blocks while the receiver is behind, so hold no lock meanwhile that
+         * requests or the other methods need. After an exception the message is repeated.
+         */
+        void pack(Keys keys, Sink sink) throws IOException;
+
+        /**
+         * Stores an entry, and may keep both arrays. The old entries of its key have been dropped,
+         * and the new ones arrive in the order in which they were packed. After an exception the
+         * message is repeated.
+         */
+        void install(byte[] key, byte[] value) throws IOException;
+
+        /**
+         * Deletes the entries of the keys, for which no request is running. After an exception it
+         * is called again, and the keys are not served meanwhile.
+         */
+        void drop(Keys keys);
+
+        /**
+         * Learns that keys start without entries, before their first request. It may load entries
+         * from elsewhere. After an exception, the keys are dropped and reset again.
+         */
+        default void reset(Keys keys, Reason reason) {}
+    }
+
+    /** Takes the entries of one message, from one thread at a time. It keeps no array. */
+    @FunctionalInterface
+    public interface Sink {
+        /**
+         * Adds an entry.
+         *
+         * @param key up to 65264 bytes
+         * @param value up to 16 MiB
+         * @throws IOException if the entry is too large, or the message has failed or is obsolete
+         */
+        void add(byte[] key, byte[] value) throws IOException;
+
+        /** Is like {@link #add(byte[], byte[])}. */
+        default void add(String key, byte[] value) throws IOException {
+            add(key.getBytes(UTF_8), value);
+        }
+    }
+
+    /** Why keys start without entries. */
+    public enum Reason {
+        /** This member has founded the group. */
+        NEW_GROUP,
+        /** The member that held them has failed. */
+        CRASH,
+        /** No member has sent them within the handover timeout. */
+        TIMEOUT,
+        /** Two members have held them, as after a partition. */
+        CONFLICT,
+        /** Their previous owner had no exclusive handover. */
+        NOT_EXCLUSIVE,
+        /** The placement has changed between v2 and crc32. */
+        PLACEMENT
+    }
+
+    /** A transport for the messages. All members of a group use the same one. */
+    @FunctionalInterface
+    public interface Sender {
+        /**
+         * Passes a message to {@link Registration#receive} of the member at an address, and returns
+         * its reply. It must end when its thread is interrupted.
+         */
+        String send(String group, String address, Message message)
+                throws IOException, InterruptedException;
+    }
+
+    /** The bytes of one message. */
+    @FunctionalInterface
+    public interface Message {
+        /** Packs and writes the message. Call it once, on the thread of {@link Sender#send}. */
+        void writeTo(OutputStream out) throws IOException;
+    }
+
+    private static final int MIN_SECRET_SIZE = 16;
+
+    private final Store store;
+    private final List<String> secrets;
+    private final boolean firstCopy;
+    private final Sender sender;
+
+    private Exclusive(Builder builder) {
+        store = builder.store;
+        secrets =
+                builder.secondSecret.isEmpty()
+                        ? List.of(builder.secret)
+                        : List.of(builder.secret, builder.secondSecret);
+        firstCopy = builder.firstCopy;
+        sender =
+                builder.sender != null
+                        ? builder.sender
+                        : new HttpSender(builder.tls, builder.contextPath);
+    }
+
+    /** Starts a configuration for the state of an application. */
+    public static Builder builder(Store store) {
+        return new Builder(store);
+    }
+
+    /** Returns the state of the application. */
+    public Store store() {
+        return store;
+    }
+
+    /** Returns the secret, which may be empty, and then the second secret if there is one. */
+    public List<String> secrets() {
+        return secrets;
+    }
+
+    /** Returns whether entries are copied before this member changes the ring. */
+    public boolean firstCopy() {
+        return firstCopy;
+    }
+
+    /** Returns the transport, which is HTTP unless another one was set. */
+    public Sender sender() {
+        return sender;
+    }
+
+    /** Builds an {@link Exclusive}. Each method throws IllegalArgumentException for a bad value. */
+    public static final class Builder {
+        private final Store store;
+        private String secret = "";
+        private String secondSecret = "";
+        private boolean firstCopy;
+        private SSLContext tls;
+        private String contextPath = "";
+        private Sender sender;
+
+        private Builder(Store store) {
+            this.store = Objects.requireNonNull(store, "store");
+        }
+
+        /**
+         * Sets the secret, of at least 16 bytes, which proves that a message comes from a member of
+         * the group. It may be empty only if the client has neither a token nor TLS.
+         */
+        public Builder secret(String secret) {
+            this.secret = checkSecret("secret", secret);
+            return this;
+        }
+
+        /** Accepts another secret too, so that rolling restarts can change the secret. */
+        public Builder secondSecret(String secret) {
+            this.secondSecret = checkSecret("secondSecret", secret);
+            return this;
+        }
+
+        /**
+         * Shortens the pause of keys with large entries. Before this member joins, leaves or
+         * changes its weight, the entries are copied while they are being served. The transfer then
+         * has only the keys that have had requests since. Entries must change only during admitted
+         * requests.
+         */
+        public Builder firstCopy(boolean firstCopy) {
+            this.firstCopy = firstCopy;
+            return this;
+        }
+
+        /**
+         * Sends the messages by HTTPS. The receiver's certificate must have the name of the group,
+         * or the host of the receiver's address.
+         */
+        public Builder tls(SSLContext tls) {
+            this.tls = Objects.requireNonNull(tls, "tls");
+            return this;
+        }
+
+        /**
+         * Puts a prefix such as {@code /app} before the path {@code /.regfast/handover}, for
+         * members that are served below that path. The libraries for other languages send no
+         * prefix.
+         */
+        public Builder contextPath(String path) {
+            if (!path.isEmpty() && (!path.matches("/[!-~]*[!-.0-~]") || path.contains("?"))) {
+                throw new IllegalArgumentException(
+                        "contextPath '" + path + "': expected an encoded path such as /app");
+            }
+            this.contextPath = path;
+            return this;
+        }
+
+        /** Replaces HTTP as the transport. regfast-grpc has a sender for gRPC. */
+        public Builder sender(Sender sender) {
+            this.sender = Objects.requireNonNull(sender, "sender");
+            return this;
+        }
+
+        /**
+         * Returns the configuration.
+         *
+         * @throws IllegalArgumentException if it has both a sender and a setting for HTTP
+         */
+        public Exclusive build() {
+            if (sender != null && (tls != null || !contextPath.isEmpty())) {
+                throw new IllegalArgumentException(
+                        "tls and contextPath have no effect with a sender; configure the sender");
+            }
+            return new Exclusive(this);
+        }
+
+        private static String checkSecret(String what, String secret) {
+            int size = secret.getBytes(UTF_8).length;
+            if (size > 0 && size < MIN_SECRET_SIZE) {
+                throw new IllegalArgumentException(
+                        what + " of " + size + " bytes: needs at least " + MIN_SECRET_SIZE);
+            }
+            return secret;
+        }
+    }
+}

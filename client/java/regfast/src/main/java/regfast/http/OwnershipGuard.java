@@ -1,0 +1,151 @@
+// SPDX-License-Identifier: MIT
+package regfast.http;
+
+import java.io.InputStream;
+import java.util.Map;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Semaphore;
+import java.util.function.UnaryOperator;
+import regfast.Accept;
+import regfast.Admission;
+import regfast.RegfastException;
+import regfast.RegfastException.Code;
+import regfast.Registration;
+import regfast.internal.Checks;
+import regfast.internal.exclusive.HttpSender;
+import regfast.internal.handover.Admissions;
+
+/**
+ * The rules of an HTTP server that serves only its own keys, for use in any framework's filter.
+ * {@link OwnershipHandler} is such a filter.
+ *
+ * <p>A filter first checks {@link #isTransfer}, before authentication and limits on the size. It
+ * passes on a request that any member may serve, such as a health check. For any other request it
+ * calls {@link #admit}, and closes the admission when the request has ended.
+ *
+ * <p>Let the server keep idle connections longer than its clients do. Otherwise a client may send a
+ * POST on a connection that is being closed, and cannot know whether it was executed.
+ */
+public final class OwnershipGuard {
+    /** Tells a refusal from a 421 of the application, whose handler may have had effects. */
+    static final String MISDIRECTED_HEADER = "Regfast-Misdirected";
+
+    private static final String TEXT = "text/plain; charset=utf-8";
+
+    /**
+     * A response to write as it is.
+     *
+     * @param status the HTTP status
+     * @param headers by name
+     * @param body in ASCII
+     */
+    public record Reply(int status, Map<String, String> headers, String body) {}
+
+    private final Registration member;
+    private final Semaphore waiting;
+    private final Accept[] accept;
+
+    /**
+     * Creates a guard, and starts the member's watch. A token needs the grant {@code read}.
+     *
+     * @param maxWaiting how many threads may wait in {@link #admit} for keys that are on their way.
+     *     Further requests for such keys are refused, and their clients repeat them. Give half of
+     *     the server's threads, so that the transfer for which they wait finds a thread.
+     * @param accept lets the member serve keys that it does not own
+     */
+    public OwnershipGuard(Registration member, int maxWaiting, Accept... accept) {
+        this.member = member;
+        this.waiting = new Semaphore(Checks.range("maxWaiting", maxWaiting, 0, Integer.MAX_VALUE));
+        this.accept = accept.clone();
+        member.watch();
+    }
+
+    /** Returns the member whose keys it guards. */
+    public Registration member() {
+        return member;
+    }
+
+    /**
+     * Returns whether a request is a message of the exclusive handover, for {@link #receive}.
+     *
+     * @param path without the {@linkplain regfast.Exclusive.Builder#contextPath context path}
+     */
+    public boolean isTransfer(String method, String path) {
+        return member.isExclusive() && method.equals("POST") && path.equals(HttpSender.PATH);
+    }
+
+    /** Takes the body of a transfer, as {@link Registration#receive} does. It blocks. */
+    public Reply receive(InputStream body) {
+        String word = member.receive(body);
+        int status = regfast.internal.exclusive.Reply.of(word).httpStatus();
+        return new Reply(status, Map.of("Content-Type", TEXT), word);
+    }
+
+    /**
+     * Admits a request as {@link Registration#acquire(byte[], Accept...)} does, and adds the cost 1
+     * to the member's load. With the exclusive handover, a request is a stream if it accepts {@code
+     * text/event-stream}, or asks for an upgrade to a protocol other than HTTP/2 and TLS.
+     *
+     * @param header returns the value of a request's header, or null
+     * @throws RegfastException for {@link #refusal}
+     */
+    public Admission admit(byte[] key, UnaryOperator<String> header) {
+        CompletableFuture<Admission> admission = admitAsync(key, header);
+        if (admission.isDone() || !member.isExclusive()) {
+            return Admissions.await(admission);
+        }
+        if (!waiting.tryAcquire()) {
+            if (admission.cancel(false)) {
+                throw new RegfastException(Code.MISDIRECTED, "too many requests wait for keys");
+            }
+            return Admissions.await(admission);
+        }
+        try {
+            return Admissions.await(admission);
+        } finally {
+            waiting.release();
+        }
+    }
+
+    /** Is like {@link #admit}, but never blocks. Canceling the future closes a late admission. */
+    public CompletableFuture<Admission> admitAsync(byte[] key, UnaryOperator<String> header) {
+        boolean isStream = member.isExclusive() && isStream(header);
+        CompletableFuture<Admission> admission = member.acquireAsync(key, isStream, accept);
+        var unused = admission.thenRun(() -> member.served(key, 1));
+        return admission;
+    }
+
+    static boolean isStream(UnaryOperator<String> header) {
+        String accepted = header.apply("Accept");
+        // Common clients offer HTTP/2 or TLS with every ordinary request.
+        String upgrade = header.apply("Upgrade");
+        return (upgrade != null && !upgrade.startsWith("h2c") && !upgrade.startsWith("TLS/"))
+                || (accepted != null && accepted.contains("text/event-stream"));
+    }
+
+    /**
+     * Returns the response to a request that was not admitted. It has the status 421 and the header
+     * {@code Regfast-Misdirected: 1} if the client should repeat it at the owner, and 503 if this
+     * member cannot find the owner. It names no address, since a proxy may pass it to a visitor.
+     */
+    public static Reply refusal(RegfastException error) {
+        return switch (error.code()) {
+            case MISDIRECTED, NOT_FOUND, CLOSED, DELETED ->
+                    new Reply(
+                            421,
+                            Map.of(
+                                    MISDIRECTED_HEADER,
+                                    "1",
+                                    "Cache-Control",
+                                    "no-store",
+                                    "Content-Type",
+                                    TEXT),
+                            "regfast: this member does not own the key; retry at its owner\n");
+            default ->
+                    new Reply(
+                            503,
+                            Map.of("Content-Type", TEXT),
+                            "regfast: this member cannot find the owner of the key; see its log\n");
+        };
+    }
+}

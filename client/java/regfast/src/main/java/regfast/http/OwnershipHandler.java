@@ -1,0 +1,118 @@
+// SPDX-License-Identifier: MIT
+package regfast.http;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import com.sun.net.httpserver.HttpExchange;
+import com.sun.net.httpserver.HttpHandler;
+import java.io.IOException;
+import java.io.InputStream;
+import java.io.InterruptedIOException;
+import java.util.function.Function;
+import java.util.function.UnaryOperator;
+import regfast.Admission;
+import regfast.RegfastException;
+import regfast.internal.Interrupter;
+
+/**
+ * Passes a request of the JDK's HTTP server to a handler only if this member should serve its key,
+ * and receives the transfers of the exclusive handover. A {@link RoutingClient} repeats a refused
+ * request at the owner. On the module path, require {@code jdk.httpserver}.
+ *
+ * <pre>{@code
+ * server.setExecutor(Executors.newFixedThreadPool(64));
+ * var guard = new OwnershipGuard(member, 32);
+ * server.createContext("/", new OwnershipHandler(guard, e -> e.getRequestURI().getPath(), carts));
+ * }</pre>
+ *
+ * <p>The key stays at this member until the handler returns, so the handler must not leave the
+ * request to another thread. If the exclusive handover has to move the key meanwhile, the handler's
+ * thread is interrupted, which also ends its reads and writes: at once for a stream, and otherwise
+ * after four tenths of the handover timeout.
+ */
+@SuppressWarnings("exports") // the module jdk.httpserver is optional
+public final class OwnershipHandler implements HttpHandler {
+    private static final long MAX_DISCARDED_BYTES = 16 << 20;
+
+    private final OwnershipGuard guard;
+    private final Function<HttpExchange, String> keyOf;
+    private final HttpHandler next;
+
+    /**
+     * Wraps a handler.
+     *
+     * @param keyOf returns the key of a request, or null if any member may serve it
+     */
+    public OwnershipHandler(
+            OwnershipGuard guard, Function<HttpExchange, String> keyOf, HttpHandler next) {
+        this.guard = guard;
+        this.keyOf = keyOf;
+        this.next = next;
+    }
+
+    @Override
+    public void handle(HttpExchange exchange) throws IOException {
+        if (guard.isTransfer(exchange.getRequestMethod(), pathWithinContext(exchange))) {
+            reply(exchange, guard.receive(exchange.getRequestBody()));
+            return;
+        }
+        String key = keyOf.apply(exchange);
+        if (key == null) {
+            next.handle(exchange);
+            return;
+        }
+        UnaryOperator<String> header = exchange.getRequestHeaders()::getFirst;
+        Admission admission;
+        try {
+            admission = guard.admit(key.getBytes(UTF_8), header);
+        } catch (RegfastException refused) {
+            discardBody(exchange.getRequestBody());
+            reply(exchange, OwnershipGuard.refusal(refused));
+            return;
+        }
+        Interrupter interrupter = new Interrupter();
+        try (admission) {
+            interrupter.enter();
+            if (OwnershipGuard.isStream(header)) {
+                admission.onKeyMoved(interrupter::cancel);
+            }
+            admission.onOverdue(interrupter::cancel);
+            next.handle(exchange);
+        } finally {
+            interrupter.exit();
+        }
+        if (interrupter.isCanceled()) {
+            // This makes the server close the connection, unless the response is complete.
+            throw new InterruptedIOException("the key has moved to another member");
+        }
+    }
+
+    private static String pathWithinContext(HttpExchange exchange) {
+        String path = exchange.getRequestURI().getPath();
+        String context = exchange.getHttpContext().getPath();
+        return path.substring(context.length() - (context.endsWith("/") ? 1 : 0));
+    }
+
+    /** The server would close the connection, and a client that still writes misses the refusal. */
+    private static void discardBody(InputStream body) throws IOException {
+        byte[] buffer = new byte[8192];
+        long discarded = 0;
+        for (int size = 0; size >= 0 && discarded < MAX_DISCARDED_BYTES; size = body.read(buffer)) {
+            discarded += size;
+        }
+    }
+
+    private static void reply(HttpExchange exchange, OwnershipGuard.Reply reply)
+            throws IOException {
+        try (exchange) {
+            reply.headers().forEach(exchange.getResponseHeaders()::set);
+            if (exchange.getRequestMethod().equals("HEAD")) {
+                exchange.sendResponseHeaders(reply.status(), -1);
+                return;
+            }
+            byte[] body = reply.body().getBytes(UTF_8);
+            exchange.sendResponseHeaders(reply.status(), body.length);
+            exchange.getResponseBody().write(body);
+        }
+    }
+}

@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: MIT
+package regfast.internal.exclusive;
+
+import java.util.ArrayList;
+import java.util.List;
+import regfast.internal.ring.Placement;
+
+/** A ring as a table that gives every position an owner. It never changes. */
+final class Arcs {
+    /** The keys that one member owns. */
+    record Part(Peer owner, Ranges keys) {}
+
+    /** Stands for an empty ring, for another placement, and for the lack of a next ring. */
+    static final Arcs EMPTY = new Arcs(Placement.V2, List.of(), new long[0], new int[0]);
+
+    private final Placement placement;
+    private final List<Peer> members;
+    private final long[] lasts;
+    private final int[] owners;
+
+    /**
+     * Takes the last position of each arc, ascending up to the greatest position, and its owner as
+     * an index in the members.
+     */
+    Arcs(Placement placement, List<Peer> members, long[] lasts, int[] owners) {
+        this.placement = placement;
+        this.members = members;
+        this.lasts = lasts;
+        this.owners = owners;
+    }
+
+    Placement placement() {
+        return placement;
+    }
+
+    boolean isEmpty() {
+        return lasts.length == 0;
+    }
+
+    Ranges keysOf(Name name) {
+        int index = members.stream().map(Peer::name).toList().indexOf(name);
+        Ranges.Builder keys = new Ranges.Builder();
+        for (int arc = 0; index >= 0 && arc < lasts.length; arc++) {
+            if (owners[arc] == index) {
+                keys.add(arc == 0 ? 0 : lasts[arc - 1] + 1, lasts[arc]);
+            }
+        }
+        return keys.build();
+    }
+
+    /** Divides keys among their owners. */
+    List<Part> split(Ranges keys) {
+        if (isEmpty() || keys.isEmpty()) {
+            return List.of();
+        }
+        Ranges.Builder[] byOwner = new Ranges.Builder[members.size()];
+        for (int i = 0; i < keys.size(); i++) {
+            long first = keys.first(i);
+            long last;
+            int arc = arcOf(first);
+            do {
+                last = Ranges.isBelow(lasts[arc], keys.last(i)) ? lasts[arc] : keys.last(i);
+                int owner = owners[arc++];
+                if (byOwner[owner] == null) {
+                    byOwner[owner] = new Ranges.Builder();
+                }
+                byOwner[owner].add(first, last);
+                first = last + 1;
+            } while (last != keys.last(i));
+        }
+        List<Part> parts = new ArrayList<>();
+        for (int owner = 0; owner < byOwner.length; owner++) {
+            if (byOwner[owner] != null) {
+                parts.add(new Part(members.get(owner), byOwner[owner].build()));
+            }
+        }
+        return parts;
+    }
+
+    private int arcOf(long position) {
+        int low = 0;
+        int high = lasts.length - 1;
+        while (low < high) {
+            int middle = (low + high) >>> 1;
+            if (Ranges.isBelow(lasts[middle], position)) {
+                low = middle + 1;
+            } else {
+                high = middle;
+            }
+        }
+        return low;
+    }
+}

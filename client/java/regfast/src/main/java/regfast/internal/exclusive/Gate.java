@@ -1,0 +1,122 @@
+// SPDX-License-Identifier: MIT
+package regfast.internal.exclusive;
+
+import java.util.BitSet;
+import java.util.HashSet;
+import java.util.Set;
+import java.util.concurrent.Executor;
+import regfast.Admission;
+import regfast.internal.handover.AbstractAdmission;
+import regfast.internal.ring.Placement;
+
+/**
+ * Admits the requests for held keys, and knows those in progress. It has its own lock, so that a
+ * long step of the machine delays no request.
+ */
+final class Gate {
+    private final long limit;
+    private final Executor callbacks;
+    private final Runnable wake;
+    private final Set<Request> requests = new HashSet<>();
+
+    /** The requests whose keys have stopped. */
+    private final Set<Request> stopped = new HashSet<>();
+
+    private volatile KeySet held = new KeySet(Placement.V2, Ranges.NONE);
+    private BitSet noted; // null without a first copy
+
+    /** Calls wake when the request of a stopped key has finished. */
+    Gate(long limit, Executor callbacks, Runnable wake) {
+        this.limit = limit;
+        this.callbacks = callbacks;
+        this.wake = wake;
+    }
+
+    boolean holds(byte[] key) {
+        return held.includes(key);
+    }
+
+    /** Returns null if the key is not held. */
+    synchronized Admission enter(byte[] key, boolean isStream) {
+        long position = held.placement().position(key);
+        if (!held.contains(position)) {
+            return null;
+        }
+        Request request = new Request(position, isStream);
+        requests.add(request);
+        return request;
+    }
+
+    synchronized void hold(KeySet keys, long now) {
+        held = keys;
+        for (Request request : requests) {
+            if (!keys.contains(request.position) && stopped.add(request)) {
+                request.stoppedAt = now;
+            }
+        }
+    }
+
+    /** Cancels the requests whose time is over. Returns when that is due again. */
+    synchronized long cancelStopped(long now) {
+        Timers timers = new Timers(limit);
+        timers.now = now;
+        timers.wake = Long.MAX_VALUE;
+        long tenth = limit / 10;
+        for (Request request : stopped) {
+            if (timers.isDue(request.stoppedAt + (request.isStream ? 0 : tenth))) {
+                request.keyMoved();
+            }
+            // A reply may acknowledge a write, so it gets almost all the time that there is.
+            if (timers.isDue(request.stoppedAt + (request.isStream ? tenth : 4 * tenth))) {
+                request.overdue();
+            }
+        }
+        return timers.wake;
+    }
+
+    synchronized Ranges busy(Ranges keys) {
+        Ranges.Builder busy = new Ranges.Builder();
+        stopped.stream()
+                .map(request -> request.position)
+                .filter(keys::contains)
+                .sorted(Long::compareUnsigned)
+                .forEachOrdered(position -> busy.add(position, position));
+        return busy.build();
+    }
+
+    synchronized void note(boolean isOn) {
+        noted = isOn ? new BitSet() : null;
+    }
+
+    synchronized BitSet noted() {
+        return (BitSet) noted.clone();
+    }
+
+    /** Returns whether the key had stopped. */
+    private synchronized boolean remove(Request request) {
+        if (noted != null) {
+            noted.set(KeySet.bitOf(request.position));
+        }
+        requests.remove(request);
+        return !stopped.isEmpty() && stopped.remove(request);
+    }
+
+    private final class Request extends AbstractAdmission {
+        final long position;
+        final boolean isStream;
+        long stoppedAt;
+
+        Request(long position, boolean isStream) {
+            super(callbacks);
+            this.position = position;
+            this.isStream = isStream;
+        }
+
+        @Override
+        protected void release() {
+            if (remove(this)) {
+                wake.run();
+            }
+        }
+    }
+}

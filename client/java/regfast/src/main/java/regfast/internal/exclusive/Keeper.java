@@ -1,0 +1,367 @@
+// SPDX-License-Identifier: MIT
+package regfast.internal.exclusive;
+
+import static java.lang.System.Logger.Level.ERROR;
+import static java.lang.System.Logger.Level.INFO;
+import static java.lang.System.Logger.Level.WARNING;
+
+import java.io.IOException;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.BitSet;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Locale;
+import java.util.Map;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Semaphore;
+import java.util.concurrent.TimeUnit;
+import java.util.function.Consumer;
+import java.util.function.Function;
+import java.util.function.Predicate;
+import regfast.Admission;
+import regfast.Exclusive;
+import regfast.Exclusive.Reason;
+import regfast.HandoverStats;
+import regfast.RegfastException;
+import regfast.RegfastException.Code;
+import regfast.Service;
+import regfast.internal.Deadline;
+import regfast.internal.Errors;
+import regfast.internal.Threads;
+import regfast.internal.handover.MemberLog;
+
+/**
+ * Connects a {@link Machine} to the clock, the requests, the network and the application's store.
+ * Its monitor guards the machine. No method of the store is called with that monitor held.
+ */
+final class Keeper implements Host {
+    /** Offers fail while two watches disagree. So many failures have lasted for over a second. */
+    private static final int FAILURES_UNTIL_LOG = 10;
+
+    private static final Duration PAUSE_AFTER_DROP = Duration.ofSeconds(1);
+
+    /** A request for a key that is on its way here. */
+    private static final class Waiter {
+        final CompletableFuture<Admission> result = new CompletableFuture<>();
+        byte[] key;
+        boolean isStream;
+        long deadline;
+    }
+
+    /** Is held while the store installs, drops or resets. Take it before the monitor. */
+    private final Object storeLock = new Object();
+
+    private final long startedAt = System.nanoTime();
+    private final Semaphore steps = new Semaphore(0);
+    private final Map<Outgoing, Delivery> deliveries = new HashMap<>();
+    private final List<Waiter> waiters = new ArrayList<>();
+    private final Exclusive options;
+    private final Threads threads;
+    private final MemberLog log;
+    private final Duration limit;
+    private final Gate gate;
+    private final Machine machine;
+
+    private int tasks;
+    private boolean isClosed;
+    private long sent;
+    private long received;
+    private long failed;
+    private long resets;
+
+    Keeper(Service service, long instance, Threads threads) {
+        this.options = service.exclusive().orElseThrow();
+        this.threads = threads;
+        log = new MemberLog(service);
+        limit = service.handoverTimeout();
+        gate = new Gate(limit.toNanos(), threads.callbacks(), this::wake);
+        machine =
+                new Machine(
+                        this, service.group(), new Name(service.id(), instance), limit.toNanos());
+    }
+
+    private long now() {
+        return System.nanoTime() - startedAt;
+    }
+
+    /** Makes the next step due. */
+    void wake() {
+        steps.release();
+    }
+
+    void awaitStep(long nanos) throws InterruptedException {
+        if (steps.tryAcquire(nanos, TimeUnit.NANOSECONDS)) {
+            steps.drainPermits();
+        }
+    }
+
+    /**
+     * Takes a step, after showing a view unless it is null. Returns the nanoseconds to the next.
+     */
+    synchronized long step(View view) {
+        long now = now();
+        if (view != null) {
+            machine.observe(now, view);
+        }
+        long due = machine.step(now);
+        waiters.removeIf(this::decide);
+        notifyAll();
+        return Math.min(due, gate.cancelStopped(now())) - now();
+    }
+
+    synchronized <T> T apply(Function<Machine, T> action) {
+        return action.apply(machine);
+    }
+
+    synchronized void run(Consumer<Machine> action) {
+        action.accept(machine);
+    }
+
+    /** Returns false if the deadline has passed, or the member was closed first. */
+    synchronized boolean await(Predicate<Machine> condition, Deadline deadline)
+            throws InterruptedException {
+        while (!condition.test(machine)) {
+            if (isClosed || deadline.hasPassed()) {
+                return false;
+            }
+            TimeUnit.NANOSECONDS.timedWait(this, deadline.remainingNanos());
+        }
+        return true;
+    }
+
+    synchronized HandoverStats stats(long refused) {
+        return new HandoverStats(sent, received, failed, resets, refused);
+    }
+
+    boolean holds(byte[] key) {
+        return gate.holds(key);
+    }
+
+    /** Admits a request once its key is held, or fails with MISDIRECTED. */
+    CompletableFuture<Admission> acquire(byte[] key, boolean isStream) {
+        Admission admission = gate.enter(key, isStream);
+        if (admission != null) {
+            return CompletableFuture.completedFuture(admission);
+        }
+        Waiter waiter = new Waiter();
+        waiter.key = key;
+        waiter.isStream = isStream;
+        waiter.deadline = now() + 2 * limit.toNanos();
+        synchronized (this) {
+            if (!decide(waiter)) {
+                waiters.add(waiter);
+            }
+        }
+        return waiter.result;
+    }
+
+    /**
+     * Returns whether a wait is over. Its future completes here, so no user code may depend on it.
+     */
+    private boolean decide(Waiter waiter) {
+        if (waiter.result.isDone()) {
+            return true;
+        }
+        Admission admission = gate.enter(waiter.key, waiter.isStream);
+        if (admission != null) {
+            if (!waiter.result.complete(admission)) {
+                admission.close();
+            }
+        } else if (now() >= waiter.deadline
+                || !machine.awaits(machine.placement().position(waiter.key))) {
+            waiter.result.completeExceptionally(
+                    new RegfastException(
+                            Code.MISDIRECTED,
+                            "this member does not hold the key; retry at its owner"));
+        }
+        return waiter.result.isDone();
+    }
+
+    synchronized Arrival begin(Ticket ticket) {
+        wake();
+        return machine.begin(now(), ticket);
+    }
+
+    void install(Arrival arrival, byte[] key, byte[] value) throws IOException {
+        long position = arrival.ticket.keys().placement().position(key);
+        synchronized (storeLock) {
+            if (apply(unused -> arrival.wants(position))) {
+                options.store().install(key, value);
+            }
+        }
+    }
+
+    synchronized Reply end(Arrival arrival, boolean isComplete) {
+        wake();
+        Reply reply = machine.end(now(), arrival, isComplete);
+        Ticket ticket = arrival.ticket;
+        if (reply == Reply.OK && !arrival.isCopy() && !ticket.ranges().isEmpty()) {
+            received++;
+            log.log(
+                    INFO,
+                    "has received " + share(ticket.ranges()) + " from " + ticket.sender().id());
+        }
+        return reply;
+    }
+
+    /** Ends the machine, and waits for the store's methods. Returns whether no keys counted. */
+    boolean close() {
+        boolean isComplete = leave();
+        synchronized (storeLock) {
+            return isComplete; // an entry may have been in the middle of its installation
+        }
+    }
+
+    private synchronized boolean leave() {
+        boolean isComplete = machine.canLeave();
+        if (!isComplete) {
+            failed++;
+            log.log(WARNING, "leaves before its handover has ended, so its keys will be reset");
+        }
+        machine.leave();
+        isClosed = true;
+        step(null);
+        Deadline deadline = Deadline.after(limit);
+        try {
+            while (tasks > 0 && !deadline.hasPassed()) {
+                TimeUnit.NANOSECONDS.timedWait(this, deadline.remainingNanos());
+            }
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+        }
+        return isComplete;
+    }
+
+    private void start(Runnable task) {
+        threads.callbacks()
+                .execute(
+                        () -> {
+                            try {
+                                task.run();
+                            } finally {
+                                endTask();
+                            }
+                        });
+        tasks++;
+    }
+
+    private synchronized void endTask() {
+        tasks--;
+        notifyAll();
+        wake();
+    }
+
+    @Override
+    public void hold(KeySet keys) {
+        gate.hold(keys, now());
+    }
+
+    @Override
+    public Ranges busy(Ranges keys) {
+        return gate.busy(keys);
+    }
+
+    @Override
+    public void note(boolean isOn) {
+        gate.note(isOn);
+    }
+
+    @Override
+    public BitSet noted() {
+        return gate.noted();
+    }
+
+    @Override
+    public void send(Outgoing message) {
+        Delivery delivery = new Delivery(message, options);
+        deliveries.put(message, delivery);
+        start(() -> deliver(message, delivery));
+    }
+
+    private void deliver(Outgoing message, Delivery delivery) {
+        Reply reply = Reply.RETRY;
+        Throwable error = null;
+        try {
+            reply = Reply.of(delivery.send());
+        } catch (Exception | Error e) {
+            error = e;
+        }
+        synchronized (this) {
+            deliveries.remove(message);
+            machine.replied(now(), message, reply);
+        }
+        boolean isFinal = reply == Reply.DENIED || reply == Reply.INVALID;
+        if (reply != Reply.OK
+                && (message.failures == FAILURES_UNTIL_LOG || (message.failures == 0 && isFinal))) {
+            log.log(
+                    WARNING,
+                    ("%s at %s does not take its keys; check that it is reachable, and has the same"
+                                    + " secret and transport: reply=%s")
+                            .formatted(
+                                    message.ticket.receiver().id(),
+                                    message.address,
+                                    error == null ? reply.word() : "none"),
+                    error);
+        }
+    }
+
+    @Override
+    public void abort(Outgoing message) {
+        deliveries.get(message).abort();
+    }
+
+    @Override
+    public void clear(Cleanup cleanup) {
+        if (cleanup.reason != null) {
+            boolean isLoss = cleanup.reason != Reason.NEW_GROUP;
+            resets += isLoss ? 1 : 0;
+            String reason = cleanup.reason.name().toLowerCase(Locale.ROOT);
+            log.log(
+                    isLoss ? WARNING : INFO,
+                    share(cleanup.ranges()) + " start without their state: " + reason);
+        }
+        start(() -> Errors.repeat(() -> !tryToClear(cleanup)));
+    }
+
+    /** Returns false if it should be tried again. To go on without it could revive old entries. */
+    private boolean tryToClear(Cleanup cleanup) throws InterruptedException {
+        try {
+            synchronized (storeLock) {
+                options.store().drop(cleanup.keys);
+                if (cleanup.reason != null) {
+                    options.store().reset(cleanup.keys, cleanup.reason);
+                }
+            }
+        } catch (Exception | Error e) {
+            log.log(
+                    ERROR,
+                    "the store cannot drop or reset keys, which are not served meanwhile",
+                    e);
+            return await(unused -> isClosed, Deadline.after(PAUSE_AFTER_DROP));
+        }
+        synchronized (this) {
+            machine.cleared(cleanup);
+        }
+        return true;
+    }
+
+    @Override
+    public void gave(Peer receiver, Ranges keys, String problem) {
+        if (keys.isEmpty()) {
+            return;
+        }
+        String what = share(keys) + " to " + receiver.name().id() + " at " + receiver.address();
+        if (problem == null) {
+            sent++;
+            log.log(INFO, "has handed over " + what);
+        } else {
+            failed++;
+            log.log(WARNING, "cannot hand over " + what + ", so they may be reset: " + problem);
+        }
+    }
+
+    private static String share(Ranges keys) {
+        return String.format(Locale.ROOT, "%.2f%% of the keys", 100 * keys.share());
+    }
+}

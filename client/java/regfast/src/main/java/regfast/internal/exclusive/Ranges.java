@@ -1,0 +1,175 @@
+// SPDX-License-Identifier: MIT
+package regfast.internal.exclusive;
+
+import java.util.Arrays;
+import java.util.Collection;
+import java.util.function.Function;
+
+/** An immutable set of key positions, which are unsigned, as ascending ranges with gaps between. */
+final class Ranges {
+    static final Ranges NONE = new Ranges(new long[0]);
+    static final Ranges ALL = of(0, -1);
+
+    /** The first and the last position of each range, both included. */
+    private final long[] bounds;
+
+    private Ranges(long[] bounds) {
+        this.bounds = bounds;
+    }
+
+    static Ranges of(long first, long last) {
+        return new Ranges(new long[] {first, last});
+    }
+
+    static <T> Ranges unionOf(Collection<T> items, Function<T, Ranges> keysOf) {
+        Ranges union = NONE;
+        for (T item : items) {
+            union = union.plus(keysOf.apply(item));
+        }
+        return union;
+    }
+
+    static boolean isBelow(long position, long other) {
+        return Long.compareUnsigned(position, other) < 0;
+    }
+
+    /** Returns the number of ranges. */
+    int size() {
+        return bounds.length / 2;
+    }
+
+    long first(int index) {
+        return bounds[2 * index];
+    }
+
+    long last(int index) {
+        return bounds[2 * index + 1];
+    }
+
+    boolean isEmpty() {
+        return bounds.length == 0;
+    }
+
+    boolean contains(long position) {
+        int low = 0;
+        int high = size();
+        while (low < high) {
+            int middle = (low + high) >>> 1;
+            if (isBelow(last(middle), position)) {
+                low = middle + 1;
+            } else {
+                high = middle;
+            }
+        }
+        return low < size() && !isBelow(position, first(low));
+    }
+
+    /** Returns the fraction of all positions, from 0 to 1. */
+    double share() {
+        double positions = 0;
+        for (int i = 0; i < size(); i++) {
+            long width = last(i) - first(i);
+            positions += (width >>> 1) * 2.0 + (width & 1) + 1;
+        }
+        return Math.min(positions / 0x1p64, 1);
+    }
+
+    Ranges plus(Ranges other) {
+        if (isEmpty() || other.isEmpty()) {
+            return isEmpty() ? other : this;
+        }
+        Builder union = new Builder();
+        int i = 0;
+        int j = 0;
+        while (i < size() || j < other.size()) {
+            if (j == other.size() || (i < size() && isBelow(first(i), other.first(j)))) {
+                union.add(first(i), last(i));
+                i++;
+            } else {
+                union.add(other.first(j), other.last(j));
+                j++;
+            }
+        }
+        return union.build();
+    }
+
+    Ranges intersect(Ranges other) {
+        Builder common = new Builder();
+        int i = 0;
+        int j = 0;
+        while (i < size() && j < other.size()) {
+            long first = isBelow(first(i), other.first(j)) ? other.first(j) : first(i);
+            long last = isBelow(last(i), other.last(j)) ? last(i++) : other.last(j++);
+            if (!isBelow(last, first)) {
+                common.add(first, last);
+            }
+        }
+        return common.build();
+    }
+
+    Ranges minus(Ranges other) {
+        if (isEmpty() || other.isEmpty()) {
+            return this;
+        }
+        Builder gaps = new Builder();
+        long next = 0;
+        for (int i = 0; i < other.size(); i++) {
+            if (isBelow(next, other.first(i))) {
+                gaps.add(next, other.first(i) - 1);
+            }
+            next = other.last(i) + 1;
+        }
+        if (next != 0) {
+            gaps.add(next, -1);
+        }
+        return intersect(gaps.build());
+    }
+
+    boolean overlaps(Ranges other) {
+        return !intersect(other).isEmpty();
+    }
+
+    boolean covers(Ranges other) {
+        return other.minus(this).isEmpty();
+    }
+
+    @Override
+    public boolean equals(Object other) {
+        return other instanceof Ranges ranges && Arrays.equals(bounds, ranges.bounds);
+    }
+
+    @Override
+    public int hashCode() {
+        return Arrays.hashCode(bounds);
+    }
+
+    @Override
+    public String toString() {
+        return Arrays.stream(bounds).mapToObj(Long::toHexString).toList().toString();
+    }
+
+    /** Collects ranges in the order of their first positions. */
+    static final class Builder {
+        private long[] bounds = new long[2];
+        private int length;
+
+        /** Returns false if the range overlaps or touches the previous one, and joins the two. */
+        boolean add(long first, long last) {
+            long end = length == 0 ? 0 : bounds[length - 1];
+            if (length > 0 && (!isBelow(end, first) || end + 1 == first)) {
+                bounds[length - 1] = isBelow(end, last) ? last : end;
+                return false;
+            }
+            if (length == bounds.length) {
+                bounds = Arrays.copyOf(bounds, 2 * length);
+            }
+            bounds[length++] = first;
+            bounds[length++] = last;
+            return true;
+        }
+
+        Ranges build() {
+            return length == 0 ? NONE : new Ranges(Arrays.copyOf(bounds, length));
+        }
+    }
+}

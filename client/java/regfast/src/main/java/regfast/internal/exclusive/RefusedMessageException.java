@@ -1,0 +1,25 @@
+// SPDX-License-Identifier: MIT
+package regfast.internal.exclusive;
+
+import java.io.IOException;
+
+/** A message that no repetition can mend. */
+final class RefusedMessageException extends IOException {
+    private static final long serialVersionUID = 1;
+
+    private final Reply reply;
+
+    RefusedMessageException(Reply reply, String problem) {
+        super(problem);
+        this.reply = reply;
+    }
+
+    static RefusedMessageException malformed() {
+        return new RefusedMessageException(
+                Reply.INVALID, "the message is malformed, or has another version");
+    }
+
+    Reply reply() {
+        return reply;
+    }
+}

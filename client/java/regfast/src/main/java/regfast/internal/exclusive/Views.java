@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: MIT
+package regfast.internal.exclusive;
+
+import static java.lang.System.Logger.Level.WARNING;
+
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import regfast.Member;
+import regfast.RegfastException;
+import regfast.internal.handover.MemberLog;
+import regfast.internal.ring.GroupSnapshot;
+import regfast.internal.ring.Ring;
+
+/** Turns snapshots into the machine's views, and keeps the rings that have not changed. */
+final class Views {
+    private final MemberLog log;
+    private GroupSnapshot snapshot;
+    private Map<String, Peer> members;
+    private Arcs ring = Arcs.EMPTY;
+    private Ring nextSource = Ring.EMPTY;
+    private Arcs next = Arcs.EMPTY;
+
+    Views(MemberLog log) {
+        this.log = log;
+    }
+
+    View of(GroupSnapshot latest, boolean isCurrent) {
+        if (latest != snapshot) {
+            convert(latest);
+            snapshot = latest;
+        }
+        return new View(isCurrent, members, ring, next);
+    }
+
+    private void convert(GroupSnapshot latest) {
+        if (!latest.isLocal() && (snapshot == null || snapshot.isLocal())) {
+            log.log(
+                    WARNING,
+                    "the exclusive handover moves no keys, because it needs the placement v2 or"
+                            + " crc32, not "
+                            + latest.placement());
+        }
+        members = new LinkedHashMap<>();
+        latest.members().forEach(member -> members.put(member.id(), peer(member)));
+        if (snapshot == null || latest.ring() != snapshot.ring()) {
+            ring = arcs(latest.ring());
+        }
+        Ring announced = announced(latest);
+        if (!hasSameOwners(announced, nextSource)) {
+            next = arcs(announced);
+            nextSource = announced;
+        }
+    }
+
+    private static Ring announced(GroupSnapshot snapshot) {
+        try {
+            return snapshot.nextRing() == snapshot.ring() ? Ring.EMPTY : snapshot.nextRing();
+        } catch (RegfastException tooLarge) {
+            return Ring.EMPTY; // the keys then move without first copies
+        }
+    }
+
+    private static boolean hasSameOwners(Ring a, Ring b) {
+        boolean isSame = a.placement() == b.placement() && a.members().size() == b.members().size();
+        for (int i = 0; isSame && i < a.members().size(); i++) {
+            isSame = Ring.isSameOwner(a.members().get(i), b.members().get(i));
+        }
+        return isSame;
+    }
+
+    private static Arcs arcs(Ring ring) {
+        if (!ring.isComputed()) {
+            return Arcs.EMPTY;
+        }
+        List<Peer> owners = ring.members().stream().map(Views::peer).toList();
+        Ring.Table table = ring.table();
+        return new Arcs(ring.placement(), owners, table.lasts(), table.owners());
+    }
+
+    static Peer peer(Member member) {
+        Peer.State state =
+                switch (member.state()) {
+                    case LEFT -> Peer.State.LEFT;
+                    case FAILED -> Peer.State.FAILED;
+                    default -> Peer.State.RUNNING;
+                };
+        String progress = member.metadata().get(ExclusiveHandover.METADATA_KEY);
+        return new Peer(
+                new Name(member.id(), member.instance()),
+                member.address(),
+                state,
+                progress != null,
+                ExclusiveHandover.JOINING.equals(progress),
+                member.healthy());
+    }
+}
