@@ -197,7 +197,9 @@ final class RetryingCall<Q, R> extends ClientCall<Q, R> {
             route.end();
             Status status = explain(closeStatus);
             try {
-                if (status.getCode() == Status.Code.UNAVAILABLE && retry()) {
+                // A server marks a call that it has executed with a negative pushback.
+                boolean isExecuted = "-1".equals(trailers.get(AdmittedCall.PUSHBACK));
+                if (status.getCode() == Status.Code.UNAVAILABLE && !isExecuted && retry()) {
                     return;
                 }
             } catch (RuntimeException e) { // from an interceptor

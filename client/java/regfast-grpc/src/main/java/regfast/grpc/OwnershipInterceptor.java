@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: MIT
+package regfast.grpc;
+
+import io.grpc.Context;
+import io.grpc.Contexts;
+import io.grpc.Metadata;
+import io.grpc.MethodDescriptor;
+import io.grpc.ServerCall;
+import io.grpc.ServerCallHandler;
+import io.grpc.ServerInterceptor;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
+import java.util.concurrent.Semaphore;
+import regfast.Accept;
+import regfast.Admission;
+import regfast.RegfastException;
+import regfast.Registration;
+
+/**
+ * Refuses calls with UNAVAILABLE unless this member should serve their key, so that clients repeat
+ * them at the owner. Other calls add the cost 1 to the member's load. While the registries are
+ * unreachable, it goes by the last copy of the group. A token needs the grant {@code read}.
+ *
+ * <p>The key of a stream is that of its first message that has one. When the member loses that key,
+ * the stream ends with UNAVAILABLE, and its handler sees a cancellation.
+ *
+ * <p>With the {@link regfast.Exclusive} handover, the key stays at this member until the call is
+ * closed or canceled, and its listener has returned. Work on other threads must end by then. If the
+ * key has to move, the context of a unary call is canceled after a tenth of the handover timeout.
+ * Clients do not repeat an admitted call that fails, whatever its status. Add the {@link
+ * HandoverService} to the server too.
+ */
+public final class OwnershipInterceptor implements ServerInterceptor {
+    /**
+     * Finds the key of a call. The client's call option only routes the call, and is not sent. So
+     * the server checks the key that its handler will use, whichever client has made the call.
+     */
+    @FunctionalInterface
+    public interface KeyFunction {
+        /** Returns the key, or null if any member may serve the request, such as a health check. */
+        byte[] keyOf(Metadata headers, Object request);
+    }
+
+    private final Registration member;
+    private final KeyFunction keyFunction;
+    private final Accept[] accept;
+    private final Semaphore waiting;
+
+    /**
+     * Creates an interceptor, and starts the member's watch.
+     *
+     * @param accept lets the member serve keys that it does not own, in all calls
+     */
+    public OwnershipInterceptor(Registration member, KeyFunction keyFunction, Accept... accept) {
+        this(member, keyFunction, accept.clone(), Integer.MAX_VALUE);
+    }
+
+    private OwnershipInterceptor(
+            Registration member, KeyFunction keyFunction, Accept[] accept, int maxWaiting) {
+        this.member = member;
+        this.keyFunction = keyFunction;
+        this.accept = accept;
+        this.waiting = new Semaphore(maxWaiting);
+        member.watch();
+    }
+
+    /**
+     * Returns an interceptor in which only so many threads wait for keys that are on their way.
+     * Further calls for such keys are refused. If the server's executor has a bound, give half of
+     * it, so that the transfer for which they wait finds a thread. gRPC's default has no bound.
+     */
+    public OwnershipInterceptor withMaxWaiting(int maxWaiting) {
+        if (maxWaiting < 0) {
+            throw new IllegalArgumentException(
+                    "maxWaiting " + maxWaiting + ": must not be negative");
+        }
+        return new OwnershipInterceptor(member, keyFunction, accept, maxWaiting);
+    }
+
+    @Override
+    public <Q, R> ServerCall.Listener<Q> interceptCall(
+            ServerCall<Q, R> call, Metadata headers, ServerCallHandler<Q, R> next) {
+        MethodDescriptor<Q, R> method = call.getMethodDescriptor();
+        if (HandoverService.METHOD.getFullMethodName().equals(method.getFullMethodName())) {
+            return next.startCall(call, headers);
+        }
+        boolean isStream = method.getType() != MethodDescriptor.MethodType.UNARY;
+        Context.CancellableContext context = Context.current().withCancellation();
+        AdmittedCall<Q, R> admitted =
+                new AdmittedCall<>(call, context, isStream, member.isExclusive());
+        return admitted.listen(
+                Contexts.interceptCall(context, admitted, headers, next),
+                request -> admit(keyFunction.keyOf(headers, request), isStream));
+    }
+
+    /**
+     * Returns null without a key. It waits on the server's own thread, where other interceptors may
+     * have set up the call's thread-local state.
+     */
+    private Admission admit(byte[] key, boolean isStream) {
+        if (key == null) {
+            return null;
+        }
+        CompletableFuture<Admission> future = member.acquireAsync(key, isStream, accept);
+        boolean hasPermit = !future.isDone() && waiting.tryAcquire();
+        if (!hasPermit && future.cancel(false)) {
+            throw new RegfastException(
+                    RegfastException.Code.MISDIRECTED, "too many calls wait for keys");
+        }
+        try {
+            Admission admission = future.join();
+            member.served(key, 1);
+            return admission;
+        } catch (CompletionException e) {
+            throw e.getCause() instanceof RuntimeException unchecked ? unchecked : e;
+        } finally {
+            waiting.release(hasPermit ? 1 : 0);
+        }
+    }
+}

@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: MIT
+package regfast.grpc.programs;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import com.sun.net.httpserver.HttpExchange;
+import com.sun.net.httpserver.HttpServer;
+import com.sun.net.httpserver.HttpsConfigurator;
+import com.sun.net.httpserver.HttpsServer;
+import java.io.IOException;
+import java.net.InetSocketAddress;
+import java.security.GeneralSecurityException;
+import java.util.concurrent.Executors;
+import java.util.concurrent.Semaphore;
+import javax.net.ssl.SSLContext;
+import regfast.Exclusive;
+import regfast.Registration;
+import regfast.http.OwnershipGuard;
+import regfast.http.OwnershipHandler;
+import regfast.internal.HostPort;
+
+/**
+ * Answers POST /KEY. With the query "stuck" the request never ends, and with "follow" it sends
+ * events for as long as it can. It prints "began KEY" for any query.
+ */
+final class HttpCounterServer implements Counters.Server {
+    private final String contextPath = Counters.text("CONTEXT_PATH");
+    private final HttpServer server;
+
+    HttpCounterServer(String address, Exclusive.Builder exclusive)
+            throws IOException, GeneralSecurityException {
+        System.setProperty("sun.net.httpserver.nodelay", "true");
+        // The server must not close connections that its clients may be about to use.
+        System.setProperty("sun.net.httpserver.idleInterval", "3600");
+        System.setProperty("sun.net.httpserver.maxIdleConnections", "10000");
+        if (Counters.isSet("TLS_CERT")) {
+            SSLContext tls = Counters.tls();
+            HttpsServer secure = HttpsServer.create();
+            secure.setHttpsConfigurator(new HttpsConfigurator(tls));
+            exclusive.tls(tls);
+            server = secure;
+        } else {
+            server = HttpServer.create();
+        }
+        exclusive.contextPath(contextPath);
+        HostPort local = HostPort.parse(address).orElseThrow();
+        server.bind(new InetSocketAddress(local.host(), local.port()), 1024);
+    }
+
+    @Override
+    public void start(Registration member, CounterStore store) {
+        int threads = Counters.number("THREADS", 128);
+        server.setExecutor(Executors.newFixedThreadPool(threads));
+        OwnershipGuard guard = new OwnershipGuard(member, threads / 2);
+        server.createContext(
+                contextPath + "/",
+                new OwnershipHandler(guard, this::keyOf, exchange -> serve(exchange, store)));
+        server.start();
+    }
+
+    private String keyOf(HttpExchange exchange) {
+        return exchange.getRequestURI().getPath().substring(contextPath.length() + 1);
+    }
+
+    private void serve(HttpExchange exchange, CounterStore store) throws IOException {
+        String query = exchange.getRequestURI().getQuery();
+        if (query != null) {
+            System.out.println("began " + keyOf(exchange));
+        }
+        if ("stuck".equals(query)) {
+            new Semaphore(0).acquireUninterruptibly();
+        }
+        if ("follow".equals(query)) {
+            exchange.sendResponseHeaders(200, 0);
+            while (true) {
+                exchange.getResponseBody().write("data: 1\n\n".getBytes(UTF_8));
+            }
+        }
+        try (exchange) {
+            exchange.getRequestBody().readAllBytes();
+            byte[] reply = store.add(keyOf(exchange)).getBytes(UTF_8);
+            exchange.sendResponseHeaders(200, reply.length);
+            exchange.getResponseBody().write(reply);
+        }
+    }
+
+    @Override
+    public void stop() {
+        server.stop(0);
+    }
+}
