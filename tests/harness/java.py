@@ -35,3 +35,8 @@ def class_path(module):
 def java_program(main_class, *jvm_options, module="regfast"):
     """The command that starts a program in src/test of a module."""
     return [*JVM, *jvm_options, "-cp", class_path(module), main_class]
+
+
+def counters_program():
+    """The command of the members and the client that tests/system/sharding/counters.py describes."""
+    return java_program("regfast.grpc.programs.Counters", module="regfast-grpc")

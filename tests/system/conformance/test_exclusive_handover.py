@@ -14,12 +14,13 @@ import pytest
 from harness import TOP, until
 from harness.go import MODULE, go
 from harness.handover import ALL, GROUP, SECRET, Message, Peer, post, send
+from harness.java import counters_program
 
 pytestmark = pytest.mark.realtime  # a handover has a time limit
 
 KEYS = [f"key-{number}" for number in range(40)]
 LIBRARIES = [pytest.param("c", marks=pytest.mark.threads), pytest.param("python", marks=pytest.mark.unsanitized),
-             pytest.param("go", marks=pytest.mark.unsanitized)]
+             pytest.param("go", marks=pytest.mark.unsanitized), pytest.param("java", marks=pytest.mark.unsanitized)]
 # Of the ranges that "member" gives to "peer". Libraries that disagree by one position would leave it missing.
 DIGESTS = {"v2": "dc42c0d6f8feabc3", "crc32": "4a8c6018a7ddadc4"}
 
@@ -32,6 +33,8 @@ def program(request, build, tmp_path_factory):
     if request.param == "python":
         request.getfixturevalue("regfast")
         return [sys.executable, TOP / "client/examples/counter.py"]
+    if request.param == "java":
+        return counters_program()
     if request.param == "go":
         path = tmp_path_factory.mktemp("go") / "counters"
         go("build", "-o", path, "./internal/counters", cwd=MODULE / "regfastgrpc")

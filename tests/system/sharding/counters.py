@@ -2,7 +2,7 @@
 """A group that keeps 1000 counters with the exclusive handover, and clients that record what was acknowledged.
 
 A member in any language takes the arguments ID HOST:PORT REGISTRIES, and the secret in HANDOVER_SECRET. It answers
-POST /KEY with "ID COUNT". The member in Go, and the client, also follow these variables:
+POST /KEY with "ID COUNT". The members and the clients in Go and Java also follow these variables:
 
     GRPC, FIRST_COPY, NOT_EXCLUSIVE    turn that on
     SECOND_SECRET, TLS_CERT, TLS_KEY
@@ -10,6 +10,8 @@ POST /KEY with "ID COUNT". The member in Go, and the client, also follow these v
     PACK_DELAY                         the time for packing one entry
     BALLAST                            the bytes of other entries with which the founder starts
     TIMEOUT                            of the client's requests
+
+The client in Java speaks only HTTP. The programs in Java also follow CONTEXT_PATH, and THREADS for the size of a server's pool.
 """
 import collections
 import itertools
@@ -68,10 +70,10 @@ class Counters:
             member.terminate()
         assert [member.wait() for member in members] == [0] * len(members)
 
-    def send(self, host=None, **env):
+    def send(self, host=None, language="go", **env):
         """Starts a client, and waits until it has reached all keys."""
         host = host or (self.cluster.host() if self.has_hosts else None)
-        client = self.cluster.start(*self.commands["go"], self.seeds, name="client", host=host, env=self.env | env)
+        client = self.cluster.start(*self.commands[language], self.seeds, name="client", host=host, env=self.env | env)
         self.clients.append(client)
         until(lambda: len({request.key for request in self.requests(client)}) == KEYS, "all keys have had a request")
         return client
@@ -96,7 +98,7 @@ class Counters:
         return [request for client in reversed(self.clients) for request in self.requests(client)]
 
     def resets(self):
-        """What the members in Go have been told."""
+        """What the members in Go and Java have been told."""
         return [Reset(float(at), reason, set(keys.split())) for member in self.members
                 for at, reason, keys in re.findall(r"(?m)^reset (\S+) (\S+) (.*)\n", member.output())]
 
@@ -123,5 +125,5 @@ def unreported_losses(requests, resets):
 
 
 def stats(member):
-    """The counters that a member in Go has printed at its end."""
+    """The counters that a member in Go or Java has printed at its end."""
     return {name: int(value) for name, value in re.findall(r"(\w+):(\d+)", member.wait_for(r"stats (.*)\n")[1])}

@@ -12,6 +12,7 @@ from counters import GROUP, KEYS, SECRET, Counters, acknowledged, lost_writes, s
 from harness import TOP, Cluster, refuses, until
 from harness.certificates import Certificate
 from harness.go import MODULE, go
+from harness.java import counters_program
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.realtime, pytest.mark.timeout(3600)]  # a handover has a time limit
 full = pytest.mark.full
@@ -19,13 +20,25 @@ full = pytest.mark.full
 # The languages of the members, and their environment.
 GROUPS = {"http": (["go"], {}), "grpc": (["go"], {"GRPC": 1}), "copies": (["go"], {"FIRST_COPY": 1}),
           "mixed": (["c", "python", "go"], {})}
+# A JVM that has just started is too slow for the limits on the time of a request.
+JAVA_GROUPS = {"java_mixed": (["python", "java", "go", "java"], {}), "java_grpc": (["java", "go"], {"GRPC": 1}),
+               "java_copies": (["java", "go"], {"FIRST_COPY": 1})}
+ALL_GROUPS = GROUPS | JAVA_GROUPS
+
+
+class Commands(dict):
+    def __missing__(self, language):
+        """Only the tests with Java need its tools."""
+        assert language == "java"
+        self[language] = counters_program()
+        return self[language]
 
 
 @pytest.fixture(scope="module")
 def commands(build, regfast, tmp_path_factory):
     program = tmp_path_factory.mktemp("go") / "counters"
     go("build", "-o", program, "./internal/counters", cwd=MODULE / "regfastgrpc")
-    return {"go": [program], "c": [build.dir / "examples/counter"], "python": [sys.executable, TOP / "client/examples/counter.py"]}
+    return Commands(go=[program], c=[build.dir / "examples/counter"], python=[sys.executable, TOP / "client/examples/counter.py"])
 
 
 @pytest.fixture
@@ -93,7 +106,7 @@ def restart_under_the_same_id(counters, members):
 CHANGES = [rolling_restart, drain_and_undrain, ten_start_then_stop, ten_replace_ten, restart_under_the_same_id]
 
 
-@pytest.mark.parametrize("group", GROUPS)
+@pytest.mark.parametrize("group", [*GROUPS, "java_mixed", pytest.param("java_grpc", marks=full), pytest.param("java_copies", marks=full)])
 def test_each_kind_of_move_once(repeat, group):
     def scenario(counters):
         a, b = counters.start("a", "b")
@@ -101,7 +114,7 @@ def test_each_kind_of_move_once(repeat, group):
         for change, member in (rolling_restart, a), (drain_and_undrain, b), (restart_under_the_same_id, b):
             change(counters, [member])
         assert_nothing_is_lost(counters)
-    languages, env = GROUPS[group]
+    languages, env = ALL_GROUPS[group]
     repeat(scenario, languages=languages, **env)
 
 
@@ -127,7 +140,7 @@ def restarting_in_turn(registries):
 
 
 @full
-@pytest.mark.parametrize("group", GROUPS)
+@pytest.mark.parametrize("group", ALL_GROUPS)
 @pytest.mark.parametrize("registries", ["steady", "restarting"])
 @pytest.mark.parametrize("change", CHANGES)
 def test_planned_moves_lose_nothing(repeat, change, registries, group):
@@ -137,7 +150,7 @@ def test_planned_moves_lose_nothing(repeat, change, registries, group):
         with restarting_in_turn(counters.registries) if registries == "restarting" else contextlib.nullcontext():
             change(counters, members)
         assert_nothing_is_lost(counters)
-    languages, env = GROUPS[group]
+    languages, env = ALL_GROUPS[group]
     repeat(scenario, registries=3, languages=languages, **env)
 
 
@@ -191,10 +204,10 @@ def partition(counters, victim):
         outlast_the_lease(counters, victim)
 
 
-@pytest.mark.parametrize("fault, role, group", [
-    pytest.param(*case, marks=() if case == (kill, "sender", "http") else full)
-    for case in itertools.product([kill, freeze, partition], ["sender", "receiver"], ["http", "grpc"])])
-def test_a_fault_during_a_transfer_is_reported(repeat, fault, role, group):
+@pytest.mark.parametrize("fault, role, group, language", [
+    pytest.param(*case, marks=() if case == (kill, "sender", "http", "go") else full)
+    for case in itertools.product([kill, freeze, partition], ["sender", "receiver"], ["http", "grpc"], ["go", "java"])])
+def test_a_fault_during_a_transfer_is_reported(repeat, fault, role, group, language):
     def scenario(counters):
         sender, = counters.start("a", PACK_DELAY="4ms", BALLAST=1_000_000)
         counters.send()
@@ -222,27 +235,29 @@ def test_a_fault_during_a_transfer_is_reported(repeat, fault, role, group):
         print(f"result: {len(lost)} keys lost writes, {len(set().union(*(reset.keys for reset in resets)))} were reset "
               f"({' '.join(sorted({reset.reason for reset in resets}))}), {len(unreported)} losses were not reported")
         assert lost and not unreported
-    repeat(scenario, has_hosts=fault is partition, TTL="3s", LIMIT="6s", TIMEOUT="1s", **GROUPS[group][1])
+    repeat(scenario, has_hosts=fault is partition, languages=[language], TTL="3s", LIMIT="6s", TIMEOUT="1s", **GROUPS[group][1])
 
 
 @pytest.mark.parametrize("group", ["http", "grpc"])
-def test_tls_and_a_change_of_the_secret(repeat, group):
+@pytest.mark.parametrize("languages", [["go"], pytest.param(["go", "java"], marks=full)], ids="_".join)
+def test_tls_and_a_change_of_the_secret(repeat, languages, group):
     def scenario(counters):
         certificate = Certificate(counters.cluster, "members", host=GROUP)
         counters.env |= {"TLS_CERT": certificate.cert, "TLS_KEY": certificate.key}
         old, = counters.start("a", SECOND_SECRET=SECRET.upper())
-        counters.send()
+        counters.send(language=languages[-1] if group == "http" else "go")
         new, = counters.start("b", HANDOVER_SECRET=SECRET.upper(), SECOND_SECRET=SECRET)
         counters.await_replies(new)
         counters.stop(new)
         assert_nothing_is_lost(counters)
         counters.stop(old)
         assert stats(old) == stats(new) == {"Sent": 1, "Received": 1, "Failed": 0, "Resets": 0, "Refused": 0}
-    repeat(scenario, **GROUPS[group][1])
+    repeat(scenario, languages=languages, **GROUPS[group][1])
 
 
 @pytest.mark.parametrize("group, secret", [("http", "another secret, as long"), ("grpc", "")])
-def test_members_with_different_secrets_take_nothing_from_each_other(repeat, group, secret):
+@pytest.mark.parametrize("language", ["go", pytest.param("java", marks=full)])
+def test_members_with_different_secrets_take_nothing_from_each_other(repeat, language, group, secret):
     def scenario(counters):
         a, = counters.start("a")
         b, = counters.start("b", HANDOVER_SECRET=secret, LIMIT="2s")
@@ -255,7 +270,7 @@ def test_members_with_different_secrets_take_nothing_from_each_other(repeat, gro
         counters.stop(a)
         assert stats(a)["Refused"] > 0 and stats(b)["Failed"] == 1
         assert (stats(a)["Resets"], stats(a)["Received"], stats(b)["Received"]) == (0, 0, 0)
-    repeat(scenario, DRAIN_DELAY="100ms", **GROUPS[group][1])
+    repeat(scenario, languages=[language], DRAIN_DELAY="100ms", **GROUPS[group][1])
 
 
 def test_a_member_with_a_token_needs_a_secret(cluster, commands, tmp_path):
@@ -263,7 +278,8 @@ def test_a_member_with_a_token_needs_a_secret(cluster, commands, tmp_path):
     refuses(1, "Secret is empty", *commands["go"], "a", f"{cluster.ip}:8080", cluster.ip, env={"REGFAST_TOKEN_FILE": tmp_path / "token"})
 
 
-def test_keys_that_visit_a_member_without_the_handover_are_reset(repeat):
+@pytest.mark.parametrize("language", ["go", pytest.param("java", marks=full)])
+def test_keys_that_visit_a_member_without_the_handover_are_reset(repeat, language):
     def scenario(counters):
         a, = counters.start("a")
         counters.send()
@@ -275,4 +291,4 @@ def test_keys_that_visit_a_member_without_the_handover_are_reset(repeat):
         _, reset = counters.resets()
         assert reset.reason == "not_exclusive" and set(lost_writes(requests)) == reset.keys
         assert 0 < len(reset.keys) < KEYS and all(request.member != "error" for request in requests)
-    repeat(scenario)
+    repeat(scenario, languages=[language])

@@ -1,0 +1,135 @@
+# SPDX-License-Identifier: MIT
+"""What the Java library does with the requests of an HTTP or gRPC server when their keys move."""
+import concurrent.futures
+import socket
+
+import pytest
+from harness import TIMEOUT_S, refuses, until
+from harness.handover import GROUP, SECRET, Message, Peer, post, send
+from harness.java import counters_program
+
+pytestmark = [pytest.mark.unsanitized, pytest.mark.realtime]  # a handover has a time limit
+
+KEYS = [f"key-{number}" for number in range(30)]
+
+
+@pytest.fixture
+def registry(cluster):
+    return cluster.registry("-allow-leases")
+
+
+@pytest.fixture
+def start(cluster, registry):
+    """start(ID, VARIABLE=...) returns a member of tests/system/sharding/counters.py that is in the ring, and has its keys."""
+    def start_member(name, **env):
+        port = cluster.reserve_port(cluster.ip)
+        member = cluster.start(*counters_program(), name, f"{cluster.ip}:{port}", registry.addr, name=name,
+                               env={"HANDOVER_SECRET": SECRET, "DRAIN_DELAY": "1ms"} | env)
+        member.addr, member.endpoint = f"{cluster.ip}:{port}", (cluster.ip, port)
+        until(lambda: registry.members(GROUP).get(name, {}).get("in_ring"), f"{name} is in the ring")
+
+        def is_listening():
+            with socket.socket() as probe:
+                return probe.connect_ex(member.endpoint) == 0
+        until(is_listening)
+        return member
+    return start_member
+
+
+def add(member, key, prefix=""):
+    """Returns the new count, once the member serves the key."""
+    def attempt():
+        response = post(member.addr, f"{prefix}/{key}")
+        assert response.status in (200, 421)
+        return response.status == 200 and int(response.text.split()[1])
+    return until(attempt, f"{member.name} serves {key}")
+
+
+def begin(cluster, member, key, query, header):
+    """Starts a request whose client then neither reads nor writes."""
+    connection = cluster.enter(socket.create_connection(member.endpoint))
+    connection.sendall(f"POST /{key}?{query} HTTP/1.1\r\nHost: web\r\n{header}\r\n\r\n".encode())
+    member.wait_for(f"began {key}\n")
+
+
+def test_an_event_stream_ends_at_once_and_keys_move_below_a_context_path(cluster, start):
+    a = start("a", LIMIT="3600s", CONTEXT_PATH="/app")
+    assert [add(a, key, "/app") for key in KEYS] == [1] * len(KEYS)
+    connection = cluster.enter(socket.create_connection(a.endpoint))
+    connection.sendall(b"POST /app/key-0?follow HTTP/1.1\r\nHost: web\r\nContent-Length: 0\r\nAccept: text/event-stream\r\n\r\n")
+    a.wait_for("began key-0\n")
+    b = start("b", LIMIT="3600s", CONTEXT_PATH="/app")
+    a.stop()  # a tenth of the limit would be too long for this
+    assert [add(b, key, "/app") for key in KEYS] == [2] * len(KEYS)
+
+
+@pytest.mark.full
+def test_a_silent_client_costs_nothing_and_a_stuck_request_only_its_key(cluster, registry, start):
+    a = start("a")
+    assert [add(a, key) for key in KEYS] == [1] * len(KEYS)
+    begin(cluster, a, "key-0", "stuck", "Content-Length: 0")
+    begin(cluster, a, "key-1", "read", "Content-Length: 10")
+    begin(cluster, a, "key-2", "follow", "Content-Length: 0")
+    b = start("b")
+    registry.regfast("drain", GROUP, "a")
+    assert [add(b, key) for key in KEYS] == [1] + [2] * (len(KEYS) - 1)
+    registry.regfast("undrain", GROUP, "a")
+    b.stop()
+    assert [add(a, key) for key in KEYS[1:]] == [3] * (len(KEYS) - 1)
+
+
+def test_waiting_requests_leave_a_thread_for_their_transfer(cluster, registry, start):
+    member = start("member", THREADS=4, LIMIT="3600s")
+    assert [add(member, key) for key in KEYS] == [1] * len(KEYS)
+    peer = Peer(cluster, registry)
+    peer.register()
+    transfer = peer.await_message("transfer")
+    key = transfer.entries[0][0]
+
+    def message(kind, *entries):
+        return send(member.addr, Message(kind, transfer.receiver, transfer.sender, 1, transfer.ranges, list(entries)).encode())
+    peer.register(weight=0)
+    until(lambda: message("offer") == "ok", "the offer is accepted")
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+        requests = [pool.submit(post, member.addr, f"/{key.decode()}") for _ in range(8)]
+        until(lambda: sum(request.done() for request in requests) == 6, "all but two requests are refused")
+        until(lambda: message("transfer", (key, b"5")) == "ok", "the transfer is installed")
+        responses = [request.result() for request in requests]
+    assert sorted(response.text for response in responses if response.status != 421) == ["member 6\n", "member 7\n"]
+
+
+def test_a_member_with_a_token_needs_a_secret(cluster, tmp_path):
+    (tmp_path / "token").write_text("rft_x")
+    refuses(1, "the secret is empty", *counters_program(), "a", f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}", cluster.ip,
+            env={"REGFAST_TOKEN_FILE": tmp_path / "token"})
+
+
+@pytest.mark.parametrize("is_exclusive", [True, False])
+def test_a_grpc_stream_ends_when_its_key_moves(cluster, registry, start, is_exclusive):
+    grpc = pytest.importorskip("grpc")
+    env = {"GRPC": 1, "LIMIT": "3600s", "NOT_EXCLUSIVE": None if is_exclusive else 1}
+    request = b"\n\x05key-0"
+
+    def call(member, method):
+        """Returns the reply, or the error."""
+        with grpc.insecure_channel(member.addr, [("grpc.enable_http_proxy", 0)]) as channel:
+            try:
+                return channel.unary_unary(f"/Counters/{method}")(request, timeout=TIMEOUT_S)[2:].decode()
+            except grpc.RpcError as error:
+                assert error.code() == grpc.StatusCode.UNAVAILABLE
+                return error.details(), dict(error.trailing_metadata()).get("grpc-retry-pushback-ms")
+    a = start("a", **env)
+    until(lambda: call(a, "Add") == "a 1\n", "a serves")
+    assert call(a, "Fail") == ("a 2\n", "-1" if is_exclusive else None)
+    channel = cluster.enter(grpc.insecure_channel(a.addr, [("grpc.enable_http_proxy", 0)]))
+    stream = channel.unary_stream("/Counters/Follow")(request, timeout=TIMEOUT_S)
+    assert next(stream)[2:] == b"a 3\n"
+
+    b = start("b", **env)
+    registry.regfast("drain", GROUP, "a")
+    with pytest.raises(grpc.RpcError):
+        next(stream)
+    assert (stream.code(), stream.details()) == (grpc.StatusCode.UNAVAILABLE, "the key is moving to another member")
+    a.wait_for("canceled key-0")
+    assert until(lambda: isinstance(reply := call(b, "Add"), str) and reply, "b serves") == ("b 4\n" if is_exclusive else "b 1\n")
+    until(lambda: (reply := call(a, "Add"))[1] is None and "retry" in reply[0], "a refuses the key, so that clients repeat the call")
