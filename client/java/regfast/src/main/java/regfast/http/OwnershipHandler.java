@@ -7,7 +7,6 @@ import com.sun.net.httpserver.HttpExchange;
 import com.sun.net.httpserver.HttpHandler;
 import java.io.IOException;
 import java.io.InputStream;
-import java.io.InterruptedIOException;
 import java.util.function.Function;
 import java.util.function.UnaryOperator;
 import regfast.Admission;
@@ -80,10 +79,6 @@ public final class OwnershipHandler implements HttpHandler {
             next.handle(exchange);
         } finally {
             interrupter.exit();
-        }
-        if (interrupter.isCanceled()) {
-            // This makes the server close the connection, unless the response is complete.
-            throw new InterruptedIOException("the key has moved to another member");
         }
     }
 

@@ -15,11 +15,11 @@ import java.util.function.UnaryOperator;
 import regfast.Choice;
 import regfast.MatchOptions;
 import regfast.Owner;
-import regfast.RegfastException;
 import regfast.RegfastException.Code;
 import regfast.Snapshot;
 import regfast.Subscription;
 import regfast.Watch;
+import regfast.internal.Errors;
 import regfast.internal.watch.GroupWatch;
 
 /**
@@ -166,7 +166,7 @@ public final class Route {
                     || cause instanceof HttpConnectTimeoutException) {
                 return hasMoved();
             }
-            if (hasCode(cause, Code.MEMBER_FAILED)) {
+            if (Errors.is(cause, Code.MEMBER_FAILED)) {
                 boolean isSafe = isIdempotent && ++deliveries < MAX_DELIVERIES;
                 return isSafe ? hasMoved() : completedFuture(false);
             }
@@ -175,16 +175,19 @@ public final class Route {
         return completedFuture(false);
     }
 
-    /** Finds out whether the key no longer leads to the chosen member. */
+    /** Finds out whether the key no longer leads to the chosen member, as after closing. */
     private CompletableFuture<Boolean> hasMoved() {
         Owner chosen = choice.owner();
         if (!choice.isOwner()) {
             // A hot key has no single member, and looking it up again would count as load.
-            return completedFuture(watch.snapshot().filter(s -> hasLeft(s, chosen)).isPresent());
+            return completedFuture(watch.snapshot().map(s -> hasLeft(s, chosen)).orElse(true));
         }
         return watch.matchAsync(key, MatchOptions.inZone(options.zone()))
                 .thenApply(now -> !now.owner().address().equals(chosen.address()))
-                .exceptionally(error -> hasCode(error.getCause(), Code.NOT_FOUND));
+                .exceptionally(
+                        error ->
+                                Errors.is(error.getCause(), Code.NOT_FOUND)
+                                        || Errors.is(error.getCause(), Code.CLOSED));
     }
 
     private static boolean hasLeft(Snapshot snapshot, Owner chosen) {
@@ -193,9 +196,5 @@ public final class Route {
         return snapshot.member(chosen.id())
                 .map(member -> !member.inRing() || !member.address().equals(chosen.address()))
                 .orElse(snapshot.isLocal());
-    }
-
-    private static boolean hasCode(Throwable error, Code code) {
-        return error instanceof RegfastException failure && failure.code() == code;
     }
 }

@@ -36,8 +36,4 @@ public final class Interrupter {
             thread.interrupt();
         }
     }
-
-    public synchronized boolean isCanceled() {
-        return isCanceled;
-    }
 }

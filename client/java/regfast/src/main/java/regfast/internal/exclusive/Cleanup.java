@@ -19,7 +19,7 @@ final class Cleanup {
     Ranges holds = Ranges.NONE;
 
     /** When it goes on without the keys whose requests still run. */
-    long patientUntil = NEVER;
+    long waitsUntil = NEVER;
 
     /** It only waits for the requests. */
     boolean keepsEntries;

@@ -203,8 +203,8 @@ public final class ExclusiveHandover {
             return null;
         }
         setWeight(0);
-        Duration patience = service.drainDelay().plus(service.handoverTimeout().multipliedBy(2));
-        Deadline deadline = Deadline.after(patience);
+        Duration timeout = service.drainDelay().plus(service.handoverTimeout().multipliedBy(2));
+        Deadline deadline = Deadline.after(timeout);
         if (keeper.await(machine -> !machine.isInRing(), deadline)) {
             keeper.await(
                     machine -> false, Deadline.after(service.drainDelay()).orEarlier(deadline));

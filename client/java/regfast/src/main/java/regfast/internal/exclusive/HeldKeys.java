@@ -86,7 +86,7 @@ final class HeldKeys {
     }
 
     void drop(Ranges keys) {
-        clear(keys(keys), null).patientUntil = timers.now + timers.limit / 2;
+        clear(keys(keys), null).waitsUntil = timers.now + timers.limit / 2;
     }
 
     void dropOverdue(Ranges keys) {
@@ -98,13 +98,13 @@ final class HeldKeys {
         cancelResets(keys);
         Cleanup cleanup = clear(keys(keys), reason);
         cleanup.holds = keys;
-        cleanup.patientUntil = timers.now + timers.limit / 2;
+        cleanup.waitsUntil = timers.now + timers.limit / 2;
     }
 
     void startCleanups() {
         Ranges earlier = Ranges.NONE;
         for (Cleanup cleanup : List.copyOf(cleanups)) {
-            if (!cleanup.isStarted && timers.isDue(cleanup.patientUntil)) {
+            if (!cleanup.isStarted && timers.isDue(cleanup.waitsUntil)) {
                 earlier = earlier.plus(leaveOutBusyKeys(cleanup));
             }
             boolean mayStart = !cleanup.isStarted && !cleanup.ranges().overlaps(earlier);
