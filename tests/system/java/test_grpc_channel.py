@@ -67,6 +67,7 @@ def test_calls_reach_the_owner_and_are_repeated(start, registry):
                 (1, ("upload", key, 300, 1000), "UNAVAILABLE: refused")):  # too large to be repeated
             driver.do("refuse", "a", refusals)
             assert (driver.ask(*command), driver.ask("refusals", "a")) == (expected, "0")
+    assert driver.ask("call", "strict", "executed") == "UNAVAILABLE: 1"  # a negative pushback forbids a second attempt
     driver.do("refuse", "a", 1000)
     assert (driver.ask("call", "text", key), driver.ask("refusals", "a")) == ("UNAVAILABLE: refused", "995")
     assert driver.ask("call", "deadline", key).startswith("DEADLINE_EXCEEDED")

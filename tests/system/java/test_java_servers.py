@@ -1,12 +1,13 @@
 # SPDX-License-Identifier: MIT
 """What the Java library does with the requests of an HTTP or gRPC server when their keys move."""
 import concurrent.futures
+import re
 import socket
 
 import pytest
-from harness import TIMEOUT_S, refuses, until
+from harness import TIMEOUT_S, TOP, refuses, run, until
 from harness.handover import GROUP, SECRET, Message, Peer, post, send
-from harness.java import counters_program
+from harness.java import class_path, counters_program
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.realtime]  # a handover has a time limit
 
@@ -96,6 +97,64 @@ def test_waiting_requests_leave_a_thread_for_their_transfer(cluster, registry, s
         until(lambda: message("transfer", (key, b"5")) == "ok", "the transfer is installed")
         responses = [request.result() for request in requests]
     assert sorted(response.text for response in responses if response.status != 421) == ["member 6\n", "member 7\n"]
+
+
+def test_a_transfer_survives_exceptions_of_the_store(start):
+    a = start("a", LIMIT="3600s", FAIL_ONCE="pack")
+    assert [add(a, key) for key in KEYS] == [1] * len(KEYS)
+    b = start("b", LIMIT="3600s", FAIL_ONCE="install,drop")
+    a.stop()
+    assert [add(b, key) for key in KEYS] == [2] * len(KEYS)
+    assert "cannot install" in b.log() and "cannot drop" in b.log()
+
+
+@pytest.mark.full
+def test_a_silent_sender_keeps_no_thread(cluster, start):
+    member = start("a", LIMIT="2s", THREADS=1)
+    connection = cluster.enter(socket.create_connection(member.endpoint, TIMEOUT_S))
+    connection.sendall(b"POST /.regfast/handover HTTP/1.1\r\nHost: web\r\nContent-Length: 100\r\n\r\n")
+    assert connection.recv(1) == b""
+    assert add(member, "key-0") == 1
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("not_exclusive", [None, 1])
+@pytest.mark.parametrize("accept, zone, serves_all", [("SPREAD", "east", True), ("ZONE", "west", True), ("ZONE", "east", False)])
+def test_a_member_accepts_keys_of_its_zone_or_all(registry, start, not_exclusive, accept, zone, serves_all):
+    start("a", NOT_EXCLUSIVE=not_exclusive, ZONE="east")
+    b = start("b", NOT_EXCLUSIVE=not_exclusive, ZONE=zone, ACCEPT=accept)
+    owned = [key for key in KEYS if registry.get(f"/v1/match/{GROUP}/{key}")["id"] == "b"]
+    add(b, owned[0])
+    assert [key for key in KEYS if post(b.addr, f"/{key}").status == 200] == (KEYS if serves_all else owned)
+
+
+def test_a_token_without_the_grant_to_read_is_reported(cluster):
+    secure = cluster.secure()
+    secure.add("member", f"register:{GROUP}")
+    registry = cluster.registry(*secure.options)
+    member = cluster.start(*counters_program(), "a", f"{cluster.ip}:{cluster.reserve_port(cluster.ip)}", registry.addr,
+                           env={"HANDOVER_SECRET": SECRET, "REGFAST_CA": secure.ca, "REGFAST_TOKEN_FILE": secure.token_file("member")})
+    member.wait_for("registered: .*the exclusive handover must read the group")
+    member.stop()
+
+
+def test_the_examples_of_the_reference_compile(tmp_path):
+    page = (TOP / "docs/reference/java.md").read_text()
+    sections = re.findall(r"(?ms)^## (?:Route HTTP requests|Check the owner in a gRPC server|Move state with its keys)\n(.*?)(?=^## |\Z)", page)
+    client, server, grpc_server, store, registration = re.findall(r"(?ms)^```java\n(.*?)^```", "".join(sections))
+    packages = "regfast regfast.http regfast.grpc java.io java.net java.net.http java.util java.util.concurrent com.sun.net.httpserver io.grpc"
+    (tmp_path / "Examples.java").write_text("".join(f"import {package}.*;" for package in packages.split()) + f"""
+        import java.net.http.HttpResponse.BodyHandlers;
+        import static java.nio.charset.StandardCharsets.UTF_8;
+        {store}
+        abstract class Examples {{
+            void a(Client client) throws Exception {{ {client} }}
+            void b(HttpServer server, Registration member, HttpHandler carts) {{ {server} }}
+            void c(int port, ServerCredentials credentials, Registration member, BindableService carts) {{ {grpc_server} }}
+            void d(Client client, Carts carts, String id, String address) {{ {registration} }}
+            abstract byte[] keyOf(Object request);
+        }}""")
+    run("javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", class_path("regfast-grpc"), tmp_path / "Examples.java", timeout=120)
 
 
 def test_a_member_with_a_token_needs_a_secret(cluster, tmp_path):

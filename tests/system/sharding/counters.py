@@ -11,7 +11,12 @@ POST /KEY with "ID COUNT". The members and the clients in Go and Java also follo
     BALLAST                            the bytes of other entries with which the founder starts
     TIMEOUT                            of the client's requests
 
-The client in Java speaks only HTTP. The programs in Java also follow CONTEXT_PATH, and THREADS for the size of a server's pool.
+The programs in Java follow some more, but their client has no TLS with gRPC:
+
+    CONTEXT_PATH, ZONE
+    ACCEPT                             ZONE or SPREAD
+    THREADS                            the size of a server's pool
+    FAIL_ONCE                          any of pack, install and drop, separated by commas
 """
 import collections
 import itertools

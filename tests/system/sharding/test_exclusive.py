@@ -110,7 +110,7 @@ CHANGES = [rolling_restart, drain_and_undrain, ten_start_then_stop, ten_replace_
 def test_each_kind_of_move_once(repeat, group):
     def scenario(counters):
         a, b = counters.start("a", "b")
-        counters.send()
+        counters.send(language="java" if group in ("java_grpc", "java_copies") else "go")
         for change, member in (rolling_restart, a), (drain_and_undrain, b), (restart_under_the_same_id, b):
             change(counters, [member])
         assert_nothing_is_lost(counters)

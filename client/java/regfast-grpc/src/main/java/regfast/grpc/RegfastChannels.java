@@ -35,7 +35,8 @@ import regfast.MatchOptions;
  * <p>A call that ends with {@code UNAVAILABLE} before any response headers is repeated: at once if
  * its key has moved, and otherwise after pauses that add up to 2.4 seconds. It may so run twice if
  * a connection breaks; see {@link #MAX_ATTEMPTS}. A stream is repeated only while it has sent less
- * than 256 KiB. As with gRPC's own retries, do not change a message after sending it.
+ * than 256 KiB. As with gRPC's own retries, do not change a message after sending it. A call is not
+ * repeated if an exclusive member has executed it: see {@link OwnershipInterceptor}.
  */
 public final class RegfastChannels {
     /** The scheme of a target, and the name of the load balancing policy. */

@@ -3,6 +3,14 @@ package regfast.grpc.programs;
 
 import static java.util.concurrent.TimeUnit.MILLISECONDS;
 
+import io.grpc.CallOptions;
+import io.grpc.Channel;
+import io.grpc.Grpc;
+import io.grpc.InsecureChannelCredentials;
+import io.grpc.ManagedChannelBuilder;
+import io.grpc.MethodDescriptor.MethodType;
+import io.grpc.StatusRuntimeException;
+import io.grpc.stub.ClientCalls;
 import java.io.IOException;
 import java.net.URI;
 import java.net.http.HttpClient;
@@ -17,11 +25,12 @@ import java.util.concurrent.ScheduledExecutorService;
 import javax.net.ssl.SNIHostName;
 import javax.net.ssl.SSLParameters;
 import regfast.Client;
+import regfast.grpc.RegfastChannels;
 import regfast.http.RoutingClient;
 
 /**
- * Adds to each counter by HTTP, one request at a time, and once more after SIGTERM. It prints "KEY
- * START END ID COUNT", or "KEY START END error TEXT".
+ * Adds to each counter one request at a time, and once more after SIGTERM. It prints "KEY START END
+ * ID COUNT", or "KEY START END error TEXT".
  */
 final class CounterClient {
     private static final int HOT_KEYS = 5;
@@ -31,8 +40,13 @@ final class CounterClient {
     private final ScheduledExecutorService senders = Executors.newScheduledThreadPool(32);
     private final CountDownLatch finished = new CountDownLatch(Counters.KEYS);
     private final HttpClient http;
+    private final Channel channel; // null unless it calls by gRPC
 
     CounterClient(Client client) throws IOException, GeneralSecurityException {
+        ManagedChannelBuilder<?> grpc =
+                Grpc.newChannelBuilder(
+                        "regfast:///" + Counters.GROUP, InsecureChannelCredentials.create());
+        channel = Counters.isSet("GRPC") ? RegfastChannels.configure(grpc, client).build() : null;
         HttpClient.Builder base = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1);
         if (Counters.isSet("TLS_CERT")) {
             SSLParameters parameters = new SSLParameters();
@@ -61,12 +75,26 @@ final class CounterClient {
         boolean isLast = Counters.STOPPING.getCount() == 0;
         String key = Counters.key(number);
         String start = Counters.now();
-        String reply = send(key);
+        String reply = channel != null ? call(key) : send(key);
         System.out.println(String.join(" ", key, start, Counters.now(), reply));
         if (isLast) {
             finished.countDown();
         } else {
             schedule(number, number < HOT_KEYS ? HOT_PERIOD_MILLIS : PERIOD_MILLIS);
+        }
+    }
+
+    private String call(String key) {
+        CallOptions options = CallOptions.DEFAULT.withOption(RegfastChannels.KEY, key);
+        try {
+            return ClientCalls.blockingUnaryCall(
+                            channel,
+                            GrpcCounterServer.method("Add", MethodType.UNARY),
+                            options,
+                            key)
+                    .strip();
+        } catch (StatusRuntimeException e) {
+            return "error " + e;
         }
     }
 

@@ -5,9 +5,12 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.io.IOException;
 import java.time.Duration;
+import java.util.Collections;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.locks.LockSupport;
 import java.util.stream.Collectors;
@@ -22,6 +25,11 @@ final class CounterStore implements Exclusive.Store {
     private final String id;
     private final Map<String, byte[]> entries = new ConcurrentHashMap<>();
 
+    /** The methods that fail at their next call. */
+    private final Set<String> failing =
+            Collections.synchronizedSet(
+                    new HashSet<>(List.of(Counters.text("FAIL_ONCE").split(",", -1))));
+
     CounterStore(String id) {
         this.id = id;
     }
@@ -31,6 +39,12 @@ final class CounterStore implements Exclusive.Store {
         LockSupport.parkNanos(1_000_000); // so that keys stop during requests
         byte[] count = entries.merge(key, new byte[] {'1'}, (old, one) -> increment(old));
         return id + " " + new String(count, UTF_8) + "\n";
+    }
+
+    private void failOnce(String method) {
+        if (failing.remove(method)) {
+            throw new IllegalStateException(method + " fails once");
+        }
     }
 
     private static byte[] increment(byte[] count) {
@@ -46,6 +60,7 @@ final class CounterStore implements Exclusive.Store {
         for (Map.Entry<String, byte[]> entry : packed) {
             LockSupport.parkNanos(delay);
             sink.add(entry.getKey(), entry.getValue());
+            failOnce("pack");
         }
     }
 
@@ -55,10 +70,14 @@ final class CounterStore implements Exclusive.Store {
             System.err.println("an old entry has not been dropped");
             Runtime.getRuntime().halt(1);
         }
+        failOnce("install");
     }
 
     @Override
     public void drop(Keys keys) {
+        if (!entries.isEmpty()) {
+            failOnce("drop");
+        }
         entries.keySet().removeIf(keys::includes);
     }
 

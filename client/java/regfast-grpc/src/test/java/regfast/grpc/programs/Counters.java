@@ -17,6 +17,7 @@ import java.time.Instant;
 import java.util.Base64;
 import java.util.List;
 import java.util.Locale;
+import java.util.Map;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Semaphore;
@@ -112,11 +113,17 @@ public final class Counters {
                         .ttl(duration("TTL", Duration.ofSeconds(30)))
                         .handoverTimeout(duration("LIMIT", Duration.ofSeconds(10)))
                         .drainDelay(duration("DRAIN_DELAY", Duration.ofSeconds(2)));
+        if (isSet("ZONE")) {
+            service.metadata(Map.of("zone", text("ZONE")));
+        }
         if (!isSet("NOT_EXCLUSIVE")) {
             service.exclusive(exclusive.build());
         }
         Registration member = client.register(service.build());
         server.start(member, store);
+        var unused =
+                member.registered()
+                        .whenComplete((done, error) -> System.err.println("registered: " + error));
         STOPPING.await();
         try {
             member.shutdown().join();

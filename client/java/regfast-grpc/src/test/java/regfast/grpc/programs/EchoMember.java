@@ -4,6 +4,7 @@ package regfast.grpc.programs;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.grpc.InsecureServerCredentials;
+import io.grpc.Metadata;
 import io.grpc.MethodDescriptor;
 import io.grpc.MethodDescriptor.MethodType;
 import io.grpc.Server;
@@ -112,7 +113,14 @@ final class EchoMember {
     }
 
     private void who(String key, StreamObserver<String> replies) {
-        if (!key.isEmpty() && !owns(key)) {
+        if (key.equals("executed")) {
+            Metadata trailers = new Metadata();
+            trailers.put(
+                    Metadata.Key.of("grpc-retry-pushback-ms", Metadata.ASCII_STRING_MARSHALLER),
+                    "-1");
+            String count = String.valueOf(refusals.incrementAndGet());
+            replies.onError(Status.UNAVAILABLE.withDescription(count).asException(trailers));
+        } else if (!key.isEmpty() && !owns(key)) {
             replies.onError(Status.UNAVAILABLE.withDescription("misdirected").asException());
         } else {
             finish(replies, id);

@@ -74,7 +74,7 @@ final class GrpcCounterServer implements Counters.Server {
                         .executor(Executors.newFixedThreadPool(threads));
     }
 
-    private static MethodDescriptor<String, String> method(String name, MethodType type) {
+    static MethodDescriptor<String, String> method(String name, MethodType type) {
         return MethodDescriptor.newBuilder(new ShortText(), new ShortText())
                 .setFullMethodName("Counters/" + name)
                 .setType(type)

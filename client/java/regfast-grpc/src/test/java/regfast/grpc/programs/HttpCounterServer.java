@@ -13,6 +13,7 @@ import java.security.GeneralSecurityException;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Semaphore;
 import javax.net.ssl.SSLContext;
+import regfast.Accept;
 import regfast.Exclusive;
 import regfast.Registration;
 import regfast.http.OwnershipGuard;
@@ -51,7 +52,11 @@ final class HttpCounterServer implements Counters.Server {
     public void start(Registration member, CounterStore store) {
         int threads = Counters.number("THREADS", 128);
         server.setExecutor(Executors.newFixedThreadPool(threads));
-        OwnershipGuard guard = new OwnershipGuard(member, threads / 2);
+        Accept[] accept =
+                Counters.isSet("ACCEPT")
+                        ? new Accept[] {Accept.valueOf(Counters.text("ACCEPT"))}
+                        : new Accept[0];
+        OwnershipGuard guard = new OwnershipGuard(member, threads / 2, accept);
         server.createContext(
                 contextPath + "/",
                 new OwnershipHandler(guard, this::keyOf, exchange -> serve(exchange, store)));
