@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: MIT
 package regfast.internal.ring;
 
-import com.dynatrace.hash4j.hashing.ByteAccess;
-import com.dynatrace.hash4j.hashing.HashStream64;
+import static java.nio.charset.StandardCharsets.UTF_8;
+
 import com.dynatrace.hash4j.hashing.Hasher64;
 import com.dynatrace.hash4j.hashing.Hashing;
-import java.util.function.IntConsumer;
+import java.util.zip.Checksum;
 
 /**
  * The placements of docs/reference/placements.md that this library computes. Both give a key an
@@ -16,16 +16,13 @@ public enum Placement {
     CRC32;
 
     private static final Hasher64 XXH3 = Hashing.xxh3_64();
-    private static final ByteAccess<String> ASCII = (text, i) -> (byte) text.charAt((int) i);
-    private static final ThreadLocal<Streams> STREAMS = ThreadLocal.withInitial(Streams::new);
 
-    /** The state of the incremental hash functions, which a thread keeps to avoid allocations. */
-    private static final class Streams {
-        final HashStream64 xxh3 = XXH3.hashStream();
-        final IntConsumer toXxh3 = value -> xxh3.putByte((byte) value);
-        final java.util.zip.CRC32 crc = new java.util.zip.CRC32();
-        final IntConsumer toCrc = crc::update;
-    }
+    /** Limits the buffer that a thread keeps. A registry takes no longer key. */
+    private static final int MAX_BUFFERED_CHARS = 1 << 16;
+
+    private static final ThreadLocal<byte[]> BUFFER = ThreadLocal.withInitial(() -> new byte[128]);
+    private static final ThreadLocal<Checksum> CRC =
+            ThreadLocal.withInitial(java.util.zip.CRC32::new);
 
     /** Returns the placement with a name, or null if only a registry can compute it. */
     public static Placement of(String name) {
@@ -38,37 +35,29 @@ public enum Placement {
 
     /** Returns the position of a key. */
     public long position(byte[] key) {
-        if (this == V2) {
-            return XXH3.hashBytesToLong(key);
-        }
-        Streams streams = STREAMS.get();
-        streams.crc.reset();
-        streams.crc.update(key);
-        return mirror(streams.crc.getValue());
+        return position(key, key.length);
     }
 
-    /** Returns the position of the UTF-8 bytes of a key. */
+    /** Returns the position of the UTF-8 bytes of a key. Only a thread's longest key allocates. */
     public long position(String key) {
-        if (this == V2 && Utf8.isAscii(key)) {
-            return XXH3.hashBytesToLong(key, 0, key.length(), ASCII);
+        if (key.length() > MAX_BUFFERED_CHARS) {
+            return position(key.getBytes(UTF_8));
         }
-        return streamedPosition(key);
+        byte[] buffer = BUFFER.get();
+        if (buffer.length < Utf8.MAX_BYTES_PER_CHAR * key.length()) {
+            buffer = new byte[Utf8.MAX_BYTES_PER_CHAR * key.length()];
+            BUFFER.set(buffer);
+        }
+        return position(buffer, Utf8.encode(key, buffer));
     }
 
-    private long streamedPosition(String key) {
-        Streams streams = STREAMS.get();
+    private long position(byte[] key, int size) {
         if (this == V2) {
-            streams.xxh3.reset();
-            Utf8.encode(key, streams.toXxh3);
-            return streams.xxh3.getAsLong();
+            return XXH3.hashBytesToLong(key, 0, size);
         }
-        streams.crc.reset();
-        Utf8.encode(key, streams.toCrc);
-        return mirror(streams.crc.getValue());
-    }
-
-    /** The placement crc32 searches downward, so its circle is mirrored. */
-    private static long mirror(long crc) {
-        return ~crc << 32;
+        Checksum crc = CRC.get();
+        crc.reset();
+        crc.update(key, 0, size);
+        return ~crc.getValue() << 32; // crc32 searches downward, so its circle is mirrored
     }
 }

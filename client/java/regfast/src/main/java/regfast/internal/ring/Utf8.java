@@ -1,37 +1,41 @@
 // SPDX-License-Identifier: MIT
 package regfast.internal.ring;
 
-import java.util.function.IntConsumer;
-
-/** Treats a string as its UTF-8 bytes, without allocating them. */
+/** Encodes a string as {@link String#getBytes} does for UTF-8, but without allocating. */
 final class Utf8 {
+    static final int MAX_BYTES_PER_CHAR = 3;
+
     private Utf8() {}
 
-    static boolean isAscii(String text) {
+    /** Fills the start of a buffer that is large enough, and returns the number of bytes. */
+    static int encode(String text, byte[] buffer) {
         int bits = 0;
         for (int i = 0; i < text.length(); i++) {
-            bits |= text.charAt(i);
+            char c = text.charAt(i);
+            bits |= c;
+            buffer[i] = (byte) c;
         }
-        return bits < 0x80;
+        return bits < 0x80 ? text.length() : encodeBeyondAscii(text, buffer);
     }
 
-    /** Passes on the bytes of {@link String#getBytes}, which has '?' for an unpaired surrogate. */
-    static void encode(String text, IntConsumer bytes) {
+    private static int encodeBeyondAscii(String text, byte[] buffer) {
+        int size = 0;
         for (int i = 0; i < text.length(); ) {
             int code = text.codePointAt(i);
             i += Character.charCount(code);
             if (code < 0x80) {
-                bytes.accept(code);
+                buffer[size++] = (byte) code;
             } else if (code >= Character.MIN_SURROGATE && code <= Character.MAX_SURROGATE) {
-                bytes.accept('?');
+                buffer[size++] = '?'; // it is unpaired
             } else {
                 int continuations = code < 0x800 ? 1 : code < 0x10000 ? 2 : 3;
-                int prefix = (0xff80 >> continuations) & 0xff;
-                bytes.accept(prefix | (code >> (6 * continuations)));
+                int prefix = 0xff80 >> continuations;
+                buffer[size++] = (byte) (prefix | (code >> (6 * continuations)));
                 for (int n = continuations - 1; n >= 0; n--) {
-                    bytes.accept(0x80 | ((code >> (6 * n)) & 0x3f));
+                    buffer[size++] = (byte) (0x80 | ((code >> (6 * n)) & 0x3f));
                 }
             }
         }
+        return size;
     }
 }
