@@ -1,19 +1,23 @@
 # SPDX-License-Identifier: MIT
 """The gRPC channels of the Java library, with real members and registries."""
+import shutil
+
 import pytest
 from harness import until
 from harness.certificates import Certificate
 from harness.drivers import Driver
-from harness.java import java_program
+from harness.java import JVM, ROOT, java_program, maven
 
 KEYS = [f"key-{number}" for number in range(30)]
 ANY_PORT = "127.0.0.1:0"
+DRIVER = "regfast.grpc.programs.ChannelDriver"
+OLDEST_GRPC = "1.70.0"
 
 
 @pytest.fixture
 def start(cluster):
     def start_driver(*registries, ttl=600, **options):
-        program = java_program("regfast.grpc.programs.ChannelDriver", f"-Dttl={ttl}", module="regfast-grpc")
+        program = java_program(DRIVER, f"-Dttl={ttl}", module="regfast-grpc")
         return cluster.start(*program, ",".join(registry.addr for registry in registries), kind=Driver, **options)
     return start_driver
 
@@ -42,8 +46,7 @@ def reaches_owners(driver, registry, group="web"):
         driver.reaches(owner(registry, key, group), "call", "text", key)
 
 
-def test_calls_reach_the_owner_and_are_repeated(start, registry):
-    driver = start(registry)
+def check_routing_and_retries(driver, registry):
     driver.do("dial", "regfast:///web", "plain")
     assert driver.ask("call", "once", "k").startswith("UNAVAILABLE: regfast: ")
     driver.do("begin", "early", "wait", "k")
@@ -76,6 +79,21 @@ def test_calls_reach_the_owner_and_are_repeated(start, registry):
     assert driver.ask("call", "text", key).startswith("DEADLINE_EXCEEDED")
     driver.do("dial", "regfast:///web", "round_robin")
     assert "needs the load balancing policy regfast" in driver.ask("call", "text", key)
+
+
+def test_calls_reach_the_owner_and_are_repeated(start, registry):
+    check_routing_and_retries(start(registry), registry)
+
+
+@pytest.mark.full
+def test_the_oldest_grpc(cluster, registry, tmp_path):
+    """The classes are those of the usual build, as in a release."""
+    ours = [path for path in java_program(DRIVER, module="regfast-grpc")[-2].split(":") if path.startswith(str(ROOT))]
+    copy = shutil.copytree(ROOT, tmp_path / "java", ignore=shutil.ignore_patterns("target"))
+    maven("test-compile", f"-Dgrpc.version={OLDEST_GRPC}", cwd=copy)
+    jars = (copy / "regfast-grpc/target/classpath.txt").read_text()
+    assert f"grpc-core-{OLDEST_GRPC}.jar" in jars
+    check_routing_and_retries(cluster.start(*JVM, "-cp", ":".join([*ours, jars]), DRIVER, registry.addr, kind=Driver), registry)
 
 
 def test_tls_a_foreign_placement_and_no_registry(cluster, start, registry):
