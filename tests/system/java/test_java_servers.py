@@ -21,18 +21,13 @@ def registry(cluster):
 
 @pytest.fixture
 def start(cluster, registry):
-    """start(ID, VARIABLE=...) returns a member of tests/system/sharding/counters.py that is in the ring, and has its keys."""
+    """start(ID, VARIABLE=...) returns a member of tests/system/sharding/counters.py once it is in the ring."""
     def start_member(name, **env):
         port = cluster.reserve_port(cluster.ip)
         member = cluster.start(*counters_program(), name, f"{cluster.ip}:{port}", registry.addr, name=name,
                                env={"HANDOVER_SECRET": SECRET, "DRAIN_DELAY": "1ms"} | env)
         member.addr, member.endpoint = f"{cluster.ip}:{port}", (cluster.ip, port)
         until(lambda: registry.members(GROUP).get(name, {}).get("in_ring"), f"{name} is in the ring")
-
-        def is_listening():
-            with socket.socket() as probe:
-                return probe.connect_ex(member.endpoint) == 0
-        until(is_listening)
         return member
     return start_member
 
@@ -152,6 +147,7 @@ def test_the_examples_of_the_reference_compile(tmp_path):
             void b(HttpServer server, Registration member, HttpHandler carts) {{ {server} }}
             void c(int port, ServerCredentials credentials, Registration member, BindableService carts) {{ {grpc_server} }}
             void d(Client client, Carts carts, String id, String address) {{ {registration} }}
+            abstract void startServer(Registration member);
             abstract byte[] keyOf(Object request);
         }}""")
     run("javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", class_path("regfast-grpc"), tmp_path / "Examples.java", timeout=120)

@@ -244,6 +244,8 @@ def test_tls_and_a_change_of_the_secret(repeat, languages, group):
     def scenario(counters):
         certificate = Certificate(counters.cluster, "members", host=GROUP)
         counters.env |= {"TLS_CERT": certificate.cert, "TLS_KEY": certificate.key}
+        if "java" in languages:  # on a busy machine, a JVM's first handshake takes longer than an offer may
+            counters.env["LIMIT"] = "60s"
         old, = counters.start("a", SECOND_SECRET=SECRET.upper())
         counters.send(language=languages[-1] if group == "http" else "go")
         new, = counters.start("b", HANDOVER_SECRET=SECRET.upper(), SECOND_SECRET=SECRET)

@@ -19,6 +19,11 @@ import regfast.internal.exclusive.HttpSender;
  * <p>Pass it to {@link Service.Builder#exclusive}. Serve requests through {@link
  * regfast.http.OwnershipHandler}, the interceptor of regfast-grpc, or {@link
  * Registration#acquire(byte[], Accept...)}.
+ *
+ * <p>Those need the registration before the server can start. So register with {@link
+ * Service.Builder#startUnhealthy}, and call {@link Registration#setHealthy} once the server runs.
+ * Otherwise a start that takes longer than the handover timeout costs the state of the member's
+ * keys.
  */
 public final class Exclusive {
     /**

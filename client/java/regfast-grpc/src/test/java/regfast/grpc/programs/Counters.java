@@ -110,6 +110,7 @@ public final class Counters {
                         : new HttpCounterServer(address, exclusive);
         Service.Builder service =
                 Service.builder(GROUP, id, address)
+                        .startUnhealthy(true)
                         .ttl(duration("TTL", Duration.ofSeconds(30)))
                         .handoverTimeout(duration("LIMIT", Duration.ofSeconds(10)))
                         .drainDelay(duration("DRAIN_DELAY", Duration.ofSeconds(2)));
@@ -121,6 +122,7 @@ public final class Counters {
         }
         Registration member = client.register(service.build());
         server.start(member, store);
+        member.setHealthy();
         var unused =
                 member.registered()
                         .whenComplete((done, error) -> System.err.println("registered: " + error));
