@@ -238,5 +238,18 @@
         </plugins>
       </build>
     </profile>
+    <profile>
+      <id>spring</id>
+      <modules>
+        <module>regfast-spring-boot-starter</module>
+      </modules>
+    </profile>
+    <profile>
+      <!-- It needs the profile spring too. -->
+      <id>examples</id>
+      <modules>
+        <module>examples</module>
+      </modules>
+    </profile>
   </profiles>
 </project>

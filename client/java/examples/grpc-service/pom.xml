@@ -1,0 +1,34 @@
+<?xml version="1.0" encoding="UTF-8"?>
+<!-- SPDX-License-Identifier: MIT -->
+<project xmlns="http://maven.apache.org/POM/4.0.0">
+  <modelVersion>4.0.0</modelVersion>
+
+  <parent>
+    <groupId>regfast</groupId>
+    <artifactId>regfast-examples</artifactId>
+    <version>0.1.0</version>
+  </parent>
+
+  <artifactId>example-grpc-service</artifactId>
+  <description>A gRPC service without any code for regfast</description>
+
+  <dependencies>
+    <dependency>
+      <groupId>${grpc.group}</groupId>
+      <artifactId>${grpc.server}</artifactId>
+    </dependency>
+    <dependency>
+      <groupId>io.grpc</groupId>
+      <artifactId>grpc-stub</artifactId>
+    </dependency>
+    <dependency>
+      <groupId>io.grpc</groupId>
+      <artifactId>grpc-protobuf</artifactId>
+    </dependency>
+    <dependency>
+      <groupId>regfast</groupId>
+      <artifactId>regfast-spring-boot-starter</artifactId>
+      <version>0.1.0</version>
+    </dependency>
+  </dependencies>
+</project>

@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: MIT
+package regfast.spring;
+
+import io.grpc.ManagedChannelBuilder;
+import org.springframework.boot.context.properties.bind.Binder;
+import org.springframework.core.env.Environment;
+import org.springframework.grpc.client.GrpcChannelBuilderCustomizer;
+import regfast.Client;
+import regfast.grpc.RegfastChannels;
+
+/** Sets up the channels of Spring gRPC whose target is {@code regfast:///GROUP}. */
+record GrpcChannelCustomizer<T extends ManagedChannelBuilder<T>>(
+        Client client, Environment environment) implements GrpcChannelBuilderCustomizer<T> {
+    @Override
+    public void customize(String name, T builder) {
+        if (target(name).startsWith(RegfastChannels.SCHEME + ":")) {
+            RegfastChannels.configure(builder, client);
+        }
+    }
+
+    /** Spring passes the name of a configured channel, and a builder does not tell its target. */
+    private String target(String name) {
+        if (name.contains(":")) {
+            return name;
+        }
+        String target = property("channel[" + name + "].target"); // Boot 4
+        if (target == null) {
+            target = property("channels[" + name + "].address"); // Spring gRPC 0.12
+        }
+        if (target == null && name.equals("default")) {
+            target = property("default-channel.address");
+        }
+        return target == null ? name : target;
+    }
+
+    private String property(String name) {
+        return Binder.get(environment)
+                .bind("spring.grpc.client." + name, String.class)
+                .orElse(null);
+    }
+}

@@ -1,0 +1,127 @@
+// SPDX-License-Identifier: MIT
+package regfast.spring;
+
+import jakarta.servlet.http.HttpServletRequest;
+import java.io.ByteArrayInputStream;
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.net.URI;
+import java.util.Map;
+import org.springframework.beans.factory.config.BeanPostProcessor;
+import org.springframework.cloud.client.ServiceInstance;
+import org.springframework.cloud.client.loadbalancer.CompletionContext;
+import org.springframework.cloud.client.loadbalancer.LoadBalancerLifecycle;
+import org.springframework.cloud.client.loadbalancer.LoadBalancerUriTools;
+import org.springframework.cloud.client.loadbalancer.RequestData;
+import org.springframework.cloud.client.loadbalancer.RequestDataContext;
+import org.springframework.cloud.gateway.server.mvc.common.MvcUtils;
+import org.springframework.cloud.gateway.server.mvc.filter.BodyFilterFunctions;
+import org.springframework.cloud.gateway.server.mvc.handler.ProxyExchange;
+import org.springframework.http.client.ClientHttpResponse;
+import org.springframework.web.servlet.function.ServerRequest;
+import org.springframework.web.servlet.function.ServerResponse;
+import regfast.http.Route;
+
+/** Repeats the keyed requests of the Web MVC gateway, around the gateway's own proxy. */
+record MvcGatewayRepeater(ProxyExchange proxy) implements ProxyExchange {
+    private static final String ATTRIBUTE = KeyedRequest.class.getName();
+
+    /** Puts the repeater around the proxy. */
+    static final class Installer implements BeanPostProcessor {
+        @Override
+        public Object postProcessAfterInitialization(Object bean, String name) {
+            return bean instanceof ProxyExchange proxy ? new MvcGatewayRepeater(proxy) : bean;
+        }
+    }
+
+    /** Marks the gateway's keyed requests, because the proxy sees only the chosen address. */
+    record Marker(Groups groups) implements LoadBalancerLifecycle<Object, Object, ServiceInstance> {
+        @Override
+        public void onStartRequest(
+                org.springframework.cloud.client.loadbalancer.Request<Object> request,
+                org.springframework.cloud.client.loadbalancer.Response<ServiceInstance> response) {
+            if (!(request.getContext() instanceof RequestDataContext context)
+                    || !response.hasServer()) {
+                return;
+            }
+            RequestData data = context.getClientRequest();
+            if (data != null
+                    && data.getAttributes() != null
+                    && data.getAttributes().containsKey(MvcUtils.GATEWAY_ATTRIBUTES_ATTR)) {
+                groups.keyed(response.getServer().getServiceId(), data.getHeaders()::getFirst)
+                        .ifPresent(keyed -> data.getAttributes().put(ATTRIBUTE, keyed));
+            }
+        }
+
+        @Override
+        public void onStart(
+                org.springframework.cloud.client.loadbalancer.Request<Object> request) {}
+
+        @Override
+        public void onComplete(CompletionContext<Object, ServiceInstance, Object> context) {}
+    }
+
+    @Override
+    public RequestBuilder request(ServerRequest request) {
+        return proxy.request(request);
+    }
+
+    @Override
+    public ServerResponse exchange(Request request) {
+        ServerRequest incoming = request.getServerRequest();
+        if (!(incoming.attributes().remove(ATTRIBUTE) instanceof KeyedRequest keyed)) {
+            return proxy.exchange(request);
+        }
+        try {
+            HttpServletRequest servlet = incoming.servletRequest();
+            long length = servlet.getContentLengthLong();
+            boolean isSmall = length >= 0 && length <= KeyedRequest.MAX_BODY_BYTES;
+            if (!isSmall && !servlet.getInputStream().isFinished()) {
+                return proxy.exchange(request);
+            }
+            byte[] body = servlet.getInputStream().readAllBytes();
+            return keyed.send(
+                    () -> proxy.exchange(copy(request, keyed, body)),
+                    response ->
+                            Route.isRefusal(
+                                    response.statusCode().value(), response.headers()::getFirst),
+                    response -> discard(incoming));
+        } catch (IOException e) {
+            throw new UncheckedIOException(e);
+        }
+    }
+
+    private Request copy(Request request, KeyedRequest keyed, byte[] body) {
+        URI uri =
+                keyed.member()
+                        .map(
+                                member ->
+                                        LoadBalancerUriTools.reconstructURI(
+                                                member, request.getUri()))
+                        .orElse(request.getUri());
+        RequestBuilder builder =
+                proxy.request(withBody(request.getServerRequest(), body))
+                        .method(request.getMethod())
+                        .uri(uri)
+                        .headers(request.getHeaders());
+        request.getResponseConsumers().forEach(builder::responseConsumer);
+        return builder.build();
+    }
+
+    /** The gateway's retry filter may have cached a body of its own, which is put back. */
+    private static ServerRequest withBody(ServerRequest request, byte[] body) {
+        Map<String, Object> attributes = request.attributes();
+        Object cached =
+                attributes.put(MvcUtils.CACHED_REQUEST_BODY_ATTR, new ByteArrayInputStream(body));
+        ServerRequest adapted = BodyFilterFunctions.adaptCachedBody().apply(request);
+        attributes.compute(MvcUtils.CACHED_REQUEST_BODY_ATTR, (name, ours) -> cached);
+        return adapted;
+    }
+
+    private static void discard(ServerRequest request) {
+        if (request.attributes().get(MvcUtils.CLIENT_RESPONSE_ATTR)
+                instanceof ClientHttpResponse response) {
+            response.close();
+        }
+    }
+}

@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: MIT
+package regfast.spring;
+
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.TreeMap;
+import java.util.function.Function;
+import regfast.ClusterState;
+import regfast.RegfastException;
+import regfast.Registration;
+
+/**
+ * What the health indicator reports, independent of the version of Spring Boot. Its status is UP or
+ * UNKNOWN, and Spring ignores UNKNOWN when it combines indicators. So an outage of the registries
+ * fails no probe, and the indicator cannot make the member unhealthy.
+ */
+record RegfastHealth(String status, Map<String, Object> details) {
+    static RegfastHealth of(Groups groups, RegfastMember bean) {
+        boolean isUp = true;
+        Map<String, Object> details = new LinkedHashMap<>();
+        Optional<Registration> registration = bean == null ? Optional.empty() : bean.registration();
+        if (registration.isPresent()) {
+            Registration member = registration.get();
+            details.put("group", member.service().group());
+            details.put("id", member.service().id());
+            details.put("address", member.address());
+            Optional<RegfastException> error = member.error();
+            error.ifPresent(e -> details.put("error", e.getMessage()));
+            isUp = error.isEmpty();
+        }
+        Map<String, ClusterState> states = new TreeMap<>();
+        for (Groups.Group group : groups.watched()) {
+            ClusterState state = group.watch().state();
+            states.put(group.watch().group(), state);
+            isUp &= state == ClusterState.CURRENT;
+        }
+        details.put("groups", states);
+        return new RegfastHealth(isUp ? "UP" : "UNKNOWN", details);
+    }
+
+    /** Returns whether a status is one for which the health endpoint answers 503 by default. */
+    static boolean isFailing(String status) {
+        return status.equals("DOWN") || status.equals("OUT_OF_SERVICE");
+    }
+
+    /** Names the failing indicators. It omits their details, which every caller could read. */
+    static <T> Optional<String> failure(
+            T health, Map<String, T> components, Function<T, String> status) {
+        if (!isFailing(status.apply(health))) {
+            return Optional.empty();
+        }
+        List<String> names =
+                components == null
+                        ? List.of()
+                        : components.keySet().stream()
+                                .filter(name -> isFailing(status.apply(components.get(name))))
+                                .toList();
+        return Optional.of("health is " + status.apply(health) + " " + names);
+    }
+
+    /** Fails the startup if the member is to follow a health group that does not exist. */
+    static void checkGroup(String group, Set<String> known) {
+        if (!group.isEmpty() && !known.contains(group)) {
+            throw RegfastProperties.invalid(
+                    "regfast.member.health-group", group, "the health groups are " + known);
+        }
+    }
+}

@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: MIT
+package regfast.spring;
+
+import java.io.IOException;
+import org.springframework.cloud.client.ServiceInstance;
+import org.springframework.cloud.client.loadbalancer.LoadBalancerRequest;
+import org.springframework.cloud.client.loadbalancer.Request;
+import org.springframework.cloud.client.loadbalancer.RequestDataContext;
+import org.springframework.cloud.loadbalancer.blocking.client.BlockingLoadBalancerClient;
+import org.springframework.cloud.loadbalancer.support.LoadBalancerClientFactory;
+import org.springframework.http.client.ClientHttpResponse;
+import regfast.http.Route;
+
+/** Repeats the keyed requests of RestClient and RestTemplate, with or without spring-retry. */
+final class RepeatingLoadBalancerClient extends BlockingLoadBalancerClient {
+    private final Groups groups;
+
+    RepeatingLoadBalancerClient(LoadBalancerClientFactory factory, Groups groups) {
+        super(factory);
+        this.groups = groups;
+    }
+
+    @Override
+    public <T> T execute(String serviceId, ServiceInstance instance, LoadBalancerRequest<T> request)
+            throws IOException {
+        KeyedRequest keyed = null;
+        if (instance instanceof MemberInstance
+                && request instanceof Request<?> balanced
+                && balanced.getContext() instanceof RequestDataContext context) {
+            keyed =
+                    groups.keyed(serviceId, context.getClientRequest().getHeaders()::getFirst)
+                            .orElse(null);
+        }
+        return keyed == null
+                ? super.execute(serviceId, instance, request)
+                : repeat(keyed, instance, request);
+    }
+
+    /** The given instance is only a fallback, since a retry may pass one that has lost the key. */
+    private <T> T repeat(KeyedRequest keyed, ServiceInstance given, LoadBalancerRequest<T> request)
+            throws IOException {
+        return keyed.send(
+                () -> super.execute(given.getServiceId(), keyed.member().orElse(given), request),
+                result ->
+                        result instanceof ClientHttpResponse response
+                                && Route.isRefusal(
+                                        response.getStatusCode().value(),
+                                        response.getHeaders()::getFirst),
+                result -> ((ClientHttpResponse) result).close());
+    }
+}

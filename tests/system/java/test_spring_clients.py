@@ -1,0 +1,226 @@
+# SPDX-License-Identifier: MIT
+"""Each of Spring's clients and gateways reaches the owner of a key. The applications are slow to start, so steps share them."""
+import contextlib
+import itertools
+import socket
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import spring
+from harness import until
+
+pytestmark = spring.MARKS
+
+KINDS = "rest-client", "rest-template", "web-client", "feign"
+GROUP = "my_counter"  # not a valid host name, so the callers need an alias
+
+
+class Relay:
+    """Forwards connections to a registry, and can delay what that sends. A caller behind it has a copy that lags."""
+
+    def __init__(self, cluster, registry):
+        self._registry, self._is_open = registry, threading.Event()
+        self._is_open.set()
+        self._listener = cluster.enter(socket.create_server(("127.0.0.1", 0)))
+        cluster.defer(self._listener.shutdown, socket.SHUT_RDWR)
+        self.addr = f"127.0.0.1:{self._listener.getsockname()[1]}"
+        threading.Thread(target=self._accept, daemon=True).start()
+
+    def _accept(self):
+        with contextlib.suppress(OSError):
+            while True:
+                near = self._listener.accept()[0]
+                far = socket.create_connection((self._registry.ip, self._registry.port))
+                threading.Thread(target=self._copy, args=(near, far, lambda: None), daemon=True).start()
+                threading.Thread(target=self._copy, args=(far, near, self._is_open.wait), daemon=True).start()
+
+    @staticmethod
+    def _copy(source, target, wait):
+        with source, contextlib.suppress(OSError):
+            while data := source.recv(65536):
+                wait()
+                target.sendall(data)
+            target.shutdown(socket.SHUT_WR)
+
+    @contextlib.contextmanager
+    def held(self):
+        self._is_open.clear()
+        try:
+            yield
+        finally:
+            self._is_open.set()
+
+
+class Scene:
+    """Two members, and `callers`: {name: (application, prefix of its paths)}."""
+
+    def __init__(self, cluster, boot):
+        spring.built(cluster.build)
+        self.registry = cluster.registry("-allow-leases")
+        self.relay = Relay(cluster, self.registry)
+        member = {"regfast.registries": self.registry.addr, "regfast.member.group": GROUP, "regfast.member.metadata.zone": "a"}
+        self.members = {name: spring.start(cluster, boot, "counter", member | {"regfast.member.id": name}) for name in "ab"}
+        caller = {"regfast.registries": self.relay.addr, "regfast.discovery": "false", "regfast.aliases.counter": GROUP}
+        retries = {"spring.cloud.loadbalancer.retry.enabled": "true",
+                   "spring.cloud.loadbalancer.retry.retryable-status-codes": 503}
+        self.plain = spring.start(cluster, boot, "clients", caller, spring.without("spring-retry"))
+        self.retrying = spring.start(cluster, boot, "clients", caller | retries)
+        # This gateway is a member too, of a group in which it owns almost no keys.
+        self.registry.write("PUT", "/v1/groups/edge/members/other", {"addr": "127.0.0.1:1", "ttl": 3600})
+        edge = {"regfast.member.enabled": "true", "regfast.member.group": "edge", "regfast.member.weight": 1}
+        self.gateways = {name: spring.start(cluster, boot, name, caller | own)
+                         for name, own in (("gateway-webflux", {}), ("gateway-webmvc", edge))}
+        self.callers = {name: (gateway.ready(), "") for name, gateway in self.gateways.items()}
+        self.callers |= {kind: (self.plain.ready(), f"/{kind}") for kind in KINDS}
+        self.callers |= {f"{kind} with retries": (self.retrying.ready(), f"/{kind}") for kind in KINDS}
+        for name, application in self.members.items():
+            spring.await_member(self.registry, GROUP, name, application)
+        self.keys = {name: spring.keys_of(self.registry, GROUP, name, 5) for name in self.members}
+        for name in self.members:
+            self.await_serving(name, self.keys[name][0])
+
+    def call(self, caller, key, body="hello"):
+        application, prefix = self.callers[caller]
+        reply = application.request("POST", f"{prefix}/echo", key, body)
+        return reply.status, reply.text
+
+    def answer(self, name, body="hello"):
+        return 200, f"{self.members[name].pid} {body}"
+
+    def refusals(self):
+        return sum(member.metric("regfast.requests.refused") for member in self.members.values())
+
+    def await_serving(self, name, key):
+        """Waits until the members and all callers agree that this member owns the key."""
+        for other, member in self.members.items():
+            until(lambda: member.request("GET", "/echo", key).status == (200 if other == name else 421), f"{other} knows")
+
+        def is_direct(caller):
+            before = self.refusals()
+            return self.call(caller, key) == self.answer(name) and self.refusals() == before
+        for caller in self.callers:
+            until(lambda: is_direct(caller), f"{caller} knows")
+
+    @contextlib.contextmanager
+    def lagging(self):
+        """The key that it yields has moved from a to b, and only the callers do not know."""
+        key = self.keys["a"][0]
+        with self.relay.held():
+            assert self.registry.write("PUT", f"/v1/groups/{GROUP}/members/a/drain").status == 200
+            until(lambda: self.members["a"].request("GET", "/echo", key).status == 421, "a refuses the key")
+            yield key
+
+    def undrain(self):
+        assert self.registry.write("DELETE", f"/v1/groups/{GROUP}/members/a/drain").status == 200
+        self.await_serving("a", self.keys["a"][0])
+
+
+def keys_reach_their_owners_directly(scene):
+    before = scene.refusals()
+    for caller, (name, keys) in itertools.product(scene.callers, scene.keys.items()):
+        assert [scene.call(caller, key) for key in keys] == [scene.answer(name)] * len(keys), caller
+    assert scene.refusals() == before
+
+
+def other_requests_reach_all_members(scene):
+    for caller in scene.callers:
+        assert {scene.call(caller, None) for _ in range(40)} == {scene.answer("a"), scene.answer("b")}, caller
+
+
+def a_retry_stays_with_the_owner(scene):
+    before = scene.refusals()
+    for kind, (name, keys) in itertools.product(KINDS, scene.keys.items()):
+        reply = scene.retrying.request("GET", f"/{kind}/flaky/{kind}", keys[0])
+        assert (reply.status, reply.text) == scene.answer(name, ""), kind
+    assert scene.refusals() == before
+
+
+def a_retry_without_a_key_tries_another_member(scene):
+    for kind, number in itertools.product(KINDS, range(5)):
+        name = f"{kind}-{number}"
+        scene.members["a"].request("GET", f"/flaky/{name}")  # from now on only b fails, once
+        reply = scene.retrying.request("GET", f"/{kind}/flaky/{name}")
+        assert (reply.status, reply.text) == scene.answer("a", ""), kind
+
+
+def a_refusal_is_repeated_at_the_new_owner(scene):
+    cases = [*((caller, "x" * 20_000) for caller in scene.callers), *((gateway, None) for gateway in scene.gateways)]
+    for caller, body in cases:
+        with ThreadPoolExecutor() as pool:
+            with scene.lagging() as key:
+                before = scene.refusals()
+                reply = pool.submit(scene.call, caller, key, body)
+                until(lambda: scene.refusals() > before, f"{caller} is refused")
+            assert reply.result() == scene.answer("b", body or ""), caller
+        scene.undrain()
+    assert scene.plain.metric("regfast.requests.repeated", f"group:{GROUP}") >= len(KINDS)
+
+
+def a_gateway_passes_on_what_it_cannot_repeat(scene):
+    """The body is streamed, or the caller's copy never catches up."""
+    with scene.lagging() as key:
+        for gateway in scene.gateways:
+            assert scene.call(gateway, key, iter([b"one", b"two"]))[0] == 421, gateway
+            assert scene.call(gateway, key)[0] == 421, gateway
+    scene.undrain()
+    for gateway in scene.gateways:
+        body = "x" * 1_000_000
+        assert scene.call(gateway, key, body) == scene.answer("a", body), gateway
+
+
+def discovery_lists_the_ring(scene):
+    def listed(*names):
+        addrs = {name: scene.registry.members(GROUP)[name]["addr"] for name in names}
+        return [[f"counter {name} http://{addr} {addr.replace(':', ' ')} {{zone=a}}" for name, addr in addrs.items()]] * 2
+
+    assert scene.plain.get("/services") == [["counter", "edge"]] * 2  # the other callers have not registered
+    assert scene.plain.get("/services/counter") == listed("a", "b")
+    until(lambda: scene.plain.get("/services/unknown") == [[], []], "the registry knows that there is no such group")
+    assert scene.plain.metric("regfast.group.members", f"group:{GROUP}") == 2
+    scene.registry.write("PUT", f"/v1/groups/{GROUP}/members/a/drain")
+    until(lambda: scene.plain.get("/services/counter") == listed("b"), "a has left the list")
+    assert scene.plain.metric("regfast.group.members", f"group:{GROUP}") == 1
+    scene.undrain()
+
+
+def an_outage_of_the_registries_fails_nothing(scene):
+    def indicator(application):
+        health = application.get("/actuator/health")
+        assert health["status"] == "UP", health
+        return health["components"]["regfast"]["status"]
+
+    until(lambda: indicator(scene.plain) == "UP" and scene.plain.metric("regfast.group.current") == 1, "the copy is current")
+    scene.registry.kill()
+    until(lambda: indicator(scene.plain) == "UNKNOWN", "the indicator shows the outage")
+    assert scene.plain.metric("regfast.group.current") == 0
+    assert scene.plain.get("/services") == [["counter", "edge"]] * 2
+    assert len(scene.plain.get("/services/counter")[0]) == 2
+    keys_reach_their_owners_directly(scene)
+
+
+@spring.both_boots
+def test_clients_and_gateways(cluster, boot):
+    scene = Scene(cluster, boot)
+    keys_reach_their_owners_directly(scene)
+    other_requests_reach_all_members(scene)
+    a_retry_stays_with_the_owner(scene)
+    a_retry_without_a_key_tries_another_member(scene)
+    a_refusal_is_repeated_at_the_new_owner(scene)
+    a_gateway_passes_on_what_it_cannot_repeat(scene)
+    discovery_lists_the_ring(scene)
+    an_outage_of_the_registries_fails_nothing(scene)
+
+
+@spring.both_boots
+def test_a_named_grpc_channel(cluster, boot):
+    spring.built(cluster.build)
+    registry = cluster.registry("-allow-leases")
+    settings = {"regfast.registries": registry.addr}
+    target = "spring.grpc.client." + ("channels.named.address" if boot == 3 else "channel.named.target")
+    members = {name: spring.start(cluster, boot, "grpc-service", settings | {"regfast.member.id": name}) for name in "ab"}
+    caller = spring.start(cluster, boot, "grpc-caller", settings | {"orders": "named", target: "regfast:///orders"}).ready()
+    for name, member in members.items():
+        spring.await_member(registry, "orders", name, member)
+    for name, member in members.items():
+        keys = spring.keys_of(registry, "orders", name, 10)
+        until(lambda: {caller.request("POST", f"/carts/{key}").text for key in keys} == {str(member.pid)}, f"{name} answers")

@@ -1,0 +1,146 @@
+# SPDX-License-Identifier: MIT
+"""A Spring application as a member: health, the servlet filter, the exclusive handover, and bad properties."""
+import collections
+import contextlib
+import socket
+
+import spring
+from harness import until
+
+pytestmark = spring.MARKS
+
+
+def start_counter(cluster, boot, registry, name, settings=None):
+    defaults = {"regfast.registries": registry.addr, "regfast.member.id": name}
+    return spring.start(cluster, boot, "counter", defaults | (settings or {}))
+
+
+@spring.both_boots
+def test_health_ownership_and_the_end(cluster, boot):
+    spring.built(cluster.build)
+    registry = cluster.registry("-allow-leases")
+    disk = cluster.dir / "disk"  # Actuator's indicator for disk space is DOWN while this is missing
+    member = start_counter(cluster, boot, registry, "a", {
+        "management.health.diskspace.path": disk, "regfast.member.health-interval": "100ms", "regfast.member.weight": 700,
+        "regfast.member.ttl": "5s", "regfast.member.drain-delay": "10s"}).ready()
+    registry.write("PUT", "/v1/groups/counter/members/b", {"addr": "127.0.0.1:1", "ttl": 3600})
+
+    def await_output(text):
+        until(lambda: registry.members("counter").get("a", {}).get("output") == text, f"the output is {text!r}")
+        assert registry.states("counter")["a"] == "unhealthy"
+
+    # It joins only when it is healthy, and then follows Actuator and its readiness.
+    registry.await_state("counter", "a", "unhealthy")
+    await_output("health is DOWN [diskSpace]")
+    assert not any(change["after"]["in_ring"] for change in registry.get("/v1/groups/counter/history?id=a")["changes"])
+    disk.mkdir()
+    spring.await_member(registry, "counter", "a", member)
+    assert registry.members("counter")["a"]["weight"] == 700
+    disk.rmdir()
+    await_output("health is DOWN [diskSpace]")
+    disk.mkdir()
+    registry.await_state("counter", "a", "alive")
+    member.request("POST", "/readiness/REFUSING_TRAFFIC")
+    await_output("readiness is REFUSING_TRAFFIC")
+    member.request("POST", "/readiness/ACCEPTING_TRAFFIC")
+    registry.await_state("counter", "a", "alive")
+
+    (mine,), (other,) = (spring.keys_of(registry, "counter", name) for name in "ab")
+    until(lambda: member.request("POST", "/count", mine).status == 200, "it serves its key")
+    before = member.metric("regfast.requests.refused")
+    refusal = member.request("POST", "/count", other)
+    assert (refusal.status, refusal.getheader("Regfast-Misdirected")) == (421, "1")
+    assert member.metric("regfast.requests.refused") == before + 1
+    assert member.request("GET", "/echo").status == 200
+
+    # An outage shows in the indicator, and changes neither the application's health nor the member's.
+    assert member.get("/actuator/health")["components"]["regfast"]["status"] == "UP"
+    assert member.metric("regfast.member.registered") == 1
+    warnings = member.output().count("is unhealthy")
+    with registry.paused():
+        until(lambda: member.metric("regfast.member.registered") == 0, "the lease is lost")
+        health = member.get("/actuator/health")
+        assert (health["status"], health["components"]["regfast"]["status"]) == ("UP", "UNKNOWN")
+        assert member.request("POST", "/count", mine).status == 200
+    until(lambda: member.metric("regfast.member.registered") == 1, "the lease is renewed")
+    registry.await_state("counter", "a", "alive")
+
+    # It drains as a healthy member, while its port is open.
+    member.terminate()
+    registry.await_state("counter", "a", "draining")
+    assert member.request("GET", "/echo").status == 200
+    assert member.wait() == 143
+    assert registry.states("counter")["a"] == "left"
+    assert member.output().count("is unhealthy") == warnings
+
+
+@spring.both_boots
+def test_child_contexts_and_late_registries(cluster, boot):
+    """Actuator on a port of its own has a child context. The application also starts while no registry runs."""
+    spring.built(cluster.build)
+    port, registry = cluster.reserve_port(), cluster.registry("-allow-leases")
+    registry.stop()
+    member = spring.start(cluster, boot, "counter", {
+        "regfast.registries": registry.addr, "server.port": port, "management.server.port": 0,
+        "spring.main.lazy-initialization": "true"}).ready()
+    member.wait_for("Still trying to register")
+    member.port = port
+    assert member.request("GET", "/echo").status == 200
+    registry = registry.again()
+    spring.await_member(registry, "counter", f"{socket.gethostname()}-{port}", member)
+    member.stop()
+    assert member.output().count("Draining") == 1 and set(registry.states("counter").values()) == {"left"}
+
+
+@spring.both_boots
+def test_the_exclusive_handover_loses_no_write(cluster, boot):
+    spring.built(cluster.build)
+    registry = cluster.registry("-allow-leases")
+
+    def start(name):
+        member = start_counter(cluster, boot, registry, name, {"spring.profiles.active": "exclusive"})
+        return spring.await_member(registry, "counter", name, member)
+
+    gateway = spring.start(cluster, boot, "gateway-webflux", {"regfast.registries": registry.addr})
+    first = start("a")
+    until(lambda: gateway.ready().request("GET", "/echo", "any").status == 200, "the group is founded")
+    with spring.Load(gateway, lambda n: ("/count-later" if n % 3 else "/count", f"user-{n % 50}"), per_second=100) as load:
+        load.await_more(200)
+        second = start("b")
+        load.await_reply_from(second)
+        load.await_more(200)
+        with contextlib.closing(first.connect()) as connection:
+            key, = spring.keys_of(registry, "counter", "a")
+            connection.request("GET", "/events", headers={"Regfast-Key": key, "Accept": "text/event-stream"})
+            events = connection.getresponse()
+            assert str(first.pid) in events.readline().decode()
+            first.stop()
+            assert events.read() == b"\n"  # the stream has ended in order, when its key moved
+        load.await_more(200)
+    assert not load.failures
+    counts = collections.defaultdict(list)
+    for key, text in load.replies:
+        counts[key].append(int(text.split()[1]))
+    assert all(sorted(seen) == list(range(1, len(seen) + 1)) for seen in counts.values()), counts
+    assert second.metric("regfast.handover.events", "event:received") >= 2
+    assert second.metric("regfast.handover.events", "event:reset") == 0
+
+
+@spring.both_boots
+def test_bad_properties_fail_the_startup(cluster, boot):
+    spring.built(cluster.build)
+    registry = cluster.registry()  # which allows no leases
+    cases = [
+        ({"regfast.registries": ""}, "list the registries"),
+        ({"regfast.registries": "a:b"}, "Invalid value 'a:b' for configuration property 'regfast.registries'"),
+        ({"regfast.member.wieght": 5}, "regfast.member.wieght"),
+        ({"regfast.member.ttl": "1500ms"}, "for configuration property 'regfast.member.ttl'"),
+        ({"regfast.ca": "/missing.pem"}, "/missing.pem"),
+        ({"regfast.member.health-group": "none"}, "the health groups are"),
+        ({"spring.application.name": ""}, "set spring.application.name"),
+        ({}, "Cannot register 'a' in the group 'counter'"),
+    ]
+    for settings, message in cases:
+        application = start_counter(cluster, boot, registry, "a", settings)
+        assert application.wait(spring.START_S) == 1
+        assert message in application.output(), settings
