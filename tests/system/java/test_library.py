@@ -15,7 +15,7 @@ pytestmark = pytest.mark.unsanitized  # once is enough
 
 CLOSED = "127.0.0.1:1"
 OPTIONS = "-allow-leases", "-workers", 1
-FUZZ_TARGETS = [f"{path.stem}#{name}" for path in sorted(ROOT.glob("regfast/src/test/**/*.java"))
+FUZZ_TARGETS = [f"{path.stem}#{name}" for path in sorted(ROOT.glob("*/src/test/**/*.java"))
                 for name in re.findall(r"void (fuzz\w+)\(", path.read_text(encoding="utf-8"))]
 
 
@@ -143,6 +143,6 @@ def test_the_programs_of_the_guide(cluster, registry):
 def test_fuzz(tmp_path, target):
     copy = shutil.copytree(ROOT, tmp_path / "java", ignore=shutil.ignore_patterns("target"))
     seconds = os.environ.get("RF_FUZZ_SECONDS", "30")
-    result = maven("test", "--projects", "regfast", f"-Dtest={target}", f"-Djazzer.max_duration={seconds}s", f"-Dregfast.root={TOP}",
-                   cwd=copy, env={"JAZZER_FUZZ": 1})
+    result = maven("test", f"-Dtest={target}", "-Dsurefire.failIfNoSpecifiedTests=false", f"-Djazzer.max_duration={seconds}s",
+                   f"-Dregfast.root={TOP}", cwd=copy, env={"JAZZER_FUZZ": 1})
     print(re.search(r"Done \d+ runs in \d+ second", result.stdout + result.stderr)[0])

@@ -31,7 +31,7 @@ class BytesValueTest {
     }
 
     @FuzzTest(maxDuration = "60s")
-    void fuzz(byte[] input) {
+    void fuzzValue(byte[] input) {
         byte[] bytes = input == null ? new byte[0] : input;
         assertArrayEquals(bytes, codec.parse(codec.stream(bytes)));
         try {

@@ -135,8 +135,8 @@ class MessageTest {
     }
 
     /** Gives the input a valid proof, so that the fuzzer gets past it. */
-    @FuzzTest(maxDuration = "60s")
     @MethodSource("messages")
+    @FuzzTest(maxDuration = "60s")
     void fuzzMessage(byte[] input) {
         byte[] message = input == null ? new byte[0] : input.clone();
         ByteBuffer buffer = ByteBuffer.wrap(message).order(ByteOrder.LITTLE_ENDIAN);
@@ -154,8 +154,8 @@ class MessageTest {
         }
     }
 
-    @FuzzTest(maxDuration = "60s")
     @MethodSource("responses")
+    @FuzzTest(maxDuration = "60s")
     void fuzzResponse(byte[] input) {
         byte[] response = input == null ? new byte[0] : input;
         try {
