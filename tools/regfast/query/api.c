@@ -140,8 +140,8 @@ static int fail_response(const struct cli_api *api, int status, const json_t *re
     }
     if (message == NULL || strncmp(message, "no route ", strlen("no route ")) == 0) {
         return rf_error_set(err, REGFAST_EUNAVAILABLE,
-                            "%s: unexpected response with status %d; is it a registry of this "
-                            "release?",
+                            "%s does not know this request (status %d); upgrade the registries to "
+                            "the release of this command, or check the address",
                             api->name, status);
     }
     return rf_error_set(err, code_of(status), "%s", message);
