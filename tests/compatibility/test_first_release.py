@@ -1,37 +1,12 @@
 # SPDX-License-Identifier: MIT
-"""Disabled points, pins and load reports beside a real build of release 0.1.0.
-
-RF_FIRST_BUILD names such a build directory. Without it, the release is built from the repository's history.
-"""
-import fcntl
-import os
-from pathlib import Path
-
+"""Disabled points, pins and load reports beside a real build of release 0.1.0."""
 import pytest
-from harness import TOP, run, until
+from harness import until
 from harness.drivers import Driver, driver_command
 
 pytestmark = [pytest.mark.full, pytest.mark.unsanitized]
-COMMIT = "1a24b119"
 SLOW_HEARTBEAT = {"RF_HEARTBEAT_MS": 10000}  # a copy stays current for twice as long without a reply
 SAMPLE = [bytes([number]) for number in range(100)]
-
-
-@pytest.fixture(scope="module")
-def first():
-    if "RF_FIRST_BUILD" in os.environ:
-        return Path(os.environ["RF_FIRST_BUILD"])
-    if run("git", "-C", TOP, "cat-file", "-e", COMMIT, code=None).returncode != 0:
-        pytest.skip(f"this tree has no history with the commit {COMMIT}")
-    tree = TOP / "build/0.1.0"
-    tree.mkdir(parents=True, exist_ok=True)
-    with (tree / "lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        run("git", "-C", TOP, "archive", "-o", tree / "source.tar", COMMIT)
-        run("tar", "-C", tree, "-xf", tree / "source.tar")
-        run("cmake", "-S", tree, "-B", tree / "build", "-G", "Ninja", "-DCMAKE_BUILD_TYPE=None")
-        run("cmake", "--build", tree / "build", "--target", "registry", "conformance_driver", timeout=3000)
-    return tree / "build"
 
 
 def put(registry, name, **fields):
@@ -47,7 +22,7 @@ def test_its_library_never_calls_a_wrong_owner_current(cluster, first, exception
     registry = cluster.registry("-allow-leases")
     put(registry, "b")
     put(registry, "a", load=600)
-    driver = cluster.start(first / "tests/conformance_driver", registry.addr, "web", kind=Driver, env=SLOW_HEARTBEAT)
+    driver = cluster.start(*driver_command(first, "c"), registry.addr, "web", kind=Driver, env=SLOW_HEARTBEAT)
     driver.do("watch")
     plain = [key for key in SAMPLE if key.isalpha() and owner(registry, key) == "a"]
     driver.reaches("mine current", "owns", "a", plain[0])  # a report does not disturb it
@@ -61,7 +36,7 @@ def test_its_library_never_calls_a_wrong_owner_current(cluster, first, exception
     driver.reaches("stale", "status")
     for _ in range(300):
         assert (driver.ask("owns", "a", key), driver.ask("status")) == ("mine unsure", "stale")
-    fresh = cluster.start(first / "tests/conformance_driver", registry.addr, "web", kind=Driver)
+    fresh = cluster.start(*driver_command(first, "c"), registry.addr, "web", kind=Driver)
     assert fresh.ask("remote", 1, key) == "current 0 b=h:80"
     driver.reaches("current 0 b=h:80", "remote", 1, key)
 
@@ -74,7 +49,7 @@ def test_its_library_never_calls_a_wrong_owner_current(cluster, first, exception
 @pytest.mark.parametrize("holder", ["older", "newer"])
 def test_beside_its_registry_a_member_stays_plain_until_the_upgrade(cluster, first, holder):
     new = cluster.registry("-allow-leases")
-    old = cluster.registry("-allow-leases", join=new, wrapper=("sh", "-c", f'exec {first}/bin/registry "$@"'))
+    old = cluster.registry("-allow-leases", join=new, wrapper=("sh", "-c", f'exec {first.registry} "$@"'))
     until(lambda: new.info()["registries_connected"] == 2)
     driver = cluster.start(*driver_command(cluster.build, "c"), (old if holder == "older" else new).addr, "web",
                            kind=Driver, env={"RF_NO_DISCOVERY": 1})
@@ -108,7 +83,7 @@ def test_a_downgrade_with_marks_keeps_the_drains(cluster, first):
     for command in ("pin", "web", "alice", "b"), ("weight", "web", "b", "5"), ("drain", "web", "a"), ("rebalancing", "web", "off"):
         registry.regfast(*command)
     registry.stop()
-    registry = cluster.registry(*options, name="r", wrapper=("sh", "-c", f'exec {first}/bin/registry "$@"'))
+    registry = cluster.registry(*options, name="r", wrapper=("sh", "-c", f'exec {first.registry} "$@"'))
     for name in "abc":
         until(lambda: registry.request("PUT", f"/v1/groups/web/members/{name}", {"addr": "h:80", "ttl": 600, "instance": 1}).status == 200)
     until(lambda: ring() == {"b": 1000, "c": 1000}, "only the drain applies")

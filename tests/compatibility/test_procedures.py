@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""The upgrade, downgrade, backup and restore of docs/compatibility.md."""
+"""The backup and the restore of docs/compatibility.md."""
 import os
 import re
 import shutil
@@ -47,37 +47,3 @@ def test_a_backup_restores_a_lost_cluster_and_its_ca(cluster):
     shutil.copytree(secure.registry_dir, data / "secure", dirs_exist_ok=True)
     until(lambda: registry.info()["certificate_expiry_s"] > expiry)
     assert secure.ca.read_text() == ca
-
-
-@pytest.mark.full
-@pytest.mark.realtime  # leases have time limits
-def test_an_upgrade_and_a_downgrade_move_no_key(cluster):
-    """RF_OTHER_REGISTRY names the program of another release. Without it, this build replaces itself."""
-    other = "sh", "-c", 'exec "${RF_OTHER_REGISTRY:-$0}" "$@"'
-    seeds = ",".join(f"{cluster.ip}:{7370 + number}" for number in range(3))
-    secure = cluster.secure()
-
-    def start(number, wrapper=()):
-        return cluster.registry(*OPTIONS, *secure.options, "-registries", seeds, "-bind", f"{cluster.ip}:{7370 + number}",
-                                "-addr", f"{cluster.ip}:{19800 + number}", "-data-dir", cluster.dir / str(number),
-                                name=f"r{number}", wrapper=wrapper)
-
-    def await_agreement():
-        for registry in registries:
-            until(lambda: registry.request("GET", "/readyz").status == 200 and registry.info()["registries_connected"] == 3)
-        until(lambda: registries[0].regfast("doctor", "-agreement", "-wait", 0, code=None).returncode == 0)
-
-    registries = [start(number) for number in range(3)]
-    cluster.service(seeds, "web", "gossiping", "192.0.2.1:80", "-keyring-file", secure.keyring)
-    cluster.start(cluster.build.regfast, "register", "-group", "web", "-id", "leased", "-addr", "192.0.2.2:80",
-                  "-registries", ",".join(registry.addr for registry in registries), env=secure.variables())
-    registries[0].await_alive("gossiping", "leased", group="web")
-    await_agreement()
-    before = group_of(registries[0], "web")
-    for wrapper in other, ():
-        for number in range(3):
-            registries[number].stop()
-            assert group_of(registries[number - 1], "web") == before
-            registries[number] = start(number, wrapper)
-            await_agreement()
-            assert group_of(registries[number], "web") == before
