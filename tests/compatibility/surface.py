@@ -3,10 +3,10 @@
 import hashlib
 import json
 import re
-import shutil
+from pathlib import Path
 
 from harness import TOP, need, run, until
-from harness.go import MODULE
+from harness.go import MODULE, MODULE_PATH
 from harness.java import ROOT, class_path
 
 HERE = TOP / "tests/compatibility"
@@ -29,10 +29,16 @@ def tool(name, *arguments, **options):
     return run(program, *arguments, env=environment, timeout=1800, **options)
 
 
+def without_home(text):
+    """Removes the address that tools/set-home gives the Go module, which a baseline may lack."""
+    return text.replace(MODULE_PATH, "regfast")
+
+
 def copy_protos(kind, directory):
     directory.mkdir()
     for path in PROTOS[kind][1]:
-        shutil.copy(TOP / path, directory)
+        text = (TOP / path).read_text(encoding="utf-8")
+        (directory / Path(path).name).write_text(without_home(text), encoding="utf-8")
     return directory
 
 

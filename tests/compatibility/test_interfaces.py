@@ -5,11 +5,12 @@ Each comparison also runs on a copy with a break, which it must report, and an a
 tests/system/library/test_abi.py has the C library.
 """
 import json
+import re
 import shutil
 
 import pytest
 from harness import TOP, run
-from surface import BASELINE, GO_MODULES, HERE, LISTS, OPENAPI, PROTOS, copy_protos, java_declarations, tool
+from surface import BASELINE, GO_MODULES, HERE, LISTS, OPENAPI, PROTOS, copy_protos, java_declarations, tool, without_home
 
 pytestmark = pytest.mark.unsanitized
 
@@ -46,7 +47,9 @@ def test_openapi(tmp_path):
 
 
 def go_breaks(name, module):
-    return tool("apidiff", "-incompatible", BASELINE / f"{name}.apidiff", ".", cwd=module).stdout
+    """A type that only has the module's new address is no break."""
+    report = without_home(tool("apidiff", "-incompatible", BASELINE / f"{name}.apidiff", ".", cwd=module).stdout)
+    return re.sub(r"(?m)^- \S+: changed from (.*) to \1\n", "", report)
 
 
 @pytest.mark.parametrize("name", GO_MODULES)

@@ -4,6 +4,7 @@ from .cluster import TOP
 from .process import need, run
 
 MODULE = TOP / "client/go"
+MODULE_PATH = (MODULE / "go.mod").read_text(encoding="utf-8").split()[1]  # tools/set-home changes it
 
 
 def go(*arguments, cwd=MODULE, env=None, **options):

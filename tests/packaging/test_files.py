@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 from harness import TOP, need, run
+from harness.go import MODULE_PATH
 from harness.java import GROUP, maven
 
 pytestmark = pytest.mark.packages
@@ -90,7 +91,7 @@ def test_the_sbom_lists_the_files_and_the_libraries_in_them(packages, release, u
 def test_a_go_program_builds_with_the_modules_of_the_source_archive(packages, tmp_path):
     need("go")
     shutil.copy(*packages("*-source.tar.gz"), tmp_path)
-    (tmp_path / "main.go").write_text('package main\nimport (_ "regfast"; _ "regfast/regfastgrpc")\nfunc main() {}\n')
+    (tmp_path / "main.go").write_text(f'package main\nimport (_ "{MODULE_PATH}"; _ "{MODULE_PATH}/regfastgrpc")\nfunc main() {{}}\n')
     commands = re.search(r"(?s)## Go\n.*?```\n(.*?)```", (TOP / "docs/install.md").read_text())[1]
     run("bash", "-ec", f"go mod init shop\n{commands}go mod tidy; go build", cwd=tmp_path, timeout=1200,
         env={"GOFLAGS": "-modcacherw -buildvcs=false"})

@@ -12,11 +12,12 @@ import time
 from pathlib import Path
 
 import pytest
-from harness import need, until
+from harness import TOP, need, until
 
 pytestmark = pytest.mark.packages
 
 NODE_IP, API_IP = "10.200.0.1", "10.202.0.1"
+IMAGE = re.search(r"repository: (\S+)", (TOP / "tools/packaging/chart/values.yaml").read_text())[1]
 SEEDS = "regfast-gossip.default.svc.cluster.local"
 CNI = {"cniVersion": "0.4.0", "name": "pods", "plugins": [
     {"type": "ptp", "ipam": {"type": "host-local", "subnet": "10.201.0.0/24", "routes": [{"dst": "0.0.0.0/0"}]}}]}
@@ -109,7 +110,7 @@ class Node:
         self.start("containerd --config containerd.toml")
         self.sandbox.podman("build", "-t", "pause", "-f", "-", "web", input='FROM web\nENTRYPOINT ["/busybox", "sleep", "1000000"]\n')
         eventually(lambda: self.sandbox.run("ctr", "version", code=None).returncode == 0)
-        tagged = f"regfast:{self.cluster.build.cache['CMAKE_PROJECT_VERSION']}"
+        tagged = f"{IMAGE}:{self.cluster.build.cache['CMAKE_PROJECT_VERSION']}"
         for number, image in enumerate((tagged, "web", "pause")):
             self.sandbox.podman("save", "-o", f"{number}.tar", image)
             self.sandbox.run("ctr", "-n", "k8s.io", "images", "import", "--snapshotter", "native", f"{number}.tar")
@@ -159,7 +160,7 @@ def test_the_guide_a_rolling_update_and_loss_of_all_registries(cluster, sandbox,
     guide = (archive / "docs/operations/kubernetes.md").read_text()
     example, member = re.findall(r"(?s)```yaml\n(.*?)```", guide)
     variables = {"PATH": f"{archive}/bin:{os.environ['PATH']}", "KUBECONFIG": cluster.dir / "kubeconfig", "HOME": cluster.dir,
-                 "IMAGE": "localhost/regfast"}
+                 "IMAGE": IMAGE}
     [chart] = packages("*-chart.tgz")
     (cluster.dir / chart.name).symlink_to(chart)
     node.write("cache.yaml", re.sub(r"( +)image: .*", r"\1image: localhost/web\n\1imagePullPolicy: Never\n"

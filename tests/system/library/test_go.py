@@ -7,7 +7,7 @@ import textwrap
 
 import pytest
 from harness import TOP, need, run, until
-from harness.go import MODULE, go
+from harness.go import MODULE, MODULE_PATH, go
 
 pytestmark = pytest.mark.unsanitized  # once is enough
 
@@ -30,8 +30,8 @@ def test_with_the_race_detector(build, module):
 
 def test_format_vet_and_staticcheck(build):
     assert run("gofmt", "-l", MODULE).stdout == ""
-    go("vet", "regfast/...", cwd=BENCH)
-    go("tool", "staticcheck", "regfast/...", cwd=BENCH, env={"STATICCHECK_CACHE": build.dir / "staticcheck-cache"})
+    go("vet", f"{MODULE_PATH}/...", cwd=BENCH)
+    go("tool", "staticcheck", f"{MODULE_PATH}/...", cwd=BENCH, env={"STATICCHECK_CACHE": build.dir / "staticcheck-cache"})
 
 
 @pytest.mark.parametrize("package, target", [(".", "FuzzWatchStream"), ("./internal/exclusive", "FuzzMessage")])
@@ -46,7 +46,7 @@ def test_histories_of_the_exclusive_handover(seeds):
 
 def test_the_core_module_needs_only_xxh3_and_no_cgo():
     listed = go("list", "-deps", "-f", "{{if .Module}}{{.Module.Path}} {{.CgoFiles}}{{end}}").stdout
-    assert set(listed.splitlines()) <= {"regfast []", "github.com/zeebo/xxh3 []", "golang.org/x/sys []"}
+    assert set(listed.splitlines()) <= {f"{MODULE_PATH} []", "github.com/zeebo/xxh3 []", "golang.org/x/sys []"}
 
 
 @pytest.mark.full
