@@ -138,6 +138,24 @@ def test_the_programs_of_the_guide(cluster, registry):
     service.wait()
 
 
+def test_the_examples_of_the_reference_compile(tmp_path):
+    """Each becomes a method, in a class that has what they leave to the application, except for a generated stub."""
+    blocks = re.findall(r"(?ms)^```java\n(.*?)^```", (TOP / "docs/reference/java.md").read_text())
+    methods = "".join(f"void example{number}() throws Exception {{ {block} }}" for number, block in enumerate(blocks))
+    packages = "java.io java.net java.net.http java.util java.util.concurrent io.grpc regfast regfast.grpc regfast.http"
+    (tmp_path / "Examples.java").write_text("".join(f"import {name}.*;" for name in packages.split()) + f"""
+        import static java.nio.charset.StandardCharsets.UTF_8;
+        import java.net.http.HttpResponse.BodyHandlers;
+        abstract class Examples<A extends com.sun.net.httpserver.HttpHandler & BindableService & Exclusive.Store> {{
+            A carts; Client client; Registration member; com.sun.net.httpserver.HttpServer server; String id, address; int port;
+            ChannelCredentials credentials; ServerCredentials serverCredentials;
+            abstract byte[] keyOf(Object request);
+            abstract void startServer(Registration member);
+            {re.sub(r"(?m)^CartGrpc.*", "", methods)}
+        }}""")
+    run("javac", "-proc:none", "-cp", class_path("regfast-grpc"), tmp_path / "Examples.java", timeout=300)
+
+
 @pytest.mark.full
 @pytest.mark.parametrize("target", FUZZ_TARGETS)
 def test_fuzz(tmp_path, target):
