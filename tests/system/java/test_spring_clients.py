@@ -60,13 +60,14 @@ class Scene:
         self.relay = Relay(cluster, self.registry)
         member = {"regfast.registries": self.registry.addr, "regfast.member.group": GROUP, "regfast.member.metadata.zone": "a"}
         self.members = {name: spring.start(cluster, boot, "counter", member | {"regfast.member.id": name}) for name in "ab"}
-        caller = {"regfast.registries": self.relay.addr, "regfast.discovery": "false", "regfast.aliases.counter": GROUP}
+        caller = {"regfast.registries": self.relay.addr, "regfast.discovery": "false", "regfast.aliases.counter": GROUP,
+                  "regfast.aliases.EDGE": "edge"}
         retries = {"spring.cloud.loadbalancer.retry.enabled": "true",
                    "spring.cloud.loadbalancer.retry.retryable-status-codes": 503}
         self.plain = spring.start(cluster, boot, "clients", caller, spring.without("spring-retry"))
         self.retrying = spring.start(cluster, boot, "clients", caller | retries)
         # This gateway is a member too, of a group in which it owns almost no keys.
-        self.registry.write("PUT", "/v1/groups/edge/members/other", {"addr": "127.0.0.1:1", "ttl": 3600})
+        self.registry.write("PUT", "/v1/groups/edge/members/other", {"addr": "[::1]:1", "ttl": 3600, "meta": {"secure": "true"}})
         edge = {"regfast.member.enabled": "true", "regfast.member.group": "edge", "regfast.member.weight": 1}
         self.gateways = {name: spring.start(cluster, boot, name, caller | own)
                          for name, own in (("gateway-webflux", {}), ("gateway-webmvc", edge))}
@@ -80,8 +81,9 @@ class Scene:
             self.await_serving(name, self.keys[name][0])
 
     def call(self, caller, key, body="hello"):
+        """Without a body it sends a GET."""
         application, prefix = self.callers[caller]
-        reply = application.request("POST", f"{prefix}/echo", key, body)
+        reply = application.request("GET" if body is None else "POST", f"{prefix}/echo", key, body)
         return reply.status, reply.text
 
     def answer(self, name, body="hello"):
@@ -144,7 +146,7 @@ def a_retry_without_a_key_tries_another_member(scene):
 
 
 def a_refusal_is_repeated_at_the_new_owner(scene):
-    cases = [*((caller, "x" * 20_000) for caller in scene.callers), *((gateway, None) for gateway in scene.gateways)]
+    cases = [*((caller, "x" * 20_000) for caller in scene.callers), *itertools.product(scene.gateways, ("", None) * 5)]
     for caller, body in cases:
         with ThreadPoolExecutor() as pool:
             with scene.lagging() as key:
@@ -173,8 +175,9 @@ def discovery_lists_the_ring(scene):
         addrs = {name: scene.registry.members(GROUP)[name]["addr"] for name in names}
         return [[f"counter {name} http://{addr} {addr.replace(':', ' ')} {{zone=a}}" for name, addr in addrs.items()]] * 2
 
-    assert scene.plain.get("/services") == [["counter", "edge"]] * 2  # the other callers have not registered
+    assert scene.plain.get("/services") == [["EDGE", "counter"]] * 2  # the other callers have not registered
     assert scene.plain.get("/services/counter") == listed("a", "b")
+    assert all("EDGE other https://[::1]:1 [::1] 1 {secure=true}" in instances for instances in scene.plain.get("/services/EDGE"))
     until(lambda: scene.plain.get("/services/unknown") == [[], []], "the registry knows that there is no such group")
     assert scene.plain.metric("regfast.group.members", f"group:{GROUP}") == 2
     scene.registry.write("PUT", f"/v1/groups/{GROUP}/members/a/drain")
@@ -189,11 +192,14 @@ def an_outage_of_the_registries_fails_nothing(scene):
         assert health["status"] == "UP", health
         return health["components"]["regfast"]["status"]
 
-    until(lambda: indicator(scene.plain) == "UP" and scene.plain.metric("regfast.group.current") == 1, "the copy is current")
+    def is_current():
+        return scene.plain.metric("regfast.group.current", f"group:{GROUP}") == 1
+
+    until(lambda: indicator(scene.plain) == "UP" and is_current(), "the copy is current")
     scene.registry.kill()
     until(lambda: indicator(scene.plain) == "UNKNOWN", "the indicator shows the outage")
-    assert scene.plain.metric("regfast.group.current") == 0
-    assert scene.plain.get("/services") == [["counter", "edge"]] * 2
+    until(lambda: not is_current(), "the gauge shows the outage")
+    assert scene.plain.get("/services") == [["EDGE", "counter"]] * 2
     assert len(scene.plain.get("/services/counter")[0]) == 2
     keys_reach_their_owners_directly(scene)
 

@@ -76,18 +76,24 @@ def test_health_ownership_and_the_end(cluster, boot):
 
 @spring.both_boots
 def test_child_contexts_and_late_registries(cluster, boot):
-    """Actuator on a port of its own has a child context. The application also starts while no registry runs."""
+    """Actuator on a port of its own has a child context. The application serves HTTPS, and starts while no registry runs."""
     spring.built(cluster.build)
     port, registry = cluster.reserve_port(), cluster.registry("-allow-leases")
     registry.stop()
+    secure = cluster.secure()
     member = spring.start(cluster, boot, "counter", {
         "regfast.registries": registry.addr, "server.port": port, "management.server.port": 0,
+        "server.ssl.certificate": secure.registry_dir / "cert.pem",
+        "server.ssl.certificate-private-key": secure.registry_dir / "key.pem",
         "spring.main.lazy-initialization": "true"}).ready()
     member.wait_for("Still trying to register")
     member.port = port
-    assert member.request("GET", "/echo").status == 200
+    with contextlib.closing(member.connect()) as connection:
+        connection.sock = secure.wrap(socket.create_connection(("127.0.0.1", port)))
+        assert spring.request(connection, "GET", "/echo").status == 200
     registry = registry.again()
     spring.await_member(registry, "counter", f"{socket.gethostname()}-{port}", member)
+    assert [listed["meta"] for listed in registry.members("counter").values()] == [{"secure": "true"}]
     member.stop()
     assert member.output().count("Draining") == 1 and set(registry.states("counter").values()) == {"left"}
 

@@ -44,7 +44,7 @@ record ReactiveGatewayRepeater(Groups groups) implements GlobalFilter, Ordered {
             return chain.filter(exchange);
         }
         long length = headers.getContentLength();
-        if (length > 0 && length <= KeyedRequest.MAX_BODY_BYTES) {
+        if (length >= 0 && length <= KeyedRequest.MAX_BODY_BYTES) {
             return DataBufferUtils.join(exchange.getRequest().getBody())
                     .map(ReactiveGatewayRepeater::toBytes)
                     .defaultIfEmpty(new byte[0])
