@@ -9,9 +9,9 @@ import java.util.concurrent.atomic.AtomicReferenceArray;
  * Caches the points of the sectors that are busy, so that a change of the ring costs nothing until
  * its keys are looked up. It takes no lock.
  *
- * <p>Element 0 of a table is its number of buckets. Each point is in or after the slot that its
- * offset suggests, and a free slot repeats the next point. The last slots have the greatest offset,
- * and the member of the first point beyond the sector.
+ * <p>Each point is in or after the slot that its offset suggests, and a free slot repeats the next
+ * point. The last slots have the greatest offset, and the member of the first point beyond the
+ * sector.
  */
 final class SectorTables {
     /** A table costs about as much as this many searches, so it is built after them. */
@@ -21,6 +21,10 @@ final class SectorTables {
     private static final long MAX_BYTES = 128 << 20;
 
     private final Points points;
+
+    /** Is the same in all tables, so that a lookup need not wait for a table's size. */
+    private final int buckets;
+
     private final long cachedSectors;
     private final AtomicIntegerArray searches = new AtomicIntegerArray(Points.SECTORS);
     private final AtomicReferenceArray<long[]> tables = new AtomicReferenceArray<>(Points.SECTORS);
@@ -28,6 +32,7 @@ final class SectorTables {
     /** The weight of the ring is about its number of points. */
     SectorTables(Points points, long weight) {
         this.points = points;
+        buckets = (int) (SLOTS_PER_POINT * weight / Points.SECTORS) + 1;
         cachedSectors = MAX_BYTES * Points.SECTORS / (weight * SLOTS_PER_POINT * Long.BYTES);
     }
 
@@ -38,7 +43,7 @@ final class SectorTables {
             return searchWithoutTable(position);
         }
         long from = position & Points.OFFSET_MASK;
-        int slot = 1 + Points.bucketOf(from, (int) table[0]);
+        int slot = Points.bucketOf(from, buckets);
         // These steps have no branch, which would often be mispredicted. Few keys need more.
         slot += (int) ((table[slot] - from) >>> 63);
         slot += (int) ((table[slot] - from) >>> 63);
@@ -59,16 +64,14 @@ final class SectorTables {
 
     private long[] build(int sector) {
         long[] sorted = points.inSector(sector);
-        int buckets = SLOTS_PER_POINT * sorted.length + 1;
-        long[] table = new long[buckets + sorted.length + 2];
-        table[0] = buckets;
-        int size = 1;
+        long[] table = new long[buckets + sorted.length + 1];
+        int size = 0;
         for (long point : sorted) {
-            int end = Math.max(size, 1 + Points.bucketOf(point, buckets)) + 1;
+            int end = Math.max(size, Points.bucketOf(point, buckets)) + 1;
             Arrays.fill(table, size, end, point);
             size = end;
         }
-        int end = Math.max(size, buckets) + 1;
+        int end = Math.max(size + 1, buckets);
         long beyond = Points.OFFSET_MASK | points.search(Points.startOf(sector + 1));
         Arrays.fill(table, size, end, beyond);
         return Arrays.copyOf(table, end);
