@@ -1,0 +1,48 @@
+# SPDX-License-Identifier: MIT
+"""The speed of the Java library: see "Java" in docs/internals/benchmarks.md."""
+import json
+import operator
+import shutil
+import statistics
+
+import pytest
+from harness import run
+from harness.java import ROOT, maven
+
+pytestmark = [pytest.mark.full, pytest.mark.unsanitized]
+
+
+@pytest.fixture(scope="module")
+def java(tmp_path_factory):
+    """Builds in a copy, since other tests may be using the classes."""
+    copy = shutil.copytree(ROOT, tmp_path_factory.mktemp("bench") / "java", ignore=shutil.ignore_patterns("target"))
+    maven("test-compile", "--activate-profiles", "bench", "--projects", "bench", "--also-make", cwd=copy)
+    target = copy / "bench/target"
+    return "java", "-Xms512m", "-Xmx512m", "-cp", f"{target / 'classes'}:{(target / 'classpath.txt').read_text()}"
+
+
+@pytest.mark.parametrize("members", [10, 100, 1000])
+def test_a_local_match(cluster, java, members):
+    registry, results = cluster.registry("-allow-leases"), cluster.dir / "results.json"
+    for number in range(members):
+        assert registry.write("PUT", f"/v1/groups/of-{members}/members/web-{number}", {"addr": "h:80", "ttl": 3600}).status == 200
+
+    def jmh(benchmark, *options):
+        run(*java, "org.openjdk.jmh.Main", f"MatchBenchmark.{benchmark}", "-p", f"registries={registry.addr}",
+            "-p", f"members={members}", "-f", 1, "-wi", 40, "-w", "200ms", "-rf", "json", "-rff", results, *options, timeout=600)
+        return json.loads(results.read_text())[0]
+
+    times = jmh("inTurns", "-i", 200, "-r", "50ms")["primaryMetric"]["rawData"][0]
+    ours, theirs = times[0::2], times[1::2]
+    ratio = statistics.median(map(operator.truediv, ours, theirs))
+    allocated = jmh("regfast", "-i", 3, "-r", "1s", "-prof", "gc")["secondaryMetrics"]["gc.alloc.rate.norm"]["score"]
+    print(f"\n{members} members: {statistics.median(ours):.0f} ns, TreeMap {statistics.median(theirs):.0f} ns, "
+          f"ratio {ratio:.2f}; {allocated:.3f} bytes for each match")
+    assert ratio <= 0.5 and allocated < 0.1  # the heartbeats and JMH itself allocate a little
+
+
+def test_grpc_calls(cluster, java):
+    output = run(*java, "regfast.bench.CallRates", cluster.registry("-allow-leases").addr, timeout=900).stdout
+    for side, rate, ratio in map(str.split, output.splitlines()):
+        print(f"\n{side}: {float(rate):.0f} calls/s, {float(ratio):.3f} of round_robin", end="")
+    assert [float(line.split()[2]) >= 0.95 for line in output.splitlines()] == [True] * 3
