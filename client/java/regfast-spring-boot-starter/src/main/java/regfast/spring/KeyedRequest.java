@@ -94,39 +94,32 @@ final class KeyedRequest {
             BooleanSupplier isRepeatable,
             Predicate<T> isRefusal,
             Function<T, Mono<Void>> discard) {
-        // An attempt that is to be repeated completes without a value.
-        return Mono.defer(
+        Mono<T> routed =
+                Mono.defer(
                         () -> {
                             chosen = route.choose();
                             return attempt;
-                        })
-                .onErrorResume(
-                        error ->
-                                !isRepeatable.getAsBoolean()
-                                        ? Mono.error(error)
-                                        : Mono.fromFuture(afterError(error))
-                                                .flatMap(
-                                                        again ->
-                                                                again
-                                                                        ? Mono.empty()
-                                                                        : Mono.error(error)))
+                        });
+        // An attempt that is to be repeated completes without a value.
+        return routed.onErrorResume(error -> isRepeatable.getAsBoolean(), this::emptyOrError)
                 .flatMap(
                         response ->
-                                !isRefusal.test(response) || !isRepeatable.getAsBoolean()
-                                        ? Mono.just(response)
-                                        : Mono.fromFuture(afterRefusal())
-                                                .doOnCancel(
-                                                        () -> discard.apply(response).subscribe())
-                                                .flatMap(
-                                                        again ->
-                                                                again
-                                                                        ? discard.apply(response)
-                                                                                .then(
-                                                                                        Mono
-                                                                                                .<T>
-                                                                                                        empty())
-                                                                        : Mono.just(response)))
+                                isRefusal.test(response) && isRepeatable.getAsBoolean()
+                                        ? emptyOrRefusal(response, discard)
+                                        : Mono.just(response))
                 .switchIfEmpty(Mono.defer(() -> send(attempt, isRepeatable, isRefusal, discard)));
+    }
+
+    private <T> Mono<T> emptyOrError(Throwable error) {
+        return Mono.fromFuture(afterError(error))
+                .flatMap(again -> again ? Mono.empty() : Mono.error(error));
+    }
+
+    private <T> Mono<T> emptyOrRefusal(T response, Function<T, Mono<Void>> discard) {
+        Mono<T> discarded = Mono.defer(() -> discard.apply(response)).then(Mono.empty());
+        return Mono.fromFuture(afterRefusal())
+                .doOnCancel(discarded::subscribe)
+                .flatMap(again -> again ? discarded : Mono.just(response));
     }
 
     private CompletableFuture<Boolean> afterRefusal() {
