@@ -14,7 +14,7 @@ BASELINE = HERE / "baseline"
 OPENAPI = TOP / "net/api/v1/openapi.json"
 GO_MODULES = {"regfast": MODULE, "regfastgrpc": MODULE / "regfastgrpc"}
 # Users implement these interfaces, so a new abstract method would break them.
-JAVA_CALLBACKS = {"regfast.Handover", "regfast.Exclusive$Store", "regfast.Exclusive$Sender"}
+JAVA_CALLBACKS = {"regfast.Handover", "regfast.Exclusive$Store", "regfast.Exclusive$Sender", "regfast.grpc.OwnershipInterceptor$KeyFunction"}
 # Users generate code from the first kind, so its names count. Of the second, only the encoding counts.
 PROTOS = {"grpc": ("FILE", ["net/api/grpc/regfast.proto", "net/api/grpc/r.proto"]),
           "internal": ("WIRE", ["core/lease/peer.proto", "net/store/groups.proto", "net/store/history.proto"])}

@@ -18,6 +18,8 @@
  * argument may be null. An invalid argument throws {@link java.lang.IllegalArgumentException}, and
  * any other failure is a {@link regfast.RegfastException}. All types but builders are thread-safe.
  *
+ * <p>Later releases may add methods to the interfaces, so implement only those for callbacks.
+ *
  * <p>Callbacks, and the stages that depend on a returned future, run in a thread pool of the
  * client. They may block without delaying a renewal or an update. The library logs to the {@link
  * java.lang.System.Logger} named {@code regfast}.
