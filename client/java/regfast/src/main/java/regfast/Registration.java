@@ -38,8 +38,8 @@ public interface Registration extends AutoCloseable {
     Subscription onChange(Runnable listener);
 
     /**
-     * Returns a watch of the member's own group, which the registration closes. The first call
-     * starts it. A token needs the grant {@code read} for it, and for all methods about keys.
+     * Returns a watch of the member's own group, which only the registration can close. The first
+     * call starts it. A token needs the grant {@code read} for it, and for all methods about keys.
      */
     Watch watch();
 

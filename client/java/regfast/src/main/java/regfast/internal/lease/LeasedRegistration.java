@@ -173,7 +173,7 @@ public final class LeasedRegistration implements Registration {
             throw Errors.closed("registration");
         }
         if (watch == null) {
-            watch = watches.open(client, service.group());
+            watch = watches.open(client, service.group()).own();
         }
         return watch;
     }
@@ -389,7 +389,7 @@ public final class LeasedRegistration implements Registration {
 
     private synchronized void closeWatch() {
         if (watch != null) {
-            watch.close();
+            watch.end();
         }
     }
 }

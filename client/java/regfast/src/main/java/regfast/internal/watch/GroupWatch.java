@@ -40,6 +40,7 @@ public final class GroupWatch implements Watch {
     private final Listeners listeners;
     private final Subscription changes;
     private final Set<MoveTracker> trackers = ConcurrentHashMap.newKeySet();
+    private volatile boolean isOwned;
     private volatile boolean isClosed;
 
     GroupWatch(Client client, Watches watches, String group, Replica replica) {
@@ -291,8 +292,21 @@ public final class GroupWatch implements Watch {
         replica.remove(tracker);
     }
 
+    /** Makes {@link #close} do nothing, because a registration depends on this watch. */
+    public GroupWatch own() {
+        isOwned = true;
+        return this;
+    }
+
     @Override
     public void close() {
+        if (!isOwned) {
+            end();
+        }
+    }
+
+    /** Closes the watch, even if a registration owns it. */
+    public void end() {
         isClosed = true;
         changes.close();
         trackers.forEach(MoveTracker::close);

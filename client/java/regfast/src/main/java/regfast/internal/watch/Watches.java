@@ -68,6 +68,6 @@ public final class Watches {
             isClosed = true;
             open = groups.values().stream().flatMap(shared -> shared.watches.stream()).toList();
         }
-        open.forEach(GroupWatch::close);
+        open.forEach(GroupWatch::end);
     }
 }
