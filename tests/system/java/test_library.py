@@ -52,6 +52,11 @@ def test_the_lease_and_the_watch_survive_a_full_heap(registry):
     run(*scenario(registry, "out_of_memory", "-Xmx24m"), timeout=120)
 
 
+@pytest.mark.full
+def test_a_search_survives_a_full_heap(registry):
+    run(*scenario(registry, "out_of_memory_in_a_search", "-Xmx24m"), timeout=120)
+
+
 def test_groups_are_listed_across_pages(registry):
     groups = [f"{number:03}{'g' * 250}" for number in range(300)]
     for group in groups:

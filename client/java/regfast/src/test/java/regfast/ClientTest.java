@@ -85,6 +85,18 @@ class ClientTest {
     }
 
     @Test
+    void onlyItsRegistrationClosesTheWatchOfAMember() {
+        try (Client client = Client.builder(REFUSING).build()) {
+            Registration member = client.register(service().build());
+            CompletableFuture<Snapshot> ready = member.watch().ready();
+            member.watch().close();
+            assertFalse(member.watch().error().filter(e -> e.code() == Code.CLOSED).isPresent());
+            member.close();
+            assertEquals(Code.CLOSED, codeOf(ready));
+        }
+    }
+
+    @Test
     void closingEndsAllFuturesAndThreads() throws IOException {
         Set<Thread> before = Thread.getAllStackTraces().keySet();
         try (ServerSocket silent = new ServerSocket(0, 50, InetAddress.getLoopbackAddress())) {
@@ -104,6 +116,7 @@ class ClientTest {
             futures.forEach(future -> assertEquals(Code.CLOSED, codeOf(future)));
             assertEquals(Code.CLOSED, codeOf(client.match("web", "alice")));
             assertEquals(Code.CLOSED, codeOf(client.members("web")));
+            assertFalse(Thread.interrupted());
             assertEquals(Code.CLOSED, codeOf(member.setWeight(1)));
             assertThrows(RegfastException.class, () -> client.watch("web"));
         }

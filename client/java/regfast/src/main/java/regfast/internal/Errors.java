@@ -85,12 +85,17 @@ public final class Errors {
             return round.run();
         } catch (RuntimeException | Error e) {
             Thread.sleep(PAUSE_AFTER_ERROR.toMillis());
-            try {
-                Threads.LOG.log(ERROR, "a thread of regfast goes on after an error", e);
-            } catch (RuntimeException | Error stillFailing) {
-                // Logging needs memory too.
-            }
+            log(e);
             return true;
+        }
+    }
+
+    /** Logs an error, and never throws. It takes no text, because even a literal needs memory. */
+    static void log(Throwable error) {
+        try {
+            Threads.LOG.log(ERROR, "a thread of regfast goes on after an error", error);
+        } catch (RuntimeException | Error stillFailing) {
+            // Logging needs memory too.
         }
     }
 

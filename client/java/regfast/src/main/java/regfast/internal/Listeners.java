@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: MIT
 package regfast.internal;
 
-import static java.lang.System.Logger.Level.WARNING;
-
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
@@ -88,8 +86,14 @@ public final class Listeners {
 
         @Override
         public void run() {
-            if (changes.getAndIncrement() == 0) {
+            if (changes.getAndIncrement() > 0) {
+                return;
+            }
+            try {
                 threads.callbacks().execute(this::deliver);
+            } catch (OutOfMemoryError e) {
+                changes.set(0); // or no later change would call the listener
+                throw e;
             }
         }
 
@@ -102,7 +106,7 @@ public final class Listeners {
                         listener.run();
                     }
                 } catch (RuntimeException | Error e) {
-                    Threads.LOG.log(WARNING, "a listener has failed", e);
+                    Errors.log(e);
                 }
             } while (changes.addAndGet(-delivered) > 0);
         }

@@ -31,6 +31,10 @@ public final class Task {
         }
     }
 
+    public boolean hasEnded() {
+        return ended.isDone();
+    }
+
     /** Interrupts the task. */
     public synchronized void cancel() {
         isCanceled = true;

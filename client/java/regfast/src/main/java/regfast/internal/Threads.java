@@ -5,9 +5,11 @@ import static java.lang.System.Logger.Level.ERROR;
 import static java.lang.System.Logger.Level.WARNING;
 
 import java.time.Duration;
+import java.util.Queue;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.Executor;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
@@ -16,6 +18,8 @@ import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.BiFunction;
 import java.util.function.Supplier;
 import regfast.RegfastException;
 
@@ -26,6 +30,11 @@ public final class Threads {
     /** How long closing waits for a thread that ignores its interrupt. */
     private static final Duration JOIN_TIMEOUT = Duration.ofSeconds(10);
 
+    private static final long RETRY_START_MILLIS = 100;
+
+    private final BiFunction<Runnable, String, Thread> factory;
+    private final Queue<Runnable> waiting = new ConcurrentLinkedQueue<>();
+    private final AtomicBoolean isWorkerComing = new AtomicBoolean();
     private final Set<Thread> threads = ConcurrentHashMap.newKeySet();
     private final ExecutorService pool =
             Executors.newCachedThreadPool(task -> create("worker", task));
@@ -34,6 +43,11 @@ public final class Threads {
                     1, task -> create("timer", task), new ThreadPoolExecutor.DiscardPolicy());
 
     public Threads() {
+        this((task, name) -> new Thread(null, task, name, 0, false));
+    }
+
+    Threads(BiFunction<Runnable, String, Thread> factory) {
+        this.factory = factory;
         timer.setRemoveOnCancelPolicy(true);
     }
 
@@ -58,9 +72,16 @@ public final class Threads {
         try {
             pool.execute(task::run);
         } catch (RejectedExecutionException closed) {
+            // The task may consume the interrupt that ends one of these threads.
+            boolean keepsInterrupt =
+                    Thread.interrupted() || threads.contains(Thread.currentThread());
             task.cancel();
             task.run();
-            Thread.currentThread().interrupt();
+            if (keepsInterrupt) {
+                Thread.currentThread().interrupt();
+            } else {
+                Thread.interrupted();
+            }
         }
         return task;
     }
@@ -97,16 +118,59 @@ public final class Threads {
     }
 
     private void execute(Runnable task) {
-        try {
-            pool.execute(task);
-        } catch (RejectedExecutionException closed) {
+        if (pool.isShutdown()) {
             task.run();
+            return;
+        }
+        waiting.add(task);
+        callWorker();
+    }
+
+    /** Calls one worker at a time, so that a burst of short tasks needs only a few threads. */
+    private void callWorker() {
+        if (!isWorkerComing.getAndSet(true)) {
+            startWorker();
+        }
+    }
+
+    private void startWorker() {
+        try {
+            pool.execute(this::work);
+        } catch (RejectedExecutionException closed) {
+            work();
+        } catch (OutOfMemoryError noThread) {
+            // The process may be at its limit of threads. The tasks wait until that is over.
+            try {
+                var unused =
+                        timer.schedule(
+                                this::startWorker, RETRY_START_MILLIS, TimeUnit.MILLISECONDS);
+            } catch (OutOfMemoryError noTimer) {
+                isWorkerComing.set(false); // the next task tries again
+            }
+        }
+    }
+
+    private void work() {
+        isWorkerComing.set(false);
+        for (Runnable task = waiting.poll(); task != null; task = waiting.poll()) {
+            if (!waiting.isEmpty() && !pool.isShutdown()) {
+                callWorker(); // this task may block
+            }
+            try {
+                task.run();
+            } catch (RuntimeException | Error e) {
+                Errors.log(e);
+            }
+            // Only the interrupt of closing applies to the next task too.
+            if (Thread.interrupted() && pool.isShutdown()) {
+                Thread.currentThread().interrupt();
+            }
         }
     }
 
     private Thread create(String name, Runnable task) {
         threads.removeIf(thread -> thread.getState() == Thread.State.TERMINATED);
-        Thread thread = new Thread(null, task, "regfast-" + name, 0, false);
+        Thread thread = factory.apply(task, "regfast-" + name);
         thread.setDaemon(true);
         thread.setUncaughtExceptionHandler(
                 (failed, error) -> LOG.log(ERROR, failed.getName() + " has failed", error));

@@ -7,6 +7,10 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.io.IOException;
+import java.net.InetAddress;
+import java.net.ServerSocket;
+import java.net.Socket;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -39,7 +43,7 @@ public final class Scenarios {
         this.watch = client.watch("web");
     }
 
-    public static void main(String[] arguments) throws InterruptedException {
+    public static void main(String[] arguments) throws IOException, InterruptedException {
         try (Client client = Client.builder(arguments[0]).timeout(Duration.ofSeconds(30)).build()) {
             Scenarios scenarios = new Scenarios(client);
             switch (arguments[1]) {
@@ -50,6 +54,7 @@ public final class Scenarios {
                 case "blocked_callbacks" -> scenarios.blockedCallbacks();
                 case "close_in_callback" -> scenarios.closeInCallback();
                 case "out_of_memory" -> scenarios.outOfMemory();
+                case "out_of_memory_in_a_search" -> scenarios.outOfMemoryInASearch();
                 default -> throw new IllegalArgumentException(arguments[1]);
             }
         }
@@ -175,9 +180,8 @@ public final class Scenarios {
         closed.await();
     }
 
-    /** The heap stays full for longer than the TTL. Then the lease and the watch must recover. */
-    private void outOfMemory() throws InterruptedException {
-        Registration member = join(service("a", 1).ttl(TTL));
+    /** Keeps the heap full for longer than the TTL. */
+    private void fillHeap() {
         long end = System.nanoTime() + 2 * TTL.toNanos();
         for (int size = 1 << 20; System.nanoTime() < end; ) {
             try {
@@ -187,6 +191,27 @@ public final class Scenarios {
             }
         }
         ballast.clear();
+    }
+
+    /** The attempts at a silent registry end while the heap is full. New ones must follow. */
+    private void outOfMemoryInASearch() throws IOException {
+        List<Socket> accepted = new ArrayList<>();
+        try (ServerSocket silent = new ServerSocket(0, 50, InetAddress.getLoopbackAddress());
+                Client other = Client.builder("127.0.0.1:" + silent.getLocalPort()).build()) {
+            silent.setSoTimeout(30_000);
+            other.register(service("a", 1).ttl(TTL).build());
+            while (accepted.size() < 6) {
+                accepted.add(silent.accept());
+                if (accepted.size() == 3) {
+                    fillHeap();
+                }
+            }
+        }
+    }
+
+    private void outOfMemory() throws InterruptedException {
+        Registration member = join(service("a", 1).ttl(TTL));
+        fillHeap();
         until(() -> member.error().isEmpty() && watch.state() == ClusterState.CURRENT);
         member.setWeight(7).join();
         until(() -> member.member().filter(m -> m.inRing() && m.weight() == 7).isPresent());

@@ -28,6 +28,8 @@ public final class Search<T> {
     /** How long a lookup or a watch waits for one registry before it also tries the next. */
     public static final Duration HEDGE_DELAY = Duration.ofMillis(250);
 
+    private static final Duration CHECK_INTERVAL = Duration.ofSeconds(1);
+
     /**
      * What is asked of each registry. It may throw a RegfastException with the registry's reason.
      */
@@ -103,9 +105,9 @@ public final class Search<T> {
         Deadline next =
                 Connection.isOpen(previous) ? start(previous.target(), previous) : startNext();
         boolean isSettling = false;
-        while (running > 0) {
+        while (awaitsResult()) {
             boolean hasTimer = isSettling || !queue.isEmpty();
-            Deadline wake = hasTimer ? next.orEarlier(deadline) : deadline;
+            Deadline wake = (hasTimer ? next : Deadline.after(CHECK_INTERVAL)).orEarlier(deadline);
             Runnable result = results.poll(wake.remainingNanos(), TimeUnit.NANOSECONDS);
             if (result != null) {
                 result.run();
@@ -122,6 +124,11 @@ public final class Search<T> {
                 next = startNext();
             }
         }
+    }
+
+    /** An attempt that runs out of memory may end without a result. */
+    private boolean awaitsResult() {
+        return running > 0 && (!attempts.stream().allMatch(Task::hasEnded) || !results.isEmpty());
     }
 
     private Deadline startNext() {

@@ -246,7 +246,6 @@ final class Follower implements Runnable {
             return;
         }
         GroupSnapshot snapshot = snapshotOf(source.updates.received());
-        published = source.updates.received();
         membersWaited = Duration.ZERO;
         Deadline expiry = source.confirmed.plus(staleAfter);
         replica.change(
@@ -254,6 +253,8 @@ final class Follower implements Runnable {
                     Connection proof = expiry.hasPassed() ? view.source() : source.connection;
                     return new View(snapshot, state, expiry, null, state == CURRENT ? proof : null);
                 });
+        // If that has run out of memory, the next attempt must not take the old copy for this one.
+        published = source.updates.received();
         if (logged != null) {
             logged = null;
             LOG.log(INFO, "the watch of '" + published.group() + "' follows a registry again");

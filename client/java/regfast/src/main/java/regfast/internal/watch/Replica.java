@@ -21,6 +21,8 @@ final class Replica {
     private final Threads threads;
     private final Set<MoveTracker> trackers = new HashSet<>();
     private Future<?> timer = CompletableFuture.completedFuture(null);
+    private long news;
+    private volatile long announcedNews; // lags after an error, so that the next change catches up
     private volatile View view = View.NONE;
 
     Replica(Threads threads) {
@@ -43,7 +45,7 @@ final class Replica {
 
     /** Publishes a changed view. */
     void change(UnaryOperator<View> edit) {
-        boolean isNews;
+        long latestNews;
         synchronized (this) {
             View old = view;
             View next = edit.apply(old).now();
@@ -54,20 +56,23 @@ final class Replica {
                             && next.state() == ClusterState.CURRENT
                             && next.source() != old.source();
             trackers.forEach(tracker -> tracker.update(next.snapshot(), next.state(), wasStale));
+            boolean isNews =
+                    next.snapshot() != old.snapshot()
+                            || next.error() != old.error()
+                            || next.state() != old.state()
+                            || next.state() != old.stateNow();
+            news += isNews ? 1 : 0;
+            latestNews = news;
             view = next;
             timer.cancel(false);
             if (next.state().compareTo(ClusterState.STALE) > 0) {
                 Duration left = next.expiry().remaining();
                 timer = threads.schedule(left, () -> change(UnaryOperator.identity()));
             }
-            isNews =
-                    next.snapshot() != old.snapshot()
-                            || next.error() != old.error()
-                            || next.state() != old.state()
-                            || next.state() != old.stateNow();
         }
-        if (isNews) {
+        if (latestNews != announcedNews) {
             listeners.fire();
+            announcedNews = latestNews;
         }
     }
 }
