@@ -145,7 +145,7 @@ def test_the_examples_of_the_reference_compile(tmp_path):
         abstract class Examples {{
             void a(Client client) throws Exception {{ {client} }}
             void b(HttpServer server, Registration member, HttpHandler carts) {{ {server} }}
-            void c(int port, ServerCredentials credentials, Registration member, BindableService carts) {{ {grpc_server} }}
+            void c(int port, ServerCredentials serverCredentials, Registration member, BindableService carts) {{ {grpc_server} }}
             void d(Client client, Carts carts, String id, String address) {{ {registration} }}
             abstract void startServer(Registration member);
             abstract byte[] keyOf(Object request);
