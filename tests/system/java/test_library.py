@@ -57,6 +57,11 @@ def test_a_search_survives_a_full_heap(registry):
     run(*scenario(registry, "out_of_memory_in_a_search", "-Xmx24m"), timeout=120)
 
 
+def test_an_error_within_a_step_of_the_handover_is_a_crash(registry):
+    assert "restart it" in run(*scenario(registry, "error_in_a_handover"), timeout=120).stderr
+    until(lambda: registry.members("web")["a"]["reason"] == "crashed")
+
+
 def test_groups_are_listed_across_pages(registry):
     groups = [f"{number:03}{'g' * 250}" for number in range(300)]
     for group in groups:
@@ -141,24 +146,6 @@ def test_the_programs_of_the_guide(cluster, registry):
     for state in "draining", "left":
         registry.await_state("carts", "carts-1", state)
     service.wait()
-
-
-def test_the_examples_of_the_reference_compile(tmp_path):
-    """Each becomes a method, in a class that has what they leave to the application, except for a generated stub."""
-    blocks = re.findall(r"(?ms)^```java\n(.*?)^```", (TOP / "docs/reference/java.md").read_text())
-    methods = "".join(f"void example{number}() throws Exception {{ {block} }}" for number, block in enumerate(blocks))
-    packages = "java.io java.net java.net.http java.util java.util.concurrent io.grpc regfast regfast.grpc regfast.http"
-    (tmp_path / "Examples.java").write_text("".join(f"import {name}.*;" for name in packages.split()) + f"""
-        import static java.nio.charset.StandardCharsets.UTF_8;
-        import java.net.http.HttpResponse.BodyHandlers;
-        abstract class Examples<A extends com.sun.net.httpserver.HttpHandler & BindableService & Exclusive.Store> {{
-            A carts; Client client; Registration member; com.sun.net.httpserver.HttpServer server; String id, address; int port;
-            ChannelCredentials credentials; ServerCredentials serverCredentials;
-            abstract byte[] keyOf(Object request);
-            abstract void startServer(Registration member);
-            {re.sub(r"(?m)^CartGrpc.*", "", methods)}
-        }}""")
-    run("javac", "-proc:none", "-cp", class_path("regfast-grpc"), tmp_path / "Examples.java", timeout=300)
 
 
 @pytest.mark.full

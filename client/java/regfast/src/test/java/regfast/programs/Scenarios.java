@@ -18,9 +18,12 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.CountDownLatch;
 import java.util.function.BooleanSupplier;
+import java.util.logging.Logger;
 import java.util.stream.IntStream;
 import regfast.Client;
 import regfast.ClusterState;
+import regfast.Exclusive;
+import regfast.Keys;
 import regfast.Member;
 import regfast.Owner;
 import regfast.RegfastException;
@@ -55,6 +58,7 @@ public final class Scenarios {
                 case "close_in_callback" -> scenarios.closeInCallback();
                 case "out_of_memory" -> scenarios.outOfMemory();
                 case "out_of_memory_in_a_search" -> scenarios.outOfMemoryInASearch();
+                case "error_in_a_handover" -> scenarios.errorInAHandover();
                 default -> throw new IllegalArgumentException(arguments[1]);
             }
         }
@@ -132,6 +136,35 @@ public final class Scenarios {
         old.shutdown().join();
         assertEquals(Code.CLOSED, old.error().orElseThrow().code());
         assertTrue(successor.ownership("alice").mine());
+    }
+
+    /** The handover logs in the middle of its steps, so a log filter can fail one of them. */
+    private void errorInAHandover() throws InterruptedException {
+        Logger log = Logger.getLogger("regfast");
+        log.setFilter(
+                line -> {
+                    if (line.getMessage().contains("start without their state")) {
+                        throw new OutOfMemoryError("from the test");
+                    }
+                    return true;
+                });
+        Exclusive.Store empty =
+                new Exclusive.Store() {
+                    @Override
+                    public void pack(Keys keys, Exclusive.Sink sink) {}
+
+                    @Override
+                    public void install(byte[] key, byte[] value) {}
+
+                    @Override
+                    public void drop(Keys keys) {}
+                };
+        Registration member =
+                client.register(
+                        service("a", 1).exclusive(Exclusive.builder(empty).build()).build());
+        until(() -> member.error().filter(error -> error.code() == Code.CLOSED).isPresent());
+        assertThrows(RegfastException.class, () -> member.acquire("alice"));
+        log.setFilter(null);
     }
 
     private static void block() {

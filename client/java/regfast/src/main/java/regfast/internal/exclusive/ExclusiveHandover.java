@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: MIT
 package regfast.internal.exclusive;
 
+import static java.lang.System.Logger.Level.ERROR;
 import static java.lang.System.Logger.Level.WARNING;
 
 import java.io.InputStream;
@@ -42,6 +43,7 @@ public final class ExclusiveHandover {
     private final Inbox inbox;
     private final Views views;
     private final Runnable releaseLease;
+    private final Runnable closeRegistration;
     private List<Task> tasks = List.of();
 
     /** The copy that the machine knows, or null. It is written with the keeper's monitor held. */
@@ -57,8 +59,14 @@ public final class ExclusiveHandover {
     private int firstWeight;
     private Deadline nextProgress = Deadline.now();
 
-    /** Keeps the lease's first request back until the group has been read. */
-    public ExclusiveHandover(Service service, Lease lease, GroupWatch watch) {
+    /**
+     * Keeps the lease's first request back until the group has been read.
+     *
+     * @param closeRegistration is run in the pool after an error has broken the handover
+     */
+    public ExclusiveHandover(
+            Service service, Lease lease, GroupWatch watch, Runnable closeRegistration) {
+        this.closeRegistration = closeRegistration;
         this.service = service;
         this.lease = lease;
         this.watch = watch;
@@ -82,6 +90,11 @@ public final class ExclusiveHandover {
 
     /** Shows the watch to the machine, takes a step, and waits until the next one is due. */
     private boolean follow() throws InterruptedException {
+        if (keeper.isBroken()) {
+            watch.threads().callbacks().execute(closeRegistration);
+            log.log(ERROR, "ends as crashed, because an error has broken its handover; restart it");
+            return false;
+        }
         boolean wasCurrent = watch.state() == ClusterState.CURRENT;
         GroupSnapshot latest = watch.current();
         boolean isCurrent = wasCurrent && watch.state() == ClusterState.CURRENT;

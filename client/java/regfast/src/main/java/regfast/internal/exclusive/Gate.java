@@ -23,6 +23,7 @@ final class Gate {
     private final Set<Request> stopped = new HashSet<>();
 
     private volatile KeySet held = new KeySet(Placement.V2, Ranges.NONE);
+    private volatile boolean isClosed;
     private BitSet noted; // null without a first copy
 
     /** Calls wake when the request of a stopped key has finished. */
@@ -33,13 +34,18 @@ final class Gate {
     }
 
     boolean holds(byte[] key) {
-        return held.includes(key);
+        return !isClosed && held.includes(key);
+    }
+
+    /** Admits no more requests. It needs no memory. */
+    void close() {
+        isClosed = true;
     }
 
     /** Returns null if the key is not held. */
     synchronized Admission enter(byte[] key, boolean isStream) {
         long position = held.placement().position(key);
-        if (!held.contains(position)) {
+        if (isClosed || !held.contains(position)) {
             return null;
         }
         Request request = new Request(position, isStream);

@@ -69,6 +69,9 @@ final class Inbox {
             in.skipEntries(); // it counts only with its end mark
         }
         Arrival arrival = keeper.begin(ticket);
+        if (arrival == null) {
+            return Reply.GONE;
+        }
         if (arrival.reply == Reply.INVALID) {
             throw new RefusedMessageException(Reply.INVALID, "the message is for another group");
         }

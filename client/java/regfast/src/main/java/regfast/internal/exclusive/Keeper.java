@@ -19,6 +19,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
 import java.util.function.Function;
 import java.util.function.Predicate;
+import java.util.function.Supplier;
 import regfast.Admission;
 import regfast.Exclusive;
 import regfast.Exclusive.Reason;
@@ -65,6 +66,7 @@ final class Keeper implements Host {
 
     private int tasks;
     private boolean isClosed;
+    private volatile boolean isBroken;
     private long sent;
     private long received;
     private long failed;
@@ -102,12 +104,43 @@ final class Keeper implements Host {
     synchronized long step(View view) {
         long now = now();
         if (view != null) {
-            machine.observe(now, view);
+            change(() -> machine.observe(now, view));
         }
-        long due = machine.step(now);
+        long due = changeOr(Long.MAX_VALUE, () -> machine.step(now));
         waiters.removeIf(this::decide);
         notifyAll();
         return Math.min(due, gate.cancelStopped(now())) - now();
+    }
+
+    /**
+     * Changes the machine, unless it is broken. An error, such as a full heap, breaks it: half of a
+     * step could leave keys at two members, so the member must then end as if it had crashed.
+     */
+    private <T> T changeOr(T ifBroken, Supplier<T> action) {
+        if (isBroken) {
+            return ifBroken;
+        }
+        try {
+            return action.get();
+        } catch (RuntimeException | Error e) {
+            isBroken = true;
+            gate.close();
+            wake();
+            throw e;
+        }
+    }
+
+    private void change(Runnable action) {
+        changeOr(
+                null,
+                () -> {
+                    action.run();
+                    return null;
+                });
+    }
+
+    boolean isBroken() {
+        return isBroken;
     }
 
     synchronized <T> T apply(Function<Machine, T> action) {
@@ -115,7 +148,7 @@ final class Keeper implements Host {
     }
 
     synchronized void run(Consumer<Machine> action) {
-        action.accept(machine);
+        change(() -> action.accept(machine));
     }
 
     /** Returns false if the deadline has passed, or the member was closed first. */
@@ -168,7 +201,8 @@ final class Keeper implements Host {
             if (!waiter.result.complete(admission)) {
                 admission.close();
             }
-        } else if (now() >= waiter.deadline
+        } else if (isBroken
+                || now() >= waiter.deadline
                 || !machine.awaits(machine.placement().position(waiter.key))) {
             waiter.result.completeExceptionally(
                     new RegfastException(
@@ -178,9 +212,10 @@ final class Keeper implements Host {
         return waiter.result.isDone();
     }
 
+    /** Returns null if the machine is broken. */
     synchronized Arrival begin(Ticket ticket) {
         wake();
-        return machine.begin(now(), ticket);
+        return changeOr(null, () -> machine.begin(now(), ticket));
     }
 
     void install(Arrival arrival, byte[] key, byte[] value) throws IOException {
@@ -194,7 +229,7 @@ final class Keeper implements Host {
 
     synchronized Reply end(Arrival arrival, boolean isComplete) {
         wake();
-        Reply reply = machine.end(now(), arrival, isComplete);
+        Reply reply = changeOr(Reply.GONE, () -> machine.end(now(), arrival, isComplete));
         Ticket ticket = arrival.ticket;
         if (reply == Reply.OK && !arrival.isCopy() && !ticket.ranges().isEmpty()) {
             received++;
@@ -214,12 +249,12 @@ final class Keeper implements Host {
     }
 
     private synchronized boolean leave() {
-        boolean isComplete = machine.canLeave();
+        boolean isComplete = !isBroken && machine.canLeave();
         if (!isComplete) {
             failed++;
             log.log(WARNING, "leaves before its handover has ended, so its keys will be reset");
         }
-        machine.leave();
+        change(machine::leave);
         isClosed = true;
         step(null);
         Deadline deadline = Deadline.after(limit);
@@ -287,10 +322,7 @@ final class Keeper implements Host {
         } catch (Exception | Error e) {
             error = e;
         }
-        synchronized (this) {
-            deliveries.remove(message);
-            machine.replied(now(), message, reply);
-        }
+        replied(message, reply);
         boolean isFinal = reply == Reply.DENIED || reply == Reply.INVALID;
         if (reply != Reply.OK
                 && (message.failures == FAILURES_UNTIL_LOG || (message.failures == 0 && isFinal))) {
@@ -304,6 +336,11 @@ final class Keeper implements Host {
                                     error == null ? reply.word() : "none"),
                     error);
         }
+    }
+
+    private synchronized void replied(Outgoing message, Reply reply) {
+        deliveries.remove(message);
+        change(() -> machine.replied(now(), message, reply));
     }
 
     @Override
@@ -341,7 +378,7 @@ final class Keeper implements Host {
             return await(unused -> isClosed, Deadline.after(PAUSE_AFTER_DROP));
         }
         synchronized (this) {
-            machine.cleared(cleanup);
+            change(() -> machine.cleared(cleanup));
         }
         return true;
     }

@@ -110,7 +110,7 @@ public final class LeasedRegistration implements Registration {
             warm = new WarmHandover(service, lease, watch());
             warm.start();
         } else if (service.exclusive().isPresent()) {
-            exclusive = new ExclusiveHandover(service, lease, watch());
+            exclusive = new ExclusiveHandover(service, lease, watch(), this::close);
             exclusive.start();
         }
         tasks.add(threads.submit(address::awaitServer));
