@@ -52,7 +52,7 @@ public interface Registration extends AutoCloseable {
     /**
      * Is like {@link Watch#ownership(String, byte[])} for this member. The keys of a process that
      * has the same id at another address are not its own. With the {@link Exclusive} handover, it
-     * says whether the member holds the key, whoever the owner is.
+     * says whether the member has the key's entries, even if the ring names another owner.
      */
     Ownership ownership(byte[] key);
 
