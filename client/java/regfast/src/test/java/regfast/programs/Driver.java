@@ -61,6 +61,8 @@ public final class Driver {
                         .staleAfter(Duration.ofMillis(2 * heartbeat))
                         .discovery(variable("RF_NO_DISCOVERY").isEmpty());
         variable("RF_MAX_COPY_MEMORY").map(Long::parseLong).ifPresent(builder::maxCopyMemory);
+        // A new JVM loads its TLS code during the first request, which is slow on a busy machine.
+        variable("REGFAST_CA").ifPresent(file -> builder.timeout(Duration.ofSeconds(20)));
         PrintStream out = new PrintStream(System.out, true, UTF_8);
         try (Client client = builder.build()) {
             Driver driver = new Driver(client, arguments[1]);
