@@ -28,6 +28,11 @@ def add_members(registry, group):
     registry.await_alive("m1", "m2", "m3", group=group)
     registry.regfast("drain", group, "m3", "-reason", "a new disk", "-force", "-timeout", "1m")
     registry.await_alive("m1", "m2", group=group)
+    registry.regfast("weight", group, "m1", 100, "-force", "-timeout", "1m")
+    until(lambda: registry.members(group)["m1"]["weight"] == 100)
+    key = next(key for key in range(20) if registry.get(f"/v1/match/{group}/{key}")["id"] == "m2")
+    registry.regfast("pin", group, key, "m1", "-force", "-timeout", "1m")
+    until(lambda: registry.get(f"/v1/match/{group}/{key}")["id"] == "m1")
 
 
 def record(cluster, target):
