@@ -177,9 +177,12 @@ def age_certificate(lab):
 
 
 def fill_disk(lab):
+    """Changes are appended, so a write fails only when it no longer fits into the last block of its file."""
     lab.on(R1, "cat /dev/zero >/var/lib/regfast/core.4711", code=1)
-    lab.on(OPERATOR, "REGFAST_TOKEN_FILE=cluster/root.token timeout 3 "
-                     "regfast register -group batch -id job -addr 10.77.0.4:1", code=None)
+    for job in "job-1", "job-2":
+        lab.service(lab.cluster.build.regfast, "register", "-group", "batch", "-id", job, "-addr", f"{SERVICES}:8080",
+                    "-meta", "note=" + "x" * 3000, "-registries", ",".join(REGISTRIES),
+                    "-ca", "ca.pem", "-token-file", lab.secure.token_file("root"))
 
 
 NETWORK = "NETWORK=10.77.0.0/24 :: nft insert rule inet filter input ip saddr $NETWORK"
