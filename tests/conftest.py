@@ -65,7 +65,7 @@ def pytest_collection_modifyitems(config, items):
     items[:] = [item for item in items if item not in left_out]
     for item in items:
         variants = parameter_of(item, "engine"), parameter_of(item, "backend")
-        if (item.get_closest_marker("packages") or item.get_closest_marker("long")
+        if (any(map(item.get_closest_marker, ("packages", "long", "serial")))
                 or any(marker.args[0] in variants for marker in item.iter_markers("full_with"))
                 or item.get_closest_marker("full_if_sanitized") and sanitizers):
             item.add_marker("full")

@@ -96,7 +96,7 @@ def test_clients_without_a_token_leave_most_buffers_to_the_others_and_doctor_tel
     assert ("memory", "RegfastMemoryShortage") in {(finding["check"], finding.get("runbook")) for finding in findings}
 
 
-@pytest.mark.full
+@pytest.mark.serial
 @pytest.mark.unsanitized
 @pytest.mark.realtime
 @pytest.mark.parametrize("kind, count, is_secured", [

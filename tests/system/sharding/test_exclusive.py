@@ -15,7 +15,7 @@ from harness.go import MODULE, go
 from harness.java import counters_program
 
 pytestmark = [pytest.mark.unsanitized, pytest.mark.realtime, pytest.mark.timeout(3600)]  # a handover has a time limit
-full = pytest.mark.full
+full, serial = pytest.mark.full, pytest.mark.serial
 
 # The languages of the members, and their environment.
 GROUPS = {"http": (["go"], {}), "grpc": (["go"], {"GRPC": 1}), "copies": (["go"], {"FIRST_COPY": 1}),
@@ -140,7 +140,7 @@ def restarting_in_turn(registries):
 
 
 @full
-@pytest.mark.parametrize("group", ALL_GROUPS)
+@pytest.mark.parametrize("group", [*GROUPS, *(pytest.param(group, marks=serial) for group in JAVA_GROUPS)])
 @pytest.mark.parametrize("registries", ["steady", "restarting"])
 @pytest.mark.parametrize("change", CHANGES)
 def test_planned_moves_lose_nothing(repeat, change, registries, group):
@@ -161,7 +161,7 @@ def longest_request(counters, change):
     return max(request.end - request.start for request in assert_nothing_is_lost(counters) if request.start > start)
 
 
-@full
+@serial
 @pytest.mark.parametrize("group", GROUPS)
 def test_time_of_a_rolling_restart(repeat, group):
     def scenario(counters):
@@ -173,7 +173,7 @@ def test_time_of_a_rolling_restart(repeat, group):
     assert max(times) <= 0.1
 
 
-@full
+@serial
 @pytest.mark.parametrize("group", ["http", "grpc"])
 def test_time_of_50_megabytes(repeat, group):
     def scenario(counters):
