@@ -191,6 +191,7 @@ def static_archive(sh):
     sh("systemctl reload regfast")
 
 
+@pytest.mark.realtime  # a restart must end within the timeout of a lookup
 def test_from_install_to_purge(sh):
     before = set(sh(STATE).splitlines())
     first_commands(sh)
