@@ -100,6 +100,13 @@ class Group:
         """Repeats an offer until the member's watch agrees."""
         until(lambda: self.send("offer", number, ranges) == "ok", "the offer is accepted")
 
+    def transfer(self, *arguments, **fields):
+        """Repeats a transfer as a sender does: it gets `retry` while old entries of its keys wait to be dropped."""
+        def final_reply():
+            reply = self.send("transfer", *arguments, **fields)
+            return reply != "retry" and reply
+        assert until(final_reply, "the transfer is answered") == "ok"
+
 
 @pytest.fixture
 def group(cluster, program):
@@ -163,7 +170,7 @@ def test_a_transfer_is_installed_once_and_whole(group):
     group.offer(5, transfer.ranges)
     assert [group.send("transfer", number, transfer.ranges) for number in (4, 6)] == ["gone", "gone"]
     assert send(group.addr, group.message("transfer", 5, transfer.ranges, (key, 3), (other_key, 3)).encode()[:-8]) == "retry"
-    assert group.send("transfer", 5, transfer.ranges, (key, 10), (own_key, 10)) == "ok"
+    group.transfer(5, transfer.ranges, (key, 10), (own_key, 10))
     assert [group.add(key), group.add(other_key), group.add(own_key)] == [11, 1, 2]
     assert group.send("transfer", 5, transfer.ranges, (key, 10)) == "ok"
     assert group.send("offer", 5, transfer.ranges) == "retry"
