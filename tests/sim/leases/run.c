@@ -287,7 +287,7 @@ struct found_checks {
     const struct registry *registry;
     int now_ms, count;
     struct found_check {
-        struct rf_lease lease;
+        char id[8], addr[24]; /* copies, because a report can free the visited leases */
         struct rf_lease_check_result result;
         struct check check;
     } at[PROCESSES_MAX];
@@ -303,7 +303,10 @@ static void take_check(void *context, const struct rf_lease *lease,
                                                                       : check;
     }
     RF_ASSERT(found->count < PROCESSES_MAX);
-    found->at[found->count++] = (struct found_check){*lease, *own, check};
+    struct found_check *next = &found->at[found->count++];
+    *next = (struct found_check){.result = *own, .check = check};
+    (void)snprintf(next->id, sizeof(next->id), "%s", lease->member.id);
+    (void)snprintf(next->addr, sizeof(next->addr), "%s", lease->member.addr);
 }
 
 /* As checks.c, with the default settings. A member answers at once or never. */
@@ -315,7 +318,7 @@ static void run_check(const struct world *world, int slot, struct found_check *f
     if (age_ms < 0) {
         return;
     }
-    if (world_answers(world, slot, 0) && !world_is_warming(world, found->lease.member.addr)) {
+    if (world_answers(world, slot, 0) && !world_is_warming(world, found->addr)) {
         *result = (struct rf_lease_check_result){.has_passed = true};
         check->started_ms = world->now_ms + RF_CHECK_INTERVAL_MS_DEFAULT;
         check->failures = 0;
@@ -325,7 +328,11 @@ static void run_check(const struct world *world, int slot, struct found_check *f
         result->output = "timed out";
         check->started_ms = world->now_ms;
     }
-    RF_ASSERT(rf_leases_report_check(world->registries[slot].leases, &found->lease, result) == 0);
+    const struct rf_lease lease = {.member.group = "web",
+                                   .member.id = found->id,
+                                   .member.instance = check->instance,
+                                   .member.addr = found->addr};
+    RF_ASSERT(rf_leases_report_check(world->registries[slot].leases, &lease, result) == 0);
 }
 
 static void check(struct world *world, int slot)
