@@ -5,7 +5,7 @@
 
 #include "core/base/backoff.h"
 
-enum { RECEIVERS_MAX = 16, RETRY_MS_MIN = 2, RETRY_MS_MAX = 1000 };
+enum { RECEIVERS_MAX = 16, RETRY_MS_MIN = 2, RETRY_MS_MAX = 250 };
 
 static void cancel_message(struct rf_holding *holding, struct rf_counterpart *other)
 {

@@ -23,8 +23,8 @@ const (
 	transferBufferSize = 64 << 10
 	refusalLogInterval = 10 * time.Second
 
-	// Offers fail while two watches disagree. After this many failures, that has lasted for over a second.
-	failuresUntilLog = 10
+	// Offers fail while two watches disagree. After this many failures, that has lasted for two seconds.
+	failuresUntilLog = 14
 )
 
 var replyStatuses = map[exclusive.Reply]int{

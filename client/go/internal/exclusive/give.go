@@ -9,7 +9,7 @@ import (
 
 const (
 	maxReceivers         = 16
-	firstPause, maxPause = 2 * time.Millisecond, time.Second
+	firstPause, maxPause = 2 * time.Millisecond, 250 * time.Millisecond
 	copyLifetime         = 3 // times the limit
 )
 

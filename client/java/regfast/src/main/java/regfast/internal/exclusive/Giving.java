@@ -16,7 +16,7 @@ final class Giving {
 
     private static final int MAX_RECEIVERS = 16;
     private static final long FIRST_PAUSE = TimeUnit.MILLISECONDS.toNanos(2);
-    private static final long MAX_PAUSE = TimeUnit.SECONDS.toNanos(1);
+    private static final long MAX_PAUSE = TimeUnit.MILLISECONDS.toNanos(250);
 
     /** A member that gets keys or copies from this one. */
     private static final class Receiver {

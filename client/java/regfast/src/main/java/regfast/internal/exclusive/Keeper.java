@@ -37,8 +37,8 @@ import regfast.internal.handover.MemberLog;
  * Its monitor guards the machine. No method of the store is called with that monitor held.
  */
 final class Keeper implements Host {
-    /** Offers fail while two watches disagree. So many failures have lasted for over a second. */
-    private static final int FAILURES_UNTIL_LOG = 10;
+    /** Offers fail while two watches disagree. So many failures have lasted for two seconds. */
+    private static final int FAILURES_UNTIL_LOG = 14;
 
     private static final Duration PAUSE_AFTER_DROP = Duration.ofSeconds(1);
 
