@@ -211,7 +211,8 @@ static void ring_shares_of_one_member_are_the_circle(void **state)
     (void)state;
     for (int placement = RF_PLACEMENT_V2; placement <= RF_PLACEMENT_CRC32; placement++) {
         for (uint32_t replicas = 1; replicas <= 100; replicas += 33) {
-            struct set set = {.ids = {"a"}, .members = {{set.ids[0], replicas, NULL}}, .count = 1};
+            struct set set = {
+                .ids = {"a"}, .members = {{.id = set.ids[0], .replicas = replicas}}, .count = 1};
             struct rf_ring *ring = build((enum rf_placement)placement, &set);
             assert_true(rf_ring_share(ring, 0) == RF_RING_POSITIONS);
             rf_ring_free(ring);
@@ -249,10 +250,13 @@ static void ring_diff_of_equal_rings_is_nothing_in_whatever_order_members_came(v
 {
     (void)state;
     struct set set = {
-        .ids = {"a", "b"}, .members = {{set.ids[0], 9, NULL}, {set.ids[1], 5, NULL}}, .count = 2};
-    struct set turned = {.ids = {"b", "a"},
-                         .members = {{turned.ids[0], 5, NULL}, {turned.ids[1], 9, NULL}},
-                         .count = 2};
+        .ids = {"a", "b"},
+        .members = {{.id = set.ids[0], .replicas = 9}, {.id = set.ids[1], .replicas = 5}},
+        .count = 2};
+    struct set turned = {
+        .ids = {"b", "a"},
+        .members = {{.id = turned.ids[0], .replicas = 5}, {.id = turned.ids[1], .replicas = 9}},
+        .count = 2};
     struct rf_ring *a = build(RF_PLACEMENT_V2, &set);
     struct rf_ring *b = build(RF_PLACEMENT_V2, &turned);
     struct rf_ring_move *moves;
