@@ -57,7 +57,7 @@ def start_member(cluster, registry, name, ttl):
 
 
 @pytest.mark.parametrize("kind, count, is_secured", [
-    ("unfinished_streams", 4, True), ("unfinished_streams", 60, False), ("pipelined_lookups", 100, False),
+    ("unfinished_streams", 4, True), ("unfinished_streams", 60, False), ("pipelined_lookups", 250, False),
     ("unread_lists", 150, False), ("slow_watchers", 200, False)])
 def test_readers_are_shed_before_renewals(cluster, kind, count, is_secured):
     registry = start(cluster, is_secured, "-workers", "1", "-max-buffer-memory", "8MiB")
