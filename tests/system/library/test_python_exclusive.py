@@ -36,6 +36,7 @@ class Member:
         thread.start()
         cluster.defer(thread.join)
         cluster.defer(setattr, server, "should_exit", True)
+        until(lambda: server.started, "the server listens")  # messages arrive as soon as the member is in the ring
         self.registration = regfast.register(GROUP, id=name, addr=self.addr, registries=registry.addr, lease=True, drain=0,
                                              exclusive=self.state, handover_timeout=limit, **register or {})
         cluster.defer(self.registration._abandon)
