@@ -424,6 +424,11 @@ int rf_serf_leave(struct rf_serf *serf, uint64_t now_ns, struct rf_error *err)
     serf->leave_step = RF_LEAVE_INTENT;
     rf_serf_announce_leave(serf);
     if (rf_serf_others_alive(serf) > 0 && !rf_swim_has_successor(serf->swim)) {
+        /* Not in Serf. If gossip brings the `dead` message first, a registry reports a failure. */
+        uint8_t bytes[RF_SWIM_INTENT_SIZE_MAX];
+        const struct rf_message intent = {.type = RF_MESSAGE_USER,
+                                          .user = rf_serf_own_intent(serf, bytes)};
+        rf_swim_send_to_registries(serf->swim, &intent, 1);
         serf->leave_at_ns =
             now_ns + rf_earlier(serf->config.broadcast_timeout_ns,
                                 INTENT_ROUNDS * serf->config.swim.gossip_interval_ns);

@@ -358,9 +358,6 @@ bool rf_swim_leave_ack_is_over(const struct rf_swim *swim, uint64_t now_ns);
 bool rf_swim_leave_ack_is_confirmed(const struct rf_swim *swim);
 
 /* handover.c */
-/* Sends the messages in one packet to each live registry. */
-void rf_swim_send_to_registries(struct rf_swim *swim, const struct rf_message *messages,
-                                size_t count);
 void rf_swim_on_successor(struct rf_swim *swim, uint64_t now_ns, const struct rf_ping *ping);
 void rf_swim_hand_over(struct rf_swim *swim,
                        struct rf_slice intent); /* `intent`: see rf_swim_leave */

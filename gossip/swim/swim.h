@@ -164,6 +164,10 @@ void rf_swim_send_direct(struct rf_swim *swim, const struct rf_address *to,
 /* Sends a user message directly, without piggybacking. */
 void rf_swim_send_user(struct rf_swim *swim, const struct rf_address *to, struct rf_slice body);
 
+/* Sends the messages in one packet to each live registry. */
+void rf_swim_send_to_registries(struct rf_swim *swim, const struct rf_message *messages,
+                                size_t count);
+
 /* Queues a user message; queue 0 has the highest priority. Returns as rf_broadcast_queue. */
 bool rf_swim_queue_user(struct rf_swim *swim, size_t queue_index, struct rf_slice body,
                         enum rf_broadcast_notice notice);

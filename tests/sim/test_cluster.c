@@ -279,6 +279,32 @@ static void a_graceful_leave_is_seen_as_left_everywhere(void **state)
     FOR_SEEDS(leave);
 }
 
+/* Gossip may deliver the `dead` message of a member before its leave intent. */
+static void deployment(struct rf_sim *sim)
+{
+    enum { REGISTRIES = 3, NODES = 8, RESTARTS = 200 };
+    sim->registries_count = REGISTRIES;
+    start_joined(sim, NODES);
+    for (size_t i = 0; i < RESTARTS; i++) {
+        const size_t member = REGISTRIES + i % (NODES - REGISTRIES);
+        rf_sim_leave(sim, member);
+        rf_sim_run(sim, 6 * RF_SIM_S);
+        assert_true(sim->nodes[member].has_left);
+        rf_sim_restart(sim, member);
+        rf_sim_join(sim, member, 0);
+        assert_converges(sim, 10 * RF_SIM_S);
+    }
+    for (size_t i = 0; i < REGISTRIES; i++) {
+        assert_int_equal(sim->nodes[i].changes[RF_MEMBER_CHANGE_FAILED], 0);
+    }
+}
+
+static void no_registry_reports_a_graceful_leave_as_a_failure(void **state)
+{
+    (void)state;
+    FOR_SEEDS(deployment);
+}
+
 static void leave_alone(struct rf_sim *sim)
 {
     rf_sim_start(sim, 1);
@@ -854,6 +880,7 @@ int main(void)
         cmocka_unit_test(a_link_that_refuses_between_two_makes_nobody_suspect),
         cmocka_unit_test(a_process_that_is_back_within_a_second_never_fails),
         cmocka_unit_test(a_graceful_leave_is_seen_as_left_everywhere),
+        cmocka_unit_test(no_registry_reports_a_graceful_leave_as_a_failure),
         cmocka_unit_test(a_leave_among_many_dead_is_heard),
         cmocka_unit_test(a_leave_that_nobody_hears_says_so),
         cmocka_unit_test(a_node_that_is_alone_leaves_in_a_second),
