@@ -96,13 +96,8 @@ def test_clients_without_a_token_leave_most_buffers_to_the_others_and_doctor_tel
     assert ("memory", "RegfastMemoryShortage") in {(finding["check"], finding.get("runbook")) for finding in findings}
 
 
-@pytest.mark.serial
-@pytest.mark.unsanitized
-@pytest.mark.realtime
-@pytest.mark.parametrize("kind, count, is_secured", [
-    ("unfinished_streams", 100, True), ("unfinished_streams", 100, False), ("pipelined_lookups", 500, False),
-    ("unread_lists", 6000, False), ("slow_watchers", 9000, False)])
-def test_no_lease_expires_with_default_options(cluster, kind, count, is_secured):
+def keep_leases_under_load(cluster, kind, count, is_secured):
+    """Checks for 100 s that no lease expires, with default options. Returns the number of shortages."""
     registry = start(cluster, is_secured)
     members = [start_member(cluster, registry, f"held-{i}", 9) for i in range(4)]
     load = start_load(cluster, registry, kind, count)
@@ -117,5 +112,25 @@ def test_no_lease_expires_with_default_options(cluster, kind, count, is_secured)
     assert metric(registry, 'member_exits_total{group="web",reason="expired"}') == 0
     shortages = metric(registry, 'worker_events_total{event="memory_shortage"}')
     print(f"\n{kind}: {shortages} shortages; the slowest round of renewals and probes took {slowest:.1f} s")
-    assert shortages > 0
     load.kill()
+    return shortages
+
+
+@pytest.mark.serial
+@pytest.mark.unsanitized
+@pytest.mark.realtime
+@pytest.mark.parametrize("kind, count, is_secured", [
+    ("unfinished_streams", 100, True), ("unfinished_streams", 100, False),
+    ("unread_lists", 6000, False), ("slow_watchers", 9000, False)])
+def test_no_lease_expires_with_default_options(cluster, kind, count, is_secured):
+    assert keep_leases_under_load(cluster, kind, count, is_secured) > 0
+
+
+@pytest.mark.serial
+@pytest.mark.unsanitized
+@pytest.mark.realtime
+@pytest.mark.both_engines
+def test_no_lease_expires_among_pipelining_clients(cluster, engine):
+    shortages = keep_leases_under_load(cluster, "pipelined_lookups", 500, False)
+    # With epoll, most requests wait in the kernel, so 500 clients fill only small buffers, as in the first test.
+    assert shortages > 0 or engine == "epoll"
