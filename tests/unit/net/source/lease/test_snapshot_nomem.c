@@ -232,7 +232,7 @@ static void a_cut_or_damaged_file_gives_the_last_batch_before_that_place(void **
             uint64_t saved_ms;
             const struct members members = restored(&saved_ms);
             assert_memory_equal(&members, &expected, sizeof(members));
-            assert_in_range(saved_ms, count > 0, count > 0 ? closed_ms : 0);
+            assert_uint_in_range(saved_ms, count > 0, count > 0 ? closed_ms : 0);
         }
     }
 }
