@@ -13,7 +13,7 @@
 #include <stdint.h>
 
 #include "bench/load/workload.h"
-#include "client/regfast.h"
+#include "client/c/regfast.h"
 #include "core/base/error.h"
 #include "core/ring/ring.h"
 

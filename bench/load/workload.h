@@ -14,7 +14,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "client/connection/credentials.h"
+#include "client/c/connection/credentials.h"
 #include "core/base/error.h"
 #include "core/value/member.h"
 

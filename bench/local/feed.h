@@ -10,7 +10,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "client/replica/replica.h"
+#include "client/c/replica/replica.h"
 #include "core/ring/ring.h"
 
 struct local_feed {

@@ -19,7 +19,7 @@
 
 #include "bench/local/count.h"
 #include "bench/local/feed.h"
-#include "client/regfast.h"
+#include "client/c/regfast.h"
 #include "core/base/alloc.h"
 #include "core/base/clock.h"
 #include "core/ring/inline.h"

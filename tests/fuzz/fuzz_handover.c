@@ -6,8 +6,8 @@
 #include <openssl/hmac.h>
 #include <stdlib.h>
 
-#include "client/exclusive/message.h"
-#include "client/exclusive/segments.h"
+#include "client/c/member/exclusive/message.h"
+#include "client/c/member/exclusive/segments.h"
 #include "core/base/assert.h"
 #include "core/value/bytes.h"
 

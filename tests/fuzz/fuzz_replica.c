@@ -12,8 +12,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/replica/private.h"
-#include "client/replica/replica.h"
+#include "client/c/replica/private.h"
+#include "client/c/replica/replica.h"
 #include "core/base/assert.h"
 #include "core/catalog/digest.h"
 

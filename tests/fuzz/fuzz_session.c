@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/connection/session.h"
+#include "client/c/connection/session.h"
 
 enum {
     TOKENS_MAX = 4096,

@@ -22,7 +22,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "client/regfast.h"
+#include "client/c/regfast.h"
 #include "core/os/own_address.h"
 #include "core/value/address.h"
 #include "core/value/member.h"

@@ -16,7 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/regfast.h"
+#include "client/c/regfast.h"
 #include "fixture.h"
 
 static const char *io;

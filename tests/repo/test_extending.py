@@ -58,10 +58,10 @@ def test_the_schemas_have_the_fields_of_the_table():
 
 def test_the_libraries_have_the_fields_of_the_table():
     listed = rows("LISTED")
-    member = struct("client/regfast/lists.h", "regfast_member")
+    member = struct("client/c/regfast/lists.h", "regfast_member")
     assert set(listed.values()) <= set(member)
     assert python_struct("CMember") == member
-    assert python_struct("RegisterOptions") == struct("client/regfast/register.h", "regfast_register_options")
+    assert python_struct("RegisterOptions") == struct("client/c/regfast/register.h", "regfast_register_options")
     dataclass = re.search(r"(?ms)^class Member:.*?^    @", read("client/python/regfast/_values.py"))[0]
     assert {name.removesuffix("_ms") for name in listed} <= set(re.findall(r"(?m)^    (\w+):", dataclass))
 

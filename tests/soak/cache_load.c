@@ -20,7 +20,7 @@
 #include <sys/epoll.h>
 #include <unistd.h>
 
-#include "client/regfast.h"
+#include "client/c/regfast.h"
 #include "core/base/random.h"
 
 enum { BATCH = 2000, CACHES_MAX = 64, KEY_SIZE = 12 };

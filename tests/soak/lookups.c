@@ -26,7 +26,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "client/regfast.h"
+#include "client/c/regfast.h"
 #include "core/base/clock.h"
 #include "core/base/random.h"
 #include "core/metrics/histogram.h"

@@ -10,7 +10,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "client/regfast.h"
+#include "client/c/regfast.h"
 
 enum { REGISTRIES = 3, MEMBERS = 50 };
 

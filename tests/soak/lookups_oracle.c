@@ -15,7 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/regfast.h"
+#include "client/c/regfast.h"
 #include "core/ring/ring.h"
 #include "lookups_cluster.h"
 #include "tests/interop/fixture.h"

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: MIT
-"""header.py - reads client/regfast.h and its parts, whose comments document libregfast.
+"""header.py - reads client/c/regfast.h and its parts, whose comments document libregfast.
 
 The header is regular C of our own, laid out by clang-format: no macros in declarations but
 REGFAST_API, no typedefs. What does not fit is refused with its line, so that the manual

@@ -13,9 +13,9 @@ endforeach()
 add_custom_target(man ALL DEPENDS ${outputs})
 
 set(api ${PROJECT_SOURCE_DIR}/tools/api)
-set(header ${PROJECT_SOURCE_DIR}/client/regfast.h)
+set(header ${PROJECT_SOURCE_DIR}/client/c/regfast.h)
 set(directory ${CMAKE_CURRENT_BINARY_DIR}/man3)
-file(GLOB parts CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/client/regfast/*.h)
+file(GLOB parts CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/client/c/regfast/*.h)
 file(GLOB examples CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/client/examples/*.c)
 add_custom_command(OUTPUT ${directory}.stamp
                    COMMAND ${CMAKE_COMMAND} -E rm -rf ${directory}

@@ -31,7 +31,7 @@ def c_page(path):
 def c_pages():
     pages = {}
     with tempfile.TemporaryDirectory() as directory:
-        output(sys.executable, "tools/api/pages", "", "client/regfast.h", "client/examples", directory, cwd=TOP)
+        output(sys.executable, "tools/api/pages", "", "client/c/regfast.h", "client/examples", directory, cwd=TOP)
         for path in sorted(Path(directory).iterdir()):
             alias = re.match(r"\.so man3/(\w+)", path.read_text())
             c_page_of[path.stem] = alias[1] if alias else path.stem

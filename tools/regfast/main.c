@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/calls/slow_start.h"
-#include "client/connection/credentials.h"
+#include "client/c/connection/credentials.h"
+#include "client/c/member/slow_start.h"
 #include "core/value/member.h"
 #include "core/value/meta.h"
 #include "tools/common/options.h"

@@ -12,7 +12,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "client/regfast.h"
+#include "client/c/regfast.h"
 #include "core/base/alloc.h"
 #include "core/base/error.h"
 #include "core/value/check_target.h"

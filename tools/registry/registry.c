@@ -6,7 +6,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-#include "client/calls/find_gossip.h"
+#include "client/c/calls/find_gossip.h"
 #include "core/base/clock.h"
 #include "core/value/member.h"
 #include "net/peer/frame.h"

@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-#include "client/exclusive/membership.h"
+#include "client/c/member/exclusive/membership.h"
 #include "tests/sim/handover/world.h"
 #include "tests/support/failing_alloc.h"
 

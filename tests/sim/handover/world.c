@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "client/exclusive/give.h"
-#include "client/exclusive/receive.h"
+#include "client/c/member/exclusive/give.h"
+#include "client/c/member/exclusive/receive.h"
 
 enum { DEFAULT_WEIGHT = 3 };
 

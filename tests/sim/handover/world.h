@@ -9,8 +9,8 @@
 #ifndef RF_TESTS_SIM_HANDOVER_WORLD_H
 #define RF_TESTS_SIM_HANDOVER_WORLD_H
 
-#include "client/exclusive/gate.h"
-#include "client/exclusive/holding.h"
+#include "client/c/member/exclusive/gate.h"
+#include "client/c/member/exclusive/holding.h"
 #include "core/base/random.h"
 
 enum {

@@ -71,7 +71,7 @@ def cpu_ns(build, server, *options):
 @functools.cache
 def client_of(registry):
     program, library = registry.cluster.dir / "follow", registry.cluster.build.dir / "client"
-    run("gcc", "-O2", "-I", registry.source / "client", "-o", program, Path(__file__).with_name("follow.c"),
+    run("gcc", "-O2", "-I", library / "include", "-o", program, Path(__file__).with_name("follow.c"),
         library / "libregfast.so.0", f"-Wl,-rpath,{library}")
     return program
 

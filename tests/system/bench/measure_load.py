@@ -178,7 +178,7 @@ def test_time(build, cluster, registry, regfast):
     for name in MEMBERS:
         registry.request("PUT", f"/v1/groups/web/members/{name}", {"addr": "10.0.0.1:80", "ttl": 600})
     keys, program, library = zipf(1_000_000), cluster.dir / "spread_cost", build.dir / "client"
-    run("gcc", "-O2", "-I", TOP / "client", "-o", program, Path(__file__).with_name("spread_cost.c"),
+    run("gcc", "-O2", "-I", TOP / "client/c", "-o", program, Path(__file__).with_name("spread_cost.c"),
         library / "libregfast.so.0", f"-Wl,-rpath,{library}")
     report("C", [map(float, words) for words in in_parallel([[program, registry.addr]], [keys])[0]])
     with regfast.Client(registry.addr) as client, client.watch("web") as watch:

@@ -5,7 +5,7 @@ import re
 import pytest
 from harness import TOP, need, run
 
-BASELINE = TOP / "client/regfast.abi"
+BASELINE = TOP / "client/c/regfast.abi"
 ABI_CHANGE = 4  # a bit of abidiff's exit code
 
 pytestmark = pytest.mark.unsanitized

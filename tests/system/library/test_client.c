@@ -15,7 +15,7 @@
 
 #include <cmocka.h>
 
-#include "client/regfast.h"
+#include "client/c/regfast.h"
 #include "tests/support/served.h"
 
 static enum rf_io io;

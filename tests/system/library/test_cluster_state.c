@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-#include "client/regfast.h"
+#include "client/c/regfast.h"
 #include "tests/support/served_io.h"
 
 enum {

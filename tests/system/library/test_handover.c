@@ -13,7 +13,7 @@
 
 #include <cmocka.h>
 
-#include "client/handover/handover.h"
+#include "client/c/member/handover/handover.h"
 #include "tests/support/served_io.h"
 
 enum {

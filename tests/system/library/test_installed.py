@@ -10,8 +10,8 @@ import pytest
 from harness import TOP, need, run
 
 HERE = Path(__file__).parent
-HEADER = TOP / "client/regfast.h"
-HEADERS = [HEADER, *(TOP / "client/regfast").glob("*.h")]
+HEADER = TOP / "client/c/regfast.h"
+HEADERS = [HEADER, *(TOP / "client/c/regfast").glob("*.h")]
 WARNINGS = ("-Wall", "-Wextra", "-Werror", "-pedantic")
 DECLARED = sorted(re.findall(r"REGFAST_API [^(;]*\b(regfast_\w+)\(", "".join(map(Path.read_text, HEADERS))))
 
@@ -54,7 +54,7 @@ def test_header_version_script_and_libraries_have_the_same_functions(build):
         return [name for name in names if not (build.sanitizers and re.match("_*(odr_|start_|stop_)?asan", name))]
 
     assert len(DECLARED) >= 10
-    assert sorted(re.findall(r"(?m)^ +(\w+);", (TOP / "client/regfast.map").read_text())) == DECLARED
+    assert sorted(re.findall(r"(?m)^ +(\w+);", (TOP / "client/c/regfast.map").read_text())) == DECLARED
     exported = symbols("-D", "libregfast.so")
     assert sorted(name.split("@")[0] for name in exported) == DECLARED
     assert [name for name in exported if not re.search(r"@@REGFAST_\d+\.\d+$", name)] == []

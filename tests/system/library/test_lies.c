@@ -20,7 +20,7 @@
 
 #include <cmocka.h>
 
-#include "client/regfast.h"
+#include "client/c/regfast.h"
 #include "core/base/clock.h"
 #include "core/wire/wire.h"
 #include "tests/support/listener.h"

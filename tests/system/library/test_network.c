@@ -18,8 +18,8 @@
 
 #include <cmocka.h>
 
-#include "client/connection/client.h"
-#include "client/regfast.h"
+#include "client/c/connection/client.h"
+#include "client/c/regfast.h"
 #include "tests/support/served_io.h"
 
 #define INSIDE "RF_TEST_IN_NAMESPACE"

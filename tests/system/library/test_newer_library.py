@@ -33,16 +33,16 @@ def add_field(found):
 
 
 def build_newer_library(build, directory):
-    shutil.copytree(TOP / "client/regfast", directory / "client/regfast")
-    shutil.copy(TOP / "client/regfast.h", directory / "client")
-    for header in directory.glob("client/regfast/*.h"):
+    shutil.copytree(TOP / "client/c/regfast", directory / "client/c/regfast")
+    shutil.copy(TOP / "client/c/regfast.h", directory / "client/c")
+    for header in directory.glob("client/c/regfast/*.h"):
         header.write_text(re.sub(r"(?ms)^struct (\w+) \{(.*?)^\};", add_field, header.read_text()))
-    sources = [path for path in TOP.glob("client/*/*.c") if path.parent.name != "examples"]
+    sources = list(TOP.glob("client/c/**/*.c"))
     library = directory / "libregfast.so.0"
     run(build.cache["CMAKE_C_COMPILER"], "-shared", "-fPIC", "-fvisibility=hidden", "-D_GNU_SOURCE", '-DRF_VERSION="9.0.0"',
         "-I", directory, "-I", TOP, "-o", library, *sources, build.dir / "gossip/librf_gossip.a", build.dir / "core/librf_core.a",
         *run("pkg-config", "--cflags", "--libs", "ck", "libxxhash", "openssl", "zlib").stdout.split(), "-lm", "-pthread",
-        f"-Wl,-z,defs,-soname,{library.name},--version-script={TOP}/client/regfast.map", timeout=600)
+        f"-Wl,-z,defs,-soname,{library.name},--version-script={TOP}/client/c/regfast.map", timeout=600)
     return library
 
 

@@ -1022,7 +1022,7 @@ def test_pip_installs_the_sources(regfast, tmp_path):
 @quick
 def test_ctypes_has_the_structs_and_constants_of_the_header(regfast, build):
     library = regfast._library
-    header = re.sub(r"(?s)/\*.*?\*/", "", "".join(map(Path.read_text, [TOP / "client/regfast.h", *TOP.glob("client/regfast/*.h")])))
+    header = re.sub(r"(?s)/\*.*?\*/", "", "".join(map(Path.read_text, [TOP / "client/c/regfast.h", *TOP.glob("client/c/regfast/*.h")])))
     facts = []
     for name, struct in library.STRUCTS.items():
         body = re.search(rf"struct {name} {{(.*?)}};", header, re.DOTALL)[1]
@@ -1042,7 +1042,7 @@ def test_ctypes_has_the_structs_and_constants_of_the_header(regfast, build):
             assert constant.endswith(f"_{kind._of(number).name}")
             facts.append(f"{constant} == {number}")
         assert kind._of(len(constants)) is kind._of(255) is kind.UNKNOWN
-    run(build.cache["CMAKE_C_COMPILER"], "-fsyntax-only", "-include", TOP / "client/regfast.h", "-xc", "-",
+    run(build.cache["CMAKE_C_COMPILER"], "-fsyntax-only", "-include", TOP / "client/c/regfast.h", "-xc", "-",
         input="".join(f'_Static_assert({fact}, "{fact}");\n' for fact in facts))
     assert set(library.NAMES.values()) == set(re.findall(r"(REGFAST_\w+) = -\d", header))
     assert set(library.FUNCTIONS) <= set(re.findall(r"REGFAST_API [^(;]*\b(regfast_\w+)\(", header))

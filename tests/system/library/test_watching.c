@@ -17,9 +17,9 @@
 
 #include <cmocka.h>
 
-#include "client/connection/client.h"
-#include "client/connection/watches.h"
-#include "client/regfast.h"
+#include "client/c/connection/client.h"
+#include "client/c/connection/watches.h"
+#include "client/c/regfast.h"
 #include "core/base/clock.h"
 #include "core/wire/wire.h"
 #include "tests/support/listener.h"

@@ -14,7 +14,7 @@ foreach(name ck xxhash ssl crypto z zstd) # libcrypto may need the last two
 endforeach()
 
 set(directory ${PROJECT_BINARY_DIR}/wheel)
-set(exports ${PROJECT_SOURCE_DIR}/client/regfast.map)
+set(exports ${PROJECT_SOURCE_DIR}/client/c/regfast.map)
 add_library(regfast_wheel_library SHARED $<TARGET_OBJECTS:rf_client_objects>)
 # As files, since the targets would bring the shared forms of the libraries.
 target_link_libraries(regfast_wheel_library PRIVATE $<TARGET_FILE:rf_gossip> $<TARGET_FILE:rf_core>

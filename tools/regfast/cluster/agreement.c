@@ -6,7 +6,7 @@
 #include <errno.h>
 #include <inttypes.h>
 
-#include "client/connection/credentials.h"
+#include "client/c/connection/credentials.h"
 #include "core/value/source.h"
 #include "tools/common/table.h"
 #include "tools/regfast/cluster/checks.h"

@@ -10,7 +10,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "client/connection/credentials.h"
+#include "client/c/connection/credentials.h"
 #include "core/base/clock.h"
 #include "core/value/source.h"
 #include "tools/regfast/cluster/checks.h"

@@ -4,7 +4,7 @@
  */
 #include <stdlib.h>
 
-#include "client/connection/client.h"
+#include "client/c/connection/client.h"
 #include "core/base/thread.h"
 #include "tools/regfast/cluster/registries.h"
 #include "tools/regfast/query/api.h"

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/connection/client.h"
-#include "client/connection/tls.h"
+#include "client/c/connection/client.h"
+#include "client/c/connection/tls.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "core/base/entries.h"

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/replica/member_list.h"
+#include "client/c/replica/member_list.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
 #include "core/value/meta.h"

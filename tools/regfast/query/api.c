@@ -8,7 +8,7 @@
 #include <string.h>
 #include <sys/un.h>
 
-#include "client/connection/client.h"
+#include "client/c/connection/client.h"
 #include "core/base/assert.h"
 #include "core/base/clock.h"
 #include "net/outbound/http.h"

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/replica/member_list.h"
+#include "client/c/replica/member_list.h"
 #include "core/balance/load.h"
 #include "core/value/meta.h"
 #include "tools/common/terminal.h"

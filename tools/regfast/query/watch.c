@@ -14,7 +14,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "client/replica/member_list.h"
+#include "client/c/replica/member_list.h"
 #include "core/base/clock.h"
 #include "tools/common/table.h"
 #include "tools/common/terminal.h"

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/calls/register.h"
-#include "client/connection/credentials.h"
+#include "client/c/calls/register.h"
+#include "client/c/connection/credentials.h"
 #include "core/base/clock.h"
 
 enum { JOIN_POLL_MS = 100 }; /* bounds the delay in noticing the join */

@@ -7,7 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client/calls/register.h"
+#include "client/c/calls/register.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
 #include "tools/regfast/service/member.h"

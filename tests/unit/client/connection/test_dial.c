@@ -3,7 +3,7 @@
  * test_dial.c - names with addresses that are silent, refuse or answer. An address is silent here
  * if the queue of its listener is full: the kernel then drops what comes.
  */
-#include "client/connection/dial.h"
+#include "client/c/connection/dial.h"
 
 #include <arpa/inet.h>
 #include <errno.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "client/connection/link.h"
+#include "client/c/connection/link.h"
 
 #include <arpa/inet.h>
 #include <poll.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "client/connection/lock.h"
+#include "client/c/connection/lock.h"
 
 #include <errno.h>
 #include <pthread.h>

@@ -14,8 +14,8 @@
 
 #include <cmocka.h>
 
-#include "client/connection/client.h"
-#include "client/regfast.h"
+#include "client/c/connection/client.h"
+#include "client/c/regfast.h"
 #include "tests/support/failing_alloc.h"
 #include "tests/support/served.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "client/connection/registries.h"
+#include "client/c/connection/registries.h"
 
 #include <errno.h>
 #include <setjmp.h>

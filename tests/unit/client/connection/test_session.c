@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "client/connection/session.h"
+#include "client/c/connection/session.h"
 
 #include <errno.h>
 #include <setjmp.h>

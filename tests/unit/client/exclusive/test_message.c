@@ -8,7 +8,7 @@
 #include <jansson.h>
 #include <openssl/crypto.h>
 
-#include "client/exclusive/message.h"
+#include "client/c/member/exclusive/message.h"
 #include "core/base/assert.h"
 
 static json_t *vectors;

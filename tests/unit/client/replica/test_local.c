@@ -16,8 +16,8 @@
 
 #include <cmocka.h>
 
-#include "client/replica/private.h"
-#include "client/replica/replica.h"
+#include "client/c/replica/private.h"
+#include "client/c/replica/replica.h"
 #include "core/base/clock.h"
 #include "core/base/random.h"
 #include "net/protocol/binary/watch_page.h"

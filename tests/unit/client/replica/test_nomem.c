@@ -2,7 +2,7 @@
  *
  * Whatever allocation fails: what is published stays, and the next connection mends it.
  */
-#include "client/replica/replica.h"
+#include "client/c/replica/replica.h"
 
 #include <errno.h>
 #include <setjmp.h>

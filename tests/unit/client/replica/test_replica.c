@@ -2,7 +2,7 @@
  *
  * What a replica publishes is what a registry knew, whatever is lost, cut or changed on the way.
  */
-#include "client/replica/replica.h"
+#include "client/c/replica/replica.h"
 
 #include <errno.h>
 #include <setjmp.h>

@@ -13,9 +13,9 @@
 
 #include <cmocka.h>
 
-#include "client/replica/moves.h"
-#include "client/replica/replica.h"
-#include "client/replica/tracker.h"
+#include "client/c/replica/moves.h"
+#include "client/c/replica/replica.h"
+#include "client/c/replica/tracker.h"
 #include "core/base/clock.h"
 #include "core/base/random.h"
 #include "core/catalog/member_table.h"

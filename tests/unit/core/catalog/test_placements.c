@@ -13,7 +13,7 @@
 
 #include <cmocka.h>
 
-#include "client/replica/replica.h"
+#include "client/c/replica/replica.h"
 #include "core/base/random.h"
 #include "core/base/text.h"
 #include "core/catalog/member_table.h"

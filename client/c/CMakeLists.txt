@@ -1,0 +1,87 @@
+# SPDX-License-Identifier: MIT
+file(GLOB_RECURSE sources CONFIGURE_DEPENDS replica/*.c connection/*.c member/*.c calls/*.c)
+add_library(rf_client_objects OBJECT ${sources})
+target_link_libraries(rf_client_objects PRIVATE rf_core rf_gossip PkgConfig::SSL)
+# Its lookups are leaf functions in which every instruction counts.
+set_source_files_properties(replica/local.c PROPERTIES COMPILE_OPTIONS -momit-leaf-frame-pointer)
+
+# For our own programs, which link core themselves.
+add_library(rf_client STATIC $<TARGET_OBJECTS:rf_client_objects>)
+target_link_libraries(rf_client PUBLIC rf_core PRIVATE rf_gossip PkgConfig::SSL)
+
+# For users: libregfast.so and libregfast.a, which contain core and gossip and export only regfast.h.
+#
+# The number in the soname goes up when a program built before would break.
+add_library(regfast SHARED $<TARGET_OBJECTS:rf_client_objects>)
+target_link_libraries(regfast PRIVATE rf_gossip rf_core PkgConfig::SSL Threads::Threads)
+target_link_options(regfast PRIVATE
+                    -Wl,--version-script=${CMAKE_CURRENT_SOURCE_DIR}/regfast.map -Wl,-z,defs)
+if(RF_SANITIZE)
+    # The sanitizers' runtime is in the program, not in its libraries.
+    target_link_options(regfast PRIVATE -Wl,-z,undefs)
+endif()
+set_target_properties(regfast PROPERTIES VERSION ${PROJECT_VERSION} SOVERSION 0
+                      LINK_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/regfast.map)
+
+# An archive has no version script. All objects are combined into one, whose hidden symbols are then
+# made local, so that they cannot clash with those of the application.
+set(combined_object ${CMAKE_CURRENT_BINARY_DIR}/regfast${CMAKE_C_OUTPUT_EXTENSION})
+add_custom_command(
+    OUTPUT ${combined_object}
+    COMMAND ${CMAKE_LINKER} -r -o ${combined_object} $<TARGET_OBJECTS:rf_client_objects>
+            $<TARGET_FILE:rf_gossip> $<TARGET_FILE:rf_core>
+    COMMAND ${CMAKE_OBJCOPY} --localize-hidden ${combined_object}
+    DEPENDS $<TARGET_OBJECTS:rf_client_objects> rf_gossip rf_core
+    COMMAND_EXPAND_LISTS VERBATIM)
+add_library(regfast_static STATIC ${combined_object})
+set_target_properties(regfast_static PROPERTIES OUTPUT_NAME regfast LINKER_LANGUAGE C)
+# The dependencies of the archive.
+set(static_needs ${CK_STATIC_LDFLAGS} ${XXHASH_STATIC_LDFLAGS} ${SSL_STATIC_LDFLAGS} ${CRYPTO_STATIC_LDFLAGS}
+    ${ZLIB_STATIC_LDFLAGS} -lm -pthread)
+list(REMOVE_DUPLICATES static_needs)
+foreach(directory ${CMAKE_C_IMPLICIT_LINK_DIRECTORIES}) # searched by default
+    list(REMOVE_ITEM static_needs -L${directory})
+endforeach()
+target_link_libraries(regfast_static INTERFACE ${static_needs})
+
+# Copy the public headers, so that users cannot include the private ones beside them.
+file(GLOB headers RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} CONFIGURE_DEPENDS regfast.h regfast/*.h)
+foreach(header ${headers})
+    configure_file(${header} include/${header} COPYONLY)
+endforeach()
+foreach(library regfast regfast_static)
+    target_include_directories(${library} INTERFACE
+                               $<BUILD_INTERFACE:${CMAKE_CURRENT_BINARY_DIR}/include>)
+endforeach()
+
+# Rewrites the baseline that tests/system/library/test_abi.py compares with. abidw recognizes public
+# headers by their base name, so a header that defines an opaque struct must have another one.
+add_custom_target(abi_baseline
+    COMMAND abidw --no-architecture --no-corpus-path --no-comp-dir-path --no-elf-needed --no-show-locs
+            --short-locs --type-id-style hash --exported-interfaces-only --drop-undefined-syms
+            --drop-private-types --headers-dir ${CMAKE_CURRENT_BINARY_DIR}/include
+            --out-file ${CMAKE_CURRENT_SOURCE_DIR}/regfast.abi $<TARGET_FILE:regfast> VERBATIM)
+
+# The prefix is relative to the .pc file, so that an installation is relocatable.
+file(RELATIVE_PATH pc_to_prefix /prefix/${CMAKE_INSTALL_LIBDIR}/pkgconfig /prefix)
+list(JOIN static_needs " " pc_libs_private)
+configure_file(regfast.pc.in regfast.pc @ONLY)
+install(TARGETS regfast regfast_static EXPORT Regfast
+        LIBRARY DESTINATION ${CMAKE_INSTALL_LIBDIR} COMPONENT library
+        NAMELINK_COMPONENT development
+        ARCHIVE DESTINATION ${CMAKE_INSTALL_LIBDIR} COMPONENT development
+        INCLUDES DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
+install(DIRECTORY regfast DESTINATION ${CMAKE_INSTALL_INCLUDEDIR} COMPONENT development)
+install(FILES regfast.h DESTINATION ${CMAKE_INSTALL_INCLUDEDIR} COMPONENT development)
+install(FILES ${CMAKE_CURRENT_BINARY_DIR}/regfast.pc
+        DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig COMPONENT development)
+
+# find_package(Regfast): the targets depend on no other package, so the export file is sufficient.
+include(CMakePackageConfigHelpers)
+set(package_dir ${CMAKE_INSTALL_LIBDIR}/cmake/Regfast)
+install(EXPORT Regfast FILE RegfastConfig.cmake NAMESPACE Regfast:: DESTINATION ${package_dir}
+        COMPONENT development)
+write_basic_package_version_file(${CMAKE_CURRENT_BINARY_DIR}/RegfastConfigVersion.cmake
+                                 COMPATIBILITY SameMajorVersion)
+install(FILES ${CMAKE_CURRENT_BINARY_DIR}/RegfastConfigVersion.cmake DESTINATION ${package_dir}
+        COMPONENT development)

@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * register_gossip.h - the gossip node of a registration, and its tags.
+ */
+#ifndef RF_CLIENT_C_CALLS_REGISTER_GOSSIP_H
+#define RF_CLIENT_C_CALLS_REGISTER_GOSSIP_H
+
+#include "client/c/calls/registration.h"
+#include "client/c/regfast.h"
+#include "core/base/error.h"
+
+/*
+ * Validates the options, and starts registration->gossip. `registries` is a copy of that option,
+ * which this function changes. `on_state` gets the registration as its context.
+ * Errors: as regfast_register.
+ */
+RF_NODISCARD int
+rf_register_start_gossip(struct regfast_registration *registration,
+                         const struct regfast_register_options *options, char *registries,
+                         void (*on_state)(void *context, enum rf_gossip_state state),
+                         struct rf_error *err);
+
+/*
+ * Fills registration->tags and returns their number. A default weight goes into `replicas` only, so
+ * that it does not become an nginx weight.
+ */
+size_t rf_register_list_tags(struct regfast_registration *registration);
+
+/* Like rf_gossip_get_status, and also updates the advertised address. */
+int rf_register_gossip_status(struct regfast_registration *registration,
+                              struct rf_gossip_status *ret_status);
+
+/*
+ * Finds the registries' client addresses for slow start: see struct rf_slow_start_member. Gossip
+ * itself shows neither leased members nor drains. `context` is the registration.
+ */
+int rf_register_find_registries(void *context, char *text, size_t size);
+
+#endif

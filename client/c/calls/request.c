@@ -1,0 +1,208 @@
+/* SPDX-License-Identifier: MIT */
+#include "client/c/calls/request.h"
+#include "core/base/assert.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+static int check_group(const char *group, struct rf_error *err)
+{
+    size_t size = group == NULL ? 0 : strnlen(group, RF_NAME_SIZE_MAX + 1);
+    if (size < 1 || size > RF_NAME_SIZE_MAX) {
+        return rf_error_set(err, -EINVAL, "group name %s: allowed 1..%d bytes",
+                            group == NULL ? "NULL"
+                            : size == 0   ? "of 0 bytes"
+                                          : "is too long",
+                            RF_NAME_SIZE_MAX);
+    }
+    return 0;
+}
+
+static int check_key(const void *key, size_t key_size, struct rf_error *err)
+{
+    if (key == NULL && key_size > 0) {
+        return rf_error_set(err, -EINVAL, "the key is NULL, its size is %zu", key_size);
+    }
+    if (key_size > REGFAST_KEY_SIZE_MAX) {
+        return rf_error_set(err, -EINVAL, "key of %zu bytes: allowed 0..%d", key_size,
+                            REGFAST_KEY_SIZE_MAX);
+    }
+    return 0;
+}
+
+static int check_keys(const struct regfast_key *keys, size_t count, struct rf_error *err)
+{
+    if (keys == NULL && count > 0) {
+        return rf_error_set(err, -EINVAL, "the keys are NULL, their count is %zu", count);
+    }
+    for (size_t i = 0; i < count; i++) {
+        int code = check_key(keys[i].data, keys[i].size, err);
+        if (code < 0) {
+            return rf_error_prefix(err, code, "keys[%zu]", i);
+        }
+    }
+    return 0;
+}
+
+static int check_options(struct rf_request *request, struct rf_error *err)
+{
+    const int code = rf_match_options_read(request->options, &request->checked_options, err);
+    const size_t size_max = REGFAST_KEY_SIZE_MAX - request->checked_options.zone.size;
+    if (code == 0 && request->key.size > size_max) {
+        return rf_error_set(err, -EINVAL, "key of %zu bytes: allowed 0..%zu with this zone",
+                            request->key.size, size_max);
+    }
+    return code;
+}
+
+static int check(struct rf_request *request, struct rf_error *err)
+{
+    const enum rf_wire_op op = request->op;
+    if (request->client == NULL) {
+        return rf_error_set(err, -EINVAL, "the client is NULL");
+    }
+    /* An empty batch needs no result array: an empty vector may have a NULL pointer. */
+    if (request->ret == NULL && !(op == RF_WIRE_MATCH_MANY && request->count == 0)) {
+        return rf_error_set(err, -EINVAL, "the pointer to the result is NULL");
+    }
+    if (op == RF_WIRE_NONE || op == RF_WIRE_PING || op == RF_WIRE_INFO || op == RF_WIRE_GROUPS ||
+        op == RF_WIRE_GOSSIP) {
+        return 0;
+    }
+    int code = check_group(request->group, err);
+    if (code == 0) {
+        code = op == RF_WIRE_MATCH_MANY ? check_keys(request->keys, request->count, err)
+                                        : check_key(request->key.data, request->key.size, err);
+    }
+    if (code == 0 && op == RF_WIRE_MATCH_WITH) {
+        code = check_options(request, err);
+    }
+    if (code == 0 && (op == RF_WIRE_OWNERS || op == RF_WIRE_OWNERS_ACROSS_ZONES) &&
+        (request->count < 1 || request->count > RF_WIRE_OWNERS_MAX)) {
+        code = rf_error_set(err, -EINVAL, "%zu owners: allowed 1..%d", request->count,
+                            RF_WIRE_OWNERS_MAX);
+    }
+    return code;
+}
+
+int rf_request_begin(struct rf_request *request, struct rf_error *err)
+{
+    int code = check(request, err);
+    if (code < 0) {
+        return code;
+    }
+    request->deadline_ns = rf_client_deadline_ns(request->client);
+    return rf_client_enter(request->client, request->deadline_ns, err);
+}
+
+size_t rf_request_fit(const struct rf_request *request)
+{
+    size_t size = RF_WIRE_HEADER_SIZE + 1 + strlen(request->group) + 2;
+    size_t count = 0;
+    while (count < request->count && count < RF_WIRE_KEYS_MAX &&
+           size + 2 + request->keys[count].size <= RF_WIRE_REQUEST_SIZE_MAX) {
+        size += 2 + request->keys[count].size;
+        count++;
+    }
+    return count;
+}
+
+static size_t encode_keys(const struct rf_request *request, struct rf_slice group)
+{
+    struct rf_slice keys[RF_WIRE_KEYS_MAX];
+    RF_ASSERT(request->count <= RF_WIRE_KEYS_MAX);
+    for (size_t i = 0; i < request->count; i++) {
+        keys[i] = rf_slice(request->keys[i].data, request->keys[i].size);
+    }
+    return rf_wire_match_many_request_encode(request->client->out, sizeof(request->client->out), 0,
+                                             group, keys, request->count);
+}
+
+size_t rf_request_encode(const struct rf_request *request)
+{
+    uint8_t *out = request->client->out;
+    const size_t out_size = sizeof(request->client->out);
+    const struct rf_slice group =
+        rf_slice(request->group, request->group == NULL ? 0 : strlen(request->group));
+    switch (request->op) {
+    case RF_WIRE_MATCH:
+        return rf_wire_match_request_encode(out, out_size, 0, group, request->key);
+    case RF_WIRE_MATCH_MANY:
+        return encode_keys(request, group);
+    case RF_WIRE_MATCH_WITH:
+        return rf_wire_match_with_request_encode(
+            out, out_size, 0,
+            &(struct rf_wire_match_with_request){group, request->key, request->checked_options});
+    case RF_WIRE_OWNERS:
+    case RF_WIRE_OWNERS_ACROSS_ZONES:
+        return rf_wire_owners_request_encode(out, out_size, request->op, 0, group, request->key,
+                                             request->count);
+    case RF_WIRE_MEMBERS:
+        return rf_wire_members_request_encode(out, out_size, 0, group, request->key);
+    case RF_WIRE_GROUPS:
+        return rf_wire_groups_request_encode(out, out_size, 0, request->key);
+    case RF_WIRE_INFO:
+        return rf_wire_info_request_encode(out, out_size, 0);
+    case RF_WIRE_PING:
+    case RF_WIRE_GOSSIP:
+        return rf_wire_frame_encode(out, out_size, request->op, RF_WIRE_OK, 0, request->key);
+    case RF_WIRE_NONE:
+    case RF_WIRE_WATCH:
+    case RF_WIRE_REGISTER:
+    case RF_WIRE_DEREGISTER:
+    case RF_WIRE_DEREGISTER_CRASHED:
+    case RF_WIRE_REGISTRIES:
+    case RF_WIRE_AUTH:
+        break;
+    }
+    RF_ASSERT(!"a request that is sent here");
+    return 0;
+}
+
+int rf_request_send(const struct rf_request *request, struct rf_call *call, struct rf_error *err)
+{
+    call->frame = request->client->out;
+    call->frame_size = rf_request_encode(request);
+    call->deadline_ns = request->deadline_ns;
+    return rf_client_call(request->client, call, err);
+}
+
+int rf_request_do(struct rf_request *request, struct rf_call *call, char *errbuf,
+                  size_t errbuf_size)
+{
+    struct rf_error err = {0};
+    int code = rf_request_begin(request, &err);
+    if (code == 0) {
+        code = rf_request_send(request, call, &err);
+        rf_client_leave(request->client);
+    }
+    return rf_client_report(code, &err, errbuf, errbuf_size);
+}
+
+const char *regfast_strerror(int code)
+{
+    switch (code) {
+    case REGFAST_ENOTREADY:
+        return "the watch has no copy of its group yet";
+    case REGFAST_EQUEUEFULL:
+        return "too many outstanding requests";
+    case REGFAST_ERETRY:
+        return "the list kept changing: retry";
+    case REGFAST_EFORKED:
+        return "the handle belongs to the parent process: create another one after the fork";
+    case REGFAST_EMISDIRECTED:
+        return "another member should serve the key: retry at its owner";
+    default:
+        return rf_strerror(code);
+    }
+}
+
+int rf_client_report(int code, const struct rf_error *err, char *errbuf, size_t errbuf_size)
+{
+    if (code < 0 && errbuf != NULL && errbuf_size > 0) {
+        (void)snprintf(errbuf, errbuf_size, "%s",
+                       err->text[0] != '\0' ? err->text : regfast_strerror(code));
+    }
+    return code;
+}

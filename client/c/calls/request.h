@@ -1,0 +1,65 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * request.h - the steps common to the public calls: validate the arguments, lock the client, send
+ * requests, and report errors.
+ */
+#ifndef RF_CLIENT_C_CALLS_REQUEST_H
+#define RF_CLIENT_C_CALLS_REQUEST_H
+
+#include "client/c/connection/client.h"
+#include "client/c/replica/options.h"
+
+/* The arguments of a public call. `op` determines which fields are used. */
+struct rf_request {
+    enum rf_wire_op op; /* RF_WIRE_NONE: nothing is sent */
+    struct regfast_client *client;
+    const void *ret; /* the result pointer */
+    const char *group;
+    struct rf_slice key;                         /* for lists: the pagination cursor */
+    const struct regfast_key *keys;              /* [count], of MATCH_MANY */
+    size_t count;                                /* number of keys, or of requested owners */
+    const struct regfast_match_options *options; /* of MATCH_WITH; may be NULL */
+    struct rf_match_options checked_options;     /* set by rf_request_begin */
+    uint64_t deadline_ns;                        /* set by rf_request_begin */
+};
+
+/*
+ * Validates the arguments and locks the client until rf_client_leave.
+ * Errors: -EINVAL names the argument; as for rf_client_enter.
+ */
+RF_NODISCARD int rf_request_begin(struct rf_request *request, struct rf_error *err);
+
+/* The number of leading keys that fit in one request. */
+size_t rf_request_fit(const struct rf_request *request);
+
+/* Encodes the request into the client's buffer, and returns its size. */
+size_t rf_request_encode(const struct rf_request *request);
+
+/*
+ * After rf_request_begin: sends the request and waits for the reply. Only `call->take` must be set.
+ * Returns the result of `take`.
+ * Errors: as for rf_client_call.
+ */
+RF_NODISCARD int rf_request_send(const struct rf_request *request, struct rf_call *call,
+                                 struct rf_error *err);
+
+/* Runs an entire call: begins it, sends it, unlocks the client, and reports any error. */
+int rf_request_do(struct rf_request *request, struct rf_call *call, char *errbuf,
+                  size_t errbuf_size);
+
+/* The smallest `size` of each public struct: that of the first release. These never change. */
+enum {
+    RF_OPTIONS_SIZE_MIN = RF_SIZE_UP_TO(regfast_options, token),
+    RF_REGISTER_OPTIONS_SIZE_MIN =
+        offsetof(struct regfast_register_options, lease) + sizeof(void *),
+    RF_GOSSIP_OPTIONS_SIZE_MIN = RF_SIZE_UP_TO(regfast_gossip_options, profile),
+    RF_LEASE_OPTIONS_SIZE_MIN = RF_SIZE_UP_TO(regfast_lease_options, token),
+    RF_WATCH_STATUS_SIZE_MIN = RF_SIZE_UP_TO(regfast_watch_status, fencing_token),
+    RF_EXCLUSIVE_OPTIONS_SIZE_MIN = RF_SIZE_UP_TO(regfast_exclusive_options, first_copy),
+    RF_EXCLUSIVE_STATUS_SIZE_MIN = RF_SIZE_UP_TO(regfast_exclusive_status, resets),
+};
+
+/* Copies the message to `errbuf` if `code` is negative. Returns `code`. */
+int rf_client_report(int code, const struct rf_error *err, char *errbuf, size_t errbuf_size);
+
+#endif

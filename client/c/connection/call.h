@@ -1,0 +1,71 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * call.h - one request to a registry, and lists of such calls.
+ */
+#ifndef RF_CLIENT_C_CONNECTION_CALL_H
+#define RF_CLIENT_C_CONNECTION_CALL_H
+
+#include <pthread.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "core/base/error.h"
+#include "core/base/list.h"
+#include "core/catalog/freshness.h"
+
+/* One request until it completes. Embedded in a struct that says where the result goes. */
+struct rf_call {
+    struct rf_list_link link; /* in the pending or the completed list */
+    pthread_cond_t *waiter;   /* signaled on completion; NULL: no thread is waiting */
+    const uint8_t *frame;     /* borrowed until completion */
+    size_t frame_size;
+    /* Decodes a successful reply. The payload is valid only during the callback. */
+    int (*take)(struct rf_call *call, const uint8_t *payload, size_t size, struct rf_error *err);
+    uint64_t deadline_ns;         /* of the entire call */
+    uint64_t attempt_deadline_ns; /* of the current attempt */
+    uint64_t sent_ns;
+    size_t misses;     /* registries that could not be reached */
+    uint32_t attempts; /* attempts that failed after sending */
+    /* After a refusal: how many registries to try before it is returned; `err` has it. Else 0. */
+    size_t refusal_misses_max;
+    /* A reply that is not current is returned unless another one arrives. */
+    bool has_answer;
+    int answer_code; /* its result; `err` has the text of an error */
+    enum rf_cluster_state answer_state;
+    bool is_sent;   /* on the current connection */
+    bool is_denied; /* a registry has refused the request itself, and another was tried */
+    bool is_done;
+    bool is_submitted;   /* asynchronous: moves to the completed list */
+    int code;            /* the result */
+    struct rf_error err; /* set if `code` < 0 */
+};
+
+struct rf_calls {
+    struct rf_list list;
+    size_t count;
+};
+
+static inline struct rf_call *rf_calls_first(const struct rf_calls *calls)
+{
+    return RF_LIST_FIRST(&calls->list, struct rf_call, link);
+}
+
+static inline struct rf_call *rf_calls_next(const struct rf_call *call)
+{
+    return RF_LIST_NEXT(call, struct rf_call, link);
+}
+
+static inline void rf_calls_append(struct rf_calls *calls, struct rf_call *call)
+{
+    rf_list_append(&calls->list, &call->link);
+    calls->count++;
+}
+
+static inline void rf_calls_remove(struct rf_calls *calls, struct rf_call *call)
+{
+    rf_list_remove(&calls->list, &call->link);
+    calls->count--;
+}
+
+#endif

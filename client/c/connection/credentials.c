@@ -1,0 +1,214 @@
+/* SPDX-License-Identifier: MIT */
+#include "client/c/connection/credentials.h"
+
+#include <errno.h>
+#include <openssl/ssl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "client/c/connection/tls.h"
+#include "core/base/text.h"
+#include "core/security/secret_file.h"
+#include "core/security/secure_dir.h"
+
+#define CA_VARIABLE "REGFAST_CA"
+#define SERVER_NAME_VARIABLE "REGFAST_SERVER_NAME"
+#define TOKEN_FILE_VARIABLE "REGFAST_TOKEN_FILE"
+#define SYSTEM_CAS "system"
+
+enum { CA_FILE_SIZE_MAX = 4 * 1024 * 1024 }; /* a bundle of all public CAs has 220 KB */
+
+/* ---- files ---- */
+
+/* Names the file, unless a token was given in place of its path. */
+static int name_file(int code, const char *what, const char *path, struct rf_error *err)
+{
+    if (code == -ENOENT && strstr(path, RF_TOKEN_PREFIX) != NULL) {
+        return rf_error_set(err, code, "%s: no such file; expected a path, not a token", what);
+    }
+    return rf_error_prefix(err, code == RF_ELIMIT ? -EINVAL : code, "%s '%.128s'", what, path);
+}
+
+static int read_ca(struct rf_credentials *credentials, struct rf_error *err)
+{
+    struct rf_slice pem = {0};
+    int code = rf_secret_file_read(credentials->ca_file, CA_FILE_SIZE_MAX, &pem, err);
+    if (code == 0 && !rf_slice_equal(pem, credentials->ca_pem)) {
+        SSL_CTX *tls;
+        code = rf_tls_client_context_new(pem, &tls, err);
+        if (code == 0) {
+            SSL_CTX_free(credentials->tls);
+            rf_secret_file_free(credentials->ca_pem);
+            credentials->tls = tls;
+            credentials->ca_pem = pem;
+            return 0;
+        }
+    }
+    rf_secret_file_free(pem);
+    return code < 0 ? name_file(code, "CA file", credentials->ca_file, err) : 0;
+}
+
+static int read_token(struct rf_credentials *credentials, struct rf_error *err)
+{
+    const int code = rf_token_read(credentials->token_file, credentials->token, err);
+    return code < 0 ? name_file(code, "token file", credentials->token_file, err) : 0;
+}
+
+/* Reads both files, even if one fails. */
+static int read_files(struct rf_credentials *credentials, struct rf_error *err)
+{
+    const int ca_code = credentials->ca_file != NULL ? read_ca(credentials, err) : 0;
+    const int token_code = credentials->token_file != NULL ? read_token(credentials, err) : 0;
+    return token_code < 0 ? token_code : ca_code;
+}
+
+void rf_credentials_refresh(struct rf_credentials *credentials)
+{
+    credentials->unreadable.code = read_files(credentials, &credentials->unreadable);
+}
+
+bool rf_credentials_has_new_token(const struct rf_credentials *credentials)
+{
+    char token[sizeof(credentials->token)];
+    const bool is_new = credentials->token_file != NULL &&
+                        rf_token_read(credentials->token_file, token, NULL) == 0 &&
+                        strcmp(token, credentials->token) != 0;
+    OPENSSL_cleanse(token, sizeof(token));
+    return is_new;
+}
+
+int rf_credentials_check_plaintext(const struct rf_credentials *credentials,
+                                   const struct rf_address *peer, struct rf_error *err)
+{
+    if (credentials->token[0] != '\0' && !rf_address_is_loopback(peer)) {
+        return rf_error_set(err, RF_ETLS,
+                            "a token is sent in plaintext only to loopback; set the CA file "
+                            "(REGFAST_CA) to the ca.pem of this cluster");
+    }
+    return 0;
+}
+
+void rf_credentials_explain(const struct rf_credentials *credentials, struct rf_error *refusal)
+{
+    if (credentials->unreadable.code < 0) {
+        (void)rf_error_prefix(refusal, refusal->code, "%s; with its old contents",
+                              credentials->unreadable.text);
+    }
+}
+
+/* ---- options ---- */
+
+/* An empty value usually comes from a missing secret, and must not turn security off. */
+static int choose(const char **value, const char *what, const char *variable, struct rf_error *err)
+{
+    if (*value != NULL) {
+        return **value == '\0' ? rf_error_set(err, -EINVAL, "the option for the %s is empty", what)
+                               : 0;
+    }
+    *value = secure_getenv(variable);
+    return *value != NULL && **value == '\0'
+               ? rf_error_set(err, -EINVAL, "%s is set but empty; set it to the %s, or unset it",
+                              variable, what)
+               : 0;
+}
+
+/* A daemon changes its directory. Links stay unresolved, since a rotation may replace them. */
+static int copy_path(const char *path, char **ret_path, struct rf_error *err)
+{
+    char *directory = path[0] == '/' ? NULL : getcwd(NULL, 0);
+    const int size = directory != NULL ? asprintf(ret_path, "%s/%s", directory, path)
+                                       : asprintf(ret_path, "%s", path);
+    free(directory);
+    if (size < 0) {
+        *ret_path = NULL;
+        return rf_error_set(err, -ENOMEM, "no memory for a path");
+    }
+    return 0;
+}
+
+static int set_server_name(struct rf_credentials *credentials, const char *name,
+                           struct rf_error *err)
+{
+    /* With a leading dot, OpenSSL would accept every name in that domain. */
+    if (strlen(name) >= sizeof(credentials->server_name) || name[0] == '.') {
+        return rf_error_set(err, -EINVAL, "server name %s: expected a host name or an IP address",
+                            RF_QUOTED(name));
+    }
+    strcpy(credentials->server_name, name);
+    return 0;
+}
+
+static int set_tls(struct rf_credentials *credentials, const char *ca_file, const char *name,
+                   struct rf_error *err)
+{
+    int code;
+    if ((code = choose(&ca_file, "CA file", CA_VARIABLE, err)) < 0 ||
+        (code = choose(&name, "server name", SERVER_NAME_VARIABLE, err)) < 0) {
+        return code;
+    }
+    if (ca_file == NULL) {
+        return name == NULL ? 0
+                            : rf_error_set(err, -EINVAL,
+                                           "a server name needs TLS: set the CA file (" CA_VARIABLE
+                                           ") to a ca.pem, or to " SYSTEM_CAS);
+    }
+    /* No public CA issues a certificate for the fixed name. */
+    const bool is_system = strcmp(ca_file, SYSTEM_CAS) == 0;
+    const char *default_name = is_system ? "" : RF_TLS_SERVER_NAME;
+    credentials->accepts_host = name == NULL;
+    code = set_server_name(credentials, name != NULL ? name : default_name, err);
+    if (code < 0) {
+        return code;
+    }
+    return is_system ? rf_tls_client_context_new((struct rf_slice){0}, &credentials->tls, err)
+                     : copy_path(ca_file, &credentials->ca_file, err);
+}
+
+static int set_token(struct rf_credentials *credentials, const char *file, const char *token,
+                     struct rf_error *err)
+{
+    if (token == NULL) {
+        const int code = choose(&file, "token file", TOKEN_FILE_VARIABLE, err);
+        if (code < 0 || file == NULL) {
+            return code;
+        }
+        return copy_path(file, &credentials->token_file, err);
+    }
+    if (file != NULL) {
+        return rf_error_set(err, -EINVAL, "options token and token_file: set only one");
+    }
+    const int code = rf_token_check(rf_slice_text(token), err);
+    if (code < 0) {
+        return rf_error_prefix(err, code, "option token");
+    }
+    strcpy(credentials->token, token);
+    return 0;
+}
+
+bool rf_credentials_have_token(const struct rf_credentials_options *options)
+{
+    return options->token != NULL || options->token_file != NULL ||
+           secure_getenv(TOKEN_FILE_VARIABLE) != NULL;
+}
+
+int rf_credentials_init(struct rf_credentials *credentials,
+                        const struct rf_credentials_options *options, struct rf_error *err)
+{
+    int code;
+    if ((code = set_tls(credentials, options->ca_file, options->server_name, err)) < 0 ||
+        (code = set_token(credentials, options->token_file, options->token, err)) < 0) {
+        return code;
+    }
+    return read_files(credentials, err);
+}
+
+void rf_credentials_fini(struct rf_credentials *credentials)
+{
+    SSL_CTX_free(credentials->tls);
+    rf_secret_file_free(credentials->ca_pem);
+    free(credentials->ca_file);
+    free(credentials->token_file);
+    OPENSSL_cleanse(credentials, sizeof(*credentials));
+}

@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * lock.h - a lock with timeouts and shutdown, for a client that several threads share.
+ *
+ * No thread waits for the network while it holds the lock: rf_lock_wait releases it.
+ */
+#ifndef RF_CLIENT_C_CONNECTION_LOCK_H
+#define RF_CLIENT_C_CONNECTION_LOCK_H
+
+#include <pthread.h>
+#include <stdint.h>
+
+#include "core/base/error.h"
+
+struct rf_lock;
+
+/* Errors: -ENOMEM. */
+RF_NODISCARD int rf_lock_new(struct rf_lock **ret_lock, struct rf_error *err);
+
+/* No thread may be using the lock. NULL is allowed. */
+void rf_lock_free(struct rf_lock *lock);
+
+/*
+ * Acquires the lock.
+ * Errors: -ETIMEDOUT the deadline passed; -ESHUTDOWN the lock is closed.
+ */
+RF_NODISCARD int rf_lock_acquire(struct rf_lock *lock, uint64_t deadline_ns, struct rf_error *err);
+void rf_lock_release(struct rf_lock *lock);
+
+/*
+ * Keeps the lock from being freed until rf_lock_unref, without holding it.
+ * Errors: -ESHUTDOWN.
+ */
+RF_NODISCARD int rf_lock_ref(struct rf_lock *lock, struct rf_error *err);
+void rf_lock_unref(struct rf_lock *lock);
+
+/*
+ * Checks that the lock is still open. The caller holds it.
+ * Errors: -ESHUTDOWN.
+ */
+RF_NODISCARD int rf_lock_check(const struct rf_lock *lock, struct rf_error *err);
+
+/*
+ * Releases the lock, waits for `condition` or until `deadline_ns`, and reacquires the lock without
+ * a timeout. May wake up spuriously.
+ */
+void rf_lock_wait(struct rf_lock *lock, pthread_cond_t *condition, uint64_t deadline_ns);
+
+/*
+ * Releases the lock, waits for rf_lock_notify_change or until `deadline_ns`, and reacquires it. May
+ * wake up spuriously.
+ * Errors: as for rf_lock_acquire; the caller then does not hold the lock.
+ */
+RF_NODISCARD int rf_lock_wait_change(struct rf_lock *lock, uint64_t deadline_ns,
+                                     struct rf_error *err);
+
+/* Wakes all threads in rf_lock_wait_change. The caller holds the lock. */
+void rf_lock_notify_change(struct rf_lock *lock);
+
+/* Acquires the lock and makes all later attempts to acquire it fail. */
+void rf_lock_close(struct rf_lock *lock);
+
+/* After rf_lock_close: releases the lock, and waits until no other thread uses it. */
+void rf_lock_drain(struct rf_lock *lock);
+
+#endif

@@ -1,0 +1,60 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * exclusive.h - runs the state machine of an exclusive member with a watch, a lease and threads.
+ *
+ * One thread takes all steps, and another one wakes it when the watch changes. The application's
+ * callbacks `install`, `drop` and `reset` are called under the lock of the state machine.
+ */
+#ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_EXCLUSIVE_H
+#define RF_CLIENT_C_MEMBER_EXCLUSIVE_EXCLUSIVE_H
+
+#include <stdbool.h>
+
+#include "client/c/member/lease/renewer.h"
+#include "client/c/regfast.h"
+#include "core/base/error.h"
+
+struct rf_exclusive;
+
+/*
+ * Validates `exclusive`, which has this library's size, together with the other options. Their
+ * `handover_watch` must have been validated.
+ * Ownership: free *ret_exclusive with rf_exclusive_free. Errors: -EINVAL, -ENOMEM.
+ */
+RF_NODISCARD int rf_exclusive_new(const struct regfast_register_options *options,
+                                  const struct regfast_exclusive_options *exclusive,
+                                  struct rf_exclusive **ret_exclusive, struct rf_error *err);
+
+/* Starts the threads. `lease` awaits its weight, and is used until rf_exclusive_stop. Errors:
+ * -EAGAIN. */
+RF_NODISCARD int rf_exclusive_start(struct rf_exclusive *exclusive, struct rf_lease_renewer *lease,
+                                    struct rf_error *err);
+
+struct regfast_watch *rf_exclusive_watch(const struct rf_exclusive *exclusive);
+
+/* With `may_announce` it waits for the first copies, if the member has that option. */
+void rf_exclusive_set_weight(struct rf_exclusive *exclusive, uint32_t weight, bool may_announce);
+
+/* Hands over all keys, and waits until the member may deregister. */
+void rf_exclusive_leave(struct rf_exclusive *exclusive, uint32_t drain_ms);
+
+/* These implement the public functions of similar names, whose arguments are valid. */
+int rf_exclusive_acquire(struct rf_exclusive *exclusive, const void *key, size_t key_size,
+                         uint32_t timeout_ms, struct regfast_permit **ret_permit);
+int rf_exclusive_receiver_new(struct rf_exclusive *exclusive,
+                              struct regfast_receiver **ret_receiver);
+void rf_exclusive_get_status(struct rf_exclusive *exclusive,
+                             struct regfast_exclusive_status *ret_status);
+
+/* The functions below accept NULL. */
+
+/* Whether keys are on their way from or to this member. Threads: any. */
+bool rf_exclusive_is_moving(struct rf_exclusive *exclusive);
+
+/* Ends the holding and the threads that use the lease. Returns whether that has lost keys. */
+bool rf_exclusive_stop(struct rf_exclusive *exclusive);
+
+/* Stops, and waits for the callback `send`. */
+void rf_exclusive_free(struct rf_exclusive *exclusive);
+
+#endif

@@ -1,0 +1,74 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * attempt.h - a connection to one registry, with one lease request at a time. Nothing blocks.
+ */
+#ifndef RF_CLIENT_C_MEMBER_LEASE_ATTEMPT_H
+#define RF_CLIENT_C_MEMBER_LEASE_ATTEMPT_H
+
+#include "client/c/connection/link.h"
+
+/* The caller sets the first three fields, which are borrowed, and zeroes the rest. */
+struct rf_lease_attempt {
+    struct rf_registry *registry;
+    struct rf_registries *registries; /* gets those that the registry lists; NULL: no discovery */
+    struct rf_credentials *credentials;
+    bool is_open;
+    bool is_due;          /* a request is to be sent, once none is pending */
+    bool is_pending;      /* a request awaits its reply */
+    bool has_reply;       /* on this connection */
+    bool is_unconfirmed;  /* by the last reply on this connection */
+    bool is_plain;        /* this connection's requests have only what 0.1.0 knows */
+    bool may_hold;        /* the last request had `is_held` */
+    uint64_t sequence;    /* of the last request */
+    uint64_t sent_ns;     /* of the last request */
+    uint64_t deadline_ns; /* for connecting, or for the pending reply */
+    struct rf_link link;  /* valid while it is open */
+
+    /* private */
+    struct rf_session session;         /* valid while it is open */
+    bool is_up;                        /* the session has begun */
+    char token[RF_TOKEN_SIZE_MAX + 1]; /* for this connection */
+};
+
+/* Starts connecting. `timeout_ns` also limits how long the kernel retransmits a request.
+ * Errors: -EMFILE, -ENOMEM and others; the attempt stays closed. */
+RF_NODISCARD int rf_lease_attempt_open(struct rf_lease_attempt *attempt, uint64_t timeout_ns,
+                                       uint64_t now_ns, struct rf_error *err);
+
+/* After `has_failed`, the next connection starts with the name's next address. */
+void rf_lease_attempt_close(struct rf_lease_attempt *attempt, bool has_failed);
+
+/* Connects, sends and reads. Returns 1 if it is connected and has nothing left to send, otherwise
+ * 0. Errors: all are final. */
+RF_NODISCARD int rf_lease_attempt_step(struct rf_lease_attempt *attempt, uint64_t now_ns,
+                                       struct rf_error *err);
+
+/* When the next step is due without an event. */
+uint64_t rf_lease_attempt_next_ns(const struct rf_lease_attempt *attempt);
+
+/* Sends a request, after a step has returned 1. */
+RF_NODISCARD int rf_lease_attempt_send(struct rf_lease_attempt *attempt,
+                                       const struct rf_lease_request *request,
+                                       struct rf_error *err);
+
+/* Tells the registry that the close which follows is not a crash. It does not wait for a reply. */
+void rf_lease_attempt_release(struct rf_lease_attempt *attempt,
+                              const struct rf_lease_request *request);
+
+/*
+ * Reads the token file. A new token is tried on this connection; if the registry knows it,
+ * `is_due` becomes true. Revoking the old token then does not end the held lease.
+ * Errors: -ENOMEM.
+ */
+RF_NODISCARD int rf_lease_attempt_follow_token(struct rf_lease_attempt *attempt,
+                                               struct rf_error *err);
+
+/* Returns 1 and the next reply, whose message is in `err`; or 0 if there is none yet. Call it
+ * after each step, until it returns 0. If the registry does not know `holds_unconfirmed`, the
+ * attempt connects again, and the request is due once more.
+ * Errors: an error reply, or a protocol violation. */
+RF_NODISCARD int rf_lease_attempt_receive(struct rf_lease_attempt *attempt,
+                                          enum rf_wire_lease_result *ret_result,
+                                          struct rf_error *err);
+
+#endif

@@ -1,0 +1,794 @@
+/* SPDX-License-Identifier: MIT */
+#include "client/c/member/lease/renewer.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+#include "client/c/connection/registries.h"
+#include "client/c/member/lease/attempt.h"
+#include "client/c/member/lease/guess.h"
+#include "core/base/backoff.h"
+#include "core/base/clock.h"
+#include "core/base/list.h"
+#include "core/base/text.h"
+#include "core/base/thread.h"
+#include "core/lease/request.h"
+#include "core/os/file.h"
+#include "core/value/meta.h"
+
+enum {
+    RENEWALS_PER_TTL = 3,
+    RENEWAL_MS_MAX = 5000,    /* so that a silent registry is noticed soon, whatever the TTL */
+    STAGGER_MS_MAX = 1000,    /* between attempts; a reply takes up to 500 ms and a round trip */
+    STAGGER_MS_UNLIKELY = 50, /* after an attempt at a registry that is unproven or gone */
+    ATTEMPT_TIMEOUT_MS = 5000,
+    RETRY_MS_MIN = 100, /* between rounds without a confirmation */
+    RETRY_MS_MAX = 2000,
+    STANDBY_MS_MAX = 1000, /* between rounds while another instance is listed */
+    FLUSH_TIMEOUT_MS = 500,
+    NAME_SIZE = RF_NAME_SIZE_MAX + 1,
+};
+
+struct rf_lease_renewer {
+    struct rf_list_link link; /* in `renewers` */
+    pthread_t thread;
+    pthread_cond_t has_stepped;
+    int wake_fd;
+    rf_lease_state_callback *on_state;
+    void *context;
+
+    struct rf_credentials credentials;
+    struct rf_lease_request request;
+    char addr[NAME_SIZE];
+    char output[NAME_SIZE];
+    char disabled[RF_DISABLED_SIZE_MAX + 1];
+    const char *meta; /* the user's; with the library's pairs, the request has `next_meta` */
+    char next_meta[RF_META_TEXT_SIZE];
+    struct rf_lease_guess guess; /* port 0: `addr` was given with its host */
+
+    int state;              /* enum regfast_registration_state */
+    struct rf_error status; /* see rf_lease_renewer_status */
+    bool is_answered;       /* a registry has stored the newest request, or reported a conflict */
+    bool was_answered;      /* ever */
+    bool has_new_output;    /* it has changed, and no request has been started for that yet */
+    bool awaits_weight;
+    bool is_stopping;
+
+    struct rf_registries registries;
+    bool discovers;
+    struct rf_lease_attempt attempts[RF_REGISTRIES_MAX]; /* one for each entry of `registries` */
+    struct rf_lease_attempt *holder;                     /* NULL: rounds are running */
+    uint64_t outdated; /* requests up to this sequence number lack the last change */
+    struct rf_lease_attempt *last_holder; /* starts the next round; may be NULL */
+    uint64_t expiry_ns;                   /* one TTL after the last answered request was sent */
+    size_t round_left;                    /* attempts that this round has not started */
+    uint32_t denied;         /* a bit for each registry whose last reply rejected the lease */
+    uint32_t failed;         /* ... whose attempt has failed since the last stored request */
+    uint32_t refused;        /* ... that has refused access since then */
+    struct rf_error refusal; /* the last of those */
+    uint64_t next_ns;        /* of the next attempt or round */
+    unsigned retries_count;  /* rounds since the last confirmation */
+    bool is_stored;          /* in this round */
+    char strings[];
+};
+
+/* One lock serves all renewers, so that fork(2) finds them between two steps. */
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+static struct rf_list renewers;
+
+static uint64_t ttl_share_ns(const struct rf_lease_renewer *renewer, uint64_t parts,
+                             uint64_t max_ms)
+{
+    return rf_earlier(renewer->request.lease.member.ttl_s * RF_S / parts, max_ms * RF_MS);
+}
+
+static uint64_t stagger_ns(const struct rf_lease_renewer *renewer)
+{
+    return ttl_share_ns(renewer, 2 * renewer->registries.count, STAGGER_MS_MAX);
+}
+
+static bool is_leaving(const struct rf_lease_renewer *renewer)
+{
+    return renewer->request.op == RF_LEASE_DELETE;
+}
+
+static bool is_registered(const struct rf_lease_renewer *renewer)
+{
+    return renewer->state == REGFAST_REGISTRATION_JOINED ||
+           renewer->state == REGFAST_REGISTRATION_WAITING;
+}
+
+static bool have_all_failed(const struct rf_lease_renewer *renewer)
+{
+    return (size_t)__builtin_popcount(renewer->failed) >= renewer->registries.count;
+}
+
+static bool has_all_configured(const struct rf_lease_renewer *renewer, uint32_t bits)
+{
+    return (~bits & ((1U << renewer->registries.configured_count) - 1)) == 0;
+}
+
+/* ---- rounds ---- */
+
+static void close_others(struct rf_lease_renewer *renewer, const struct rf_lease_attempt *kept)
+{
+    for (size_t i = 0; i < RF_REGISTRIES_MAX; i++) {
+        if (&renewer->attempts[i] != kept) {
+            rf_lease_attempt_release(&renewer->attempts[i], &renewer->request);
+            rf_lease_attempt_close(&renewer->attempts[i], false);
+        }
+    }
+}
+
+static void begin_round(struct rf_lease_renewer *renewer, uint64_t start_ns)
+{
+    if (renewer->state == REGFAST_REGISTRATION_WAITING && renewer->is_stored) {
+        renewer->state = REGFAST_REGISTRATION_JOINED; /* no registry knows a successor any more */
+        renewer->status.code = 0;
+    }
+    renewer->holder = NULL;
+    renewer->round_left = renewer->registries.count;
+    renewer->next_ns = start_ns;
+    renewer->is_stored = false;
+}
+
+static void finish(struct rf_lease_renewer *renewer, int code, const char *text)
+{
+    close_others(renewer, NULL);
+    renewer->holder = NULL;
+    renewer->state = REGFAST_REGISTRATION_LEFT;
+    renewer->status.code = code;
+    (void)snprintf(renewer->status.text, sizeof(renewer->status.text), "%s", text);
+}
+
+/* A round in progress goes on at its pace, so that frequent changes cannot delay a failover. */
+static void request_changed(struct rf_lease_renewer *renewer)
+{
+    renewer->is_answered = renewer->is_stored = renewer->has_new_output = false;
+    renewer->outdated = renewer->request.lease.sequence;
+    begin_round(renewer, renewer->round_left > 0 ? renewer->next_ns : 0);
+    (void)eventfd_write(renewer->wake_fd, 1); /* fails only if it is already signalled */
+}
+
+/* Lets the round continue at once with the registry after this one. */
+static void move_on(struct rf_lease_renewer *renewer, const struct rf_lease_attempt *attempt,
+                    uint64_t now_ns)
+{
+    if (renewer->last_holder == attempt) {
+        renewer->last_holder = NULL;
+    }
+    if (renewer->holder == attempt) {
+        begin_round(renewer, now_ns);
+    } else if (renewer->round_left > 0) {
+        renewer->next_ns = now_ns;
+    }
+}
+
+static void end_attempt(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
+                        uint64_t now_ns)
+{
+    rf_lease_attempt_close(attempt, true);
+    move_on(renewer, attempt, now_ns);
+}
+
+static void report(struct rf_lease_renewer *renewer, const struct rf_lease_attempt *attempt,
+                   const char *text)
+{
+    if (!is_registered(renewer)) {
+        (void)rf_error_set(&renewer->status, -ETIMEDOUT, "%s: %s: %s",
+                           renewer->state == REGFAST_REGISTRATION_LOST ? "the lease is lost"
+                                                                       : "not registered yet",
+                           attempt->registry->text, text);
+    }
+}
+
+/*
+ * Reports a refusal once no registry takes the lease. At the start all must have refused,
+ * so that a service does not give up because the one that would accept it is restarting.
+ */
+static void report_refusal(struct rf_lease_renewer *renewer)
+{
+    if (renewer->was_answered ? have_all_failed(renewer)
+                              : has_all_configured(renewer, renewer->refused)) {
+        renewer->state = REGFAST_REGISTRATION_JOINING;
+        renewer->status = renewer->refusal;
+    } else if (renewer->state == REGFAST_REGISTRATION_JOINING) {
+        (void)rf_error_set(&renewer->status, -ETIMEDOUT, "not registered yet: %s",
+                           renewer->refusal.text);
+    }
+}
+
+static void on_failure(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
+                       const struct rf_error *err, uint64_t now_ns)
+{
+    const uint32_t bit = 1U << (attempt - renewer->attempts);
+    /* A held lease is tried again first: the token file may have a new token. */
+    const bool is_counted = !attempt->has_reply;
+    renewer->failed |= is_counted ? bit : 0;
+    if (is_counted && rf_is_refusal(err->code)) {
+        renewer->refused |= bit;
+        renewer->refusal = *err;
+        rf_credentials_explain(&renewer->credentials, &renewer->refusal);
+        (void)rf_error_prefix(&renewer->refusal, err->code, "%s", attempt->registry->text);
+    }
+    if (err->code == RF_ELIMIT && renewer->state == REGFAST_REGISTRATION_JOINED &&
+        have_all_failed(renewer)) {
+        renewer->state = REGFAST_REGISTRATION_JOINING; /* above a quota, the lease will expire */
+    }
+    if (renewer->refused != 0) {
+        report_refusal(renewer);
+    } else if (renewer->denied == 0) { /* a rejection says more */
+        report(renewer, attempt, err->text);
+    }
+    end_attempt(renewer, attempt, now_ns);
+}
+
+/*
+ * Ends the round, and schedules the next one. Closing a held connection can end the lease up to
+ * that connection's sequence number. So if a later attempt has begun, the holder first repeats the
+ * request with a greater number. The next round leaves that request time for its reply.
+ */
+static void set_holder(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
+                       uint64_t interval_ms_max)
+{
+    uint64_t sent_ns = attempt->sent_ns;
+    if (attempt->sequence == renewer->request.lease.sequence) {
+        close_others(renewer, attempt);
+    } else {
+        attempt->is_due = true;
+        sent_ns = rf_clock_ns();
+    }
+    renewer->holder = renewer->last_holder = attempt;
+    renewer->round_left = 0;
+    renewer->retries_count = 0;
+    renewer->is_stored = false;
+    renewer->next_ns = sent_ns + ttl_share_ns(renewer, RENEWALS_PER_TTL, interval_ms_max);
+}
+
+/* The connection stays open until a registry confirms, so that this one notices a crash. */
+static void on_unconfirmed(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
+                           uint64_t now_ns)
+{
+    if (is_leaving(renewer)) {
+        rf_lease_attempt_close(attempt, true);
+    }
+    move_on(renewer, attempt, now_ns);
+    renewer->is_stored = true;
+    if (!is_registered(renewer)) {
+        renewer->state = REGFAST_REGISTRATION_JOINED;
+        renewer->status.code = 0;
+    }
+}
+
+/* A standby keeps renewing. It is listed when the other instance goes, or, if it is the newer one,
+ * when it has passed its check. */
+static void on_conflict(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
+                        const char *text)
+{
+    set_holder(renewer, attempt, STANDBY_MS_MAX);
+    /* Otherwise the conflict may be with a later attempt of this renewer. */
+    if (attempt->sequence == renewer->request.lease.sequence) {
+        renewer->state = REGFAST_REGISTRATION_WAITING;
+        (void)rf_error_set(&renewer->status, -EEXIST, "%s", text);
+    }
+}
+
+static void on_denied(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
+                      const char *text, uint64_t now_ns)
+{
+    renewer->denied |= 1U << (attempt - renewer->attempts);
+    if (renewer->state == REGFAST_REGISTRATION_JOINING && !renewer->was_answered &&
+        has_all_configured(renewer, renewer->denied)) {
+        finish(renewer, is_leaving(renewer) ? 0 : -EACCES, text);
+    } else {
+        report(renewer, attempt, text);
+        end_attempt(renewer, attempt, now_ns);
+    }
+}
+
+static void on_reply(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
+                     enum rf_wire_lease_result result, const char *text, uint64_t now_ns)
+{
+    const uint64_t expiry_ns = attempt->sent_ns + renewer->request.lease.member.ttl_s * RF_S;
+    if (result != RF_WIRE_LEASE_INVALID && expiry_ns > renewer->expiry_ns) {
+        renewer->expiry_ns = expiry_ns;
+    }
+    if (renewer->holder != NULL && renewer->holder != attempt) {
+        return; /* the holder's next reply closes it */
+    }
+    if (attempt->sequence <= renewer->outdated) {
+        attempt->is_due = true;
+        if (result == RF_WIRE_LEASE_CONFIRMED) {
+            renewer->next_ns = now_ns + stagger_ns(renewer);
+        }
+        return;
+    }
+    if (result == RF_WIRE_LEASE_INVALID) {
+        on_denied(renewer, attempt, text, now_ns);
+        return;
+    }
+    renewer->denied &= ~(1U << (attempt - renewer->attempts));
+    renewer->is_answered = renewer->was_answered = true;
+    renewer->failed = renewer->refused = 0;
+    if (result == RF_WIRE_LEASE_UNCONFIRMED) {
+        on_unconfirmed(renewer, attempt, now_ns);
+    } else if (is_leaving(renewer)) {
+        finish(renewer, 0, "");
+    } else if (result == RF_WIRE_LEASE_CONFIRMED) {
+        set_holder(renewer, attempt, RENEWAL_MS_MAX);
+        renewer->state = REGFAST_REGISTRATION_JOINED;
+        renewer->status.code = 0;
+    } else if (result == RF_WIRE_LEASE_DELETED) {
+        finish(renewer, -EIDRM,
+               "the member was deleted at a registry; restart it to register again");
+    } else {
+        on_conflict(renewer, attempt, text);
+    }
+}
+
+/* Fills in an empty host. Returns whether the address has changed. */
+static bool update_addr(struct rf_lease_renewer *renewer, uint64_t now_ns)
+{
+    if (is_leaving(renewer) ||
+        !rf_lease_guess_update(&renewer->guess, &renewer->registries, now_ns)) {
+        return false;
+    }
+    (void)rf_address_format(&renewer->guess.server.address, renewer->addr);
+    return true;
+}
+
+static void step_attempt(struct rf_lease_renewer *renewer, struct rf_lease_attempt *attempt,
+                         uint64_t now_ns)
+{
+    struct rf_error err = {0};
+    enum rf_wire_lease_result result = RF_WIRE_LEASE_INVALID;
+    int code = rf_lease_attempt_step(attempt, now_ns, &err);
+    if (code == 1 && attempt->is_due && !attempt->is_pending) {
+        if (renewer->guess.port != 0) {
+            rf_lease_guess_note(&renewer->guess, attempt->link.fd);
+            (void)update_addr(renewer, now_ns);
+        }
+        renewer->request.lease.sequence++;
+        attempt->sent_ns = now_ns;
+        attempt->deadline_ns = now_ns + ATTEMPT_TIMEOUT_MS * RF_MS;
+        code = rf_lease_attempt_send(attempt, &renewer->request, &err);
+    }
+    while (code >= 0 && (code = rf_lease_attempt_receive(attempt, &result, &err)) == 1) {
+        on_reply(renewer, attempt, result, err.text, now_ns);
+        if (!attempt->is_open) {
+            return;
+        }
+        code = rf_lease_attempt_follow_token(attempt, &err);
+    }
+    if (code == 0 && now_ns >= attempt->deadline_ns) {
+        rf_lease_attempt_release(attempt, &renewer->request);
+        code = rf_error_set(&err, -ETIMEDOUT, "no reply in time");
+    }
+    if (code < 0) {
+        err.code = code;
+        on_failure(renewer, attempt, &err, now_ns);
+    }
+}
+
+/* Rounds without a confirmation back off, with jitter. */
+static uint64_t round_pause_ns(struct rf_lease_renewer *renewer)
+{
+    const uint64_t max_ms = renewer->is_stored ? RENEWAL_MS_MAX : RETRY_MS_MAX;
+    return rf_backoff_ns(renewer->retries_count++, RETRY_MS_MIN * RF_MS,
+                         ttl_share_ns(renewer, RENEWALS_PER_TTL, max_ms),
+                         &renewer->registries.random);
+}
+
+/* A request that is still pending from before counts as this round's. */
+static void start_next(struct rf_lease_renewer *renewer, uint64_t now_ns)
+{
+    if (renewer->round_left == 0) {
+        begin_round(renewer, now_ns);
+    }
+    const struct rf_lease_attempt *last = renewer->last_holder;
+    struct rf_registry *registry =
+        last != NULL && last->is_open ? last->registry : rf_registries_next(&renewer->registries);
+    registry->failed_ns = now_ns; /* so that all others come before it is tried again */
+    renewer->last_holder = NULL;
+    struct rf_lease_attempt *attempt = &renewer->attempts[registry - renewer->registries.entries];
+    attempt->registry = registry;
+    attempt->registries = renewer->discovers ? &renewer->registries : NULL;
+    attempt->credentials = &renewer->credentials;
+    if (attempt->is_unconfirmed && !attempt->is_pending && !registry->is_discovered) {
+        /* This may be a load balancer, behind which another registry has a majority. */
+        rf_lease_attempt_release(attempt, &renewer->request);
+        rf_lease_attempt_close(attempt, true);
+    }
+    attempt->is_due |= !attempt->is_pending;
+    const bool is_unlikely = registry->is_gone || rf_registry_is_unproven(registry);
+    renewer->next_ns = now_ns + (is_unlikely ? STAGGER_MS_UNLIKELY * RF_MS : stagger_ns(renewer));
+    if (--renewer->round_left == 0) {
+        renewer->next_ns = is_leaving(renewer) ? UINT64_MAX : now_ns + round_pause_ns(renewer);
+    }
+    struct rf_error err = {0};
+    if (attempt->is_open ||
+        rf_lease_attempt_open(attempt, ATTEMPT_TIMEOUT_MS * RF_MS, now_ns, &err) == 0) {
+        step_attempt(renewer, attempt, now_ns);
+    } else {
+        on_failure(renewer, attempt, &err, now_ns);
+    }
+}
+
+static uint64_t guess_due_ns(const struct rf_lease_renewer *renewer)
+{
+    return renewer->guess.due_ns == 0 || is_leaving(renewer) ? UINT64_MAX : renewer->guess.due_ns;
+}
+
+/* Does what is due. Fills `fds` and returns their number. */
+static size_t step(struct rf_lease_renewer *renewer, struct pollfd *fds, uint64_t *ret_deadline_ns)
+{
+    const uint64_t now_ns = rf_clock_ns();
+    for (size_t i = 0; i < RF_REGISTRIES_MAX; i++) {
+        if (renewer->attempts[i].is_open) {
+            step_attempt(renewer, &renewer->attempts[i], now_ns);
+        }
+    }
+    /* An output that changes all the time must not keep restarting the search for a holder. */
+    if (renewer->has_new_output && renewer->holder != NULL) {
+        request_changed(renewer);
+    }
+    if (now_ns >= guess_due_ns(renewer) && update_addr(renewer, now_ns)) {
+        request_changed(renewer);
+    }
+    const bool is_leave_sent = is_leaving(renewer) && renewer->round_left == 0;
+    if (renewer->state != REGFAST_REGISTRATION_LEFT && !is_leave_sent && !renewer->awaits_weight &&
+        now_ns >= renewer->next_ns) {
+        start_next(renewer, now_ns);
+    }
+    const bool is_last_round = is_leaving(renewer) && renewer->round_left == 0;
+    *ret_deadline_ns = is_last_round || renewer->awaits_weight ? UINT64_MAX : renewer->next_ns;
+    *ret_deadline_ns = rf_earlier(*ret_deadline_ns, guess_due_ns(renewer));
+    if (is_registered(renewer) && now_ns >= renewer->expiry_ns) {
+        renewer->state = REGFAST_REGISTRATION_LOST;
+        (void)rf_error_set(&renewer->status, -ETIMEDOUT,
+                           "the lease is lost: no registry has replied");
+    } else if (is_registered(renewer)) {
+        *ret_deadline_ns = rf_earlier(*ret_deadline_ns, renewer->expiry_ns);
+    }
+    size_t count = 0;
+    fds[count++] = (struct pollfd){.fd = renewer->wake_fd, .events = POLLIN};
+    for (size_t i = 0; i < RF_REGISTRIES_MAX; i++) {
+        const struct rf_lease_attempt *attempt = &renewer->attempts[i];
+        if (attempt->is_open) {
+            fds[count++] = (struct pollfd){.fd = attempt->link.epoll_fd, .events = POLLIN};
+            *ret_deadline_ns = rf_earlier(*ret_deadline_ns, rf_lease_attempt_next_ns(attempt));
+        }
+    }
+    if (count == 1 && is_last_round && renewer->state != REGFAST_REGISTRATION_LEFT) {
+        const int code = renewer->refused != 0 ? renewer->refusal.code : -EHOSTUNREACH;
+        finish(renewer, renewer->is_answered ? 0 : code, "");
+    }
+    return count;
+}
+
+static void *run(void *context)
+{
+    struct rf_lease_renewer *renewer = context;
+    (void)pthread_setname_np(pthread_self(), "rf-lease"); /* cosmetic */
+    for (;;) {
+        struct pollfd fds[1 + RF_REGISTRIES_MAX];
+        uint64_t deadline_ns = 0;
+        eventfd_t wakes;
+        (void)eventfd_read(renewer->wake_fd, &wakes); /* fails if there is none */
+        (void)pthread_mutex_lock(&lock);
+        const size_t count = renewer->is_stopping ? 0 : step(renewer, fds, &deadline_ns);
+        const int state = renewer->state;
+        (void)pthread_cond_broadcast(&renewer->has_stepped);
+        (void)pthread_mutex_unlock(&lock);
+        renewer->on_state(renewer->context, state);
+        if (count == 0 || state == REGFAST_REGISTRATION_LEFT) {
+            return NULL;
+        }
+        const uint64_t now_ns = rf_clock_ns();
+        const struct timespec timeout = rf_clock_timespec(
+            deadline_ns > now_ns ? rf_earlier(deadline_ns - now_ns, 60 * RF_S) : 0);
+        (void)ppoll(fds, count, &timeout, NULL); /* after a failure the loop just runs again */
+    }
+}
+
+/* ---- fork ---- */
+
+static void before_fork(void)
+{
+    (void)pthread_mutex_lock(&lock);
+}
+
+static void after_fork(void)
+{
+    (void)pthread_mutex_unlock(&lock);
+}
+
+/* A child that kept the connection open would hide the crash of its parent. */
+static void after_fork_in_child(void)
+{
+    RF_LIST_EACH(renewer, &renewers, struct rf_lease_renewer, link) {
+        for (size_t i = 0; i < RF_REGISTRIES_MAX; i++) {
+            struct rf_link *link = &renewer->attempts[i].link;
+            if (renewer->attempts[i].is_open) {
+                rf_dial_drop(&link->dial);
+                rf_link_drop(link);
+            }
+        }
+    }
+    renewers = (struct rf_list){0};
+    after_fork();
+}
+
+static int handlers_code;
+
+static void add_fork_handlers(void)
+{
+    handlers_code = -pthread_atfork(before_fork, after_fork, after_fork_in_child);
+}
+
+/* ---- start and end ---- */
+
+/* Increases within a process, since a deleted instance cannot be used again. */
+static uint64_t new_instance(void)
+{
+    static uint64_t last;
+    const uint64_t now_ms = rf_clock_wall_ns() / RF_MS;
+    last = now_ms > last ? now_ms : last + 1;
+    return last;
+}
+
+static int set_request(struct rf_lease_renewer *renewer, const struct rf_lease_request *request,
+                       struct rf_error *err)
+{
+    struct rf_lease_request *own = &renewer->request;
+    char *at = renewer->strings;
+    *own = *request;
+    rf_fields_put(rf_lease_fields, &own->lease, &at);
+    renewer->meta = own->lease.member.meta;
+    struct rf_host_port service;
+    if (rf_host_port_parse(request->lease.member.addr, 0, &service, NULL) == 0 &&
+        service.host[0] == '\0') {
+        renewer->guess.port = service.port;
+        own->lease.member.addr = "localhost:1"; /* only for the check */
+    }
+    const int code = rf_lease_request_check(own, err);
+    (void)snprintf(renewer->addr, sizeof(renewer->addr), "%s", request->lease.member.addr);
+    own->lease.member.addr = renewer->addr;
+    own->is_held = true;
+    return code;
+}
+
+static int start_thread(struct rf_lease_renewer *renewer, struct rf_error *err)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    (void)pthread_once(&once, add_fork_handlers);
+    renewer->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    int code = renewer->wake_fd < 0 ? -errno : handlers_code;
+    (void)pthread_mutex_lock(&lock);
+    renewer->request.lease.member.instance = new_instance();
+    if (code == 0) {
+        code = rf_thread_start(&renewer->thread, run, renewer);
+    }
+    if (code == 0) {
+        rf_list_append(&renewers, &renewer->link);
+    }
+    (void)pthread_mutex_unlock(&lock);
+    return code < 0 ? rf_error_set(err, code, "no thread for a lease: %s", rf_strerror(code)) : 0;
+}
+
+static void destroy(struct rf_lease_renewer *renewer)
+{
+    rf_close(&renewer->wake_fd);
+    (void)pthread_cond_destroy(&renewer->has_stepped);
+    rf_credentials_fini(&renewer->credentials);
+    free(renewer);
+}
+
+int rf_lease_renewer_start(const struct rf_lease_request *request, bool awaits_weight,
+                           const char *registries, const struct regfast_lease_options *options,
+                           rf_lease_state_callback *on_state, void *context,
+                           struct rf_lease_renewer **ret_renewer, struct rf_error *err)
+{
+    struct rf_lease_renewer *renewer =
+        calloc(1, sizeof(*renewer) + rf_fields_size(rf_lease_fields, &request->lease));
+    if (renewer == NULL) {
+        return rf_error_set(err, -ENOMEM, "no memory for a registration");
+    }
+    rf_cond_init(&renewer->has_stepped);
+    renewer->wake_fd = -1;
+    renewer->awaits_weight = awaits_weight;
+    renewer->discovers = options->no_discovery == 0;
+    renewer->on_state = on_state;
+    renewer->context = context;
+    (void)rf_error_set(&renewer->status, -ETIMEDOUT, "not registered yet: no registry has replied");
+    const struct rf_credentials_options credentials = RF_CREDENTIALS_OPTIONS(options);
+    int code;
+    if ((code = set_request(renewer, request, err)) < 0 ||
+        (code = rf_registries_init(&renewer->registries, registries, false, rf_random_seed(),
+                                   err)) < 0 ||
+        (code = rf_credentials_init(&renewer->credentials, &credentials, err)) < 0 ||
+        (code = start_thread(renewer, err)) < 0) {
+        destroy(renewer);
+        return code;
+    }
+    *ret_renewer = renewer;
+    return 0;
+}
+
+/* Waits, with the lock held, until the renewer has ended or `*is_done`. */
+static void await(struct rf_lease_renewer *renewer, const bool *is_done, uint32_t timeout_ms)
+{
+    const struct timespec end = rf_clock_timespec(rf_clock_ns() + timeout_ms * RF_MS);
+    while (renewer->state != REGFAST_REGISTRATION_LEFT && !*is_done &&
+           pthread_cond_timedwait(&renewer->has_stepped, &lock, &end) == 0) {
+    }
+}
+
+void rf_lease_renewer_free(struct rf_lease_renewer *renewer)
+{
+    if (renewer == NULL) {
+        return;
+    }
+    (void)pthread_mutex_lock(&lock);
+    if (renewer->request.lease.sequence > 0 && !is_leaving(renewer)) {
+        await(renewer, &renewer->is_answered, FLUSH_TIMEOUT_MS);
+    }
+    renewer->is_stopping = true;
+    for (size_t i = 0; i < RF_REGISTRIES_MAX; i++) {
+        rf_lease_attempt_close(&renewer->attempts[i], false); /* as in a crash */
+    }
+    rf_list_remove(&renewers, &renewer->link);
+    (void)pthread_mutex_unlock(&lock);
+    (void)eventfd_write(renewer->wake_fd, 1); /* fails only if it is already signalled */
+    (void)pthread_join(renewer->thread, NULL);
+    destroy(renewer);
+}
+
+int rf_lease_renewer_leave(struct rf_lease_renewer *renewer, bool has_crashed, uint32_t timeout_ms)
+{
+    int code = 0;
+    (void)pthread_mutex_lock(&lock);
+    const bool is_unknown = !renewer->was_answered && rf_is_refusal(renewer->status.code);
+    if (renewer->request.lease.sequence > 0 && !is_unknown &&
+        renewer->state != REGFAST_REGISTRATION_LEFT) {
+        renewer->request.op = RF_LEASE_DELETE;
+        renewer->request.has_crashed = has_crashed;
+        request_changed(renewer);
+        await(renewer, &renewer->is_stopping, timeout_ms);
+        code = renewer->state == REGFAST_REGISTRATION_LEFT ? renewer->status.code
+               : renewer->is_answered                      ? 0
+                                                           : -ETIMEDOUT;
+    }
+    renewer->is_stopping = true;
+    (void)pthread_mutex_unlock(&lock);
+    return code;
+}
+
+/* ---- status and changes ---- */
+
+int rf_lease_renewer_status(struct rf_lease_renewer *renewer, char addr[RF_NAME_SIZE_MAX + 1],
+                            struct rf_error *err)
+{
+    (void)pthread_mutex_lock(&lock);
+    memcpy(addr, renewer->addr, sizeof(renewer->addr));
+    const struct rf_error status = renewer->status;
+    (void)pthread_mutex_unlock(&lock);
+    return status.code == 0 ? 0 : rf_error_set(err, status.code, "%s", status.text);
+}
+
+bool rf_lease_renewer_is_answered(struct rf_lease_renewer *renewer)
+{
+    (void)pthread_mutex_lock(&lock);
+    const bool is_answered = renewer->is_answered;
+    (void)pthread_mutex_unlock(&lock);
+    return is_answered;
+}
+
+void rf_lease_renewer_set_weight(struct rf_lease_renewer *renewer, bool has_weight, uint32_t weight,
+                                 uint32_t percent)
+{
+    struct rf_member *member = &renewer->request.lease.member;
+    (void)pthread_mutex_lock(&lock);
+    if (member->has_weight != has_weight || member->weight != weight ||
+        member->meta != renewer->meta || percent < 100 || renewer->awaits_weight) {
+        renewer->awaits_weight = false;
+        member->has_weight = has_weight;
+        member->weight = weight;
+        member->meta = rf_meta_add_slow_start(renewer->meta, percent, renewer->next_meta);
+        request_changed(renewer);
+    }
+    (void)pthread_mutex_unlock(&lock);
+}
+
+bool rf_lease_renewer_set_load(struct rf_lease_renewer *renewer, uint64_t load,
+                               const char *disabled)
+{
+    struct rf_member *member = &renewer->request.lease.member;
+    (void)pthread_mutex_lock(&lock);
+    const bool is_known = renewer->last_holder == NULL || !renewer->last_holder->is_plain;
+    if (member->load != load ||
+        !rf_slice_equal_text(rf_slice_text(member->disabled_points), disabled)) {
+        member->load = load;
+        member->disabled_points = disabled[0] != '\0' ? strcpy(renewer->disabled, disabled) : NULL;
+        request_changed(renewer);
+    }
+    (void)pthread_mutex_unlock(&lock);
+    return is_known;
+}
+
+int rf_lease_renewer_set_next_weight(struct rf_lease_renewer *renewer, int32_t next_weight,
+                                     struct rf_error *err)
+{
+    struct rf_lease_request *request = &renewer->request;
+    int code = 0;
+    (void)pthread_mutex_lock(&lock);
+    if (rf_meta_next_weight(request->lease.member.meta) != next_weight) {
+        code = rf_meta_add_next_weight(renewer->meta, next_weight, renewer->next_meta,
+                                       &request->lease.member.meta, err);
+        request_changed(renewer);
+    }
+    (void)pthread_mutex_unlock(&lock);
+    return code;
+}
+
+void rf_lease_renewer_set_handover(struct rf_lease_renewer *renewer, int32_t weight,
+                                   int32_t next_weight, const char *status)
+{
+    struct rf_member *member = &renewer->request.lease.member;
+    const uint32_t number = weight < 0 ? 0 : (uint32_t)weight;
+    (void)pthread_mutex_lock(&lock);
+    if (renewer->awaits_weight || member->has_weight != (weight >= 0) || member->weight != number ||
+        rf_meta_next_weight(member->meta) != next_weight ||
+        !rf_slice_equal_text(rf_meta_handover_status(member->meta), status)) {
+        const int code = rf_meta_add_handover(renewer->meta, next_weight, status,
+                                              renewer->next_meta, &member->meta, NULL);
+        RF_ASSERT(code == 0);
+        renewer->awaits_weight = false;
+        member->has_weight = weight >= 0;
+        member->weight = number;
+        request_changed(renewer);
+    }
+    (void)pthread_mutex_unlock(&lock);
+}
+
+uint64_t rf_lease_renewer_instance(const struct rf_lease_renewer *renewer)
+{
+    return renewer->request.lease.member.instance;
+}
+
+bool rf_lease_renewer_is_secured(struct rf_lease_renewer *renewer)
+{
+    (void)pthread_mutex_lock(&lock);
+    const bool is_secured =
+        renewer->credentials.tls != NULL || renewer->credentials.token[0] != '\0';
+    (void)pthread_mutex_unlock(&lock);
+    return is_secured;
+}
+
+void rf_lease_renewer_set_health(struct rf_lease_renewer *renewer, bool is_unhealthy,
+                                 enum rf_failure failure, const char *output)
+{
+    struct rf_lease_request *request = &renewer->request;
+    char text[NAME_SIZE];
+    (void)snprintf(text, sizeof(text), "%s", is_unhealthy && output != NULL ? output : "");
+    rf_text_clean(text);
+    (void)pthread_mutex_lock(&lock);
+    renewer->has_new_output |= strcmp(renewer->output, text) != 0;
+    strcpy(renewer->output, text);
+    request->lease.member.output = text[0] != '\0' ? renewer->output : NULL;
+    if (request->lease.member.is_unhealthy != is_unhealthy ||
+        request->lease.member.failure != failure) {
+        /* A server that has restarted may listen elsewhere. */
+        renewer->guess.server.is_open &= is_unhealthy;
+        request->lease.member.is_unhealthy = is_unhealthy;
+        request->lease.member.failure = failure;
+        request_changed(renewer);
+    } else if (renewer->has_new_output) {
+        (void)eventfd_write(renewer->wake_fd, 1); /* fails only if it is already signalled */
+    }
+    (void)pthread_mutex_unlock(&lock);
+}

@@ -1,0 +1,91 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * renewer.h - a thread that keeps one lease alive, and fails over between registries.
+ *
+ * Each renewal or change is a round. A round sends the request to each registry in turn, within
+ * half a TTL, and ends at the first confirmation. It does not wait for a slow registry before it
+ * tries the next. The connection that has confirmed is the holder: it stays open, so that the
+ * registry notices a crash, and the next round starts with it. Until there is a holder, each
+ * registry that has stored the lease keeps its connection, and gets every round's request.
+ *
+ * Each renewer has its own random order of the registries, so that leases are spread over them, and
+ * those of a failed registry over all the others.
+ *
+ * A refusal of TLS, the token or a grant is never final, because access may return.
+ *
+ * Threads: any, but not concurrently with rf_lease_renewer_free.
+ */
+#ifndef RF_CLIENT_C_MEMBER_LEASE_RENEWER_H
+#define RF_CLIENT_C_MEMBER_LEASE_RENEWER_H
+
+#include "client/c/connection/credentials.h"
+#include "client/c/regfast.h"
+#include "core/base/error.h"
+#include "core/value/lease.h"
+
+struct rf_lease_renewer;
+
+/* Called on the renewer's thread with an enum regfast_registration_state, which may repeat. */
+typedef void rf_lease_state_callback(void *context, int state);
+
+/*
+ * Starts the thread. `request` is a PUT without `instance`, `check` and `output`; it is copied. An
+ * empty host in its `addr` is filled in. `registries` is "HOST:PORT,...". If it `awaits_weight`,
+ * it sends nothing before the first rf_lease_renewer_set_weight. `options` has the credentials and
+ * `no_discovery`. Errors: -EINVAL, -ENOMEM, -EMFILE, -EAGAIN; those of rf_credentials_init.
+ */
+RF_NODISCARD int rf_lease_renewer_start(const struct rf_lease_request *request, bool awaits_weight,
+                                        const char *registries,
+                                        const struct regfast_lease_options *options,
+                                        rf_lease_state_callback *on_state, void *context,
+                                        struct rf_lease_renewer **ret_renewer,
+                                        struct rf_error *err);
+
+/* Waits briefly for a pending change, and closes the connection without a DELETE. May be NULL. */
+void rf_lease_renewer_free(struct rf_lease_renewer *renewer);
+
+/*
+ * Copies the advertised address to `addr`. Returns 0 if the lease is stored.
+ * Errors: -ETIMEDOUT not yet, or no longer; -EEXIST it waits for the id; a refusal (rf_is_refusal);
+ * and two that are final: -EACCES no registry accepts the request, -EIDRM the instance was deleted.
+ */
+int rf_lease_renewer_status(struct rf_lease_renewer *renewer, char addr[RF_NAME_SIZE_MAX + 1],
+                            struct rf_error *err);
+
+/* Whether a registry has stored the latest change, or reported a conflict. */
+bool rf_lease_renewer_is_answered(struct rf_lease_renewer *renewer);
+
+/* These return at once. `percent` is 100, except in a slow start. `output` may be NULL, and is
+ * truncated. */
+void rf_lease_renewer_set_weight(struct rf_lease_renewer *renewer, bool has_weight, uint32_t weight,
+                                 uint32_t percent);
+void rf_lease_renewer_set_health(struct rf_lease_renewer *renewer, bool is_unhealthy,
+                                 enum rf_failure failure, const char *output);
+
+/* Returns at once. `disabled` is a valid set, or "". Returns false if the lease is held by a
+ * registry that knows neither. */
+bool rf_lease_renewer_set_load(struct rf_lease_renewer *renewer, uint64_t load,
+                               const char *disabled);
+
+/* A new weight also withdraws this. Errors: -EINVAL the metadata has no room for it. */
+RF_NODISCARD int rf_lease_renewer_set_next_weight(struct rf_lease_renewer *renewer,
+                                                  int32_t next_weight, struct rf_error *err);
+
+/*
+ * For an exclusive member: sets the weight (-1: the default), the next weight and the value of
+ * RF_HANDOVER_KEY in one change. The metadata must have room for them.
+ */
+void rf_lease_renewer_set_handover(struct rf_lease_renewer *renewer, int32_t weight,
+                                   int32_t next_weight, const char *status);
+
+uint64_t rf_lease_renewer_instance(const struct rf_lease_renewer *renewer);
+
+/* Whether it has a token, or uses TLS. */
+bool rf_lease_renewer_is_secured(struct rf_lease_renewer *renewer);
+
+/* Deletes the instance, as crashed or as stopped. Only rf_lease_renewer_free may follow.
+ * Errors: no registry has stored the DELETE: -ETIMEDOUT, -EHOSTUNREACH, a refusal. */
+RF_NODISCARD int rf_lease_renewer_leave(struct rf_lease_renewer *renewer, bool has_crashed,
+                                        uint32_t timeout_ms);
+
+#endif

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: MIT
+ *
+ * options.h - reads the option structs of the public API, which may be older or newer than ours.
+ */
+#ifndef RF_CLIENT_C_REPLICA_OPTIONS_H
+#define RF_CLIENT_C_REPLICA_OPTIONS_H
+
+#include "client/c/regfast.h"
+#include "core/wire/wire.h"
+
+#define RF_SIZE_UP_TO(type, last) (offsetof(struct type, last) + sizeof(((struct type *)0)->last))
+
+/*
+ * Copies the caller's option struct, which starts with its size or is NULL, into `known`. Fields
+ * that it lacks become zero. Fields beyond `known_size` must be zero. `name` is for the message.
+ */
+RF_NODISCARD int rf_client_read_options(const char *name, const void *options, size_t size_min,
+                                        void *known, size_t known_size, struct rf_error *err);
+
+/* Validates a caller's options, which may be NULL. The result borrows them. Errors: -EINVAL. */
+RF_NODISCARD int rf_match_options_read(const struct regfast_match_options *options,
+                                       struct rf_match_options *ret_options, struct rf_error *err);
+
+#endif
