@@ -12,5 +12,5 @@ install(FILES ${sources} counter.py hub.js DESTINATION ${CMAKE_INSTALL_DOCDIR}/c
         COMPONENT development)
 # The Go modules, with their examples. A program names this directory in a replace line of its go.mod.
 install(DIRECTORY ../go DESTINATION ${CMAKE_INSTALL_DOCDIR}/client COMPONENT development
-        REGEX "(_test\\.go|/bench|/conformance|/registrytest)$" EXCLUDE)
+        REGEX "(_test\\.go|/bench|/testprog|/registrytest)$" EXCLUDE)
 add_subdirectory(shard)

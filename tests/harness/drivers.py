@@ -60,5 +60,5 @@ def driver_command(build, library, race=True):
     program = build.dir / f"tests/conformance_driver_go{'_race' if race else ''}"
     with program.with_suffix(".lock").open("w") as lock:  # only the first worker has to link it
         fcntl.flock(lock, fcntl.LOCK_EX)
-        go("build", f"-race={race}", "-o", program, "./internal/conformance")
+        go("build", f"-race={race}", "-o", program, "./internal/testprog/conformance")
     return ["env", "GORACE=atexit_sleep_ms=0 halt_on_error=1", program]

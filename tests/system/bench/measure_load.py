@@ -56,7 +56,7 @@ def registry(cluster):
 
 @pytest.fixture
 def traffic(cluster, registry):
-    go("build", "-o", cluster.dir / "traffic", "./internal/traffic")
+    go("build", "-o", cluster.dir / "traffic", "./internal/testprog/traffic")
     return cluster.dir / "traffic", "-registries", registry.addr
 
 
@@ -102,7 +102,7 @@ def test_libraries(build, cluster, registry, serve, regfast):
         return [words[1].partition("=")[0] for client in answers for words in client[start:start + count]]
 
     serve()
-    go("build", "-o", cluster.dir / "driver", "./internal/conformance")
+    go("build", "-o", cluster.dir / "driver", "./internal/testprog/conformance")
     answers = ask((0, zipf), (1, zipf), (1, lambda count: zipf(count, KEYS[::-1])))
     steps = [Counter(members(start, 2500)) for start in range(0, 150_000, 2500)]
     plot(steps, ["The ring alone", "Spreading starts", "All popular keys change"])

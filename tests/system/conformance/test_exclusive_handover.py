@@ -37,7 +37,7 @@ def program(request, build, tmp_path_factory):
         return counters_program()
     if request.param == "go":
         path = tmp_path_factory.mktemp("go") / "counters"
-        go("build", "-o", path, "./internal/counters", cwd=MODULE / "regfastgrpc")
+        go("build", "-o", path, "./internal/testprog/counters", cwd=MODULE / "regfastgrpc")
         return [path]
     return [build.dir / "examples/counter"]
 

@@ -22,7 +22,7 @@ class Services:
     """One service of each language on each host. Python needs the fixture `regfast`."""
 
     def __init__(self, cluster, hosts, registries, ttl, note, **options):
-        go("build", "-o", cluster.dir / "counter", "./internal/counter")
+        go("build", "-o", cluster.dir / "counter", "./internal/testprog/counter")
         commands = {"c": [cluster.build.dir / "tests/counter"], "go": [cluster.dir / "counter"],
                     "python": [sys.executable, "-B", Path(__file__).parent / "counter/counter.py"]}
         self.note, self.services = note, {}

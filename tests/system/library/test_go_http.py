@@ -19,7 +19,7 @@ Request = collections.namedtuple("Request", "method start end result")
 
 def test_a_rolling_restart_and_a_dead_host(cluster, tmp_path):
     program = tmp_path / "fleet"
-    go("build", "-o", program, "./internal/fleet")
+    go("build", "-o", program, "./internal/testprog/fleet")
     registries = cluster.registries(3, "-allow-leases", hosts=True)
     seeds = ",".join(registry.addr for registry in registries)
     hosts = {f"web-{number}": cluster.host() for number in range(1, 6)}

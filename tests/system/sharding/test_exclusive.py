@@ -37,7 +37,7 @@ class Commands(dict):
 @pytest.fixture(scope="module")
 def commands(build, regfast, tmp_path_factory):
     program = tmp_path_factory.mktemp("go") / "counters"
-    go("build", "-o", program, "./internal/counters", cwd=MODULE / "regfastgrpc")
+    go("build", "-o", program, "./internal/testprog/counters", cwd=MODULE / "regfastgrpc")
     return Commands(go=[program], c=[build.dir / "examples/counter"], python=[sys.executable, TOP / "client/examples/counter.py"])
 
 

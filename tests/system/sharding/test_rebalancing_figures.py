@@ -120,7 +120,7 @@ def options(settings):
 @pytest.fixture
 def measure(build, engine, options, tmp_path):
     """measure(scenario, ...) calls scenario(group) for each seed, and returns the means of the figures in its dict."""
-    go("build", "-o", tmp_path / "tenants", "./internal/tenants")
+    go("build", "-o", tmp_path / "tenants", "./internal/testprog/tenants")
 
     def measure(scenario, size, tenants, sigma, *arguments):
         results = []
