@@ -27,14 +27,12 @@ def names(count, group="web"):
 
 @pytest.fixture
 def registries(cluster):
-    """A registry of each version, by name. Its `source` is the source tree."""
+    """A registry of each version, by name."""
     started = {"regfast": cluster.registry("-allow-leases")}
-    started["regfast"].source = TOP
     if source := os.environ.get("RF_BASELINE"):
         (cluster.dir / "baseline").mkdir()
         other = cluster.enter(Cluster(Build(Path(source, "build/release")), cluster.engine, cluster.dir / "baseline"))
         started["baseline"] = other.registry("-allow-leases")
-        started["baseline"].source = Path(source)
     return started
 
 
