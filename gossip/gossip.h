@@ -18,7 +18,7 @@
 #include "core/base/error.h"
 #include "core/base/log.h"
 #include "core/base/slice.h"
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 #include "core/value/member.h"
 #include "gossip/base/counters.h"
 #include "gossip/base/data_dir.h"

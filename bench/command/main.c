@@ -24,7 +24,7 @@
 #include "core/base/alloc.h"
 #include "core/base/clock.h"
 #include "core/base/text.h"
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 #include "core/wire/wire.h"
 #include "tools/common/options.h"
 #include "tools/common/standard_fds.h"

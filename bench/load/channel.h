@@ -14,7 +14,7 @@
 #include "bench/load/result.h"
 #include "bench/load/workload.h"
 #include "core/base/slice.h"
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 
 enum { RF_BENCH_CHANNEL_TIMEOUT_S = 30 }; /* of a blocking receive */
 

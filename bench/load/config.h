@@ -15,7 +15,7 @@
 #include "bench/load/result.h"
 #include "bench/load/workload.h"
 #include "core/base/error.h"
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 
 enum {
     RF_BENCH_CONNECTIONS_MAX = 65536,

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/value/bytes.h"
+#include "core/encoding/bytes.h"
 #include "core/wire/wire.h"
 
 enum {

@@ -13,7 +13,7 @@
 
 #include "bench/scale/cluster.h"
 #include "core/base/clock.h"
-#include "core/value/bytes.h"
+#include "core/encoding/bytes.h"
 
 enum {
     FIRST_PORT = 23790, /* below the ephemeral ports */

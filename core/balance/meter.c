@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "core/balance/meter.h"
 
-#include "core/ring/v2.h"
+#include "core/placement/v2.h"
 
 enum {
     CELLS = RF_DISABLED_POINTS_MAX,

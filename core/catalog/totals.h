@@ -6,7 +6,7 @@
 #ifndef RF_CORE_CATALOG_TOTALS_H
 #define RF_CORE_CATALOG_TOTALS_H
 
-#include "core/ring/placement.h"
+#include "core/placement/placement.h"
 #include "core/value/member.h"
 
 /* Only the first rank that has a running member votes: members that gossip, those of them with

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "core/base/text.h"
-#include "core/ring/placement.h"
+#include "core/placement/placement.h"
 #include "core/value/check_target.h"
 #include "core/value/meta.h"
 

@@ -7,7 +7,7 @@
 #include <xxhash.h>
 
 #include "core/base/text.h"
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 
 /* A tombstone (the record of a DELETE) is retained for this extra time, so that it also rejects a
  * PUT that was still in transit during the DELETE. */

@@ -5,7 +5,7 @@
 #ifndef RF_CORE_OS_CONNECT_H
 #define RF_CORE_OS_CONNECT_H
 
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 
 /*
  * Starts to connect, and returns a non-blocking socket, which the caller closes. It becomes

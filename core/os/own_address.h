@@ -7,7 +7,7 @@
 
 #include <stdbool.h>
 
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 
 /* How an address was found. Larger values are more reliable. */
 enum rf_own_source {

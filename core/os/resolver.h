@@ -10,7 +10,7 @@
 #define RF_CORE_OS_RESOLVER_H
 
 #include "core/base/error.h"
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 
 enum {
     RF_LOOKUP_ADDRESSES_MAX = 8, /* per name; typical for round-robin DNS */

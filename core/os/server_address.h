@@ -7,7 +7,7 @@
 #ifndef RF_CORE_OS_SERVER_ADDRESS_H
 #define RF_CORE_OS_SERVER_ADDRESS_H
 
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 
 /* Starts zeroed. */
 struct rf_server_address {

@@ -10,8 +10,8 @@
 #ifndef RF_CORE_RING_INLINE_H
 #define RF_CORE_RING_INLINE_H
 
+#include "core/placement/v2.h"
 #include "core/ring/search.h"
-#include "core/ring/v2.h"
 
 /* rf_placement_hash. */
 static inline uint64_t rf_placement_hash_inline(enum rf_placement placement, const void *key,

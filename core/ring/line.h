@@ -5,8 +5,8 @@
 #ifndef RF_CORE_RING_LINE_H
 #define RF_CORE_RING_LINE_H
 
+#include "core/placement/v2.h"
 #include "core/ring/search.h"
-#include "core/ring/v2.h"
 
 /* The bucket of the overlay's index that has line k, or the free one where it belongs. */
 static inline uint32_t *rf_ring_overlay_bucket(const struct rf_ring_overlay *overlay, uint64_t k)

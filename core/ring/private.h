@@ -11,8 +11,8 @@
 #include <stdint.h>
 
 #include "core/base/assert.h"
+#include "core/placement/v2.h"
 #include "core/ring/ring.h"
-#include "core/ring/v2.h"
 #include "core/value/disabled.h"
 
 enum {

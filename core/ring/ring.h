@@ -22,7 +22,7 @@
 #include <stdint.h>
 
 #include "core/base/error.h"
-#include "core/ring/placement.h"
+#include "core/placement/placement.h"
 
 enum {
     RF_RING_SLOTS_MAX = 65535,             /* members per ring: a slot has 16 bits */

@@ -11,8 +11,8 @@
 
 #include "core/base/assert.h"
 #include "core/base/text.h"
+#include "core/encoding/base64.h"
 #include "core/security/secret_file.h"
-#include "core/value/base64.h"
 #include "core/value/member.h"
 
 #define ALPHANUMERIC "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"

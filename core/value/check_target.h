@@ -7,7 +7,7 @@
 #define RF_CORE_VALUE_CHECK_TARGET_H
 
 #include "core/base/error.h"
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 
 enum { RF_CHECK_PATH_SIZE_MAX = 255 };
 

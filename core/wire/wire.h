@@ -25,7 +25,7 @@
 #include "core/base/assert.h"
 #include "core/base/error.h"
 #include "core/base/slice.h"
-#include "core/value/bytes.h"
+#include "core/encoding/bytes.h"
 #include "core/value/member.h"
 #include "core/value/meta.h"
 #include "core/value/pins.h"

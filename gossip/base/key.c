@@ -4,7 +4,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "core/value/base64.h"
+#include "core/encoding/base64.h"
 
 const char *const rf_encryption_names[] = {"require", "send", "accept", NULL};
 const char *const rf_key_store_names[] = {"unknown", "file",      "read-only", "memory",

@@ -9,7 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 #include "gossip/base/records.h"
 
 enum rf_output_type {

@@ -3,7 +3,7 @@
  * msgpack_struct.c - the table-driven reader and writer of structs.
  */
 #include "core/base/assert.h"
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 #include "gossip/codec/msgpack.h"
 
 enum { VSN_SIZE = 6 };

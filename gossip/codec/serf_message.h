@@ -15,7 +15,7 @@
 
 #include "core/base/error.h"
 #include "core/base/slice.h"
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 #include "gossip/codec/message.h"
 #include "gossip/codec/msgpack.h"
 

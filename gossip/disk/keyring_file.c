@@ -14,8 +14,8 @@
 
 #include "core/base/assert.h"
 #include "core/base/text.h"
+#include "core/encoding/base64.h"
 #include "core/security/secret_file.h"
-#include "core/value/base64.h"
 
 enum {
     KEY_TEXT_SIZE = RF_BASE64_SIZE(RF_KEY_SIZE_MAX),

@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "core/base/assert.h"
-#include "core/value/bytes.h"
-#include "core/value/crc32.h"
+#include "core/encoding/bytes.h"
+#include "core/encoding/crc32.h"
 
 enum {
     MARKER = 0xd7, /* arbitrary, but rare in names, addresses and small numbers */

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "core/base/assert.h"
-#include "core/value/crc32.h"
+#include "core/encoding/crc32.h"
 #include "gossip/envelope/compress.h"
 
 /* ---- opening ---- */

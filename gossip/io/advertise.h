@@ -16,9 +16,9 @@
 #include "core/base/error.h"
 #include "core/base/log.h"
 #include "core/base/slice.h"
+#include "core/encoding/address.h"
 #include "core/os/own_address.h"
 #include "core/os/server_address.h"
-#include "core/value/address.h"
 #include "gossip/codec/message.h"
 
 /* An address whose host part is detected automatically. */

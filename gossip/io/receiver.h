@@ -14,7 +14,7 @@
 #include <stdint.h>
 
 #include "core/base/error.h"
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 #include "gossip/envelope/packet.h"
 
 enum { RF_RECEIVER_BATCH = 64 };

@@ -6,7 +6,7 @@
 #define RF_GOSSIP_IO_SOCKETS_H
 
 #include "core/base/error.h"
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 
 enum {
     /* memberlist's udpRecvBufSize; absorbs bursts in large clusters */

@@ -20,7 +20,7 @@
 #include <stdint.h>
 
 #include "core/base/error.h"
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 #include "gossip/base/counters.h"
 #include "gossip/base/limits.h"
 #include "gossip/base/output.h"

@@ -13,8 +13,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "core/encoding/address.h"
 #include "core/os/resolver.h"
-#include "core/value/address.h"
 
 struct rf_seed_target {
     struct rf_address address;

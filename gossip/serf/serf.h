@@ -26,7 +26,7 @@
 #include <stdint.h>
 
 #include "core/base/error.h"
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 #include "gossip/base/counters.h"
 #include "gossip/base/output.h"
 #include "gossip/disk/snapshot.h"

@@ -21,7 +21,7 @@
 
 #include "core/base/error.h"
 #include "core/base/random.h"
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 #include "gossip/base/counters.h"
 #include "gossip/base/output.h"
 #include "gossip/base/settings.h"

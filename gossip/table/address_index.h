@@ -13,7 +13,7 @@
 #include <stdint.h>
 
 #include "core/base/hash_table.h"
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 
 /* As rf_address_equal, but an IPv4 address equals its IPv4-mapped form. */
 static inline bool rf_address_is_same(const struct rf_address *a, const struct rf_address *b)

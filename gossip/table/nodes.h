@@ -10,7 +10,7 @@
 #include <stdint.h>
 
 #include "core/base/random.h"
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 #include "gossip/codec/message.h"
 #include "gossip/table/address_index.h"
 #include "gossip/table/names.h"

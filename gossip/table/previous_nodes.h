@@ -13,7 +13,7 @@
 #include <stdint.h>
 
 #include "core/base/random.h"
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 #include "gossip/table/names.h"
 
 enum { RF_PREVIOUS_NODES_MAX = 65536 /* far more than needed to find a live one */ };

@@ -2,7 +2,7 @@
 #include "net/api/marks.h"
 
 #include "core/base/text.h"
-#include "core/ring/placement.h"
+#include "core/placement/placement.h"
 #include "core/security/tokens.h"
 #include "net/base/scan.h"
 #include "net/service/authorize.h"

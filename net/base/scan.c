@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: MIT */
 #include "net/base/scan.h"
 
-#include "core/value/bytes.h"
+#include "core/encoding/bytes.h"
 
 struct rf_slice rf_scan_until(struct rf_slice *text, char separator)
 {

@@ -5,7 +5,7 @@
 #include <string.h>
 #include <sys/random.h>
 
-#include "core/value/bytes.h"
+#include "core/encoding/bytes.h"
 #include "gossip/gossip.h"
 
 enum { MAGIC_SIZE = 3, PLAIN = 0, ENCRYPTED = 1, POSITION_SIZE = 2 * RF_PEER_PREFACE_SIZE + 8 };

@@ -8,7 +8,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
-#include "core/value/bytes.h"
+#include "core/encoding/bytes.h"
 #include "net/base/scan.h"
 #include "net/service/work.h"
 

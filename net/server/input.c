@@ -4,7 +4,7 @@
 #include <sys/socket.h>
 
 #include "core/base/assert.h"
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 #include "net/protocol/detect.h"
 #include "net/protocol/gossip/gossip.h"
 #include "net/server/lifecycle.h"

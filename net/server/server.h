@@ -15,9 +15,9 @@
 
 #include "core/base/error.h"
 #include "core/base/log.h"
+#include "core/encoding/address.h"
 #include "core/metrics/counters.h"
 #include "core/sync/publish.h"
-#include "core/value/address.h"
 #include "net/server/security.h"
 #include "net/server/spin.h"
 #include "net/service/counters.h"

@@ -9,7 +9,7 @@
 #include <stdint.h>
 
 #include "core/catalog/catalog.h"
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 #include "net/base/buffer.h"
 #include "net/service/counters.h"
 #include "net/service/info.h"

@@ -13,9 +13,9 @@
 #include "core/base/alloc.h"
 #include "core/base/clock.h"
 #include "core/base/thread.h"
+#include "core/encoding/bytes.h"
+#include "core/encoding/crc32.h"
 #include "core/os/file.h"
-#include "core/value/bytes.h"
-#include "core/value/crc32.h"
 
 static const char header[] = {'R', 'F', 'L', 'G', 1};
 

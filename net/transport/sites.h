@@ -11,7 +11,7 @@
 
 #include "core/base/hash_table.h"
 #include "core/base/list.h"
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 #include "net/base/alarms.h"
 
 /* Exists while it has connections. */

@@ -9,7 +9,7 @@
 #include <stdint.h>
 
 #include "core/base/error.h"
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 
 enum {
     /* Per worker. The kernel caps it at net.core.somaxconn, 4096 by default. */

@@ -14,7 +14,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/text.h"
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -9,7 +9,7 @@
 #include "client/c/member/exclusive/message.h"
 #include "client/c/member/exclusive/segments.h"
 #include "core/base/assert.h"
-#include "core/value/bytes.h"
+#include "core/encoding/bytes.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

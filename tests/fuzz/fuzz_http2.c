@@ -7,7 +7,7 @@
  */
 #include <nghttp2/nghttp2.h>
 
-#include "core/value/bytes.h"
+#include "core/encoding/bytes.h"
 #include "net/base/scan.h"
 #include "net/protocol/http2/http2.h"
 #include "tests/fuzz/dialogue.h"

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "core/base/assert.h"
-#include "core/value/base64.h"
+#include "core/encoding/base64.h"
 #include "gossip/disk/keyring_file.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "core/base/assert.h"
-#include "core/ring/placement.h"
+#include "core/placement/placement.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

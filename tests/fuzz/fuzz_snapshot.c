@@ -8,8 +8,8 @@
 #include <string.h>
 
 #include "core/base/assert.h"
-#include "core/value/bytes.h"
-#include "core/value/crc32.h"
+#include "core/encoding/bytes.h"
+#include "core/encoding/crc32.h"
 #include "gossip/serf/serf.h"
 #include "tests/support/gossip_check.h"
 

@@ -23,8 +23,8 @@
 #include <unistd.h>
 
 #include "client/c/regfast.h"
+#include "core/encoding/address.h"
 #include "core/os/own_address.h"
-#include "core/value/address.h"
 #include "core/value/member.h"
 #include "fixture.h"
 #include "nodes.h"

@@ -9,7 +9,7 @@
 #include <stdint.h>
 
 #include "core/base/slice.h"
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 
 enum { MESSAGE_RULES_NAMES_MAX = 256 };
 

@@ -14,7 +14,7 @@
 #include "core/base/duration.h"
 #include "core/base/entries.h"
 #include "core/base/text.h"
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 #include "tools/common/suggest.h"
 #include "tools/common/table.h"
 

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/ring/placement.h"
+#include "core/placement/placement.h"
 #include "tools/regfast/commands.h"
 
 enum {

@@ -11,8 +11,8 @@
 
 #include "core/base/error.h"
 #include "core/base/log.h"
+#include "core/encoding/address.h"
 #include "core/ring/ring.h"
-#include "core/value/address.h"
 #include "gossip/gossip.h"
 #include "net/server/server.h"
 #include "net/source/etcd/options.h"

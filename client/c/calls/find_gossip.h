@@ -6,7 +6,7 @@
 #define RF_CLIENT_C_CALLS_FIND_GOSSIP_H
 
 #include "core/base/error.h"
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 
 /*
  * Queries `registry` for its gossip address, and returns the number of resolved addresses. The

@@ -11,8 +11,8 @@
 #include "client/c/replica/member_list.h"
 #include "core/base/entries.h"
 #include "core/base/text.h"
-#include "core/ring/placement.h"
-#include "core/value/address.h"
+#include "core/encoding/address.h"
+#include "core/placement/placement.h"
 #include "gossip/base/key.h"
 
 /* Use a free port: a registry or another service may run on the same host. */

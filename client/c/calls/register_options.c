@@ -4,7 +4,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 #include "core/value/member.h"
 
 int rf_register_read_addr(const char *addr, char *ret_addr, struct rf_error *err)

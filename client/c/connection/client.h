@@ -24,7 +24,7 @@
 #include "client/c/connection/session.h"
 #include "client/c/regfast.h"
 #include "core/base/error.h"
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 #include "core/wire/wire.h"
 
 /* Submitted requests that regfast_next_completion has not returned yet (submit.c). */

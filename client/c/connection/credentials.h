@@ -11,8 +11,8 @@
 #include <openssl/types.h>
 
 #include "core/base/error.h"
+#include "core/encoding/address.h"
 #include "core/security/tokens.h"
-#include "core/value/address.h"
 
 /* As in struct regfast_options. NULL: the variable of the environment, if it is set. */
 struct rf_credentials_options {

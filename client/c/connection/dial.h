@@ -17,8 +17,8 @@
 #include <stdint.h>
 
 #include "core/base/error.h"
+#include "core/encoding/address.h"
 #include "core/os/resolver.h"
-#include "core/value/address.h"
 
 enum {
     RF_DIAL_DELAY_MS = 250, /* the Connection Attempt Delay that RFC 8305 recommends */

@@ -20,8 +20,8 @@
 #include "client/c/connection/session.h"
 #include "client/c/connection/tls.h"
 #include "core/base/error.h"
+#include "core/encoding/address.h"
 #include "core/os/resolver.h"
-#include "core/value/address.h"
 
 enum rf_link_state {
     RF_LINK_CLOSED,

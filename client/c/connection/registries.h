@@ -20,7 +20,7 @@
 #include "core/base/random.h"
 #include "core/base/slice.h"
 #include "core/catalog/freshness.h"
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 
 enum {
     RF_REGISTRIES_CONFIGURED_MAX = 16,             /* bounds the duration of one call */

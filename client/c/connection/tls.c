@@ -11,9 +11,9 @@
 
 #include "core/base/assert.h"
 #include "core/base/text.h"
+#include "core/encoding/address.h"
 #include "core/security/secure_dir.h"
 #include "core/security/tls_files.h"
-#include "core/value/address.h"
 
 enum { NAME_FLAGS = X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS | X509_CHECK_FLAG_NEVER_CHECK_SUBJECT };
 

@@ -10,7 +10,7 @@
 #include "client/c/replica/member_list.h"
 #include "core/base/clock.h"
 #include "core/base/thread.h"
-#include "core/ring/placement.h"
+#include "core/placement/placement.h"
 #include "core/value/member.h"
 #include "core/value/meta.h"
 

@@ -4,7 +4,7 @@
  * to it and sends its results back.
  */
 #include "core/base/assert.h"
-#include "core/value/base64.h"
+#include "core/encoding/base64.h"
 #include "gossip/envelope/keyring.h"
 #include "gossip/serf/private.h"
 

@@ -10,7 +10,7 @@
 #include "core/base/hash_table.h"
 #include "core/base/list.h"
 #include "core/catalog/catalog.h"
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 
 /* Above this, the least recently used groups are evicted. A member takes 44 bytes. */
 enum { RF_DNS_CACHE_SIZE_MAX = 32 << 20 };

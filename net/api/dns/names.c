@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "core/base/search.h"
-#include "core/value/bytes.h"
+#include "core/encoding/bytes.h"
 #include "net/service/authorize.h"
 
 #define BY_IP "by-ip"

@@ -6,8 +6,8 @@
 #define RF_NET_API_DNS_NAMES_H
 
 #include "core/catalog/catalog.h"
+#include "core/encoding/address.h"
 #include "core/security/tokens.h"
-#include "core/value/address.h"
 #include "net/protocol/dns/message.h"
 
 #define RF_DNS_ZONE "regfast"

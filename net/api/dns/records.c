@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "core/value/bytes.h"
+#include "core/encoding/bytes.h"
 #include "net/api/dns/names.h"
 
 enum {

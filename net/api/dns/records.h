@@ -6,7 +6,7 @@
 #ifndef RF_NET_API_DNS_RECORDS_H
 #define RF_NET_API_DNS_RECORDS_H
 
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 #include "core/value/member.h"
 #include "net/api/dns/hosts.h"
 #include "net/protocol/dns/message.h"

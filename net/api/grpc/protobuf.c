@@ -3,7 +3,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/text.h"
-#include "core/value/bytes.h"
+#include "core/encoding/bytes.h"
 
 /* protobuf-c needs up to about 100 bytes per field, and a field can be as short as 2 bytes. The
  * limit allows thousands of fields; millions would stall the worker. */

@@ -5,7 +5,7 @@
 #include <stdio.h>
 
 #include "core/base/random.h"
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 #include "net/api/find.h"
 #include "net/api/v1/forwarded.h"
 #include "net/base/scan.h"

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "core/base/assert.h"
-#include "core/value/bytes.h"
+#include "core/encoding/bytes.h"
 
 enum {
     FLAGS_AT = 2,

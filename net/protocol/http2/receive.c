@@ -2,7 +2,7 @@
 #include "net/protocol/http2/receive.h"
 
 #include "core/base/assert.h"
-#include "core/value/bytes.h"
+#include "core/encoding/bytes.h"
 #include "net/api/api.h"
 #include "net/protocol/http2/block.h"
 

@@ -3,7 +3,7 @@
 
 #include "core/base/assert.h"
 #include "core/base/clock.h"
-#include "core/value/bytes.h"
+#include "core/encoding/bytes.h"
 
 enum {
     /* Our windows never block a client: each frame is consumed at once, and bodies have limits. */

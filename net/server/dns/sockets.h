@@ -6,7 +6,7 @@
 #define RF_NET_SERVER_DNS_SOCKETS_H
 
 #include "core/base/error.h"
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 
 enum { RF_DNS_PORT_DEFAULT = 8600 };
 

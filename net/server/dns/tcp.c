@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "core/base/clock.h"
-#include "core/value/bytes.h"
+#include "core/encoding/bytes.h"
 
 enum {
     PREFIX_SIZE = 2,           /* each message has a length prefix */

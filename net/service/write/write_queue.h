@@ -12,8 +12,8 @@
 
 #include "core/base/list.h"
 #include "core/catalog/catalog.h"
+#include "core/encoding/address.h"
 #include "core/security/tokens.h"
-#include "core/value/address.h"
 #include "core/value/lease.h"
 #include "core/value/renewals.h"
 

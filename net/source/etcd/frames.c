@@ -4,7 +4,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "core/value/bytes.h"
+#include "core/encoding/bytes.h"
 
 enum { PREFIX_SIZE = 5, IDLE_CAPACITY_MAX = 64 << 10 };
 

@@ -14,7 +14,7 @@
 
 #include <jansson.h>
 
-#include "core/ring/placement.h"
+#include "core/placement/placement.h"
 #include "core/value/lease.h"
 
 enum {

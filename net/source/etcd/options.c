@@ -8,8 +8,8 @@
 #include "core/base/alloc.h"
 #include "core/base/entries.h"
 #include "core/base/text.h"
+#include "core/encoding/address.h"
 #include "core/security/secret_file.h"
-#include "core/value/address.h"
 
 enum {
     PORT_DEFAULT = 2379,

@@ -8,7 +8,7 @@
 #include <xxhash.h>
 
 #include "core/base/text.h"
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 
 enum {
     LABEL_SIZE_MAX = 63, /* of a namespace, and of a label's value */

@@ -23,7 +23,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 #include "core/wire/wire.h"
 
 enum {

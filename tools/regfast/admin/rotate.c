@@ -8,8 +8,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "core/encoding/base64.h"
 #include "core/security/secret_file.h"
-#include "core/value/base64.h"
 #include "gossip/disk/keyring_file.h"
 #include "gossip/envelope/keyring.h"
 #include "tools/regfast/admin/keyring_api.h"

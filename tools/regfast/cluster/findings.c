@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "core/base/text.h"
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 #include "tools/common/terminal.h"
 
 enum {

@@ -8,7 +8,7 @@
 #ifndef RF_TOOLS_REGFAST_CLUSTER_REGISTRIES_H
 #define RF_TOOLS_REGFAST_CLUSTER_REGISTRIES_H
 
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 #include "tools/regfast/program.h"
 #include "tools/regfast/query/api.h"
 

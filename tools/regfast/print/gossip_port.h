@@ -5,7 +5,7 @@
 #ifndef RF_TOOLS_REGFAST_PRINT_GOSSIP_PORT_H
 #define RF_TOOLS_REGFAST_PRINT_GOSSIP_PORT_H
 
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 
 enum cli_listener {
     CLI_LISTENER_NONE,    /* the connection is refused */

@@ -5,7 +5,7 @@
 #ifndef RF_TOOLS_REGFAST_QUERY_API_H
 #define RF_TOOLS_REGFAST_QUERY_API_H
 
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 #include "core/value/member.h"
 #include "tools/regfast/program.h"
 

@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "core/base/text.h"
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 #include "tools/regfast/cluster/findings.h"
 #include "tools/regfast/ring/servers.h"
 

@@ -9,8 +9,8 @@
 #include "core/base/entries.h"
 #include "core/base/random.h"
 #include "core/base/text.h"
+#include "core/encoding/address.h"
 #include "core/security/secure_dir.h"
-#include "core/value/address.h"
 
 enum {
     BACKDATE_S = 3600, /* for clients whose clock is behind */

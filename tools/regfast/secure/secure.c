@@ -11,9 +11,9 @@
 #include <unistd.h>
 
 #include "core/base/text.h"
+#include "core/encoding/base64.h"
 #include "core/security/secret_file.h"
 #include "core/security/tokens.h"
-#include "core/value/base64.h"
 #include "tools/regfast/cluster/findings.h"
 #include "tools/regfast/program.h"
 #include "tools/regfast/secure/directory.h"

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "core/base/text.h"
-#include "core/value/base64.h"
+#include "core/encoding/base64.h"
 #include "gossip/envelope/keyring.h"
 
 #define BY_FILE "use regfast keyring rotate FILE"

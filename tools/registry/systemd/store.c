@@ -7,7 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 
 enum { FIRST_FD = 3, NAME_SIZE = 64 };
 

@@ -5,7 +5,7 @@
 #ifndef RF_CLIENT_C_MEMBER_EXCLUSIVE_KEYS_H
 #define RF_CLIENT_C_MEMBER_EXCLUSIVE_KEYS_H
 
-#include "core/ring/placement.h"
+#include "core/placement/placement.h"
 
 enum { RF_BITMAP_SIZE = 8192 }; /* bytes that say which keys have changed since a first copy */
 

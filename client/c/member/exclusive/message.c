@@ -8,7 +8,7 @@
 
 #include "client/c/regfast.h"
 #include "core/base/thread.h"
-#include "core/value/bytes.h"
+#include "core/encoding/bytes.h"
 
 enum {
     VERSION = 1,

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "core/base/thread.h"
-#include "core/value/bytes.h"
+#include "core/encoding/bytes.h"
 
 static struct rf_sender *sender_of(struct regfast_message *message)
 {

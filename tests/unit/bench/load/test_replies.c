@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "core/value/bytes.h"
+#include "core/encoding/bytes.h"
 #include "core/wire/wire.h"
 
 enum { REPLIES = 40, STREAM_MAX = 256 * 1024, VERSION = 42 };

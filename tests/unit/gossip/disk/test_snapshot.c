@@ -12,7 +12,7 @@
 
 #include <cmocka.h>
 
-#include "core/value/crc32.h"
+#include "core/encoding/crc32.h"
 #include "gossip/serf/private.h"
 #include "tests/support/gossip_check.h"
 

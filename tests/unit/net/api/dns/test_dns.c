@@ -13,7 +13,7 @@
 #include <cmocka.h>
 
 #include "core/base/random.h"
-#include "core/value/bytes.h"
+#include "core/encoding/bytes.h"
 #include "net/api/dns/dns.h"
 #include "net/api/dns/names.h"
 #include "tests/support/requests.h"

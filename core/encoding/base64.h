@@ -2,8 +2,8 @@
  *
  * base64.h - standard base64 with padding (RFC 4648, section 4), the format of encryption keys.
  */
-#ifndef RF_CORE_VALUE_BASE64_H
-#define RF_CORE_VALUE_BASE64_H
+#ifndef RF_CORE_ENCODING_BASE64_H
+#define RF_CORE_ENCODING_BASE64_H
 
 #include <stddef.h>
 #include <stdint.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "core/value/address.h"
+#include "core/encoding/address.h"
 
 #include <arpa/inet.h>
 #include <errno.h>

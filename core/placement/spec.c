@@ -10,11 +10,11 @@
 
 #include "core/base/assert.h"
 #include "core/base/text.h"
-#include "core/ring/placement.h"
-#include "core/ring/v2.h"
-#include "core/value/address.h"
-#include "core/value/crc32.h"
-#include "core/value/hashes.h"
+#include "core/encoding/address.h"
+#include "core/encoding/crc32.h"
+#include "core/placement/hashes.h"
+#include "core/placement/placement.h"
+#include "core/placement/v2.h"
 #include "core/value/member.h"
 
 enum {

@@ -5,8 +5,8 @@
  * Addresses are not normalized: a 4-byte IPv4 address and its 16-byte mapped form are different
  * values, because Serf peers compare the bytes.
  */
-#ifndef RF_CORE_VALUE_ADDRESS_H
-#define RF_CORE_VALUE_ADDRESS_H
+#ifndef RF_CORE_ENCODING_ADDRESS_H
+#define RF_CORE_ENCODING_ADDRESS_H
 
 #include <netinet/in.h>
 #include <stdbool.h>

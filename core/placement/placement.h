@@ -9,8 +9,8 @@
  *
  * Threads: any. Only rf_placement_spec_count_points allocates.
  */
-#ifndef RF_CORE_RING_PLACEMENT_H
-#define RF_CORE_RING_PLACEMENT_H
+#ifndef RF_CORE_PLACEMENT_PLACEMENT_H
+#define RF_CORE_PLACEMENT_PLACEMENT_H
 
 #include <stdbool.h>
 #include <stddef.h>

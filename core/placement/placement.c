@@ -7,7 +7,7 @@
  * greatest point not above the key instead, which is equivalent after complementing each CRC. The
  * complement goes in the upper half of the position, so that 32-bit values spread over all lines.
  */
-#include "core/ring/placement.h"
+#include "core/placement/placement.h"
 
 #include <endian.h>
 #include <errno.h>
@@ -18,10 +18,10 @@
 #include <strings.h>
 
 #include "core/base/text.h"
-#include "core/ring/v2.h"
-#include "core/value/address.h"
-#include "core/value/crc32.h"
-#include "core/value/hashes.h"
+#include "core/encoding/address.h"
+#include "core/encoding/crc32.h"
+#include "core/placement/hashes.h"
+#include "core/placement/v2.h"
 #include "core/value/member.h"
 
 #define DIGITS "0123456789"

@@ -2,8 +2,8 @@
  *
  * crc32.h - zlib's CRC-32, which is also Go's crc32.ChecksumIEEE.
  */
-#ifndef RF_CORE_VALUE_CRC32_H
-#define RF_CORE_VALUE_CRC32_H
+#ifndef RF_CORE_ENCODING_CRC32_H
+#define RF_CORE_ENCODING_CRC32_H
 
 #include <stddef.h>
 #include <stdint.h>

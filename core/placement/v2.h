@@ -6,8 +6,8 @@
  * sector. The points near a key can therefore be computed without the others.
  * docs/reference/placements.md has the definition.
  */
-#ifndef RF_CORE_RING_V2_H
-#define RF_CORE_RING_V2_H
+#ifndef RF_CORE_PLACEMENT_V2_H
+#define RF_CORE_PLACEMENT_V2_H
 
 #include <stdint.h>
 

@@ -6,8 +6,8 @@
  * functions match their behavior on x86, where `char` is signed.
  * Threads: any. No function allocates or blocks.
  */
-#ifndef RF_CORE_VALUE_HASHES_H
-#define RF_CORE_VALUE_HASHES_H
+#ifndef RF_CORE_PLACEMENT_HASHES_H
+#define RF_CORE_PLACEMENT_HASHES_H
 
 #include <stddef.h>
 #include <stdint.h>

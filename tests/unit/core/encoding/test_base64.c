@@ -9,7 +9,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "core/value/base64.h"
+#include "core/encoding/base64.h"
 
 /* RFC 4648, section 10. */
 static const struct {

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: MIT */
-#include "core/value/hashes.h"
+#include "core/placement/hashes.h"
 
 /* The replacement for MD5_Init, EVP, allocates, takes locks, and rejects MD5 in FIPS mode. */
 #define OPENSSL_SUPPRESS_DEPRECATED
 #include <openssl/md5.h>
 
-#include "core/value/crc32.h"
+#include "core/encoding/crc32.h"
 
 static uint32_t byte_at(const void *key, size_t at)
 {

@@ -3,8 +3,8 @@
  * bytes.h - unaligned integer loads and stores. The binary protocol and placements are
  * little-endian.
  */
-#ifndef RF_CORE_VALUE_BYTES_H
-#define RF_CORE_VALUE_BYTES_H
+#ifndef RF_CORE_ENCODING_BYTES_H
+#define RF_CORE_ENCODING_BYTES_H
 
 #include <endian.h>
 #include <stdint.h>

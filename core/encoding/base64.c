@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: MIT */
-#include "core/value/base64.h"
+#include "core/encoding/base64.h"
 
 #include <errno.h>
 #include <limits.h>
