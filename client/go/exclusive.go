@@ -3,7 +3,6 @@
 package regfast
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -16,14 +15,14 @@ import (
 	"time"
 
 	"regfast/internal/exclusive"
+	"regfast/internal/lifecycle"
 	"regfast/internal/ring"
 )
 
 const (
-	exclusiveKey     = "exclusive-handover"
-	joining          = "joining"
-	progressInterval = time.Second
-	minSecretSize    = 16
+	exclusiveKey    = "exclusive-handover"
+	maxStepInterval = time.Second // a copy stops being current without an event
+	minSecretSize   = 16
 )
 
 // Exclusive configures the exclusive handover of docs/reference/exclusive-handover.md. A member then serves
@@ -130,21 +129,16 @@ type exclusiveMember struct {
 	registration *Registration
 	log          *slog.Logger
 	limit        time.Duration
-	started      time.Time
 	http         *http.Transport
 	ctx          context.Context // outlives a deletion of the member, so that it still hands over
 	cancel       context.CancelFunc
 	tasks        sync.WaitGroup
 	calling      sync.Mutex // is held during Install, Drop and Reset, and precedes mu
 
-	// These are guarded by the registration's mu.
-	weight      int // that the member takes when it has joined
-	publishedAt time.Time
-
-	mu        monitor
+	mu        monitor // follows the registration's mu
 	machine   *exclusive.Machine
-	snapshot  *Snapshot // that the machine knows
-	isUnknown bool      // a registry that has just started does not know the group
+	group     lifecycle.Group // of the copy that the machine knows
+	loss      string          // the warning about keys with which the member has left
 	messages  map[*exclusive.Message]context.CancelFunc
 	stats     HandoverStats
 	refusedAt time.Time // of the last log line about that
@@ -152,22 +146,20 @@ type exclusiveMember struct {
 
 func (r *Registration) startExclusive() {
 	s := &r.service
-	e := &exclusiveMember{options: *s.Exclusive, registration: r, log: r.log, limit: s.HandoverTimeout, started: time.Now()}
+	e := &exclusiveMember{options: *s.Exclusive, registration: r, log: r.log, limit: s.HandoverTimeout}
 	e.steps, e.grace, e.requests = make(chan struct{}, 1), e.limit/10, map[*admitted]bool{}
 	e.state.Store(&gateState{})
 	e.machine = exclusive.New(e, s.Group, exclusive.Name{ID: s.ID, Instance: r.instance}, e.limit)
-	e.messages, e.weight = map[*exclusive.Message]context.CancelFunc{}, r.fields.weight
+	e.messages = map[*exclusive.Message]context.CancelFunc{}
 	e.ctx, e.cancel = context.WithCancel(r.client.ctx)
 	if e.options.Send == nil {
 		e.useHTTP(s.Group)
 	}
-	r.exclusive, r.awaitsWeight, r.handover.isStarting = e, true, true
-	r.fields.weight, r.fields.progress = 0, joining
+	r.exclusive = e
 	e.tasks.Go(e.run)
-	r.tasks.Go(e.join)
 }
 
-func (e *exclusiveMember) now() time.Duration { return time.Since(e.started) }
+func (e *exclusiveMember) now() time.Duration { return e.registration.now() }
 
 // report passes an event to the machine, and has run take the next step.
 func (e *exclusiveMember) report(event func()) {
@@ -182,23 +174,32 @@ func (e *exclusiveMember) run() {
 		return // the registration is being closed
 	}
 	var views viewConverter
+	var group lifecycle.Group
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for e.ctx.Err() == nil {
 		changed, v := w.Changed(), w.view()
+		if v.snapshot != nil && v.snapshot != views.snapshot {
+			group = e.registration.describeGroup(v.snapshot)
+		}
+		group.IsUnknown = v.snapshot == nil && errors.Is(v.err, errNotSynchronized)
+		group.IsUnusable = isRefusal(v.err)
 		view := views.convert(v.snapshot, e.log)
 		e.mu.update(func() {
+			e.group = group
 			if v.snapshot != nil {
-				view.IsCurrent, e.snapshot = v.stateNow() == Current, v.snapshot
+				view.IsCurrent = v.stateNow() == Current
 				e.machine.Observe(view)
-			} else if errors.Is(v.err, errNotSynchronized) {
-				e.isUnknown = true
+			} else if group.IsUnknown {
 				e.machine.ExpectReturns()
 			}
 			now := e.now()
-			timer.Reset(min(e.machine.Step(now)-now, progressInterval))
+			timer.Reset(min(e.machine.Step(now)-now, maxStepInterval))
 		})
-		e.publish(v.err)
+		if group.IsUnusable {
+			e.registration.reportUnreadable(fmt.Errorf("the exclusive handover must read the group: %w", v.err))
+		}
+		e.registration.step()
 		select {
 		case <-changed:
 		case <-e.steps:
@@ -208,57 +209,25 @@ func (e *exclusiveMember) run() {
 	}
 }
 
-// publish updates the metadata. Before the first write it reports why the group cannot be read.
-func (e *exclusiveMember) publish(watchErr error) {
-	r := e.registration
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.awaitsWeight && isRefusal(watchErr) && !r.hasEnded() {
-		r.err = fmt.Errorf("the exclusive handover must read the group: %w", watchErr)
-		r.mu.broadcast()
-	}
-	if r.fields.progress != joining && time.Since(e.publishedAt) >= progressInterval {
-		e.updateProgress()
-	}
-}
-
-// updateProgress needs the registration's mu, which precedes mu.
-func (e *exclusiveMember) updateProgress() {
+// stepLifecycle holds mu during the step, so that a member that leaves accepts no other offer. The caller
+// holds the registration's mu.
+func (e *exclusiveMember) stepLifecycle(now time.Duration) (due time.Duration) {
 	e.mu.Lock()
-	progress := e.machine.Progress()
-	e.mu.Unlock()
-	if r := e.registration; progress != r.fields.progress {
-		r.fields.progress, e.publishedAt = progress, time.Now()
-		r.mu.broadcast()
+	defer e.mu.Unlock()
+	life := e.registration.life
+	transfers := e.machine.Transfers(life.Fields().NextWeight != lifecycle.None)
+	if due = life.Step(now, e.group, transfers); life.Phase() != lifecycle.Left {
+		return due
 	}
-}
-
-// join reads the group, and takes the first weight once the group is founded.
-func (e *exclusiveMember) join() {
-	r := e.registration
-	var first *Snapshot
-	isFounded := false
-	hasRead := func() bool {
-		first, isFounded = e.snapshot, e.machine.IsFounded()
-		return first != nil || e.isUnknown // then only a registration makes it known
+	if life.Outcome() == lifecycle.Crashed {
+		e.stats.Failed++
+		e.loss = "regfast: the member leaves before its handover has ended, so its keys will be reset"
+	} else if transfers.Status != exclusive.StatusEmpty {
+		e.loss = "regfast: no other member is in the ring, so the state of this member's keys is lost"
 	}
-	if e.mu.await(r.ctx, hasRead) != nil {
-		return
-	}
-	wantsCopies := isFounded && e.wantsCopies(first)
-	if wantsCopies || !isFounded {
-		r.mu.update(func() { r.awaitsWeight = false })
-	}
-	if wantsCopies && r.mu.await(r.ctx, r.isReady) == nil {
-		e.announce(r.ctx, cmp.Or(r.service.Weight, r.defaultWeight(first)))
-	}
-	if e.mu.await(r.ctx, e.machine.IsFounded) != nil || r.ctx.Err() != nil {
-		return
-	}
-	r.mu.update(func() {
-		r.fields.weight, r.fields.nextWeight, r.awaitsWeight, r.handover.isStarting = e.weight, unset, false, false
-		e.updateProgress()
-	})
+	e.machine.Leave()
+	e.mu.broadcast()
+	return due
 }
 
 func (e *exclusiveMember) isSettled() bool {
@@ -267,99 +236,16 @@ func (e *exclusiveMember) isSettled() bool {
 	return e.machine.IsSettled()
 }
 
-// wantsCopies is false beside another running instance with this id, because only one of them is listed.
-func (e *exclusiveMember) wantsCopies(s *Snapshot) bool {
-	r := e.registration
-	if m := s.Member(r.service.ID); m != nil && m.isRunning() && !r.isSelf(m) {
-		return false
+// close follows the last step of the lifecycle.
+func (e *exclusiveMember) close() {
+	if e.loss != "" {
+		e.log.Warn(e.loss)
 	}
-	return e.options.FirstCopy && r.countOthers(s, func(m *Member) bool { return m.InRing }) > 0
-}
-
-// announce waits for the first copies of a change of the weight.
-func (e *exclusiveMember) announce(ctx context.Context, weight int) {
-	r := e.registration
-	ctx, cancel := context.WithTimeout(ctx, e.limit)
-	defer cancel()
-	r.mu.update(func() { r.fields.nextWeight, r.handover.isStarting = weight, false })
-	err := e.mu.await(ctx, func() bool {
-		self := e.snapshot.Member(r.service.ID)
-		isListed := self != nil && r.isSelf(self)
-		return !e.wantsCopies(e.snapshot) ||
-			isListed && (self.Reason == "drained" || self.NextWeight == weight && e.machine.HasCopies())
-	})
-	if err == context.DeadlineExceeded {
-		e.log.Warn("regfast: the first copies are incomplete, so keys pause for their whole transfers", "weight", weight)
-	}
-}
-
-// deferWeight reports whether the member is still joining, and then leaves the weight to join.
-func (e *exclusiveMember) deferWeight(weight int) bool {
-	r := e.registration
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	e.weight = weight
-	return r.fields.progress == joining
-}
-
-func (e *exclusiveMember) setWeight(ctx context.Context, weight int) {
-	r := e.registration
-	if e.deferWeight(weight) {
-		return
-	}
-	r.mu.Lock()
-	isReady := r.isReady()
-	r.mu.Unlock()
-	if e.options.FirstCopy && isReady {
-		e.announce(ctx, weight)
-	}
-	r.takeWeight(weight)
-}
-
-// drain implements Shutdown up to its Close.
-func (e *exclusiveMember) drain(ctx context.Context) error {
-	r := e.registration
-	if e.deferWeight(0) || e.ctx.Err() != nil {
-		return nil
-	}
-	_ = r.SetWeight(ctx, 0) // the registration keeps sending it, and the watch shows the result
-	ctx, cancel := context.WithTimeout(ctx, r.service.DrainDelay+2*e.limit)
-	defer cancel()
-	defer context.AfterFunc(e.ctx, cancel)()
-	if e.mu.await(ctx, func() bool { return !e.machine.IsInRing() }) == nil {
-		sleep(ctx, r.service.DrainDelay)
-	}
-	err := e.mu.await(ctx, func() bool {
-		isDone := !e.machine.IsInRing() && e.machine.CanLeave()
-		if isDone && e.machine.Progress() != "empty" {
-			e.log.Warn("regfast: no other member is in the ring, so the state of this member's keys is lost")
-		}
-		if isDone {
-			e.machine.Leave() // before another offer is accepted
-		}
-		return isDone
-	})
-	if err != nil {
-		return fmt.Errorf("regfast: the member has left without handing over all keys; see its log: %w", err)
-	}
-	return nil
-}
-
-// close ends the machine, and reports whether no keys counted any more.
-func (e *exclusiveMember) close() (isComplete bool) {
-	e.mu.update(func() {
-		if isComplete = e.machine.CanLeave(); !isComplete {
-			e.stats.Failed++
-			e.log.Warn("regfast: the member leaves before its handover has ended, so its keys will be reset")
-		}
-		e.machine.Leave()
-	})
 	e.cancel()
 	e.tasks.Wait()
 	if e.http != nil {
 		e.http.CloseIdleConnections()
 	}
-	return isComplete
 }
 
 // Clear and Gave are part of [exclusive.Host].
@@ -431,7 +317,7 @@ func convertMembers(members []*Member) []exclusive.Member {
 		progress, isExclusive := m.Meta[exclusiveKey]
 		converted[i] = exclusive.Member{
 			Name: exclusive.Name{ID: m.ID, Instance: m.Instance}, Addr: m.Addr, State: exclusive.Running,
-			IsExclusive: isExclusive, IsJoining: progress == joining, IsHealthy: m.Healthy,
+			IsExclusive: isExclusive, IsJoining: progress == lifecycle.StatusJoining, IsHealthy: m.Healthy,
 		}
 		switch m.State {
 		case "left":

@@ -182,6 +182,23 @@ func TestAnAdmissionDelaysTheTransferOfItsKey(t *testing.T) {
 	}
 }
 
+func TestAWeightDuringShutdownLosesNoKey(t *testing.T) {
+	t.Parallel()
+	ctx, client, s := begin(t), Start(t, 1).Client(), service("b")
+	a := startKeeper(t, client, service("a"), nil)
+	entries := a.fill(ctx, t)
+	s.DrainDelay = 2 * time.Second
+	b := startKeeper(t, client, s, nil)
+	Until(t, "b has its keys", func() bool { return b.HandoverStats().Received == 1 })
+	result := make(chan error, 1)
+	go func() { result <- b.Shutdown(ctx) }()
+	a.awaitAll(ctx, t)
+	wantError(t, b.SetWeight(ctx, 900), regfast.ErrClosed)
+	Check(<-result)
+	a.awaitAll(ctx, t)
+	a.want(t, entries)
+}
+
 func TestAcquireDoesNotAllocate(t *testing.T) {
 	k := startKeeper(t, Start(t, 1).Client(), service("a"), nil)
 	k.awaitAll(t.Context(), t)

@@ -3,12 +3,12 @@
 package regfast
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"time"
 
+	"regfast/internal/lifecycle"
 	"regfast/internal/ring"
 )
 
@@ -38,6 +38,7 @@ func (t *Transfer) Includes(key string) bool {
 // A plan has the transfers in which this member takes part, according to one snapshot.
 type plan struct {
 	snapshot *Snapshot
+	group    lifecycle.Group
 	outgoing map[string]*Transfer // by receiver
 	incoming []Move
 }
@@ -45,148 +46,27 @@ type plan struct {
 // handoverState is guarded by the registration's mu.
 type handoverState struct {
 	plan
-	obstacle   error           // why there can be no handover
-	isStarting bool            // the member has neither announced nor taken its first weight
-	received   map[string]bool // the senders since the announcement; nil without one
+	obstacle error           // why there can be no handover
+	received map[string]bool // the senders since the announcement
 }
 
-// HandoverReceived reports that a whole transfer from the member id has arrived. It is ignored unless
-// this member is waiting for transfers.
-func (r *Registration) HandoverReceived(id string) {
-	r.mu.update(func() {
-		if h := &r.handover; h.received != nil && len(h.received) < maxSenders && len(id) <= maxNameSize {
-			h.received[id] = true
-		}
-	})
-}
-
-func (r *Registration) startHandover() {
-	r.fields.weight = 0
-	r.handover.isStarting = true
-	ctx, cancel := context.WithCancel(r.ctx)
-	joined := make(chan struct{})
-	r.endJoin = func() {
-		cancel()
-		<-joined
-	}
-	r.tasks.Go(func() {
-		r.join(ctx)
-		close(joined)
-	})
-	r.tasks.Go(r.followGroup)
-}
-
-// join takes the first weight, once the present owners have sent their entries.
-func (r *Registration) join(ctx context.Context) {
-	h := &r.handover
-	err := r.mu.await(ctx, func() bool {
-		// The successor of the only owner must have its weight when it gets the id.
-		return r.isReady() || errors.Is(r.err, ErrStandby) && h.snapshot != nil && !r.hasOtherOwner()
-	})
-	if err != nil {
-		return
-	}
-	limited, cancel := context.WithTimeout(ctx, r.service.HandoverTimeout)
-	defer cancel()
-	weight := 0
-	_ = r.mu.await(limited, func() bool { // without a copy in time, the member starts cold
-		if h.snapshot != nil && r.hasOtherOwner() {
-			weight = cmp.Or(r.service.Weight, r.defaultWeight(h.snapshot))
-		}
-		return h.snapshot != nil || h.obstacle != nil
-	})
-	if weight != 0 {
-		r.handOver(limited, weight)
-	}
-	if ctx.Err() == nil {
-		r.takeWeight(cmp.Or(r.service.Weight, unset))
-	}
-}
-
-// handOver announces a weight, and waits for the transfers in both directions.
-func (r *Registration) handOver(ctx context.Context, weight int) {
-	h := &r.handover
-	ctx, cancel := context.WithTimeout(ctx, r.service.HandoverTimeout)
-	defer cancel()
-	var before *Snapshot
-	r.mu.update(func() {
-		before = h.snapshot
-		if r.isReady() && h.obstacle == nil {
-			r.fields.nextWeight, h.received, h.isStarting = weight, map[string]bool{}, false
-		}
-	})
-	var obstacle error
-	err := r.mu.await(ctx, func() bool {
-		obstacle = h.obstacle
-		isOver := r.hasEnded() || errors.Is(r.err, ErrStandby) || r.fields.nextWeight != weight
-		return obstacle != nil || isOver || r.isHandedOver(weight, before)
-	})
-	if err = cmp.Or(obstacle, err); err != nil && err != context.Canceled {
-		r.log.Warn("regfast: the handover is incomplete", "weight", weight, "error", err)
-	}
-}
-
-func (r *Registration) takeWeight(weight int) {
-	r.mu.update(func() {
-		r.fields.weight, r.fields.nextWeight, r.awaitsWeight = weight, unset, false
-		r.fields.slowStartPercent = 0
-		r.handover.received, r.handover.isStarting = nil, false
-	})
-}
-
-// The caller of isReady, hasOtherOwner and isHandedOver holds mu.
-
-func (r *Registration) isReady() bool { return r.err == nil && !r.fields.isUnhealthy }
-
-func (r *Registration) countOthers(s *Snapshot, matches func(*Member) bool) (count int) {
-	for _, m := range s.Members {
-		if m.ID != r.service.ID && matches(m) {
-			count++
-		}
-	}
-	return count
-}
-
-func (r *Registration) hasOtherOwner() bool {
-	return r.countOthers(r.handover.snapshot, func(m *Member) bool { return m.InRing && m.Healthy }) > 0
-}
-
-// defaultWeight predicts the registry's choice: a group migrated from the Go registry keeps its weight.
-func (r *Registration) defaultWeight(s *Snapshot) int {
-	isMigrated := func(m *Member) bool { return m.isActive() && m.Weight == migratedWeight }
-	if 2*r.countOthers(s, isMigrated) > r.countOthers(s, (*Member).isActive) {
-		return migratedWeight
-	}
-	return usualWeight
-}
-
-func (r *Registration) isHandedOver(weight int, before *Snapshot) bool {
-	h := &r.handover
-	if h.snapshot == nil {
-		return false
-	}
-	self := h.snapshot.Member(r.service.ID)
-	if self == nil || !r.isSelf(self) {
-		return false
-	}
-	if self.NextWeight != weight {
-		return self.Reason == "drained" // by an operator, so the announcement has no effect
-	}
+func (h *handoverState) hasCopies() bool {
 	for _, t := range h.outgoing {
 		if !t.isSent {
 			return false
 		}
 	}
-	if before != nil && before.instance != h.snapshot.instance && len(h.snapshot.Members) == 1 {
-		return false // the registry has restarted, and the other members have not registered again yet
-	}
-	if weight > 0 {
-		return !r.hasOtherOwner() || !slices.ContainsFunc(h.incoming, func(m Move) bool { return !h.received[m.ID] })
-	}
-	// The last owner stays until the next one has its weight, or the keys would have none.
-	stays := func(m *Member) bool { return m.InRing && m.NextWeight != 0 }
-	joins := func(m *Member) bool { return !m.InRing && m.NextWeight > 0 && m.Healthy }
-	return !self.InRing || r.countOthers(h.snapshot, stays) > 0 || r.countOthers(h.snapshot, joins) == 0
+	return !slices.ContainsFunc(h.incoming, func(m Move) bool { return !h.received[m.ID] })
+}
+
+// HandoverReceived reports that a whole transfer from the member id has arrived. It is ignored unless
+// this member is waiting for transfers.
+func (r *Registration) HandoverReceived(id string) {
+	r.report(func() {
+		if h := &r.handover; r.fields.NextWeight != lifecycle.None && len(h.received) < maxSenders && len(id) <= maxNameSize {
+			h.received[id] = true
+		}
+	})
 }
 
 // followGroup makes a plan after each change of the group, and runs its outgoing transfers.
@@ -210,7 +90,8 @@ func (r *Registration) followGroup() {
 			r.replaceTransfers(current.outgoing, next.outgoing, slots)
 			current = next
 		}
-		r.mu.update(func() { r.handover.plan, r.handover.obstacle = current, obstacle })
+		current.group.IsUnusable = obstacle != nil
+		r.report(func() { r.handover.plan, r.handover.obstacle = current, obstacle })
 		select {
 		case <-changed:
 		case <-r.ctx.Done():
@@ -219,7 +100,7 @@ func (r *Registration) followGroup() {
 }
 
 func (r *Registration) makePlan(s *Snapshot) plan {
-	p := plan{snapshot: s, outgoing: map[string]*Transfer{}}
+	p := plan{snapshot: s, group: r.describeGroup(s), outgoing: map[string]*Transfer{}}
 	next, err := s.nextOwners()
 	if err != nil || next == s.owners || next.ring == nil || s.owners.ring == nil {
 		return p
@@ -262,7 +143,7 @@ func (r *Registration) transfer(ctx context.Context, t *Transfer, slots chan str
 		err := r.service.Handover(ctx, t)
 		<-slots
 		if err == nil {
-			r.mu.update(func() { t.isSent = true })
+			r.report(func() { t.isSent = true })
 			return
 		}
 		if !sleep(ctx, transferRetryDelay) {

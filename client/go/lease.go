@@ -10,14 +10,11 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"regfast/internal/lifecycle"
 )
 
 const (
-	unset = -1 // instead of a weight
-
-	usualWeight    = 1000  // the default
-	migratedWeight = 10000 // the default in a group that has come from the Go registry
-
 	maxRenewalInterval = 5 * time.Second // so that a silent registry is noticed soon, whatever the TTL
 	maxStandbyInterval = time.Second
 	maxRetryInterval   = 2 * time.Second
@@ -25,12 +22,6 @@ const (
 
 	// writeSettleDelay covers connecting to a distant registry, and its 500 ms of waiting for a majority.
 	writeSettleDelay = 1500 * time.Millisecond
-)
-
-const (
-	failureError = iota
-	failureTimeout
-	failureNeverPassed
 )
 
 const (
@@ -46,15 +37,8 @@ var errNotRegistered = fmt.Errorf("%w: not registered yet", ErrUnavailable)
 
 // fields has the parts of a lease that can change.
 type fields struct {
-	addr               string
-	weight, nextWeight int
-	isUnhealthy        bool
-	failure            uint8
-	output             string
-	progress           string // of the exclusive handover
-	slowStartPercent   int    // 0 with the full weight
-	load               uint64
-	disabled           string
+	lifecycle.Fields
+	addr string
 }
 
 // A write is one REGISTER or DEREGISTER, with its result.
@@ -90,8 +74,33 @@ func (w write) send(ctx context.Context, cn *conn, op uint8, request []byte) (wr
 	return w, Current, nil
 }
 
-// put sends the latest fields with the next sequence number.
+// put sends the latest fields. If a quota refuses their weights, the fallback follows on the same connection,
+// so that the lease stays held and does not wait for the other registries.
 func (r *Registration) put(ctx context.Context, cn *conn, hold bool) (write, ClusterState, error) {
+	for {
+		w, state, err := r.putOnce(ctx, cn, hold)
+		if !errors.Is(err, ErrLimit) || !r.fallBack(w.fields.Weights, err) {
+			return w, state, err
+		}
+	}
+}
+
+// fallBack reports a refusal to the lifecycle, and returns whether there are other weights to send.
+func (r *Registration) fallBack(refused lifecycle.Weights, err error) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	wasRefused := r.life.IsRefused()
+	r.life.Refused(refused)
+	r.refusal = err
+	r.stepLocked()
+	if r.life.IsRefused() && !wasRefused {
+		r.tasks.Go(func() { r.log.Warn("regfast: the member keeps its previous weight", "error", err) })
+	}
+	return r.fields.Weights != refused
+}
+
+// putOnce sends the latest fields with the next sequence number.
+func (r *Registration) putOnce(ctx context.Context, cn *conn, hold bool) (write, ClusterState, error) {
 	const holdFlag, weightFlag, unhealthyFlag, holdUnconfirmedFlag, loadFlag = 1, 2, 4, 8, 16
 	s := &r.service
 	if r.guess != nil {
@@ -109,24 +118,24 @@ func (r *Registration) put(ctx context.Context, cn *conn, hold bool) (write, Clu
 	if !cn.isPlain { // also without hold, so that a connection's first request finds an older registry
 		flags |= holdUnconfirmedFlag
 	}
-	if !cn.isPlain && (w.fields.load != 0 || w.fields.disabled != "") {
+	if !cn.isPlain && (w.fields.Load != 0 || w.fields.Disabled != "") {
 		flags |= loadFlag
 	}
-	if w.fields.weight != unset {
+	if w.fields.Weight != lifecycle.Default {
 		flags |= weightFlag
 	}
-	if w.fields.isUnhealthy {
+	if w.fields.IsUnhealthy {
 		flags |= unhealthyFlag
 	}
 	b := append(le.AppendUint64(r.encodeIdentity(w.fields.addr), w.sequence), flags)
-	b = le.AppendUint16(b, uint16(max(w.fields.weight, 0)))
+	b = le.AppendUint16(b, uint16(max(w.fields.Weight, 0)))
 	b = le.AppendUint16(b, uint16(s.TTL/time.Second))
 	b = le.AppendUint16(b, uint16(s.CloseGrace/time.Second))
 	b = append(b, make([]byte, 4+4+1+1)...) // the settings of a check by the registry, which is off
-	b = appendNames(append(b, w.fields.failure), "", s.Placement, s.HashKey, w.fields.output)
+	b = appendNames(append(b, uint8(w.fields.Failure)), "", s.Placement, s.HashKey, w.fields.Output)
 	if flags&loadFlag != 0 {
-		b = append(le.AppendUint16(le.AppendUint64(b, w.fields.load), uint16(len(w.fields.disabled))), w.fields.disabled...)
-	} else if w.fields.load != 0 && s.Rebalance && !r.hasWarned.Swap(true) {
+		b = append(le.AppendUint16(le.AppendUint64(b, w.fields.Load), uint16(len(w.fields.Disabled))), w.fields.Disabled...)
+	} else if w.fields.Load != 0 && s.Rebalance && !r.hasWarned.Swap(true) {
 		r.log.Warn("regfast: the member cannot report its load or rebalance; upgrade this registry to release 0.2", "registry", cn.addr)
 	}
 	return w.send(ctx, cn, opRegister, append(b, w.fields.encodeMeta(s.Meta)...))
@@ -136,20 +145,20 @@ func (r *Registration) put(ctx context.Context, cn *conn, hold bool) (write, Clu
 func (f fields) encodeMeta(given map[string]string) (b []byte) {
 	meta := map[string]string{}
 	maps.Copy(meta, given)
-	if f.nextWeight != unset {
-		meta[nextWeightKey] = strconv.Itoa(f.nextWeight)
+	if f.NextWeight != lifecycle.None {
+		meta[nextWeightKey] = strconv.Itoa(f.NextWeight)
 	}
-	if f.progress != "" {
-		meta[exclusiveKey] = f.progress
+	if f.Status != "" {
+		meta[exclusiveKey] = f.Status
 	}
-	if f.slowStartPercent != 0 {
-		meta[slowStartKey] = strconv.Itoa(f.slowStartPercent)
+	if f.SlowStartPercent != 0 {
+		meta[slowStartKey] = strconv.Itoa(f.SlowStartPercent)
 	}
 	for _, key := range slices.Sorted(maps.Keys(meta)) {
 		b = fmt.Appendf(b, "%s=%s\n", key, meta[key])
 	}
-	if f.slowStartPercent != 0 && (len(meta) > maxMetaPairs || len(b)-2*len(meta) > maxMetaText) {
-		f.slowStartPercent = 0 // an application may use all the room, and only an operator's weight needs this pair
+	if f.SlowStartPercent != 0 && (len(meta) > maxMetaPairs || len(b)-2*len(meta) > maxMetaText) {
+		f.SlowStartPercent = 0 // an application may use all the room, and only an operator's weight needs this pair
 		return f.encodeMeta(given)
 	}
 	return b
@@ -172,7 +181,8 @@ func (r *Registration) newSearch(period time.Duration) *search[write] {
 
 // renew sends the lease whenever that is due or its fields change.
 func (r *Registration) renew() {
-	if r.mu.await(r.ctx, func() bool { return !r.awaitsWeight }) != nil {
+	hasFields := func() bool { return r.life.Phase() != lifecycle.Reading && r.life.Phase() != lifecycle.Left }
+	if r.mu.await(r.ctx, hasFields) != nil {
 		return
 	}
 	if r.service.Rebalance {
@@ -188,7 +198,7 @@ func (r *Registration) renew() {
 		r.followToken()
 		o, isRefusedByAll := r.round()
 		var err error
-		r.mu.update(func() {
+		r.report(func() {
 			r.record(o, isRefusedByAll)
 			expiry.Reset(time.Until(r.expiry))
 			r.tried, err = tried, r.err
@@ -284,6 +294,8 @@ func (r *Registration) isStored() bool { return r.err == nil || errors.Is(r.err,
 func (r *Registration) checkExpiry() {
 	if r.isStored() && time.Until(r.expiry) <= 0 {
 		r.err = ErrLeaseLost
+		r.life.Lost()
+		r.stepLocked()
 		r.mu.broadcast()
 	}
 }
@@ -294,12 +306,14 @@ func (r *Registration) record(o outcome[write], isRefusedByAll bool) {
 	case r.hasEnded():
 	case err == nil && w.result == resultDeleted:
 		r.err = ErrDeleted
+		r.life.Deleted()
 		r.cancel()
 	case err == nil:
 		r.err, r.stored, r.expiry = nil, w.fields, w.sent.Add(r.service.TTL)
 		if w.result == resultSuperseded || w.result == resultConflict {
 			r.err = fmt.Errorf("%w: %s", ErrStandby, w.message)
 		}
+		r.life.Stored(w.fields.Weights, r.err != nil)
 	case isRefusal(err) && !wasStored && !isRefusedByAll:
 		// A service must not give up because the registry that would accept it is restarting.
 		r.err = fmt.Errorf("%w: %v", errNotRegistered, err)
@@ -308,15 +322,22 @@ func (r *Registration) record(o outcome[write], isRefusedByAll bool) {
 	case time.Until(r.expiry) <= 0:
 		r.err = fmt.Errorf("%w: %v", ErrLeaseLost, err)
 	}
+	if !r.isStored() {
+		r.life.Lost()
+	}
 }
 
 // leave implements Close.
 func (r *Registration) leave() error {
 	c := r.client
 	defer c.mu.update(func() { delete(c.registrations, r) })
+	r.report(r.life.Close)
 	op := uint8(opDeregister)
-	if r.exclusive != nil && !r.exclusive.close() {
+	if r.outcome() == lifecycle.Crashed {
 		op = opDeregisterCrashed // so that the next owners reset the keys at once
+	}
+	if r.exclusive != nil {
+		r.exclusive.close()
 	}
 	var last error
 	r.mu.update(func() {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"regfast/internal/balance"
+	"regfast/internal/lifecycle"
 	"regfast/internal/ring"
 )
 
@@ -80,7 +81,7 @@ func (r *Registration) inherit() {
 	if previous := cmp.Or(w.Snapshot(), &Snapshot{}).Member(r.service.ID); previous != nil {
 		m.Disabled = previous.DisabledPoints
 	}
-	r.mu.update(func() { r.fields.disabled = m.Disabled })
+	r.reportLoad(m)
 	r.tasks.Go(func() { r.runRounds(m) })
 }
 
@@ -93,13 +94,15 @@ func (r *Registration) runRounds(m *balance.Member) {
 		now := time.Now()
 		m.Round(now.Sub(start).Minutes(), g)
 		start = now
-		r.mu.Lock()
-		if r.fields.load != m.Report || r.fields.disabled != m.Disabled {
-			r.fields.load, r.fields.disabled = m.Report, m.Disabled
-			r.mu.broadcast()
-		}
-		r.mu.Unlock()
+		r.reportLoad(m)
 	}
+}
+
+func (r *Registration) reportLoad(m *balance.Member) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.life.SetReport(lifecycle.Report{Load: m.Report, Disabled: m.Disabled})
+	r.stepLocked()
 }
 
 func (r *Registration) groupOfRound() (g balance.Group) {
@@ -109,7 +112,7 @@ func (r *Registration) groupOfRound() (g balance.Group) {
 	if self == nil {
 		return g
 	}
-	g.IsCurrent = v.stateNow() == Current && r.isSelf(self) && r.Err() == nil
+	g.IsCurrent = v.stateNow() == Current && r.isSelf(self) && r.isRegistered()
 	g.IsOff, g.Disabled = self.RebalancingOff, self.DisabledPoints
 	g.IsMoving = r.exclusive != nil && !r.exclusive.isSettled() ||
 		slices.ContainsFunc(s.Members, func(m *Member) bool { return m.NextWeight >= 0 })

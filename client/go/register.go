@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"regfast/internal/balance"
+	"regfast/internal/lifecycle"
 	"regfast/internal/ring"
 )
 
@@ -128,7 +129,7 @@ func (s *Service) check() error {
 		pairs, size = pairs+1, len(nextWeightKey+"65535")
 	}
 	if s.Exclusive != nil {
-		pairs, size = pairs+1, size+len(exclusiveKey+joining)
+		pairs, size = pairs+1, size+len(exclusiveKey+lifecycle.StatusJoining)
 	}
 	for key, value := range s.Meta {
 		size += len(key) + len(value)
@@ -146,6 +147,7 @@ type Registration struct {
 	client    *Client
 	service   Service
 	instance  uint64
+	started   time.Time
 	log       *slog.Logger
 	ctx       context.Context // ends with the registration
 	cancel    context.CancelFunc
@@ -155,23 +157,24 @@ type Registration struct {
 	guess     *guess                // nil if Addr has a host
 	holder    *conn                 // belongs to renew, and afterwards to leave
 	watch     atomic.Pointer[Watch] // is opened on first use, with mu held
-	endJoin   func()                // ends the slow start, or the handover of the start
 	weighing  chan struct{}         // is held during a change of the weight
 
 	balance   atomic.Pointer[balance.Member] // is created on first use, with mu held
 	hasWarned atomic.Bool                    // of a registry that takes no load reports
 
-	mu       monitor
-	fields   fields // that the member should have
-	stored   fields // that a registry has last stored
-	tried    fields // that the last round has started with
-	sequence uint64
-	expiry   time.Time // of the lease; zero until a registry has stored it
-	err      error
-	handover handoverState
-	ramp     *ramp // nil without a slow start, and after SetWeight
+	mu        monitor
+	life      *lifecycle.Machine
+	stepTimer *time.Timer
+	fields    fields // that the member should have
+	stored    fields // that a registry has last stored
+	tried     fields // that the last round has started with
+	sequence  uint64
+	expiry    time.Time // of the lease; zero until a registry has stored it
+	err       error     // of the lease
+	refusal   error     // of the weight; valid while life.IsRefused
+	handover  handoverState
+	slowStart *slowStart // nil without Service.SlowStart
 
-	awaitsWeight bool // nothing is sent until slow start or the exclusive handover has chosen the first weight
 	hasRecovered bool // from a failed check, and updateAddr has not noted that yet
 }
 
@@ -208,12 +211,11 @@ func (c *Client) Register(s Service) (*Registration, error) {
 		instance: newInstance(),
 		log:      c.options.Logger.With("group", s.Group, "id", s.ID),
 		weighing: make(chan struct{}, 1),
-		fields:   fields{addr: s.Addr, weight: cmp.Or(s.Weight, unset), nextWeight: unset},
+		started:  time.Now(),
+		life:     lifecycle.New(s.lifecycleOptions()),
+		fields:   fields{addr: s.Addr},
 		guess:    newGuess(s.Addr),
 		err:      errNotRegistered,
-	}
-	if s.StartUnhealthy {
-		r.fields.isUnhealthy, r.fields.failure = true, failureNeverPassed
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -223,28 +225,47 @@ func (c *Client) Register(s Service) (*Registration, error) {
 	c.registrations[r] = true
 	r.ctx, r.cancel = context.WithCancel(c.ctx)
 	r.close = sync.OnceValue(r.leave)
+	r.stepTimer = time.AfterFunc(lifecycle.Never, r.step)
+	r.report(r.start)
+	return r, nil
+}
+
+// start starts the goroutines. The caller holds mu, so they wait for the first step.
+func (r *Registration) start() {
+	s := &r.service
 	if s.Handover != nil {
-		r.startHandover()
+		r.tasks.Go(r.followGroup)
 	} else if s.Exclusive != nil {
 		r.startExclusive()
 	} else if s.SlowStart > 0 {
-		r.startRamp()
+		r.slowStart = &slowStart{Registration: r}
+		r.tasks.Go(r.slowStart.run)
 	}
 	r.tasks.Go(r.renew)
 	if r.guess != nil {
 		r.tasks.Go(r.awaitServer)
 	}
-	return r, nil
 }
 
 // Err returns nil while the member is registered, and otherwise the reason. After [ErrDeleted] and
 // [ErrClosed] the registration has ended. After any other error, such as [ErrUnavailable],
-// [ErrStandby], [ErrLeaseLost] or [ErrDenied], it keeps trying.
+// [ErrStandby], [ErrLeaseLost] or [ErrDenied], it keeps trying. While a quota refuses a new weight, the
+// result is [ErrLimit], but the member stays registered with its previous weight.
 func (r *Registration) Err() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.checkExpiry()
+	if r.err == nil && r.life.IsRefused() {
+		return r.refusal
+	}
 	return r.err
+}
+
+func (r *Registration) isRegistered() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.checkExpiry()
+	return r.err == nil
 }
 
 // Changed returns a channel that is closed when the result of Err may have changed. Call it before
@@ -260,18 +281,23 @@ func (r *Registration) Changed() <-chan struct{} {
 // registries refuse it. If ctx ends, the result wraps both that error and the error of ctx.
 func (r *Registration) Wait(ctx context.Context) error {
 	return r.wait(ctx, func() bool {
-		return r.err == nil && r.stored == r.fields && (!r.handover.isStarting || r.fields.isUnhealthy)
+		return r.err == nil && r.stored == r.fields && (!r.life.IsStarting() || r.fields.IsUnhealthy)
 	})
 }
 
 func (r *Registration) wait(ctx context.Context, isDone func() bool) (err error) {
 	ctxErr := r.mu.await(ctx, func() bool {
-		if r.checkExpiry(); isDone() {
+		if r.checkExpiry(); r.isStored() && r.life.IsRefused() {
+			err = r.refusal
+			return true
+		}
+		if isDone() {
 			err = nil
 			return true
 		}
 		err = cmp.Or(r.err, ErrUnavailable)
-		return r.hasEnded() || (r.tried == r.fields || r.awaitsWeight) && (isRefusal(err) || errors.Is(err, ErrLimit))
+		hasTried := r.tried == r.fields || r.life.Phase() == lifecycle.Reading
+		return r.hasEnded() || hasTried && (isRefusal(err) || errors.Is(err, ErrLimit))
 	})
 	if ctxErr != nil {
 		return fmt.Errorf("%w: %w", err, ctxErr)
@@ -290,23 +316,20 @@ func (r *Registration) Addr() string {
 // member leaves the ring, and clients see the error's text. With nil it gets the same keys back. Only
 // changes are sent. If no member of a group is healthy, those that once were keep their keys.
 func (r *Registration) SetHealth(err error) {
-	failure, output := uint8(failureError), ""
+	var health lifecycle.Health
 	if err != nil {
-		output = cleanText(err.Error())
+		health = lifecycle.Health{IsUnhealthy: true, Output: cleanText(err.Error())}
 	}
 	var netErr net.Error
 	if errors.As(err, &netErr) && netErr.Timeout() {
-		failure = failureTimeout
+		health.Failure = lifecycle.FailureTimeout
 	}
-	r.mu.update(func() {
-		if r.ramp != nil && r.fields.isUnhealthy != (err != nil) {
-			r.ramp.changeHealth(err == nil)
+	r.report(func() {
+		if r.slowStart != nil && r.fields.IsUnhealthy != health.IsUnhealthy {
+			r.slowStart.changeHealth(health.IsUnhealthy)
 		}
-		r.hasRecovered = r.hasRecovered || r.fields.isUnhealthy && err == nil
-		r.fields.isUnhealthy, r.fields.output = err != nil, output
-		if err == nil || r.fields.failure != failureNeverPassed {
-			r.fields.failure = failure
-		}
+		r.hasRecovered = r.hasRecovered || r.fields.IsUnhealthy && !health.IsUnhealthy
+		r.life.SetHealth(health)
 	})
 }
 
@@ -314,7 +337,10 @@ func (r *Registration) SetHealth(err error) {
 // drains: it stays listed, and owns no keys.
 //
 // It waits until a registry has stored the weight, for at most the client's timeout. If that fails,
-// the registration keeps sending the new weight. An incomplete handover is only logged.
+// the registration keeps sending the new weight. After [ErrLimit] the member keeps its previous weight
+// until its quota allows the new one. An incomplete handover is only logged.
+//
+// It fails with [ErrClosed] once Shutdown or Close has been called.
 func (r *Registration) SetWeight(ctx context.Context, weight int) error {
 	if err := cmp.Or(checkRange("the weight", weight, 0, MaxWeight), ctx.Err()); err != nil {
 		return err
@@ -325,48 +351,71 @@ func (r *Registration) SetWeight(ctx context.Context, weight int) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	if r.endJoin != nil {
-		r.endJoin()
+	if err := r.requestWeight(weight, true); err != nil {
+		return err
 	}
-	if r.service.Handover != nil {
-		r.handOver(ctx, weight)
-	}
-	if r.exclusive != nil {
-		r.exclusive.setWeight(ctx, weight)
-	} else {
-		r.takeWeight(weight)
+	isTaken := func() bool { return r.life.Phase() != lifecycle.Announcing || r.life.IsRefused() }
+	if err := r.mu.await(ctx, isTaken); err != nil {
+		return cmp.Or(r.requestWeight(weight, false), err) // the end of ctx ends the handover
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.client.options.Timeout)
 	defer cancel()
-	return r.wait(ctx, func() bool {
-		return r.isStored() && r.stored.weight == weight && r.stored.nextWeight == unset
+	var closed error
+	err := r.wait(ctx, func() bool {
+		if r.life.Phase() >= lifecycle.Leaving {
+			closed = r.whyClosed()
+			return true
+		}
+		return r.isStored() && r.stored.Weights == lifecycle.Weights{Weight: weight, NextWeight: lifecycle.None}
 	})
+	return cmp.Or(closed, err)
+}
+
+func (r *Registration) requestWeight(weight int, mayAnnounce bool) (err error) {
+	r.report(func() {
+		if r.life.SetWeight(weight, mayAnnounce) != nil {
+			err = r.whyClosed()
+		}
+	})
+	return err
+}
+
+// whyClosed explains why the member accepts no weight. The caller holds mu.
+func (r *Registration) whyClosed() error {
+	if r.hasEnded() {
+		return r.err
+	}
+	return fmt.Errorf("%w: the member is leaving its group; register again to rejoin", ErrClosed)
 }
 
 // Shutdown leaves the group without losing requests: it hands over, sets the weight to 0, waits for
 // the DrainDelay, and calls Close. Keep serving until it returns. If ctx ends, it skips to Close.
+// It also waits after a lost lease, because clients' copies may still list the member.
 //
 // With [Exclusive] it also waits until the member has handed over all keys. It fails if that takes longer
 // than the DrainDelay and twice the HandoverTimeout.
 func (r *Registration) Shutdown(ctx context.Context) error {
-	if r.exclusive != nil {
-		err := r.exclusive.drain(ctx)
-		return cmp.Or(r.Close(), err)
+	r.report(func() { r.life.Leave(r.service.DrainDelay, r.client.options.Timeout) })
+	var leaseErr error
+	ctxErr := r.mu.await(ctx, func() bool {
+		leaseErr = cmp.Or(r.err, ErrUnavailable)
+		return r.life.Phase() == lifecycle.Left
+	})
+	closeErr := r.Close()
+	switch r.outcome() {
+	case lifecycle.Crashed:
+		cause := cmp.Or(closeErr, ctxErr, context.DeadlineExceeded)
+		return fmt.Errorf("regfast: the member has left without handing over all keys; see its log: %w", cause)
+	case lifecycle.Unconfirmed:
+		return cmp.Or(closeErr, ctxErr, fmt.Errorf("%w: no registry has confirmed the drain in time", leaseErr))
 	}
+	return cmp.Or(closeErr, ctxErr)
+}
+
+func (r *Registration) outcome() lifecycle.Outcome {
 	r.mu.Lock()
-	mayOwnKeys := time.Until(r.expiry) > 0 && !r.hasEnded() && !errors.Is(r.err, ErrStandby)
-	r.mu.Unlock()
-	if !mayOwnKeys {
-		return r.Close()
-	}
-	err := r.SetWeight(ctx, 0)
-	select {
-	case <-time.After(r.service.DrainDelay):
-	case <-r.ctx.Done():
-	case <-ctx.Done():
-		err = ctx.Err()
-	}
-	return cmp.Or(r.Close(), err)
+	defer r.mu.Unlock()
+	return r.life.Outcome()
 }
 
 // Close leaves the group at once. It fails if no registry has stored that within the client's timeout.

@@ -49,6 +49,29 @@ func TestHealthDrainAndLeave(t *testing.T) {
 	wantError(t, a.SetWeight(ctx, 1), regfast.ErrClosed)
 }
 
+func TestShutdownDrainsAfterALostLease(t *testing.T) {
+	t.Parallel()
+	ctx, cluster, s := begin(t), Start(t, 1), service("a")
+	s.TTL, s.DrainDelay = 3*time.Second, time.Hour
+	a := join(ctx, cluster.Client(), s)
+	watch := Must(a.Watch())
+	AwaitRing(t, watch, "a")
+	cluster.Signal(0, syscall.SIGKILL)
+	awaitError(t, a.Err, regfast.ErrLeaseLost)
+
+	draining, cancel := context.WithCancel(ctx)
+	defer cancel()
+	result := make(chan error, 1)
+	go func() { result <- a.Shutdown(draining) }()
+	cluster.Launch(0)
+	Until(t, "the member drains", func() bool {
+		m := a.Member()
+		return m != nil && m.State == "draining"
+	})
+	cancel()
+	wantError(t, <-result, context.Canceled)
+}
+
 func TestStandbyAndDeletion(t *testing.T) {
 	ctx, cluster := begin(t), Start(t, 1)
 	client := cluster.Client()
@@ -77,7 +100,10 @@ func TestWeightAboveTheQuota(t *testing.T) {
 	cluster.AwaitCurrent()
 	a := join(ctx, cluster.Client(), service("a"))
 	wantError(t, a.SetWeight(ctx, 5000), regfast.ErrLimit)
+	wantError(t, a.Err(), regfast.ErrLimit)
+	wantError(t, a.Wait(ctx), regfast.ErrLimit)
 	Check(a.SetWeight(ctx, 1500))
+	Check(a.Err())
 	wantError(t, errOf(a.Ownership(ctx, "key")), regfast.ErrDenied)
 }
 

@@ -3,22 +3,19 @@
 package regfast
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"strings"
 	"time"
 
+	"regfast/internal/lifecycle"
 	"regfast/internal/ring"
 )
 
 const (
-	rampSteps        = 10
-	rampTick         = 50 * time.Millisecond
-	rampRetryDelay   = time.Second
-	failedReadFactor = 10              // a member that is listed as unhealthy reads that much less often
-	firstCopyTimeout = 5 * time.Second // without a copy of the group by then, the member takes its full weight
+	readInterval     = time.Second
+	failedReadFactor = 10 // a member that is listed as unhealthy reads that much less often
 )
 
 // checkSlowStart reports whether the service can start slowly in a group with this placement.
@@ -39,64 +36,32 @@ func (s *Service) checkSlowStart(placement string) error {
 	return fmt.Errorf("%w: SlowStart with %s", ErrInvalid, problem)
 }
 
-// A ramp raises the weight of a new or recovered member in steps.
+// A slowStart reads the group, and tells the lifecycle whether a new or recovered member may hold back.
 //
 // Weights are relative, so a member that holds back shifts load to the others. It may do so only while
 // most other members of the ring are established: they had keys when it first read the group, and have
 // not restarted since. At least half of a group then has its full weight. A member with others in its zone
 // counts only those, because lookups may stay there.
 //
-// The registration's mu guards a ramp. The caller of its methods holds mu, except for run and read.
-type ramp struct {
+// The registration's mu guards the fields. The caller of the methods holds mu, except for run and read.
+type slowStart struct {
 	*Registration
-	step, accepted int                // 1 to rampSteps; 0 if there is none yet
-	served         time.Duration      // in this step
-	first          map[string]*Member // the other members that had keys; nil if they are yet to be read
-	established    map[string]bool
-	nextRead       time.Time
-	giveUp         time.Time // zero until a first read has failed
-	isDrained      bool      // by an operator
-	isSkipped      bool      // the next step is the last
-	isSpared       bool      // as last read while its check was failing, its recovery needs no slow start
-	hasGoDefault   bool      // it has joined with the default weight of the Go registry
+	first       map[string]*Member // the other members that had keys; nil if they are yet to be read
+	established map[string]bool
+	isDue       bool // the health has changed since the last read
 }
 
-func (r *Registration) startRamp() {
-	ctx, cancel := context.WithCancel(r.ctx)
-	ended := make(chan struct{})
-	p := &ramp{Registration: r}
-	r.awaitsWeight, r.ramp = true, p
-	r.endJoin = func() {
-		cancel()
-		<-ended
-		r.mu.update(func() { r.ramp = nil })
-	}
-	r.tasks.Go(func() {
-		defer close(ended)
-		for r.mu.await(ctx, func() bool { return !p.isIdle() }) == nil && ctx.Err() == nil {
-			p.run(ctx)
-		}
-	})
-}
-
-func (p *ramp) isIdle() bool { return p.accepted == rampSteps && !p.fields.isUnhealthy }
-
-// changeHealth gives a member that recovers its first weight again.
-func (p *ramp) changeHealth(isHealthy bool) {
-	if !isHealthy {
+func (p *slowStart) changeHealth(isUnhealthy bool) {
+	if p.isDue = true; isUnhealthy {
 		p.first = nil
-	} else if p.step > 0 && !p.isSpared && !p.hasGoDefault {
-		p.accepted, p.served, p.giveUp, p.isSkipped = 0, 0, time.Time{}, false
-		p.takeStep(1)
 	}
-	p.isSpared, p.nextRead = false, time.Time{}
 }
 
 // serves is false for the members that only panic mode keeps in the ring, which cannot take more load.
 func serves(m *Member) bool { return m.InRing && m.Healthy }
 
-// takeFirst notes the other owners, and reports whether the member can hold back beside them.
-func (p *ramp) takeFirst(group *Snapshot) (bool, error) {
+// takeFirst notes the other owners, which count as established from then on.
+func (p *slowStart) takeFirst(group *Snapshot) (lifecycle.Peers, error) {
 	first, migrated := map[string]*Member{}, 0
 	for _, m := range group.Members {
 		if serves(m) && m.ID != p.service.ID {
@@ -106,41 +71,27 @@ func (p *ramp) takeFirst(group *Snapshot) (bool, error) {
 			}
 		}
 	}
-	// That default holds only while most members have it, so lower weights would change it.
-	hasGoDefault := p.service.Weight == 0 && 2*migrated > len(first)
-	canHoldBack := len(first) > 0 && !hasGoDefault
-	if err := p.service.checkSlowStart(group.Placement); err != nil && canHoldBack {
-		return false, err
+	if len(first) == 0 {
+		return lifecycle.PeersNew, nil
+	}
+	if p.service.Weight == 0 && 2*migrated > len(first) {
+		return lifecycle.PeersMigrated, nil
+	}
+	if err := p.service.checkSlowStart(group.Placement); err != nil {
+		return lifecycle.PeersDenied, err
 	}
 	p.first, p.established = first, map[string]bool{}
-	p.hasGoDefault = p.hasGoDefault || hasGoDefault && p.step == 0
-	return canHoldBack, nil
-}
-
-// onFirstReadFailed keeps a new member out after an error in the configuration. An outage only costs the
-// slow start.
-func (p *ramp) onFirstReadFailed(err error) {
-	switch {
-	case errors.Is(err, ErrNotFound) || isRefusal(err) && p.step > 0:
-		p.isSkipped = true
-	case isRefusal(err) && !p.hasEnded():
-		p.err = err
-	case p.giveUp.IsZero():
-		p.giveUp = time.Now().Add(firstCopyTimeout)
-	default:
-		p.isSkipped = time.Now().After(p.giveUp)
-	}
+	return lifecycle.PeersEstablished, nil
 }
 
 // areMostEstablished counts a member that the group lacks as it did before: a restarted registry may not
 // know it yet.
-func (p *ramp) areMostEstablished(group *Snapshot) bool {
+func (p *slowStart) areMostEstablished(group *Snapshot) bool {
 	newcomers, zoneNewcomers, zoneEstablished := 0, 0, 0
 	for _, m := range group.Members {
 		delete(p.established, m.ID)
 		switch before, hadKeys := p.first[m.ID]; {
 		case m.ID == p.service.ID:
-			p.isDrained = m.Reason == "drained"
 		case serves(m) && hadKeys && !p.hasStartedAgain(before, m):
 			p.established[m.ID] = true
 		case serves(m):
@@ -161,103 +112,71 @@ func (p *ramp) areMostEstablished(group *Snapshot) bool {
 	return len(p.established) > newcomers
 }
 
-func (p *ramp) sharesZone(m *Member) bool { return m.zone != "" && m.zone == p.service.Meta["zone"] }
+func (p *slowStart) sharesZone(m *Member) bool {
+	return m.zone != "" && m.zone == p.service.Meta["zone"]
+}
 
 // hasStartedAgain does not rely on Since alone, because that can also change with the registry.
-func (p *ramp) hasStartedAgain(before, now *Member) bool {
-	return now.Weight < before.Weight || !now.Since.Equal(before.Since) && now.Weight <= p.weightAt(p.step)
+func (p *slowStart) hasStartedAgain(before, now *Member) bool {
+	return now.Weight < before.Weight || !now.Since.Equal(before.Since) && now.Weight <= p.life.StepWeight()
 }
 
-func (p *ramp) weightAt(step int) int {
-	return (cmp.Or(p.service.Weight, usualWeight)*step + rampSteps - 1) / rampSteps
-}
-
-func (p *ramp) takeStep(step int) {
-	p.step, p.fields.weight, p.awaitsWeight = step, p.weightAt(step), false
-	if p.fields.slowStartPercent = 100 * step / rampSteps; step == rampSteps {
-		p.fields.weight, p.fields.slowStartPercent = cmp.Or(p.service.Weight, unset), 0
+// classify returns an error only with PeersDenied.
+func (p *slowStart) classify(group *Snapshot, err error) (lifecycle.Peers, error) {
+	switch {
+	case errors.Is(err, ErrNotFound):
+		return lifecycle.PeersNotFound, nil
+	case isRefusal(err):
+		return lifecycle.PeersDenied, fmt.Errorf("slow start must read the group: %w", err)
+	case err != nil:
+		return lifecycle.PeersUnavailable, nil
 	}
-	p.mu.broadcast()
+	if p.first == nil || p.fields.IsUnhealthy {
+		if peers, err := p.takeFirst(group); peers != lifecycle.PeersEstablished {
+			return peers, err
+		}
+	}
+	if !p.areMostEstablished(group) {
+		return lifecycle.PeersNew, nil
+	}
+	return lifecycle.PeersEstablished, nil
 }
 
-// read also runs while the check fails, so that the member knows its weight when the check passes.
-func (p *ramp) read(ctx context.Context) {
-	group, err := p.client.snapshot(ctx, p.service.Group)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	defer p.mu.broadcast()
-	isFailing, holdsBack, isKept := p.fields.isUnhealthy, false, false
-	pause := rampRetryDelay
-	p.isDrained = false
-	if err != nil {
-		err = fmt.Errorf("slow start must read the group: %w", err)
-	} else {
+// read returns the time until the next read.
+func (p *slowStart) read() time.Duration {
+	var read lifecycle.Read
+	pause, isListedUnhealthy := readInterval, false
+	group, err := p.client.snapshot(p.ctx, p.service.Group)
+	if err == nil {
 		pause += time.Duration(len(group.Members)) * time.Millisecond // bounds the traffic
-		if self := group.Member(p.service.ID); isFailing && self != nil && !self.Healthy {
-			pause, isKept = pause*failedReadFactor, self.InRing
+		if self := group.Member(p.service.ID); self != nil {
+			isListedUnhealthy = !self.Healthy
+			read.IsDrained, read.IsKept = self.Reason == "drained", isListedUnhealthy && self.InRing
 		}
-		if holdsBack = true; p.first == nil || isFailing {
-			holdsBack, err = p.takeFirst(group)
+	}
+	p.report(func() {
+		read.Peers, err = p.classify(group, err)
+		p.life.SetRead(read)
+		if p.isDue = false; isListedUnhealthy && p.fields.IsUnhealthy {
+			pause *= failedReadFactor
 		}
-		holdsBack = holdsBack && p.areMostEstablished(group)
+	})
+	if err != nil {
+		p.reportUnreadable(err)
 	}
-	p.nextRead = time.Now().Add(pause)
-	switch {
-	case isFailing && p.step > 0:
-		p.isSpared = !holdsBack || isKept // a member that panic mode keeps in the ring stays warm
-	case err == nil:
-		p.isSkipped = p.isSkipped || !holdsBack
-	case p.first == nil:
-		p.onFirstReadFailed(err)
-	}
+	return pause
 }
 
-func (p *ramp) advance(elapsed time.Duration) {
-	stepTime := p.service.SlowStart / (rampSteps - 1)
-	switch {
-	case p.isSkipped && p.step < rampSteps:
-		p.takeStep(rampSteps)
-	case p.step == 0:
-		if p.first != nil {
-			p.takeStep(1)
+func (p *slowStart) run() {
+	needsReads := func() bool {
+		if !p.life.NeedsReads() {
+			p.first, p.established = nil, nil // they can be large
 		}
-	case p.isReady() && p.stored == p.fields:
-		p.accepted = p.step
-		if !p.isDrained {
-			// The limit keeps a process that was paused from taking several steps at once.
-			p.served += min(elapsed, stepTime)
-		}
-		if p.step < rampSteps && p.served >= stepTime {
-			p.served -= stepTime
-			p.takeStep(p.step + 1)
-		}
-	case p.accepted > 0 && errors.Is(p.err, ErrLimit):
-		p.isSkipped = false
-		p.takeStep(p.accepted) // or the lease would expire
+		return p.life.NeedsReads()
 	}
-}
-
-// run returns when the ramp is idle, or ctx ends.
-func (p *ramp) run(ctx context.Context) {
-	for last := time.Now(); ; {
-		p.mu.Lock()
-		isDue := time.Until(p.nextRead) <= 0 && (p.step < rampSteps || p.fields.isUnhealthy)
-		p.mu.Unlock()
-		if isDue {
-			p.read(ctx)
-		}
-		if ctx.Err() != nil {
-			return
-		}
-		p.mu.Lock()
-		p.advance(time.Since(last))
-		isIdle := p.isIdle()
-		if isIdle {
-			p.first, p.established = nil, nil
-		}
-		p.mu.Unlock()
-		if last = time.Now(); isIdle || !sleep(ctx, rampTick) {
-			return
-		}
+	for p.mu.await(p.ctx, needsReads) == nil {
+		ctx, cancel := context.WithTimeout(p.ctx, p.read())
+		_ = p.mu.await(ctx, func() bool { return p.isDue }) // either way a read is due
+		cancel()
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 	"unicode"
 
+	"regfast/internal/lifecycle"
 	"regfast/internal/ring"
 )
 
@@ -229,8 +230,8 @@ func decodeMember(record []byte) (*Member, error) {
 		m.addMeta(key, value)
 	}
 	failure := d.u8()
-	if failure > failureNeverPassed {
-		failure = failureError
+	if failure > uint8(lifecycle.FailureNeverPassed) {
+		failure = uint8(lifecycle.FailureError)
 	}
 	if !m.Healthy {
 		m.Failure = nameOf(failure, "error", "timeout", "never_passed")

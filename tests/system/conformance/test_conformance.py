@@ -444,6 +444,31 @@ def test_a_member_recovers_from_a_weight_above_its_quota(start, secured):
     await_member(secured, "a", state="alive", weight=2000)
 
 
+@pytest.mark.realtime  # a member that gets no CPU for its TTL loses its lease
+@pytest.mark.parametrize("has_frozen_peer", [False, True], ids=["alone", "beside-a-frozen-registry"])
+def test_a_member_keeps_its_keys_while_its_quota_refuses_a_weight(start, cluster, has_frozen_peer):
+    secure = cluster.secure()
+    secure.add("small", "register:web", "points=5000")
+    registries = cluster.registries(3 if has_frozen_peer else 1, *secure.options, *OPTIONS[1:])
+    registry = registries[0]
+    until(lambda: registry.info()["registries_connected"] == len(registries), "it has its streams")
+    driver = joined(start(registry, env=secure.variables("small")), ttl=3)
+    await_member(registry, "a", in_ring=True)
+    before = {name: registry.members("web")["a"][name] for name in ("state", "in_ring", "weight", "since")}
+    with registries[-1].paused() if has_frozen_peer else contextlib.nullcontext():
+        driver.ask("weight", 6000)
+        driver.reaches("joining", "state")
+        for _ in range(25):  # for longer than the TTL, and than two more attempts take
+            time.sleep(0.2)
+            assert before.items() <= registry.members("web")["a"].items()
+            assert driver.ask("state") == "joining"
+    secure.tokens.write_text(secure.tokens.read_text().replace("points=5000", "points=6000"))
+    for each in registries:
+        each.reload()
+    await_member(registry, "a", state="alive", weight=6000)
+    driver.reaches("joined", "state")
+
+
 def test_a_revoked_token_is_reported_until_its_file_is_replaced(start, secured):
     secure = secured.secure
     driver = watching(joined(start(secured, env=secure.variables("old")), addr="h:80"))

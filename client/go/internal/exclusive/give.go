@@ -253,8 +253,8 @@ func (m *Machine) endTransfer(r *receiver, problem string) {
 	r.transfer = nil
 }
 
-// HasCopies reports whether the first copies for the announced changes are complete in both directions.
-func (m *Machine) HasCopies() bool {
+// hasCopies reports whether the first copies for the announced changes are complete in both directions.
+func (m *Machine) hasCopies() bool {
 	for _, p := range m.announced() {
 		if !slices.ContainsFunc(m.receivers, func(r *receiver) bool { return r.Name == p.Name && r.copy.has(p.keys) }) {
 			return false

@@ -12,12 +12,17 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"regfast/internal/lifecycle"
 )
 
 const (
 	foundingDelay = time.Second     // lets members that start together see each other
 	returnDelay   = 3 * time.Second // lets running members register again
 )
+
+// StatusEmpty is the status of a member that neither holds nor expects keys.
+const StatusEmpty = "empty"
 
 // A Host acts for a machine. Its methods neither block nor call the machine.
 type Host interface {
@@ -298,8 +303,13 @@ func (m *Machine) overdue() Set {
 	})
 }
 
-// IsFounded reports whether the member may take its weight.
-func (m *Machine) IsFounded() bool { return m.isFounded }
+// Transfers answers the questions of the member's lifecycle. Checking the copies walks the whole next ring,
+// so that is done only while the member announces a weight.
+func (m *Machine) Transfers(isAnnouncing bool) lifecycle.Transfers {
+	return lifecycle.Transfers{
+		HasCopies: isAnnouncing && m.hasCopies(), IsFounded: m.isFounded, HasKeys: !m.canLeave(), Status: m.status(),
+	}
+}
 
 // Awaits reports whether a request for a key that is not held should wait. position gives that of the key.
 func (m *Machine) Awaits(position func(Placement) uint64) bool {
@@ -318,20 +328,17 @@ func (m *Machine) isBusy() bool {
 // IsSettled reports whether the member holds exactly the keys that it owns, and no others are on their way.
 func (m *Machine) IsSettled() bool { return !m.isBusy() && slices.Equal(m.held, m.owned) }
 
-// Progress returns the value of the metadata for a member that has taken its weight.
-func (m *Machine) Progress() string {
+// status returns the value of the metadata for a member that has taken its weight.
+func (m *Machine) status() string {
 	if len(m.held) == 0 && !m.isBusy() {
-		return "empty"
+		return StatusEmpty
 	}
 	share := m.held.minus(m.owned).union(m.sending()).Share()
 	return strconv.FormatFloat(math.Ceil(share*1e4)/1e4, 'f', -1, 64)
 }
 
-// IsInRing reports whether the watch gives the member any keys.
-func (m *Machine) IsInRing() bool { return len(m.owned) > 0 }
-
-// CanLeave reports whether no keys count any more.
-func (m *Machine) CanLeave() bool {
+// canLeave reports whether no keys count any more.
+func (m *Machine) canLeave() bool {
 	isSuccessor := func(o Member) bool { return o.Name != m.self && o.State == Running && o.IsHealthy && o.IsJoining }
 	hasEnded := m.view.Ring == nil && !slices.ContainsFunc(m.view.Members, isSuccessor)
 	return m.hasLeft || !m.isBusy() && (len(m.held) == 0 || hasEnded)

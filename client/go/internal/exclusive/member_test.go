@@ -5,6 +5,8 @@ package exclusive
 import (
 	"slices"
 	"time"
+
+	"regfast/internal/lifecycle"
 )
 
 const forever = time.Hour
@@ -19,88 +21,91 @@ type entry struct {
 type member struct {
 	*watcher
 	Name
-	machine   *Machine
-	view      View
-	record    record
-	isIdle    bool // it is neither joining, nor leaving, nor changing its points
-	held      Keys
-	entries   [keyCount]entry
-	requests  [keyCount]int
-	noted     *Bitmap
-	isAborted map[*Message]bool
-	wakeAt    time.Duration
+	machine    *Machine
+	view       View
+	life       *lifecycle.Machine
+	group      lifecycle.Group
+	record     record
+	lasting    shape // an announcement that is never taken, or none
+	isReplaced bool
+	held       Keys
+	entries    [keyCount]entry
+	requests   [keyCount]int
+	noted      *Bitmap
+	isAborted  map[*Message]bool
+	wakeAt     time.Duration
 }
 
 func (w *world) start(id string) {
-	m := &member{watcher: w.watch(), Name: Name{id, w.next()}, isAborted: map[*Message]bool{}}
+	m := &member{watcher: w.watch(), Name: Name{id, w.next()}, lasting: none, isAborted: map[*Message]bool{}}
 	m.machine, m.onChange, w.members = New(m, "group", m.Name, limit), m.observe, append(w.members, m)
-	m.record = record{member: m, state: Running, isJoining: true, shape: out, next: none}
+	m.life = lifecycle.New(lifecycle.Options{Weight: in.weight(), Handover: lifecycle.Exclusive, FirstCopy: w.hasCopies, Limit: limit})
 	m.observe()
-	join := func() {
-		m.record.isJoining = false
-		m.take(in)
+}
+
+func (m *member) isIdle() bool { return m.life.Phase() == lifecycle.Serving && !m.isReplaced }
+
+// publish writes the lifecycle's fields if they have changed.
+func (m *member) publish() {
+	f := m.life.Fields()
+	r := record{stamp: m.record.stamp, member: m, state: Running, isJoining: f.Status == lifecycle.StatusJoining,
+		shape: shapeOf(f.Weight), next: shapeOf(f.NextWeight)}
+	if r.next == none {
+		r.next = m.lasting
 	}
-	if !m.machine.IsFounded() {
+	if m.life.Phase() == lifecycle.Left {
+		if r.state, m.isDead = Left, true; m.life.Outcome() == lifecycle.Crashed {
+			r.state = Failed
+			m.errors["a member has left with keys"] = !m.hasFaults
+			m.destroy(m, m.machine.held.union(m.machine.sending()))
+		}
+		m.machine.Leave()
+	}
+	if r != m.record {
+		m.record = r
 		m.write()
-		m.until(m.watcher, m.machine.IsFounded, forever, join)
-	} else if m.table[id].state == Running {
-		join()
-	} else {
-		m.announce(in, join)
 	}
 }
 
 func (m *member) write() {
+	weights := m.life.Fields().Weights
 	m.record.stamp = [2]uint64{m.Instance, m.next()}
-	m.store(m.ID, m.record, m.watcher)
+	m.store(m.ID, m.record, m.watcher, func(listed record) {
+		m.life.Stored(weights, listed.member != m)
+		m.step()
+	})
 }
 
-func (m *member) take(s shape) {
-	m.record.shape, m.record.next, m.isIdle = s, none, s != out
-	m.write()
+func (m *member) changePoints() error {
+	defer m.step()
+	m.lasting = none
+	return m.life.SetWeight(shape(m.IntN(1<<keyCount)).weight(), true)
 }
 
-func (m *member) announce(s shape, then func()) {
-	if m.isIdle = false; !m.hasCopies {
-		then()
-		return
-	}
-	m.record.next = s
-	m.write()
-	m.until(m.watcher, func() bool {
-		listed := m.table[m.ID]
-		return listed.member != m && listed.state == Running || listed == m.record && m.machine.HasCopies()
-	}, limit/5, then)
-}
-
+// leave also asks for a weight during the drain.
 func (m *member) leave() {
-	m.announce(out, func() {
-		m.take(out)
-		m.until(m.watcher, func() bool { return !m.machine.IsInRing() }, forever, func() {
-			m.after(drainDelay, m.watcher, func() {
-				m.until(m.watcher, func() bool { return !m.machine.IsInRing() && m.machine.CanLeave() }, forever, func() {
-					m.machine.Leave()
-					m.record.state, m.isDead = Left, true
-					m.write()
-				})
-			})
-		})
+	m.lasting = none
+	m.life.Leave(drainDelay, 0)
+	m.step()
+	m.after(m.between(0, drainDelay), m.watcher, func() {
+		if m.changePoints() == nil {
+			m.errors["a member has accepted a weight while it left"] = true
+		}
 	})
 }
 
 func (m *member) suffer(kind string) {
 	switch kind {
 	case "points":
-		s := shape(m.IntN(1 << keyCount))
-		m.announce(s, func() { m.take(s) })
+		_ = m.changePoints() // it is not leaving
 	case "announce":
-		m.record.next = []shape{out, shape(m.IntN(1 << keyCount))}[m.IntN(2)]
-		m.write()
+		m.lasting = []shape{out, shape(m.IntN(1 << keyCount))}[m.IntN(2)]
+		m.step()
 	case "failover": // its copy may go backwards
 		m.registry = m.IntN(3)
 		m.notify()
 	case "replace":
-		m.isIdle = false
+		m.isReplaced = true
 		m.start(m.ID)
 		m.until(m.watcher, func() bool { return m.table[m.ID].member != m }, forever, m.leave)
 	case "restart":
@@ -134,7 +139,7 @@ func (m *member) expire(from, until time.Duration) {
 		m.after(from, nil, func() {
 			failed := m.record
 			failed.stamp[1], failed.state = m.next(), Failed
-			m.store(m.ID, failed, nil)
+			m.store(m.ID, failed, nil, nil)
 		})
 		m.after(until, m.watcher, m.write)
 	}
@@ -167,9 +172,13 @@ func (m *member) ring(isNext bool, old *Ring) *Ring {
 
 func (m *member) observe() {
 	m.view = View{IsCurrent: m.isCurrent, Ring: m.ring(false, m.view.Ring), Next: m.ring(true, nil)}
+	m.group = lifecycle.Group{HasCopy: true}
 	for _, id := range ids {
 		if r, ok := m.table[string(id)]; ok {
 			m.view.Members = append(m.view.Members, r.member.listing(r.state, r.isJoining))
+			isRunning, isDrained := r.state == Running, m.table["drain "+r.member.ID].mark != ""
+			m.group.Add(lifecycle.Member{HasOwnID: r.member.ID == m.ID, IsSelf: r.member == m, IsRunning: isRunning, IsHealthy: true,
+				InRing: isRunning && !isDrained && r.shape != out, IsDrained: isDrained, NextWeight: r.next.weight()})
 		}
 	}
 	m.machine.Observe(m.view)
@@ -177,7 +186,9 @@ func (m *member) observe() {
 }
 
 func (m *member) step() {
-	if at := m.machine.Step(m.now); at < m.wakeAt || m.wakeAt <= m.now {
+	at := m.machine.Step(m.now)
+	at = min(at, m.life.Step(m.now, m.group, m.machine.Transfers(m.record.next != none)))
+	if m.publish(); at < m.wakeAt || m.wakeAt <= m.now {
 		m.wakeAt = at
 		m.after(at-m.now, m.watcher, func() {
 			if m.wakeAt == at {

@@ -65,6 +65,10 @@ type shape int
 
 const out, in, none shape = -1, 0, -2
 
+// The lifecycle carries a shape as a weight, in which out is 0 and none is lifecycle.None.
+func (s shape) weight() int    { return int(s) + 1 }
+func shapeOf(weight int) shape { return shape(weight - 1) }
+
 // A record is a member's lease, or an operator's mark.
 type record struct {
 	stamp       [2]uint64
@@ -169,8 +173,8 @@ func (w *world) until(actor *watcher, isDone func() bool, timeout time.Duration,
 	poll()
 }
 
-// store writes to one registry, which passes the record on.
-func (w *world) store(name string, r record, writer *watcher) {
+// store writes to one registry, which passes the record on. A writer gets a reply with the listed record.
+func (w *world) store(name string, r record, writer *watcher, reply func(record)) {
 	first, start := w.IntN(3), w.outageEnd
 	if writer != nil {
 		first, start = writer.registry, max(start, writer.cutEnd)
@@ -185,6 +189,9 @@ func (w *world) store(name string, r record, writer *watcher) {
 	}
 	w.after(max(start-w.now, 0)+w.delay(), nil, func() {
 		apply(w.tables[first])
+		if listed := w.tables[first][name]; writer != nil {
+			w.after(w.delay(), writer, func() { reply(listed) })
+		}
 		for _, t := range w.tables {
 			w.after(w.delay(), nil, func() { apply(t) })
 		}
@@ -287,10 +294,10 @@ func (w *world) isRunning(id string) bool {
 }
 
 func (w *world) happen(kind string) {
-	mark := func(name, value string) { w.store(name, record{stamp: [2]uint64{w.next()}, mark: value}, nil) }
+	mark := func(name, value string) { w.store(name, record{stamp: [2]uint64{w.next()}, mark: value}, nil, nil) }
 	idle := slices.DeleteFunc(slices.Clone(w.members), func(m *member) bool {
 		keepsRing := m.ID == "a" && kind != "points" && kind != "announce" && kind != "replace"
-		return keepsRing || m.isDead || !m.isIdle || max(m.pauseEnd, m.cutEnd) > w.now-hop
+		return keepsRing || m.isDead || !m.isIdle() || max(m.pauseEnd, m.cutEnd) > w.now-hop
 	})
 	switch id := string(ids[w.IntN(len(ids))]); {
 	case kind == "join" && !w.isRunning(id):

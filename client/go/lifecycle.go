@@ -1,0 +1,111 @@
+// SPDX-License-Identifier: MIT
+
+package regfast
+
+// This file connects a registration to the state machine of internal/lifecycle.
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"regfast/internal/lifecycle"
+)
+
+// migratedWeight is the default weight in a group that has come from the Go registry.
+const migratedWeight = 10000
+
+func (s *Service) lifecycleOptions() lifecycle.Options {
+	options := lifecycle.Options{
+		Weight:         cmp.Or(s.Weight, lifecycle.Default),
+		Limit:          s.HandoverTimeout,
+		SlowStart:      s.SlowStart,
+		StartUnhealthy: s.StartUnhealthy,
+	}
+	if s.Handover != nil {
+		options.Handover = lifecycle.BestEffort
+	} else if s.Exclusive != nil {
+		options.Handover, options.FirstCopy = lifecycle.Exclusive, s.Exclusive.FirstCopy
+	}
+	return options
+}
+
+func (r *Registration) now() time.Duration { return time.Since(r.started) }
+
+// report calls event with mu held, takes a step, and wakes all waiters.
+func (r *Registration) report(event func()) {
+	r.mu.update(func() {
+		event()
+		r.stepLocked()
+	})
+}
+
+func (r *Registration) step() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.stepLocked()
+}
+
+// stepLocked takes a step of the lifecycle, and passes its fields to the renewer. The caller holds mu.
+func (r *Registration) stepLocked() {
+	now, phase, incomplete := r.now(), r.life.Phase(), r.life.Incomplete()
+	if phase == lifecycle.Left {
+		return
+	}
+	var due time.Duration
+	if r.exclusive != nil {
+		due = r.exclusive.stepLifecycle(now)
+	} else {
+		due = r.life.Step(now, r.handover.group, lifecycle.Transfers{HasCopies: r.handover.hasCopies()})
+	}
+	if due == lifecycle.Never {
+		r.stepTimer.Stop()
+	} else {
+		r.stepTimer.Reset(due - now)
+	}
+	next := r.life.Fields()
+	if r.life.Incomplete() != incomplete {
+		reason := cmp.Or(r.handover.obstacle, context.DeadlineExceeded)
+		r.tasks.Go(func() { // the logger belongs to the application, so it is not called with mu held
+			r.log.Warn("regfast: the member takes its weight although the copies of its handover are incomplete", "error", reason)
+		})
+	}
+	if next.NextWeight != r.fields.NextWeight {
+		r.handover.received = map[string]bool{}
+	}
+	if next != r.fields.Fields || r.life.Phase() != phase {
+		r.fields.Fields = next
+		r.mu.broadcast()
+	}
+}
+
+// reportUnreadable explains why a member that must read its group first is not registered.
+func (r *Registration) reportUnreadable(err error) {
+	r.mu.update(func() {
+		if r.life.Phase() == lifecycle.Reading {
+			r.err = err
+		}
+	})
+}
+
+// describeGroup summarizes a copy of the group for the lifecycle.
+func (r *Registration) describeGroup(s *Snapshot) lifecycle.Group {
+	g := lifecycle.Group{HasCopy: true, Registry: s.instance, DefaultWeight: lifecycle.UsualWeight}
+	active, migrated := 0, 0
+	for _, m := range s.Members {
+		g.Add(lifecycle.Member{
+			HasOwnID: m.ID == r.service.ID, IsSelf: r.isSelf(m), IsRunning: m.isRunning(), IsHealthy: m.Healthy,
+			InRing: m.InRing, IsDrained: m.Reason == "drained", NextWeight: m.NextWeight,
+		})
+		if m.ID != r.service.ID && m.isActive() {
+			active++
+			if m.Weight == migratedWeight {
+				migrated++
+			}
+		}
+	}
+	if 2*migrated > active {
+		g.DefaultWeight = migratedWeight
+	}
+	return g
+}
