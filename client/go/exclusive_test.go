@@ -183,7 +183,6 @@ func TestAnAdmissionDelaysTheTransferOfItsKey(t *testing.T) {
 }
 
 func TestAWeightDuringShutdownLosesNoKey(t *testing.T) {
-	t.Parallel()
 	ctx, client, s := begin(t), Start(t, 1).Client(), service("b")
 	a := startKeeper(t, client, service("a"), nil)
 	entries := a.fill(ctx, t)

@@ -50,7 +50,6 @@ func TestHealthDrainAndLeave(t *testing.T) {
 }
 
 func TestShutdownDrainsAfterALostLease(t *testing.T) {
-	t.Parallel()
 	ctx, cluster, s := begin(t), Start(t, 1), service("a")
 	s.TTL, s.DrainDelay = 3*time.Second, time.Hour
 	a := join(ctx, cluster.Client(), s)
